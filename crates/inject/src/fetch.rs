@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::Context;
 use client::console::{DescribeSecretHistoryRequest, NumberedVersion};
-use client::{Client, ErrorCode, GetSecretValue, ListSecrets, Secret};
+use client::{Client, ErrorCode, GetSecretValue, ListSecrets, Refusal, Secret};
 use futures_util::{StreamExt, TryStreamExt, stream};
 use types::shell::quoted;
 
@@ -66,7 +66,7 @@ pub async fn history(client: &Client, secret_id: &str) -> anyhow::Result<Vec<Num
     Ok(client.console().describe_secret_history(request).await?.versions)
 }
 
-/// Finds a version in a secret's history.
+/// Finds a version in a secret's history. Fails with `ResourceNotFound`, as the server does for an unknown ID.
 pub fn find_version<'v>(
     versions: &'v [NumberedVersion],
     secret_id: &str,
@@ -78,9 +78,13 @@ pub fn find_version<'v>(
         Version::Label(label) => labeled(label),
         Version::IdOrLabel(id) => versions.iter().find(|version| version.version_id == *id).or_else(|| labeled(id)),
     };
-    found.with_context(|| {
-        let quoted_id = quoted(secret_id);
-        format!("{secret_id} has no version {wanted}: run `conclave secret history {quoted_id}` to list its versions")
+    found.ok_or_else(|| {
+        let (code, quoted_id) = (ErrorCode::ResourceNotFound, quoted(secret_id));
+        let message = format!(
+            "{secret_id} has no version {wanted}: run `conclave secret history {quoted_id}` to list its versions"
+        );
+        let refusal = Refusal { code: Some(code), reason: code.aws_name().to_owned(), message, request_id: None };
+        client::Error::Refused(refusal).into()
     })
 }
 

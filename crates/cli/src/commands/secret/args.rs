@@ -125,7 +125,7 @@ pub(crate) enum SecretCommand {
     },
     /// Schedule a secret for deletion.
     ///
-    /// The secret can be restored until the recovery window ends.
+    /// Reads fail immediately. The secret can be restored until the recovery window ends.
     Delete {
         /// Secret name or ARN.
         secret_id: String,
@@ -190,7 +190,7 @@ pub(crate) enum SecretCommand {
         #[command(flatten)]
         connection: Connection,
     },
-    /// List a secret's versions.
+    /// List a secret's labeled versions by ID; `history` numbers all versions.
     Versions {
         /// Secret name or ARN.
         secret_id: String,
@@ -257,6 +257,8 @@ pub(crate) enum SecretCommand {
         connection: Connection,
     },
     /// Show who has read a secret and who still has an old version.
+    ///
+    /// `conclave policy who` shows who is allowed to read it.
     Access {
         /// Secret name or ARN.
         secret_id: String,
@@ -275,6 +277,8 @@ pub(crate) enum SecretCommand {
         connection: Connection,
     },
     /// Cancel a secret's scheduled deletion.
+    ///
+    /// If the secret is already gone, `recover` reads it from the backups.
     Restore {
         /// Secret name or ARN.
         secret_id: String,
@@ -317,6 +321,8 @@ pub(crate) enum SecretCommand {
         connection: Connection,
     },
     /// Configure and start rotation for a secret.
+    ///
+    /// `rotation` shows its progress.
     Rotate {
         /// Secret name or ARN.
         secret_id: String,

@@ -56,7 +56,7 @@ pub(super) async fn edit(args: EditArgs, output: Output) -> anyhow::Result<()> {
         _ = hangup.recv() => bail!("interrupted"),
     };
     match saved {
-        Some(version) => print_version(&version, output),
+        Some(version) => print_version(&session.client, &version, output).await,
         None => {
             note("No changes. If the editor returned immediately, make it wait, as in VISUAL='code --wait'.");
             print_unchanged(&session.base, output)

@@ -2,7 +2,7 @@
 
 use std::time::SystemTime;
 
-use client::console::NumberedVersion;
+use client::console::{ExplainOwnAccessRequest, NumberedVersion};
 use client::identity::Timestamp;
 use client::{Client, ErrorCode, UpdateSecretVersionStage};
 use diff::{Change, Part};
@@ -41,6 +41,27 @@ pub(crate) async fn version_id(client: &Client, secret_id: &str, version: Versio
     }
 }
 
+/// Returns the number of a version, if the caller may list versions. Causes no denied request, which could fire an alarm.
+pub(super) async fn number(client: &Client, secret_id: &str, version_id: &str) -> Option<u64> {
+    let action_names = vec!["secretsmanager:ListSecretVersionIds".to_owned()];
+    let request = ExplainOwnAccessRequest { secret_id: secret_id.to_owned(), action_names };
+    client.console().explain_own_access(request).await.ok().filter(|access| access.denials.is_empty())?;
+    let versions = history(client, secret_id).await.ok()?;
+    versions.iter().find(|version| version.version_id == version_id).map(|version| version.number)
+}
+
+/// Makes an unknown version number exit 1 instead of 4, as `diff` and `rollback` did in release 0.2.0.
+fn with_released_exit_code(error: anyhow::Error, version: Option<&Version>) -> anyhow::Error {
+    match (error.downcast_ref::<client::Error>(), version) {
+        (Some(client::Error::Refused(refusal)), Some(Version::Number(_)))
+            if refusal.code == Some(ErrorCode::ResourceNotFound) && refusal.request_id.is_none() =>
+        {
+            anyhow::anyhow!("{}", refusal.message)
+        }
+        _ => error,
+    }
+}
+
 fn date(at: Option<Timestamp>) -> Option<String> {
     SystemTime::try_from(at?).ok().map(format_seconds)
 }
@@ -64,8 +85,11 @@ pub(crate) async fn list(client: &Client, secret_id: String, output: Output) -> 
             [Some(version.number.to_string()), date(version.created_date), version.created_by.clone(), labels, read];
         cells.map(|cell| cell.unwrap_or_else(|| "-".to_owned()))
     };
-    let table = Table::new([""; 5]).with(versions.iter().map(row));
-    output.print(&json!({ "Versions": json.collect::<Vec<_>>() }), |out| table.write_rows(out))
+    output.print_table(
+        &json!({ "Versions": json.collect::<Vec<_>>() }),
+        || Table::new(["VERSION", "CREATED", "BY", "LABELS", "USE"]).with(versions.iter().map(row)),
+        |out| Table::new([""; 5]).with(versions.iter().map(row)).write_rows(out),
+    )
 }
 
 /// Compares two versions of a secret, or the current values of two secrets.
@@ -81,7 +105,8 @@ pub(crate) async fn changes(client: &Client, secret_id: &str, others: &[String])
 
 /// Fetches a value as text, hex-encoding binary values.
 async fn text(client: &Client, source: Source) -> anyhow::Result<Part> {
-    let value = fetch::read(client, &source).await?.value;
+    let read = fetch::read(client, &source).await;
+    let value = read.map_err(|error| with_released_exit_code(error, source.version.as_ref()))?.value;
     Ok(value.expose_str().map_or_else(|| hex::encode(value.expose_bytes()), str::to_owned).into())
 }
 
@@ -110,7 +135,7 @@ pub(crate) async fn roll_back(
     output: Output,
 ) -> anyhow::Result<()> {
     let versions = history(client, secret_id).await?;
-    let wanted = find_version(&versions, secret_id, to)?;
+    let wanted = find_version(&versions, secret_id, to).map_err(|error| with_released_exit_code(error, Some(to)))?;
     let to = wanted.number;
     let current = versions.iter().find(|version| version.version_stages.iter().any(|label| label == CURRENT));
     let mut request = UpdateSecretVersionStage::new(secret_id, CURRENT).move_to_version_id(&wanted.version_id);

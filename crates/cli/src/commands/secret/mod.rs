@@ -3,6 +3,7 @@
 mod access;
 pub(crate) mod args;
 mod copy;
+mod delete;
 mod edit;
 mod editor;
 mod hints;
@@ -20,9 +21,8 @@ use std::pin::Pin;
 
 use anyhow::Context;
 use client::{
-    ChangedSecret, Client, CreateSecret, DeleteSecret, GetRandomPassword, GetSecretValue, ListSecretVersionIds,
-    ListSecrets, PutSecretValue, Secret, SecretDescription, SecretValue, SecretVersion, UpdateSecret,
-    UpdateSecretVersionStage,
+    ChangedSecret, Client, CreateSecret, GetRandomPassword, GetSecretValue, ListSecretVersionIds, ListSecrets,
+    PutSecretValue, Secret, SecretDescription, SecretValue, SecretVersion, UpdateSecret, UpdateSecretVersionStage,
 };
 use inject::{Source, fetch};
 use serde_json::value::RawValue;
@@ -172,14 +172,11 @@ fn execute(command: SecretCommand, output: Output) -> Pin<Box<dyn Future<Output 
                 if force && !yes {
                     prompt::confirm(&format!("This permanently deletes {secret_id} and cannot be undone."), "delete")?;
                 }
-                let mut request = DeleteSecret::new(secret_id);
-                if let Some(days) = recovery_window_in_days {
-                    request = request.recovery_window_in_days(days);
+                let client = connect(&connection)?;
+                match force {
+                    true => delete::force(&client, secret_id, output).await,
+                    false => delete::schedule(&client, secret_id, recovery_window_in_days, output).await,
                 }
-                if force {
-                    request = request.force_without_recovery();
-                }
-                delete(&connect(&connection)?, request, force, output).await
             }
             SecretCommand::Update {
                 secret_id,
@@ -334,10 +331,10 @@ fn print_secret_json(secret: &Secret) -> anyhow::Result<()> {
 }
 
 async fn put(client: &Client, request: PutSecretValue, output: Output) -> anyhow::Result<()> {
-    print_version(&client.put_secret_value(request).await?, output)
+    print_version(client, &client.put_secret_value(request).await?, output).await
 }
 
-fn print_version(version: &SecretVersion, output: Output) -> anyhow::Result<()> {
+async fn print_version(client: &Client, version: &SecretVersion, output: Output) -> anyhow::Result<()> {
     let json = json!({
         "ARN": version.arn,
         "Name": version.name,
@@ -345,7 +342,13 @@ fn print_version(version: &SecretVersion, output: Output) -> anyhow::Result<()> 
         "VersionStages": version.version_stages,
     });
     let (stages, id) = (version.version_stages.join(","), &version.version_id);
-    output.print_done(&json, &format!("{}: saved as version {id}, {stages}", version.name), &format!("{id} {stages}"))
+    let number = if output.is_human_readable() { history::number(client, &version.arn, id).await } else { None };
+    let shown = number.map_or_else(|| id.clone(), |number| format!("{number} ({id})"));
+    output.print_done(
+        &json,
+        &format!("{}: saved as version {shown}, {stages}", version.name),
+        &format!("{id} {stages}"),
+    )
 }
 
 /// Lists the secrets that match the request and `tags`.
@@ -439,18 +442,6 @@ fn row(secret: &SecretDescription) -> [String; 3] {
         description = format!("(deleted on {}) {description}", day(at));
     }
     [secret.name.clone(), format_seconds(secret.last_changed_date), description]
-}
-
-async fn delete(client: &Client, request: DeleteSecret, forced: bool, output: Output) -> anyhow::Result<()> {
-    let deleted = client.delete_secret(request).await?;
-    let date = date(deleted.deletion_date);
-    let json = json!({ "ARN": deleted.arn, "Name": deleted.name, "DeletionDate": date });
-    let name = deleted.name;
-    let sentence = match forced {
-        true => format!("{name}: permanently deleted"),
-        false => format!("{name}: scheduled for deletion; to undo, run `conclave secret restore {name}` before {date}"),
-    };
-    output.print_done(&json, &sentence, &format!("{name}: deletion date {date}"))
 }
 
 async fn recover(
@@ -568,11 +559,13 @@ fn describe(out: &mut dyn Write, secret: &SecretDescription) -> io::Result<()> {
     if let Some(description) = &secret.description {
         writeln!(out, "description  {description}")?;
     }
+    writeln!(out, "key          {}", secret.kms_key_id.as_deref().unwrap_or("alias/aws/secretsmanager"))?;
     for (key, value) in secret.tags.iter().flatten() {
         writeln!(out, "tag          {key}={value}")?;
     }
     writeln!(out, "created      {}", date(secret.created_date))?;
     writeln!(out, "changed      {}", date(secret.last_changed_date))?;
+    writeln!(out, "last read    {}", secret.last_accessed_date.map_or_else(|| "never".to_owned(), day))?;
     if let Some(deleted) = secret.deleted_date {
         writeln!(out, "deletion     {}", date(deleted))?;
     }

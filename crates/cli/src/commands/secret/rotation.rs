@@ -9,11 +9,11 @@ use serde_json::{Value, json};
 use crate::output::Output;
 use crate::output::format::date;
 
-/// Rotation function and schedule options.
+/// Rotator and schedule options.
 #[derive(Debug, Args)]
 pub(crate) struct RotationArgs {
-    /// ARN of the rotation function [default: the secret's current function].
-    #[arg(long, value_name = "ARN")]
+    /// Rotator to use, by name or ARN [default: the secret's current rotator].
+    #[arg(long = "rotator", visible_alias = "rotation-lambda-arn", value_name = "ROTATOR")]
     pub(crate) rotation_lambda_arn: Option<String>,
     /// Rotation interval in days, 1 to 1000.
     #[arg(long, value_name = "DAYS", conflicts_with = "schedule_expression")]
@@ -45,9 +45,19 @@ pub(crate) struct ProgressArgs {
     /// Roll back an unfinished rotation: restore the AWSCURRENT value and discard the rotation's changes.
     #[arg(long)]
     pub(crate) rollback: bool,
-    /// Test the current value with the rotation function, without rotating.
+    /// Test the current value with the rotator, without rotating.
     #[arg(long)]
     pub(crate) dry_run: bool,
+}
+
+/// Expands the name of a rotator in the secret's account and region to its ARN.
+async fn rotator_arn(client: &Client, secret_id: &str, rotator: String) -> anyhow::Result<String> {
+    if rotator.is_empty() || rotator.contains(':') {
+        return Ok(rotator);
+    }
+    let secret_arn = client.describe_secret(secret_id).await?.arn;
+    let location: Vec<&str> = secret_arn.split(':').skip(3).take(2).collect();
+    Ok(format!("arn:aws:lambda:{}:function:{rotator}", location.join(":")))
 }
 
 pub(crate) async fn rotate(
@@ -56,12 +66,12 @@ pub(crate) async fn rotate(
     args: RotationArgs,
     output: Output,
 ) -> anyhow::Result<()> {
-    let mut request = RotateSecret::new(secret_id);
+    let mut request = RotateSecret::new(secret_id.as_str());
     if let Some(token) = args.client_request_token {
         request = request.client_request_token(token);
     }
-    if let Some(arn) = args.rotation_lambda_arn {
-        request = request.rotation_lambda_arn(arn);
+    if let Some(rotator) = args.rotation_lambda_arn {
+        request = request.rotation_lambda_arn(rotator_arn(client, &secret_id, rotator).await?);
     }
     if let Some(days) = args.automatically_after_days {
         request = request.automatically_after_days(days);

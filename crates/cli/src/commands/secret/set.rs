@@ -63,7 +63,7 @@ pub(super) async fn set(args: SetArgs, output: Output) -> anyhow::Result<()> {
             return print_unchanged(&current, output);
         }
         if let Some(version) = replace(&client, &current, &after).await? {
-            return print_version(&version, output);
+            return print_version(&client, &version, output).await;
         }
     }
     bail!("{} keeps being changed by other clients; nothing was saved", args.secret_id)

@@ -1,0 +1,63 @@
+//! `conclave secret delete`.
+
+use client::{Client, DeleteSecret, DeletedSecret, ErrorCode};
+use serde_json::{Value, json};
+
+use crate::output::format::date;
+use crate::output::{Output, stdio, warn};
+
+pub(super) async fn schedule(
+    client: &Client,
+    secret_id: String,
+    days: Option<i64>,
+    output: Output,
+) -> anyhow::Result<()> {
+    let mut request = DeleteSecret::new(secret_id);
+    if let Some(days) = days {
+        request = request.recovery_window_in_days(days);
+    }
+    let deleted = client.delete_secret(request).await?;
+    let (name, date) = (&deleted.name, date(deleted.deletion_date));
+    let sentence = format!(
+        "{name}: scheduled for deletion and unreadable from now on; to undo, run `conclave secret restore {name}` \
+         before {date}"
+    );
+    output.print_done(&to_json(&deleted), &sentence, &line(&deleted))
+}
+
+/// Deletes a secret permanently.
+///
+/// As in AWS, that request succeeds even if the secret does not exist, so the secret is looked up first. The exit code
+/// and the output for scripts do not depend on the result.
+pub(super) async fn force(client: &Client, secret_id: String, output: Output) -> anyhow::Result<()> {
+    let existed = match client.describe_secret(secret_id.as_str()).await {
+        Ok(_) => Some(true),
+        Err(error) if error.code() == Some(ErrorCode::ResourceNotFound) => Some(false),
+        // The caller may be allowed only to delete.
+        Err(error) if error.code() == Some(ErrorCode::AccessDenied) => None,
+        Err(error) => return Err(error.into()),
+    };
+    let deleted = client.delete_secret(DeleteSecret::new(secret_id).force_without_recovery()).await?;
+    let outcome = match existed {
+        Some(true) => "permanently deleted",
+        Some(false) => "no such secret, so there was nothing to delete",
+        None => "permanently deleted, if it existed",
+    };
+    let sentence = format!("{}: {outcome}", deleted.name);
+    if existed == Some(false) && output != Output::Json && !output.is_human_readable() {
+        warn(&stdio::escape(&sentence));
+    }
+    let mut json = to_json(&deleted);
+    if let Some(existed) = existed {
+        json["Existed"] = json!(existed);
+    }
+    output.print_done(&json, &sentence, &line(&deleted))
+}
+
+fn to_json(deleted: &DeletedSecret) -> Value {
+    json!({ "ARN": deleted.arn, "Name": deleted.name, "DeletionDate": date(deleted.deletion_date) })
+}
+
+fn line(deleted: &DeletedSecret) -> String {
+    format!("{}: deletion date {}", deleted.name, date(deleted.deletion_date))
+}
