@@ -133,6 +133,7 @@ fn hint(text: &str, credential: Credential) -> Option<&'static str> {
             "authenticating with an access key instead of a certificate requires upgrading the nodes to a newer \
              release",
         ),
+        ("must delete login profile first", "delete the user's password with `conclave iam delete-login-profile USER`"),
         ("invalid peer certificate: BadSignature", OTHER_CA),
         ("invalid peer certificate: UnknownIssuer", PEER_PORT),
         ("received fatal alert: DecryptError", OTHER_CERTIFICATE),

@@ -93,6 +93,7 @@ pub fn run(binary: &Binary) -> ExitCode {
         Command::Key(command) => commands::key::run(command, output),
         Command::Account(command) => commands::account::run(command, output),
         Command::Audit(command) => commands::audit::run(command, output, binary.barrier),
+        Command::Alarm(command) => commands::alarm::run(*command, output),
         Command::Usage(command) => commands::usage::run(command, output),
         Command::Rotator(command) => commands::rotator::run(command, output),
         Command::Iam(command) => commands::iam::run(*command, output),

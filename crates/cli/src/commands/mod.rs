@@ -1,6 +1,7 @@
 //! The CLI commands, including their arguments, implementations and shared client setup.
 
 pub(crate) mod account;
+pub(crate) mod alarm;
 pub(crate) mod audit;
 pub(crate) mod backup;
 pub mod chaos;
@@ -65,20 +66,32 @@ fn build_client(connection: &Connection, consistency: Consistency) -> anyhow::Re
     connect_in(session.as_ref(), connection, |builder| builder.consistency(consistency))
 }
 
+/// Returns a client builder that has the cluster's settings, but no credentials yet.
+fn builder_for(connection: &Connection) -> anyhow::Result<Builder> {
+    let (endpoints, ca) = connection.endpoints_and_ca()?;
+    let builder = Client::builder()
+        .endpoints(endpoints.split(',').map(str::trim).filter(|endpoint| !endpoint.is_empty()))
+        .ca_pem(read_certificates(ca)?);
+    Ok(match &connection.region {
+        Some(region) => builder.region(region),
+        None => builder,
+    })
+}
+
 /// Creates a client that uses `session`, or the caller's own credentials if there is none.
 fn connect_in(
     session: Option<&Session>,
     connection: &Connection,
     adjust: impl FnOnce(Builder) -> Builder,
 ) -> anyhow::Result<Client> {
-    let (endpoints, ca) = connection.endpoints_and_ca()?;
-    let mut builder = Client::builder()
-        .endpoints(endpoints.split(',').map(str::trim).filter(|endpoint| !endpoint.is_empty()))
-        .ca_pem(read_certificates(ca)?);
-    if let Some(region) = &connection.region {
-        builder = builder.region(region);
-    }
+    let mut builder = builder_for(connection)?;
     let wrong = |error| Usage(format!("{:#}", anyhow::Error::from(error)));
+    // A password session does not depend on a certificate or an access key.
+    if let Some(of) = session.filter(|session| session.user.is_some()) {
+        error::set_credential(Credential::LoginSession);
+        builder = builder.access_key(&of.access_key_id, &of.secret_access_key, Some(&of.session_token));
+        return Ok(adjust(builder).connect().map_err(wrong)?);
+    }
     let caller = connection.caller()?;
     error::set_credential(match (session, caller) {
         (Some(_), _) => Credential::LoginSession,

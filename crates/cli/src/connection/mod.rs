@@ -191,6 +191,11 @@ impl Connection {
         signed.with(|details| details.access_key = Some(access_key))
     }
 
+    /// Returns the same connection without a certificate or an access key.
+    pub(crate) fn without_credentials(self) -> Self {
+        Self { cert: None, key: None, ..self }.with(|details| details.access_key = None)
+    }
+
     /// Builds a connection from the options and the environment, ignoring saved clusters.
     pub(crate) fn from_options(options: ConnectionOptions, environment: Environment<'_>) -> Self {
         let options = options.without_empty();
@@ -250,6 +255,9 @@ impl Connection {
     ) -> Self {
         let options = options.without_empty();
         let (access_key, problem) = match cluster.access_key(environment) {
+            Ok(_) if cluster.user.is_some() => {
+                (None, Some(format!("no active password session: run `conclave login --cluster {name}`")))
+            }
             Ok(access_key) => (access_key, None),
             Err(problem) => (None, Some(problem)),
         };
@@ -304,7 +312,7 @@ impl Connection {
             (None, None, Details { access_key: Some(access_key), .. }) => Ok(Caller::AccessKey(access_key)),
             (None, None, Details { problem: None, .. }) => Err(Usage(format!(
                 "no credentials found: set a client certificate ({CERTIFICATE} and {KEY}) or an AWS access key ({} \
-                 and {})",
+                 and {}), or run `conclave login --user NAME`",
                 aws::ACCESS_KEY_ID,
                 aws::SECRET_ACCESS_KEY,
             ))),

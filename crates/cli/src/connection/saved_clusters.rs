@@ -35,11 +35,27 @@ pub(crate) struct SavedCluster {
     pub(crate) access_key_id: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) region: Option<String>,
+    /// The user who logs in with a password. The password is not saved; only a session is.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) user: Option<PasswordUser>,
+}
+
+/// A user who logs in with a console password.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct PasswordUser {
+    pub(crate) name: String,
+    /// The account's ID or name. `None` for the cluster's first account.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) account: Option<String>,
 }
 
 impl fmt::Display for SavedCluster {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} with ", self.endpoints)?;
+        if let Some(user) = &self.user {
+            return write!(f, "the password of {}", user.name);
+        }
         match (&self.cert, &self.aws_profile, &self.access_key_id) {
             (Some(cert), _, _) => write!(f, "the certificate {}", cert.display()),
             (None, Some(profile), _) => write!(f, "the profile {profile}"),

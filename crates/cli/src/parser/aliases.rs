@@ -6,15 +6,12 @@
 use std::ffi::OsString;
 
 use clap::error::{ContextKind, ContextValue, ErrorKind};
-use clap::{CommandFactory, Error, FromArgMatches};
+use clap::{Error, FromArgMatches};
 
-use super::{Cli, help};
+use super::{Cli, help, positionals, tree};
 
 /// Command groups to search, in order, when a subcommand is given without its group.
-const GROUPS: [&str; 4] = ["secret", "cluster", "operator", "key"];
-/// Subcommand names from other tools, and their equivalents.
-const SYNONYMS: [(&str, &str); 6] =
-    [("ls", "list"), ("rm", "delete"), ("read", "get"), ("write", "put"), ("set", "put"), ("new", "create")];
+const GROUPS: [&str; 5] = ["secret", "cluster", "operator", "key", "iam"];
 
 /// Parses the process's arguments. Exits on a usage error or after printing help.
 pub(crate) fn parse() -> Cli {
@@ -40,12 +37,16 @@ fn read(words: &[OsString]) -> Result<Cli, Error> {
 fn parse_strict(words: &[OsString]) -> Result<Cli, Error> {
     let mut command = help::command();
     let mut matches = command.try_get_matches_from_mut(words)?;
+    if positionals::is_used(&matches) {
+        command = positionals::with_defaults(help::command(), &matches);
+        matches = command.try_get_matches_from_mut(words)?;
+    }
     Cli::from_arg_matches_mut(&mut matches).map_err(|error| error.format(&mut command))
 }
 
 /// Rewrites AWS-style options as positional arguments. Returns `None` if there are none.
 fn options_to_positionals(words: &[OsString]) -> Option<Vec<OsString>> {
-    let command = Cli::command();
+    let command = tree();
     let (mut last, mut end) = (&command, 1);
     for (place, word) in words.iter().enumerate().skip(1) {
         if let Some(next) = last.find_subcommand(word) {
@@ -94,10 +95,11 @@ fn with_tip(mut error: Error, words: &[OsString]) -> Error {
 }
 
 fn full_command(typed: &str) -> Option<String> {
-    let name = SYNONYMS.iter().find(|(word, _)| *word == typed).map_or(typed, |(_, name)| *name);
-    let command = Cli::command();
-    let has_it = |group: &&&str| command.find_subcommand(group).is_some_and(|it| it.find_subcommand(name).is_some());
-    GROUPS.iter().find(has_it).map(|group| format!("{group} {name}"))
+    let command = tree();
+    GROUPS.iter().find_map(|group| {
+        let found = command.find_subcommand(group)?.find_subcommand(typed)?;
+        Some(format!("{group} {}", found.get_name()))
+    })
 }
 
 #[cfg(test)]
@@ -128,6 +130,35 @@ mod tests {
         assert!(read(&words("conclave secret create --name prod/db")).is_ok());
         for line in ["conclave secret get --secret-id", "conclave secret get x --nothing y"] {
             assert!(read(&words(line)).is_err(), "{line}");
+        }
+    }
+
+    #[test]
+    fn positional_names_mean_the_same_as_options() {
+        let parsed = |line: &str| read(&words(&format!("conclave {line}"))).map(|cli| format!("{:?}", cli.command));
+        for (positional, options) in [
+            ("iam create-user anna", "iam create-user --user-name anna"),
+            ("iam get-user anna", "iam get-user --user-name anna"),
+            ("iam add-user-to-group anna ops", "iam add-user-to-group --group-name ops --user-name anna"),
+            (
+                "iam put-role-policy app --policy-document {} read",
+                "iam put-role-policy --role-name app --policy-name read --policy-document {}",
+            ),
+            ("iam delete-user-policy anna --policy-name p", "iam delete-user-policy --user-name anna --policy-name p"),
+            ("iam delete-access-key K --user-name anna", "iam delete-access-key --access-key-id K --user-name anna"),
+            ("iam mfa ls anna", "iam mfa list --user-name anna"),
+            ("secret ls prod/", "secret list --name prod/"),
+            ("secretsmanager get-secret-value --secret-id db", "secret get db"),
+        ] {
+            assert_eq!(parsed(positional).unwrap(), parsed(options).unwrap());
+        }
+        for (line, kind) in [
+            ("iam create-user", ErrorKind::MissingRequiredArgument),
+            ("iam add-user-to-group anna", ErrorKind::MissingRequiredArgument),
+            ("iam delete-user anna --user-name bert", ErrorKind::ArgumentConflict),
+            ("iam revoke-sessions anna", ErrorKind::UnknownArgument),
+        ] {
+            assert_eq!(parsed(line).unwrap_err().kind(), kind, "{line}");
         }
     }
 

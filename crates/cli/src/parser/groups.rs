@@ -10,7 +10,7 @@ const GROUPS: [(&str, &[&str]); 5] = [
         "Everyday commands",
         &["secret", "run", "render", "import", "export", "key", "login", "logout", "whoami", "console"],
     ),
-    ("Access control", &["iam", "policy", "sts", "audit"]),
+    ("Access control", &["iam", "policy", "sts", "audit", "alarm"]),
     ("Cluster administration", &["cluster", "operator", "backup", "restore", "account", "rotator", "usage"]),
     ("Running nodes", &["init", "join", "dev", "server", "chaos"]),
     ("Other commands", &["completions"]),
@@ -36,7 +36,8 @@ pub(super) fn template(root: &Command, examples: &str) -> String {
     let header = *STYLES.get_header();
     format!(
         "{{about-with-newline}}\n{{usage-heading}} {{usage}}{examples}\n\n{}{header}Options:{header:#}\n{{options}}\n\n\
-         Run `conclave help <COMMAND>` for the options and examples of a command.",
+         Run `conclave help <COMMAND>` for the options and examples of a command.\n\
+         Exit codes: 0 success, 1 failed, 2 usage error, 3 difference found, 4 not found, 5 sealed, 6 inconclusive.",
         command_list(root)
     )
 }

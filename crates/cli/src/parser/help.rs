@@ -1,10 +1,10 @@
 //! Adds usage examples to the help output, and tab completion for secret and cluster names.
 
 use clap::builder::styling::{AnsiColor, Styles};
-use clap::{Arg, Command, CommandFactory};
+use clap::{Arg, Command};
 use clap_complete::{ArgValueCandidates, ArgValueCompleter};
 
-use super::{Cli, groups};
+use super::{groups, tree};
 use crate::commands::completions::names;
 use crate::connection::HEADING;
 
@@ -55,7 +55,7 @@ const EXAMPLES: &[(&str, &[&str])] = &[
     (
         "secret list",
         &[
-            "conclave secret list --name prod/",
+            "conclave secret list prod/",
             "conclave secret list --long --tag team=payments",
             "conclave secret list --search database --output json",
         ],
@@ -123,11 +123,7 @@ const EXAMPLES: &[(&str, &[&str])] = &[
     ("secret stage", &["conclave secret stage prod/db blue --move-to-version-id 6c155336-210f-43ee-9d2d-57a29a32e31c"]),
     ("secret tag", &["conclave secret tag prod/db team=payments owner=anna"]),
     ("secret untag", &["conclave secret untag prod/db owner"]),
-    (
-        "secret rotate",
-        &["conclave secret rotate prod/db --automatically-after-days 30 \\\n      --rotation-lambda-arn \
-             arn:aws:lambda:us-east-1:123456789012:function:pg"],
-    ),
+    ("secret rotate", &["conclave secret rotate prod/db --rotator pg --automatically-after-days 30"]),
     ("secret rotation", &["conclave secret rotation prod/db", "conclave secret rotation prod/db --retry"]),
     ("secret replicate", &["conclave secret replicate prod/db eu-west-1 us-west-2"]),
     ("secret random-password", &["conclave secret random-password --password-length 20 --exclude-punctuation"]),
@@ -156,20 +152,28 @@ const EXAMPLES: &[(&str, &[&str])] = &[
         "iam bind-certificate",
         &["conclave iam bind-certificate --certificate-uri spiffe://corp/billing --user-name billing"],
     ),
-    ("iam mfa enable", &["conclave iam mfa enable --user-name anna"]),
+    ("iam mfa enable", &["conclave iam mfa enable anna"]),
     (
         "iam oidc-provider create",
         &[
             "conclave iam oidc-provider create --url https://k8s.example.com \\\n      --client-id sts.amazonaws.com --jwks jwks.json",
         ],
     ),
-    ("iam create-user", &["conclave iam create-user --user-name billing"]),
-    ("iam create-access-key", &["conclave iam create-access-key --user-name billing --output json > billing.json"]),
+    ("iam create-user", &["conclave iam create-user billing"]),
+    ("iam create-access-key", &["conclave iam create-access-key billing --output json > billing.json"]),
+    ("iam put-user-policy", &["conclave iam put-user-policy billing read --policy-document file://policy.json"]),
+    ("iam add-user-to-group", &["conclave iam add-user-to-group anna operators"]),
+    ("iam create-login-profile", &["conclave iam create-login-profile anna --password-reset-required"]),
+    ("alarm list", &["conclave alarm list", "conclave alarm list --state ALARM --output json"]),
+    ("alarm subscribe", &["conclave alarm subscribe security security@example.com"]),
     (
-        "iam put-user-policy",
-        &["conclave iam put-user-policy --user-name billing --policy-name read \\\n      --policy-document \
-             file://policy.json"],
+        "alarm put",
+        &[
+            "conclave alarm put denied --metric AccessDenied --topic security",
+            "conclave alarm put overdue --metric RotationOverdue --statistic Maximum --period 300",
+        ],
     ),
+    ("alarm set-state", &["conclave alarm set-state denied ALARM --reason 'delivery test'"]),
     (
         "policy explain",
         &["conclave policy explain --principal billing --action secretsmanager:GetSecretValue --resource prod/db"],
@@ -195,6 +199,7 @@ const EXAMPLES: &[(&str, &[&str])] = &[
             "conclave login --cluster prod --endpoints node-1:7400,node-2:7400 \\\n      --ca client-ca.pem --cert anna.pem \
              --key anna.key",
             "conclave login --cluster prod                       # uses the `aws` access key or the `env` settings",
+            "conclave login --cluster prod --endpoints node-1:7400 --ca client-ca.pem --user anna",
             "conclave login --role-arn arn:aws:iam::123456789012:role/admin \\\n      --mfa-serial \
              arn:aws:iam::123456789012:mfa/anna",
         ],
@@ -300,7 +305,7 @@ const EXAMPLES: &[(&str, &[&str])] = &[
 
 /// Builds the full command definition, with examples and completers.
 pub(crate) fn command() -> Command {
-    let root = decorate(Cli::command().styles(STYLES), "");
+    let root = decorate(tree().styles(STYLES), "");
     let template = groups::template(&root, &examples_section(""));
     root.help_template(template)
 }

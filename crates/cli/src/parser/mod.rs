@@ -4,19 +4,24 @@ pub(crate) mod aliases;
 mod groups;
 pub(crate) mod help;
 pub(crate) mod man;
+mod positionals;
 #[cfg(test)]
 mod reference;
+#[cfg(test)]
+mod released;
+mod synonyms;
 pub(crate) mod values;
 
 use std::path::PathBuf;
 
-use clap::{Parser, Subcommand};
+use clap::{CommandFactory, Parser, Subcommand};
 use clap_complete::Shell;
 use key_service::pkcs11::PKCS11_HELPER;
 use types::rotation::ROTATOR_HELPER;
 use version::VERSION;
 
 use crate::commands::account::args::AccountCommand;
+use crate::commands::alarm::args::AlarmCommand;
 use crate::commands::audit::args::AuditCommand;
 use crate::commands::backup::args::BackupCommand;
 use crate::commands::chaos::ChaosCommand;
@@ -40,6 +45,11 @@ use crate::commands::server::ServerArgs;
 use crate::commands::usage::args::UsageCommand;
 use crate::connection::{Connection, ConnectionOptions, HEADING};
 use crate::output::Output;
+
+/// Builds the command tree, including the synonyms of commands and the positional forms of options.
+fn tree() -> clap::Command {
+    synonyms::add(positionals::add(Cli::command(), ""), "")
+}
 
 /// A replicated secrets store, compatible with the AWS Secrets Manager API.
 #[derive(Debug, Parser)]
@@ -111,6 +121,9 @@ pub(crate) enum Command {
     /// Search and verify the audit trail.
     #[command(subcommand)]
     Audit(AuditCommand),
+    /// Manage alarms and their notifications.
+    #[command(subcommand)]
+    Alarm(Box<AlarmCommand>),
     /// Report usage and cost.
     #[command(subcommand)]
     Usage(UsageCommand),
@@ -128,10 +141,12 @@ pub(crate) enum Command {
     Sts(Box<StsCommand>),
     /// Save a cluster's connection settings or start a session.
     ///
-    /// Subsequent commands use the session. When you start a session, you can authenticate with an MFA code, assume a
-    /// role, or do both.
+    /// Subsequent commands use the session. A session can use an MFA code, a role, or both. With `--user`, it starts from
+    /// your console password, and needs no certificate or access key.
     Login(Box<LoginArgs>),
     /// End the local session; with `--cluster`, also remove that saved cluster.
+    ///
+    /// A session that was started with a password is also revoked on all nodes.
     Logout {
         #[command(flatten)]
         connection: ConnectionOptions,
@@ -175,12 +190,10 @@ pub(crate) enum Command {
 
 #[cfg(test)]
 mod tests {
-    use clap::CommandFactory;
-
     use super::*;
 
     #[test]
     fn cli_definition_is_valid() {
-        Cli::command().debug_assert();
+        tree().debug_assert();
     }
 }

@@ -3,9 +3,9 @@
 use std::fs;
 use std::path::Path;
 
-use clap::{Arg, ArgAction, Command, CommandFactory};
+use clap::{Arg, ArgAction, Command};
 
-use super::{Cli, groups};
+use super::{groups, tree};
 use crate::connection::HEADING;
 
 const PAGE: &str = "deploy/docs/reference/cli.md";
@@ -27,7 +27,7 @@ fn reference_page_is_current() {
 }
 
 fn page() -> String {
-    let mut root = Cli::command().disable_help_subcommand(true);
+    let mut root = tree().disable_help_subcommand(true);
     root.build();
     let groups = groups::grouped(&root);
     let connection = root.find_subcommand("whoami").unwrap().get_arguments();
@@ -65,6 +65,7 @@ fn describe(command: &Command, heading_level: &str, blocks: &mut Vec<String>) {
 
     blocks.push(format!("{heading_level} {}", command.get_bin_name().unwrap()));
     let mut summary = vec![sentence(command.get_about())];
+    summary.extend(Some(labelled("Aliases", command.get_all_aliases().map(str::to_owned))).filter(|it| !it.is_empty()));
     // A command that only groups others has no usage worth showing.
     if !command.is_subcommand_required_set() {
         let usage = command.clone().render_usage().to_string();

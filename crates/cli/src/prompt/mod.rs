@@ -1,5 +1,6 @@
-//! Prompts for passphrases and unseal shares, which are never accepted as command-line arguments.
+//! Prompts for passwords, passphrases and unseal shares, which are never accepted as command-line arguments.
 
+pub(crate) mod password;
 mod shares;
 mod terminal;
 

@@ -3,6 +3,7 @@
 
 pub(crate) mod args;
 pub(crate) mod json;
+mod passwords;
 pub(crate) mod sessions;
 mod tables;
 
@@ -60,6 +61,7 @@ fn print(response: &Value, output: Output) -> anyhow::Result<()> {
 async fn execute(command: IamCommand) -> anyhow::Result<Value> {
     match command {
         IamCommand::Users(command) => users(command).await,
+        IamCommand::Passwords(command) => passwords::run(command).await,
         IamCommand::Groups(command) => groups(command).await,
         IamCommand::Roles(command) => roles(command).await,
         IamCommand::InlinePolicies(command) => inline_policies(command).await,

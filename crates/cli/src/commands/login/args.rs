@@ -3,6 +3,7 @@
 use clap::Args;
 
 use crate::connection::ConnectionOptions;
+use crate::prompt::password::InlinePassword;
 
 /// Save a cluster's connection settings or start a session.
 #[derive(Debug, Args)]
@@ -10,7 +11,15 @@ pub(crate) struct LoginArgs {
     /// Read defaults from this profile, defined in `config.toml` in your Conclave configuration directory.
     #[arg(long, env = "CONCLAVE_PROFILE", value_name = "NAME")]
     pub(crate) profile: Option<String>,
-    /// Role to assume [default: none; keep the certificate's identity].
+    /// Log in as this user with a console password. The password and the MFA code are read from prompts or stdin.
+    #[arg(long, aliases = ["user-name", "username"], value_name = "NAME", conflicts_with_all = ["mfa_serial", "cert", "key"])]
+    pub(crate) user: Option<String>,
+    /// The user's account, by ID or name [default: the cluster's first account].
+    #[arg(long, value_name = "ACCOUNT", requires = "user")]
+    pub(crate) account: Option<String>,
+    #[command(flatten)]
+    pub(crate) refused: InlinePassword,
+    /// Role to assume [default: none; keep your own identity].
     #[arg(long, value_name = "ARN")]
     pub(crate) role_arn: Option<String>,
     /// Role session name.

@@ -2,6 +2,7 @@
 
 pub(crate) mod args;
 pub(crate) mod identity_mismatch;
+mod password;
 pub(crate) mod session;
 
 use std::path::{Path, PathBuf};
@@ -16,7 +17,7 @@ use self::args::LoginArgs;
 use self::session::Session;
 use super::iam::sessions::prompt_mfa_code;
 use super::{block_on, connect, connect_in, warn_certificate_validity, warn_ignored_env};
-use crate::connection::saved_clusters::{self, SavedCluster};
+use crate::connection::saved_clusters::{self, PasswordUser, SavedCluster};
 use crate::connection::{Connection, ConnectionOptions, Environment};
 use crate::output::{Output, note};
 
@@ -46,21 +47,32 @@ struct Config {
 /// With `--cluster`, saves the cluster's connection settings instead. In that case, a session is started only if one is
 /// requested or if the access key comes from the environment, since the secret access key is not saved.
 pub(crate) fn login(args: LoginArgs, output: Output) -> anyhow::Result<()> {
+    args.refused.refuse()?;
     let environment = Environment::from_process();
-    let wanted = SessionOptions::of(&args)?;
+    let mut wanted = SessionOptions::of(&args)?;
+    let has_certificate = args.connection.cert.is_some();
     let Some(name) = args.connection.cluster.clone() else {
         let connection = Connection::find(args.connection, environment);
         warn_ignored_env(&connection);
         warn_certificate_validity(&connection);
+        if wanted.user.is_none() && !has_certificate {
+            wanted.user = previous_user(&connection, environment);
+        }
         let session = start_session(wanted, &connection)?;
         session.save(&connection)?;
         let text = format!("logged in until {}", session.expiration);
         return output.print(&json!({ "Expiration": session.expiration }), |out| writeln!(out, "{text}"));
     };
 
-    let connection = resolve_named_cluster(&name, args.connection, environment)?;
+    if wanted.user.is_none() && !has_certificate && args.connection.endpoints.is_none() {
+        wanted.user = saved_clusters::look_up(&name, environment).map_err(Usage)?.and_then(|saved| saved.user);
+    }
+    let connection = match wanted.user {
+        Some(_) => resolve_for_password(&name, args.connection, environment)?,
+        None => resolve_named_cluster(&name, args.connection, environment)?,
+    };
     warn_certificate_validity(&connection);
-    let cluster = entry(&connection)?;
+    let cluster = entry(&connection, wanted.user.as_ref())?;
     let session = match wanted.is_requested() || cluster.access_key_id.is_some() {
         true => Some(start_session(wanted, &connection)?),
         false => None,
@@ -98,7 +110,7 @@ fn resolve_named_cluster(
     if given.endpoints.is_none() {
         return Ok(Connection::from_saved(name, known, options, environment));
     }
-    let new = entry(&given)?;
+    let new = entry(&given, None)?;
     if !is_by_option && !known.is_same(&new) {
         let text = format!(
             "{name} is already saved as {known}, but the environment specifies {new}. Run `conclave logout \
@@ -110,12 +122,34 @@ fn resolve_named_cluster(
     Ok(given.with_cluster_name(name))
 }
 
+/// Returns the connection to save as `name` for a password login. Only `--endpoints` can move a saved name to another
+/// cluster, so the environment never decides where the password is sent.
+fn resolve_for_password(
+    name: &str,
+    options: ConnectionOptions,
+    environment: Environment<'_>,
+) -> anyhow::Result<Connection> {
+    let connection = match saved_clusters::look_up(name, environment).map_err(Usage)? {
+        Some(known) => Connection::from_saved(name, known, options, environment),
+        None => Connection::from_options(options, environment).with_cluster_name(name),
+    };
+    Ok(connection.without_credentials())
+}
+
+/// Returns the user whose password started the saved session, or who is saved with the cluster.
+fn previous_user(connection: &Connection, environment: Environment<'_>) -> Option<PasswordUser> {
+    let of_session = Session::load(connection).ok().flatten().and_then(|session| session.user.clone());
+    of_session.or_else(|| saved_clusters::find(connection.details.cluster.as_deref()?, environment).ok()?.user)
+}
+
 /// Builds the saved entry for a connection, with absolute paths.
-fn entry(connection: &Connection) -> anyhow::Result<SavedCluster> {
+fn entry(connection: &Connection, user: Option<&PasswordUser>) -> anyhow::Result<SavedCluster> {
     let absolute = |path: &Path| std::path::absolute(path).context("invalid file path");
     let optional = |path: &Option<PathBuf>| path.as_deref().map(absolute).transpose();
     let (endpoints, ca) = connection.endpoints_and_ca()?;
-    connection.caller()?;
+    if user.is_none() {
+        connection.caller()?;
+    }
     let access_key = connection.details.access_key.as_ref();
     let aws_profile = access_key.and_then(|key| key.profile.clone());
     Ok(SavedCluster {
@@ -126,11 +160,13 @@ fn entry(connection: &Connection) -> anyhow::Result<SavedCluster> {
         access_key_id: access_key.filter(|_| aws_profile.is_none()).map(|key| key.id.clone()),
         aws_profile,
         region: connection.region.clone(),
+        user: user.cloned(),
     })
 }
 
 /// Session parameters from the options and the profile.
 struct SessionOptions {
+    user: Option<PasswordUser>,
     role_arn: Option<String>,
     role_session_name: Option<String>,
     external_id: Option<String>,
@@ -143,6 +179,7 @@ impl SessionOptions {
         let profile = args.profile.as_deref().map(profile).transpose()?.unwrap_or_default();
         let either = |given: &Option<String>, kept: Option<String>| given.clone().or(kept);
         Ok(Self {
+            user: args.user.clone().map(|name| PasswordUser { name, account: args.account.clone() }),
             role_arn: either(&args.role_arn, profile.role_arn),
             role_session_name: either(&args.role_session_name, profile.role_session_name),
             external_id: either(&args.external_id, profile.external_id),
@@ -152,17 +189,23 @@ impl SessionOptions {
     }
 
     const fn is_requested(&self) -> bool {
-        self.role_arn.is_some() || self.mfa_serial.is_some() || self.duration_seconds.is_some()
+        self.user.is_some() || self.role_arn.is_some() || self.mfa_serial.is_some() || self.duration_seconds.is_some()
     }
 }
 
 fn start_session(wanted: SessionOptions, connection: &Connection) -> anyhow::Result<Session> {
-    let SessionOptions { role_arn, role_session_name, external_id, mfa_serial: serial_number, duration_seconds } =
-        wanted;
+    let SessionOptions { user, role_arn, role_session_name, external_id, mfa_serial, duration_seconds } = wanted;
+    let base = match (&user, &role_arn) {
+        (Some(user), None) => return password::sign_in(user, duration_seconds, connection),
+        (Some(user), Some(_)) => Some(password::sign_in(user, None, connection)?),
+        (None, _) => None,
+    };
+    // A password login has already asked for the code.
+    let serial_number = mfa_serial.filter(|_| base.is_none());
     let token_code = serial_number.as_ref().map(|serial| prompt_mfa_code(&format!("MFA code for {serial} (hidden): ")));
     let token_code = token_code.transpose()?;
     let started = block_on(async {
-        let sessions = connect_in(None, connection, |builder| builder)?.sessions();
+        let sessions = connect_in(base.as_ref(), connection, |builder| builder)?.sessions();
         let credentials = match role_arn {
             Some(role_arn) => {
                 let request = AssumeRoleRequest {
@@ -183,18 +226,20 @@ fn start_session(wanted: SessionOptions, connection: &Connection) -> anyhow::Res
         };
         credentials.context("the response contains no credentials")
     })?;
-    Session::from_credentials(&started)
+    Ok(Session::from_credentials(&started)?.started_by(user.as_ref()))
 }
 
-/// Deletes the saved session and, if `--cluster` is given, the saved cluster. Copies of the session's credentials
-/// remain valid until they expire or `conclave iam revoke-sessions` revokes them.
+/// Deletes the saved session and, if `--cluster` is given, the saved cluster. Unless the session was started with a
+/// password, copies of it remain valid until they expire or `conclave iam revoke-sessions` revokes them.
 pub(crate) fn logout(options: ConnectionOptions, output: Output) -> anyhow::Result<()> {
     let environment = Environment::from_process();
     let named = options.cluster.clone();
     if let Some(name) = &named {
         saved_clusters::find(name, environment).map_err(Usage)?;
     }
-    let had_session = session::delete_session(&Connection::find(options, environment))?;
+    let connection = Connection::find(options, environment);
+    password::sign_out(&connection);
+    let had_session = session::delete_session(&connection)?;
     let forgotten = match &named {
         Some(name) => saved_clusters::delete_cluster(name, environment)?,
         None => false,
@@ -273,7 +318,8 @@ mod tests {
                 key: Some("key".into()),
                 ..ConnectionOptions::default()
             };
-            let first = entry(&resolve_named_cluster("prod", options(Some("prod:1")), environment).unwrap()).unwrap();
+            let first =
+                entry(&resolve_named_cluster("prod", options(Some("prod:1")), environment).unwrap(), None).unwrap();
             assert!(first.ca.is_absolute() && first.access_key_id.is_none());
             saved_clusters::save_cluster("prod", &first, environment).unwrap();
 

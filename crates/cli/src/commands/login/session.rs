@@ -2,7 +2,8 @@
 //!
 //! Each session is saved in a file with mode 0600, keyed by the cluster's CA and the certificate or access key that
 //! started it. In this CLI, a session started with one certificate cannot be used with another. The AWS API, however,
-//! accepts the session credentials on their own.
+//! accepts the session credentials on their own. A password session is saved under the credential that it stands in
+//! for, if there is one.
 
 use std::fs;
 use std::io::ErrorKind;
@@ -17,7 +18,8 @@ use sha2::{Digest, Sha256};
 use types::report::Usage;
 use zeroize::{Zeroize, Zeroizing};
 
-use crate::connection::{Connection, Environment, saved_clusters};
+use crate::connection::saved_clusters::{self, PasswordUser};
+use crate::connection::{Connection, Environment};
 use crate::output::format::date;
 
 /// The session file, in the format that the AWS CLI expects from a `credential_process`.
@@ -29,6 +31,9 @@ pub(crate) struct Session {
     pub(crate) secret_access_key: String,
     pub(crate) session_token: String,
     pub(crate) expiration: String,
+    /// The user whose password started the session.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) user: Option<PasswordUser>,
 }
 
 impl Drop for Session {
@@ -48,7 +53,13 @@ impl Session {
             secret_access_key: credentials.secret_access_key.clone(),
             session_token: credentials.session_token.clone(),
             expiration: date(expiration),
+            user: None,
         })
+    }
+
+    pub(super) fn started_by(mut self, user: Option<&PasswordUser>) -> Self {
+        self.user = user.cloned();
+        self
     }
 
     /// Returns the current login session, if there is one.
@@ -111,8 +122,7 @@ fn read(path: &Path) -> anyhow::Result<Option<Session>> {
         .with_context(|| format!("{} is not a valid session file: run `conclave logout` to remove it", path.display()))
 }
 
-/// Returns the session file for this caller and cluster, or `None` if there is no configuration directory or no
-/// credentials.
+/// Returns the session file for this caller and cluster, or `None` if there is no configuration directory or no CA.
 fn session_path(connection: &Connection) -> Option<PathBuf> {
     let directory = saved_clusters::directory(Environment::from_process())?;
     let mut digest = Sha256::new();
@@ -120,7 +130,10 @@ fn session_path(connection: &Connection) -> Option<PathBuf> {
     match (&connection.cert, &connection.details.access_key) {
         (Some(cert), _) => digest.update(fs::read(cert).ok()?),
         (None, Some(access_key)) => digest.update(&access_key.id),
-        (None, None) => return None,
+        // Several saved clusters can share a CA, each with its own user.
+        (None, None) => {
+            digest.update(format!("password {}", connection.details.cluster.as_deref().unwrap_or_default()))
+        }
     }
     let name = hex::encode(digest.finalize());
     Some(directory.join("sessions").join(format!("{}.json", &name[..32])))

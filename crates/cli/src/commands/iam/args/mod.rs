@@ -4,6 +4,7 @@ mod policies;
 
 use clap::Subcommand;
 
+use super::passwords::PasswordCommand;
 use super::sessions::args::{MfaCommand, OidcProviderCommand, RevokeArgs};
 use crate::connection::Connection;
 
@@ -13,6 +14,8 @@ pub(crate) use self::policies::{AttachmentCommand, InlinePolicyCommand, ManagedP
 pub(crate) enum IamCommand {
     #[command(flatten)]
     Users(UserCommand),
+    #[command(flatten)]
+    Passwords(PasswordCommand),
     #[command(flatten)]
     Groups(GroupCommand),
     #[command(flatten)]

@@ -1,0 +1,205 @@
+//! `conclave alarm`: everyday work with CloudWatch alarms. Composite alarms and metric filters are created with the AWS
+//! tools.
+
+pub(crate) mod args;
+mod json;
+mod topics;
+
+use client::alarms::{
+    DeleteAlarmsRequest, DescribeAlarmHistoryRequest, DescribeAlarmsRequest, Dimension, DisableAlarmActionsRequest,
+    EnableAlarmActionsRequest, PutMetricAlarmRequest, SetAlarmStateRequest,
+};
+use client::{Client, ErrorCode, Refusal};
+use serde_json::{Value, json};
+
+use self::args::{AlarmCommand, PutArgs};
+use super::{block_on, connect};
+use crate::output::{Output, Table, stdio};
+use crate::parser::values::parse_key_value;
+
+const ALARM_TYPES: [&str; 2] = ["MetricAlarm", "CompositeAlarm"];
+
+pub(crate) fn run(command: AlarmCommand, output: Output) -> anyhow::Result<()> {
+    block_on(Box::pin(execute(command, output)))
+}
+
+async fn execute(command: AlarmCommand, output: Output) -> anyhow::Result<()> {
+    let done = |name: &str, how: &str| output.print_done(&json!({}), &format!("{name}: {how}"), "");
+    match command {
+        AlarmCommand::List { prefix, state, connection } => {
+            let state_value = state.map(|state| state.aws_name().to_owned());
+            let request = DescribeAlarmsRequest { alarm_name_prefix: prefix, state_value, ..Default::default() };
+            list(&connect(&connection)?, request, output).await
+        }
+        AlarmCommand::Describe { alarm_name, connection } => {
+            let alarm = find(&connect(&connection)?, &alarm_name).await?;
+            let fields = alarm.as_object().into_iter().flatten().map(|(name, value)| [name.clone(), text(value)]);
+            output.print(&alarm, |out| Table::new([""; 2]).with(fields).write_rows(out))
+        }
+        AlarmCommand::Put(args) => {
+            let name = args.alarm_name.clone();
+            put(*args).await?;
+            done(&name, "saved")
+        }
+        AlarmCommand::Delete { alarm_name, connection } => {
+            let client = connect(&connection)?;
+            client
+                .alarms()
+                .delete_alarms(DeleteAlarmsRequest { alarm_names: existing(&client, &alarm_name).await? })
+                .await?;
+            done(&alarm_name, "deleted")
+        }
+        AlarmCommand::History { alarm_name, connection } => history(&connect(&connection)?, alarm_name, output).await,
+        AlarmCommand::SetState { alarm_name, state, reason, connection } => {
+            let request = SetAlarmStateRequest {
+                alarm_name: alarm_name.clone(),
+                state_value: state.aws_name().to_owned(),
+                state_reason: Some(reason),
+                state_reason_data: None,
+            };
+            connect(&connection)?.alarms().set_alarm_state(request).await?;
+            done(&alarm_name, state.aws_name())
+        }
+        AlarmCommand::Mute { alarm_name, connection } => {
+            let client = connect(&connection)?;
+            let request = DisableAlarmActionsRequest { alarm_names: existing(&client, &alarm_name).await? };
+            client.alarms().disable_alarm_actions(request).await?;
+            done(&alarm_name, "muted")
+        }
+        AlarmCommand::Unmute { alarm_name, connection } => {
+            let client = connect(&connection)?;
+            let request = EnableAlarmActionsRequest { alarm_names: existing(&client, &alarm_name).await? };
+            client.alarms().enable_alarm_actions(request).await?;
+            done(&alarm_name, "unmuted")
+        }
+        AlarmCommand::Subscribe { topic, endpoint, connection } => {
+            topics::subscribe(&connect(&connection)?, topic, endpoint, output).await
+        }
+        AlarmCommand::Subscriptions { connection } => topics::list(&connect(&connection)?, output).await,
+        AlarmCommand::Unsubscribe { subscription_arn, connection } => {
+            topics::unsubscribe(&connect(&connection)?, subscription_arn, output).await
+        }
+    }
+}
+
+async fn list(client: &Client, request: DescribeAlarmsRequest, output: Output) -> anyhow::Result<()> {
+    let [metric, composite] = describe(client, request).await?;
+    let mut all = [metric.as_slice(), composite.as_slice()].concat();
+    all.sort_by_key(|alarm| text(&alarm["AlarmName"]));
+    let columns = [
+        ("NAME", "AlarmName"),
+        ("STATE", "StateValue"),
+        ("UPDATED", "StateUpdatedTimestamp"),
+        ("NOTIFIES", "ActionsEnabled"),
+    ];
+    print_list(&json!({ "MetricAlarms": metric, "CompositeAlarms": composite }), &all, columns, output)
+}
+
+/// Returns all matching metric alarms and composite alarms.
+async fn describe(client: &Client, mut request: DescribeAlarmsRequest) -> Result<[Vec<Value>; 2], client::Error> {
+    request.alarm_types = ALARM_TYPES.map(str::to_owned).to_vec();
+    let (mut metric, mut composite) = (Vec::new(), Vec::new());
+    loop {
+        let page = client.alarms().describe_alarms(request.clone()).await?;
+        metric.extend(page.metric_alarms.iter().map(json::metric_alarm));
+        composite.extend(page.composite_alarms.iter().map(json::composite_alarm));
+        request.next_token = page.next_token;
+        if request.next_token.is_none() {
+            return Ok([metric, composite]);
+        }
+    }
+}
+
+async fn find(client: &Client, name: &str) -> Result<Value, client::Error> {
+    let request = DescribeAlarmsRequest { alarm_names: vec![name.to_owned()], ..Default::default() };
+    describe(client, request).await?.into_iter().flatten().next().ok_or_else(|| {
+        let (code, message) =
+            (ErrorCode::ResourceNotFound, format!("there is no alarm {name}; see `conclave alarm list`"));
+        client::Error::Refused(Refusal {
+            code: Some(code),
+            reason: code.aws_name().to_owned(),
+            message,
+            request_id: None,
+        })
+    })
+}
+
+/// Checks that an alarm exists, if the caller may, because the operations on lists of alarms ignore unknown names.
+async fn existing(client: &Client, name: &str) -> Result<Vec<String>, client::Error> {
+    match find(client, name).await {
+        Err(error) if error.code() != Some(ErrorCode::AccessDenied) => Err(error),
+        _ => Ok(vec![name.to_owned()]),
+    }
+}
+
+async fn put(args: PutArgs) -> anyhow::Result<()> {
+    let dimension = |text: &String| {
+        parse_key_value(text).map(|(name, value)| Dimension { name: name.to_owned(), value: value.to_owned() })
+    };
+    let dimensions = args.dimensions.iter().map(dimension).collect::<anyhow::Result<_>>()?;
+    let client = connect(&args.connection)?;
+    let mut alarm_actions = Vec::new();
+    for topic in args.topics {
+        alarm_actions.push(topics::resolve(&client, topic).await?);
+    }
+    let is_percentile = args.statistic.starts_with('p');
+    let request = PutMetricAlarmRequest {
+        alarm_name: args.alarm_name,
+        alarm_description: args.description,
+        ok_actions: if args.notify_ok { alarm_actions.clone() } else { Vec::new() },
+        alarm_actions,
+        namespace: Some(args.namespace),
+        metric_name: Some(args.metric),
+        dimensions,
+        extended_statistic: is_percentile.then(|| args.statistic.clone()),
+        statistic: (!is_percentile).then_some(args.statistic),
+        period: Some(args.period),
+        evaluation_periods: Some(args.evaluation_periods),
+        datapoints_to_alarm: args.datapoints_to_alarm,
+        threshold: Some(args.threshold),
+        comparison_operator: Some(args.comparison.aws_name().to_owned()),
+        treat_missing_data: Some(args.treat_missing_data),
+        ..Default::default()
+    };
+    client.alarms().put_metric_alarm(request).await?;
+    Ok(())
+}
+
+async fn history(client: &Client, alarm_name: Option<String>, output: Output) -> anyhow::Result<()> {
+    let alarm_types = ALARM_TYPES.map(str::to_owned).to_vec();
+    let mut request = DescribeAlarmHistoryRequest { alarm_name, alarm_types, ..Default::default() };
+    let mut items = Vec::new();
+    loop {
+        let page = client.alarms().describe_alarm_history(request.clone()).await?;
+        items.extend(page.alarm_history_items.iter().map(json::history_item));
+        request.next_token = page.next_token;
+        if request.next_token.is_none() {
+            break;
+        }
+    }
+    // A deleted alarm still has a history, but a misspelled name has none.
+    if let Some(name) = request.alarm_name.filter(|_| items.is_empty()) {
+        existing(client, &name).await?;
+    }
+    let columns = [("TIME", "Timestamp"), ("ALARM", "AlarmName"), ("EVENT", "HistorySummary")];
+    print_list(&json!({ "AlarmHistoryItems": items }), &items, columns, output)
+}
+
+/// Prints `response`, or some fields of `items`. Each column is a heading and a field name.
+fn print_list<const N: usize>(
+    response: &Value,
+    items: &[Value],
+    columns: [(&str, &str); N],
+    output: Output,
+) -> anyhow::Result<()> {
+    let row = |item: &Value| columns.map(|(_, field)| text(&item[field]));
+    output.print_table(
+        response,
+        || Table::new(columns.map(|(heading, _)| heading)).with(items.iter().map(row)),
+        |out| items.iter().try_for_each(|item| stdio::write_fields(out, &row(item))),
+    )
+}
+
+fn text(value: &Value) -> String {
+    value.as_str().map_or_else(|| value.to_string(), str::to_owned)
+}
