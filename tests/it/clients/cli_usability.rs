@@ -93,6 +93,25 @@ fn errors_have_suggestions_and_distinct_codes() {
     assert!(versions.starts_with("VERSION ") && versions.lines().count() == 2, "{versions}");
     assert_eq!(run(&["secret", "list"]).stdout, "prod/db\n");
 
+    assert_eq!(run(&["secret", "ls", "prod/"]).stdout + &run(&["secrets", "list", "dev/"]).stdout, "prod/db\n");
+    assert!(run(&["secret", "history", "prod/db", "-o", "table"]).stdout.starts_with("VERSION "));
+    let put = cluster.conclave(["secret", "put", "prod/db", "-o", "table"]).stdin("two").run().unwrap();
+    assert!(put.stdout.contains("saved as version 2 ("), "{put:?}");
+    assert_eq!(run(&["secret", "get", "prod/db", "--version", "9"]).code, NOT_FOUND);
+    // Release 0.2.0 already had these two.
+    assert_eq!(run(&["secret", "diff", "prod/db", "1", "9"]).code, REFUSED);
+    assert_eq!(run(&["secret", "rollback", "prod/db", "--to", "9"]).code, REFUSED);
+
+    assert_eq!(run(&["secret", "rm", "prod/typo"]).code, NOT_FOUND);
+    for format in ["text", "table"] {
+        let nothing = run(&["secret", "rm", "prod/typo", "--force", "-o", format]);
+        assert!(nothing.code == OK && format!("{nothing:?}").contains("no such secret"), "{nothing:?}");
+    }
+    run(&["secret", "create", "old", "--no-value"]).success().unwrap();
+    for existed in [true, false] {
+        assert_eq!(run(&["secret", "rm", "old", "--force", "-o", "json"]).json().unwrap()["Existed"], existed);
+    }
+
     assert_eq!(run(&["secret", "delete", "prod/db"]).code, OK);
     let deleted = run(&["secret", "get", "prod/db"]);
     assert!(deleted.code == REFUSED && deleted.stderr.contains("`conclave secret restore prod/db`"), "{deleted:?}");

@@ -3,6 +3,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use client::{PutSecretValue, SecretValue};
 use testkit::{Canary, Cluster, Program};
 
 use super::run::{conclave, write};
@@ -61,8 +62,7 @@ fn edit_overwrites_nothing_and_loses_nothing() {
     assert_eq!(stdout(&cluster, "secret get db"), r#"{"a":"fixed"}"#);
 
     write(&cluster, "rotator create pg --builtin postgres --allow-host db.invalid --allow-user app", "");
-    let rotator = "--rotation-lambda-arn arn:aws:lambda:us-east-1:123456789012:function:pg";
-    write(&cluster, &format!("secret rotate db {rotator} --automatically-after-days 30 --no-rotate-immediately"), "");
+    write(&cluster, "secret rotate db --rotator pg --automatically-after-days 30 --no-rotate-immediately", "");
     for line in ["secret edit db", "secret set db a", "secret copy db db --overwrite"] {
         let refused = conclave(&cluster, line).stdin("x").run().unwrap();
         assert!(refused.code == Some(1) && refused.stderr.contains("rotation enabled"), "{refused:?}");
@@ -80,7 +80,10 @@ fn vim_leaves_no_plaintext() {
     for (keys, code) in [("yyAx\x1b:wq\n", 0), ("yyAy\x1b:w\n:preserve\n:call system('kill -9 ' . getpid())\n", 1)] {
         fs::write(cluster.dir().join("keys"), keys).unwrap();
         let vim = conclave(&cluster, "secret edit db --yes").envs([("EDITOR", "vim -s keys")]);
-        assert_eq!(Terminal::start(&vim.envs([("HOME", home.path())])).wait_for_exit().0, Some(code));
+        assert_eq!(
+            Terminal::start(&vim.envs([("HOME", home.path()), ("TMPDIR", home.path())])).wait_for_exit().0,
+            Some(code)
+        );
         assert_eq!(stdout(&cluster, "secret get db"), format!("{value}x"));
         let roots = [home.path(), cluster.dir(), Path::new("/dev/shm")];
         let scan = Canary::new([("value", &value)]).unwrap().scan(roots).unwrap();
@@ -138,4 +141,23 @@ fn stage_accepts_a_label_as_long_as_an_id() {
     write(&cluster, &format!("secret stage db {label} --to 1"), "");
     write(&cluster, &format!("secret stage db blue --to {label}"), "");
     assert_eq!(stdout(&cluster, "secret get db --version blue"), "one");
+}
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn rollback_and_diff_reach_all_of_a_hundred_versions() {
+    let cluster = Cluster::start(1).unwrap();
+    let (client, value) = (cluster.client().unwrap(), |number: u32| format!(r#"{{"n":"v{number}"}}"#));
+    write(&cluster, "secret create db", &value(1));
+    for number in 2..=100 {
+        client.put_secret_value(PutSecretValue::new("db", SecretValue::string(value(number)))).await.unwrap();
+    }
+    // At a scale of 25, this visits every version.
+    for number in (0..100).map(|round| round * 37 % 100 + 1).take(testkit::scaled(4)) {
+        let diff = stdout(&cluster, &format!("secret diff db {number} 100 --reveal"));
+        assert!(number == 100 || diff.contains(&format!(r#""v{number}" -> "v100""#)), "{diff}");
+        write(&cluster, &format!("secret rollback db --to {number}"), "");
+        assert_eq!(stdout(&cluster, "secret get db"), value(number));
+    }
+    assert_eq!(stdout(&cluster, "secret history db").lines().count(), 100);
 }

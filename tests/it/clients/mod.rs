@@ -1,5 +1,6 @@
 //! Conclave's own clients, and unmodified third-party tools.
 
+mod alarm;
 mod ansible;
 mod cli_contract;
 mod cli_usability;
@@ -10,6 +11,7 @@ mod failover;
 mod interop;
 mod kms_tools;
 mod kubernetes;
+mod login;
 mod run;
 mod terraform;
 mod watch;

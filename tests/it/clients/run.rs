@@ -4,6 +4,7 @@ use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::process::Child;
+use std::time::Instant;
 
 use rustix::process::Signal;
 use serde_json::json;
@@ -130,7 +131,11 @@ fn run_becomes_the_program_or_starts_nothing() {
     assert_eq!((pids[0], service.terminate()), (service.child.id(), Some(7)));
     signal(pids[1], Signal::KILL);
 
+    fs::write(cluster.dir().join("detached"), "A=1\nB=conclave://app/db #password\n").unwrap();
+    fs::write(cluster.dir().join("mistyped"), "A=Conclave:/app/db\n").unwrap();
     for (options, message) in [
+        ("--env-file detached", "line 2 has a # after a reference"),
+        ("--env-file mistyped", "mistyped:1: a reference must start"),
         ("--secret other", "LD_PRELOAD (from other#LD_PRELOAD), PATH"),
         ("--secret app/db --secret app/nope", "app/nope"),
         ("--env P=app/db#pasword", "no key \"pasword\""),
@@ -174,6 +179,56 @@ fn on_change_follows_secrets_through_an_outage() {
     polling.child.kill().unwrap();
     until("the program to die with its supervisor", WAIT_TIMEOUT, || Ok((!is_alive(polled[0])).then_some(()))).unwrap();
     signal(polled[1], Signal::KILL);
+}
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn on_change_survives_the_loss_of_its_node() {
+    let cluster = Cluster::start(3).unwrap();
+    write(&cluster, "secret create app/db", r#"{"password":"value0"}"#);
+    let service = Background::service(&cluster, "service", "--secret app/db --on-change restart", &[]);
+    wait_for_line(&service.log, "value0");
+    // The watch starts on a random node. Each node is killed once, and so is the leader.
+    for id in 1..=3 {
+        cluster.kill_9(&[id]).unwrap();
+        let (value, token) = (format!("value{id}"), id.to_string().repeat(32));
+        let put = conclave(&cluster, &format!("secret put app/db --client-request-token {token}"));
+        let put = put.stdin(json!({ "password": value }).to_string());
+        until("a write after the failure", WAIT_TIMEOUT, || Ok(put.run()?.success().ok())).unwrap();
+        wait_for_line(&service.log, &value);
+        cluster.restart(id).unwrap();
+        cluster.settled().await.unwrap();
+    }
+    // Only changes restart the program; failovers do not.
+    assert_eq!(fs::read_to_string(&service.log).unwrap().lines().count(), 4);
+}
+
+#[ignore = "a measurement for release builds; see tests/README.md"]
+#[test]
+fn run_overhead_with_ten_secrets() {
+    const ROUNDS: usize = 200;
+    let cluster = Cluster::start(3).unwrap();
+    let mut line = "run".to_owned();
+    for number in 0..10 {
+        write(&cluster, &format!("secret create app/{number}"), "correct horse");
+        line += &format!(" --env V{number}=app/{number}");
+    }
+    let measure = |program: Program| {
+        let time = |_| {
+            let start = Instant::now();
+            assert!(program.command().status().unwrap().success());
+            start.elapsed()
+        };
+        let mut times: Vec<_> = (0..ROUNDS).map(time).collect();
+        times.sort_unstable();
+        (times[ROUNDS / 2], times[ROUNDS * 95 / 100])
+    };
+    let (direct, _) = measure(cluster.program("true"));
+    let (median, p95) = measure(conclave(&cluster, &format!("{line} -- true")));
+    let [median, p95] = [median, p95].map(|time| time.saturating_sub(direct));
+    println!(
+        "`run` with ten secrets adds {median:.1?} (median) and {p95:.1?} (p95), over {ROUNDS} runs on three nodes"
+    );
 }
 
 fn wait_for_warning(service: &Background) {
@@ -220,5 +275,11 @@ fn render_and_export_write_everything_or_nothing() {
     write(&cluster, "export app/ --format shell --out out", "");
     assert_sourced();
     assert_eq!(conclave(&cluster, "export other").run().unwrap().json().unwrap(), json!({ "other": "hunter2" }));
+    for options in ["--format shell -o json", "--upper"] {
+        let exported = conclave(&cluster, &format!("export app/db {options} --env-prefix X_")).run().unwrap();
+        assert!(!exported.stdout.contains(['$', '`']), "{exported:?}");
+        let name = if options == "--upper" { "X_PASSWORD" } else { "X_password" };
+        assert_eq!(exported.json().unwrap(), json!({ name: AWKWARD }));
+    }
     assert_eq!(Terminal::start(&conclave(&cluster, "export other")).wait_for_exit().0, Some(2));
 }

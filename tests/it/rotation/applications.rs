@@ -183,3 +183,20 @@ async fn services_survive_rotation_failover_and_renewal() {
     stage.rotate().await;
     stage.services.into_iter().for_each(Service::stop);
 }
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn refused_rollback_keeps_the_password_working() {
+    let (cluster, dir) = (Cluster::start_with(1, &[RETRIES]).unwrap(), TempDir::new().unwrap());
+    let fixture = start_fixture(&cluster, dir.path()).await;
+    let run = |line: &str| cluster.conclave(line.split(' ')).run().unwrap();
+    let started = run("secret rotate app --rotator db --automatically-after-days 30 --output json").json().unwrap();
+    wait_for_rotation(&fixture.client, APP, started["VersionId"].as_str().unwrap()).await;
+
+    let refused = run("secret rollback app --to 1");
+    assert!(refused.code == Some(1) && refused.stderr.contains("has rotation enabled"), "{refused:?}");
+    let password = run("run --secret app -- printenv password").success().unwrap();
+    for (password, is_valid) in [(password.trim_end_matches('\n'), true), ("the first", false)] {
+        assert_eq!(fixture.server.accepts_login(&fixture.server.secret(APP, password)).await.unwrap(), is_valid);
+    }
+}

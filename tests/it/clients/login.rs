@@ -1,0 +1,128 @@
+//! Tests the commands for console passwords, and `conclave login` with a password and an MFA code.
+
+use std::io::Write;
+
+use client::sessions::{CreateVirtualMfaDeviceRequest, EnableMfaDeviceRequest};
+use serde_json::json;
+use testkit::{Canary, Cluster, ProcessOutput, Program};
+
+use super::run::{conclave, write};
+use crate::support::mfa::{Device, base32};
+use crate::support::terminal::Terminal;
+
+const CREDENTIALS: [&str; 4] = ["CONCLAVE_CERT", "CONCLAVE_KEY", "AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"];
+
+/// Returns a command for a shell that knows the cluster's address and CA, but has no credentials.
+fn bare(cluster: &Cluster, line: &str) -> Program {
+    conclave(cluster, line).envs(CREDENTIALS.map(|name| (name, "")))
+}
+
+fn run(cluster: &Cluster, line: &str, input: &str) -> ProcessOutput {
+    bare(cluster, line).stdin(input).run().unwrap()
+}
+
+fn create_anna(cluster: &Cluster, options: &str, password: &str) {
+    let policy = json!({"Version": "2012-10-17", "Statement": {"Effect": "Allow", "Action": "*", "Resource": "*"}});
+    write(cluster, "iam create-user anna", "");
+    write(cluster, &format!("iam put-user-policy anna all --policy-document {policy}"), "");
+    write(cluster, &format!("iam create-login-profile anna{options}"), password);
+}
+
+async fn enable_mfa(cluster: &Cluster) -> Device {
+    let devices = cluster.client().unwrap().mfa_devices();
+    let request = CreateVirtualMfaDeviceRequest { virtual_mfa_device_name: "anna".to_owned(), ..Default::default() };
+    let created = devices.create_virtual_mfa_device(request).await.unwrap();
+    let device = Device { serial: created.serial_number.clone(), seed: base32(created.base32_string_seed.as_bytes()) };
+    let step = Device::step();
+    let request = EnableMfaDeviceRequest {
+        user_name: "anna".to_owned(),
+        serial_number: device.serial.clone(),
+        authentication_code1: device.code_at(step - 1),
+        authentication_code2: device.code_at(step),
+    };
+    devices.enable_mfa_device(request).await.unwrap();
+    device
+}
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[test]
+fn password_is_managed_and_used_without_being_stored() {
+    let (cluster, home) = (Cluster::start(1).unwrap(), tempfile::tempdir().unwrap());
+    let [first, second, third] = [(); 3].map(|()| uuid::Uuid::new_v4().to_string());
+    create_anna(&cluster, " --password-reset-required", &first);
+    for line in ["iam update-login-profile anna", "iam change-password", "login --user anna"] {
+        let refused = conclave(&cluster, &format!("{line} --password hunter2")).run().unwrap();
+        assert!(refused.code == Some(2) && !refused.stderr.contains("hunter2"), "{refused:?}");
+    }
+    assert_eq!(run(&cluster, "login --user anna", "wrong password").code, Some(1));
+    assert_eq!(run(&cluster, "whoami", "").code, Some(2));
+
+    let mut terminal = Terminal::start(&bare(&cluster, "login --user anna"));
+    for (prompt, reply) in [("Password for anna", &first), ("New password", &second), ("Repeated password", &second)] {
+        terminal.wait_for_text(prompt);
+        terminal.type_text(&format!("{reply}\n"));
+    }
+    assert_eq!(terminal.wait_for_exit().0, Some(0));
+    assert!(run(&cluster, "whoami", "").stdout.contains("user/anna until"));
+    run(&cluster, "iam change-password", &format!("{second}\r\n{third}\r\n")).success().unwrap();
+    assert!(run(&cluster, "whoami", "").stderr.contains("the login session was revoked"));
+    run(&cluster, "logout", "").success().unwrap();
+
+    // A saved cluster remembers its user, even in a shell that has root's certificate.
+    let saved = |line: &str, input: &str| {
+        conclave(&cluster, &format!("{line} --cluster prod")).envs([("HOME", home.path())]).stdin(input).run().unwrap()
+    };
+    for line in ["login --user anna", "login"] {
+        assert!(saved(line, &third).success().unwrap().contains("user/anna"));
+    }
+    assert!(saved("whoami", "").stdout.contains("user/anna"));
+    let session = std::fs::read_dir(home.path().join(".config/conclave/sessions")).unwrap().next().unwrap().unwrap();
+    let session: serde_json::Value = serde_json::from_slice(&std::fs::read(session.path()).unwrap()).unwrap();
+    let copy = [
+        ("AWS_ACCESS_KEY_ID", "AccessKeyId"),
+        ("AWS_SECRET_ACCESS_KEY", "SecretAccessKey"),
+        ("AWS_SESSION_TOKEN", "SessionToken"),
+    ];
+    let copy = bare(&cluster, "whoami").envs(copy.map(|(name, field)| (name, session[field].as_str().unwrap())));
+    copy.run().unwrap().success().unwrap();
+
+    let mut screen = tempfile::NamedTempFile::new_in(home.path()).unwrap();
+    write!(screen, "{}{}", terminal.screen(), conclave(&cluster, "audit lookup -o json").run().unwrap().stdout)
+        .unwrap();
+    let canary = Canary::new([("first", &first), ("second", &second), ("third", &third)]).unwrap();
+    let scan = canary.scan([home.path(), cluster.dir()]).unwrap();
+    assert!(scan.findings.is_empty(), "{:?}", scan.findings);
+
+    saved("logout", "").success().unwrap();
+    assert_eq!(copy.run().unwrap().code, Some(1));
+
+    write(&cluster, "iam delete-user-policy anna all", "");
+    assert!(conclave(&cluster, "iam delete-user anna").run().unwrap().stderr.contains("iam delete-login-profile"));
+    write(&cluster, "iam delete-login-profile anna", "");
+    assert_eq!(conclave(&cluster, "iam get-login-profile anna").run().unwrap().code, Some(4));
+    write(&cluster, "iam delete-user anna", "");
+}
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn mfa_code_is_required_works_once_and_carries_over_to_a_role() {
+    let cluster = Cluster::start(1).unwrap();
+    create_anna(&cluster, "", "correct horse");
+    let trust = json!({"Version": "2012-10-17", "Statement": {
+        "Effect": "Allow", "Action": "sts:AssumeRole", "Principal": {"AWS": "123456789012"},
+        "Condition": {"Bool": {"aws:MultiFactorAuthPresent": "true"}},
+    }});
+    write(&cluster, &format!("iam create-role admin --assume-role-policy-document {trust}"), "");
+    let login = "login --user anna --role-arn arn:aws:iam::123456789012:role/admin";
+    assert!(run(&cluster, login, "correct horse").stderr.contains("AccessDenied"));
+
+    let device = enable_mfa(&cluster).await;
+    assert!(run(&cluster, login, "correct horse").stderr.contains("no MFA code"));
+    let input = format!("correct horse\n{}\n", device.code());
+    run(&cluster, login, &input).success().unwrap();
+    assert!(run(&cluster, login, &input).stderr.contains("already used"));
+    assert!(run(&cluster, "whoami", "").stdout.contains("assumed-role/admin"));
+
+    write(&cluster, &format!("iam mfa disable {} --user-name anna", device.serial), "");
+    assert_eq!(run(&cluster, "whoami", "").code, Some(1));
+}
