@@ -1,8 +1,12 @@
 //! The [`Trail`] trait, through which the service adds and searches audit records.
 
 pub(crate) mod before_rejoin;
+mod maintenance;
 pub(crate) mod memory;
 pub(crate) mod node;
+mod open;
+mod read;
+mod shared;
 
 use std::collections::BTreeMap;
 use std::fmt;

@@ -1,0 +1,151 @@
+//! The maintenance thread: reopens an unavailable trail, processes witness notes, archives the log and applies
+//! retention.
+
+use std::io;
+use std::sync::PoisonError;
+use std::sync::atomic::Ordering;
+use std::time::{Duration, Instant};
+
+use storage::log::LogStore;
+use types::{AccountId, Timestamp};
+
+use crate::record::{Record, Value};
+use crate::retention::enforce::{Report, Round};
+use crate::retention::fair_share::Owner;
+use crate::store::catalog::Index;
+use crate::store::files::{Archived, Store, sync};
+use crate::trail::shared::{TrailCore, error_line};
+
+/// Nice value increment for the maintenance thread.
+const NICE: i32 = 10;
+/// Interval between maintenance passes.
+pub(super) const MAINTENANCE_INTERVAL: Duration = Duration::from_secs(1);
+/// When the log is archived, the newest 1/N of its entries stay in it.
+const LOG_KEEP_DIVISOR: u64 = 4;
+
+impl TrailCore {
+    /// Runs maintenance passes until the trail is closed.
+    pub(super) fn run_maintenance(&self) {
+        // Serving requests takes priority over archiving.
+        if let Err(error) = rustix::process::nice(NICE) {
+            tracing::debug!(%error, "cannot lower the priority of the audit maintenance thread");
+        }
+        let mut is_closing = self.is_closing.lock().unwrap_or_else(PoisonError::into_inner);
+        while !*is_closing {
+            (is_closing, _) =
+                self.closing.wait_timeout(is_closing, MAINTENANCE_INTERVAL).unwrap_or_else(PoisonError::into_inner);
+            if !*is_closing {
+                drop(is_closing);
+                self.maintain();
+                is_closing = self.is_closing.lock().unwrap_or_else(PoisonError::into_inner);
+            }
+        }
+    }
+
+    fn maintain(&self) {
+        if self.committer.unavailable().is_some() {
+            self.try_open();
+            return;
+        }
+        let rejected = self.committer.take_rejected();
+        if rejected > 0 {
+            self.record_gap(rejected);
+        }
+        let Some(store) = self.store() else { return };
+        if let Err(error) = store.terms.renew() {
+            tracing::warn!(
+                error = &error as &dyn std::error::Error,
+                "cannot rewrap the audit trail keys under the active barrier term"
+            );
+        }
+        self.process_notes(&store, Instant::now());
+        if let Err(error) = self.archive(&store) {
+            tracing::warn!(error = error_line(&error), "cannot archive audit records; they remain in the log");
+        }
+        if let Err(error) = self.apply_retention(&store) {
+            tracing::warn!(%error, "cannot delete the oldest audit records");
+        }
+    }
+
+    /// Archives the older part of the log if the log is too large. Entries added since the previous maintenance pass
+    /// are not archived, because they may contain the intents of in-flight requests.
+    fn archive(&self, store: &Store) -> io::Result<()> {
+        let seen = self.seen.swap(store.next(), Ordering::Relaxed);
+        while store.log.state().bytes > self.options.log_bytes && !self.needs_intents() {
+            let (first, end) = (store.first(), store.next());
+            if !self.archive_some(store, seen.min(end - (end - first) / LOG_KEEP_DIVISOR))? {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns whether intents in the log may still have to be turned into records.
+    pub(super) fn needs_intents(&self) -> bool {
+        // Check in this order, because an intent moves from the witness to the committer.
+        self.witness.has_unresolved() || self.committer.has_unfinished()
+    }
+
+    pub(super) fn process_notes(&self, store: &Store, now: Instant) {
+        self.witness.process_stale_notes(now, &self.cluster, store, &self.catalog, &self.committer);
+    }
+
+    /// Archives everything currently in the log.
+    pub(super) fn archive_all(&self) -> io::Result<()> {
+        let store = self.require_store().map_err(io::Error::other)?;
+        let end = store.next();
+        while self.archive_some(&store, end)? {}
+        sync(&store.log)
+    }
+
+    /// Archives the oldest entries before `end`, up to one file's worth. Returns false if there are none.
+    fn archive_some(&self, store: &Store, end: Index) -> io::Result<bool> {
+        match store.archive(self.node, &self.catalog, end)? {
+            Archived::Nothing => return Ok(false),
+            Archived::Entries => {}
+            Archived::Damaged(records) => self.record_gap(records),
+        }
+        Ok(true)
+    }
+
+    /// Returns a predicate for whether a record time is past the retention period.
+    pub(super) fn expiry(&self) -> impl Fn(Timestamp) -> bool + use<> {
+        let (days, now) = (self.options.days, (self.options.now)());
+        move |time| time.plus_days(days) < now
+    }
+
+    /// Deletes expired records and, if the trail is full, evicts others. Evictions are themselves recorded.
+    pub(super) fn apply_retention(&self, store: &Store) -> io::Result<()> {
+        let (capacity, is_expired) = (self.options.archive_bytes, self.expiry());
+        let round = Round { store, catalog: &self.catalog, node: self.node, capacity, is_expired: &is_expired };
+        let mut report = Report::default();
+        let mut retention = store.retention.lock().unwrap_or_else(PoisonError::into_inner);
+        let result = retention.run(&round, &mut report);
+        if report.needs_record && report.evicted.is_empty() {
+            drop(self.committer.add(&self.event("conclave:AuditTrailFull")));
+        }
+        for (owner, records) in report.evicted {
+            tracing::warn!(?owner, records, "the audit trail is full; evicted records before they expired");
+            drop(self.committer.add(&self.eviction(owner, records)));
+        }
+        result
+    }
+
+    /// Returns the record of an eviction, which the affected account can see.
+    fn eviction(&self, owner: Owner, records: u64) -> Record {
+        let mut record = self.event("conclave:AuditEviction");
+        let caused_by = match owner {
+            Owner::Unauthenticated => "unauthenticated".to_owned(),
+            Owner::Cluster => "cluster".to_owned(),
+            Owner::Account { account, caller } => {
+                record.account = AccountId::from_number(account);
+                format!("{caller:012}")
+            }
+        };
+        record.details = vec![
+            ("evictedRecords".to_owned(), Value::Integer(i64::try_from(records).unwrap_or(i64::MAX))),
+            ("recordsOf".to_owned(), Value::Text(caused_by)),
+        ];
+        record
+    }
+}

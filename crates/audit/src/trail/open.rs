@@ -1,0 +1,104 @@
+//! Opens the trail's files and recovers from failures.
+//!
+//! While the trail is unavailable, the node rejects requests whose records must be durable. It tries to reopen the
+//! trail every second, and recovers automatically once the disk has space or works again, or once the cluster has
+//! supplied a missing barrier term.
+//!
+//! Damaged files are quarantined, not deleted, and a log loses only its damaged entries. The node then starts a new
+//! chain with higher sequence numbers than any used before, so that no number identifies two records.
+
+use std::path::{Path, PathBuf};
+use std::sync::atomic::Ordering;
+use std::sync::{Arc, PoisonError};
+
+use crate::store::files::{DamageScope, OpenError, Store, quarantine_all};
+use crate::store::run::Head;
+use crate::store::salvage::rescue;
+use crate::trail::Unavailable;
+use crate::trail::shared::{TrailCore, error_line};
+use crate::write::group_commit::unavailable_reason;
+
+impl TrailCore {
+    /// Opens the files, recovering from damage if necessary. On failure, stores the reason.
+    pub(super) fn try_open(&self) {
+        let mut is_new = false;
+        let result = self.open_store().or_else(|error| {
+            let aside = match error.damage_scope() {
+                None => return Err(error),
+                Some(DamageScope::Log) => self.rescue()?,
+                Some(DamageScope::All) => {
+                    is_new = true;
+                    quarantine_all(&self.dir)?
+                }
+            };
+            let (error, aside) = (error_line(&error), aside.display());
+            tracing::error!(error, %aside, "quarantined damaged audit trail files");
+            self.open_store()
+        });
+        match result {
+            Ok((refused, has_lost_log)) if refused > 0 || is_new || has_lost_log => self.record_gap(refused),
+            Ok(_) => {}
+            Err(error) => {
+                let (line, term) = (error_line(&error), error.missing_term());
+                let reason = match term {
+                    Some(term) => Unavailable(format!(
+                        "its audit trail is waiting for barrier term {term}, which is missing from its keyring"
+                    )),
+                    None => unavailable_reason(&error.into()),
+                };
+                // If only a barrier term is missing, the files are intact and need no extra space.
+                self.needs_space.fetch_or(term.is_none(), Ordering::Relaxed);
+                if self.committer.unavailable().as_ref() != Some(&reason) {
+                    tracing::error!(error = line, "cannot open the audit trail");
+                }
+                self.committer.set_unavailable_reason(reason);
+            }
+        }
+    }
+
+    /// Rebuilds a damaged log from its readable entries. Returns the directory where the damaged log is quarantined.
+    fn rescue(&self) -> Result<PathBuf, OpenError> {
+        let end = |missing| (self.new_chain(), self.gap(missing));
+        let cluster = Arc::clone(&self.cluster);
+        rescue(&self.dir, self.node, cluster, self.options.segment_bytes, &self.catalog, end)
+    }
+
+    /// Opens the files. Returns the number of records rejected while the trail was unavailable, and whether the log was
+    /// lost.
+    fn open_store(&self) -> Result<(u64, bool), OpenError> {
+        // Drop a failed log first, because it holds the directory lock.
+        if self.store.write().unwrap_or_else(PoisonError::into_inner).take().is_some() {
+            self.needs_space.store(true, Ordering::Relaxed);
+        }
+        let segment_bytes = self.options.segment_bytes;
+        // A normal start continues in the existing segment and needs no free space.
+        if self.needs_space.load(Ordering::Relaxed) {
+            ensure_free_space(&self.dir, 2 * segment_bytes)?;
+        }
+        let cluster = Arc::clone(&self.cluster);
+        let (mut store, next) = Store::open(&self.dir, self.node, cluster, segment_bytes, &self.catalog)?;
+        let unfinished = std::mem::take(&mut store.unfinished);
+        let has_lost_log = store.has_lost_log;
+        // If the log was lost, the sequence numbers after the archive may have been used for records that peers still
+        // have.
+        let head = self.catalog.head(self.node).filter(|_| !has_lost_log).unwrap_or_else(|| self.new_chain());
+        let (appender, terms) = (store.log.appender(), Arc::clone(&store.terms));
+        let rejected = self.committer.resume(appender, terms, head, next, unfinished);
+        *self.store.write().unwrap_or_else(PoisonError::into_inner) = Some(Arc::new(store));
+        Ok((rejected, has_lost_log))
+    }
+
+    /// Returns the head of a new chain whose sequence numbers exceed all earlier ones.
+    fn new_chain(&self) -> Head {
+        Head::new_chain((self.options.now)(), self.catalog.head(self.node))
+    }
+}
+
+/// Fails if the file system of `dir` has fewer than `needed` bytes free.
+fn ensure_free_space(dir: &Path, needed: u64) -> Result<(), OpenError> {
+    let exists = |path: &&Path| path.exists();
+    let Some(there) = dir.ancestors().find(exists) else { return Ok(()) };
+    let space = rustix::fs::statvfs(there).map_err(|error| OpenError::Io(there.to_owned(), error.into()))?;
+    let free = space.f_bavail.saturating_mul(space.f_frsize);
+    if free < needed { Err(OpenError::Space { free, needed }) } else { Ok(()) }
+}

@@ -1,0 +1,116 @@
+//! The state that a node's trail shares with its maintenance thread.
+
+use std::collections::BTreeSet;
+use std::path::PathBuf;
+use std::sync::atomic::{AtomicBool, AtomicU64};
+use std::sync::{Arc, Condvar, Mutex, PoisonError, RwLock};
+
+use key_service::Barrier;
+use tasks::{FairPool, PoolLimits};
+use tokio::sync::watch;
+use types::{AccountId, NodeId};
+
+use crate::record::{Kind, Record};
+use crate::replication::copies::RecentParcels;
+use crate::store::catalog::Catalog;
+use crate::store::files::Store;
+use crate::trail::Unavailable;
+use crate::trail::node::TrailOptions;
+use crate::trail::read::LoggedDamage;
+use crate::verify::gaps::GAP_ACTION;
+use crate::write::group_commit::Committer;
+use crate::write::witness::Witness;
+
+/// Limits on concurrent searches, which are shared fairly among accounts. Each search keeps a CPU busy until it
+/// finishes.
+const SEARCHES: PoolLimits = PoolLimits { capacity: 4, share_percent: 75, waiters: 1_024 };
+
+#[derive(Debug)]
+pub(super) struct TrailCore {
+    pub(super) dir: PathBuf,
+    pub(super) node: NodeId,
+    pub(super) cluster: Arc<Barrier>,
+    pub(super) options: TrailOptions,
+    pub(super) catalog: Arc<Catalog>,
+    pub(super) committer: Arc<Committer>,
+    pub(super) store: RwLock<Option<Arc<Store>>>,
+    /// True once the log has failed or could not be opened. Reopening then requires enough free space.
+    pub(super) needs_space: AtomicBool,
+    /// Concurrency limit for searches. Cluster-wide searches use the key `None`.
+    pub(super) searches: FairPool<Option<AccountId>>,
+    pub(super) logged_damage: LoggedDamage,
+    /// Cache of the parcels recently built for peers.
+    pub(super) parcels: RecentParcels,
+    pub(super) witness: Witness,
+    /// The cluster's members, published at the start of each replication round. `None` before the first round.
+    pub(super) members: watch::Sender<Option<BTreeSet<NodeId>>>,
+    /// The next log index as of the previous maintenance pass.
+    pub(super) seen: AtomicU64,
+    pub(super) is_closing: Mutex<bool>,
+    pub(super) closing: Condvar,
+}
+
+impl TrailCore {
+    pub(super) fn new(dir: PathBuf, node: NodeId, cluster: Arc<Barrier>, options: TrailOptions) -> Self {
+        let catalog = Arc::<Catalog>::default();
+        let closed = Unavailable("its audit trail is not open yet".to_owned());
+        let committer = Arc::new(Committer::new(node, Arc::clone(&catalog), closed));
+        Self {
+            dir,
+            node,
+            cluster,
+            options,
+            catalog,
+            committer,
+            store: RwLock::default(),
+            needs_space: AtomicBool::new(false),
+            searches: FairPool::new(SEARCHES),
+            logged_damage: LoggedDamage::default(),
+            parcels: RecentParcels::default(),
+            witness: Witness::default(),
+            members: watch::Sender::new(None),
+            seen: AtomicU64::new(0),
+            is_closing: Mutex::default(),
+            closing: Condvar::new(),
+        }
+    }
+
+    pub(super) fn store(&self) -> Option<Arc<Store>> {
+        self.store.read().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    pub(super) fn require_store(&self) -> Result<Arc<Store>, Unavailable> {
+        let reason =
+            || self.committer.unavailable().unwrap_or_else(|| Unavailable("the node is shutting down".to_owned()));
+        self.store().ok_or_else(reason)
+    }
+
+    /// Returns a record about the trail itself.
+    pub(super) fn event(&self, action: &str) -> Record {
+        let record = Record::new((self.options.now)(), Kind::Service, action.to_owned());
+        Record { region: self.options.region.clone(), ..record }
+    }
+
+    /// Adds an `AuditGap` record for `missing` lost records.
+    pub(super) fn record_gap(&self, missing: u64) {
+        tracing::warn!(missing, "the audit trail has a gap");
+        // Nothing waits for this record.
+        drop(self.committer.add(&self.gap(missing)));
+    }
+
+    /// Builds an `AuditGap` record for `missing` records that are damaged or were rejected while the trail was
+    /// unavailable.
+    pub(super) fn gap(&self, missing: u64) -> Record {
+        Record { count: missing.max(1), ..self.event(GAP_ACTION) }
+    }
+}
+
+/// Formats an error and its causes on one line.
+pub(super) fn error_line(error: &(dyn std::error::Error + 'static)) -> String {
+    let (mut line, mut cause) = (error.to_string(), error.source());
+    while let Some(error) = cause {
+        line += &format!(": {error}");
+        cause = error.source();
+    }
+    line
+}
