@@ -20,6 +20,8 @@ pub(crate) const RUN_BYTES: usize = 64 << 10;
 pub(crate) const MAX_RECORD_BYTES: usize = 64 << 10;
 /// Number of resources kept in a truncated record.
 const MAX_TRUNCATED_RESOURCES: usize = 8;
+/// Buffer size that fits most records without reallocation.
+const TYPICAL_FRAME_BYTES: usize = 1 << 10;
 const LENGTH_BYTES: usize = 4;
 pub(crate) const HASH_BYTES: usize = 32;
 /// Protobuf tag of a record's first field, the timestamp.
@@ -65,6 +67,13 @@ impl Head {
         let hash = Sha256::new().chain_update(self.hash).chain_update(frame).finalize().into();
         Self { sequence: self.sequence + 1, hash }
     }
+}
+
+/// Encodes a record as a frame, like [`push_record`].
+pub(crate) fn to_frame(record: &Record) -> Vec<u8> {
+    let mut frame = Vec::with_capacity(TYPICAL_FRAME_BYTES);
+    push_record(&mut frame, record);
+    frame
 }
 
 /// Appends a record as a frame. An oversized record is truncated and marked as `omitted`.

@@ -468,6 +468,41 @@ async fn unfinished_requests_of_a_former_node_are_adopted() {
     assert_eq!(successor.open().take_unfinished(), [read(1)], "the process exited before it recorded the outcome");
 }
 
+#[test]
+fn requests_on_many_threads_are_recorded_once() {
+    const THREADS: u64 = 16;
+    const ROUNDS: u64 = 20;
+    let home = TrailFixture::new();
+    let trail = home.open();
+    trail.enable_intents(|| true);
+    let in_flight = std::sync::Barrier::new(usize::try_from(THREADS).unwrap());
+    let client = |number| {
+        let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
+        for round in 0..ROUNDS {
+            let request = read(round * THREADS + number);
+            let intent = trail.begin(&request).unwrap();
+            in_flight.wait();
+            trail.flush_soon();
+            drop(trail.end(&request, &intent));
+            runtime.block_on(intent.durable()).unwrap();
+        }
+    };
+    std::thread::scope(|scope| (0..THREADS).for_each(|number| drop(scope.spawn(move || client(number)))));
+    drop(trail);
+
+    let trail = home.open();
+    assert_eq!(trail.take_unfinished(), []);
+    let mut times = Vec::new();
+    let mut collect = |located: &crate::LocatedRecord| {
+        times.push(located.record.time.as_millis());
+        true
+    };
+    trail.each_after(trail.node(), 0, &mut collect).unwrap();
+    times.sort_unstable();
+    assert!(times.into_iter().eq(0..THREADS * ROUNDS), "each request has one record");
+    assert_eq!(only_chain(&trail, &[]).fault, None);
+}
+
 #[tokio::test]
 async fn intent_resolved_in_same_batch_is_omitted() {
     let home = TrailFixture::new();

@@ -1,6 +1,6 @@
 //! Batch completion: a one-shot result shared by all waiters.
 
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use tokio::sync::Notify;
@@ -14,11 +14,17 @@ pub(crate) struct Completion {
     known: Notify,
     /// Number of bytes at the start of the batch's intents that a witness holds.
     witnessed: AtomicUsize,
+    /// Set shortly after the batch has stopped accepting records.
+    is_submitted: AtomicBool,
 }
 
 impl Completion {
     pub(crate) fn result(&self) -> Option<Result<(), Unavailable>> {
         self.result.get().cloned()
+    }
+
+    pub(crate) fn is_submitted(&self) -> bool {
+        self.is_submitted.load(Ordering::Relaxed)
     }
 
     pub(crate) fn witnessed(&self) -> usize {
@@ -62,6 +68,10 @@ impl Completer {
 
     pub(crate) fn completes(&self, outcome: &Arc<Completion>) -> bool {
         Arc::ptr_eq(&self.0, outcome)
+    }
+
+    pub(crate) fn mark_submitted(&self) {
+        self.0.is_submitted.store(true, Ordering::Relaxed);
     }
 
     /// Sets the result and wakes all waiters.

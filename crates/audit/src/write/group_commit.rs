@@ -11,11 +11,16 @@
 //! At most one batch is in flight. Its completion callback submits the next one, which saves a thread wakeup. Copies of
 //! other nodes' records are also written with the next batch.
 //!
+//! # Locking
+//! Steps 1 and 3 each take the lock once, to copy a frame that is already encoded. Hashing and encryption happen after
+//! the batch has been detached, without the lock.
+//!
 //! # Batching under load
 //! A sync costs about half the CPU time of a read. A batch is therefore submitted immediately only if few requests are
 //! in flight or most of them are waiting for it. Otherwise it collects more records, until at most
 //! [`MAX_BATCH_INTERVAL`] after the start of the previous batch. A batch without waiters is held for up to [`LINGER`],
-//! and is usually written together with the intents of the next requests.
+//! and is usually written together with the intents of the next requests. These decisions depend only on request
+//! counts, so they work in the same way with any number of worker threads.
 
 use std::io;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
@@ -33,7 +38,7 @@ use crate::replication::copies::CopiedRun;
 use crate::replication::recent_runs::RecentRuns;
 use crate::store::catalog::{Catalog, Index, Slot};
 use crate::store::keys::TrailKeys;
-use crate::store::run::{Head, RUN_BYTES, Run, RunSummary, chunk_frames, push_frame, push_record};
+use crate::store::run::{Head, RUN_BYTES, Run, RunSummary, chunk_frames, push_frame, to_frame};
 use crate::trail::{Ticket, Unavailable};
 use crate::write::completion::{Completer, Completion};
 use crate::write::intents::{self, PendingIntents};
@@ -292,6 +297,7 @@ impl Committer {
 
     /// Adds an intent to the open batch without triggering a flush. Returns `None` if intents are disabled.
     pub(crate) fn begin(self: &Arc<Self>, beginning: &Record) -> Option<Ticket> {
+        let frame = to_frame(beginning);
         let mut state = self.lock();
         // Check under the lock, so that a flush issued after intents are disabled covers the last intent.
         if !self.intents_enabled() {
@@ -301,7 +307,7 @@ impl Committer {
         if let Some(reason) = state.rejection() {
             return Some(Ticket::completed(Err(reason)));
         }
-        push_record(&mut state.open.beginnings, beginning);
+        state.open.beginnings.extend_from_slice(&frame);
         state.open.awaited += 1;
         Some(Ticket::for_intent(state.open.promise.completion(), Arc::clone(self), state.open.beginnings.len()))
     }
@@ -338,20 +344,24 @@ impl Committer {
 
     /// Withdraws the intent of a request that will not get its own record.
     pub(crate) fn withdraw(&self, request_id: &str) {
+        let mut frame = Vec::new();
+        push_frame(&mut frame, |bytes| encode::withdrawal(bytes, request_id));
         let mut state = self.lock();
         state.begun = state.begun.saturating_sub(1);
         if state.rejection().is_none() {
             state.unfinished.resolve(request_id);
-            push_frame(&mut state.open.beginnings, |bytes| encode::withdrawal(bytes, request_id));
+            state.open.beginnings.extend_from_slice(&frame);
         }
     }
 
     pub(crate) fn add(self: &Arc<Self>, record: &Record) -> Ticket {
-        self.add_own(self.lock(), record)
+        let frame = to_frame(record);
+        self.add_own(self.lock(), &frame)
     }
 
     /// Adds the final record of a request whose intent was logged on this node.
     pub(crate) fn end_request(self: &Arc<Self>, record: &Record, beginning: &Ticket) -> Ticket {
+        let frame = to_frame(record);
         let mut state = self.lock();
         // Decrement even if the record is rejected.
         state.begun = state.begun.saturating_sub(1);
@@ -360,12 +370,12 @@ impl Committer {
             let end = beginning.intent_end_in(&state.open.promise);
             state.open.ended.extend(end);
         }
-        self.add_own(state, record)
+        self.add_own(state, &frame)
     }
 
-    fn add_own(self: &Arc<Self>, state: MutexGuard<'_, State>, record: &Record) -> Ticket {
+    fn add_own(self: &Arc<Self>, state: MutexGuard<'_, State>, frame: &[u8]) -> Ticket {
         self.submit(state, 1, |open| {
-            push_record(&mut open.frames, record);
+            open.frames.extend_from_slice(frame);
             open.count += 1;
         })
     }
@@ -396,6 +406,10 @@ impl Committer {
     /// Like [`Self::flush_soon`], for a batch that has just gained a waiter. Does nothing if the batch was already
     /// submitted.
     pub(crate) fn flush_soon_for(self: &Arc<Self>, outcome: &Arc<Completion>) {
+        // This is the usual case for a read, because its read barrier has already asked for a flush.
+        if outcome.is_submitted() {
+            return;
+        }
         let mut state = self.lock();
         if state.open.promise.completes(outcome) {
             state.open.awaited += 1;
@@ -462,6 +476,7 @@ impl Committer {
         state.on_way = Some(promise.completion());
         // Safe to unlock: nothing else extends the chain while a batch is in flight.
         drop(state);
+        promise.mark_submitted();
         let own = Run::from_frames(self.node, head, &frames);
         head = own.last().map_or(head, |(_, after)| *after);
         let mut entries = Vec::with_capacity(own.len() + copies.len() + 1);

@@ -102,7 +102,10 @@ impl PendingIntents {
     }
 
     pub(crate) fn resolve(&mut self, request_id: &str) {
-        self.0.remove(request_id);
+        // Every request calls this under the commit lock. Avoid hashing its ID, since the map is nearly always empty.
+        if !self.0.is_empty() {
+            self.0.remove(request_id);
+        }
     }
 
     pub(crate) fn extend(&mut self, other: Self) {
