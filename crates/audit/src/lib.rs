@@ -12,7 +12,7 @@
 //! record       the record type and its encoding; cloudtrail renders it as a CloudTrail event
 //! trail        the Trail trait and its implementations
 //! write        group commit, intent records and witnesses
-//! store        hash-chained runs, archives and their index
+//! store        hash-chained runs, archives and their index, and the summary that shortens a start
 //! replication  copies of the other nodes' records
 //! retention    expiry, and fair eviction from a full trail
 //! search       queries

@@ -15,6 +15,7 @@ use crate::replication::copies::CopiedRun;
 use crate::retention::retained::Records;
 use crate::store::catalog::{Catalog, Slot};
 use crate::store::files::{Archived, Store, append_durably};
+use crate::store::replay::ReplayMode;
 use crate::store::run::{Head, Run, push_record};
 use crate::verify::chain::Anchor;
 use crate::verify::gaps::MissingRange;
@@ -97,7 +98,7 @@ impl RestoredTrail {
     /// Creates an empty trail in `dir`.
     pub fn create(dir: &Path, node: NodeId, cluster: Arc<Barrier>) -> io::Result<Self> {
         let catalog = Catalog::default();
-        let (store, _) = Store::open(dir, node, cluster, LOG_SEGMENT_BYTES, &catalog)?;
+        let (store, _) = Store::open(dir, node, cluster, LOG_SEGMENT_BYTES, &catalog, ReplayMode::Full)?;
         Ok(Self { node, store, catalog, unarchived: 0 })
     }
 

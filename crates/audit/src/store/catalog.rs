@@ -127,6 +127,26 @@ impl Catalog {
         self.lock().heads.clone()
     }
 
+    /// Returns the run in a log entry.
+    pub(crate) fn entry(&self, index: Index) -> Option<RunSummary> {
+        self.lock().runs.get(&Slot::Entry(index)).copied()
+    }
+
+    /// Counts the records in the log entries from `index` on.
+    pub(crate) fn count_from_entry(&self, index: Index) -> u64 {
+        self.lock().runs.range(Slot::Entry(index)..).map(|(_, facts)| facts.count).sum()
+    }
+
+    /// Returns the runs in the log, oldest first, and the chain heads that follow them.
+    pub(crate) fn log_snapshot(&self) -> (Vec<(Index, RunSummary)>, BTreeMap<NodeId, Head>) {
+        let content = self.lock();
+        let runs = content.runs.range(Slot::Entry(0)..).filter_map(|(slot, facts)| match slot {
+            Slot::Entry(index) => Some((*index, *facts)),
+            Slot::Block { .. } => None,
+        });
+        (runs.collect(), content.heads.clone())
+    }
+
     /// Returns the time of the newest record.
     pub(crate) fn latest(&self) -> Timestamp {
         self.lock().by_time.last().map_or(Timestamp::ZERO, |(latest, _)| *latest)

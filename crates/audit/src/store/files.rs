@@ -3,6 +3,7 @@
 //! ```text
 //! terms         the keys that encrypt everything else
 //! log/          the newest runs, one per entry
+//! summary       the catalog of the log, which shortens a start
 //! archive/      older runs, compressed
 //! retained/     records that survived the eviction of their archive file
 //! evictions     the eviction list
@@ -13,6 +14,7 @@ use std::fs::{self, DirBuilder, File};
 use std::io;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex, PoisonError, RwLock, RwLockReadGuard, mpsc};
 
 use key_service::Barrier;
@@ -25,8 +27,10 @@ use crate::retention::retained::Retained;
 use crate::store::archive::{Archive, ArchiveError};
 use crate::store::catalog::{Catalog, Index, Slot};
 use crate::store::keys::{TrailKeys, TrailKeysError};
+use crate::store::replay::{ReplayMode, SkippedEntries};
 use crate::store::run::{Damaged, Run, RunSummary};
 use crate::store::salvage::install_rescued_log;
+use crate::store::summary;
 use crate::write::intents::{self, PendingIntents};
 
 pub(crate) const LOG: &str = "log";
@@ -56,9 +60,15 @@ pub(crate) struct Store {
     pub(crate) has_lost_log: bool,
     /// This node's intents that had no final record when the store was opened.
     pub(crate) unfinished: PendingIntents,
-    dir: PathBuf,
+    /// Number of log entries that were decrypted to open the store.
+    pub(crate) replayed_entries: u64,
+    /// The entries that still have to be checked because the store was opened from a summary.
+    pub(super) skipped: Mutex<Option<SkippedEntries>>,
+    /// Index of the first log entry that the summary does not cover.
+    pub(super) summary_end: AtomicU64,
+    pub(super) dir: PathBuf,
     /// Held while entries are moved from the log to the archive.
-    archiving: Mutex<()>,
+    pub(super) archiving: Mutex<()>,
     /// The quarantine directory for segments found damaged since the store was opened.
     aside: Mutex<Option<PathBuf>>,
 }
@@ -83,6 +93,8 @@ pub(crate) enum OpenError {
     Read(#[source] io::Error),
     #[error("audit log entry {0} is damaged")]
     Damaged(Index, #[source] Damaged),
+    #[error("audit log entry {0} does not match the summary")]
+    SummaryMismatch(Index),
     #[error("cannot load the audit trail keys")]
     Terms(#[from] TrailKeysError),
     #[error("cannot access {}", .0.display())]
@@ -147,6 +159,7 @@ impl Store {
         cluster: Arc<Barrier>,
         segment_bytes: u64,
         catalog: &Catalog,
+        mode: ReplayMode,
     ) -> Result<(Self, Index), OpenError> {
         let failed = |error| OpenError::Io(dir.to_owned(), error);
         DirBuilder::new().recursive(true).mode(0o700).create(dir).map_err(failed)?;
@@ -172,6 +185,9 @@ impl Store {
             retention,
             has_lost_log,
             unfinished,
+            replayed_entries: 0,
+            skipped: Mutex::default(),
+            summary_end: AtomicU64::new(0),
             dir,
             archiving,
             aside,
@@ -181,7 +197,7 @@ impl Store {
             // being purged.
             store.purge(node, archived).map_err(OpenError::Read)?;
         }
-        store.unfinished = store.catalog_log(node, catalog)?;
+        store.replay(node, catalog, mode)?;
         let next = store.next();
         Ok((store, next))
     }
@@ -193,7 +209,7 @@ impl Store {
         catalog: &Catalog,
     ) -> Result<(NodeId, Self), OpenError> {
         let node = TrailKeys::node(dir)?;
-        Ok((node, Self::open(dir, node, cluster, IDLE_SEGMENT_BYTES, catalog)?.0))
+        Ok((node, Self::open(dir, node, cluster, IDLE_SEGMENT_BYTES, catalog, ReplayMode::Full)?.0))
     }
 
     /// Returns the retained files. No eviction runs while the guard is held.
@@ -219,37 +235,7 @@ impl Store {
         }
     }
 
-    /// Loads the log into the catalog. Returns the intents that have no final record from `this` node.
-    fn catalog_log(&self, this: NodeId, catalog: &Catalog) -> Result<PendingIntents, OpenError> {
-        let (mut next, end) = (self.first(), self.next());
-        let mut unfinished = PendingIntents::default();
-        while next < end {
-            let entries = self.log.read(next..end, limits::LOG_READ_BYTES).map_err(OpenError::Read)?;
-            let Some(last) = entries.last() else { break };
-            next = last.id.index + 1;
-            for entry in &entries {
-                let index = entry.id.index;
-                let damaged = |reason| OpenError::Damaged(index, reason);
-                if intents::is_intent_entry(&entry.id) {
-                    unfinished.read_entry(&self.terms.barrier, entry).map_err(damaged)?;
-                    continue;
-                }
-                let run = self.run(entry).map_err(damaged)?;
-                let (node, before) = (run.facts.node, run.before());
-                let known = catalog.head(node).filter(|head| head.sequence == before.sequence);
-                if known.is_some_and(|head| head != before) {
-                    tracing::error!(%node, first = run.facts.first, "the audit hash chain is broken");
-                }
-                catalog.add(Slot::Entry(index), run.facts, run.after());
-                if node == this {
-                    unfinished.resolve_run(&run);
-                }
-            }
-        }
-        Ok(unfinished)
-    }
-
-    fn run(&self, entry: &LogEntry) -> Result<Run, Damaged> {
+    pub(super) fn run(&self, entry: &LogEntry) -> Result<Run, Damaged> {
         Run::open(&self.terms.barrier, entry.id.leader, entry.id.term, entry.payload.bytes())
     }
 
@@ -342,7 +328,7 @@ pub(crate) fn append_durably(log: &SegmentLog, entries: Vec<LogEntry>) -> io::Re
 pub(crate) fn quarantine_all(dir: &Path) -> Result<PathBuf, OpenError> {
     let aside = create_quarantine_dir(dir)?;
     let failed = |error| OpenError::Io(aside.clone(), error);
-    for name in [LOG, ARCHIVE, RETAINED, Evictions::FILE, TrailKeys::FILE] {
+    for name in [LOG, summary::FILE, ARCHIVE, RETAINED, Evictions::FILE, TrailKeys::FILE] {
         match fs::rename(dir.join(name), aside.join(name)) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(failed(error)),
             _ => {}

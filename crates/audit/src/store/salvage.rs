@@ -21,6 +21,7 @@ use crate::store::catalog::{Catalog, Index, Slot};
 use crate::store::files::{ARCHIVE, LOG, OpenError, create_quarantine_dir, sync};
 use crate::store::keys::TrailKeys;
 use crate::store::run::{Head, Run, push_record};
+use crate::store::summary;
 use crate::write::intents::{self, PendingIntents};
 
 /// Directory that holds the new log until it is complete.
@@ -41,6 +42,8 @@ pub(crate) fn rescue(
 ) -> Result<PathBuf, OpenError> {
     let (damaged, rescued) = (dir.join(LOG), dir.join(RESCUED));
     remove(&rescued).map_err(failed(&rescued))?;
+    // The summary lists entries that the new log will not have.
+    summary::remove(dir).map_err(failed(dir))?;
     let cluster_id = cluster.cluster();
     let terms = TrailKeys::open(dir, node, cluster)?;
     let archive = Archive::open(&dir.join(ARCHIVE), &terms.barrier).map_err(failed(dir))?;

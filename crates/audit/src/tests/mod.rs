@@ -2,6 +2,7 @@
 
 mod backup;
 mod retention;
+mod summary;
 mod witness;
 
 use std::fs;
@@ -529,7 +530,7 @@ async fn unresolved_intents_are_reported_after_restart() {
     trail.enable_intents(|| true);
     begin(&trail, (1..=4).map(read)).await;
     drop(end(&trail, &read(2)));
-    trail.withdraw(&read(3).request_id);
+    trail.withdraw(&read(3).request_id, &Ticket::completed(Ok(())));
     assert!(trail.take_unfinished().is_empty(), "the requests are still in flight");
     drop(trail);
 

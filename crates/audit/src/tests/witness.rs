@@ -118,7 +118,7 @@ async fn witness_discards_only_durable_notes() {
 async fn witness_persists_only_unresolved_intents() {
     let pair = Pair::new();
     pair.begin(1..=4);
-    pair.node.withdraw(&read(4).request_id);
+    pair.node.withdraw(&read(4).request_id, &Ticket::completed(Ok(())));
     pair.send_note();
     for time in 1..=2 {
         end(&pair.node, &read(time)).durable().await.unwrap();

@@ -1,5 +1,5 @@
-//! The maintenance thread: reopens an unavailable trail, processes witness notes, archives the log and applies
-//! retention.
+//! The maintenance thread: reopens an unavailable trail, processes witness notes, archives and summarizes the log,
+//! and applies retention.
 
 use std::io;
 use std::sync::PoisonError;
@@ -43,6 +43,7 @@ impl TrailCore {
     }
 
     fn maintain(&self) {
+        self.check_skipped_entries();
         if self.committer.unavailable().is_some() {
             self.try_open();
             return;
@@ -61,6 +62,9 @@ impl TrailCore {
         self.process_notes(&store, Instant::now());
         if let Err(error) = self.archive(&store) {
             tracing::warn!(error = error_line(&error), "cannot archive audit records; they remain in the log");
+        }
+        if let Err(error) = self.summarize_if_due(&store) {
+            tracing::warn!(%error, "cannot summarize the audit log; the next start will take longer");
         }
         if let Err(error) = self.apply_retention(&store) {
             tracing::warn!(%error, "cannot delete the oldest audit records");

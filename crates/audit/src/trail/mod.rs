@@ -7,6 +7,7 @@ pub(crate) mod node;
 mod open;
 mod read;
 mod shared;
+mod summaries;
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -22,6 +23,7 @@ use crate::record::Record;
 use crate::search::query::{LocatedRecord, Page, Search};
 use crate::write::completion::{Completer, Completion};
 use crate::write::group_commit::Committer;
+use crate::write::intents::IntentPosition;
 
 /// Minimum time for which an intent stays in the log. A response that takes longer must wait for its final record.
 pub const MIN_INTENT_LIFETIME: Duration = Duration::from_millis(500);
@@ -69,12 +71,13 @@ pub trait Trail: Send + Sync {
     }
 
     /// Withdraws the intent of a request that will not get its own record.
-    fn withdraw(&self, _request_id: &str) {}
+    fn withdraw(&self, _request_id: &str, _beginning: &Ticket) {}
 
     /// Writes pending intents without waiting for more.
     fn flush_soon(&self) {}
 
     /// Removes and returns the intents whose final records were never written because a process or disk failed first.
+    /// The caller must [add](Self::add) a record for each of them. The log is not archived until it has.
     fn take_unfinished(&self) -> Vec<Record> {
         Vec::new()
     }
@@ -114,8 +117,8 @@ enum State {
     Waiting {
         fate: Arc<Completion>,
         committer: Arc<Committer>,
-        /// The end offset of the intent within its batch. `None` for a final record, which is never sent to a witness.
-        beginning_end: Option<usize>,
+        /// `None` for a final record, which is never sent to a witness.
+        intent: Option<IntentPosition>,
     },
 }
 
@@ -127,27 +130,35 @@ impl Ticket {
 
     /// Returns a ticket for a record that is not yet durable.
     pub(crate) const fn waiting(fate: Arc<Completion>, committer: Arc<Committer>) -> Self {
-        Self(State::Waiting { fate, committer, beginning_end: None })
+        Self(State::Waiting { fate, committer, intent: None })
     }
 
-    /// Returns a ticket for the intent that ends at offset `end` of its batch.
-    pub(crate) const fn for_intent(fate: Arc<Completion>, committer: Arc<Committer>, end: usize) -> Self {
-        Self(State::Waiting { fate, committer, beginning_end: Some(end) })
+    /// Returns a ticket for an intent.
+    pub(crate) const fn for_intent(fate: Arc<Completion>, committer: Arc<Committer>, position: IntentPosition) -> Self {
+        Self(State::Waiting { fate, committer, intent: Some(position) })
     }
 
     /// Makes the ticket wait for the disk even if a witness holds the intent.
     #[must_use]
     pub fn without_witness(mut self) -> Self {
-        if let State::Waiting { beginning_end, .. } = &mut self.0 {
-            *beginning_end = None;
+        if let State::Waiting { intent, .. } = &mut self.0 {
+            *intent = None;
         }
         self
+    }
+
+    /// Returns the position of the intent, if this ticket belongs to one that the trail accepted.
+    pub(crate) const fn intent(&self) -> Option<IntentPosition> {
+        match &self.0 {
+            State::Waiting { intent, .. } => *intent,
+            State::Completed(_) => None,
+        }
     }
 
     /// Returns the end offset of the intent if it belongs to `batch`.
     pub(crate) fn intent_end_in(&self, batch: &Completer) -> Option<usize> {
         match &self.0 {
-            State::Waiting { fate, beginning_end, .. } if batch.completes(fate) => *beginning_end,
+            State::Waiting { fate, intent, .. } if batch.completes(fate) => intent.map(|intent| intent.end),
             _ => None,
         }
     }
@@ -156,9 +167,9 @@ impl Ticket {
     pub async fn durable(self) -> Result<(), Unavailable> {
         match self.0 {
             State::Completed(result) => result,
-            State::Waiting { fate, committer, beginning_end } => match fate.result() {
+            State::Waiting { fate, committer, intent } => match fate.result() {
                 Some(result) => result,
-                None if beginning_end.is_some_and(|end| end <= fate.witnessed()) => Ok(()),
+                None if intent.is_some_and(|intent| intent.end <= fate.witnessed()) => Ok(()),
                 None => {
                     committer.flush_soon_for(&fate);
                     fate.wait().await

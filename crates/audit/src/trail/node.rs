@@ -100,6 +100,34 @@ impl NodeTrail {
         self.inner.committer.enable_intents(Box::new(may_begin));
     }
 
+    /// Periodically summarizes the log whenever `is_allowed` returns true, so that the next start need not decrypt all
+    /// of it. Binaries at cluster version 2 do not keep the summary up to date.
+    pub fn enable_summaries(&self, is_allowed: impl Fn() -> bool + Send + Sync + 'static) {
+        self.inner.summaries.enable(Box::new(is_allowed));
+    }
+
+    /// Deletes the summary of the log. If summaries were disabled before the call, no new one is written. Blocks on
+    /// disk I/O.
+    ///
+    /// # Errors
+    /// Fails if the file cannot be deleted.
+    pub fn remove_summary(&self) -> io::Result<()> {
+        self.inner.remove_summary()
+    }
+
+    /// Writes a summary now, however few records are new. Returns whether it was written.
+    #[cfg(test)]
+    pub(crate) async fn summarize(&self) -> bool {
+        let inner = Arc::clone(&self.inner);
+        tasks::blocking(move || inner.summarize(&inner.store().unwrap())).await.unwrap().unwrap()
+    }
+
+    /// Returns the number of log entries that were decrypted to open the trail.
+    #[cfg(test)]
+    pub(crate) fn replayed_entries(&self) -> Option<u64> {
+        self.inner.store().map(|store| store.replayed_entries)
+    }
+
     /// Returns a witness note with this node's recent intents. Once the receipt is confirmed, the corresponding
     /// requests do not need to wait for the disk.
     pub fn note(&self) -> Option<(Bytes, Receipt)> {
@@ -231,11 +259,10 @@ impl NodeTrail {
     /// # Errors
     /// Fails if the log cannot accept intents.
     pub fn adopt_unfinished(&self, former: &FormerTrail) -> io::Result<Ticket> {
-        let (committer, unfinished) = (&self.inner.committer, former.unfinished());
-        if !unfinished.is_empty() && !committer.add_witnessed(&unfinished.frames()) {
+        let unfinished = former.unfinished();
+        if !unfinished.is_empty() && !self.inner.committer.adopt(unfinished) {
             return Err(io::Error::other("its unfinished requests cannot be recorded"));
         }
-        committer.add_unfinished(unfinished.clone());
         Ok(self.flush())
     }
 
@@ -358,8 +385,8 @@ impl Trail for NodeTrail {
         self.inner.committer.end_request(record, beginning)
     }
 
-    fn withdraw(&self, request_id: &str) {
-        self.inner.committer.withdraw(request_id);
+    fn withdraw(&self, request_id: &str, beginning: &Ticket) {
+        self.inner.committer.withdraw(request_id, beginning);
     }
 
     fn flush_soon(&self) {

@@ -12,6 +12,7 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, PoisonError};
 
 use crate::store::files::{DamageScope, OpenError, Store, quarantine_all};
+use crate::store::replay::ReplayMode;
 use crate::store::run::Head;
 use crate::store::salvage::rescue;
 use crate::trail::Unavailable;
@@ -76,7 +77,9 @@ impl TrailCore {
             ensure_free_space(&self.dir, 2 * segment_bytes)?;
         }
         let cluster = Arc::clone(&self.cluster);
-        let (mut store, next) = Store::open(&self.dir, self.node, cluster, segment_bytes, &self.catalog)?;
+        let (mut store, next) =
+            Store::open(&self.dir, self.node, cluster, segment_bytes, &self.catalog, ReplayMode::AfterSummary)?;
+        tracing::debug!(replayed_entries = store.replayed_entries, "opened the audit trail");
         let unfinished = std::mem::take(&mut store.unfinished);
         let has_lost_log = store.has_lost_log;
         // If the log was lost, the sequence numbers after the archive may have been used for records that peers still

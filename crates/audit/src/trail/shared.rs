@@ -17,6 +17,7 @@ use crate::store::files::Store;
 use crate::trail::Unavailable;
 use crate::trail::node::TrailOptions;
 use crate::trail::read::LoggedDamage;
+use crate::trail::summaries::SummaryGate;
 use crate::verify::gaps::GAP_ACTION;
 use crate::write::group_commit::Committer;
 use crate::write::witness::Witness;
@@ -42,6 +43,7 @@ pub(super) struct TrailCore {
     /// Cache of the parcels recently built for peers.
     pub(super) parcels: RecentParcels,
     pub(super) witness: Witness,
+    pub(super) summaries: SummaryGate,
     /// The cluster's members, published at the start of each replication round. `None` before the first round.
     pub(super) members: watch::Sender<Option<BTreeSet<NodeId>>>,
     /// The next log index as of the previous maintenance pass.
@@ -68,6 +70,7 @@ impl TrailCore {
             logged_damage: LoggedDamage::default(),
             parcels: RecentParcels::default(),
             witness: Witness::default(),
+            summaries: SummaryGate::default(),
             members: watch::Sender::new(None),
             seen: AtomicU64::new(0),
             is_closing: Mutex::default(),

@@ -22,6 +22,7 @@
 //! and is usually written together with the intents of the next requests. These decisions depend only on request
 //! counts, so they work in the same way with any number of worker threads.
 
+use std::collections::HashSet;
 use std::io;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, OnceLock, PoisonError};
@@ -41,7 +42,7 @@ use crate::store::keys::TrailKeys;
 use crate::store::run::{Head, RUN_BYTES, Run, RunSummary, chunk_frames, push_frame, to_frame};
 use crate::trail::{Ticket, Unavailable};
 use crate::write::completion::{Completer, Completion};
-use crate::write::intents::{self, PendingIntents};
+use crate::write::intents::{self, IntentPosition, OpenIntents, PendingIntents};
 use crate::write::witness::{BatchMark, MAX_NOTE_BYTES, Receipt};
 
 /// Maximum interval between the starts of two batches while a request is waiting.
@@ -55,6 +56,8 @@ const HIGH_LOAD_REQUESTS: usize = 8;
 pub(crate) const MAX_REQUEST_TIME: Duration = limits::REQUEST_DEADLINE.saturating_add(Duration::from_secs(2));
 /// Maximum bytes waiting for the disk. Beyond this, the disk is considered too slow and records are rejected.
 const MAX_PENDING_BYTES: usize = 8 << 20;
+/// Polling interval while waiting for the in-flight batch of a suspended log.
+const SUSPEND_POLL_INTERVAL: Duration = Duration::from_millis(1);
 
 /// Records waiting to be written together.
 #[derive(Default)]
@@ -114,10 +117,13 @@ struct State {
     is_closing: bool,
     /// Number of requests with an intent but no final record.
     begun: usize,
+    open_intents: OpenIntents,
     /// Number of rejected records not yet reported in a gap record.
     refused: u64,
     /// Intents that have no audit record yet. They were either found when the log was opened or witnessed for a peer.
     unfinished: PendingIntents,
+    /// Request IDs of the unfinished intents that were handed to the service, until it adds their records.
+    taken: HashSet<String>,
     /// Time of the last log failure.
     failed: Option<Instant>,
 }
@@ -132,6 +138,31 @@ impl State {
             }
             Ok(_) => None,
         }
+    }
+
+    /// Notes that a request has ended. Returns whether its final record or withdrawal can be written. If not, its
+    /// intent stays open, so that the next start finds it.
+    fn end_intent(&mut self, request_id: &str, beginning: &Ticket) -> bool {
+        self.begun = self.begun.saturating_sub(1);
+        if self.rejection().is_some() {
+            return false;
+        }
+        self.unfinished.resolve(request_id);
+        if let Some(intent) = beginning.intent() {
+            self.open_intents.remove(intent.earliest_index);
+        }
+        true
+    }
+
+    /// Rejects records until the log is reopened. Returns the completer of the open batch, which is discarded.
+    fn stop(&mut self, reason: Unavailable) -> Completer {
+        let open = std::mem::take(&mut self.open);
+        self.log = Err(reason);
+        self.mark = BatchMark::new();
+        self.failed = Some(Instant::now());
+        self.is_urgent = false;
+        self.refused += open.count as u64;
+        open.promise
     }
 }
 
@@ -175,8 +206,10 @@ impl Committer {
             is_urgent: false,
             is_closing: false,
             begun: 0,
+            open_intents: OpenIntents::default(),
             refused: 0,
             unfinished: PendingIntents::default(),
+            taken: HashSet::new(),
             failed: None,
         };
         let (state, enough) = (Mutex::new(state), Condvar::new());
@@ -245,13 +278,23 @@ impl Committer {
         if may_end || state.rejection().is_some() {
             return Vec::new();
         }
-        let unfinished = std::mem::take(&mut state.unfinished);
-        drop(state);
-        unfinished.into_records()
+        let records = std::mem::take(&mut state.unfinished).into_records();
+        state.taken.extend(records.iter().map(|record| record.request_id.clone()));
+        records
     }
 
+    /// Returns whether any interrupted request still lacks a record.
     pub(crate) fn has_unfinished(&self) -> bool {
-        !self.lock().unfinished.is_empty()
+        let state = self.lock();
+        !state.unfinished.is_empty() || !state.taken.is_empty()
+    }
+
+    /// Returns a log index at or before the intents of all in-flight requests. Ignores the intents before `first`,
+    /// which have been purged. Returns `None` if the log is unavailable.
+    pub(crate) fn oldest_open_intent(&self, first: Index) -> Option<Index> {
+        let state = self.lock();
+        let next = state.log.as_ref().ok()?.next;
+        Some(state.open_intents.oldest_from(first).map_or(next, |index| index.min(next)))
     }
 
     /// Returns this node's most recent runs, in plaintext.
@@ -283,6 +326,15 @@ impl Committer {
         }
     }
 
+    /// Rejects records until the log is reopened, as after a write failure. Blocks until no batch is in flight.
+    pub(crate) fn suspend(&self, reason: Unavailable) {
+        let open = self.lock().stop(reason.clone());
+        open.complete(Err(reason));
+        while self.lock().on_way.is_some() {
+            std::thread::sleep(SUSPEND_POLL_INTERVAL);
+        }
+    }
+
     /// Submits any pending records and stops the log thread from waiting for more.
     pub(crate) fn close(self: &Arc<Self>) {
         let mut state = self.lock();
@@ -309,7 +361,11 @@ impl Committer {
         }
         state.open.beginnings.extend_from_slice(&frame);
         state.open.awaited += 1;
-        Some(Ticket::for_intent(state.open.promise.completion(), Arc::clone(self), state.open.beginnings.len()))
+        let earliest_index = state.log.as_ref().map_or(0, |tail| tail.next);
+        state.open_intents.insert(earliest_index);
+        let (completion, end) = (state.open.promise.completion(), state.open.beginnings.len());
+        drop(state);
+        Some(Ticket::for_intent(completion, Arc::clone(self), IntentPosition { end, earliest_index }))
     }
 
     /// Returns the position of the open batch.
@@ -337,36 +393,48 @@ impl Committer {
         is_taken
     }
 
+    /// Logs the intents of a former node and treats them as unfinished. Returns whether they were accepted.
+    pub(crate) fn adopt(self: &Arc<Self>, requests: &PendingIntents) -> bool {
+        let frames = requests.frames();
+        let mut state = self.lock();
+        if !self.intents_enabled() || state.rejection().is_some() {
+            return false;
+        }
+        // Do both under one lock, so that no summary is written between the two steps.
+        state.unfinished.extend(requests.clone());
+        drop(self.submit(state, 0, |open| open.witnessed.extend_from_slice(&frames)));
+        true
+    }
+
     /// Adds witnessed intents whose final records will never arrive.
     pub(crate) fn add_unfinished(&self, requests: PendingIntents) {
         self.lock().unfinished.extend(requests);
     }
 
     /// Withdraws the intent of a request that will not get its own record.
-    pub(crate) fn withdraw(&self, request_id: &str) {
+    pub(crate) fn withdraw(&self, request_id: &str, beginning: &Ticket) {
         let mut frame = Vec::new();
         push_frame(&mut frame, |bytes| encode::withdrawal(bytes, request_id));
         let mut state = self.lock();
-        state.begun = state.begun.saturating_sub(1);
-        if state.rejection().is_none() {
-            state.unfinished.resolve(request_id);
+        if state.end_intent(request_id, beginning) {
             state.open.beginnings.extend_from_slice(&frame);
         }
     }
 
     pub(crate) fn add(self: &Arc<Self>, record: &Record) -> Ticket {
         let frame = to_frame(record);
-        self.add_own(self.lock(), &frame)
+        let mut state = self.lock();
+        if !state.taken.is_empty() {
+            state.taken.remove(&record.request_id);
+        }
+        self.add_own(state, &frame)
     }
 
     /// Adds the final record of a request whose intent was logged on this node.
     pub(crate) fn end_request(self: &Arc<Self>, record: &Record, beginning: &Ticket) -> Ticket {
         let frame = to_frame(record);
         let mut state = self.lock();
-        // Decrement even if the record is rejected.
-        state.begun = state.begun.saturating_sub(1);
-        if state.rejection().is_none() {
-            state.unfinished.resolve(&record.request_id);
+        if state.end_intent(&record.request_id, beginning) {
             let end = beginning.intent_end_in(&state.open.promise);
             state.open.ended.extend(end);
         }
@@ -550,16 +618,12 @@ impl Committer {
         tracing::error!(error = error as &dyn std::error::Error, "cannot write the audit trail");
         let reason = unavailable_reason(error);
         let mut state = self.lock();
-        let open = std::mem::take(&mut state.open);
-        state.log = Err(reason.clone());
-        state.mark = BatchMark::new();
-        state.failed = Some(Instant::now());
+        let open = state.stop(reason.clone());
         state.on_way = None;
-        state.is_urgent = false;
-        state.refused += std::mem::take(&mut state.on_way_count) + open.count as u64;
+        state.refused += std::mem::take(&mut state.on_way_count);
         drop(state);
         promise.complete(Err(reason.clone()));
-        open.promise.complete(Err(reason));
+        open.complete(Err(reason));
     }
 }
 

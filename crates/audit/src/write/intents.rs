@@ -8,7 +8,8 @@
 //! They are never archived: by then their requests have either completed or waited for their final records to become
 //! durable.
 
-use std::collections::HashMap;
+use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, HashMap};
 
 use key_service::{Barrier, SealedKind};
 use prost::Message;
@@ -57,7 +58,40 @@ pub(crate) fn without_resolved(beginnings: Vec<u8>, mut ends: Vec<usize>) -> Vec
     left
 }
 
-/// Intents without a final record, keyed by request ID. Built by replaying the log from its oldest entry.
+/// The location of an intent that was added to a batch.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct IntentPosition {
+    /// End offset within the batch's intents.
+    pub(crate) end: usize,
+    /// A lower bound on the index of the log entry, which is assigned only when the batch is submitted.
+    pub(crate) earliest_index: Index,
+}
+
+/// The number of intents of in-flight requests, by [`IntentPosition::earliest_index`].
+#[derive(Debug, Default)]
+pub(crate) struct OpenIntents(BTreeMap<Index, usize>);
+
+impl OpenIntents {
+    pub(crate) fn insert(&mut self, index: Index) {
+        *self.0.entry(index).or_default() += 1;
+    }
+
+    pub(crate) fn remove(&mut self, index: Index) {
+        if let Entry::Occupied(mut count) = self.0.entry(index) {
+            *count.get_mut() -= 1;
+            if *count.get() == 0 {
+                count.remove();
+            }
+        }
+    }
+
+    /// Returns the lowest index that is at least `first`.
+    pub(crate) fn oldest_from(&self, first: Index) -> Option<Index> {
+        self.0.range(first..).next().map(|(index, _)| *index)
+    }
+}
+
+/// Intents without a final record, keyed by request ID. Built by replaying the log.
 #[derive(Clone, Default)]
 pub(crate) struct PendingIntents(HashMap<String, Vec<u8>>);
 

@@ -34,6 +34,8 @@ const MAX_RESPONSES_PER_ROUND: usize = 64;
 const RELEASE_TIME: Duration = Duration::from_millis(500);
 /// The first cluster version whose audit trail contains intent records.
 const INTENT_RECORDS_LEVEL: Level = Level(2);
+/// The first cluster version at which a node keeps a summary of its audit log.
+const SUMMARY_LEVEL: Level = Level(3);
 
 /// Opens the audit trail. If the disk is full, the node still starts and reports why it rejects requests.
 pub(crate) async fn open(config: &Config, barrier: Arc<Barrier>) -> anyhow::Result<Arc<NodeTrail>> {
@@ -47,11 +49,13 @@ pub(crate) async fn open(config: &Config, barrier: Arc<Barrier>) -> anyhow::Resu
     Ok(Arc::new(opened))
 }
 
-/// Enables intent records whenever the cluster version guarantees that every member can read them.
+/// Enables intent records and summaries whenever the cluster version guarantees that every member can read them.
 pub(crate) fn enable_intent_records(replica: &Replica, trail: &NodeTrail) {
     // This handle does not keep the replica alive.
     let changes = replica.access_changes();
     trail.enable_intents(move || changes.current().state.level() >= INTENT_RECORDS_LEVEL);
+    let changes = replica.access_changes();
+    trail.enable_summaries(move || changes.current().state.level() >= SUMMARY_LEVEL);
 }
 
 /// Settles witness notes during shutdown, while peers are still reachable. Heartbeats release both the node's own notes
@@ -107,7 +111,13 @@ impl TrailSource for PeerTrailSource {
     }
 
     fn downgrade_to(&self, level: Level) -> BoxFuture<'_, io::Result<()>> {
-        Box::pin(async move { if level < INTENT_RECORDS_LEVEL { self.trail.purge_intents().await } else { Ok(()) } })
+        Box::pin(async move {
+            if level < SUMMARY_LEVEL {
+                let trail = Arc::clone(&self.trail);
+                tokio::task::spawn_blocking(move || trail.remove_summary()).await??;
+            }
+            if level < INTENT_RECORDS_LEVEL { self.trail.purge_intents().await } else { Ok(()) }
+        })
     }
 
     fn parcels_after(&self, known: &BTreeMap<NodeId, u64>, packed: bool) -> io::Result<Vec<TrailParcel>> {

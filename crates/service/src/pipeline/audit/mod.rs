@@ -443,8 +443,8 @@ impl<'a> OpenRecord<'a> {
             resources::add(&mut record, self.action.name());
         }
         if record.is_unauthenticated() {
-            if self.beginning.is_some() {
-                trail.withdraw(&record.request_id);
+            if let Some(beginning) = &self.beginning {
+                trail.withdraw(&record.request_id, beginning);
             }
             return self.recording.add_unauthenticated(*record).into_iter().for_each(take);
         }
