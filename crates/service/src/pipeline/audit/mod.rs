@@ -338,11 +338,9 @@ impl<'a> OpenRecord<'a> {
     }
 
     /// Syncs a write's intent record while the write is being replicated. For reads, waiting for the read index
-    /// triggers the sync, but writes skip that step.
-    pub(crate) async fn flush_soon(&self) {
+    /// triggers the sync, but writes skip that step. Under load, the trail delays the sync so that requests share it.
+    pub(crate) fn flush_soon(&self) {
         if self.beginning.is_some() {
-            // Yield so that requests that arrived together share a sync.
-            tokio::task::yield_now().await;
             self.recording.trail.flush_soon();
         }
     }
