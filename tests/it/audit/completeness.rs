@@ -65,7 +65,12 @@ async fn each_event(
         let lookup_attributes = vec![attribute.clone()];
         let request =
             SearchEventsRequest { lookup_attributes, max_results: Some(1_000), next_token, ..Default::default() };
-        let page = client.search_events(request).await?.into_inner();
+        // A search is rejected during an election, for example if the node that was just killed had become the leader.
+        let search = async || match client.search_events(request.clone()).await {
+            Err(status) if status.code() == Code::Unavailable => Ok(None),
+            response => Ok(Some(response?.into_inner())),
+        };
+        let page = until_async("a page of events", WAIT_TIMEOUT, search).await?;
         for event in page.events {
             take(&serde_json::from_str(&event.cloud_trail_event)?);
         }
@@ -248,8 +253,18 @@ async fn two_machine_records_survive_node_crash() {
 async fn kill_during_reads(cluster: &Cluster, victim: u64, answered: &ServedRequests) -> Result<()> {
     let count = || answered.lock().unwrap().len();
     let before = count();
-    let mut readers = read_until_failure(cluster, victim, answered).await?;
-    until("reads to succeed", WAIT_TIMEOUT, || Ok((count() >= before + READS).then_some(())))?;
+    let mut readers = JoinSet::new();
+    until_async("reads to succeed", WAIT_TIMEOUT, async || {
+        while let Some(ended) = readers.try_join_next() {
+            ended?;
+        }
+        // Readers stop at their first error, so an election can stop all of them before the node is killed.
+        if readers.is_empty() {
+            readers = read_until_failure(cluster, victim, answered).await?;
+        }
+        Ok((count() >= before + READS).then_some(()))
+    })
+    .await?;
     cluster.kill_9(&[victim])?;
     while let Some(ended) = readers.join_next().await {
         ended?;
