@@ -6,3 +6,4 @@ mod lookup;
 mod restore;
 mod retention;
 mod sinks;
+mod summary;
