@@ -42,6 +42,8 @@ struct EntryState {
     at: Instant,
     /// Number of times that the value has changed, including the first fetch.
     changes: u64,
+    /// Number of times that the watch has reported the value as unreadable.
+    denials: u64,
     /// True if the watch has reported a version that has not been fetched yet.
     is_outdated: bool,
     is_watched: bool,
@@ -96,6 +98,7 @@ impl CacheEntry {
             value: Value::Unread,
             at: now,
             changes: 0,
+            denials: 0,
             is_outdated: false,
             is_watched: false,
             is_told: false,
@@ -173,15 +176,23 @@ impl CacheEntry {
             sleep_until(last.began + pause).await;
         }
         let (turn, began) = (self.turns.fetch_add(1, Ordering::Relaxed) + 1, Instant::now());
+        let denials = self.known.borrow().denials;
         let response = cluster.call(RetryPolicy::Read, self.request.clone()).await.and_then(secret);
-        let result = self.store_response(response, began);
+        let result = self.store_response(response, began, denials);
         *last = Some(LastFetch { turn, began, result: result.clone() });
         result
     }
 
-    fn store_response(&self, response: Result<Secret, Error>, began: Instant) -> Result<(), Error> {
+    /// `denials` is the denial count when the request was sent.
+    fn store_response(&self, response: Result<Secret, Error>, began: Instant, denials: u64) -> Result<(), Error> {
         let mut result = Ok(());
         self.known.send_if_modified(|known| match response {
+            // The response may predate the denial. The watch event has started another fetch, which decides.
+            Ok(_) if known.denials != denials => {
+                known.value = Value::Refused(not_readable());
+                result = Err(Error::Refused(not_readable()));
+                false
+            }
             Ok(secret) => {
                 known.schedule_fetch(if known.is_watched { WATCHED_POLL_INTERVAL } else { UNWATCHED_POLL_INTERVAL });
                 known.store_response(secret, began)
@@ -246,8 +257,11 @@ impl CacheEntry {
         self.modify_silently(|known| {
             let is_same = matches!(&known.value, Value::Good(secret) if Some(&secret.version_id) == version);
             is_changed = !is_same || changed.is_refused || changed.secret.deleted_date.is_some();
-            if changed.is_refused && is_as_watched && matches!(known.value, Value::Good(_)) {
-                known.value = Value::Refused(not_readable());
+            if changed.is_refused && is_as_watched {
+                known.denials += 1;
+                if matches!(known.value, Value::Good(_)) {
+                    known.value = Value::Refused(not_readable());
+                }
             }
             (known.is_watched, known.is_told, known.is_outdated) = (true, true, is_changed);
             known.schedule_fetch(WATCHED_POLL_INTERVAL);
@@ -306,5 +320,26 @@ fn drops_value(rejection: &Refusal) -> bool {
         Some(_) => true,
         // An unknown error code comes from a newer cluster if the error has a request ID, and from a proxy otherwise.
         None => rejection.request_id.is_some(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::TestCluster;
+    use crate::watch::WatchEvent;
+
+    #[tokio::test]
+    async fn late_response_does_not_undo_a_denial() {
+        let cluster = TestCluster::default();
+        cluster.put("db", "one");
+        let client = cluster.client();
+        let entry = CacheEntry::new(pb::GetSecretValueRequest { secret_id: "db".to_owned(), ..Default::default() });
+        let (response, sent) = (client.get_secret_value("db").await, Instant::now());
+        cluster.refuse_value("db", Some(ErrorCode::AccessDenied));
+        let Some(Ok(WatchEvent::Changed(denial))) = client.watch("db").next().await else { panic!("no event") };
+        entry.apply_change(&denial);
+        entry.store_response(response, sent, 0).unwrap_err();
+        assert_eq!(entry.current(Duration::MAX).unwrap_err().code(), Some(ErrorCode::AccessDenied));
     }
 }
