@@ -1,9 +1,11 @@
 //! Per-request credentials and automatically renewed role sessions.
 
+use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use proto::identity::v1::{AssumeRoleRequest, Credentials};
+use proto::identity::v1::{AssumeRoleRequest, AssumeRoleWithWebIdentityRequest, Credentials};
+use tokio::io::AsyncReadExt;
 use tokio::time::Instant;
 use tonic::metadata::{Ascii, MetadataValue};
 use types::ErrorCode;
@@ -16,6 +18,8 @@ use crate::signer::Signer;
 
 /// Session duration if the request specifies none.
 const DEFAULT_SESSION_DURATION: Duration = Duration::from_hours(1);
+/// More than this is not read from a token file. The cluster rejects a token of this size.
+const MAX_TOKEN_FILE_BYTES: u16 = 32 << 10;
 
 /// The credential that a request carries in addition to the connection's client certificate.
 #[derive(Clone)]
@@ -72,7 +76,7 @@ impl Caller {
     pub(crate) fn signs(&self) -> bool {
         match self {
             Self::Fixed(proof) => matches!(proof, Credential::Signature(_)),
-            Self::InSession(renewal) => renewal.base.signs(),
+            Self::InSession(renewal) => renewal.signs(),
         }
     }
 
@@ -99,11 +103,40 @@ struct Session {
     begun: Instant,
 }
 
+/// A role, and the file with the OIDC token that may assume it.
+pub(crate) struct WebIdentity {
+    pub(crate) role_arn: String,
+    pub(crate) role_session_name: String,
+    pub(crate) token_file: PathBuf,
+}
+
+impl WebIdentity {
+    async fn request(&self) -> std::io::Result<AssumeRoleWithWebIdentityRequest> {
+        let mut token = Zeroizing::new(String::with_capacity(usize::from(MAX_TOKEN_FILE_BYTES) + 1));
+        let file = tokio::fs::File::open(&self.token_file).await?;
+        file.take(MAX_TOKEN_FILE_BYTES.into()).read_to_string(&mut token).await?;
+        let mut request = AssumeRoleWithWebIdentityRequest::default();
+        token.trim_start_matches('\u{feff}').trim().clone_into(&mut request.web_identity_token);
+        if request.web_identity_token.is_empty() {
+            return Err(std::io::Error::other("it is empty"));
+        }
+        request.role_arn.clone_from(&self.role_arn);
+        request.role_session_name.clone_from(&self.role_session_name);
+        Ok(request)
+    }
+}
+
+/// How sessions are created.
+enum SessionSource {
+    Role(Box<AssumeRoleRequest>),
+    Web(WebIdentity),
+}
+
 /// Renews a role session before it expires.
 pub(crate) struct SessionRenewer {
     /// The identity that assumes the role.
     base: Cluster,
-    request: AssumeRoleRequest,
+    source: SessionSource,
     length: Duration,
     session: Mutex<Option<Session>>,
     /// Held while a session is being created.
@@ -115,7 +148,20 @@ impl SessionRenewer {
         // Use the duration instead of the expiry time, because the client's and the cluster's clocks may differ.
         let seconds = request.duration_seconds.and_then(|seconds| u64::try_from(seconds).ok());
         let length = seconds.map_or(DEFAULT_SESSION_DURATION, Duration::from_secs);
-        Arc::new(Self { base: base.linearizable(), request, length, session: Mutex::default(), turn: Arc::default() })
+        Self::with_source(base, SessionSource::Role(Box::new(request)), length)
+    }
+
+    pub(crate) fn with_web_identity(base: &Cluster, identity: WebIdentity) -> Arc<Self> {
+        Self::with_source(base, SessionSource::Web(identity), DEFAULT_SESSION_DURATION)
+    }
+
+    fn with_source(base: &Cluster, source: SessionSource, length: Duration) -> Arc<Self> {
+        Arc::new(Self { base: base.linearizable(), source, length, session: Mutex::default(), turn: Arc::default() })
+    }
+
+    /// Returns true if requests are signed with the session's access key, because there is no client certificate.
+    fn signs(&self) -> bool {
+        matches!(self.source, SessionSource::Web(_)) || self.base.signs()
     }
 
     /// Returns the current session. In the last quarter of its lifetime, also starts a renewal in the background.
@@ -152,8 +198,17 @@ impl SessionRenewer {
 
     async fn create_session(&self) -> Result<Session, Error> {
         let begun = Instant::now();
-        let response = self.base.call(RetryPolicy::Read, self.request.clone()).await?;
-        let proof = response.credentials.and_then(|credentials| self.to_credential(&credentials));
+        let credentials = match &self.source {
+            SessionSource::Role(request) => self.base.call(RetryPolicy::Read, (**request).clone()).await?.credentials,
+            SessionSource::Web(identity) => {
+                let request = identity.request().await.map_err(|error| {
+                    let why = format!("cannot read the token file {}: {error}", identity.token_file.display());
+                    Error::Unavailable(self.base.endpoints.at(0).error(Why::Connection(why)))
+                })?;
+                self.base.call(RetryPolicy::Read, request).await?.credentials
+            }
+        };
+        let proof = credentials.and_then(|credentials| self.to_credential(&credentials));
         let session = Session { proof: proof.ok_or(Error::Incomplete("credentials"))?, begun };
         *self.lock() = Some(session.clone());
         Ok(session)
@@ -161,7 +216,7 @@ impl SessionRenewer {
 
     fn to_credential(&self, credentials: &Credentials) -> Option<Credential> {
         let token = credentials.session_token.as_str();
-        if !self.base.signs() {
+        if !self.signs() {
             return Credential::token(token);
         }
         let secret = Zeroizing::new(credentials.secret_access_key.clone());

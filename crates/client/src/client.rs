@@ -1,6 +1,7 @@
 //! The client handle and its per-call overrides.
 
 use std::fmt;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -10,7 +11,7 @@ use types::{Consistency, Region};
 use crate::builder::{Builder, ConfigError};
 use crate::cache::Cache;
 use crate::cache_refresh::SecretCache;
-use crate::caller::{Caller, Credential, SessionRenewer};
+use crate::caller::{Caller, Credential, SessionRenewer, WebIdentity};
 use crate::failover::Cluster;
 
 /// A client for a Conclave cluster. Clones are cheap and share connections and cached values.
@@ -78,6 +79,22 @@ impl Client {
         }
         let renewal = SessionRenewer::new(&self.cluster, request);
         Ok(self.with_separate_cache(self.cluster.with_caller(Caller::InSession(renewal))))
+    }
+
+    /// Returns a client that assumes a role with the OIDC token in a file, such as a Kubernetes service account token.
+    /// The session is created on the first call and renewed automatically, and the file is read again each time. Call
+    /// this on a client that was built with [`Builder::anonymous`].
+    #[must_use]
+    pub fn in_role_with_web_identity(
+        &self,
+        role_arn: impl Into<String>,
+        role_session_name: impl Into<String>,
+        token_file: impl Into<PathBuf>,
+    ) -> Self {
+        let (role_arn, role_session_name) = (role_arn.into(), role_session_name.into());
+        let identity = WebIdentity { role_arn, role_session_name, token_file: token_file.into() };
+        let renewal = SessionRenewer::with_web_identity(&self.cluster, identity);
+        self.with_separate_cache(self.cluster.with_caller(Caller::InSession(renewal)))
     }
 
     pub(crate) fn new(cluster: Cluster, cache: Cache) -> Self {
