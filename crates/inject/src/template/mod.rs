@@ -5,7 +5,7 @@ mod filters;
 mod tests;
 mod value;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -36,6 +36,13 @@ pub struct Rendered {
     pub text: Zeroizing<String>,
     /// The secrets that were read. They can differ between renderings if the template has conditions.
     pub sources: Vec<Source>,
+}
+
+impl Rendered {
+    /// Returns the IDs of the secrets that were read.
+    pub fn secret_ids(&self) -> BTreeSet<String> {
+        self.sources.iter().map(|source| source.secret_id.clone()).collect()
+    }
 }
 
 impl fmt::Debug for Rendered {
