@@ -90,6 +90,7 @@ pub fn run(binary: &Binary) -> ExitCode {
         Command::Import(command) => commands::import::run(&command, output),
         Command::Export(args) => commands::export::run(&args, output),
         Command::Render(args) => commands::render::run(&args, output),
+        Command::Agent(args) => commands::agent::run(*args, output),
         Command::Key(command) => commands::key::run(command, output),
         Command::Account(command) => commands::account::run(command, output),
         Command::Audit(command) => commands::audit::run(command, output, binary.barrier),

@@ -56,6 +56,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("tasks", &[]),
     ("console", &["api", "service", "net", "diff", "env-file"]),
     ("client", &["proto"]),
+    ("agent", &["client", "files", "inject"]),
     ("chaos", &["client", "files", "net", "proto"]),
     (
         "server",
@@ -89,6 +90,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
             "proto",
             "net",
             "storage",
+            "agent",
             "client",
             "backup-store",
             "diff",

@@ -1,6 +1,7 @@
 //! The CLI commands, including their arguments, implementations and shared client setup.
 
 pub(crate) mod account;
+pub(crate) mod agent;
 pub(crate) mod alarm;
 pub(crate) mod audit;
 pub(crate) mod backup;

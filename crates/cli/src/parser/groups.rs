@@ -8,7 +8,7 @@ use super::help::STYLES;
 const GROUPS: [(&str, &[&str]); 5] = [
     (
         "Everyday commands",
-        &["secret", "run", "render", "import", "export", "key", "login", "logout", "whoami", "console"],
+        &["secret", "run", "render", "agent", "import", "export", "key", "login", "logout", "whoami", "console"],
     ),
     ("Access control", &["iam", "policy", "sts", "audit", "alarm"]),
     ("Cluster administration", &["cluster", "operator", "backup", "restore", "account", "rotator", "usage"]),

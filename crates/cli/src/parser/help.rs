@@ -98,6 +98,8 @@ const EXAMPLES: &[(&str, &[&str])] = &[
             "conclave render app.conf.j2 --out app.conf --on-change 'systemctl reload app'",
         ],
     ),
+    ("agent", &["conclave agent --config agent.toml", "conclave agent --token-file agent.token"]),
+    ("agent env", &["conclave agent env --config agent.toml > agent.env"]),
     ("secret versions", &["conclave secret versions prod/db --include-deprecated"]),
     (
         "secret delete",

@@ -21,6 +21,7 @@ use types::rotation::ROTATOR_HELPER;
 use version::VERSION;
 
 use crate::commands::account::args::AccountCommand;
+use crate::commands::agent::AgentArgs;
 use crate::commands::alarm::args::AlarmCommand;
 use crate::commands::audit::args::AuditCommand;
 use crate::commands::backup::args::BackupCommand;
@@ -112,6 +113,11 @@ pub(crate) enum Command {
     ///
     /// Templates use Jinja syntax, as in `password = {{ secret("prod/db").password | json }}`.
     Render(Box<RenderArgs>),
+    /// Run a local cache that serves secrets to AWS SDKs and renders files.
+    ///
+    /// The agent fails over between nodes, follows changes, and serves the last values during an outage. It runs until
+    /// SIGINT or SIGTERM.
+    Agent(Box<AgentArgs>),
     /// Manage and use KMS keys.
     #[command(subcommand)]
     Key(KeyCommand),

@@ -1,0 +1,129 @@
+//! One cached response, with its freshness and its refresh schedule.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use super::{Failure, Item, Limits, Reading};
+
+/// How long a watch's confirmation keeps an entry fresh. Nodes send one every ten seconds.
+const CONFIRMATION_TTL: Duration = Duration::from_secs(30);
+/// Interval between fetches of a watched entry. A watch does not notice a policy condition that depends on the time.
+const WATCHED_POLL_INTERVAL: Duration = Duration::from_mins(5);
+const RETRY_DELAY: Duration = Duration::from_secs(3);
+
+enum Content {
+    Item(Arc<Item>),
+    /// The item has expired, or a watch has reported a loss of access that no fetch has confirmed yet.
+    Dropped,
+    /// The cluster's last decision, which is repeated during an outage.
+    Denied(Failure),
+}
+
+pub(super) struct Entry {
+    /// The ARN of the secret that the key resolved to.
+    pub(super) arn: Arc<str>,
+    pub(super) last_used: Instant,
+    content: Content,
+    /// When the item was last known to be current.
+    confirmed_at: Instant,
+    fresh_until: Instant,
+    /// When to fetch next. A denied entry is fetched only on request or after a watch event.
+    due: Option<Instant>,
+    /// The latest time to which a watch may postpone `due`.
+    due_at_latest: Instant,
+    /// True if the item may predate a reported change, so that only a fetch can confirm it.
+    is_outdated: bool,
+    /// True if the cluster was unavailable at the last attempt. Readers then do not wait for another one.
+    is_failing: bool,
+}
+
+impl Entry {
+    /// Creates an entry from the response to a request that was sent at `sent`.
+    pub(super) fn new(item: Arc<Item>, arn: Arc<str>, sent: Instant, last_used: Instant, limits: &Limits) -> Self {
+        Self {
+            arn,
+            last_used,
+            content: Content::Item(item),
+            confirmed_at: sent,
+            fresh_until: sent + limits.poll_interval * 3 / 2,
+            due: Some(sent + with_jitter(limits.poll_interval)),
+            due_at_latest: sent + with_jitter(WATCHED_POLL_INTERVAL),
+            is_outdated: false,
+            is_failing: false,
+        }
+    }
+
+    pub(super) fn item(&self) -> Option<&Arc<Item>> {
+        match &self.content {
+            Content::Item(item) => Some(item),
+            _ => None,
+        }
+    }
+
+    pub(super) const fn denial(&self) -> Option<&Failure> {
+        match &self.content {
+            Content::Denied(failure) => Some(failure),
+            _ => None,
+        }
+    }
+
+    /// Returns the item, unless it is too old to be served.
+    pub(super) fn reading(&self, now: Instant, limits: &Limits) -> Option<Reading> {
+        let age = now.duration_since(self.confirmed_at);
+        let item = self.item().filter(|_| age < limits.max_stale)?;
+        Some(Reading { item: item.clone(), age, is_stale: now >= self.fresh_until })
+    }
+
+    pub(super) const fn is_failing(&self) -> bool {
+        self.is_failing
+    }
+
+    pub(super) fn is_due(&self, now: Instant) -> bool {
+        self.due.is_some_and(|due| due <= now)
+    }
+
+    /// Records that a watch has missed no change.
+    pub(super) fn confirm(&mut self, now: Instant) {
+        if self.item().is_some() && !self.is_outdated {
+            (self.confirmed_at, self.fresh_until, self.is_failing) = (now, now + CONFIRMATION_TTL, false);
+            self.due = Some(self.due_at_latest.min(self.fresh_until));
+        }
+    }
+
+    /// Requires a fetch. The item is kept in case the cluster becomes unavailable first.
+    pub(super) fn invalidate(&mut self, now: Instant) {
+        (self.is_outdated, self.is_failing, self.fresh_until, self.due) = (true, false, now, Some(now));
+    }
+
+    /// Drops the item and requires a fetch.
+    pub(super) fn revoke(&mut self, now: Instant) {
+        if self.item().is_some() {
+            self.content = Content::Dropped;
+            self.invalidate(now);
+        }
+    }
+
+    pub(super) fn deny(&mut self, failure: Failure) {
+        (self.content, self.due) = (Content::Denied(failure), None);
+    }
+
+    /// Records that the cluster is unavailable.
+    pub(super) fn fail(&mut self, now: Instant) {
+        (self.is_failing, self.fresh_until) = (true, now);
+        self.due = self.due.map(|_| now + with_jitter(RETRY_DELAY));
+    }
+
+    /// Drops an item that can no longer be served.
+    pub(super) fn expire(&mut self, now: Instant, limits: &Limits) {
+        if self.item().is_some() && self.reading(now, limits).is_none() {
+            self.content = Content::Dropped;
+        }
+    }
+}
+
+/// Varies a delay by up to 20%, so that agents do not poll in lockstep.
+fn with_jitter(delay: Duration) -> Duration {
+    delay * fastrand::u32(800..=1_200) / 1_000
+}

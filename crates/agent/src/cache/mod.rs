@@ -1,0 +1,269 @@
+//! The in-memory cache.
+//!
+//! Watches only report changes. Every item comes from GetSecretValue or DescribeSecret, so the cluster authorizes and
+//! audits it. [`Client::cached`] is not used because it serves a few long-lived handles, whereas local programs choose
+//! this cache's contents: it needs memory limits, eviction, descriptions, and more secrets than one watch can name.
+
+mod entry;
+mod failure;
+mod item;
+mod store;
+#[cfg(test)]
+mod tests;
+mod watch;
+
+use std::collections::HashMap;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use client::Client;
+use futures_util::{StreamExt, stream};
+use tokio::sync::{Notify, Semaphore, watch as channel};
+use tokio::time::{Instant, sleep, timeout, timeout_at};
+
+pub(crate) use self::failure::{Failure, FailureKind};
+pub(crate) use self::item::{Item, Key, Selector};
+
+use self::store::Store;
+
+/// Maximum number of distinct fetches that are in flight or queued.
+const MAX_FLIGHTS: usize = 4_096;
+/// Maximum number of concurrent requests to the cluster.
+const MAX_REQUESTS: usize = 32;
+/// The part of [`MAX_REQUESTS`] that background refreshes may use.
+const MAX_REFRESHES: usize = 8;
+/// Timeout for a fetch, including the time that it is queued.
+const FETCH_TIMEOUT: Duration = Duration::from_secs(20);
+/// Maximum number of requests in one fetch, if watch events keep superseding their responses.
+const MAX_ATTEMPTS: usize = 3;
+/// How long a fetch may take before its waiters are served a stale item.
+const STALE_FALLBACK_DELAY: Duration = Duration::from_secs(2);
+/// Maximum and minimum intervals between scans for entries that are due.
+const MAINTENANCE_INTERVAL: Duration = Duration::from_secs(1);
+const MIN_MAINTENANCE_INTERVAL: Duration = Duration::from_millis(20);
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Limits {
+    /// The greatest age at which an item is served.
+    pub(crate) max_stale: Duration,
+    /// Interval between fetches of an entry that no watch confirms.
+    pub(crate) poll_interval: Duration,
+    pub(crate) max_entries: usize,
+    pub(crate) max_bytes: usize,
+}
+
+/// An item as served to a caller.
+#[derive(Clone)]
+pub(crate) struct Reading {
+    pub(crate) item: Arc<Item>,
+    /// The time since the item was last known to be current.
+    pub(crate) age: Duration,
+    pub(crate) is_stale: bool,
+}
+
+pub(crate) struct Stats {
+    pub(crate) entries: usize,
+    pub(crate) stale_entries: usize,
+    pub(crate) bytes: usize,
+}
+
+pub(crate) struct Cache {
+    client: Client,
+    limits: Limits,
+    /// If both are locked, `flights` is locked first.
+    store: Mutex<Store>,
+    flights: Mutex<HashMap<Key, Flight>>,
+    requests: Semaphore,
+    request_count: AtomicU64,
+    /// Notifies each shard's watch task of secrets that it must add.
+    queued: Vec<Notify>,
+    /// Notifies the refresh task that entries may be due.
+    due: Notify,
+    /// The problem that was logged last, so that it is logged only once.
+    problem: Mutex<Option<FailureKind>>,
+}
+
+/// A fetch whose result is shared by its waiters. It runs in its own task, so it outlives a cancelled caller.
+#[derive(Clone)]
+struct Flight {
+    started: Instant,
+    result: channel::Receiver<Option<Result<Reading, Failure>>>,
+}
+
+impl Cache {
+    /// Creates a cache and starts its background tasks.
+    pub(crate) fn start(client: Client, limits: Limits) -> Arc<Self> {
+        let store = Store::new(limits);
+        let cache = Arc::new(Self {
+            client,
+            limits,
+            queued: (0..store.shard_count()).map(|_| Notify::new()).collect(),
+            store: Mutex::new(store),
+            flights: Mutex::default(),
+            requests: Semaphore::new(MAX_REQUESTS),
+            request_count: AtomicU64::new(0),
+            due: Notify::new(),
+            problem: Mutex::default(),
+        });
+        for shard in 0..cache.queued.len() {
+            tasks::spawn(watch::run(cache.clone(), shard));
+        }
+        tasks::spawn(cache.clone().refresh_due_entries());
+        cache
+    }
+
+    /// Returns the cached item, or fetches it. If the cluster is unavailable, falls back to its last response.
+    pub(crate) async fn read(self: &Arc<Self>, key: Key) -> Result<Reading, Failure> {
+        let flight = {
+            // Holding this lock keeps a fetch from completing between the miss and the join.
+            let mut flights = lock(&self.flights);
+            if let Some(reading) = self.update(|store, now| store.lookup(&key, now)) {
+                return Ok(reading);
+            }
+            self.join(&mut flights, &key)
+        };
+        let fallback = || self.update(|store, now| store.fallback(&key, now));
+        let result = match flight {
+            Ok(flight) => match timeout_at(flight.started + STALE_FALLBACK_DELAY, flight.clone().wait()).await {
+                Ok(result) => result,
+                Err(_) => match fallback() {
+                    Some(Ok(reading)) => Ok(reading),
+                    _ => flight.wait().await,
+                },
+            },
+            Err(failure) => Err(failure),
+        };
+        match result {
+            Err(failure) if failure.is_transient() => fallback().unwrap_or(Err(failure)),
+            result => result,
+        }
+    }
+
+    /// Returns the response to a request that is sent after this call. Never falls back to the cached item.
+    pub(crate) async fn refresh(self: &Arc<Self>, key: Key) -> Result<Reading, Failure> {
+        // The lookup counts as a use of the entry.
+        self.update(|store, now| store.lookup(&key, now));
+        let earlier = lock(&self.flights).get(&key).cloned();
+        if let Some(earlier) = earlier {
+            let _too_old = earlier.wait().await;
+        }
+        let flight = self.join(&mut lock(&self.flights), &key)?;
+        flight.wait().await
+    }
+
+    pub(crate) const fn client(&self) -> &Client {
+        &self.client
+    }
+
+    pub(crate) const fn limits(&self) -> &Limits {
+        &self.limits
+    }
+
+    pub(crate) fn stats(&self) -> Stats {
+        self.update(|store, now| store.stats(now))
+    }
+
+    /// Returns the number of requests for items that have been sent to the cluster.
+    pub(crate) fn request_count(&self) -> u64 {
+        self.request_count.load(Ordering::Relaxed)
+    }
+
+    /// Returns the key's fetch, starting one if necessary.
+    fn join(self: &Arc<Self>, flights: &mut HashMap<Key, Flight>, key: &Key) -> Result<Flight, Failure> {
+        if let Some(flight) = flights.get(key) {
+            return Ok(flight.clone());
+        }
+        if flights.len() >= MAX_FLIGHTS {
+            return Err(Failure::unavailable("too many reads are in progress"));
+        }
+        let (sender, result) = channel::channel(None);
+        let flight = Flight { started: Instant::now(), result };
+        flights.insert(key.clone(), flight.clone());
+        let (cache, key) = (self.clone(), key.clone());
+        tasks::spawn(async move {
+            let result = timeout(FETCH_TIMEOUT, cache.fetch(&key)).await;
+            let result = result.unwrap_or_else(|_| Err(Failure::unavailable("the read timed out")));
+            if let Err(failure) = &result {
+                cache.update(|store, now| store.record_failure(&key, failure, now));
+            }
+            cache.log_health(result.as_ref().err());
+            lock(&cache.flights).remove(&key);
+            sender.send_replace(Some(result));
+        });
+        Ok(flight)
+    }
+
+    async fn fetch(&self, key: &Key) -> Result<Reading, Failure> {
+        let _permit = self.requests.acquire().await;
+        for attempt in 1..=MAX_ATTEMPTS {
+            let ticket = self.update(|store, now| store.ticket(now));
+            self.request_count.fetch_add(1, Ordering::Relaxed);
+            let item = Box::pin(key.fetch(&self.client)).await?;
+            let reading = self.update(|store, now| store.insert(key, ticket, item, now));
+            if let Some(reading) = reading.filter(|reading| !reading.is_stale || attempt == MAX_ATTEMPTS) {
+                return Ok(reading);
+            }
+        }
+        Err(Failure::unavailable("access to the secret changed during the read"))
+    }
+
+    async fn refresh_due_entries(self: Arc<Self>) {
+        loop {
+            let due = self.update(Store::maintain);
+            stream::iter(due).for_each_concurrent(MAX_REFRESHES, |key| self.clone().refresh_if_due(key)).await;
+            sleep(MIN_MAINTENANCE_INTERVAL).await;
+            let _elapsed = timeout(MAINTENANCE_INTERVAL, self.due.notified()).await;
+        }
+    }
+
+    async fn refresh_if_due(self: Arc<Self>, key: Key) {
+        if self.update(|store, now| store.is_due(&key, now)) {
+            let flight = self.join(&mut lock(&self.flights), &key);
+            if let Ok(flight) = flight {
+                let _stored = flight.wait().await;
+            }
+        }
+    }
+
+    /// Accesses the store, then wakes the watch tasks that have secrets to add.
+    fn update<T>(&self, change: impl FnOnce(&mut Store, Instant) -> T) -> T {
+        let mut store = lock(&self.store);
+        let result = change(&mut store, Instant::now());
+        for shard in store.take_queued_shards() {
+            self.queued[shard].notify_one();
+        }
+        result
+    }
+
+    /// Logs the start and the end of a problem with the cluster.
+    fn log_health(&self, failure: Option<&Failure>) {
+        // A refusal concerns one secret, and its message names that secret.
+        let failure = failure.filter(|failure| failure.kind != FailureKind::Refused);
+        let problem = failure.map(|failure| failure.kind);
+        if std::mem::replace(&mut *lock(&self.problem), problem) == problem {
+            return;
+        }
+        match failure {
+            None => tracing::info!("the cluster is responding again"),
+            Some(Failure { kind: FailureKind::Transient, error }) => {
+                tracing::warn!(
+                    cause = &*error.message,
+                    "cached values are stale, and are served for up to `max_stale`"
+                );
+            }
+            Some(Failure { error, .. }) => tracing::error!(cause = &*error.message, "dropped all cached values"),
+        }
+    }
+}
+
+impl Flight {
+    async fn wait(mut self) -> Result<Reading, Failure> {
+        let result = self.result.wait_for(Option::is_some).await.ok().and_then(|result| result.clone());
+        result.unwrap_or_else(|| Err(Failure::unavailable("the agent is shutting down")))
+    }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}

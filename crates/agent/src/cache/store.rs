@@ -1,0 +1,374 @@
+//! The cache's state and its transitions. Nothing here waits or does I/O.
+//!
+//! Entries are grouped by the ARN that they resolved to, and watches name those ARNs. A watch has a limited size, so each
+//! secret belongs to a *shard*, which has its own watch.
+//!
+//! # Correctness
+//! A response can arrive after a watch event that supersedes it. Every event therefore advances a logical clock, and a
+//! fetch takes a [`Ticket`] before it sends its request. If the secret has changed since the ticket, the response is
+//! stored as outdated. If access has been lost since the ticket, the response is discarded.
+
+use std::collections::{BTreeSet, HashMap};
+use std::sync::Arc;
+use std::time::Duration;
+
+use client::WatchedSecret;
+use tokio::time::Instant;
+use types::{ErrorCode, limits};
+
+use super::entry::Entry;
+use super::{Failure, FailureKind, Item, Key, Limits, Reading, Stats};
+
+/// An entry is evicted if it has not been read for this long, because every refresh counts as a read of the secret.
+const IDLE_TTL: Duration = Duration::from_hours(24);
+/// An estimate of the memory that an entry uses besides its key and its item.
+const ENTRY_OVERHEAD_BYTES: usize = 1_024;
+
+/// The moment at which a fetch started.
+#[derive(Clone, Copy)]
+pub(super) struct Ticket {
+    clock: u64,
+    sent: Instant,
+}
+
+/// What the watch knows about a secret.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Coverage {
+    /// The secret waits to be included in the next watch.
+    Queued,
+    /// A watch is sending its initial state, and has not reported the secret yet.
+    Syncing {
+        was_watched: bool,
+    },
+    Watched,
+    /// The watch does not report the secret, usually for lack of the DescribeSecret permission.
+    Unwatched,
+}
+
+/// The entries of one secret.
+struct Group {
+    keys: Vec<Key>,
+    shard: usize,
+    coverage: Coverage,
+    /// Whether the watch last reported the current value as unreadable.
+    is_refused: bool,
+    /// The clock at the last reported change.
+    changed: u64,
+    /// The clock at the last reported loss of access.
+    revoked: u64,
+}
+
+pub(super) struct Store {
+    limits: Limits,
+    entries: HashMap<Key, Entry>,
+    groups: HashMap<Arc<str>, Group>,
+    /// The number of secrets in each shard.
+    shard_sizes: Vec<usize>,
+    /// The shards whose watches must be opened again.
+    queued_shards: BTreeSet<usize>,
+    /// The size of all entries. It overestimates until the next eviction pass, because dropped items are not deducted.
+    bytes: usize,
+    clock: u64,
+    /// The clock at the last loss of access that no group records.
+    revoked: u64,
+}
+
+impl Store {
+    pub(super) fn new(limits: Limits) -> Self {
+        Self {
+            limits,
+            entries: HashMap::new(),
+            groups: HashMap::new(),
+            shard_sizes: vec![0; limits.max_entries / limits::WATCHED_IDS + 1],
+            queued_shards: BTreeSet::new(),
+            bytes: 0,
+            clock: 0,
+            revoked: 0,
+        }
+    }
+
+    pub(super) const fn shard_count(&self) -> usize {
+        self.shard_sizes.len()
+    }
+
+    pub(super) fn take_queued_shards(&mut self) -> BTreeSet<usize> {
+        std::mem::take(&mut self.queued_shards)
+    }
+
+    /// Returns the item if it can be served without waiting for a fetch.
+    pub(super) fn lookup(&mut self, key: &Key, now: Instant) -> Option<Reading> {
+        let entry = self.entries.get_mut(key)?;
+        entry.last_used = now;
+        entry.reading(now, &self.limits).filter(|reading| !reading.is_stale || entry.is_failing())
+    }
+
+    /// Returns the response to give if the cluster is unavailable.
+    pub(super) fn fallback(&self, key: &Key, now: Instant) -> Option<Result<Reading, Failure>> {
+        let entry = self.entries.get(key)?;
+        entry.reading(now, &self.limits).map(Ok).or_else(|| entry.denial().cloned().map(Err))
+    }
+
+    pub(super) fn is_due(&self, key: &Key, now: Instant) -> bool {
+        self.entries.get(key).is_some_and(|entry| entry.is_due(now))
+    }
+
+    /// Removes idle entries and expired items, and returns the keys that are due for a fetch.
+    pub(super) fn maintain(&mut self, now: Instant) -> Vec<Key> {
+        let limits = self.limits;
+        self.entries.values_mut().for_each(|entry| entry.expire(now, &limits));
+        for key in self.keys_where(|entry| now.duration_since(entry.last_used) >= IDLE_TTL) {
+            self.remove(&key);
+        }
+        self.keys_where(|entry| entry.is_due(now))
+    }
+
+    pub(super) fn stats(&self, now: Instant) -> Stats {
+        let readings = self.entries.values().filter_map(|entry| entry.reading(now, &self.limits));
+        let stale_entries = readings.filter(|reading| reading.is_stale).count();
+        Stats { entries: self.entries.len(), stale_entries, bytes: self.measure() }
+    }
+
+    fn keys_where(&self, holds: impl Fn(&Entry) -> bool) -> Vec<Key> {
+        self.entries.iter().filter(|(_, entry)| holds(entry)).map(|(key, _)| key.clone()).collect()
+    }
+}
+
+/// Fetches.
+impl Store {
+    pub(super) const fn ticket(&self, now: Instant) -> Ticket {
+        Ticket { clock: self.clock, sent: now }
+    }
+
+    /// Stores a response. Returns `None` if it was discarded, and a stale reading if it may already be outdated.
+    pub(super) fn insert(&mut self, key: &Key, ticket: Ticket, item: Item, now: Instant) -> Option<Reading> {
+        let (changed, revoked) = self.groups.get(item.arn()).map_or((0, 0), |group| (group.changed, group.revoked));
+        if revoked.max(self.revoked) > ticket.clock {
+            return None;
+        }
+        let (item, is_stale) = (Arc::new(item), changed > ticket.clock);
+        let arn = self.attach(key, item.arn());
+        let last_used = self.entries.get(key).map_or(now, |old| old.last_used);
+        let mut entry = Entry::new(item.clone(), arn, ticket.sent, last_used, &self.limits);
+        if is_stale {
+            entry.invalidate(now);
+        }
+        self.bytes += weight(key, &entry);
+        if let Some(old) = self.entries.insert(key.clone(), entry) {
+            self.bytes -= weight(key, &old);
+        }
+        self.evict();
+        Some(Reading { item, age: now.duration_since(ticket.sent), is_stale })
+    }
+
+    pub(super) fn record_failure(&mut self, key: &Key, failure: &Failure, now: Instant) {
+        if failure.kind == FailureKind::Unauthenticated {
+            return self.deny_all(failure);
+        }
+        let Some(entry) = self.entries.get_mut(key) else { return };
+        if failure.is_transient() {
+            return entry.fail(now);
+        }
+        let (arn, had_item) = (entry.arn.clone(), entry.item().is_some());
+        entry.deny(failure.clone());
+        // The secret could be created during an outage, so its absence is not remembered.
+        if failure.error.code == ErrorCode::ResourceNotFound {
+            self.remove(key);
+        }
+        // The refusal may also apply to the secret's other entries.
+        if had_item {
+            self.recheck(&arn, now);
+        }
+    }
+
+    /// Adds a key to its secret's group, and returns the group's ARN.
+    fn attach(&mut self, key: &Key, arn: &str) -> Arc<str> {
+        if self.entries.get(key).is_some_and(|old| *old.arn != *arn) {
+            self.remove(key);
+        }
+        let arn = self.groups.get_key_value(arn).map_or_else(|| arn.into(), |(arn, _)| Arc::clone(arn));
+        let group = self.groups.entry(arn.clone()).or_insert_with(|| {
+            let shard = self.shard_sizes.iter().position(|size| *size < limits::WATCHED_IDS).unwrap_or_default();
+            self.shard_sizes[shard] += 1;
+            Group { keys: Vec::new(), shard, coverage: Coverage::Queued, is_refused: false, changed: 0, revoked: 0 }
+        });
+        match self.entries.get(key) {
+            None => group.keys.push(key.clone()),
+            // Access is back, but the watch has not noticed, so it might not notice another loss either.
+            Some(old) if old.denial().is_some() && !group.is_confirmable() => group.coverage = Coverage::Queued,
+            Some(_) => {}
+        }
+        if group.coverage == Coverage::Queued {
+            self.queued_shards.insert(group.shard);
+        }
+        arn
+    }
+
+    fn remove(&mut self, key: &Key) {
+        let Some(entry) = self.entries.remove(key) else { return };
+        self.bytes -= weight(key, &entry);
+        let Some(group) = self.groups.get_mut(&entry.arn) else { return };
+        group.keys.retain(|other| other != key);
+        if group.keys.is_empty() {
+            self.shard_sizes[group.shard] -= 1;
+            self.revoked = self.revoked.max(group.revoked);
+            self.groups.remove(&entry.arn);
+        }
+    }
+
+    /// Evicts the least recently used entries until the cache is within its limits.
+    fn evict(&mut self) {
+        if self.bytes > self.limits.max_bytes {
+            self.bytes = self.measure();
+        }
+        while self.entries.len() > self.limits.max_entries || self.bytes > self.limits.max_bytes {
+            let Some((oldest, _)) = self.entries.iter().min_by_key(|(_, entry)| entry.last_used) else { return };
+            self.remove(&oldest.clone());
+        }
+    }
+
+    fn measure(&self) -> usize {
+        self.entries.iter().map(|(key, entry)| weight(key, entry)).sum()
+    }
+}
+
+/// Watch events.
+impl Store {
+    /// Prepares for a watch's initial state, and returns the ARNs to watch.
+    pub(super) fn begin_sync(&mut self, shard: usize) -> Vec<Arc<str>> {
+        for group in self.groups.values_mut().filter(|group| group.shard == shard) {
+            if group.coverage == Coverage::Queued {
+                group.coverage = Coverage::Syncing { was_watched: false };
+            }
+        }
+        self.reset(shard);
+        self.arns_where(shard, |_| true)
+    }
+
+    /// Prepares for the open watch to send its full state again.
+    pub(super) fn reset(&mut self, shard: usize) {
+        for group in self.groups.values_mut().filter(|group| group.shard == shard) {
+            if group.coverage == Coverage::Watched {
+                group.coverage = Coverage::Syncing { was_watched: true };
+            }
+        }
+    }
+
+    pub(super) fn changed(&mut self, shard: usize, reported: &WatchedSecret, now: Instant) {
+        let group = self.groups.get_mut(reported.secret.arn.as_str());
+        let Some(group) = group.filter(|group| group.shard == shard) else { return };
+        self.clock += 1;
+        let was_refused = std::mem::replace(&mut group.is_refused, reported.is_refused);
+        (group.coverage, group.changed) = (Coverage::Watched, self.clock);
+        if reported.is_refused {
+            group.revoked = self.clock;
+        }
+        for key in &group.keys {
+            let Some(entry) = self.entries.get_mut(key) else { continue };
+            // A policy may allow a specific version although it denies the request that the watch authorizes.
+            if reported.is_refused && key.is_value() && (!was_refused || key.is_authorized_by_watch()) {
+                entry.revoke(now);
+            } else if !entry.item().is_some_and(|item| item.agrees_with(reported)) {
+                entry.invalidate(now);
+            }
+        }
+    }
+
+    /// Handles a secret that was deleted or can no longer be described.
+    pub(super) fn gone(&mut self, shard: usize, arn: &str, now: Instant) {
+        // A resumed watch repeats this event for the secrets that it has never reported.
+        let is_news = |group: &&mut Group| group.shard == shard && group.coverage != Coverage::Unwatched;
+        let Some(group) = self.groups.get_mut(arn).filter(is_news) else { return };
+        self.clock += 1;
+        (group.coverage, group.revoked) = (Coverage::Unwatched, self.clock);
+        for key in &group.keys {
+            if let Some(entry) = self.entries.get_mut(key) {
+                entry.revoke(now);
+            }
+        }
+    }
+
+    /// Handles the end of a watch's initial state.
+    pub(super) fn synced(&mut self, shard: usize, now: Instant) {
+        for arn in self.arns_where(shard, |coverage| coverage == Coverage::Syncing { was_watched: true }) {
+            self.gone(shard, &arn, now);
+        }
+        // Either the agent may not describe these, or it lost access just after reading them. A fetch shows which.
+        self.unwatch(shard, |coverage| coverage == Coverage::Syncing { was_watched: false }, now);
+        self.confirm(shard, now);
+    }
+
+    /// Records that a watch has missed no change.
+    pub(super) fn confirm(&mut self, shard: usize, now: Instant) {
+        let groups = self.groups.values().filter(|group| group.shard == shard && group.is_confirmable());
+        for key in groups.flat_map(|group| &group.keys).filter(|key| key.is_authorized_by_watch()) {
+            if let Some(entry) = self.entries.get_mut(key) {
+                entry.confirm(now);
+            }
+        }
+    }
+
+    /// Handles a watch that no node serves for now. It resumes by itself.
+    pub(super) fn interrupted(&mut self, shard: usize, failure: &Failure, now: Instant) {
+        if !failure.is_transient() {
+            return self.deny_all(failure);
+        }
+        for key in self.groups.values().filter(|group| group.shard == shard).flat_map(|group| &group.keys) {
+            if let Some(entry) = self.entries.get_mut(key) {
+                entry.fail(now);
+            }
+        }
+    }
+
+    /// Handles a watch that the cluster has rejected.
+    pub(super) fn rejected(&mut self, shard: usize, failure: &Failure, now: Instant) {
+        // Watching by ARN needs no permission, so AccessDenied means that the agent cannot assume its role.
+        if failure.error.code == ErrorCode::AccessDenied {
+            self.deny_all(failure);
+        }
+        self.unwatch(shard, |coverage| coverage != Coverage::Unwatched, now);
+    }
+
+    fn unwatch(&mut self, shard: usize, selects: impl Fn(Coverage) -> bool, now: Instant) {
+        for arn in self.arns_where(shard, selects) {
+            self.recheck(&arn, now);
+            if let Some(group) = self.groups.get_mut(&arn) {
+                group.coverage = Coverage::Unwatched;
+            }
+        }
+    }
+
+    /// Requires a fetch of each of a secret's items.
+    fn recheck(&mut self, arn: &str, now: Instant) {
+        let Some(group) = self.groups.get_mut(arn) else { return };
+        self.clock += 1;
+        group.changed = self.clock;
+        for key in &group.keys {
+            if let Some(entry) = self.entries.get_mut(key).filter(|entry| entry.item().is_some()) {
+                entry.invalidate(now);
+            }
+        }
+    }
+
+    fn deny_all(&mut self, failure: &Failure) {
+        self.clock += 1;
+        self.revoked = self.clock;
+        self.entries.values_mut().for_each(|entry| entry.deny(failure.clone()));
+    }
+
+    fn arns_where(&self, shard: usize, selects: impl Fn(Coverage) -> bool) -> Vec<Arc<str>> {
+        let groups = self.groups.iter().filter(|(_, group)| group.shard == shard && selects(group.coverage));
+        groups.map(|(arn, _)| arn.clone()).collect()
+    }
+}
+
+impl Group {
+    /// Returns whether the watch vouches for both the current value and the permission to read it.
+    fn is_confirmable(&self) -> bool {
+        self.coverage == Coverage::Watched && !self.is_refused
+    }
+}
+
+/// The key is stored in the entry map and in its group.
+fn weight(key: &Key, entry: &Entry) -> usize {
+    ENTRY_OVERHEAD_BYTES + 2 * key.bytes() + entry.item().map_or(0, |item| item.bytes())
+}

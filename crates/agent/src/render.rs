@@ -1,0 +1,45 @@
+//! Keeps the configured files up to date.
+
+use anyhow::ensure;
+use client::Client;
+use inject::Template;
+use inject::file::FileOptions;
+use inject::follow::{Event, Follower, RenderedFile, UpdateError};
+use types::report::Usage;
+
+use crate::config::FileConfig;
+use crate::probe::Pending;
+
+/// Reads the templates and checks their syntax.
+pub(crate) fn load(files: &[FileConfig]) -> Result<Vec<RenderedFile>, Usage> {
+    let load = |file: &FileConfig| {
+        let template = Template::parse(&file.template.to_string_lossy(), &files::read_text(&file.template)?)?;
+        let output = file.path.canonicalize().ok();
+        let is_template = output.is_some() && files.iter().any(|other| other.template.canonicalize().ok() == output);
+        ensure!(!is_template, "rendering would overwrite the template {}", file.path.display());
+        let options = FileOptions { mode: file.mode.unwrap_or(0o600), owner: file.owner, group: file.group };
+        Ok(RenderedFile { template, path: file.path.clone(), options, command: file.on_change.clone() })
+    };
+    files.iter().map(load).collect::<anyhow::Result<_>>().map_err(|error| Usage(format!("{error:#}")))
+}
+
+/// `startup` completes when the file is first up to date.
+pub(crate) async fn follow(client: Client, file: RenderedFile, mut startup: Pending) {
+    let path = file.path.clone();
+    let report = move |event: Event| match event {
+        Event::Rendered { is_changed } => {
+            startup.complete();
+            if is_changed {
+                tracing::info!(?path, "wrote the file");
+            }
+        }
+        // Only the outermost message, the template's name and line, is logged. Its causes name secrets.
+        Event::Failed(UpdateError::Render(error)) => {
+            let code = error.chain().find_map(|cause| cause.downcast_ref::<client::Error>()?.code());
+            let code = code.map(client::ErrorCode::aws_name);
+            tracing::warn!(code, "cannot render {error}; retrying. `conclave render --check` shows the cause");
+        }
+        Event::Failed(UpdateError::Apply(error)) => tracing::warn!(?path, "{error:#}; retrying"),
+    };
+    Follower::new(client, file).run(report).await;
+}

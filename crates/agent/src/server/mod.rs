@@ -1,0 +1,113 @@
+//! The local HTTP server: its socket, and the limits on connections.
+
+mod guard;
+mod json;
+mod metrics;
+mod query;
+mod routes;
+mod sdk;
+mod signature;
+#[cfg(test)]
+mod tests;
+
+use std::convert::Infallible;
+use std::io;
+use std::net::SocketAddr;
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::Context;
+use hyper::server::conn::http1;
+use hyper::service::service_fn;
+use hyper_util::rt::{TokioIo, TokioTimer};
+use ipnet::IpNet;
+use socket2::SockRef;
+use tokio::net::{TcpListener, TcpSocket, TcpStream};
+use tokio::sync::Semaphore;
+use tokio::time::{sleep, timeout};
+
+pub(crate) use self::routes::Routes;
+
+/// Further connections wait in the kernel's backlog.
+const MAX_CONNECTIONS: usize = 1_024;
+const BACKLOG: u32 = 1_024;
+/// Maximum size of a request's line and headers.
+const MAX_HEAD_BYTES: usize = 16 << 10;
+/// Timeout for receiving a request's headers. It also closes idle connections.
+const HEAD_TIMEOUT: Duration = Duration::from_secs(30);
+/// Connections are closed at this age, so that a caller that stops reading cannot hold one indefinitely.
+const MAX_CONNECTION_AGE: Duration = Duration::from_mins(5);
+/// Time for the last request of a connection to complete.
+const DRAIN_TIMEOUT: Duration = Duration::from_mins(1);
+/// Delay after a failed `accept`, which usually means that no file descriptor is free.
+const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
+
+#[derive(Debug)]
+pub(crate) struct Listener {
+    socket: TcpListener,
+    address: SocketAddr,
+    /// The networks that may connect, besides loopback.
+    networks: Vec<IpNet>,
+}
+
+impl Listener {
+    pub(crate) fn bind(address: SocketAddr, networks: Vec<IpNet>) -> anyhow::Result<Self> {
+        let socket = listen(address).with_context(|| format!("cannot listen on {address}"))?;
+        Ok(Self { address: socket.local_addr()?, socket, networks })
+    }
+
+    pub(crate) const fn address(&self) -> SocketAddr {
+        self.address
+    }
+
+    pub(crate) async fn serve(self, routes: Arc<Routes>) -> Infallible {
+        let slots = Arc::new(Semaphore::new(MAX_CONNECTIONS));
+        loop {
+            let slot = slots.clone().acquire_owned().await;
+            match self.socket.accept().await {
+                Ok((stream, peer)) if guard::admits_peer(peer.ip(), &self.networks) => {
+                    let routes = routes.clone();
+                    tasks::spawn(async move {
+                        serve_connection(stream, routes).await;
+                        drop(slot);
+                    });
+                }
+                Ok(_) => routes.count_rejection(),
+                Err(_) => sleep(ACCEPT_RETRY_DELAY).await,
+            }
+        }
+    }
+}
+
+/// Connections inherit a hop limit of 1, so no response crosses a router.
+fn listen(address: SocketAddr) -> io::Result<TcpListener> {
+    let socket = if address.is_ipv4() { TcpSocket::new_v4()? } else { TcpSocket::new_v6()? };
+    let options = SockRef::from(&socket);
+    if address.is_ipv4() {
+        options.set_ttl_v4(1)?;
+    } else {
+        options.set_only_v6(true)?;
+        options.set_unicast_hops_v6(1)?;
+    }
+    socket.set_reuseaddr(true)?;
+    socket.bind(address)?;
+    socket.listen(BACKLOG)
+}
+
+/// Errors are not logged: they are the caller's, and any local user could fill the log with them.
+async fn serve_connection(stream: TcpStream, routes: Arc<Routes>) {
+    let Ok(local) = stream.set_nodelay(true).and_then(|()| stream.local_addr()) else { return };
+    let service = service_fn(move |request| {
+        let routes = routes.clone();
+        async move { Ok::<_, Infallible>(routes.respond(request, local).await) }
+    });
+    let mut builder = http1::Builder::new();
+    // With vectored writes, hyper does not copy a response into a buffer that is never zeroized.
+    builder.timer(TokioTimer::new()).header_read_timeout(HEAD_TIMEOUT).max_buf_size(MAX_HEAD_BYTES).writev(true);
+    let mut connection = pin!(builder.serve_connection(TokioIo::new(stream), service));
+    if timeout(MAX_CONNECTION_AGE, connection.as_mut()).await.is_err() {
+        connection.as_mut().graceful_shutdown();
+        let _closed = timeout(DRAIN_TIMEOUT, connection).await;
+    }
+}
