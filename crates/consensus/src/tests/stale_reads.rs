@@ -2,6 +2,7 @@
 
 use std::time::{Duration, Instant};
 
+use openraft::ReadPolicy;
 use openraft::async_runtime::watch::WatchReceiver;
 
 use super::harness::{Cluster, LIMIT, create, find, has, put_policy, soon, wait};
@@ -93,13 +94,17 @@ async fn reads_do_not_wait_for_unrelated_writes() {
     for id in 1..=3 {
         assert!(cluster.sees(id, "before").await && !cluster.sees(id, "after").await, "{id}");
     }
-    // A hung disk must not accumulate an unbounded number of pending responses.
+    // The same holds for the fallback to heartbeats.
+    let raft = cluster.node(leader).inner.raft.clone();
+    let heartbeat_round = async || while raft.get_read_log_id(ReadPolicy::ReadIndex).await.is_err() {};
+    tokio::time::timeout_at(soon().into(), heartbeat_round()).await.unwrap();
+    // A hung disk must not accumulate an unbounded number of pending heartbeat responses.
     let kept: Vec<_> = cluster.all().iter().map(|node| node.inner.early_answers.clone()).collect();
     let mut used_up = Vec::new();
     for responses in &kept {
         used_up.extend(std::iter::from_fn(|| responses.clone().try_acquire_owned().ok()));
     }
-    assert_eq!(cluster.node(leader).read_barrier(brief()).await.unwrap_err(), NoQuorum);
+    assert!(tokio::time::timeout_at(brief().into(), heartbeat_round()).await.is_err());
     drop(used_up);
     assert!(cluster.sees(leader, "before").await);
     drop(disks);
