@@ -3,6 +3,8 @@
 pub mod aws;
 pub mod file;
 mod server;
+#[cfg(test)]
+mod tests;
 pub mod vault;
 
 use anyhow::ensure;

@@ -70,8 +70,11 @@ impl Vault {
     /// Fails if the server or the mount is unusable, or if nothing matches.
     pub async fn read(&self, selection: Selection<'_>, progress: &Progress) -> anyhow::Result<Vec<Entry>> {
         let mount = selection.mount.trim_matches('/');
-        let engine = Engine::find(self, mount).await.map_err(ReadError::into_fatal).with_context(|| {
-            format!("cannot open the mount {mount} (check --mount, the token and its policy, and the namespace)")
+        let engine = Engine::find(self, mount).await.map_err(|error| match error {
+            ReadError::Secret(reason) => anyhow!(
+                "cannot open the mount {mount} (check --mount, the token and its policy, and the namespace): {reason}"
+            ),
+            ReadError::Fatal(error) => error,
         })?;
         let prefix = selection.prefix.trim_start_matches('/');
         let (names, mut entries) = engine.walk(prefix, progress).await?;
@@ -133,7 +136,7 @@ impl<'v> Engine<'v> {
         let Mount { path: mount, kind, accessor, options } = data(&response)?.ok_or_else(unexpected_response)?;
         // Reading from other engines can have side effects, such as creating database users.
         if !["kv", "generic"].contains(&kind.as_str()) {
-            return Err(ReadError::Fatal(anyhow!("it is a {kind} engine, and only kv engines can be imported")));
+            return Err(ReadError::Fatal(anyhow!("{mount} is a {kind} engine, and only kv engines can be imported")));
         }
         // If the path starts with a namespace, the response omits it.
         let full = format!("/{path}/");
