@@ -26,6 +26,7 @@ pub mod settings;
 pub mod signed_client;
 pub mod small_disk;
 pub mod strace;
+pub mod vault;
 pub mod wait;
 pub mod webhook;
 
@@ -45,5 +46,6 @@ pub use settings::scaled;
 pub use signed_client::{SignedClient, SignedConnection};
 pub use small_disk::SmallDisk;
 pub use strace::Strace;
+pub use vault::VaultServer;
 pub use wait::{WAIT_TIMEOUT, until, until_async};
 pub use webhook::Webhook;

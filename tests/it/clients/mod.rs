@@ -8,6 +8,7 @@ mod console;
 mod dotenv;
 mod edit;
 mod failover;
+mod import;
 mod interop;
 mod kms_tools;
 mod kubernetes;
