@@ -3,6 +3,7 @@
 //! Some steps need another machine, root or a phone. These are skipped, and `overrides.rs` lists them with reasons.
 
 mod markdown;
+mod migration;
 mod overrides;
 mod shell;
 
@@ -16,7 +17,7 @@ use testkit::provision::source_root;
 use testkit::{Cluster, Program, Provision};
 
 use markdown::{Block, Command, blocks};
-use overrides::{EXCLUDED, GUIDE, Page, README, Skipped};
+use overrides::{EXCLUDED, GUIDE, MIGRATION, Page, README, Skipped};
 use shell::CommandResult;
 
 use crate::support::languages::Languages;
@@ -45,14 +46,15 @@ fn operator_guide_examples_run() {
 
 #[test]
 fn overrides_match_the_pages() {
-    for page in README.iter().chain(GUIDE) {
+    for page in README.iter().chain(GUIDE).chain(MIGRATION) {
         page.commands_to_run(&read_blocks(page.path));
     }
 }
 
 #[test]
 fn every_page_with_commands_is_run_or_excluded() {
-    let listed = README.iter().chain(GUIDE).map(|page| page.path).chain(EXCLUDED.iter().map(|(path, _)| *path));
+    let run = README.iter().chain(GUIDE).chain(MIGRATION).map(|page| page.path);
+    let listed = run.chain(EXCLUDED.iter().map(|(path, _)| *path));
     let listed: BTreeSet<PathBuf> = listed.map(PathBuf::from).collect();
     let (mut found, mut pending) = (BTreeSet::new(), vec![PathBuf::from("README.md"), PathBuf::from("deploy/docs")]);
     while let Some(path) = pending.pop() {

@@ -311,7 +311,10 @@ pub(super) const GUIDE: &[Page] = &[
     },
 ];
 
-/// The remaining pages that show commands, each with the reason why it is not in either list above.
+/// Pages that also need a Vault server and a source for `import aws`.
+pub(super) const MIGRATION: &[Page] = &[Page::new("deploy/docs/guides/migration.md")];
+
+/// The remaining pages that show commands, each with the reason why it is not in a list above.
 pub(super) const EXCLUDED: &[(&str, &str)] = &[
     ("deploy/docs/guides/alarms.md", "`aws/cloudwatch.rs` runs the alarms; the usage report is an illustration"),
     ("deploy/docs/guides/grpc.md", "it installs code generators; its example clients have their own test"),
