@@ -1,90 +1,34 @@
 //! A closed-loop load driver: many concurrent clients, each with one request in flight.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, anyhow, ensure};
 use tokio::task::JoinSet;
 
+use crate::clients::{Client, Operation, Target};
+use crate::dataset::{Dataset, Sequence};
 use crate::resource_usage::{self, Usage};
-use crate::target::Contestant;
 
-/// Timeout for one request.
+/// The default number of gRPC connections.
+pub(crate) const CONNECTIONS: usize = 16;
+/// Timeout for one request, and for opening a run's connections.
 const TIMEOUT: Duration = Duration::from_secs(15);
-/// Number of attempts per secret in runs that must cover every secret, and the delay between attempts.
-const FILL_ATTEMPTS: usize = 8;
-const FILL_PAUSE: Duration = Duration::from_millis(500);
-/// A prime larger than the number of secrets in any run, so that stepping by it visits every secret before repeating
-/// one.
-const STRIDE: usize = 7_368_787;
+/// Number of clients that prepare a cluster.
+const PREPARING_CLIENTS: usize = 256;
+/// Number of attempts per secret while preparing a cluster, and the delay between attempts.
+const ATTEMPTS: usize = 8;
+const RETRY_DELAY: Duration = Duration::from_millis(500);
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Operation {
-    Create,
-    Put,
-    Get,
-    GetByArn,
-    /// ListSecrets, filtered to the few secrets that share the secret's name prefix.
-    ListByPrefix,
-}
-
-impl Operation {
-    pub(crate) const fn name(self) -> &'static str {
-        match self {
-            Self::Create => "create",
-            Self::Put => "put",
-            Self::Get => "get",
-            Self::GetByArn => "get by ARN",
-            Self::ListByPrefix => "list by name prefix",
-        }
-    }
-}
-
-/// A sequence of secrets that avoids visiting adjacent ones in a row. It visits all secrets equally often, because the
-/// number of versions per secret is limited.
-#[derive(Debug)]
-pub(crate) struct SecretSequence {
-    secrets: usize,
-    taken: AtomicUsize,
-    drawn: Option<u32>,
-}
-
-impl SecretSequence {
-    pub(crate) const fn new(secrets: usize) -> Self {
-        Self { secrets, taken: AtomicUsize::new(0), drawn: None }
-    }
-
-    /// Creates a sequence that picks secrets uniformly at random, independently of their creation order.
-    pub(crate) const fn random(secrets: usize, seed: u32) -> Self {
-        Self { drawn: Some(seed), ..Self::new(secrets) }
-    }
-
-    /// Returns the number of secrets handed out so far.
-    pub(crate) fn turns(&self) -> usize {
-        self.taken.load(Ordering::Relaxed)
-    }
-
-    /// Returns the next secret, or `None` once `turns` secrets have been handed out.
-    fn take(&self, turns: usize) -> Option<usize> {
-        let turn = self.taken.fetch_add(1, Ordering::Relaxed);
-        (turn < turns).then(|| match self.drawn {
-            None => turn % self.secrets * (STRIDE % self.secrets) % self.secrets,
-            Some(seed) => modulo(scatter((turn as u64) << 8 | u64::from(seed)), self.secrets),
-        })
-    }
-}
-
-/// Spreads consecutive numbers over the whole `u64` range (the splitmix64 finalizer).
-pub(crate) const fn scatter(number: u64) -> u64 {
-    let mixed = number.wrapping_add(0x9e37_79b9_7f4a_7c15);
-    let mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-    let mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-    mixed ^ (mixed >> 31)
-}
-
-fn modulo(number: u64, count: usize) -> usize {
-    usize::try_from(number % count as u64).unwrap_or(0)
+/// Where a run sends its requests.
+#[derive(Clone, Debug)]
+pub(crate) struct Driver {
+    pub(crate) target: Target,
+    /// The server processes.
+    pub(crate) pids: Vec<u32>,
+    pub(crate) dataset: Dataset,
+    /// The number of gRPC connections.
+    pub(crate) connections: usize,
 }
 
 /// When a run stops.
@@ -92,10 +36,13 @@ fn modulo(number: u64, count: usize) -> usize {
 pub(crate) enum StopCondition {
     /// After each secret has been visited once. The sequence must be unused.
     Once,
+    /// Like `Once`, but failed requests are retried, because the leader may have changed.
+    Complete,
     /// After a fixed time.
-    During(Duration),
+    After(Duration),
 }
 
+/// The results of a run. Failed requests count only as errors, never as throughput.
 #[derive(Clone, Debug)]
 pub(crate) struct Run {
     pub(crate) requests: usize,
@@ -112,54 +59,92 @@ pub(crate) struct Run {
     pub(crate) others: f64,
     /// Bytes written to disk per request, by all processes.
     pub(crate) written_bytes: Option<f64>,
-    /// Total resident memory of the three servers at the end of the run, in bytes.
-    pub(crate) resident: u64,
 }
 
-/// Runs one operation from all clients until the stop condition is met.
-pub(crate) async fn drive(
-    contestant: &mut Contestant,
+impl Run {
+    /// Fails if any request failed.
+    pub(crate) fn without_errors(self) -> Result<Self> {
+        ensure!(self.errors == 0, "{} requests failed, first: {}", self.errors, self.first_error.unwrap_or_default());
+        Ok(self)
+    }
+}
+
+impl Driver {
+    pub(crate) fn new(target: Target, pids: Vec<u32>, dataset: &Dataset) -> Self {
+        Self { target, pids, dataset: dataset.clone(), connections: CONNECTIONS }
+    }
+
+    /// Runs `operation` once on each secret of `order`, as fast as possible. Fails unless it succeeds for all of them.
+    pub(crate) async fn prepare(&self, operation: Operation, order: &Arc<Sequence>) -> Result<Run> {
+        self.run(operation, PREPARING_CLIENTS, order, StopCondition::Complete).await?.without_errors()
+    }
+
+    /// Connects `clients` clients and runs `operation` from all of them.
+    ///
+    /// Returns once the servers are idle again. Work that they defer thus counts towards their own CPU time, and does
+    /// not slow down the next run.
+    pub(crate) async fn run(
+        &self,
+        operation: Operation,
+        clients: usize,
+        order: &Arc<Sequence>,
+        stop: StopCondition,
+    ) -> Result<Run> {
+        let connecting = tokio::time::timeout(TIMEOUT, self.target.connect(clients, self.connections));
+        let clients = Box::pin(connecting).await.context("timed out while connecting")??;
+        let before = Usage::now(&self.pids)?;
+        let began = Instant::now();
+        let work = Work { operation, order: order.clone(), dataset: self.dataset.clone(), stop, began };
+        let tasks: JoinSet<_> = clients.into_iter().map(|client| work.clone().perform(client)).collect();
+        let stats = tasks.join_all().await;
+        let elapsed = began.elapsed();
+        resource_usage::wait_until_idle(&self.pids).await?;
+        summarize(stats, elapsed, Usage::now(&self.pids)?.since(before))
+    }
+}
+
+/// What the clients of a run have in common.
+#[derive(Clone, Debug)]
+struct Work {
     operation: Operation,
-    order: &Arc<SecretSequence>,
-    value: &Arc<str>,
-    extent: StopCondition,
-) -> Result<Run> {
-    let before = Usage::now(&contestant.pids)?;
-    let began = Instant::now();
-    let (turns, end, attempts) = match extent {
-        StopCondition::Once => (order.secrets, None, FILL_ATTEMPTS),
-        StopCondition::During(time) => (usize::MAX, Some(began + time), 1),
-    };
-    let mut clients = JoinSet::new();
-    for mut way in contestant.ways.drain(..) {
-        let (order, value) = (order.clone(), value.clone());
-        let next = move || end.is_none_or(|end| Instant::now() < end).then(|| order.take(turns)).flatten();
-        clients.spawn(async move {
-            let mut seen = ClientStats::default();
-            while let Some(secret) = next() {
-                for attempt in 1..=attempts {
-                    let sent = Instant::now();
-                    match tokio::time::timeout(TIMEOUT, way.send(operation, secret, &value)).await {
-                        Ok(Ok(())) => {
-                            seen.latencies.push(sent.elapsed());
-                            break;
-                        }
-                        // Retry while filling the cluster, because the leader may have changed.
-                        _ if attempt < attempts => tokio::time::sleep(FILL_PAUSE).await,
-                        Ok(Err(error)) => seen.fail(format!("{error:#}")),
-                        Err(_) => seen.fail("request timed out".to_owned()),
+    order: Arc<Sequence>,
+    dataset: Dataset,
+    stop: StopCondition,
+    began: Instant,
+}
+
+impl Work {
+    async fn perform(self, mut client: Client) -> ClientStats {
+        let attempts = if matches!(self.stop, StopCondition::Complete) { ATTEMPTS } else { 1 };
+        let mut stats = ClientStats::default();
+        while let Some(secret) = self.next_secret() {
+            for attempt in 1..=attempts {
+                let sent = Instant::now();
+                let response = tokio::time::timeout(TIMEOUT, client.send(self.operation, secret, &self.dataset)).await;
+                match response.unwrap_or_else(|_| Err(anyhow!("the request timed out"))) {
+                    Ok(()) => {
+                        stats.latencies.push(sent.elapsed());
+                        break;
                     }
+                    Err(_) if attempt < attempts => tokio::time::sleep(RETRY_DELAY).await,
+                    Err(error) => stats.fail(&error),
                 }
             }
-            (seen, way)
-        });
+            // The preparation has failed, and retrying every remaining secret could take hours.
+            if attempts > 1 && stats.errors > 0 {
+                break;
+            }
+        }
+        stats
     }
-    let (seen, ways): (Vec<ClientStats>, Vec<_>) = clients.join_all().await.into_iter().unzip();
-    let elapsed = began.elapsed();
-    let used = Usage::now(&contestant.pids)?.since(before);
-    contestant.ways = ways;
-    let resident = resource_usage::resident(&contestant.pids)?;
-    summary(seen, elapsed, used, resident).with_context(|| format!("{} {}", contestant.front.name(), operation.name()))
+
+    fn next_secret(&self) -> Option<usize> {
+        match self.stop {
+            StopCondition::Once | StopCondition::Complete => self.order.next_unvisited(),
+            StopCondition::After(time) if self.began.elapsed() < time => self.order.next_cyclic(),
+            StopCondition::After(_) => None,
+        }
+    }
 }
 
 #[derive(Debug, Default)]
@@ -170,20 +155,20 @@ struct ClientStats {
 }
 
 impl ClientStats {
-    fn fail(&mut self, error: String) {
+    fn fail(&mut self, error: &anyhow::Error) {
         self.errors += 1;
-        self.first_error.get_or_insert(error);
+        self.first_error.get_or_insert_with(|| format!("{error:#}"));
     }
 }
 
-fn summary(seen: Vec<ClientStats>, elapsed: Duration, used: Usage, resident: u64) -> Result<Run> {
-    let errors = seen.iter().map(|client| client.errors).sum();
-    let first_error = seen.iter().find_map(|client| client.first_error.clone());
-    let mut latencies: Vec<Duration> = seen.into_iter().flat_map(|client| client.latencies).collect();
+fn summarize(stats: Vec<ClientStats>, elapsed: Duration, used: Usage) -> Result<Run> {
+    let errors = stats.iter().map(|client| client.errors).sum();
+    let first_error = stats.iter().find_map(|client| client.first_error.clone());
+    let mut latencies: Vec<Duration> = stats.into_iter().flat_map(|client| client.latencies).collect();
     latencies.sort_unstable();
     let requests = latencies.len();
-    let last = requests.checked_sub(1).with_context(|| format!("no request succeeded: {first_error:?}"))?;
-    let at = |percent: usize| latencies[(requests * percent / 100).min(last)].as_secs_f64() * 1e3;
+    ensure!(requests > 0, "no request succeeded: {}", first_error.as_deref().unwrap_or("none was sent"));
+    let at = |percent: usize| latencies[requests * percent / 100].as_secs_f64() * 1e3;
     let count = requests as f64;
     Ok(Run {
         requests,
@@ -196,7 +181,6 @@ fn summary(seen: Vec<ClientStats>, elapsed: Duration, used: Usage, resident: u64
         client_cpu_us: used.generator * 1e6 / count,
         others: used.others() / elapsed.as_secs_f64() / resource_usage::cpus() as f64,
         written_bytes: used.written.map(|bytes| bytes as f64 / count),
-        resident,
     })
 }
 
@@ -205,37 +189,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn stride_visits_every_secret_equally() {
-        for secrets in [1, 7, 1_000, 10_000] {
-            let order = SecretSequence::new(secrets);
-            for round in 1..=2 {
-                let mut seen: Vec<usize> = (0..secrets).map(|_| order.take(usize::MAX).unwrap()).collect();
-                seen.sort_unstable();
-                assert_eq!(seen, (0..secrets).collect::<Vec<_>>());
-                assert_eq!(order.turns(), round * secrets);
-            }
-            assert_eq!(order.take(2 * secrets), None);
-        }
-    }
-
-    #[test]
-    fn random_order_is_roughly_uniform() {
-        let order = SecretSequence::random(10, 3);
-        let mut counts = [0; 10];
-        (0..10_000).for_each(|_| counts[order.take(usize::MAX).unwrap()] += 1);
-        assert!(counts.iter().all(|count| (800..1_200).contains(count)), "{counts:?}");
-    }
-
-    #[test]
     fn errors_do_not_count_as_requests() {
-        let mut seen =
+        let mut stats =
             ClientStats { latencies: (1..=200).map(Duration::from_millis).collect(), ..ClientStats::default() };
-        (0..300).for_each(|number| seen.fail(format!("error {number}")));
+        (0..300).for_each(|number| stats.fail(&anyhow!("error {number}")));
         let used = Usage { servers: 0.5, generator: 0.25, machine: 2.0, written: Some(20_000) };
-        let run = summary(vec![seen], Duration::from_secs(2), used, 1).unwrap();
+        let run = summarize(vec![stats], Duration::from_secs(2), used).unwrap();
         assert_eq!((run.requests, run.errors, run.first_error.as_deref()), (200, 300, Some("error 0")));
         assert_eq!((run.per_second, run.p50_ms, run.p99_ms), (100.0, 101.0, 199.0));
         assert_eq!((run.server_cpu_us, run.client_cpu_us, run.written_bytes), (2_500.0, 1_250.0, Some(100.0)));
-        assert!(summary(vec![ClientStats::default()], Duration::from_secs(1), used, 1).is_err());
+        assert!(run.without_errors().is_err());
+        assert!(summarize(vec![ClientStats::default()], Duration::from_secs(1), used).is_err());
     }
 }

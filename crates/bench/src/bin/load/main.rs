@@ -1,102 +1,114 @@
-//! The load generator behind `cargo xtask bench`. It compares Conclave with etcd, using three nodes each and TLS on
-//! every connection.
+//! The load generator behind `cargo xtask bench`. It compares Conclave with etcd over gRPC, with Vault over HTTPS, and
+//! with other builds of Conclave.
 //!
-//! For each value size and client count, both clusters are recreated and filled. Every operation is then measured in
-//! pairs of back-to-back runs, one per system, so that background load affects both. The output shows each system's
-//! medians and the medians of the per-pair ratios. The generator shares the machine with the servers, so only the
-//! ratios carry over to other hardware.
+//! Each cluster is started and filled once, and then measured in alternating rounds. The generator shares the machine
+//! with the servers, so only the ratios carry over to other hardware.
 //!
 //! A put is PutSecretValue with a fresh ClientRequestToken, and a get is a linearizable GetSecretValue. The etcd
-//! equivalents are Put and a linearizable single-key Range. Failed requests count as errors, never as throughput.
+//! equivalents are Put and a linearizable single-key Range, and Vault's are a write and a read of a KV secret.
 
 mod args;
-mod clusters;
+mod clients;
+mod comparison;
+mod dataset;
 mod driver;
-mod etcd;
-mod etcd_client;
 mod monitoring;
 mod report;
 mod resource_usage;
+mod restart;
+mod rounds;
 mod scale;
-mod scale_report;
-mod scenario;
 mod sessions;
 mod sync_calls;
-mod target;
+mod systems;
 
+use std::fmt::Display;
 use std::io::Write;
 
 use anyhow::{Result, bail};
 use clap::{Parser, Subcommand};
+use tokio::runtime::{Builder, Runtime};
+use tokio::signal::unix::{SignalKind, signal};
 
-use args::{Args, Output};
+use comparison::ComparisonArgs;
 use monitoring::MonitoringArgs;
-use report::Report;
 use scale::ScaleArgs;
 use sessions::SessionArgs;
 
+/// The generator uses one thread for this many CPUs, and leaves the rest to the servers.
+const CPUS_PER_THREAD: usize = 4;
+
+/// Compare Conclave with etcd and Vault.
+///
+/// By default, measures restarts, first reads, gets and puts with 100,000 secrets, at 1 and 64 clients and over HTTPS,
+/// in five rounds of two seconds.
 #[derive(Debug, Parser)]
 #[command(name = "cargo xtask bench", args_conflicts_with_subcommands = true)]
 struct Cli {
     #[command(subcommand)]
     task: Option<Task>,
     #[command(flatten)]
-    args: Args,
+    comparison: ComparisonArgs,
 }
 
 #[derive(Debug, Subcommand)]
 enum Task {
-    /// Measure performance and startup time as the number of secrets grows.
+    /// Compare clusters with different numbers of secrets.
+    ///
+    /// By default, measures one restart, and gets at 64 clients in five rounds of two seconds.
     Scale(ScaleArgs),
-    /// Compare reads using session credentials with reads using a long-term key.
+    /// Compare reads using session credentials with reads using a long-term key, over HTTPS.
     Sessions(SessionArgs),
-    /// Compare reads with and without metrics and alarms.
+    /// Compare reads with and without request counting and alarm evaluation.
     Monitoring(MonitoringArgs),
 }
 
-#[tokio::main]
-async fn main() -> Result<()> {
-    let Cli { task, args } = Cli::parse();
-    let work = async {
-        match task {
-            Some(Task::Scale(args)) => Box::pin(run_scale(&args)).await,
-            Some(Task::Sessions(args)) => Box::pin(sessions::run(&args)).await,
-            Some(Task::Monitoring(args)) => Box::pin(monitoring::run(&args)).await,
-            None => Box::pin(run(&args.plan()?)).await,
+fn main() -> Result<()> {
+    let cli = Cli::parse();
+    runtime()?.block_on(async {
+        // Install the handlers before any server starts, so that a signal always stops the servers too.
+        let (mut interrupt, mut terminate) = (signal(SignalKind::interrupt())?, signal(SignalKind::terminate())?);
+        tokio::select! {
+            done = run(&cli) => done,
+            _ = interrupt.recv() => bail!("interrupted"),
+            _ = terminate.recv() => bail!("terminated"),
         }
-    };
-    tokio::select! {
-        done = work => done,
-        _ = tokio::signal::ctrl_c() => bail!("interrupted"),
+    })
+}
+
+async fn run(cli: &Cli) -> Result<()> {
+    match &cli.task {
+        Some(Task::Scale(args)) => Box::pin(scale::run(args)).await,
+        Some(Task::Sessions(args)) => Box::pin(sessions::run(args)).await,
+        Some(Task::Monitoring(args)) => Box::pin(monitoring::run(args)).await,
+        None => Box::pin(comparison::run(&cli.comparison)).await,
     }
 }
 
-async fn run_scale(args: &ScaleArgs) -> Result<()> {
-    let sizes = scale::run(args).await?;
-    match args.output {
-        Output::Text => scale_report::show(&scale_report::verdict(&sizes)),
-        Output::Json => scale_report::show(&format!("{:#}\n", scale_report::json(args, &sizes))),
+/// On a small machine the generator runs on one thread, which avoids the cost of waking other threads.
+fn runtime() -> std::io::Result<Runtime> {
+    match resource_usage::cpus() / CPUS_PER_THREAD {
+        0 | 1 => Builder::new_current_thread().enable_all().build(),
+        threads => Builder::new_multi_thread().worker_threads(threads).enable_all().build(),
     }
 }
 
-async fn run(plan: &args::Plan) -> Result<()> {
-    let mut report = Report::default();
-    for &value_bytes in &plan.value_bytes {
-        for &clients in &plan.clients {
-            let cell = scenario::measure(plan, value_bytes, clients).await?;
-            if plan.output == Output::Text {
-                write!(std::io::stdout().lock(), "{}", report::table(&cell))?;
-            }
-            report.push(cell);
-        }
-    }
-    if plan.output == Output::Json {
-        writeln!(std::io::stdout().lock(), "{:#}", report.json(plan))?;
-    }
-    Ok(())
+/// Prints results to stdout.
+fn print(text: impl Display) -> Result<()> {
+    Ok(writeln!(std::io::stdout().lock(), "{text}")?)
 }
 
-/// Prints progress to stderr. Only results go to stdout.
-fn progress(line: impl std::fmt::Display) -> Result<()> {
+/// Prints progress to stderr.
+fn progress(line: impl Display) -> Result<()> {
     Ok(writeln!(std::io::stderr().lock(), "{line}")?)
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::CommandFactory;
+
+    #[test]
+    fn command_line_definition_is_valid() {
+        super::Cli::command().debug_assert();
+    }
 }

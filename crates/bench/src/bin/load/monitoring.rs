@@ -4,29 +4,27 @@
 //! load, during which the other cluster finishes its last aggregation. The measured period then contains only full
 //! intervals.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use clap::Parser;
+use clap::Args;
 use proto::monitoring::v1::monitoring_client::MonitoringClient;
 use proto::monitoring::v1::{DescribeAlarmsRequest, Dimension, PutMetricAlarmRequest};
 use testkit::Cluster;
 
-use crate::clusters::Clusters;
-use crate::driver::{self, Operation, SecretSequence, StopCondition};
-use crate::target::Contestant;
-use crate::{progress, report, scale_report};
+use crate::args::NodeArgs;
+use crate::clients::Operation;
+use crate::dataset::{Dataset, Sequence};
+use crate::driver::{Driver, StopCondition};
+use crate::systems::Conclave;
+use crate::{print, progress, report};
 
 const COUNT_EVERY: Duration = Duration::from_secs(10);
 const WITHOUT_COUNTING: (&str, &str) = ("CONCLAVE_USAGE_COUNT_REQUESTS", "false");
 const VALUE_BYTES: usize = 256;
 const SECRETS: usize = 1_000;
-const CONNECTIONS: usize = 16;
 
-/// Compare reads with and without request counting and alarm evaluation.
-#[derive(Debug, Parser)]
-#[command(name = "cargo xtask bench monitoring")]
+#[derive(Debug, Args)]
 pub(crate) struct MonitoringArgs {
     /// Number of concurrent requests.
     #[arg(long, default_value_t = 64, value_parser = clap::value_parser!(u16).range(1..))]
@@ -37,20 +35,23 @@ pub(crate) struct MonitoringArgs {
     /// Number of run pairs (40 seconds each).
     #[arg(long, default_value_t = 9, value_parser = clap::value_parser!(u16).range(3..=100))]
     pairs: u16,
+    #[command(flatten)]
+    nodes: NodeArgs,
 }
 
 pub(crate) async fn run(args: &MonitoringArgs) -> Result<()> {
     progress("starting the clusters")?;
-    let clusters = [Clusters::start_conclave(&[WITHOUT_COUNTING])?, Clusters::start_conclave(&[])?];
-    let monitored = &clusters[1].conclave;
+    let (binary, threads) = (args.nodes.binary()?, args.nodes.threads);
+    let clusters =
+        [Conclave::start(&binary, threads, &[WITHOUT_COUNTING]).await?, Conclave::start(&binary, threads, &[]).await?];
+    let monitored = &clusters[1].cluster;
     put_alarms(monitored, args.alarms).await?;
-    let value: Arc<str> = "v".repeat(VALUE_BYTES).into();
-    let order = || Arc::new(SecretSequence::new(SECRETS));
-    let mut contestants = Vec::new();
-    for clusters in &clusters {
-        let mut contestant = Contestant::grpc(clusters, args.clients.into(), CONNECTIONS)?;
-        driver::drive(&mut contestant, Operation::Create, &order(), &value, StopCondition::Once).await?;
-        contestants.push(contestant);
+    let order = || Sequence::shuffled(SECRETS);
+    let mut drivers = Vec::new();
+    for conclave in &clusters {
+        let driver = Driver::new(conclave.grpc()?, conclave.pids()?, &Dataset::new(SECRETS, VALUE_BYTES));
+        driver.prepare(Operation::Create, &order()).await?;
+        drivers.push(driver);
     }
 
     let mut pairs = Vec::new();
@@ -59,9 +60,9 @@ pub(crate) async fn run(args: &MonitoringArgs) -> Result<()> {
         // Alternate which cluster goes first.
         for which in [pair % 2, 1 - pair % 2] {
             for _lead_then_measured in 0..2 {
-                let time = StopCondition::During(COUNT_EVERY);
-                let run = driver::drive(&mut contestants[which], Operation::Get, &order(), &value, time).await?;
-                ensure!(run.errors == 0, "a get failed: {:?}", run.first_error);
+                let stop = StopCondition::After(COUNT_EVERY);
+                let run =
+                    drivers[which].run(Operation::Get, args.clients.into(), &order(), stop).await?.without_errors()?;
                 metrics[which] = (run.per_second, run.server_cpu_us);
             }
         }
@@ -72,9 +73,9 @@ pub(crate) async fn run(args: &MonitoringArgs) -> Result<()> {
 
     let median =
         |of: fn(&[(f64, f64); 2]) -> f64| report::median(pairs.iter().map(of)).context("no pairs were measured");
-    scale_report::show(&format!(
+    print(format_args!(
         "get throughput with metrics and {} alarms, relative to baseline: {:.3} (median of pairs)\nmedian server \
-         CPU per get: {:.1} us without monitoring, {:.1} us with monitoring\n",
+         CPU per get: {:.1} us without monitoring, {:.1} us with monitoring",
         args.alarms,
         median(|[without, with]| with.0 / without.0)?,
         median(|[without, _]| without.1)?,

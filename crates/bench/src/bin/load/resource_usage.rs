@@ -2,7 +2,8 @@
 
 use std::fs;
 use std::io::Write;
-use std::os::linux::fs::MetadataExt;
+use std::os::unix::fs::MetadataExt;
+use std::path::Path;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
@@ -16,6 +17,11 @@ const SECTOR_BYTES: u64 = 512;
 /// Number of synced appends used to measure disk latency.
 const SYNCS: usize = 100;
 const SYNC_BYTES: usize = 4 << 10;
+/// Servers are idle if together they use at most this many ticks within the window.
+const IDLE_TICKS: u64 = 2;
+const IDLE_WINDOW: Duration = Duration::from_millis(100);
+/// How long to wait for servers to become idle.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Cumulative resource usage, in CPU seconds and bytes.
 #[derive(Clone, Copy, Debug)]
@@ -33,9 +39,8 @@ pub(crate) struct Usage {
 
 impl Usage {
     pub(crate) fn now(servers: &[u32]) -> Result<Self> {
-        let ticks: u64 = servers.iter().map(|pid| cpu_ticks(*pid)).sum::<Result<u64>>()?;
         Ok(Self {
-            servers: ticks as f64 / TICKS,
+            servers: total_ticks(servers)? as f64 / TICKS,
             generator: cpu_ticks(std::process::id())? as f64 / TICKS,
             machine: machine_ticks()? as f64 / TICKS,
             written: written()?,
@@ -57,6 +62,18 @@ impl Usage {
     }
 }
 
+/// Waits until the processes have finished their background work, or for [`IDLE_TIMEOUT`].
+pub(crate) async fn wait_until_idle(pids: &[u32]) -> Result<()> {
+    let began = Instant::now();
+    loop {
+        let before = total_ticks(pids)?;
+        tokio::time::sleep(IDLE_WINDOW).await;
+        if total_ticks(pids)? - before <= IDLE_TICKS || began.elapsed() >= IDLE_TIMEOUT {
+            return Ok(());
+        }
+    }
+}
+
 /// Returns the number of CPUs available to this process.
 pub(crate) fn cpus() -> usize {
     std::thread::available_parallelism().map_or(1, usize::from)
@@ -64,9 +81,18 @@ pub(crate) fn cpus() -> usize {
 
 /// Returns the total resident bytes of `pids`.
 pub(crate) fn resident(pids: &[u32]) -> Result<u64> {
-    let kibibytes =
-        |pid: &u32| field(&format!("/proc/{pid}/status"), "VmRSS:").context("cannot read VmRSS of a process");
-    Ok(pids.iter().map(kibibytes).sum::<Result<u64>>()? << 10)
+    pids.iter().map(|pid| Ok(testkit::process::resident(*pid)? as u64)).sum()
+}
+
+/// Returns the disk usage of a directory tree, in bytes. Files that disappear during the scan are skipped.
+pub(crate) fn disk_usage(directory: &Path) -> Result<u64> {
+    let mut bytes = 0;
+    for entry in fs::read_dir(directory).with_context(|| format!("cannot list {}", directory.display()))? {
+        let entry = entry?;
+        let Ok(metadata) = entry.metadata() else { continue };
+        bytes += if metadata.is_dir() { disk_usage(&entry.path())? } else { metadata.blocks() * SECTOR_BYTES };
+    }
+    Ok(bytes)
 }
 
 /// Measures the median fdatasync latency after a 4 KiB append, on the file system that holds the clusters' files.
@@ -88,18 +114,15 @@ pub(crate) fn sync_p50() -> Result<Duration> {
 /// `write_bytes` in /proc/PID/io is unsuitable: if the page cache uses large folios, it counts the whole folio for
 /// every write into it.
 fn written() -> Result<Option<u64>> {
-    let device = fs::metadata(std::env::temp_dir())?.st_dev();
+    let device = fs::metadata(std::env::temp_dir())?.dev();
     let (major, minor) = (rustix::fs::major(device), rustix::fs::minor(device));
     let Ok(text) = fs::read_to_string(format!("/sys/dev/block/{major}:{minor}/stat")) else { return Ok(None) };
     let sectors = text.split_ascii_whitespace().nth(WRITTEN_SECTORS).and_then(|sectors| sectors.parse::<u64>().ok());
     Ok(sectors.map(|sectors| sectors * SECTOR_BYTES))
 }
 
-/// Returns the number that follows `name` in a /proc file.
-fn field(path: &str, name: &str) -> Option<u64> {
-    let text = fs::read_to_string(path).ok()?;
-    let rest = text.lines().find_map(|line| line.strip_prefix(name))?;
-    rest.split_ascii_whitespace().next()?.parse().ok()
+fn total_ticks(pids: &[u32]) -> Result<u64> {
+    pids.iter().map(|pid| cpu_ticks(*pid).context("a server has exited")).sum()
 }
 
 /// Returns the machine's busy CPU ticks, from the first line of /proc/stat (see proc(5)). Excludes idle, iowait, and
@@ -126,5 +149,16 @@ mod tests {
             assert!(began.elapsed() < testkit::WAIT_TIMEOUT);
         }
         assert!(resident(&own).unwrap() > 1 << 20);
+    }
+
+    #[test]
+    fn disk_usage_includes_nested_files() {
+        let directory = tempfile::tempdir().unwrap();
+        fs::create_dir(directory.path().join("deeper")).unwrap();
+        let before = disk_usage(directory.path()).unwrap();
+        let mut file = fs::File::create(directory.path().join("deeper/file")).unwrap();
+        file.write_all(&[1; 100_000]).unwrap();
+        file.sync_all().unwrap();
+        assert!(disk_usage(directory.path()).unwrap() >= before + 100_000);
     }
 }

@@ -1,24 +1,21 @@
 //! Benchmarks the overhead of session tokens on reads: `cargo xtask bench sessions`.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use clap::Parser;
+use clap::Args;
 
-use crate::clusters::Clusters;
-use crate::driver::{self, Operation, SecretSequence, StopCondition};
-use crate::target::Contestant;
-use crate::{progress, report, scale_report};
+use crate::args::NodeArgs;
+use crate::clients::Operation;
+use crate::dataset::{Dataset, Sequence};
+use crate::driver::{Driver, StopCondition};
+use crate::systems::Conclave;
+use crate::{print, progress, report};
 
 const WARM_UP: Duration = Duration::from_secs(1);
 const VALUE_BYTES: usize = 256;
 
-/// Compare reads using session credentials with reads using a long-term key.
-///
-/// Both use HTTP with SigV4.
-#[derive(Debug, Parser)]
-#[command(name = "cargo xtask bench sessions")]
+#[derive(Debug, Args)]
 pub(crate) struct SessionArgs {
     /// Number of concurrent requests.
     #[arg(long, default_value_t = 64, value_parser = clap::value_parser!(u16).range(1..))]
@@ -32,23 +29,22 @@ pub(crate) struct SessionArgs {
     /// Duration of each run, in seconds.
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u64).range(1..=60))]
     seconds: u64,
+    #[command(flatten)]
+    nodes: NodeArgs,
 }
 
 pub(crate) async fn run(args: &SessionArgs) -> Result<()> {
     progress("starting the cluster")?;
-    let clusters = Clusters::start_with(None, &[]).await?;
-    let (clients, secrets) = (usize::from(args.clients), args.secrets as usize);
-    let value: Arc<str> = "v".repeat(VALUE_BYTES).into();
-    let pids = || clusters.conclave_pids();
-    let mut contestants = [
-        Contestant::http(&clusters.conclave, pids()?, clients).await?,
-        Contestant::session(&clusters.conclave, pids()?, clients).await?,
-    ];
-    let order = || Arc::new(SecretSequence::new(secrets));
-    // The first read of each secret writes its last-accessed date.
+    let conclave = Conclave::start(&args.nodes.binary()?, args.nodes.threads, &[]).await?;
+    let dataset = Dataset::new(args.secrets as usize, VALUE_BYTES);
+    let pids = conclave.pids()?;
+    let driver = |target| Driver::new(target, pids.clone(), &dataset);
+    let order = || Sequence::shuffled(dataset.secrets);
+    // The first read of each secret also sets its last-accessed date.
     for operation in [Operation::Create, Operation::Get] {
-        driver::drive(&mut contestants[0], operation, &order(), &value, StopCondition::Once).await?;
+        driver(conclave.grpc()?).prepare(operation, &order()).await?;
     }
+    let drivers = [conclave.https()?, conclave.https_in_session().await?].map(driver);
 
     let (mut ratios, mut cpu) = (Vec::new(), [Vec::new(), Vec::new()]);
     for pair in 0..=args.pairs {
@@ -58,8 +54,8 @@ pub(crate) async fn run(args: &SessionArgs) -> Result<()> {
         for turn in 0..2 {
             let which = (turn + pair as usize) % 2;
             let run =
-                driver::drive(&mut contestants[which], Operation::Get, &order(), &value, StopCondition::During(time))
-                    .await?;
+                drivers[which].run(Operation::Get, args.clients.into(), &order(), StopCondition::After(time)).await?;
+            let run = run.without_errors()?;
             rates[which] = run.per_second;
             if pair > 0 {
                 cpu[which].push(run.server_cpu_us);
@@ -73,9 +69,9 @@ pub(crate) async fn run(args: &SessionArgs) -> Result<()> {
     }
     let median = |metrics: Vec<f64>| report::median(metrics.into_iter()).context("no pairs were measured");
     let [long_term, session] = cpu;
-    scale_report::show(&format!(
+    print(format_args!(
         "get throughput with a session, relative to a long-term key: {:.1} % (median of pairs)\nmedian server CPU \
-         per get: {:.1} us with a long-term key, {:.1} us with a session\n",
+         per get: {:.1} us with a long-term key, {:.1} us with a session",
         median(ratios)? * 100.0,
         median(long_term)?,
         median(session)?

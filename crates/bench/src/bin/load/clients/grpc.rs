@@ -1,0 +1,135 @@
+//! Unary gRPC calls directly on HTTP/2 streams.
+
+use std::future::poll_fn;
+use std::sync::Arc;
+
+use anyhow::{Context, Result, ensure};
+use bytes::{BufMut, Bytes};
+use h2::client::SendRequest;
+use http::header::{CONTENT_TYPE, TE};
+use http::uri::{Authority, PathAndQuery, Scheme};
+use http::{HeaderMap, HeaderValue, Request, Uri};
+use prost::Message;
+use tokio_rustls::rustls::ClientConfig;
+use tonic::{Code, Status};
+
+/// The flow control window of connections and streams. It is large enough that no response waits for an update.
+const WINDOW_BYTES: u32 = 16 << 20;
+/// A message is preceded by a compression flag and its length as a big-endian `u32`.
+const PREFIX_BYTES: usize = 5;
+
+/// A handle to a connection, which closes when its last handle is dropped.
+#[derive(Clone, Debug)]
+pub(super) struct GrpcConnection {
+    sender: SendRequest<Bytes>,
+    authority: Authority,
+}
+
+impl GrpcConnection {
+    pub(super) async fn open(address: &str, tls: Arc<ClientConfig>) -> Result<Self> {
+        let stream = super::connect_tls(address, tls).await?;
+        let mut builder = h2::client::Builder::new();
+        builder.initial_window_size(WINDOW_BYTES).initial_connection_window_size(WINDOW_BYTES).enable_push(false);
+        let (sender, connection) = builder.handshake(stream).await?;
+        // A connection error also fails the calls, which report it.
+        tokio::spawn(connection);
+        Ok(Self { sender, authority: address.parse()? })
+    }
+
+    async fn call(&mut self, method: &'static str, frame: Bytes) -> Result<Vec<u8>> {
+        let uri = Uri::builder().scheme(Scheme::HTTPS).authority(self.authority.clone());
+        let request = Request::post(uri.path_and_query(PathAndQuery::from_static(method)).build()?)
+            .header(CONTENT_TYPE, const { HeaderValue::from_static("application/grpc") })
+            .header(TE, const { HeaderValue::from_static("trailers") })
+            .body(())?;
+        poll_fn(|context| self.sender.poll_ready(context)).await?;
+        let (response, mut stream) = self.sender.send_request(request, false)?;
+        stream.send_data(frame, true)?;
+
+        let (head, mut body) = response.await?.into_parts();
+        ensure!(head.status.is_success(), "HTTP status {}", head.status);
+        let mut received = Vec::new();
+        while let Some(chunk) = body.data().await {
+            let chunk = chunk?;
+            body.flow_control().release_capacity(chunk.len())?;
+            received.extend_from_slice(&chunk);
+        }
+        // A call that fails without a message has its status in the headers.
+        check_status(body.trailers().await?.as_ref().unwrap_or(&head.headers))?;
+        Ok(received)
+    }
+}
+
+/// One client's view of the shared connections. It uses them round-robin, so that all nodes get the same load.
+#[derive(Debug)]
+pub(crate) struct GrpcPool {
+    connections: Vec<GrpcConnection>,
+    turn: usize,
+}
+
+impl GrpcPool {
+    /// `connections` must not be empty.
+    pub(super) fn new(connections: Vec<GrpcConnection>, first: usize) -> Self {
+        Self { connections, turn: first }
+    }
+
+    /// Calls `method`. If the server returns an error, the result holds it as a [`Status`].
+    pub(super) async fn call<R: Message + Default>(
+        &mut self,
+        method: &'static str,
+        request: &impl Message,
+    ) -> Result<R> {
+        self.turn = (self.turn + 1) % self.connections.len();
+        decode(&self.connections[self.turn].call(method, encode(request)?).await?)
+    }
+}
+
+fn check_status(fields: &HeaderMap) -> Result<()> {
+    let code = Code::from_bytes(fields.get("grpc-status").context("the response has no gRPC status")?.as_bytes());
+    if code == Code::Ok {
+        return Ok(());
+    }
+    Err(Status::from_header_map(fields).unwrap_or_else(|| Status::new(code, "")).into())
+}
+
+fn encode(message: &impl Message) -> Result<Bytes> {
+    let length = message.encoded_len();
+    let mut frame = Vec::with_capacity(PREFIX_BYTES + length);
+    frame.put_u8(0);
+    frame.put_u32(u32::try_from(length)?);
+    message.encode(&mut frame)?;
+    Ok(frame.into())
+}
+
+fn decode<M: Message + Default>(frame: &[u8]) -> Result<M> {
+    let ([compressed, length @ ..], message) =
+        frame.split_first_chunk::<PREFIX_BYTES>().context("the response has no message")?;
+    ensure!(
+        *compressed == 0 && u32::from_be_bytes(*length) as usize == message.len(),
+        "the response is not exactly one uncompressed message"
+    );
+    Ok(M::decode(message)?)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_complete_frame_decodes() {
+        let frame = encode(&"text".to_owned()).unwrap();
+        assert_eq!(decode::<String>(&frame).unwrap(), "text");
+        assert!((0..frame.len()).all(|length| decode::<String>(&frame[..length]).is_err()));
+        assert!(decode::<String>(&frame.repeat(2)).is_err());
+    }
+
+    #[test]
+    fn only_status_zero_is_a_success() {
+        let mut fields = HeaderMap::new();
+        assert!(check_status(&fields).is_err());
+        fields.insert("grpc-status", HeaderValue::from_static("0"));
+        assert!(check_status(&fields).is_ok());
+        fields.insert("grpc-status", HeaderValue::from_static("14"));
+        assert_eq!(check_status(&fields).unwrap_err().downcast::<Status>().unwrap().code(), Code::Unavailable);
+    }
+}
