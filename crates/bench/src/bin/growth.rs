@@ -3,12 +3,15 @@
 //! Each operation runs alternately against two single-node clusters. The benchmark measures the CPU time of the node's
 //! threads, not wall-clock time, so other load on the machine has little effect. Each measured ratio is shown next to
 //! the ratio expected from the operation's inherent complexity.
+//!
+//! The first read of a secret also stores its last-accessed date. Repeated reads are measured after that, and first
+//! reads have their own row.
 
 use std::fs;
 use std::io::Write;
 use std::time::Duration;
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, bail, ensure};
 use clap::Parser;
 use serde_json::{Value, json};
 use testkit::bulk_calls::{Call, Caller, fill};
@@ -56,6 +59,11 @@ async fn main() -> Result<()> {
 }
 
 async fn run(args: &Args) -> Result<()> {
+    let first_reads = (usize::from(args.rounds) + 1) * usize::from(args.calls);
+    ensure!(
+        first_reads + limits::BATCH_SECRETS <= usize::from(args.size) * SECRETS_PER_USER,
+        "there are too few secrets for {first_reads} first reads: increase --size, or use fewer rounds or calls"
+    );
     let mut subjects = Vec::new();
     for scale in SCALES {
         print_line(format_args!("creating a cluster with {} users", usize::from(args.size) * scale))?;
@@ -78,8 +86,14 @@ struct Operation {
     /// The growth ratio expected from the operation's inherent complexity.
     needed: f64,
     caller: usize,
-    /// Usually a single call.
-    calls: Vec<Call>,
+    calls: Calls,
+}
+
+enum Calls {
+    /// The same calls every time. Usually a single one.
+    Repeated(Vec<Call>),
+    /// A GetSecretValue call for a secret that has not been read before.
+    FirstRead,
 }
 
 /// A cluster filled with test data.
@@ -89,6 +103,8 @@ struct Subject {
     pid: u32,
     callers: Vec<Caller>,
     operations: Vec<Operation>,
+    /// The number of the first secret that has not been read. Repeated reads use the secrets with the highest numbers.
+    unread: usize,
 }
 
 /// Indexes into a subject's `callers`.
@@ -119,7 +135,7 @@ impl Subject {
         let markers = Markers::find(&mut caller, &policy).await?;
         let operations = operations(count, scale, &key, &policy, &markers);
         let callers = vec![caller, Caller::new(&reader).await?, Caller::new(&granted).await?];
-        Ok(Self { pid: cluster.node(id)?.pid, _cluster: cluster, callers, operations })
+        Ok(Self { pid: cluster.node(id)?.pid, _cluster: cluster, callers, operations, unread: 0 })
     }
 
     /// Runs an operation `times` times and returns the node's mean CPU time per run.
@@ -127,13 +143,31 @@ impl Subject {
         let operation = self.operations.get(number).context("no such operation")?;
         let caller = self.callers.get_mut(operation.caller).context("no such caller")?;
         let before = cpu_time(self.pid)?;
-        for _ in 0..times {
-            for call in &operation.calls {
-                caller.send(call).await?;
+        match &operation.calls {
+            Calls::Repeated(calls) => {
+                for call in std::iter::repeat_n(calls, times.into()).flatten() {
+                    caller.send(call).await?;
+                }
+            }
+            Calls::FirstRead => {
+                for _ in 0..times {
+                    caller
+                        .send(&Call::secrets("GetSecretValue", &json!({"SecretId": secret_name(self.unread)})))
+                        .await?;
+                    self.unread += 1;
+                }
+                // The node may still hold the dates. It stores them before it describes a secret.
+                caller
+                    .send(&Call::secrets("DescribeSecret", &json!({"SecretId": secret_name(self.unread - 1)})))
+                    .await?;
             }
         }
         Ok(cpu_time(self.pid)?.saturating_sub(before) / u32::from(times))
     }
+}
+
+fn secret_name(number: usize) -> String {
+    format!("secret/{number:06}")
 }
 
 async fn user(root: &SignedClient, name: &str) -> Result<SignedClient> {
@@ -148,7 +182,7 @@ fn setup_calls(count: usize, key: &str, policy: &str) -> Vec<Vec<Call>> {
     let users = || (0..count).map(|number| format!("user-{number:05}"));
     let secret = |number: usize| {
         json!({
-            "Name": format!("secret/{number:06}"),
+            "Name": secret_name(number),
             "ClientRequestToken": Uuid::new_v4().to_string(),
             "SecretString": "value",
             "KmsKeyId": key,
@@ -212,10 +246,10 @@ fn page(operation: &'static str, of: &[(&str, &str)], marker: Option<&String>) -
 }
 
 fn operations(count: usize, scale: usize, key: &str, policy: &str, markers: &Markers) -> Vec<Operation> {
-    let one = |what, caller, call| Operation { what, needed: 1.0, caller, calls: vec![call] };
+    let one = |what, caller, call| Operation { what, needed: 1.0, caller, calls: Calls::Repeated(vec![call]) };
     let last = count * SECRETS_PER_USER - 1;
-    let secret = format!("secret/{last:06}");
-    let batch: Vec<_> = (0..limits::BATCH_SECRETS).map(|number| format!("secret/{:06}", last - number)).collect();
+    let secret = secret_name(last);
+    let batch: Vec<_> = (0..limits::BATCH_SECRETS).map(|number| secret_name(last - number)).collect();
     let context = json!({"tenant": (count - 1).to_string(), "purpose": "growth"});
     let encrypt = json!({"KeyId": key, "Plaintext": "dmFsdWU=", "EncryptionContext": context});
     let sorted = |by: &str| Call::secrets("ListSecrets", &json!({"SortBy": by, "MaxResults": 100}));
@@ -228,13 +262,13 @@ fn operations(count: usize, scale: usize, key: &str, policy: &str, markers: &Mar
             what: "ListSecrets, word search with 1 and 10 filter values",
             needed: 10.0,
             caller: ROOT,
-            calls: vec![Call::secrets("ListSecrets", &wordy)],
+            calls: Calls::Repeated(vec![Call::secrets("ListSecrets", &wordy)]),
         },
         one("ListSecrets by last-changed-date", ROOT, sorted("last-changed-date")),
         one("ListSecrets by last-accessed-date", ROOT, sorted("last-accessed-date")),
         one("ListSecrets by name", ROOT, sorted("name")),
         one(
-            "GetSecretValue by a user with grants",
+            "GetSecretValue by a user with grants, repeated",
             READER,
             Call::secrets("GetSecretValue", &json!({"SecretId": secret})),
         ),
@@ -260,7 +294,15 @@ fn operations(count: usize, scale: usize, key: &str, policy: &str, markers: &Mar
             what: "CreateUser and DeleteUser",
             needed: 1.0,
             caller: ROOT,
-            calls: ["CreateUser", "DeleteUser"].map(|of| Call::iam(of, &[("UserName", "passing")])).to_vec(),
+            calls: Calls::Repeated(
+                ["CreateUser", "DeleteUser"].map(|of| Call::iam(of, &[("UserName", "passing")])).to_vec(),
+            ),
+        },
+        Operation {
+            what: "GetSecretValue by a user with grants, first read",
+            needed: 1.0,
+            caller: READER,
+            calls: Calls::FirstRead,
         },
     ]
 }
