@@ -1,37 +1,33 @@
-//! `cargo xtask bench`: runs benchmarks. Results have no thresholds, and no test asserts a duration.
+//! `cargo xtask bench`: builds and runs the programs in `crates/bench`. No result fails a run, and no test asserts a
+//! duration.
 
-mod audit;
-mod failover;
-mod network;
-mod node;
-mod reads;
+mod binaries;
+mod options;
+mod rivals;
 
 use std::ffi::OsString;
 use std::fs;
-use std::path::{Path, PathBuf};
 
-use anyhow::{Context, Result};
+use anyhow::Result;
 use clap::Args;
 
 use crate::provision;
-use crate::step::{Step, exists, target};
+use crate::step::{Step, print_status, target};
+use options::Options;
 
-/// Load generator options that this command also inspects.
-const WITHOUT_ETCD: &str = "--without-etcd";
-const ETCD: &str = "--etcd";
-/// Compares against another build instead of etcd.
-const AGAINST: &str = "--against";
-const SESSIONS: &str = "sessions";
-const MONITORING: &str = "monitoring";
+/// The environment variable that tells a benchmark where the server is.
+const SERVER: &str = "CONCLAVE_BIN";
 const HELP: [&str; 3] = ["--help", "-h", "help"];
+const BUILD_HELP: &str = "every benchmark also accepts --profile NAME (default: release), --debug (the dev profile), \
+    --conclave BINARY (a prebuilt server) and --prebuilt DIRECTORY (prebuilt benchmark programs)";
 
 #[derive(Debug, Args)]
 #[command(disable_help_flag = true)]
 pub(crate) struct BenchArgs {
     /// Benchmark name and options
     ///
-    /// Without a name, runs the load generator. `cargo xtask bench --help` lists its options, and `--quick` gives a
-    /// first estimate. A leading name selects another benchmark.
+    /// Without a name, compares Conclave with etcd and Vault. `cargo xtask bench --help` lists its options, and
+    /// `--quick` gives a first estimate. A leading name selects another benchmark.
     ///
     /// Faults: `failover` (leader loss) and `network` (a degraded network).
     ///
@@ -45,61 +41,64 @@ pub(crate) struct BenchArgs {
     ///
     /// Reads: `sessions` (with a session token), `monitoring` (with metrics and alarms), `policies` (by a user with
     /// policies) and `crypto` (with a customer managed key, plus raw encryption speed).
+    ///
+    /// `--profile NAME` selects the Cargo profile, and `--debug` is short for `--profile dev`. `--conclave BINARY` uses
+    /// a prebuilt server, and `--prebuilt DIRECTORY` uses prebuilt benchmark programs.
     #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
     options: Vec<OsString>,
 }
 
-impl BenchArgs {
-    fn has(&self, option: &str) -> bool {
-        let with_value = format!("{option}=");
-        self.options.iter().any(|given| given == option || given.to_string_lossy().starts_with(&with_value))
-    }
-}
-
 /// Runs the selected benchmark.
 pub(crate) fn run(args: &BenchArgs) -> Result<()> {
-    match args.options.split_first() {
-        Some((first, options)) if first == audit::NAME => audit::run(options),
-        Some((first, options)) if first == audit::COST => load(&BenchArgs { options: audit::against(options)? }),
-        Some((first, options)) if first == failover::NAME => failover::run(options),
-        Some((first, options)) if first == node::BUDGET => node::run(node::BUDGET, options),
-        Some((first, options)) if first == node::GROWTH => node::run(node::GROWTH, options),
-        Some((first, options)) if first == node::STORED => node::run(node::STORED, options),
-        Some((first, options)) if first == node::WATCH => node::run(node::WATCH, options),
-        Some((first, options)) if first == node::BACKUP => node::run(node::BACKUP, options),
-        Some((first, options)) if first == network::NAME => network::run(options),
-        Some((first, options)) if first == reads::CRYPTO => reads::run(reads::CRYPTO, options),
-        Some((first, options)) if first == reads::POLICIES => reads::run(reads::POLICIES, options),
-        _ => load(args),
+    let options = Options::parse(&args.options)?;
+    let name = options.rest.first().and_then(|name| name.to_str()).unwrap_or_default();
+    let (program, leading) = program_of(name);
+    let arguments = &options.rest[usize::from(leading.is_some())..];
+    let step =
+        Step::new("bench", binaries::program(&options, program)?).args(leading.unwrap_or_default()).args(arguments);
+    if options.has(&HELP) {
+        step.run()?;
+        return print_status(BUILD_HELP);
+    }
+    prepare(name, step, &options)?.run()
+}
+
+/// Returns the program that runs the benchmark `name`, and the arguments that replace the name. `None` means that the
+/// load generator interprets the first argument itself.
+fn program_of(name: &str) -> (&str, Option<&'static [&'static str]>) {
+    match name {
+        "backup" | "budget" | "failover" | "growth" | "network" | "stored" | "watch" => (name, Some(&[])),
+        "audit" => ("audit_lookup", Some(&[])),
+        "audit-cost" => ("load", Some(&[rivals::WITHOUT_ETCD, rivals::WITHOUT_VAULT])),
+        "crypto" => ("reads", Some(&["--of", "keys"])),
+        "policies" => ("reads", Some(&["--of", "policies"])),
+        _ => ("load", None),
     }
 }
 
-/// Builds Conclave and the load generator in release mode, provisions etcd, and runs the benchmark.
-fn load(args: &BenchArgs) -> Result<()> {
-    let target = target()?;
-    let release = target.join("release");
-    Step::cargo("build").args(["build", "--release", "--locked", "--package", "bench", "--bin", "load"]).run()?;
-    let mut load = Step::new("bench", release.join("load")).args(&args.options);
-    if !HELP.iter().any(|help| args.has(help)) {
-        Step::cargo("build").args(["build", "--release", "--locked", "--package", "conclave"]).run()?;
-        // Append after the user's options, which may start with a subcommand such as `scale`.
-        if ![SESSIONS, MONITORING, WITHOUT_ETCD, ETCD, AGAINST].iter().any(|option| args.has(option)) {
-            load = load.args([OsString::from(ETCD), etcd(&target)?.into()]);
+/// Builds or installs what the benchmark `name` needs, and passes it to `step`.
+fn prepare(name: &str, mut step: Step, options: &Options) -> Result<Step> {
+    match name {
+        // This benchmark starts no server.
+        "audit" => return on_disk(step),
+        "audit-cost" => {
+            step = step.args([OsString::from("--against"), binaries::server_without_audit(options)?.into()])
         }
+        "crypto" => Step::new("bench crypto", binaries::example(options, "key-service", "committed_rate")?).run()?,
+        // This benchmark does not measure the disk, so any temporary directory will do.
+        "network" => {
+            provision::network_tools()?;
+            return Ok(step.env(SERVER, binaries::server(options)?));
+        }
+        _ if name.is_empty() || name.starts_with('-') => step = step.args(rivals::provide(options)?),
+        _ => {}
     }
-    // Use the target directory, because the system's temporary directory may be in memory.
-    let files = target.join("bench");
-    fs::create_dir_all(&files)?;
-    load.env("CONCLAVE_BIN", release.join("conclave")).env("TMPDIR", files).run()
+    on_disk(step.env(SERVER, binaries::server(options)?))
 }
 
-/// Returns the etcd binary on `PATH`. If there is none, unpacks the Debian package under `target/`.
-fn etcd(target: &Path) -> Result<PathBuf> {
-    let found = PathBuf::from("etcd");
-    if exists(&found, "--version") {
-        return Ok(found);
-    }
-    let programs = provision::unpacked(target, "etcd-server", "etcd")
-        .with_context(|| format!("cannot provision etcd; pass {WITHOUT_ETCD} to benchmark without it"))?;
-    Ok(programs.join("etcd"))
+/// Puts the step's files into the target directory, because the system's temporary directory may be in memory.
+fn on_disk(step: Step) -> Result<Step> {
+    let files = target()?.join("bench");
+    fs::create_dir_all(&files)?;
+    Ok(step.env("TMPDIR", files))
 }

@@ -1,0 +1,60 @@
+//! Builds the server and the benchmark programs, unless prebuilt ones were given.
+
+use std::fs;
+use std::path::PathBuf;
+
+use anyhow::{Result, ensure};
+
+use super::options::Options;
+use crate::step::{Step, target};
+
+const WITHOUT_AUDIT: &str = "service/unsafe-without-audit";
+
+/// Returns the path of the benchmark program `name`.
+pub(super) fn program(options: &Options, name: &str) -> Result<PathBuf> {
+    match &options.prebuilt {
+        Some(directory) => existing(directory.join(name)),
+        None => build(options, &["--package", "bench", "--bin", name], name),
+    }
+}
+
+/// Returns the path of the server.
+pub(super) fn server(options: &Options) -> Result<PathBuf> {
+    match &options.conclave {
+        Some(binary) => existing(binary.clone()),
+        None => build(options, &["--package", "conclave", "--bin", "conclave"], "conclave"),
+    }
+}
+
+/// Returns the path of an example of `package`.
+pub(super) fn example(options: &Options, package: &str, name: &str) -> Result<PathBuf> {
+    let path = format!("examples/{name}");
+    match &options.prebuilt {
+        Some(directory) => existing(directory.join(path)),
+        None => build(options, &["--package", package, "--example", name], &path),
+    }
+}
+
+/// Builds a server without auditing. It gets a separate path, so that nothing mistakes it for a release.
+pub(super) fn server_without_audit(options: &Options) -> Result<PathBuf> {
+    let directory = target()?.join("baseline");
+    fs::create_dir_all(&directory)?;
+    let binary = directory.join("unsafe-without-audit");
+    Step::cargo("baseline build")
+        .args(["rustc", "--package", "conclave", "--bin", "conclave", "--locked", "--profile", &options.profile])
+        .args(["--features", WITHOUT_AUDIT, "--"])
+        .args([format!("--emit=link={}", binary.display())])
+        .run()?;
+    existing(binary)
+}
+
+/// Builds the target that `selection` names, and returns its `path` within the profile's directory.
+fn build(options: &Options, selection: &[&str], path: &str) -> Result<PathBuf> {
+    Step::cargo("build").args(["build", "--locked", "--profile", &options.profile]).args(selection).run()?;
+    existing(target()?.join(options.profile_dir()).join(path))
+}
+
+fn existing(binary: PathBuf) -> Result<PathBuf> {
+    ensure!(binary.is_file(), "cannot find {}", binary.display());
+    Ok(binary)
+}
