@@ -43,8 +43,8 @@ const TWO_MACHINES: [(&str, &str); 1] = [("CONCLAVE_AUDIT_DURABLE", "two-machine
 pub(crate) struct ComparisonArgs {
     /// Get an estimate in about a minute.
     ///
-    /// Measures first reads, gets and puts over gRPC, with 10,000 secrets and three short rounds. Other options override
-    /// these defaults.
+    /// Measures first reads, gets and puts over gRPC, with 10,000 secrets and three short rounds. Other options
+    /// override these defaults.
     #[arg(long)]
     quick: bool,
     /// Number of secrets, with suffix `k` for thousands or `M` for millions.

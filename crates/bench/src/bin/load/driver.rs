@@ -179,7 +179,7 @@ fn summarize(stats: Vec<ClientStats>, elapsed: Duration, used: Usage) -> Result<
         p99_ms: at(99),
         server_cpu_us: used.servers * 1e6 / count,
         client_cpu_us: used.generator * 1e6 / count,
-        others: used.others() / elapsed.as_secs_f64() / resource_usage::cpus() as f64,
+        others: used.others(),
         written_bytes: used.written.map(|bytes| bytes as f64 / count),
     })
 }
@@ -193,11 +193,12 @@ mod tests {
         let mut stats =
             ClientStats { latencies: (1..=200).map(Duration::from_millis).collect(), ..ClientStats::default() };
         (0..300).for_each(|number| stats.fail(&anyhow!("error {number}")));
-        let used = Usage { servers: 0.5, generator: 0.25, machine: 2.0, written: Some(20_000) };
+        let used = Usage { servers: 0.5, generator: 0.25, machine: 2.0, capacity: 5.0, written: Some(20_000) };
         let run = summarize(vec![stats], Duration::from_secs(2), used).unwrap();
         assert_eq!((run.requests, run.errors, run.first_error.as_deref()), (200, 300, Some("error 0")));
         assert_eq!((run.per_second, run.p50_ms, run.p99_ms), (100.0, 101.0, 199.0));
         assert_eq!((run.server_cpu_us, run.client_cpu_us, run.written_bytes), (2_500.0, 1_250.0, Some(100.0)));
+        assert_eq!(run.others, 0.25);
         assert!(run.without_errors().is_err());
         assert!(summarize(vec![ClientStats::default()], Duration::from_secs(1), used).is_err());
     }

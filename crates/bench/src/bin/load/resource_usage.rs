@@ -32,6 +32,8 @@ pub(crate) struct Usage {
     pub(crate) generator: f64,
     /// CPU seconds of the whole machine.
     pub(crate) machine: f64,
+    /// CPU seconds of the whole machine, including idle time.
+    pub(crate) capacity: f64,
     /// Bytes that all processes wrote to the disk holding the clusters' files. `None` if the files are not on a block
     /// device.
     pub(crate) written: Option<u64>,
@@ -39,10 +41,12 @@ pub(crate) struct Usage {
 
 impl Usage {
     pub(crate) fn now(servers: &[u32]) -> Result<Self> {
+        let (busy, all) = machine_ticks()?;
         Ok(Self {
             servers: total_ticks(servers)? as f64 / TICKS,
             generator: cpu_ticks(std::process::id())? as f64 / TICKS,
-            machine: machine_ticks()? as f64 / TICKS,
+            machine: busy as f64 / TICKS,
+            capacity: all as f64 / TICKS,
             written: written()?,
         })
     }
@@ -52,13 +56,14 @@ impl Usage {
             servers: self.servers - earlier.servers,
             generator: self.generator - earlier.generator,
             machine: self.machine - earlier.machine,
+            capacity: self.capacity - earlier.capacity,
             written: self.written.zip(earlier.written).map(|(now, then)| now.saturating_sub(then)),
         }
     }
 
-    /// Returns the CPU seconds of all other processes.
+    /// Returns the fraction of the machine's capacity that other processes used.
     pub(crate) fn others(self) -> f64 {
-        (self.machine - self.servers - self.generator).max(0.0)
+        (self.machine - self.servers - self.generator).max(0.0) / self.capacity
     }
 }
 
@@ -125,13 +130,14 @@ fn total_ticks(pids: &[u32]) -> Result<u64> {
     pids.iter().map(|pid| cpu_ticks(*pid).context("a server has exited")).sum()
 }
 
-/// Returns the machine's busy CPU ticks, from the first line of /proc/stat (see proc(5)). Excludes idle, iowait, and
-/// the guest times, which user time already includes.
-fn machine_ticks() -> Result<u64> {
+/// Returns the machine's busy and total CPU ticks, from the first line of /proc/stat (see proc(5)). Busy time excludes
+/// idle and iowait. Both exclude the guest times, which user time already includes.
+fn machine_ticks() -> Result<(u64, u64)> {
     let text = fs::read_to_string("/proc/stat")?;
     let all = text.lines().next().and_then(|line| line.strip_prefix("cpu ")).context("/proc/stat has no CPUs")?;
     let ticks = all.split_ascii_whitespace().take(8).map(str::parse).collect::<Result<Vec<u64>, _>>()?;
-    Ok(ticks.iter().enumerate().filter(|(column, _)| ![3, 4].contains(column)).map(|(_, ticks)| ticks).sum())
+    let (total, idle): (u64, u64) = (ticks.iter().sum(), ticks.iter().skip(3).take(2).sum());
+    Ok((total - idle, total))
 }
 
 #[cfg(test)]

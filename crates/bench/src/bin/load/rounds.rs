@@ -64,11 +64,11 @@ impl Contestant {
 
 /// Describes how the results were measured.
 pub(crate) fn method(plan: &Plan, nodes: &NodeArgs) -> String {
-    let threads = nodes.threads.map_or("the default number of".to_owned(), |threads| threads.to_string());
+    let threads = nodes.threads.map_or("the default".to_owned(), |threads| threads.to_string());
     format!(
-        "Values are {} bytes. Three nodes per cluster and the load generator share {} CPUs. Conclave nodes use \
-         {threads} worker threads. Results are medians of {} rounds of {} s (restarts: {}), and ratios are medians of \
-         the ratios within each round.",
+        "Values are {} bytes. Three nodes per cluster and the load generator share {} CPUs. Threads per Conclave \
+         node: {threads}. Rounds: {} of {} s, and {} for restarts. Results are medians, and ratios are medians of the \
+         ratios within each round.",
         plan.value_bytes,
         resource_usage::cpus(),
         plan.rounds,
