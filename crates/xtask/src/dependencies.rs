@@ -109,7 +109,7 @@ const UNRESTRICTED: &[&str] = &["bench", "conclave", "testkit", "xtask", "tests"
 const CONFINED: &[(&str, &[&str])] = &[
     ("openraft", &["consensus"]),
     ("sled", &["storage"]),
-    ("prost", &["proto", "grpc", "consensus", "storage", "audit"]),
+    ("prost", &["proto", "grpc", "consensus", "storage", "audit", "bench"]),
     ("prost-types", &["proto", "grpc", "consensus", "storage"]),
 ];
 
