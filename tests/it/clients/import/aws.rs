@@ -67,12 +67,20 @@ async fn labels_metadata_and_policies_are_kept() {
     let (cluster, source) = (Cluster::start(1).unwrap(), Cluster::start(1).unwrap());
     let actions = ["ListSecrets", "DescribeSecret", "GetSecretValue", "GetResourcePolicy", "ListSecretVersionIds"];
     let reader = user(&source, "reader", &actions, "*").await;
+    let decrypt = r#"{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":"kms:Decrypt","Resource":"*"}]}"#;
+    write(
+        &source,
+        &format!("iam put-user-policy --user-name reader --policy-name kms --policy-document {decrypt}"),
+        "",
+    );
     let other = user(&source, "other", &actions[..3], "*").await;
     let root = seed(&source).await;
     let (from, to) = (source.client().unwrap(), cluster.client().unwrap());
 
     let restricted = import(&cluster, &source, &other).args(["--prefix", "binary"]);
     Imported::run(&restricted).expect(1, [0, 0, 0, 0, 1]).reports("binary", "fail", "ListSecretVersionIds");
+    let unknown = ["AKIAUNKNOWNUNKNOWN00".to_owned(), "secret".to_owned()];
+    Imported::run(&import(&cluster, &source, &unknown)).fails(1, "check the source's credentials");
     let program = import(&cluster, &source, &reader);
     Imported::run(&program.clone().args(["--dry-run"])).expect(0, [8, 0, 0, 1, 0]);
     let first = Imported::run(&program).expect(1, [7, 0, 0, 1, 1]);
