@@ -16,8 +16,8 @@ const BYTES: &str = "B";
 /// The amount of work done, and the total if it is known.
 pub(crate) type Position = (u64, Option<u64>);
 
-/// Shows the current phase, the amount of work done and the elapsed time. Dropping it erases the line, so drop it before
-/// printing anything.
+/// Shows the current phase, the amount of work done and the elapsed time. Dropping it erases the line, so drop it
+/// before printing anything.
 #[derive(Debug)]
 pub struct Progress {
     meter: Meter,

@@ -8,10 +8,19 @@ use types::Region;
 use types::report::Usage;
 
 use super::args::AwsArgs;
-use super::{warn_if_insecure, with_progress, with_tls_hint};
+use super::{warn_if_insecure, with_progress, with_source_hint};
 use crate::connection::Environment;
 use crate::connection::aws::SourceSettings;
 use crate::input::read_certificates;
+
+const HINTS: [(&str, &str); 2] = [
+    ("invalid peer certificate", "pass the source's CA with --source-ca, or select the source with --profile"),
+    (
+        "the source responded",
+        "check the source's credentials, region and address; without --profile, they come from the AWS variables in \
+         this shell",
+    ),
+];
 
 pub(super) async fn read(args: &AwsArgs) -> anyhow::Result<Vec<Entry>> {
     let source = connect(args)?;
@@ -22,7 +31,7 @@ pub(super) async fn read(args: &AwsArgs) -> anyhow::Result<Vec<Entry>> {
         has_new_key: args.common.kms_key_id.is_some(),
     };
     let entries = with_progress("Reading", async |progress| source.read(selection, progress).await).await;
-    entries.map_err(|error| with_tls_hint(error, "pass the source's CA with --source-ca, or select it with --profile"))
+    entries.map_err(|error| with_source_hint(error, &HINTS))
 }
 
 fn connect(args: &AwsArgs) -> anyhow::Result<SecretsManager> {

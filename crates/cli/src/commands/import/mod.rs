@@ -16,7 +16,7 @@ use import::source::Server;
 use import::source::file::Document;
 use import::{Action, Entry, Naming, Options, Plan, Report};
 use tokio::signal::unix::{SignalKind, signal};
-use types::report::{Usage, with_causes};
+use types::report::Usage;
 use zeroize::Zeroizing;
 
 use self::args::{CommonArgs, FileArgs, ImportCommand, ScopeArgs};
@@ -160,8 +160,12 @@ fn warn_if_insecure(server: &Server) {
     }
 }
 
-/// Adds `advice` to a TLS verification error. The default hint would blame the cluster's CA.
-fn with_tls_hint(error: anyhow::Error, advice: &str) -> anyhow::Error {
-    let is_untrusted = with_causes(&*error).contains("invalid peer certificate");
-    if is_untrusted { with_hint(error, advice.to_owned()) } else { error }
+/// Adds the first hint whose fragment occurs in a source's error. The default hints would blame the cluster's settings.
+fn with_source_hint(error: anyhow::Error, hints: &[(&str, &str)]) -> anyhow::Error {
+    const NOT_TLS: (&str, &str) = ("InvalidContentType", "the source does not use TLS on this port");
+    let text = format!("{error:#}");
+    match [NOT_TLS].iter().chain(hints).find(|(fragment, _)| text.contains(fragment)) {
+        Some((_, hint)) => with_hint(error, (*hint).to_owned()),
+        None => error,
+    }
 }

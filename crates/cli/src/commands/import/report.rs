@@ -3,8 +3,8 @@
 use std::io::{self, Write};
 use std::path::Path;
 
-use files::Access;
 use import::{Action, Outcome, Report};
+use inject::file::{self, FileOptions};
 use serde_json::{Value, json};
 
 use crate::output::Output;
@@ -29,7 +29,8 @@ pub(super) fn print(report: &Report, is_dry_run: bool, output: Output) -> anyhow
 /// Writes the JSON report to `path`, if there is one.
 pub(super) fn save(report: &Report, is_dry_run: bool, path: Option<&Path>) -> anyhow::Result<()> {
     let Some(path) = path else { return Ok(()) };
-    files::replace(path, Access::Private, format!("{:#}\n", to_json(report, is_dry_run)).as_bytes())
+    let text = format!("{:#}\n", to_json(report, is_dry_run));
+    file::replace(path, text.as_bytes(), FileOptions::default()).map(drop)
 }
 
 /// Returns the text that precedes the confirmation prompt.

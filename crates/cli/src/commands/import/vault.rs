@@ -12,12 +12,18 @@ use types::report::Usage;
 use zeroize::Zeroizing;
 
 use super::args::VaultArgs;
-use super::{warn_if_insecure, with_progress, with_tls_hint};
+use super::{warn_if_insecure, with_progress, with_source_hint};
 use crate::connection::Environment;
 use crate::input::{read_certificates, read_key_pair};
 
-const TLS_HINT: &str = "set VAULT_CACERT to the server's CA, and VAULT_TLS_SERVER_NAME if its certificate has another \
-                        name; VAULT_SKIP_VERIFY is not supported";
+const HINTS: [(&str, &str); 2] = [
+    (
+        "invalid peer certificate",
+        "set VAULT_CACERT to the server's CA, and VAULT_TLS_SERVER_NAME if its certificate has another name; \
+         VAULT_SKIP_VERIFY is not supported",
+    ),
+    ("received fatal alert", "if the server requires a client certificate, set VAULT_CLIENT_CERT and VAULT_CLIENT_KEY"),
+];
 
 pub(super) async fn read(args: &VaultArgs) -> anyhow::Result<Vec<Entry>> {
     let environment = Environment::from_process();
@@ -29,7 +35,7 @@ pub(super) async fn read(args: &VaultArgs) -> anyhow::Result<Vec<Entry>> {
     let prefix = args.scope.prefix.as_deref().unwrap_or_default();
     let selection = Selection { mount: &args.mount, prefix, versions: args.versions.into() };
     let entries = with_progress("Reading", async |progress| vault.read(selection, progress).await).await;
-    entries.map_err(|error| with_tls_hint(error, TLS_HINT))
+    entries.map_err(|error| with_source_hint(error, &HINTS))
 }
 
 /// The environment variables of Vault and OpenBao.
