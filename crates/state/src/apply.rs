@@ -5,6 +5,7 @@
 
 use std::sync::Arc;
 
+use arcstr::ArcStr;
 use subtle::ConstantTimeEq;
 use types::{ApiError, ErrorCode, Namespace, Principal, SecretArn, StagingLabel, Timestamp, VersionId};
 
@@ -458,7 +459,7 @@ pub(crate) fn written(secret: &Secret, version: Option<VersionId>) -> Applied {
 }
 
 /// Returns the placeholder version with its value and author filled in.
-fn fill_placeholder(placeholder: &VersionEntry, value: SealedValue, author: Option<Arc<str>>) -> VersionEntry {
+fn fill_placeholder(placeholder: &VersionEntry, value: SealedValue, author: Option<ArcStr>) -> VersionEntry {
     let Version { part, ref id, created, value: _, sealed_under: _, author: _ } = *placeholder.version;
     let full = Arc::new(Version { part, id: id.clone(), created, value: Some(value), sealed_under: None, author });
     VersionEntry::new(full, placeholder.last_accessed)

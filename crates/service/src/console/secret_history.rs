@@ -47,7 +47,7 @@ impl Read for DescribeSecretHistory {
                 stages: secret.stages_of(&entry.version.id),
                 created: entry.version.created,
                 last_accessed: entry.last_accessed,
-                author: entry.version.author.clone(),
+                author: entry.version.author.as_deref().map(Into::into),
             });
         let jobs = state.past_rotations(secret.uid).iter().chain(state.rotation_job(secret.uid).map(Arc::as_ref));
         let may_see = also_allowed(ctx, Action::DescribeSecret, &*request).is_ok();

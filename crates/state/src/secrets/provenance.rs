@@ -4,6 +4,7 @@
 
 use std::sync::Arc;
 
+use arcstr::ArcStr;
 use types::{AccountId, Principal, limits};
 
 use crate::cluster::level::Level;
@@ -27,7 +28,7 @@ impl State {
     }
 
     /// Returns the name to record for `principal` as the author of a version in `account`, or `None` at level 1.
-    pub(crate) fn author(&self, principal: &Principal, account: AccountId) -> Option<Arc<str>> {
+    pub(crate) fn author(&self, principal: &Principal, account: AccountId) -> Option<ArcStr> {
         (self.level() > Level::FIRST).then(|| match principal {
             Principal::System => "rotation".into(),
             _ if principal.account() != Some(account) => principal.arn().into(),

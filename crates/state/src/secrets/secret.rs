@@ -3,9 +3,11 @@
 //! A secret stores the identifier that the request used for its key ([`KmsKeyId`]), because AWS echoes it and Terraform
 //! compares it. Only the ARN determines the key: retargeting an alias does not move secrets to the new key.
 
+use std::iter;
 use std::ops::Deref;
 use std::sync::{Arc, LazyLock};
 
+use arcstr::ArcStr;
 use types::{KeyId, Namespace, SecretArn, SecretName, StagingLabel, Tag, Timestamp, ValueKind, VersionId};
 
 use crate::kms::RegionWraps;
@@ -158,6 +160,21 @@ impl Secret {
         self.deletion.is_some()
     }
 
+    /// Makes the labels and the creation token share one allocation for each version ID.
+    pub fn share_version_ids(&mut self) {
+        for at in 0..self.labels.len() {
+            if let Some(first) = self.shared_version_id(&self.labels[at].1) {
+                self.labels[at].1 = first;
+            }
+        }
+    }
+
+    /// Returns the allocation that the creation token or the labels use for `id`, if they refer to it.
+    pub(crate) fn shared_version_id(&self, id: &VersionId) -> Option<VersionId> {
+        let mut ids = iter::once(&self.create_token).chain(self.labels.iter().map(|(_, id)| id));
+        ids.find(|known| *known == id).cloned()
+    }
+
     /// Returns whether any labelled version has a value. If none does, the next value is the secret's first.
     pub(crate) fn has_labelled_value(&self) -> bool {
         let has_value = |id| self.version(id).is_some_and(|entry| entry.version.value.is_some());
@@ -196,7 +213,7 @@ impl VersionEntry {
         id: VersionId,
         created: Timestamp,
         value: SealedValue,
-        author: Option<Arc<str>>,
+        author: Option<ArcStr>,
     ) -> Self {
         Self::new(Arc::new(Version { part, id, created, value: Some(value), sealed_under: None, author }), None)
     }
@@ -220,7 +237,7 @@ pub struct Version {
     /// received while it was a replica.
     pub sealed_under: Option<SecretArn>,
     /// The name of the principal that wrote the value. `None` for versions written before level 2.
-    pub author: Option<Arc<str>>,
+    pub author: Option<ArcStr>,
 }
 
 /// A secret value as stored and replicated. It is encrypted before it is proposed.

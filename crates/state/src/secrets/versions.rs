@@ -15,12 +15,12 @@ use crate::secrets::secret::VersionEntry;
 /// The number of versions in a full block.
 const BLOCK: usize = 8;
 
-/// A secret's versions in creation order. The lists are boxed slices, which have no spare capacity.
+/// A secret's versions in creation order.
 #[derive(Clone, Default)]
 pub struct Versions {
-    /// All but the newest versions, shared between copies. A block is never empty.
-    blocks: Box<[Arc<[VersionEntry]>]>,
-    /// Always has fewer than [`BLOCK`] entries.
+    /// All but the newest versions, shared between copies. A block is never empty. Most secrets have no blocks.
+    blocks: Option<Arc<Vec<Arc<[VersionEntry]>>>>,
+    /// Always has fewer than [`BLOCK`] entries, and no spare capacity.
     newest: Box<[VersionEntry]>,
 }
 
@@ -30,12 +30,12 @@ impl Versions {
     }
 
     pub fn is_empty(&self) -> bool {
-        self.blocks.is_empty() && self.newest.is_empty()
+        self.blocks().is_empty() && self.newest.is_empty()
     }
 
     /// Iterates from oldest to newest.
     pub fn iter(&self) -> impl DoubleEndedIterator<Item = &VersionEntry> + Clone {
-        self.blocks.iter().flat_map(|block| block.iter()).chain(&self.newest)
+        self.blocks().iter().flat_map(|block| block.iter()).chain(&self.newest)
     }
 
     /// Returns the newest version.
@@ -67,9 +67,13 @@ impl Versions {
     }
 
     pub(crate) fn push(&mut self, entry: VersionEntry) {
-        append(&mut self.newest, entry);
-        if self.newest.len() == BLOCK {
-            append(&mut self.blocks, mem::take(&mut self.newest).into());
+        let mut newest = mem::take(&mut self.newest).into_vec();
+        newest.reserve_exact(1);
+        newest.push(entry);
+        if newest.len() == BLOCK {
+            Arc::make_mut(self.blocks.get_or_insert_default()).push(newest.into());
+        } else {
+            self.newest = newest.into();
         }
     }
 
@@ -79,7 +83,7 @@ impl Versions {
         let is_it = |entry: &VersionEntry| entry.version.part == part;
         if let Some(place) = self.newest.iter_mut().find(|entry| is_it(entry)) {
             *place = entry;
-        } else if let Some(block) = self.blocks.iter_mut().find(|block| reaches(block, part))
+        } else if let Some(block) = self.blocks.iter_mut().flat_map(Arc::make_mut).find(|block| reaches(block, part))
             && let Some(place) = Arc::make_mut(block).iter_mut().find(|entry| is_it(entry))
         {
             *place = entry;
@@ -88,7 +92,7 @@ impl Versions {
 
     /// Retains the versions that match `keep`. Unaffected blocks stay shared.
     pub(crate) fn retain(&mut self, mut keep: impl FnMut(&VersionEntry) -> bool) {
-        let mut blocks = mem::take(&mut self.blocks).into_vec();
+        let mut blocks = self.blocks.take().map(Arc::unwrap_or_clone).unwrap_or_default();
         blocks.retain_mut(|block| {
             let kept: Vec<_> = block.iter().map(&mut keep).collect();
             if kept.contains(&false) {
@@ -96,21 +100,17 @@ impl Versions {
             }
             !block.is_empty()
         });
-        self.blocks = blocks.into();
+        self.blocks = (!blocks.is_empty()).then(|| Arc::new(blocks));
         self.newest = mem::take(&mut self.newest).into_iter().filter(keep).collect();
     }
 
-    fn parts(&self) -> impl Iterator<Item = &[VersionEntry]> {
-        self.blocks.iter().map(|block| &**block).chain([&*self.newest])
+    fn blocks(&self) -> &[Arc<[VersionEntry]>] {
+        self.blocks.as_deref().map_or(&[], Vec::as_slice)
     }
-}
 
-/// Appends `item`, growing the allocation by exactly one element.
-fn append<T>(items: &mut Box<[T]>, item: T) {
-    let mut grown = mem::take(items).into_vec();
-    grown.reserve_exact(1);
-    grown.push(item);
-    *items = grown.into();
+    fn parts(&self) -> impl Iterator<Item = &[VersionEntry]> {
+        self.blocks().iter().map(|block| &**block).chain([&*self.newest])
+    }
 }
 
 /// Returns whether `part` falls within or before `entries`, which are sorted by part number.
@@ -216,7 +216,7 @@ mod tests {
         cut.retain(|entry| entry.version.part % 3 == 0);
         let created: Versions = (0..30).step_by(3).map(entry).collect();
         // Versions compare by content.
-        assert!(cut == created && cut.blocks.len() != created.blocks.len());
+        assert!(cut == created && cut.blocks().len() != created.blocks().len());
         assert!(created != (0..30).step_by(2).map(entry).collect());
     }
 }

@@ -7,7 +7,7 @@ use std::collections::{BTreeSet, VecDeque};
 use std::iter;
 use std::sync::Arc;
 
-use types::VersionId;
+use arcstr::ArcStr;
 
 use crate::iam::IdentityIndex;
 use crate::invariants::BrokenInvariant;
@@ -48,7 +48,8 @@ pub struct StateBuilder {
     /// Secrets with data keys wrapped for other regions. They are checked after the replicas have been loaded.
     wrapped: Vec<SecretUid>,
     indexes: IndexBuilder,
-    /// The distinct authors, key identifiers and tag keys so far.
+    authors: BTreeSet<ArcStr>,
+    /// The distinct key identifiers and tag keys so far.
     strings: BTreeSet<Arc<str>>,
 }
 
@@ -76,7 +77,7 @@ impl StateBuilder {
             Record::Secret(mut record) => {
                 require(record.secret.versions.is_empty(), key, "contains inline versions")?;
                 let secret = Arc::make_mut(&mut record.secret);
-                share_version_ids(secret);
+                secret.share_version_ids();
                 share_details(secret, &mut self.strings);
                 self.indexes.push(secret);
                 self.waiting.push_back(record);
@@ -118,7 +119,7 @@ impl StateBuilder {
         };
         // A version that is shared with another state already shares its strings.
         if let (Some(record), Some(version)) = (record, Arc::get_mut(&mut version)) {
-            share_version_strings(version, &record.secret, &mut self.strings);
+            share_version_strings(version, &record.secret, &mut self.authors);
         }
         self.versions.push(VersionEntry::new(version, last_accessed));
         Ok(())
@@ -153,21 +154,6 @@ impl State {
     }
 }
 
-/// Makes the labels and the creation token share one allocation for each version ID.
-fn share_version_ids(secret: &mut Secret) {
-    for at in 0..secret.labels.len() {
-        let id = &secret.labels[at].1;
-        let first = version_ids(secret).find(|known| *known == id).cloned();
-        if let Some(first) = first {
-            secret.labels[at].1 = first;
-        }
-    }
-}
-
-fn version_ids(secret: &Secret) -> impl Iterator<Item = &VersionId> {
-    iter::once(&secret.create_token).chain(secret.labels.iter().map(|(_, id)| id))
-}
-
 fn share_details(secret: &mut Secret, strings: &mut BTreeSet<Arc<str>>) {
     let Some(details) = Arc::get_mut(&mut secret.details) else { return };
     let key = details.kms_key_id.iter_mut().flat_map(|key| iter::once(&mut key.arn).chain(&mut key.given));
@@ -175,18 +161,18 @@ fn share_details(secret: &mut Secret, strings: &mut BTreeSet<Arc<str>>) {
     key.chain(tag_keys).for_each(|text| intern(text, strings));
 }
 
-fn share_version_strings(version: &mut Version, secret: &Secret, strings: &mut BTreeSet<Arc<str>>) {
-    if let Some(id) = version_ids(secret).find(|id| **id == version.id) {
-        version.id = id.clone();
+fn share_version_strings(version: &mut Version, secret: &Secret, authors: &mut BTreeSet<ArcStr>) {
+    if let Some(id) = secret.shared_version_id(&version.id) {
+        version.id = id;
     }
     if let Some(author) = &mut version.author {
-        intern(author, strings);
+        intern(author, authors);
     }
 }
 
 /// Replaces `text` with the equal string in `strings`, or adds it if there is none.
-fn intern(text: &mut Arc<str>, strings: &mut BTreeSet<Arc<str>>) {
-    match strings.get(&**text) {
+fn intern<T: Ord + Clone>(text: &mut T, strings: &mut BTreeSet<T>) {
+    match strings.get(&*text) {
         Some(known) => *text = known.clone(),
         None => _ = strings.insert(text.clone()),
     }

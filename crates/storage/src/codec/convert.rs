@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use arcstr::ArcStr;
 use bytes::Bytes;
 use state::{BuiltInPolicy, DataId, GrantId, Level, Lineage, SecretUid};
 use types::{
@@ -61,6 +62,7 @@ forms! {
     Timestamp as u64: |at| at.as_millis(), |ms| Some(Timestamp::from_millis(ms));
     AccessKeyId as String: |id| id.as_str().to_owned(), |id| AccessKeyId::parse(&id);
     AliasName as String: |name| name.as_str().to_owned(), |name| AliasName::parse(&name).ok();
+    ArcStr as String: |text| text.as_str().to_owned(), |text| Some(text.into());
     BuiltInPolicy as String: |policy| policy.name().to_owned(), |name| BuiltInPolicy::named(&name);
     GroupName as String: |name| name.as_str().to_owned(), |name| GroupName::parse(&name).ok();
     IamPath as String: |path| path.as_str().to_owned(), |path| IamPath::parse(&path).ok();

@@ -51,7 +51,7 @@ impl InSchema<pb::Secret> for SecretRecord {
             key_changed_at: form.key_changed_at,
             facts_changed_at: form.facts_changed_at,
         };
-        let secret = Secret {
+        let mut secret = Secret {
             uid: InSchema::from_schema(form.uid, "Secret.uid")?,
             namespace: InSchema::from_schema(form.namespace, "Secret.namespace")?,
             name: InSchema::from_schema(form.name, "Secret.name")?,
@@ -68,6 +68,8 @@ impl InSchema<pb::Secret> for SecretRecord {
             changed_at: form.changed_at,
             value_changed_at: form.value_changed_at,
         };
+        // Freeing the copies on the thread that allocated them leaves no gaps in the heap.
+        secret.share_version_ids();
         Ok(Self { secret: Arc::new(secret), versions: InSchema::from_schema(form.versions, "Secret.versions")? })
     }
 }
