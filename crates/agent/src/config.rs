@@ -91,8 +91,8 @@ impl Default for Config {
             prefetch: Vec::new(),
             max_stale: Duration::from_hours(24),
             poll_interval: Duration::from_mins(1),
-            max_entries: const { NonZeroU32::new(10_000).unwrap() },
-            max_cache_mib: const { NonZeroU16::new(64).unwrap() },
+            max_entries: const { NonZeroU32::new(10_000).expect("not zero") },
+            max_cache_mib: const { NonZeroU16::new(64).expect("not zero") },
             files: Vec::new(),
         }
     }

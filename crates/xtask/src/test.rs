@@ -34,12 +34,15 @@ const PYTHON_TESTS: &[&str] = &[
     "aws::resource_policies::boto3_",
     "rotation::rotators::python_",
     "rotation::applications::",
+    "rotation::under_chaos::",
+    "clients::agent::sdks::",
     "aws::sts::",
     "aws::sdk_coverage::boto3_",
     "aws::sdk_coverage::aws_cli_",
     "aws::sdk_coverage::caching_library_",
 ];
 const JAVASCRIPT_TESTS: &[&str] = &[
+    "clients::agent::sdks::sdks_",
     "aws::cloudwatch::clients_",
     "audit::lookup::unmodified_",
     "clients::console::browser_",
@@ -65,8 +68,12 @@ const DATABASES: &str = "CONCLAVE_TEST_DATABASES";
 /// The environment variable that scales up the size of tests.
 pub(crate) const SCALE: &str = "CONCLAVE_TEST_SCALE";
 /// The cluster tests that rotate PostgreSQL passwords.
-const POSTGRES_TESTS: &[&str] =
-    &["rotation::rotators::databases_", "rotation::rotators::postgres_", "rotation::applications::"];
+const POSTGRES_TESTS: &[&str] = &[
+    "rotation::rotators::databases_",
+    "rotation::rotators::postgres_",
+    "rotation::applications::",
+    "rotation::under_chaos::",
+];
 /// These tests are a module in the `rotators` crate.
 const PGBOUNCER_TESTS: &[&str] = &["pooler::"];
 const MARIADB_TESTS: &[&str] = &["rotation::rotators::databases_"];

@@ -1,5 +1,6 @@
 //! Conclave's own clients, and unmodified third-party tools.
 
+mod agent;
 mod alarm;
 mod ansible;
 mod cli_contract;

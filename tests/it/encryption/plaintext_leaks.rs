@@ -1,11 +1,14 @@
 //! No customer data, including names and tags, appears in plaintext on disk or in logs.
 
+use std::fs;
+
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::{Value, json};
-use testkit::{Canary, Cluster, SignedClient};
+use testkit::{Canary, Cluster, SignedClient, WAIT_TIMEOUT, until};
 use uuid::Uuid;
 
+use crate::support::agent::Agent;
 use crate::support::frontends::Frontend;
 
 /// Returns a unique marker string.
@@ -41,6 +44,46 @@ async fn no_plaintext_on_disk_or_in_logs() {
     cluster.settled().await.unwrap();
     cluster.conclave(["cluster", "snapshot"]).run().unwrap().success().unwrap();
     expect_clean(&cluster, &scanner, "after a restart");
+}
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[test]
+fn agent_leaks_no_names_values_or_credentials() {
+    let (cluster, rendered) = (Cluster::start(1).unwrap(), tempfile::tempdir().unwrap());
+    let [name, value, second, missing] = ["name", "value", "second-value", "missing"].map(canary);
+    cluster.conclave(["secret", "create", &name]).stdin(value.as_str()).run().unwrap().success().unwrap();
+    let mut settings = format!("prefetch = ['{name}', '{missing}']\n");
+    for (file, secret) in [("good", &name), ("bad", &missing)] {
+        let (template, path) = (rendered.path().join(format!("{file}.j2")), rendered.path().join(file));
+        fs::write(&template, format!("{{{{ secret('{secret}') }}}}")).unwrap();
+        settings += &format!("[[file]]\ntemplate = {template:?}\npath = {path:?}\n");
+    }
+    let conclave = cluster.program(cluster.provision().binary());
+    let mut agent = Agent::start(conclave.envs([("CONCLAVE_CERT", ""), ("CONCLAVE_KEY", "")]), &settings);
+    let wait_for_log = |text| until(text, WAIT_TIMEOUT, || Ok(agent.log().contains(text).then_some(()))).unwrap();
+
+    agent.wait_for_value(&name, &value);
+    agent.wait_for_error(&missing, "ResourceNotFoundException");
+    assert_eq!(agent.get(&format!("/v1/{name}?{value}=1")).status, 400);
+    cluster.conclave(["secret", "put", &name]).stdin(second.as_str()).run().unwrap().success().unwrap();
+    agent.wait_for_value(&name, &second);
+    for text in ["wrote the file", "cannot render", "cannot load entry 2"] {
+        wait_for_log(text);
+    }
+    cluster.kill_9(&cluster.ids().unwrap()).unwrap();
+    wait_for_log("cached values are stale");
+    fs::write(agent.dir().join("metrics"), format!("{:?}", agent.get("/metrics"))).unwrap();
+    assert_eq!(agent.terminate(), Some(0));
+
+    let (token, key) = (agent.token(), cluster.variable("AWS_SECRET_ACCESS_KEY").unwrap().to_owned());
+    // These two files hold the names and the token by design.
+    for file in ["agent.toml", "token"] {
+        fs::remove_file(agent.dir().join(file)).unwrap();
+    }
+    let needles =
+        [("name", name), ("value", value), ("second", second), ("missing", missing), ("token", token), ("key", key)];
+    let scan = Canary::new(needles).unwrap().scan([agent.dir()]).unwrap();
+    assert!(scan.files == 2 && scan.findings.is_empty(), "{scan:?}");
 }
 
 /// Puts a canary in every field while writing, reading and triggering errors. Returns the canaries.

@@ -3,4 +3,5 @@
 mod applications;
 mod rotators;
 mod scheduler;
+mod under_chaos;
 mod unknown_function;

@@ -1,5 +1,6 @@
 //! Fixtures shared by several test modules. The general cluster harness is the `testkit` crate.
 
+pub(crate) mod agent;
 pub(crate) mod bulk;
 pub(crate) mod frontends;
 pub(crate) mod joined_cluster;

@@ -1,0 +1,53 @@
+//! The agent renders files, starts without a cluster, and rejects an invalid configuration.
+
+use std::fs;
+use std::os::unix::fs::PermissionsExt;
+use std::path::Path;
+
+use testkit::{Cluster, WAIT_TIMEOUT, until};
+
+use super::{as_root, create, put};
+use crate::support::agent::Agent;
+
+fn wait_for_content(path: &Path, expected: &str) {
+    let has_content = || Ok(fs::read_to_string(path).is_ok_and(|text| text == expected).then_some(()));
+    until(&format!("{} to be {expected:?}", path.display()), WAIT_TIMEOUT, has_content).unwrap();
+}
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[test]
+fn files_follow_changes_after_a_start_without_the_cluster() {
+    let (cluster, dir) = (Cluster::start(1).unwrap(), tempfile::tempdir().unwrap());
+    create(&cluster, "app/db", r#"{"password": "one"}"#);
+    create(&cluster, "app/api", "key");
+    create(&cluster, "apple", "other");
+    let [template, path, updates] = ["template", "app.conf", "updates"].map(|name| dir.path().join(name));
+    fs::write(&template, "{{ secret('app/db').password }}\n").unwrap();
+    let command = format!("cat {} >> {}", path.display(), updates.display());
+    let file = format!("[[file]]\ntemplate = {template:?}\npath = {path:?}\nmode = '0400'\non_change = {command:?}");
+    cluster.kill_9(&[1]).unwrap();
+    let mut agent = Agent::start(as_root(&cluster), &format!("prefetch = ['app/', 'missing']\n{file}"));
+    assert_eq!(agent.command("status").run().unwrap().code, Some(1));
+
+    cluster.restart(1).unwrap();
+    agent.wait_until_ready();
+    assert_eq!(agent.command("status").run().unwrap().success().unwrap(), "ready\n");
+    assert_eq!((fs::read_to_string(&path).unwrap().as_str(), agent.metric("cache_entries")), ("one\n", 2));
+    assert_eq!(fs::metadata(&path).unwrap().permissions().mode() & 0o777, 0o400);
+    wait_for_content(&updates, "one\n");
+    put(&cluster, "app/db", r#"{"password": "two"}"#);
+    wait_for_content(&updates, "one\ntwo\n");
+
+    let limits = fs::read_to_string(format!("/proc/{}/limits", agent.pid())).unwrap();
+    let core = limits.lines().find_map(|line| line.strip_prefix("Max core file size")).unwrap();
+    assert_eq!(core.split_whitespace().collect::<Vec<_>>(), ["0", "0", "bytes"]);
+    assert_eq!(agent.terminate(), Some(0));
+
+    fs::write(&template, "{{ secret(").unwrap();
+    let config = dir.path().join("agent.toml");
+    for settings in [file.as_str(), "max_stale = 60", "web_identity_token_file = 'missing'"] {
+        fs::write(&config, format!("listen = '127.0.0.1:0'\ntoken_file = 'token'\n{settings}")).unwrap();
+        let rejected = cluster.conclave(["agent", "--config"]).args([&config]).run().unwrap();
+        assert!(rejected.code == Some(2) && !dir.path().join("token").exists(), "{rejected:?}");
+    }
+}
