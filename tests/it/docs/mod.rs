@@ -33,8 +33,9 @@ fn readme_examples_run() {
     // The directories that the README uses for its two clusters.
     let places =
         [("/tmp/conclave-dev-x1Y2z3", dir.to_string()), ("/tmp/c ", format!("{dir} ")), ("/tmp/c/", format!("{dir}/"))];
+    let agent = format!("127.0.0.1:{}", testkit::free_port().unwrap());
     run_pages(README, |command| {
-        places.iter().fold(command.to_owned(), |text, (shown, real)| text.replace(shown, real))
+        places.iter().fold(command.replace("127.0.0.1:2773", &agent), |text, (shown, real)| text.replace(shown, real))
     });
 }
 

@@ -59,6 +59,13 @@ pub(super) const README: &[Page] = &[
     Page::new("deploy/docs/guides/secrets.md"),
     Page::new("deploy/docs/guides/programs.md"),
     Page {
+        before: &[(
+            "conclave agent status --config agent.toml",
+            "for _ in $(seq 300); do conclave agent status --config agent.toml && break; sleep 0.2; done",
+        )],
+        ..Page::new("deploy/docs/guides/agent.md")
+    },
+    Page {
         refused: &[("aws secretsmanager get-secret-value --secret-id app/token", "DecryptionFailure")],
         ..Page::new("deploy/docs/guides/keys.md")
     },
