@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use storage::log::{LogEntry, LogOptions, LogStore, Payload, SegmentLog};
 
-use super::{SEGMENT_BYTES, TrailFixture, add, add_long, all, copy, damage_log, found, requests, until, with};
+use super::{SEGMENT_BYTES, TrailFixture, add, add_long, all, copy, damage_log, found, long, requests, until, with};
 use crate::fixtures::read;
 use crate::store::files::append_durably;
 use crate::write::group_commit::MAX_REQUEST_TIME;
@@ -133,6 +133,31 @@ async fn summary_keeps_requests_in_flight_unfinished() {
     let trail = open(&home);
     assert_eq!(trail.take_unfinished(), [read(4)]);
     drop(trail.add(read(4)));
+    assert!(trail.summarize().await);
+    drop(trail);
+    assert_eq!(open(&home).take_unfinished(), []);
+}
+
+#[tokio::test]
+async fn unfinished_request_is_retried_if_its_record_is_rejected() {
+    let home = TrailFixture::new();
+    let trail = open(&home);
+    trail.begin(&read(1)).unwrap().durable().await.unwrap();
+    drop(trail);
+
+    let trail = open(&home);
+    assert_eq!(trail.take_unfinished(), [read(1)]);
+    let stall = trail.stall_log();
+    while trail.ready().is_ok() {
+        drop(trail.add(long(2)));
+    }
+    trail.add(read(1)).durable().await.unwrap_err();
+    drop(stall);
+    trail.flush().durable().await.unwrap();
+    assert!(!trail.summarize().await, "the request has no record yet");
+
+    assert_eq!(trail.take_unfinished(), [read(1)]);
+    add(&trail, [read(1)]).await;
     assert!(trail.summarize().await);
     drop(trail);
     assert_eq!(open(&home).take_unfinished(), []);

@@ -77,7 +77,8 @@ pub trait Trail: Send + Sync {
     fn flush_soon(&self) {}
 
     /// Removes and returns the intents whose final records were never written because a process or disk failed first.
-    /// The caller must [add](Self::add) a record for each of them. The log is not archived until it has.
+    /// The caller must [add](Self::add) a record for each of them. The log is not archived until it has. If that
+    /// record is rejected, a later call returns the intent again.
     fn take_unfinished(&self) -> Vec<Record> {
         Vec::new()
     }

@@ -122,6 +122,14 @@ impl NodeTrail {
         tasks::blocking(move || inner.summarize(&inner.store().unwrap())).await.unwrap().unwrap()
     }
 
+    /// Blocks the log thread, like a hung disk, until the returned sender is dropped.
+    #[cfg(test)]
+    pub(crate) fn stall_log(&self) -> std::sync::mpsc::Sender<()> {
+        let (resume, resumed) = std::sync::mpsc::channel();
+        self.inner.store().unwrap().log.append(Vec::new(), Box::new(move |_| _ = resumed.recv()));
+        resume
+    }
+
     /// Returns the number of log entries that were decrypted to open the trail.
     #[cfg(test)]
     pub(crate) fn replayed_entries(&self) -> Option<u64> {

@@ -22,7 +22,6 @@
 //! and is usually written together with the intents of the next requests. These decisions depend only on request
 //! counts, so they work in the same way with any number of worker threads.
 
-use std::collections::HashSet;
 use std::io;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, OnceLock, PoisonError};
@@ -122,8 +121,8 @@ struct State {
     refused: u64,
     /// Intents that have no audit record yet. They were either found when the log was opened or witnessed for a peer.
     unfinished: PendingIntents,
-    /// Request IDs of the unfinished intents that were handed to the service, until it adds their records.
-    taken: HashSet<String>,
+    /// The unfinished intents that were handed to the service, until it adds their records.
+    taken: PendingIntents,
     /// Time of the last log failure.
     failed: Option<Instant>,
 }
@@ -209,7 +208,7 @@ impl Committer {
             open_intents: OpenIntents::default(),
             refused: 0,
             unfinished: PendingIntents::default(),
-            taken: HashSet::new(),
+            taken: PendingIntents::default(),
             failed: None,
         };
         let (state, enough) = (Mutex::new(state), Condvar::new());
@@ -278,8 +277,8 @@ impl Committer {
         if may_end || state.rejection().is_some() {
             return Vec::new();
         }
-        let records = std::mem::take(&mut state.unfinished).into_records();
-        state.taken.extend(records.iter().map(|record| record.request_id.clone()));
+        let (records, intents) = std::mem::take(&mut state.unfinished).into_records();
+        state.taken.extend(intents);
         records
     }
 
@@ -424,8 +423,14 @@ impl Committer {
     pub(crate) fn add(self: &Arc<Self>, record: &Record) -> Ticket {
         let frame = to_frame(record);
         let mut state = self.lock();
-        if !state.taken.is_empty() {
-            state.taken.remove(&record.request_id);
+        if let Some(intent) = state.taken.split_off(&record.request_id) {
+            if let Some(reason) = state.rejection() {
+                // The service takes the intent again later, so this record does not count towards a gap.
+                state.unfinished.extend(intent);
+                return Ticket::completed(Err(reason));
+            }
+            // If the log was reopened in the meantime, the replay found the intent again.
+            state.unfinished.resolve(&record.request_id);
         }
         self.add_own(state, &frame)
     }

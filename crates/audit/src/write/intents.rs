@@ -142,6 +142,15 @@ impl PendingIntents {
         }
     }
 
+    /// Removes and returns the intent of one request.
+    pub(crate) fn split_off(&mut self, request_id: &str) -> Option<Self> {
+        // As in `resolve`, avoid hashing the ID.
+        if self.0.is_empty() {
+            return None;
+        }
+        self.0.remove_entry(request_id).map(|intent| Self(HashMap::from([intent])))
+    }
+
     pub(crate) fn extend(&mut self, other: Self) {
         self.0.extend(other.0);
     }
@@ -163,12 +172,13 @@ impl PendingIntents {
         self.0.is_empty()
     }
 
-    /// Decodes the pending intents, oldest first.
-    pub(crate) fn into_records(self) -> Vec<Record> {
-        let record = |message: Vec<u8>| decode_record(pb::Record::decode(&*message).ok()?).ok();
-        let mut records: Vec<Record> = self.0.into_values().filter_map(record).collect();
+    /// Decodes the pending intents, oldest first. Also returns the intents, without those that cannot be decoded.
+    pub(crate) fn into_records(mut self) -> (Vec<Record>, Self) {
+        let decode = |message: &[u8]| decode_record(pb::Record::decode(message).ok()?).ok();
+        let mut records = Vec::with_capacity(self.0.len());
+        self.0.retain(|_, message| decode(message).map(|record| records.push(record)).is_some());
         records.sort_by_key(|record| record.time);
-        records
+        (records, self)
     }
 }
 
