@@ -164,6 +164,35 @@ async fn unfinished_request_is_retried_if_its_record_is_rejected() {
 }
 
 #[tokio::test]
+async fn summary_keeps_intent_that_directly_follows_the_archive() {
+    let home = TrailFixture::new();
+    let trail = open(&home);
+    // The request starts while entry 0 is in flight, so its intent becomes entry 1.
+    let stall = trail.stall_log();
+    drop(trail.add(read(10)));
+    let intent = trail.begin(&read(1)).unwrap();
+    drop(stall);
+    intent.durable().await.unwrap();
+    add_entries(&trail, 11..15).await;
+    trail.archive_before(1);
+    assert!(trail.summarize().await);
+    drop(trail);
+    assert_eq!(open(&home).take_unfinished(), [read(1)]);
+}
+
+#[tokio::test]
+async fn purged_intent_does_not_hold_back_the_summary() {
+    let home = TrailFixture::new();
+    let trail = open(&home);
+    trail.begin(&read(1)).unwrap().durable().await.unwrap();
+    add_entries(&trail, 10..20).await;
+    trail.archive_before(3);
+    assert!(trail.summarize().await);
+    drop(trail);
+    assert!(open(&home).replayed_entries().unwrap() <= 1, "only the last summarized batch may be replayed");
+}
+
+#[tokio::test]
 async fn summary_keeps_intents_of_other_nodes() {
     let home = TrailFixture::new();
     let peer = home.of_peer();

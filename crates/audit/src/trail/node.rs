@@ -130,6 +130,15 @@ impl NodeTrail {
         resume
     }
 
+    /// Archives the log entries before `end`.
+    #[cfg(test)]
+    pub(crate) fn archive_before(&self, end: u64) {
+        let store = self.inner.store().unwrap();
+        store.archive(self.inner.node, &self.inner.catalog, end).unwrap();
+        crate::store::files::sync(&store.log).unwrap();
+        assert_eq!(store.first(), end);
+    }
+
     /// Returns the number of log entries that were decrypted to open the trail.
     #[cfg(test)]
     pub(crate) fn replayed_entries(&self) -> Option<u64> {

@@ -288,12 +288,13 @@ impl Committer {
         !state.unfinished.is_empty() || !state.taken.is_empty()
     }
 
-    /// Returns a log index at or before the intents of all in-flight requests. Ignores the intents before `first`,
+    /// Returns a log index at or before the intents of all in-flight requests. Ignores the log entries before `first`,
     /// which have been purged. Returns `None` if the log is unavailable.
     pub(crate) fn oldest_open_intent(&self, first: Index) -> Option<Index> {
-        let state = self.lock();
+        let mut state = self.lock();
         let next = state.log.as_ref().ok()?.next;
-        Some(state.open_intents.oldest_from(first).map_or(next, |index| index.min(next)))
+        state.open_intents.expire(first);
+        Some(state.open_intents.oldest().map_or(next, |index| index.max(first).min(next)))
     }
 
     /// Returns this node's most recent runs, in plaintext.
@@ -592,7 +593,9 @@ impl Committer {
         state.on_way_count = 0;
         state.mark.durable_before = state.mark.open;
         if let Ok(tail) = &mut state.log {
+            let written = tail.next..batch.next;
             (tail.head, tail.next) = (batch.head, batch.next);
+            state.open_intents.on_batch_written(written);
         }
         state = self.wait_for_batch(state, batch.began);
         if state.open.is_empty() {

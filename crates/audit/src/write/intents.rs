@@ -10,6 +10,7 @@
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, HashMap};
+use std::ops::Range;
 
 use key_service::{Barrier, SealedKind};
 use prost::Message;
@@ -67,27 +68,52 @@ pub(crate) struct IntentPosition {
     pub(crate) earliest_index: Index,
 }
 
-/// The number of intents of in-flight requests, by [`IntentPosition::earliest_index`].
+/// The intents that this process has logged and not resolved, by [`IntentPosition::earliest_index`].
+///
+/// An intent whose final record was rejected is never resolved. It expires when its log entry is purged.
 #[derive(Debug, Default)]
-pub(crate) struct OpenIntents(BTreeMap<Index, usize>);
+pub(crate) struct OpenIntents(BTreeMap<Index, IntentGroup>);
+
+/// The open intents that share a lower bound.
+#[derive(Debug, Default)]
+struct IntentGroup {
+    count: usize,
+    /// An exclusive upper bound on the indexes of their log entries, once all of them have been written.
+    end: Option<Index>,
+}
 
 impl OpenIntents {
     pub(crate) fn insert(&mut self, index: Index) {
-        *self.0.entry(index).or_default() += 1;
+        let group = self.0.entry(index).or_default();
+        group.count += 1;
+        group.end = None;
     }
 
     pub(crate) fn remove(&mut self, index: Index) {
-        if let Entry::Occupied(mut count) = self.0.entry(index) {
-            *count.get_mut() -= 1;
-            if *count.get() == 0 {
-                count.remove();
+        if let Entry::Occupied(mut group) = self.0.entry(index) {
+            group.get_mut().count -= 1;
+            if group.get().count == 0 {
+                group.remove();
             }
         }
     }
 
-    /// Returns the lowest index that is at least `first`.
-    pub(crate) fn oldest_from(&self, first: Index) -> Option<Index> {
-        self.0.range(first..).next().map(|(index, _)| *index)
+    /// Notes that a batch was written at the indexes in `batch`. An intent with a lower bound before `batch.start` was
+    /// added before this batch was submitted, so it cannot be in a later one.
+    pub(crate) fn on_batch_written(&mut self, batch: Range<Index>) {
+        for (_, group) in self.0.range_mut(..batch.start) {
+            group.end.get_or_insert(batch.end);
+        }
+    }
+
+    /// Forgets the intents that are certain to precede `first`, the first index of the log.
+    pub(crate) fn expire(&mut self, first: Index) {
+        self.0.retain(|_, group| group.end.is_none_or(|end| end > first));
+    }
+
+    /// Returns a lower bound on the indexes of all open intents.
+    pub(crate) fn oldest(&self) -> Option<Index> {
+        self.0.keys().next().copied()
     }
 }
 
