@@ -116,7 +116,7 @@ impl<Q: Send + 'static, R: Send + 'static> StreamingRpc<Q, R> {
     }
 
     /// Returns whether `target` recently turned out to lack this RPC.
-    pub(crate) fn is_unsupported_by(&self, target: NodeId) -> bool {
+    fn is_unsupported_by(&self, target: NodeId) -> bool {
         lock(&self.unsupported).get(&target).is_some_and(|since| since.elapsed() < UNSUPPORTED_FOR)
     }
 

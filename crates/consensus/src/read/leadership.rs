@@ -7,8 +7,11 @@
 //!   form a quorum, the leader responds immediately. Otherwise the request joins the leader's next round.
 //! * **A round on the leader** asks the followers that responded first in an earlier round for their votes. It asks the
 //!   others if that fails or takes too long. A follower responds from its log store, without involving its Raft task.
-//! * **The fallback** is openraft's own round of heartbeats. The leader uses it until it has committed an entry in its
-//!   term, while a voter runs release 0.2.0, and whenever the votes do not form a quorum in time.
+//! * **A voter that runs release 0.2.0** lacks that request, so the round sends it a heartbeat. Accepting the heartbeat
+//!   shows that the voter has the leader's vote.
+//!
+//! A round fails if the votes do not form a quorum in time, or if the leader has not committed an entry in its term
+//! yet. The [read barrier](super::read_index) then starts another round.
 //!
 //! # Correctness
 //! Let a read begin at time `t`. After `t`, the leader's Raft task reports its vote, commit index and membership in one
@@ -24,6 +27,11 @@
 //! The argument needs no clock and no order between the observations, only that each is made after `t`. A follower
 //! therefore reads its vote after it has collected a round's reads, and that vote counts only for those reads, never
 //! for the leader's or another follower's. The leader counts only responses to requests sent in the current round.
+//!
+//! openraft's own confirmation (`get_read_log_id`, `ensure_linearizable` and the time of the last quorum
+//! acknowledgement) does not have this property and must not be used. It credits an acknowledgement to the newest
+//! request that ends at the same log entry, so a delayed acknowledgement can count for a request that the follower has
+//! never received.
 //!
 //! | Case | Why it is safe |
 //! |---|---|
@@ -45,15 +53,20 @@ use std::time::{Duration, Instant};
 
 use futures_util::stream::FuturesUnordered;
 use futures_util::{Stream, StreamExt};
-use openraft::{ReadPolicy, ServerState};
+use openraft::ServerState;
+use openraft::network::v2::RaftNetworkV2;
+use openraft::network::{RPCOption, RaftNetworkFactory};
+use openraft::raft::AppendEntriesResponse;
 use proto::raft::v1 as pb;
+use tokio::sync::oneshot;
 use tokio::time::timeout;
-use tonic::Status;
+use tonic::{Code, Status};
 use types::NodeId;
 
 use crate::data_dir::rollback_detection::lock;
 use crate::peer::audit_replication::TrailNote;
-use crate::raft::type_config::{LeaderId, StoredMembership, Vote};
+use crate::peer::client::Network;
+use crate::raft::type_config::{AppendRequest, LeaderId, StoredMembership, Vote};
 use crate::raft::{adaptive_clock, log_store, wire};
 use crate::replica::ReplicaCore;
 
@@ -114,7 +127,7 @@ impl Leadership {
 
 /// The leader's state between rounds.
 pub(crate) struct Confirmations {
-    /// How long to wait for votes before falling back to heartbeats.
+    /// How long to wait for votes before the round fails.
     timeout: Duration,
     /// The followers that responded first when all were last asked, and when that was.
     fastest: Mutex<Option<(Vec<NodeId>, Instant)>>,
@@ -141,14 +154,8 @@ impl Confirmations {
 impl ReplicaCore {
     /// Confirms that this node is the leader, and returns a read index for the reads that began before this call.
     pub(crate) async fn confirm_leadership(&self) -> Option<u64> {
-        if let Some(leadership) = self.leadership().await
-            && self.collect_votes(&leadership).await
-        {
-            return Some(leadership.read_index);
-        }
-        // This index is never lower than the first index in the leader's term.
-        let (read, _) = self.raft.get_read_log_id(ReadPolicy::ReadIndex).await.ok()?;
-        Some(read.index())
+        let leadership = self.leadership().await?;
+        self.collect_votes(&leadership).await.then_some(leadership.read_index)
     }
 
     /// Returns a read index for the reads that began before `follower` read `vote`, if that vote alone confirms this
@@ -194,17 +201,14 @@ impl ReplicaCore {
 
     /// Asks followers for their votes, and returns whether they confirm `leadership`.
     pub(crate) async fn collect_votes(&self, leadership: &Leadership) -> bool {
-        if leadership.followers().any(|id| self.streams.confirm_leader.is_unsupported_by(id)) {
-            return false;
-        }
+        let request = |follower| self.request_vote_of(leadership, follower);
         let preferred = self.confirmations.preferred(Instant::now());
         let (mut responses, mut supporters) = (FuturesUnordered::new(), Vec::new());
-        responses.extend(leadership.followers().filter(|id| preferred.contains(id)).map(|id| self.request_vote_of(id)));
+        responses.extend(leadership.followers().filter(|id| preferred.contains(id)).map(request));
         if timeout(HEDGE_DELAY, leadership.count(&mut responses, &mut supporters)).await == Ok(true) {
             return true;
         }
-        responses
-            .extend(leadership.followers().filter(|id| !preferred.contains(id)).map(|id| self.request_vote_of(id)));
+        responses.extend(leadership.followers().filter(|id| !preferred.contains(id)).map(request));
         let limit = adaptive_clock::stretch(self.confirmations.timeout);
         let is_confirmed = timeout(limit, leadership.count(&mut responses, &mut supporters)).await == Ok(true);
         if is_confirmed {
@@ -213,13 +217,31 @@ impl ReplicaCore {
         is_confirmed
     }
 
-    async fn request_vote_of(&self, follower: NodeId) -> Option<(NodeId, Vote)> {
+    async fn request_vote_of(&self, leadership: &Leadership, follower: NodeId) -> Option<(NodeId, Vote)> {
         let (trail_note, answered) = TrailNote::of(self.trail.get().map(Arc::as_ref));
         let request = pb::ConfirmLeaderRequest { trail_note };
-        let response = self.streams.confirm_leader.call(self, follower, request).await.ok()?;
+        let response = match self.streams.confirm_leader.call(self, follower, request).await {
+            Err(status) if status.code() == Code::Unimplemented => {
+                return Some((follower, self.vote_from_heartbeat(leadership, follower).await?));
+            }
+            response => response.ok()?,
+        };
         answered(response.is_witness);
         self.witness(follower, &response.trail_note);
         Some((follower, wire::vote_from(response.vote).ok()?))
+    }
+
+    /// Sends one heartbeat to `follower`, and returns the leader's vote if the follower accepts it.
+    pub(crate) async fn vote_from_heartbeat(&self, leadership: &Leadership, follower: NodeId) -> Option<Vote> {
+        let node = leadership.membership.get_node(&follower)?;
+        let mut connection = Network(self.peers.clone()).new_heartbeat_client(follower, node).await;
+        let vote = Vote { leader_id: leadership.leader, committed: true };
+        let heartbeat = AppendRequest { vote, prev_log_id: None, entries: Vec::new(), leader_commit: None };
+        let option = RPCOption::new(self.confirmations.timeout);
+        let (done, response) = oneshot::channel();
+        // Let the call outlive the round, because a server closes a connection on which many calls are cancelled.
+        tasks::spawn(async move { drop(done.send(connection.append_entries(heartbeat, option).await)) });
+        matches!(response.await, Ok(Ok(AppendEntriesResponse::Success))).then_some(vote)
     }
 }
 

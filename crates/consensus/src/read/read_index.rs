@@ -7,8 +7,8 @@
 //! # Correctness
 //! A round requests its index only after collecting its reads, so all of them began before the request. Reads that
 //! arrive while a round is in flight must join the next one, because the current round's index may predate a write that
-//! they have to see. A new leader's read index is never lower than the first index in its Raft term, and that entry
-//! commits only after everything acknowledged by earlier leaders.
+//! they have to see. A new leader provides no read index until it has committed an entry in its Raft term, and that
+//! entry commits only after everything acknowledged by earlier leaders.
 
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex, PoisonError, Weak};

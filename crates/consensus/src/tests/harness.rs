@@ -16,7 +16,8 @@ use state::{Bootstrap, Command, CreateSecret, Level, Levels, PutResourcePolicy, 
 use storage::log::{IoCallback, LogOptions};
 use storage::{Barrier, Keyring, scratch};
 use tempfile::TempDir;
-use tokio::io::copy_bidirectional;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::tcp::{ReadHalf, WriteHalf};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Mutex, OwnedMutexGuard, watch};
 use tokio_util::sync::{CancellationToken, DropGuard};
@@ -124,7 +125,29 @@ struct Link {
     address: SocketAddr,
     open: watch::Sender<bool>,
     target: watch::Sender<Option<SocketAddr>>,
+    requests: Direction,
+    responses: Direction,
     _proxy: DropGuard,
+}
+
+/// One direction of a link's connections.
+#[derive(Clone, Default)]
+struct Direction {
+    held: watch::Sender<bool>,
+}
+
+impl Direction {
+    async fn forward(&self, mut from: ReadHalf<'_>, mut to: WriteHalf<'_>) -> io::Result<()> {
+        let (mut buffer, mut held) = (vec![0; 8 << 10], self.held.subscribe());
+        loop {
+            let length = from.read(&mut buffer).await?;
+            held.wait_for(|held| !held).await.unwrap();
+            if length == 0 {
+                return to.shutdown().await;
+            }
+            to.write_all(&buffer[..length]).await?;
+        }
+    }
 }
 
 impl Link {
@@ -132,19 +155,27 @@ impl Link {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
         let (open, target, stop) = (watch::Sender::new(true), watch::Sender::new(None), CancellationToken::new());
-        let proxy = Self::run(listener, open.clone(), target.clone());
+        let (requests, responses) = (Direction::default(), Direction::default());
+        let proxy = Self::run(listener, open.clone(), target.clone(), [requests.clone(), responses.clone()]);
         tokio::spawn(stop.clone().run_until_cancelled_owned(proxy));
-        Self { address, open, target, _proxy: stop.drop_guard() }
+        Self { address, open, target, requests, responses, _proxy: stop.drop_guard() }
     }
 
-    async fn run(listener: TcpListener, open: watch::Sender<bool>, target: watch::Sender<Option<SocketAddr>>) {
+    async fn run(
+        listener: TcpListener,
+        open: watch::Sender<bool>,
+        target: watch::Sender<Option<SocketAddr>>,
+        directions: [Direction; 2],
+    ) {
         while let Ok((mut near, _)) = listener.accept().await {
             let (mut open, target) = (open.subscribe(), *target.borrow());
+            let [requests, responses] = directions.clone();
             tokio::spawn(async move {
                 let carried = async {
                     let Ok(mut far) = TcpStream::connect(target?).await else { return None };
                     let _ = (near.set_nodelay(true), far.set_nodelay(true));
-                    copy_bidirectional(&mut near, &mut far).await.ok()
+                    let ((from_near, to_near), (from_far, to_far)) = (near.split(), far.split());
+                    tokio::try_join!(requests.forward(from_near, to_far), responses.forward(from_far, to_near)).ok()
                 };
                 tokio::select! {
                     _ = carried => {}
@@ -371,6 +402,16 @@ impl Cluster {
     /// Cuts or restores the connections that `from` opens to `to`.
     pub(super) fn cut(&self, from: u64, to: u64, is_cut: bool) {
         self.links[&(from, to)].open.send_replace(!is_cut);
+    }
+
+    /// Holds back or releases what `from` sends on the connections that it opens to `to`.
+    pub(super) fn hold_requests(&self, from: u64, to: u64, held: bool) {
+        self.links[&(from, to)].requests.held.send_replace(held);
+    }
+
+    /// Holds back or releases what `from` receives on the connections that it opens to `to`.
+    pub(super) fn hold_responses(&self, from: u64, to: u64, held: bool) {
+        self.links[&(from, to)].responses.held.send_replace(held);
     }
 
     /// Redirects connections for node `id` to node `to`.

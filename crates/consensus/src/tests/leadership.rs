@@ -3,14 +3,16 @@
 use std::time::{Duration, Instant};
 
 use futures_util::stream;
+use openraft::async_runtime::watch::WatchReceiver;
 use openraft::raft::TransferLeaderRequest;
 use proto::raft::v1 as pb;
 use proto::raft::v1::read_index_response::Result as Answer;
 use tokio::sync::mpsc;
+use tokio::time::timeout;
 use tonic::Code;
 use types::NodeId;
 
-use super::harness::{Cluster, LIMIT, has, soon};
+use super::harness::{Cluster, LIMIT, create, has, soon, wait};
 use super::membership::until;
 use super::peer_auth::{client, code};
 use crate::membership::eviction::EvictionReason;
@@ -36,7 +38,7 @@ async fn read_fails(node: &Replica) -> bool {
     node.read_barrier(Instant::now() + Duration::from_millis(300)).await.is_err()
 }
 
-/// Returns once `leader` has been confirmed by votes, without the fallback to heartbeats.
+/// Returns once `leader` has been confirmed by votes.
 async fn confirm_by_votes(leader: &Replica) {
     let leadership = leader.inner.leadership().await.unwrap();
     let confirmed = async {
@@ -44,7 +46,7 @@ async fn confirm_by_votes(leader: &Replica) {
             tokio::task::yield_now().await;
         }
     };
-    tokio::time::timeout(LIMIT, confirmed).await.expect("the votes did not confirm the leader");
+    timeout(LIMIT, confirmed).await.expect("the votes did not confirm the leader");
 }
 
 /// Starts elections on the candidates in turn until one wins. Either may have the longer log.
@@ -105,7 +107,7 @@ async fn deposed_leader_serves_no_stale_read() {
     }
     let follower = cluster.node(2);
     let unanswered = follower.inner.unless_replaced(NodeId(1), std::future::pending::<()>());
-    let (abandoned, ()) = tokio::join!(tokio::time::timeout(LIMIT, unanswered), elect_one_of(&cluster, [2, 3]));
+    let (abandoned, ()) = tokio::join!(timeout(LIMIT, unanswered), elect_one_of(&cluster, [2, 3]));
     assert_eq!(abandoned, Ok(None), "a call to the old leader must end when the new one is known");
     cluster.write(2, "newer").await;
     assert_eq!(old.status().role, Role::Leader);
@@ -120,10 +122,44 @@ async fn deposed_leader_serves_no_stale_read() {
         let request = pb::ConfirmLeaderRequest::default;
         let responds =
             async { while old.inner.streams.confirm_leader.call(&old.inner, NodeId(id), request()).await.is_err() {} };
-        tokio::time::timeout(LIMIT, responds).await.unwrap();
+        timeout(LIMIT, responds).await.unwrap();
     }
     assert!(!old.inner.collect_votes(&leadership).await);
+    for id in [2, 3] {
+        assert_eq!(old.inner.vote_from_heartbeat(&leadership, NodeId(id)).await, None);
+    }
     assert!(has(&old.read_barrier(soon()).await.unwrap().state, "newer"));
+}
+
+/// The followers receive nothing after the read has begun, so they may have elected a successor before it.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn delayed_acknowledgements_do_not_confirm_leader() {
+    let cluster = stable_cluster().await;
+    let leader = cluster.node(1);
+    let last = leader.inner.raft.metrics().borrow_watched().last_log_index;
+    for id in [2, 3] {
+        cluster.hold_responses(1, id, true);
+    }
+    let proposer = leader.clone();
+    let write = tokio::spawn(async move { proposer.propose(create("a"), soon()).await });
+    // On an overloaded machine, a keepalive timeout may close a held connection. The read must fail then as well.
+    let limit = Duration::from_secs(2);
+    for id in [2, 3] {
+        let follower = cluster.node(id);
+        drop(timeout(limit, wait(&follower, "the entry", |metrics| metrics.last_log_index > last)).await);
+    }
+    for id in [2, 3] {
+        cluster.hold_requests(1, id, true);
+    }
+
+    let reader = leader.inner.clone();
+    let confirmation = tokio::spawn(async move { reader.confirm_leadership().await });
+    assert!(read_fails(&leader).await);
+    // The first acknowledgement commits the entry, which queues a new request for the other follower.
+    cluster.hold_responses(1, 2, false);
+    drop(timeout(limit, write).await);
+    cluster.hold_responses(1, 3, false);
+    assert_eq!(timeout(LIMIT, confirmation).await.unwrap().unwrap(), None);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

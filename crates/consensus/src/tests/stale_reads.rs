@@ -2,8 +2,8 @@
 
 use std::time::{Duration, Instant};
 
-use openraft::ReadPolicy;
 use openraft::async_runtime::watch::WatchReceiver;
+use types::NodeId;
 
 use super::harness::{Cluster, LIMIT, create, find, has, put_policy, soon, wait};
 use crate::NoQuorum;
@@ -76,7 +76,7 @@ async fn stale_read_waits_for_identity_and_key_changes() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn reads_do_not_wait_for_unrelated_writes() {
     let cluster = Cluster::start().await;
-    let (leader, _) = cluster.leader_and_followers().await;
+    let (leader, followers) = cluster.leader_and_followers().await;
     cluster.write(leader, "before").await;
     for id in 1..=3 {
         assert!(cluster.sees(id, "before").await);
@@ -94,9 +94,10 @@ async fn reads_do_not_wait_for_unrelated_writes() {
     for id in 1..=3 {
         assert!(cluster.sees(id, "before").await && !cluster.sees(id, "after").await, "{id}");
     }
-    // The same holds for the fallback to heartbeats.
-    let raft = cluster.node(leader).inner.raft.clone();
-    let heartbeat_round = async || while raft.get_read_log_id(ReadPolicy::ReadIndex).await.is_err() {};
+    // The same holds for heartbeats, on which a leader that runs release 0.2.0 relies.
+    let (sender, follower) = (cluster.node(leader).inner, NodeId(followers[0]));
+    let leadership = sender.leadership().await.unwrap();
+    let heartbeat_round = async || while sender.vote_from_heartbeat(&leadership, follower).await.is_none() {};
     tokio::time::timeout_at(soon().into(), heartbeat_round()).await.unwrap();
     // A hung disk must not accumulate an unbounded number of pending heartbeat responses.
     let kept: Vec<_> = cluster.all().iter().map(|node| node.inner.early_answers.clone()).collect();
