@@ -630,7 +630,8 @@ impl PeerService {
 
     /// Receives a snapshot, decrypting and writing each chunk on a blocking thread.
     async fn receive(&self, mut parts: Streaming<pb::SnapshotRequest>) -> Result<Snapshot, Status> {
-        let receiver = SnapshotReceiver::new(&self.inner.incoming, self.inner.barrier.clone());
+        let (directory, barrier) = (self.inner.incoming.clone(), self.inner.barrier.clone());
+        let receiver = tasks::blocking(move || SnapshotReceiver::new(&directory, barrier)).await.map_err(fatal)?;
         let mut receiver = receiver.map_err(receive_failed)?.with_supported_levels(self.inner.level.known());
         while let Some(part) = next_part(&mut parts).await? {
             let chunk = match part {

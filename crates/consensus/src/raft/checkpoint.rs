@@ -141,7 +141,9 @@ impl Checkpoints {
             Ok(Arc::new(Checkpointed { meta, state, records: store.record_count() }))
         });
         let written = written.await?;
-        self.last.store(Some(written.clone()));
+        // Freeing the records that only the previous checkpoint holds can take seconds.
+        let replaced = self.last.swap(Some(written.clone()));
+        drop(tasks::blocking(move || drop(replaced)));
         Ok(written)
     }
 

@@ -3,6 +3,9 @@
 //! Votes and entries share the store's single queue, so their I/O completes in submission order. openraft relies on
 //! this, because it treats each completion as a watermark. Commands arrive already encrypted; membership entries are
 //! encrypted here.
+//!
+//! Raft shares its thread with requests, so a call that would wait for the disk runs on a blocking thread: a read that
+//! misses the cache, or a change while the queue is full.
 
 use std::fmt::Debug;
 use std::io;
@@ -62,11 +65,29 @@ impl Log {
         codec::decode(&bytes).map_err(io::Error::other)
     }
 
-    fn read(&self, range: Range<u64>, max_bytes: usize) -> io::Result<Vec<Entry>> {
+    async fn read(&self, range: Range<u64>, max_bytes: usize) -> io::Result<Vec<Entry>> {
         if range.is_empty() {
             return Ok(Vec::new());
         }
-        self.store.read(range, max_bytes)?.into_iter().map(|entry| self.decode(entry)).collect()
+        let entries = if let Some(cached) = self.store.read_cached(range.clone(), max_bytes) {
+            cached
+        } else {
+            let store = self.store.clone();
+            tasks::blocking(move || store.read(range, max_bytes)).await.map_err(io::Error::other)??
+        };
+        entries.into_iter().map(|entry| self.decode(entry)).collect()
+    }
+
+    /// Queues a change. Changes stay in order because Raft awaits each call before it makes the next one.
+    async fn submit<T: Send + 'static>(
+        &self,
+        change: impl FnOnce(&dyn LogStore) -> T + Send + 'static,
+    ) -> io::Result<T> {
+        if !self.store.is_queue_full() {
+            return Ok(change(&*self.store));
+        }
+        let store = self.store.clone();
+        tasks::blocking(move || change(&*store)).await.map_err(io::Error::other)
     }
 }
 
@@ -110,7 +131,7 @@ impl RaftLogReader<Config> for Log {
         &mut self,
         range: RB,
     ) -> Result<Vec<Entry>, io::Error> {
-        self.read(half_open(&range), usize::MAX)
+        self.read(half_open(&range), usize::MAX).await
     }
 
     /// Streams the entries to apply in batches, so that a node that is far behind does not load them all into memory.
@@ -118,13 +139,10 @@ impl RaftLogReader<Config> for Log {
     where
         RB: RangeBounds<u64> + Clone + Debug + OptionalSend,
     {
-        let log = self.clone();
-        let parts = stream::try_unfold(half_open(&range), move |range| {
-            let part = log.read(range.clone(), limits::LOG_READ_BYTES).map(|entries| {
-                let next = entries.last()?.log_id.index + 1;
-                Some((stream::iter(entries.into_iter().map(Ok)), next..range.end))
-            });
-            std::future::ready(part)
+        let parts = stream::try_unfold((self.clone(), half_open(&range)), |(log, range)| async move {
+            let entries = log.read(range.clone(), limits::LOG_READ_BYTES).await?;
+            let rest = entries.last().map(|last| last.log_id.index + 1..range.end);
+            io::Result::Ok(rest.map(|rest| (stream::iter(entries.into_iter().map(Ok)), (log, rest))))
         });
         parts.try_flatten()
     }
@@ -134,7 +152,7 @@ impl RaftLogReader<Config> for Log {
     }
 
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> Result<Vec<Entry>, io::Error> {
-        self.read(start..end, limits::APPEND_BYTES)
+        self.read(start..end, limits::APPEND_BYTES).await
     }
 }
 
@@ -154,9 +172,9 @@ impl RaftLogStorage<Config> for Log {
     }
 
     async fn save_vote(&mut self, vote: &Vote) -> Result<(), io::Error> {
-        let (done, saved) = oneshot::channel();
+        let (vote, (done, saved)) = (vote_to_store(vote), oneshot::channel());
         // The receiver is gone if Raft is shutting down.
-        self.store.save_vote(vote_to_store(vote), Box::new(move |result| drop(done.send(result))));
+        self.submit(move |store| store.save_vote(vote, Box::new(move |result| drop(done.send(result))))).await?;
         saved.await.map_err(|_| io::Error::other("the log writer has stopped"))?
     }
 
@@ -177,15 +195,14 @@ impl RaftLogStorage<Config> for Log {
         I::IntoIter: OptionalSend,
     {
         let entries = entries.into_iter().map(|entry| self.encode(entry)).collect();
-        self.store.append(entries, Box::new(move |result| callback.io_completed(result)));
-        Ok(())
+        self.submit(move |store| store.append(entries, Box::new(move |result| callback.io_completed(result)))).await
     }
 
     async fn truncate_after(&mut self, last: Option<LogId>) -> Result<(), io::Error> {
-        self.store.truncate_after(last.map(|id| id.index))
+        self.submit(move |store| store.truncate_after(last.map(|id| id.index))).await?
     }
 
     async fn purge(&mut self, log_id: LogId) -> Result<(), io::Error> {
-        self.store.purge(to_store(log_id))
+        self.submit(move |store| store.purge(to_store(log_id))).await?
     }
 }

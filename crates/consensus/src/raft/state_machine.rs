@@ -284,6 +284,7 @@ impl RaftStateMachine<Config> for StateMachine {
         while let Some(batch) = batches.next().await {
             #[cfg(test)]
             self.publisher.released().await;
+            let is_full = batch.len() == APPLY_BATCH;
             let mut responses = Vec::with_capacity(batch.len());
             for item in batch {
                 let (entry, responder) = item?;
@@ -294,6 +295,10 @@ impl RaftStateMachine<Config> for StateMachine {
             self.publish();
             for (responder, response) in responses {
                 responder.send(response);
+            }
+            if is_full {
+                // Cached entries are always ready, so a backlog would otherwise delay heartbeats.
+                tokio::task::yield_now().await;
             }
         }
         Ok(())
@@ -308,10 +313,12 @@ impl RaftStateMachine<Config> for StateMachine {
         self.record_level(snapshot.level()).await?;
         self.persist_keyring(&snapshot).await?;
         self.checkpoints.write(meta.clone(), State::clone(&snapshot)).await?;
-        self.state = *snapshot;
+        let replaced = std::mem::replace(&mut self.state, *snapshot);
         self.applied = meta.last_log_id;
         self.membership = meta.last_membership.clone();
         self.publish();
+        // Freeing a large state can take seconds.
+        drop(tasks::blocking(move || drop(replaced)));
         Ok(())
     }
 

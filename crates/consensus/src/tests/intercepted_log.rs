@@ -35,6 +35,14 @@ impl<D: Fn(IoCallback) -> IoCallback + Send + Sync> LogStore for AlteredLog<D> {
         self.log.read(range, max_bytes)
     }
 
+    fn read_cached(&self, range: Range<u64>, max_bytes: usize) -> Option<Vec<LogEntry>> {
+        self.log.read_cached(range, max_bytes)
+    }
+
+    fn is_queue_full(&self) -> bool {
+        self.log.is_queue_full()
+    }
+
     fn truncate_after(&self, last: Option<u64>) -> io::Result<()> {
         self.log.truncate_after(last)
     }

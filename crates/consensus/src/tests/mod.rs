@@ -18,6 +18,7 @@ mod read_write;
 mod recovery;
 mod restore;
 mod rollback_detection;
+mod slow_disk;
 mod stale_commit;
 mod stale_reads;
 mod upgrade;

@@ -85,6 +85,14 @@ impl LogStore for MemoryLog {
         Ok(entries)
     }
 
+    fn read_cached(&self, range: Range<u64>, max_bytes: usize) -> Option<Vec<LogEntry>> {
+        self.read(range, max_bytes).ok()
+    }
+
+    fn is_queue_full(&self) -> bool {
+        false
+    }
+
     fn truncate_after(&self, last: Option<u64>) -> io::Result<()> {
         let mut content = self.lock();
         if let (Some(purged), Some(index)) = (content.purged, last)

@@ -172,6 +172,12 @@ pub trait LogStore: Send + Sync {
     /// Fails if a file cannot be read or a checksum does not match.
     fn read(&self, range: Range<u64>, max_bytes: usize) -> io::Result<Vec<LogEntry>>;
 
+    /// Like [`Self::read`], but returns `None` instead of reading a file.
+    fn read_cached(&self, range: Range<u64>, max_bytes: usize) -> Option<Vec<LogEntry>>;
+
+    /// Returns whether the queue is full, so that the next change would block.
+    fn is_queue_full(&self) -> bool;
+
     /// Removes the entries after `last`, or all unpurged entries if `last` is `None`. Does not wait for the disk, but
     /// no later change becomes durable before this one.
     ///

@@ -247,6 +247,15 @@ impl LogStore for SegmentLog {
         Ok(entries)
     }
 
+    fn read_cached(&self, range: Range<u64>, max_bytes: usize) -> Option<Vec<LogEntry>> {
+        let (uncached, _, cached) = self.shared.collect(range, max_bytes);
+        uncached.is_empty().then_some(cached)
+    }
+
+    fn is_queue_full(&self) -> bool {
+        self.shared.is_queue_full()
+    }
+
     fn truncate_after(&self, last: Option<u64>) -> io::Result<()> {
         Ok(self.shared.truncate_after(last)?)
     }

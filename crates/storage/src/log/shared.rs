@@ -130,9 +130,7 @@ impl Shared {
     /// Waits for queue capacity, then applies `change`.
     fn submit<T>(&self, change: impl FnOnce(&mut SharedInner) -> T) -> T {
         let mut current = self.lock();
-        while !current.is_abandoned
-            && (current.queue_bytes >= self.bounds.queue_bytes || current.queue.len() >= self.bounds.queue_changes)
-        {
+        while current.is_queue_full(self.bounds) {
             current.waiting += 1;
             current = self.room.wait(current).unwrap_or_else(PoisonError::into_inner);
             current.waiting -= 1;
@@ -201,6 +199,10 @@ impl Shared {
             current.push(Work::Roll, None);
             Ok(())
         })
+    }
+
+    pub(super) fn is_queue_full(&self) -> bool {
+        self.lock().is_queue_full(self.bounds)
     }
 
     pub(super) fn on_disk_from(&self) -> u64 {
@@ -353,6 +355,10 @@ fn fail_queued(mut current: MutexGuard<'_, SharedInner>) {
 }
 
 impl SharedInner {
+    fn is_queue_full(&self, bounds: Bounds) -> bool {
+        !self.is_abandoned && (self.queue_bytes >= bounds.queue_bytes || self.queue.len() >= bounds.queue_changes)
+    }
+
     fn push(&mut self, work: Work, done: Option<IoCallback>) {
         let change = Change { work, done };
         self.queue_bytes += change.frame_bytes();
