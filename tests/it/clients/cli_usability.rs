@@ -60,7 +60,8 @@ fn login_saves_access_key_without_its_secret() {
     assert!(rejected.code == REFUSED && rejected.stderr.contains("InvalidSignatureException"), "{rejected:?}");
 
     // Another shell needs only the cluster name. The saved file contains no secret.
-    run(&cluster, &["login", "--cluster", "prod"], &alone).success().unwrap();
+    let saved = run(&cluster, &["login", "--cluster", "prod"], &alone);
+    assert!(saved.code == Some(0) && saved.stderr.contains("only if you pass `--cluster prod`"), "{saved:?}");
     let nothing = [without(&CONCLAVE_VARIABLES), without(&AWS_VARIABLES)].concat();
     let remembered = run(&cluster, &["whoami", "--output", "json"], &nothing).json().unwrap();
     assert_eq!(remembered["Cluster"], "prod", "{remembered}");

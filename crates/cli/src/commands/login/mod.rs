@@ -19,7 +19,7 @@ use super::iam::sessions::prompt_mfa_code;
 use super::{block_on, connect, connect_in, warn_certificate_validity, warn_ignored_env};
 use crate::connection::saved_clusters::{self, PasswordUser, SavedCluster};
 use crate::connection::{Connection, ConnectionOptions, Environment};
-use crate::output::{Output, note};
+use crate::output::{Output, note, warn};
 
 /// Default role session name.
 const SESSION_NAME: &str = "conclave-cli";
@@ -85,6 +85,9 @@ pub(crate) fn login(args: LoginArgs, output: Output) -> anyhow::Result<()> {
     match &session {
         Some(session) => session.save(&connection)?,
         None => drop(session::delete_session(&connection)?),
+    }
+    if Connection::find(ConnectionOptions::default(), environment).details.cluster.as_ref() != Some(&name) {
+        warn(&format!("commands in this shell use this login only if you pass `--cluster {name}`"));
     }
     let until = session.map(|session| session.expiration.clone());
     output.print(&json!({ "Cluster": name, "Arn": caller.arn, "Expiration": until }), |out| match &until {
