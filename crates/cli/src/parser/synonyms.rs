@@ -13,7 +13,7 @@ const GENERAL: [(&str, &[&str]); 5] = [
     ("get", &["show"]),
 ];
 /// Synonyms for individual commands, keyed by subcommand path. They take precedence over [`GENERAL`].
-const SPECIFIC: [(&str, &[&str]); 25] = [
+const SPECIFIC: [(&str, &[&str]); 29] = [
     ("secret", &["secrets", "secretsmanager"]),
     ("key", &["keys", "kms"]),
     ("alarm", &["alarms"]),
@@ -40,6 +40,10 @@ const SPECIFIC: [(&str, &[&str]); 25] = [
     ("key list", &["list-keys"]),
     ("key schedule-deletion", &["schedule-key-deletion"]),
     ("alarm put", &["create"]),
+    ("audit lookup", &["search"]),
+    ("iam list-users", &["users"]),
+    ("iam list-roles", &["roles"]),
+    ("iam list-policies", &["policies"]),
 ];
 
 /// Adds the synonyms to all subcommands of `command`, whose path is `words`. A name that is taken is left alone.

@@ -136,7 +136,7 @@ pub(crate) enum SecretCommand {
         #[arg(long = "force-delete-without-recovery", visible_alias = "force")]
         force: bool,
         /// Skip the confirmation prompt.
-        #[arg(long, requires = "force")]
+        #[arg(long)]
         yes: bool,
         #[command(flatten)]
         connection: Connection,
