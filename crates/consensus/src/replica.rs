@@ -31,7 +31,7 @@ use crate::peer::server::{MAX_EARLY_RESPONSES, PeerService};
 use crate::peer::stream::PeerStreams;
 use crate::peer::{audit_replication, trust};
 use crate::raft::checkpoint::{self, CheckpointError, Checkpoints, Retention};
-use crate::raft::log_store::Log;
+use crate::raft::log_store::{Log, from_store};
 use crate::raft::state_machine::{AccessChanges, Published, Publisher, StateMachine};
 use crate::raft::type_config::{Member, Raft, ServerMetrics};
 use crate::read::leadership::Confirmations;
@@ -190,6 +190,7 @@ impl Replica {
         let by_level = || level.unsupported().map(|unknown| StartError::DataDir(unknown.into()));
         let machine = StateMachine::new(codec.clone(), state, loaded, config.custody.clone(), level.clone());
         let (machine, publisher, checkpoints) = machine.map_err(|error| by_level().unwrap_or(error.into()))?;
+        let machine = machine.replaying_through(log.committed().map(from_store));
         let boots = BootRecords::new(config.node, dir, publisher.clone());
         let boots = boots.ok_or_else(|| io::Error::other("this start was not recorded in the boot counter"))?;
         let silence = config.timing.election_max;

@@ -158,6 +158,8 @@ pub(crate) struct StateMachine {
     codec: LogCodec,
     state: State,
     applied: Option<LogId>,
+    /// The last entry that Raft replays at startup. See [`Self::replaying_through`].
+    replay_end: Option<LogId>,
     membership: StoredMembership,
     publisher: Publisher,
     checkpoints: Checkpoints,
@@ -186,6 +188,7 @@ impl StateMachine {
             codec,
             state,
             applied: meta.last_log_id,
+            replay_end: None,
             membership: meta.last_membership,
             publisher: publisher.clone(),
             checkpoints: checkpoints.clone(),
@@ -193,6 +196,12 @@ impl StateMachine {
             level,
         };
         Ok((machine, publisher, checkpoints))
+    }
+
+    /// Defers publishing until `committed` is applied. Raft replays these entries before it starts, so there are no
+    /// readers yet, and each published state would force the next batch to copy every tree node that it changes.
+    pub(crate) fn replaying_through(self, committed: Option<LogId>) -> Self {
+        Self { replay_end: committed, ..self }
     }
 
     async fn apply_entry(&mut self, id: LogId, payload: &Payload) -> io::Result<Option<Applied>> {
@@ -292,7 +301,9 @@ impl RaftStateMachine<Config> for StateMachine {
                 responses.extend(responder.map(|responder| (responder, response)));
             }
             // Publish first, because a proposer may read as soon as it has its response.
-            self.publish();
+            if self.applied >= self.replay_end {
+                self.publish();
+            }
             for (responder, response) in responses {
                 responder.send(response);
             }
