@@ -56,7 +56,8 @@ impl ConsolePort {
             tasks::spawn(net::serve_plaintext(listener, app.into(), limits));
         }
         let certificate = Box::new(move || browsers.certificate().filter(|_| is_https));
-        Ok(Some(Self { console, place: ConsoleEndpoint { url, certificate } }))
+        let place = ConsoleEndpoint { url, certificate, session_lifetime: section.times().whole };
+        Ok(Some(Self { console, place }))
     }
 
     /// Connects the console to the service, which enables its pages.

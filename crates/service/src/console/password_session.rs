@@ -1,15 +1,17 @@
 //! SignIn and SignOut: API credentials in exchange for a console password, as used by `conclave login --user`.
 //!
 //! Authentication is the console's own, so both share one lockout, one throttle and one set of used MFA codes. The
-//! audit events are also the console's, so that existing alarms on sign-ins apply.
+//! audit events are also the console's, so that existing alarms on sign-ins apply. A node accepts passwords only if it
+//! serves the console, and applies the console's session lifetime.
 
+use std::sync::OnceLock;
 use std::time::Duration;
 
 use api::sessions::{SignInInput, SignOutInput};
 use state::Level;
 use types::{ApiError, ErrorCode, Plaintext, Principal, limits};
 
-use super::sign_in::{admit, note_mfa_prompt};
+use super::sign_in::{ConsoleEndpoint, admit, note_mfa_prompt};
 use crate::iam::validate::generate_secret_access_key;
 use crate::pipeline::Pipeline;
 use crate::pipeline::audit::OpenRecord;
@@ -23,6 +25,8 @@ use crate::sts::messages::{Credentials, GetSessionTokenOutput};
 const SINCE: Level = Level(3);
 const NOT_FINAL: &str =
     "Password login is unavailable until the upgrade is finalized. Run `conclave cluster upgrade finalize`.";
+const NO_CONSOLE: &str = "Password login is disabled on this node because its configuration has no [console] section. \
+                          Connect to a node that serves the console, or use an access key or a certificate.";
 const NOT_SIGNED_IN: &str = "The caller is not using a session that was started with a password.";
 
 impl<R: Replicated> Pipeline<R> {
@@ -50,7 +54,8 @@ impl<R: Replicated> Pipeline<R> {
     ) -> Result<ServiceResponse<GetSessionTokenOutput>, ApiError> {
         let _turn = self.enter(caller)?;
         record.check_recordable()?;
-        let lifetime = lifetime(input.duration_seconds).map_err(|error| self.reject_anonymous(caller.peer, error))?;
+        let lifetime = lifetime(input.duration_seconds, self.extension::<OnceLock<ConsoleEndpoint>>().get())
+            .map_err(|error| self.reject_anonymous(caller.peer, error))?;
         let own = self.system_view_in_first_account(caller, self.state_for_sign_in(caller).await?)?;
         if own.state().level() < SINCE {
             return Err(self.reject_anonymous(caller.peer, ApiError::new(ErrorCode::InvalidRequest, NOT_FINAL)));
@@ -69,7 +74,7 @@ impl<R: Replicated> Pipeline<R> {
         Ok(ServiceResponse { output, applied_index, age: None })
     }
 
-    /// Handles SignOut, which needs no permission.
+    /// Handles SignOut, which needs no permission. It also revokes every session that is derived from the caller's.
     pub(crate) async fn end_password_session(
         &self,
         caller: &Caller,
@@ -92,11 +97,13 @@ impl<R: Replicated> Pipeline<R> {
     }
 }
 
-fn lifetime(seconds: Option<i64>) -> Result<Duration, ApiError> {
+/// Returns the requested lifetime, capped at that of a console session. Fails if the node does not serve the console.
+fn lifetime(seconds: Option<i64>, console: Option<&ConsoleEndpoint>) -> Result<Duration, ApiError> {
+    let console = console.ok_or_else(|| ApiError::new(ErrorCode::InvalidRequest, NO_CONSOLE))?;
     let (least, most) = limits::ROLE_SESSION_SECS.into_inner();
     let seconds = seconds.unwrap_or(most);
     if !limits::ROLE_SESSION_SECS.contains(&seconds) {
         return Err(ApiError::new(ErrorCode::Validation, format!("A session must last {least} to {most} seconds.")));
     }
-    Ok(Duration::from_secs(seconds.unsigned_abs()))
+    Ok(Duration::from_secs(seconds.unsigned_abs()).min(console.session_lifetime))
 }

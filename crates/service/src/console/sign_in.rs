@@ -47,6 +47,8 @@ pub struct ConsoleEndpoint {
     pub url: String,
     /// Returns the console's current certificate in DER, or `None` without TLS.
     pub certificate: Box<dyn Fn() -> Option<Vec<u8>> + Send + Sync>,
+    /// The maximum lifetime of a console session, which also applies to password sessions.
+    pub session_lifetime: Duration,
 }
 
 impl fmt::Debug for ConsoleEndpoint {
@@ -110,7 +112,7 @@ pub struct Visitor {
 }
 
 impl Service {
-    /// Registers this node's console endpoint, so that `conclave console` can link to it.
+    /// Registers this node's console endpoint, which enables `conclave console` and password login.
     pub fn set_console_endpoint(&self, place: ConsoleEndpoint) {
         self.pipeline.extension::<OnceLock<ConsoleEndpoint>>().get_or_init(|| place);
     }
@@ -346,7 +348,7 @@ impl<R: Replicated> Pipeline<R> {
             // log indexes.
             claims.begun_on = self.set_password(own, user, known, new_password).await?;
         }
-        let origin = Origin { since: claims.begun_on, parents, access_key: None };
+        let origin = Origin::new(claims.begun_on, parents);
         Ok((claims, origin))
     }
 

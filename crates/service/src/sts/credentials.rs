@@ -66,6 +66,8 @@ pub(crate) fn issue_session(beginning: &IssueContext<'_>, asked: SessionParams) 
     } = asked;
     let is_packed = !tags.is_empty() || policy.is_some() || !policies.is_empty();
     let ends = Timestamp::from_millis(beginning.now.as_millis().saturating_add(u64::from(seconds) * 1_000));
+    let inherited = inherited_origin(beginning, &holder);
+    let ends = inherited.as_ref().map_or(ends, |(_, latest)| ends.min(*latest));
     let claims = Claims {
         access_key: generate_session_key_id(account)?,
         secret: generate_secret_access_key(),
@@ -83,8 +85,8 @@ pub(crate) fn issue_session(beginning: &IssueContext<'_>, asked: SessionParams) 
         policies,
         federation,
     };
-    let (token, bytes) = match inherited_origin(beginning, &claims.holder) {
-        Some(origin) => seal_with_origin(beginning.barrier, beginning.lineage, &claims, &origin),
+    let (token, bytes) = match inherited {
+        Some((origin, _)) => seal_with_origin(beginning.barrier, beginning.lineage, &claims, &origin),
         None => seal(beginning.barrier, beginning.lineage, &claims),
     };
     let percent = (bytes * 100).div_ceil(limits::SESSION_CLAIM_BYTES);
@@ -96,12 +98,13 @@ pub(crate) fn issue_session(beginning: &IssueContext<'_>, asked: SessionParams) 
     Ok(IssuedSession { credentials, packed_percent: is_packed.then(|| u32::try_from(percent).unwrap_or(u32::MAX)) })
 }
 
-/// Returns the origin of a role session that is derived from a password session.
-fn inherited_origin(beginning: &IssueContext<'_>, holder: &Holder) -> Option<Origin> {
+/// Returns the origin and the latest expiry of a role session that is derived from a password session.
+fn inherited_origin(beginning: &IssueContext<'_>, holder: &Holder) -> Option<(Origin, Timestamp)> {
     let Holder::Role { role, .. } = holder else { return None };
-    let origin = origin_of(beginning.barrier, beginning.lineage, beginning.credential)?;
+    let (mut origin, latest) = origin_of(beginning.barrier, beginning.lineage, beginning.credential)?;
     // The caller was authenticated at this index, so all its parents were valid until then.
-    Some(Origin { since: beginning.index, ..origin }.with(Parent::Role(*role)))
+    origin.since = beginning.index;
+    Some((origin.with(Parent::Role(*role)), latest))
 }
 
 impl Credentials {

@@ -16,7 +16,7 @@ use crate::prompt::password;
 /// Prompts for the password and signs in.
 pub(super) fn sign_in(user: &PasswordUser, seconds: Option<i64>, connection: &Connection) -> anyhow::Result<Session> {
     let builder = builder_for(connection)?.anonymous();
-    let request = SignInRequest {
+    let mut request = SignInRequest {
         account: user.account.clone(),
         user_name: user.name.clone(),
         password: password::read(&format!("Password for {}", stdio::escape(&user.name)))?.to_string(),
@@ -24,12 +24,37 @@ pub(super) fn sign_in(user: &PasswordUser, seconds: Option<i64>, connection: &Co
         new_password: None,
         duration_seconds: seconds,
     };
-    let session = block_on(async { complete(&builder.connect()?, request).await })?;
+    let session = block_on(async {
+        match complete(&builder.connect()?, &mut request).await {
+            Err(error) if error.downcast_ref().and_then(client::Error::code) == Some(ErrorCode::InvalidRequest) => {
+                try_each_endpoint(connection, &mut request).await?.ok_or(error)
+            }
+            result => result,
+        }
+    })?;
     Ok(session.started_by(Some(user)))
 }
 
+/// Signs in at the first endpoint that offers password login, which only nodes with a console do. Returns `None` if no
+/// reachable endpoint does.
+async fn try_each_endpoint(connection: &Connection, request: &mut SignInRequest) -> anyhow::Result<Option<Session>> {
+    let (endpoints, _) = connection.endpoints_and_ca()?;
+    for endpoint in endpoints.split(',').map(str::trim).filter(|endpoint| !endpoint.is_empty()) {
+        let client = builder_for(connection)?.anonymous().endpoints([endpoint]).connect()?;
+        match complete(&client, request).await {
+            Err(error) if error.downcast_ref().is_some_and(is_refused_or_unreachable) => {}
+            result => return result.map(Some),
+        }
+    }
+    Ok(None)
+}
+
+fn is_refused_or_unreachable(error: &client::Error) -> bool {
+    matches!(error.code(), None | Some(ErrorCode::InvalidRequest | ErrorCode::ServiceUnavailable))
+}
+
 /// Sends the request, and repeats it with a new password or an MFA code if the cluster asks for one.
-async fn complete(client: &Client, mut request: SignInRequest) -> anyhow::Result<Session> {
+async fn complete(client: &Client, request: &mut SignInRequest) -> anyhow::Result<Session> {
     loop {
         let error = match client.sessions().sign_in(request.clone()).await {
             Ok(response) => {

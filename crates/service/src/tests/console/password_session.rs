@@ -12,11 +12,12 @@ use key_service::SealedKind;
 use state::{Command, Level, SetLevel};
 use types::{ApiError, ErrorCode};
 
-use super::sign_in::{PASSWORD, TIMES, code, is_served, password, people, set_password, sign_in};
+use super::sign_in::{PASSWORD, TIMES, code, is_served, link, password, people, set_password, sign_in};
 use crate::console::{GetLoginProfile, SearchSecrets};
 use crate::pipeline::caller::{Caller, Credential};
-use crate::sts::messages::Credentials;
-use crate::tests::support::principals::People;
+use crate::sts::messages::{AssumeRoleInput, Credentials};
+use crate::sts::operations::AssumeRole;
+use crate::tests::support::principals::{People, put};
 use crate::tests::support::world::{Signed, bytes, caller, text};
 
 fn input(user: &str, password: &str) -> SignInInput {
@@ -29,10 +30,13 @@ async fn credentials(people: &People, input: SignInInput) -> Result<Credentials,
 }
 
 async fn log_in(people: &People, input: SignInInput) -> Result<Caller, ApiError> {
-    let issued = credentials(people, input).await?;
+    Ok(signed_with(credentials(people, input).await?))
+}
+
+fn signed_with(issued: Credentials) -> Caller {
     let token = String::from_utf8(issued.session_token.expose_secret().to_vec()).ok();
     let signed = Signed { id: issued.access_key_id, secret: issued.secret_access_key.expose_secret().to_vec(), token };
-    Ok(caller(Credential::Signature(Arc::new(signed)), "us-east-1"))
+    caller(Credential::Signature(Arc::new(signed)), "us-east-1")
 }
 
 async fn with_password() -> People {
@@ -130,4 +134,79 @@ async fn previous_release_never_accepts_a_session() {
     people.world.cluster.lock().commit(Command::SetLevel(downgrade)).unwrap();
     let refused = log_in(&people, input("ann", PASSWORD)).await.unwrap_err();
     assert!(refused.message.contains("upgrade finalize"), "{refused}");
+}
+
+#[tokio::test]
+async fn node_without_console_refuses_passwords() {
+    let people = People::new();
+    set_password(&people, "ann", PASSWORD).await.unwrap();
+    for tried in [PASSWORD, "a wrong guess"] {
+        let refused = log_in(&people, input("ann", tried)).await.unwrap_err();
+        assert!(refused.code == ErrorCode::InvalidRequest && refused.message.contains("[console]"), "{refused}");
+    }
+}
+
+#[tokio::test]
+async fn session_lasts_no_longer_than_a_console_session() {
+    let people = with_password().await;
+    let default = log_in(&people, input("ann", PASSWORD)).await.unwrap();
+    let longest = SignInInput { duration_seconds: Some(43_200), ..input("ann", PASSWORD) };
+    let longest = log_in(&people, longest).await.unwrap();
+    for (minutes, expected) in [(479, true), (2, false)] {
+        people.world.pass_minutes(minutes);
+        assert_eq!([is_served(&people, &default).await, is_served(&people, &longest).await], [expected; 2]);
+    }
+}
+
+async fn assume_role(people: &People, caller: &Caller) -> Credentials {
+    people.change(put(people.role, r#"{"Effect":"Allow","Action":"*","Resource":"*"}"#)).unwrap();
+    let (role_arn, role_session_name) = (text("arn:aws:iam::123456789012:role/app"), text("ann"));
+    let input = AssumeRoleInput { role_arn, role_session_name, ..Default::default() };
+    people.world.pipeline.write::<AssumeRole>(caller, input).await.unwrap().output.credentials
+}
+
+async fn open_console(people: &People, caller: &Caller) -> Caller {
+    let link = link(people, caller).await;
+    sign_in(people, link(), TIMES).await.unwrap()
+}
+
+#[tokio::test]
+async fn sign_out_revokes_derived_sessions() {
+    let people = with_password().await;
+    let sign_out = async |caller: &Caller| {
+        people.world.pipeline.end_password_session(caller, SignOutInput::default()).await.unwrap();
+    };
+    let user = log_in(&people, input("ann", PASSWORD)).await.unwrap();
+    let unrelated = log_in(&people, input("ann", PASSWORD)).await.unwrap();
+
+    let role = signed_with(assume_role(&people, &user).await);
+    let browser = open_console(&people, &role).await;
+    assert!(is_served(&people, &browser).await);
+    sign_out(&role).await;
+    assert!(!is_served(&people, &browser).await);
+
+    let role = signed_with(assume_role(&people, &user).await);
+    let derived = [open_console(&people, &user).await, open_console(&people, &role).await, role];
+    let unused_link = link(&people, &user).await;
+    for session in &derived {
+        assert!(is_served(&people, session).await);
+    }
+    sign_out(&user).await;
+    for session in &derived {
+        assert!(!is_served(&people, session).await);
+    }
+    assert_eq!(code(sign_in(&people, unused_link(), TIMES).await), Some(ErrorCode::UnrecognizedClient));
+    assert!(is_served(&people, &unrelated).await);
+}
+
+#[tokio::test]
+async fn role_session_expires_with_its_password_session() {
+    let people = with_password().await;
+    let short = SignInInput { duration_seconds: Some(900), ..input("ann", PASSWORD) };
+    let user = credentials(&people, short).await.unwrap();
+    let expiration = user.expiration;
+    let role = assume_role(&people, &signed_with(user)).await;
+    assert_eq!(role.expiration, expiration);
+    people.world.pass_minutes(16);
+    assert!(!is_served(&people, &signed_with(role)).await);
 }

@@ -50,11 +50,11 @@ pub(crate) fn code<T>(result: Result<T, ApiError>) -> Option<ErrorCode> {
 pub(crate) fn people() -> People {
     let people = People::new();
     people.allow("*", "*");
-    people
-        .world
-        .pipeline
-        .extension::<OnceLock<ConsoleEndpoint>>()
-        .get_or_init(|| ConsoleEndpoint { url: String::new(), certificate: Box::new(|| None) });
+    people.world.pipeline.extension::<OnceLock<ConsoleEndpoint>>().get_or_init(|| ConsoleEndpoint {
+        url: String::new(),
+        certificate: Box::new(|| None),
+        session_lifetime: TIMES.whole,
+    });
     people
 }
 

@@ -7,6 +7,7 @@
 use state::{Parent, State};
 use types::{AccessKeyId, ApiError, ErrorCode, Plaintext, Principal, Timestamp, UniqueId};
 
+use super::Session;
 use crate::pipeline::RequestContext;
 use crate::pipeline::caller::Credential;
 
@@ -18,12 +19,30 @@ pub(crate) struct Origin {
     pub(crate) parents: Vec<Parent>,
     /// The long-term or temporary access key that was presented, for the audit trail.
     pub(crate) access_key: Option<AccessKeyId>,
+    /// The password session and role sessions that this one was derived from. Signing out of any of them revokes it.
+    ancestors: Vec<AccessKeyId>,
 }
 
 impl Origin {
+    pub(crate) const fn new(since: u64, parents: Vec<Parent>) -> Self {
+        Self { since, parents, access_key: None, ancestors: Vec::new() }
+    }
+
+    /// Returns the origin for a credential that is derived from `session`, or `None` if the session has no origin.
+    ///
+    /// The new credential must not outlive `session`, because a sign-out is not retained long after the session's expiry.
+    pub(crate) fn inherited_from(session: &Session) -> Option<Self> {
+        let mut origin = session.origin.clone()?;
+        // A console ticket is not an ancestor, because it is signed out when it is exchanged for the next one.
+        if session.console.is_none() {
+            origin.ancestors.push(session.access_key.clone());
+        }
+        Some(origin)
+    }
+
     /// Returns the origin for a ticket issued to the caller of `ctx`.
     pub(crate) fn of_caller(ctx: &RequestContext<'_>) -> Self {
-        if let Some(origin) = ctx.session.as_ref().and_then(|session| session.origin.clone()) {
+        if let Some(origin) = ctx.session.as_deref().and_then(Self::inherited_from) {
             return origin;
         }
         let access_key = match &ctx.caller.credential {
@@ -39,12 +58,13 @@ impl Origin {
             Principal::Root(_) | Principal::System => None,
         };
         let long_term_key = access_key.clone().filter(|_| ctx.session.is_none()).map(Parent::AccessKey);
-        Self { since: ctx.index(), parents: principal.into_iter().chain(long_term_key).collect(), access_key }
+        Self { access_key, ..Self::new(ctx.index(), principal.into_iter().chain(long_term_key).collect()) }
     }
 
-    /// Returns whether any parent has been revoked.
+    /// Returns whether any parent has been revoked, or any ancestor has been signed out.
     pub(crate) fn is_revoked(&self, state: &State) -> bool {
         !self.parents.iter().all(|parent| state.is_unrevoked(parent, self.since))
+            || self.ancestors.iter().any(|id| state.is_session_revoked(id))
     }
 
     /// Adds a parent, unless it is already listed.
@@ -74,6 +94,7 @@ impl Origin {
     pub(super) fn to_bytes(&self) -> Vec<u8> {
         let mut lines = vec![self.since.to_string(), self.access_key.as_ref().map_or("", |id| id.as_str()).to_owned()];
         lines.extend(self.parents.iter().map(encode_parent));
+        lines.extend(self.ancestors.iter().map(|id| format!("session {}", id.as_str())));
         lines.join("\n").into_bytes()
     }
 
@@ -81,7 +102,14 @@ impl Origin {
     pub(super) fn decode(bytes: &[u8]) -> Option<Self> {
         let mut lines = str::from_utf8(bytes).ok()?.split('\n');
         let (since, access_key) = (lines.next()?.parse().ok()?, AccessKeyId::parse(lines.next()?));
-        Some(Self { since, access_key, parents: lines.map(decode_parent).collect::<Option<_>>()? })
+        let mut origin = Self { access_key, ..Self::new(since, Vec::new()) };
+        for line in lines {
+            match line.strip_prefix("session ") {
+                Some(id) => origin.ancestors.push(AccessKeyId::parse(id)?),
+                None => origin.parents.push(decode_parent(line)?),
+            }
+        }
+        Some(origin)
     }
 }
 

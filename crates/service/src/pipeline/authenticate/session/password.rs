@@ -8,6 +8,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use key_service::{Barrier, SealedKind};
 use state::Lineage;
+use types::Timestamp;
 use zeroize::Zeroizing;
 
 use super::{Claims, Origin, PREFIX, Session, epoch_binding};
@@ -37,10 +38,16 @@ pub(super) fn open(barrier: &Barrier, lineage: Option<Lineage>, sealed: &[u8]) -
     Some(Session { origin: Some(origin), ..Session::of(claims, None)? })
 }
 
-/// Returns the origin of the caller's token, if it has one.
-pub(crate) fn origin_of(barrier: &Barrier, lineage: Option<Lineage>, credential: &Credential) -> Option<Origin> {
+/// Returns the origin and the latest expiry for a session that is derived from the caller's token, if that token has an
+/// origin.
+pub(crate) fn origin_of(
+    barrier: &Barrier,
+    lineage: Option<Lineage>,
+    credential: &Credential,
+) -> Option<(Origin, Timestamp)> {
     let Credential::Signature(check) = credential else { return None };
-    Session::open(barrier, lineage, check.session_token()?)?.origin
+    let session = Session::open(barrier, lineage, check.session_token()?)?;
+    Some((Origin::inherited_from(&session)?, session.ends))
 }
 
 fn context(lineage: Option<Lineage>) -> Vec<u8> {

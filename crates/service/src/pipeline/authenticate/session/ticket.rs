@@ -60,7 +60,7 @@ impl SignedInUser {
             (false, false) => Some(Parent::UnknownAccessKey(self.user)),
         };
         let parents = credential.into_iter().chain([Parent::User(self.user)]).collect();
-        Origin { since: self.signed_in_on, parents, access_key: None }
+        Origin::new(self.signed_in_on, parents)
     }
 }
 
@@ -117,7 +117,7 @@ impl Session {
         let origin = match terms.person.or_else(|| SignedInUser::of(&claims, false)) {
             _ if !claims.secret.is_empty() => Origin::decode(claims.secret.expose_secret())?,
             Some(person) => person.origin(claims.certificate.is_some()),
-            None => Origin { since: claims.begun_on, parents: Vec::new(), access_key: None },
+            None => Origin::new(claims.begun_on, Vec::new()),
         };
         Some(Self { origin: Some(origin), ..Self::of(claims, Some(terms))? })
     }
