@@ -8,7 +8,7 @@ use client::{
 };
 
 use crate::backoff::{Backoff, THROTTLE_TIMEOUT};
-use crate::decide::{Existing, Step, Versions};
+use crate::decide::{Existing, Step, Versions, may_be_unfinished};
 use crate::secret::{Lineage, Secret, Version};
 use crate::value::are_equivalent;
 
@@ -37,7 +37,7 @@ impl Destination<'_> {
             let versions = retry_throttled(|| self.client.list(request.clone()).all()).await?;
             existing.versions.ids.extend(versions.into_iter().map(|version| version.version_id));
         }
-        if self.secret.policy.is_some() {
+        if self.secret.policy.is_some() || may_be_unfinished(self.secret, &existing) {
             let read = retry_throttled(|| self.client.get_resource_policy(existing.arn.as_str())).await?;
             existing.policy = read.resource_policy;
         }

@@ -136,7 +136,9 @@ impl Item {
             }
             outcome.action = Action::Fail;
             outcome.reason = Some(match is_policy_rejected {
-                true => format!("the resource policy was rejected; correct it, or pass --no-policies: {error}"),
+                true => format!(
+                    "the resource policy was rejected; correct it, or pass --no-policies --on-conflict update: {error}"
+                ),
                 false => error.to_string(),
             });
             return if is_fatal(&error) { Err(error) } else { Ok(()) };

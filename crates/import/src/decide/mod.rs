@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crate::report::Action;
-use crate::secret::{CURRENT, Lineage, PENDING, PREVIOUS, Secret, Version};
+use crate::secret::{CURRENT, PENDING, PREVIOUS, Secret, Version};
 use crate::value::are_equivalent_texts;
 
 /// What to do if a secret exists with a value that was not imported from the same source.
@@ -34,7 +34,7 @@ pub(crate) struct Existing {
     pub(crate) is_current: bool,
     pub(crate) description: Option<String>,
     pub(crate) tags: Vec<(String, String)>,
-    /// Only read if the source has a policy.
+    /// Only read if the source has a policy, or if [`may_be_unfinished`] is true.
     pub(crate) policy: Option<String>,
     pub(crate) is_rotated: bool,
     pub(crate) is_deleted: bool,
@@ -118,8 +118,7 @@ pub(crate) fn decide(secret: &Secret, existing: Option<&Existing>, on_conflict: 
 
 fn create(secret: &Secret) -> Decision {
     let mut writes = Writes::default();
-    // CreateSecret accepts neither labels nor a policy, and a value must not be readable before its policy applies.
-    let first = secret.history.first().filter(|first| secret.policy.is_none() && history_labels(first) == [CURRENT]);
+    let first = initial_version(secret);
     writes.steps.push(Step::Create(first.cloned()));
     if let Some(first) = first {
         writes.versions.add(&first.id, &history_labels(first));
@@ -132,13 +131,19 @@ fn create(secret: &Secret) -> Decision {
     Decision { action: Action::Create, steps: writes.steps, reason: None, warnings: Vec::new() }
 }
 
+/// Returns the version that the secret is created with, if any.
+fn initial_version(secret: &Secret) -> Option<&Arc<Version>> {
+    // CreateSecret accepts neither labels nor a policy, and a value must not be readable before its policy applies.
+    secret.history.first().filter(|first| secret.policy.is_none() && history_labels(first) == [CURRENT])
+}
+
 /// Fails with a description of the conflict.
 fn update(secret: &Secret, existing: &Existing, overwrites: bool) -> Result<Decision, &'static str> {
     if existing.is_deleted {
         return Err("the secret in the cluster is scheduled for deletion: restore it, or delete it permanently");
     }
     let mut differences = metadata_differences(secret, existing);
-    let is_unfinished = is_unfinished(secret, existing, &differences);
+    let is_unfinished = is_unfinished(secret, existing);
     let is_imported = is_unfinished || existing.versions.current().is_some_and(|id| secret.lineage.contains(id));
     let mut writes = Writes { steps: Vec::new(), versions: existing.versions.clone() };
     if overwrites || is_unfinished {
@@ -163,16 +168,27 @@ fn update(secret: &Secret, existing: &Existing, overwrites: bool) -> Result<Deci
 }
 
 /// Returns whether an earlier import created the secret but wrote no value.
-fn is_unfinished(secret: &Secret, existing: &Existing, differences: &[(&str, Step)]) -> bool {
-    matches!(secret.lineage, Lineage::Copied(_))
-        && secret.current().is_some()
-        && existing.versions.current().is_none()
-        && differences.iter().all(|(_, step)| matches!(step, Step::SetPolicy) && existing.policy.is_none())
+fn is_unfinished(secret: &Secret, existing: &Existing) -> bool {
+    may_be_unfinished(secret, existing) && (existing.policy.is_none() || has_same_policy(secret, existing))
+}
+
+/// Returns whether the secret, apart from its policy, is exactly what an import creates before it writes a value.
+/// Additional tags could grant access to the value, so they do not match.
+pub(crate) fn may_be_unfinished(secret: &Secret, existing: &Existing) -> bool {
+    secret.current().is_some()
+        && initial_version(secret).is_none()
+        && existing.versions.ids.is_empty()
+        && secret.description == existing.description
+        && secret.tags.iter().collect::<BTreeSet<_>>() == existing.tags.iter().collect::<BTreeSet<_>>()
+}
+
+fn has_same_policy(secret: &Secret, existing: &Existing) -> bool {
+    let policies = existing.policy.as_ref().zip(secret.policy_for(&existing.arn));
+    policies.is_some_and(|(own, wanted)| are_equivalent_texts(own, &wanted))
 }
 
 /// Returns the source's metadata that the cluster lacks. Metadata that only the cluster has is never removed.
 fn metadata_differences(secret: &Secret, existing: &Existing) -> Vec<(&'static str, Step)> {
-    let has_policy = |policy: String| existing.policy.as_ref().is_some_and(|own| are_equivalent_texts(own, &policy));
     let all = [
         (
             secret.description.is_none() || secret.description == existing.description,
@@ -180,7 +196,7 @@ fn metadata_differences(secret: &Secret, existing: &Existing) -> Vec<(&'static s
             Step::SetDescription,
         ),
         (secret.tags.iter().all(|tag| existing.tags.contains(tag)), "tags", Step::SetTags),
-        (secret.policy_for(&existing.arn).is_none_or(has_policy), "resource policy", Step::SetPolicy),
+        (secret.policy.is_none() || has_same_policy(secret, existing), "resource policy", Step::SetPolicy),
     ];
     all.into_iter().filter(|(is_same, ..)| !is_same).map(|(_, name, step)| (name, step)).collect()
 }
@@ -222,6 +238,8 @@ impl Writes {
         let has_version = self.versions.ids.contains(&current.id);
         if is_imported && !has_version {
             self.advance(&secret.history);
+        } else if !overwrites && self.versions.current().is_none() {
+            return Err("the secret exists without a value: pass --on-conflict update or --on-conflict skip");
         } else if !overwrites {
             return Err("the secret exists with a different value: pass --on-conflict update or --on-conflict skip");
         } else if has_version {

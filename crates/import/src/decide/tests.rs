@@ -1,4 +1,5 @@
 use super::*;
+use crate::secret::Lineage;
 
 fn version(id: &str, labels: &[&str]) -> Arc<Version> {
     let labels = labels.iter().map(|label| (*label).to_owned()).collect();
@@ -123,4 +124,26 @@ fn metadata_is_only_overwritten_on_request() {
 fn reused_version_id_is_a_conflict() {
     let decision = decide(&from_aws(), Some(&existing(&["3"])), OnConflict::Update);
     assert!(decision.reason.unwrap().contains("same version ID"));
+}
+
+#[test]
+fn unrelated_empty_secret_is_a_conflict() {
+    let plain = Secret { history: vec![version("1", &[CURRENT])], description: None, policy: None, ..from_aws() };
+    let labeled = Secret { history: vec![version("1", &[CURRENT, "blue"])], policy: None, ..from_aws() };
+    let created = Existing { description: labeled.description.clone(), ..existing(&[]) };
+    assert_eq!(decide(&labeled, Some(&created), OnConflict::Fail).action, Action::Update);
+    let with_policy = Existing { policy: Some(r#"{"Statement":[]}"#.to_owned()), ..created.clone() };
+    assert!(may_be_unfinished(&labeled, &with_policy), "the policy must be read");
+    let with_tag = Existing { tags: vec![("access".to_owned(), "all".to_owned())], ..created.clone() };
+    for (secret, cluster) in [
+        (&plain, &existing(&[])),
+        (&labeled, &with_policy),
+        (&from_aws(), &with_policy),
+        (&from_aws(), &with_tag),
+        (&Secret { description: None, ..from_aws() }, &created),
+    ] {
+        let decision = decide(secret, Some(cluster), OnConflict::Skip);
+        assert_eq!((decision.action, decision.steps.len()), (Action::Skip, 0), "{cluster:?}");
+        assert_eq!(decide(secret, Some(cluster), OnConflict::Update).action, Action::Update);
+    }
 }
