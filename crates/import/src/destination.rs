@@ -37,6 +37,7 @@ impl Destination<'_> {
             let versions = retry_throttled(|| self.client.list(request.clone()).all()).await?;
             existing.versions.ids.extend(versions.into_iter().map(|version| version.version_id));
         }
+        existing.rolled_back = self.find_rolled_back(&existing).await?;
         if self.secret.policy.is_some() || may_be_unfinished(self.secret, &existing) {
             let read = retry_throttled(|| self.client.get_resource_policy(existing.arn.as_str())).await?;
             existing.policy = read.resource_policy;
@@ -63,6 +64,26 @@ impl Destination<'_> {
             Err(error) if has_same_id && error.code() == Some(ErrorCode::AccessDenied) => Ok(true),
             read => Ok(are_equivalent(&read?.value, &wanted.value)),
         }
+    }
+
+    /// Returns the last version imported from an unversioned source, if it has the source's value but is not current.
+    /// The values must be compared, because a version ID derived from a value would let anyone test guesses.
+    async fn find_rolled_back(&self, existing: &Existing) -> Result<Option<String>, Error> {
+        let lineage = &self.secret.lineage;
+        let (Some(current), Some(wanted)) = (existing.versions.current(), self.secret.current()) else {
+            return Ok(None);
+        };
+        if existing.is_current || lineage.has_stable_ids() || !lineage.contains(current) {
+            return Ok(None);
+        }
+        let request = ListSecretVersionIds::new(&existing.arn).include_deprecated();
+        let versions = retry_throttled(|| self.client.list(request.clone()).all()).await?;
+        let imported = versions.into_iter().filter(|version| lineage.contains(&version.version_id));
+        let newest = imported.max_by_key(|version| version.created_date).map(|version| version.version_id);
+        let Some(id) = newest.filter(|id| id != current) else { return Ok(None) };
+        let request = GetSecretValue::new(&existing.arn).version_id(&id);
+        let read = retry_throttled(|| self.client.get_secret_value(request.clone())).await?;
+        Ok(are_equivalent(&read.value, &wanted.value).then_some(id))
     }
 
     /// Performs one step on the secret with the given ARN. A step that creates the secret sets the ARN instead.

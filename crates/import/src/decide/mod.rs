@@ -32,6 +32,8 @@ pub(crate) struct Existing {
     pub(crate) versions: Versions,
     /// Whether its current version matches the source's.
     pub(crate) is_current: bool,
+    /// The version that already holds the value of an unversioned source, if it is no longer current.
+    pub(crate) rolled_back: Option<String>,
     pub(crate) description: Option<String>,
     pub(crate) tags: Vec<(String, String)>,
     /// Only read if the source has a policy, or if [`may_be_unfinished`] is true.
@@ -150,7 +152,7 @@ fn update(secret: &Secret, existing: &Existing, overwrites: bool) -> Result<Deci
         writes.steps.extend(differences.drain(..).map(|(_, step)| step));
     }
     if !existing.is_current {
-        writes.update_value(secret, is_imported, overwrites)?;
+        writes.update_value(secret, existing, is_imported, overwrites)?;
     }
     let mut differences: Vec<&str> = differences.into_iter().map(|(name, _)| name).collect();
     let required = writes.steps.len();
@@ -228,22 +230,28 @@ struct Writes {
 }
 
 impl Writes {
-    fn update_value(&mut self, secret: &Secret, is_imported: bool, overwrites: bool) -> Result<(), &'static str> {
+    fn update_value(
+        &mut self,
+        secret: &Secret,
+        existing: &Existing,
+        is_imported: bool,
+        overwrites: bool,
+    ) -> Result<(), &'static str> {
         let Some(current) = secret.current() else {
             return Err("the secret has a value in the cluster, but none in the source");
         };
         if self.versions.current() == Some(&current.id) {
             return Err("the secret in the cluster has a different value under the same version ID");
         }
-        let has_version = self.versions.ids.contains(&current.id);
-        if is_imported && !has_version {
+        let copy = existing.versions.ids.get(&current.id).or(existing.rolled_back.as_ref());
+        if is_imported && copy.is_none() {
             self.advance(&secret.history);
         } else if !overwrites && self.versions.current().is_none() {
             return Err("the secret exists without a value: pass --on-conflict update or --on-conflict skip");
         } else if !overwrites {
             return Err("the secret exists with a different value: pass --on-conflict update or --on-conflict skip");
-        } else if has_version {
-            self.move_label(CURRENT, &current.id);
+        } else if let Some(copy) = copy {
+            self.move_label(CURRENT, copy);
         } else if self.versions.current().is_none() {
             self.advance(&secret.history);
         } else {

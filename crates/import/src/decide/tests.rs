@@ -147,3 +147,14 @@ fn unrelated_empty_secret_is_a_conflict() {
         assert_eq!(decide(secret, Some(cluster), OnConflict::Update).action, Action::Update);
     }
 }
+
+#[test]
+fn rollback_of_an_unversioned_import_is_a_conflict() {
+    let secret = Secret { lineage: Lineage::Unversioned("v".to_owned()), ..from_vault(&["v-random"]) };
+    let cluster = existing(&["v-a", "v-b", "v-a"]);
+    assert_eq!(written(&decide(&secret, Some(&cluster), OnConflict::Fail)), ["v-random"]);
+    let cluster = Existing { rolled_back: Some("v-b".to_owned()), ..cluster };
+    assert_eq!(decide(&secret, Some(&cluster), OnConflict::Fail).action, Action::Fail);
+    let forced = decide(&secret, Some(&cluster), OnConflict::Update);
+    assert!(matches!(&forced.steps[..], [Step::MoveLabel { to, .. }] if to == "v-b"), "{forced:?}");
+}

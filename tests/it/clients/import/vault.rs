@@ -5,7 +5,7 @@ use std::ops::Range;
 use std::process::Stdio;
 use std::time::{Instant, SystemTime};
 
-use client::{Client, GetSecretValue, ListSecretVersionIds, ListSecrets};
+use client::{Client, GetSecretValue, ListSecretVersionIds, ListSecrets, UpdateSecretVersionStage};
 use futures_util::{StreamExt, stream};
 use rustix::process::Signal;
 use serde_json::{Value, json};
@@ -206,8 +206,17 @@ async fn later_changes_are_imported_with_least_privilege() {
     Imported::run(&version_1).expect(0, [1, 0, 0, 0, 0]);
     Imported::run(&version_1).expect(0, [0, 0, 1, 0, 0]);
     assert_eq!(get(&cluster, "typed"), typed);
+    let client = cluster.client().unwrap();
+    let old = client.get_secret_value("typed").await.unwrap().version_id;
     vault.call("POST", "team/kv/typed", &json!({ "v": 2 })).await.unwrap();
     Imported::run(&version_1).expect(0, [0, 1, 0, 0, 0]);
+    // A rerun does not undo a rollback, unless it is told to.
+    let new = client.get_secret_value("typed").await.unwrap().version_id;
+    let rollback = UpdateSecretVersionStage::new("typed", "AWSCURRENT").move_to_version_id(&old);
+    client.update_secret_version_stage(rollback.remove_from_version_id(&new)).await.unwrap();
+    Imported::run(&version_1).expect(1, [0, 0, 0, 0, 1]);
+    Imported::run(&version_1.args(["--on-conflict", "update"])).expect(0, [0, 1, 0, 0, 0]);
+    assert_eq!(client.get_secret_value("typed").await.unwrap().version_id, new);
     // The same path in another mount is another secret.
     vault.put("typed", json!({ "v": 3 })).await.unwrap();
     Imported::run(&import(&cluster, &vault, "--prefix typed")).expect(1, [0, 0, 0, 0, 1]);
