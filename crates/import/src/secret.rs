@@ -78,6 +78,23 @@ impl Secret {
         self.history.iter().chain(&self.staged)
     }
 
+    /// Returns the part of the history that is known to follow a version imported earlier. It always includes the
+    /// source's current version, unless that is the given one.
+    pub(crate) fn history_after(&self, id: &str) -> &[Arc<Version>] {
+        let last = self.history.len().saturating_sub(1);
+        let start = if let Some(position) = self.history.iter().position(|version| version.id == id) {
+            position + 1
+        } else if let Some(number) = self.lineage.number(id) {
+            self.history.iter().position(|version| self.lineage.number(&version.id) > Some(number)).unwrap_or(last)
+        } else if matches!(self.lineage, Lineage::Copied(_)) && self.staged.iter().all(|version| version.id != id) {
+            // The limit on the number of versions omits the oldest ones.
+            0
+        } else {
+            last
+        };
+        &self.history[start..]
+    }
+
     /// Returns the resource policy, with references to the secret itself replaced by its new ARN.
     pub(crate) fn policy_for(&self, new_arn: &str) -> Option<String> {
         let policy = self.policy.as_ref()?;
@@ -112,7 +129,7 @@ pub(crate) enum Lineage {
     Unknown,
     /// Their IDs start with this prefix, and the rest is random.
     Unversioned(String),
-    /// Their IDs start with this prefix, and the rest identifies the version in the source.
+    /// Their IDs start with this prefix, and their last group is the version's number in the source.
     Versioned(String),
     /// They have the same IDs as in the source. Anyone can choose an ID, so equal IDs do not imply equal values.
     Copied(BTreeSet<String>),
@@ -125,6 +142,12 @@ impl Lineage {
             Self::Unversioned(prefix) | Self::Versioned(prefix) => version_id.starts_with(prefix),
             Self::Copied(ids) => ids.contains(version_id),
         }
+    }
+
+    /// Returns a version's number in the source, if the source numbers its versions.
+    fn number(&self, version_id: &str) -> Option<u64> {
+        let Self::Versioned(prefix) = self else { return None };
+        version_id.strip_prefix(prefix.as_str())?.rsplit('-').next()?.parse().ok()
     }
 
     /// Returns whether a source version gets the same ID in every run.

@@ -128,7 +128,7 @@ fn create(secret: &Secret) -> Decision {
     if secret.policy.is_some() {
         writes.steps.push(Step::SetPolicy);
     }
-    writes.advance(&secret.history);
+    writes.advance(secret);
     writes.align_labels(secret);
     Decision { action: Action::Create, steps: writes.steps, reason: None, warnings: Vec::new() }
 }
@@ -245,7 +245,7 @@ impl Writes {
         }
         let copy = existing.versions.ids.get(&current.id).or(existing.rolled_back.as_ref());
         if is_imported && copy.is_none() {
-            self.advance(&secret.history);
+            self.advance(secret);
         } else if !overwrites && self.versions.current().is_none() {
             return Err("the secret exists without a value: pass --on-conflict update or --on-conflict skip");
         } else if !overwrites {
@@ -253,7 +253,7 @@ impl Writes {
         } else if let Some(copy) = copy {
             self.move_label(CURRENT, copy);
         } else if self.versions.current().is_none() {
-            self.advance(&secret.history);
+            self.advance(secret);
         } else {
             // The secret may be in use, so outdated values must not become current even briefly.
             self.put(current, history_labels(current));
@@ -261,8 +261,10 @@ impl Writes {
         Ok(())
     }
 
-    /// Writes the versions that follow the newest one in the cluster.
-    fn advance(&mut self, history: &[Arc<Version>]) {
+    /// Writes the versions that follow the newest one in the cluster. Each becomes current in turn, so none may be
+    /// older than the current version.
+    fn advance(&mut self, secret: &Secret) {
+        let history = self.versions.current().map_or(secret.history.as_slice(), |id| secret.history_after(id));
         let written = history.iter().rposition(|version| self.versions.ids.contains(&version.id));
         for version in history.iter().skip(written.map_or(0, |position| position + 1)) {
             self.put(version, history_labels(version));

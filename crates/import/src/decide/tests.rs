@@ -158,3 +158,18 @@ fn rollback_of_an_unversioned_import_is_a_conflict() {
     let forced = decide(&secret, Some(&cluster), OnConflict::Update);
     assert!(matches!(&forced.steps[..], [Step::MoveLabel { to, .. }] if to == "v-b"), "{forced:?}");
 }
+
+#[test]
+fn versions_older_than_the_current_one_are_not_written() {
+    for (secret, cluster, expected) in [
+        // The source has deleted the cluster's current version.
+        (from_vault(&["v3", "v4", "v6"]), &["v5"][..], &["v6"][..]),
+        (from_vault(&["v3", "v4", "v6", "v10"]), &["v3", "v5"], &["v6", "v10"]),
+        // The source secret was created again, so its numbers have restarted.
+        (from_vault(&["v-new-1", "v-new-2"]), &["v-old-5"], &["v-new-2"]),
+        // The age of a version that only has a custom label is unknown.
+        (from_aws(), &["4"], &["3"]),
+    ] {
+        assert_eq!(written(&decide(&secret, Some(&existing(cluster)), OnConflict::Fail)), expected);
+    }
+}
