@@ -29,7 +29,7 @@ use client::Client;
 use inject::follow::RenderedFile;
 
 pub use crate::config::Config;
-pub use crate::probe::is_ready;
+pub use crate::probe::{State, Status};
 
 use crate::cache::Cache;
 use crate::probe::Readiness;
@@ -68,12 +68,14 @@ impl Agent {
     /// Serves requests. Background tasks run until the runtime shuts down.
     pub async fn run(self) -> Infallible {
         let Self { config, client, listener, token, files } = self;
-        let (cache, readiness) = (Cache::start(client.clone(), config.cache_limits()), Readiness::default());
+        let (cache, mut readiness) = (Cache::start(client.clone(), config.cache_limits()), Readiness::default());
         if !config.prefetch.is_empty() {
-            tasks::spawn(prefetch::run(cache.clone(), config.prefetch, readiness.pending()));
+            let step = readiness.step("the secrets in `prefetch` are not loaded yet".to_owned());
+            tasks::spawn(prefetch::run(cache.clone(), config.prefetch, step));
         }
-        for file in files {
-            tasks::spawn(render::follow(client.clone(), file, readiness.pending()));
+        for (position, file) in (1..).zip(files) {
+            let step = readiness.step(format!("`[[file]]` {position} is not written yet"));
+            tasks::spawn(render::follow(client.clone(), file, position, step));
         }
         listener.serve(Arc::new(Routes::new(cache, token, config.region, readiness))).await
     }

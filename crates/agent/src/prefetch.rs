@@ -8,42 +8,49 @@ use client::ListSecrets;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use tokio::time::sleep;
 
-use crate::cache::{Cache, Failure, Key};
-use crate::probe::Pending;
+use crate::cache::{Cache, Failure, FailureKind, Key};
+use crate::probe::Step;
 
 /// Interval between rounds. A round finds new secrets under a prefix, and keeps unused ones from expiring.
 const INTERVAL: Duration = Duration::from_mins(5);
+/// Interval after a round in which a secret was missing or denied.
+const REFUSED_INTERVAL: Duration = Duration::from_mins(1);
 const RETRY_DELAY: Duration = Duration::from_secs(2);
 const MAX_IN_FLIGHT: usize = 16;
 
-/// Each target is a secret ID, or a prefix that ends in a slash. `startup` completes once the cluster has responded for
+/// Each target is a secret ID, or a prefix that ends in a slash. `step` completes once the cluster has responded for
 /// every secret, even with a refusal.
-pub(crate) async fn run(cache: Arc<Cache>, targets: Vec<String>, mut startup: Pending) {
+pub(crate) async fn run(cache: Arc<Cache>, targets: Vec<String>, step: Step) {
+    let mut logged = Vec::new();
     loop {
-        let is_complete = load_all(&cache, &targets).await;
-        if is_complete {
-            startup.complete();
+        cache.accepted().await;
+        let Some(problems) = load_all(&cache, &targets).await else {
+            sleep(RETRY_DELAY).await;
+            continue;
+        };
+        for problem in problems.iter().filter(|problem| !logged.contains(*problem)) {
+            tracing::warn!("{problem}");
         }
-        sleep(if is_complete { INTERVAL } else { RETRY_DELAY }).await;
+        logged.clone_from(&problems);
+        step.complete(problems);
+        sleep(if logged.is_empty() { INTERVAL } else { REFUSED_INTERVAL }).await;
     }
 }
 
-/// Returns false if the cluster is unavailable.
-async fn load_all(cache: &Arc<Cache>, targets: &[String]) -> bool {
-    for (position, target) in targets.iter().enumerate() {
+/// Describes the targets that the cluster refuses. Returns `None` if it is unavailable or rejects the agent.
+async fn load_all(cache: &Arc<Cache>, targets: &[String]) -> Option<Vec<String>> {
+    let mut problems = Vec::new();
+    for (position, target) in (1..).zip(targets) {
         match load(cache, target).await {
             Ok(None) => {}
-            Err(failure) if failure.is_transient() => return false,
+            Err(failure) if failure.kind != FailureKind::Refused => return None,
             Ok(Some(failure)) | Err(failure) => {
-                tracing::warn!(
-                    code = failure.error.code.aws_name(),
-                    "cannot load entry {} of `prefetch`",
-                    position + 1
-                );
+                let code = failure.error.code.aws_name();
+                problems.push(format!("cannot load entry {position} of `prefetch`: {code}"));
             }
         }
     }
-    true
+    Some(problems)
 }
 
 /// Returns one of the refusals, if some secrets cannot be read.
@@ -58,7 +65,7 @@ async fn load(cache: &Arc<Cache>, target: &str) -> Result<Option<Failure>, Failu
     while let Some(result) = reads.next().await {
         match result {
             Ok(_) => {}
-            Err(failure) if failure.is_transient() => return Err(failure),
+            Err(failure) if failure.kind != FailureKind::Refused => return Err(failure),
             Err(failure) => refusal = Some(failure),
         }
     }

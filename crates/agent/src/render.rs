@@ -8,7 +8,7 @@ use inject::follow::{Event, Follower, RenderedFile, UpdateError};
 use types::report::Usage;
 
 use crate::config::FileConfig;
-use crate::probe::Pending;
+use crate::probe::Step;
 
 /// Reads the templates and checks their syntax.
 pub(crate) fn load(files: &[FileConfig]) -> Result<Vec<RenderedFile>, Usage> {
@@ -23,12 +23,12 @@ pub(crate) fn load(files: &[FileConfig]) -> Result<Vec<RenderedFile>, Usage> {
     files.iter().map(load).collect::<anyhow::Result<_>>().map_err(|error| Usage(format!("{error:#}")))
 }
 
-/// `startup` completes when the file is first up to date.
-pub(crate) async fn follow(client: Client, file: RenderedFile, mut startup: Pending) {
+/// `step` completes when the file is first up to date. `position` identifies the file in the status.
+pub(crate) async fn follow(client: Client, file: RenderedFile, position: usize, step: Step) {
     let path = file.path.clone();
     let report = move |event: Event| match event {
         Event::Rendered { is_changed } => {
-            startup.complete();
+            step.complete(Vec::new());
             if is_changed {
                 tracing::info!(?path, "wrote the file");
             }
@@ -37,6 +37,8 @@ pub(crate) async fn follow(client: Client, file: RenderedFile, mut startup: Pend
         Event::Failed(UpdateError::Render(error)) => {
             let code = error.chain().find_map(|cause| cause.downcast_ref::<client::Error>()?.code());
             let code = code.map(client::ErrorCode::aws_name);
+            let cause = code.unwrap_or("see the log");
+            step.fail(format!("cannot render `[[file]]` {position}: {cause}"));
             tracing::warn!(code, "cannot render {error}; retrying. `conclave render --check` shows the cause");
         }
         Event::Failed(UpdateError::Apply(error)) => tracing::warn!(?path, "{error:#}; retrying"),

@@ -1,7 +1,7 @@
 //! One cached response, with its freshness and its refresh schedule.
 
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use tokio::time::Instant;
 
@@ -21,13 +21,31 @@ enum Content {
     Denied(Failure),
 }
 
+/// A time on both clocks. The monotonic clock stops while the machine is suspended, and the wall clock can be set back.
+#[derive(Clone, Copy)]
+pub(super) struct Moment {
+    monotonic: Instant,
+    wall: SystemTime,
+}
+
+impl Moment {
+    pub(super) fn new(now: Instant) -> Self {
+        Self { monotonic: now, wall: SystemTime::now() }
+    }
+
+    /// Returns the greater of the two clocks' elapsed times.
+    pub(super) fn age(self, now: Instant) -> Duration {
+        now.duration_since(self.monotonic).max(self.wall.elapsed().unwrap_or_default())
+    }
+}
+
 pub(super) struct Entry {
     /// The ARN of the secret that the key resolved to.
     pub(super) arn: Arc<str>,
     pub(super) last_used: Instant,
     content: Content,
     /// When the item was last known to be current.
-    confirmed_at: Instant,
+    confirmed_at: Moment,
     fresh_until: Instant,
     /// When to fetch next. A denied entry is fetched only on request or after a watch event.
     due: Option<Instant>,
@@ -41,15 +59,15 @@ pub(super) struct Entry {
 
 impl Entry {
     /// Creates an entry from the response to a request that was sent at `sent`.
-    pub(super) fn new(item: Arc<Item>, arn: Arc<str>, sent: Instant, last_used: Instant, limits: &Limits) -> Self {
+    pub(super) fn new(item: Arc<Item>, arn: Arc<str>, sent: Moment, last_used: Instant, limits: &Limits) -> Self {
         Self {
             arn,
             last_used,
             content: Content::Item(item),
             confirmed_at: sent,
-            fresh_until: sent + limits.poll_interval * 3 / 2,
-            due: Some(sent + with_jitter(limits.poll_interval)),
-            due_at_latest: sent + with_jitter(WATCHED_POLL_INTERVAL),
+            fresh_until: sent.monotonic + limits.poll_interval * 3 / 2,
+            due: Some(sent.monotonic + with_jitter(limits.poll_interval)),
+            due_at_latest: sent.monotonic + with_jitter(WATCHED_POLL_INTERVAL),
             is_outdated: false,
             is_failing: false,
         }
@@ -71,9 +89,9 @@ impl Entry {
 
     /// Returns the item, unless it is too old to be served.
     pub(super) fn reading(&self, now: Instant, limits: &Limits) -> Option<Reading> {
-        let age = now.duration_since(self.confirmed_at);
+        let age = self.confirmed_at.age(now);
         let item = self.item().filter(|_| age < limits.max_stale)?;
-        Some(Reading { item: item.clone(), age, is_stale: now >= self.fresh_until })
+        Some(Reading { item: item.clone(), age, is_stale: self.confirmed_at.monotonic + age >= self.fresh_until })
     }
 
     pub(super) const fn is_failing(&self) -> bool {
@@ -87,7 +105,7 @@ impl Entry {
     /// Records that a watch has missed no change.
     pub(super) fn confirm(&mut self, now: Instant) {
         if self.item().is_some() && !self.is_outdated {
-            (self.confirmed_at, self.fresh_until, self.is_failing) = (now, now + CONFIRMATION_TTL, false);
+            (self.confirmed_at, self.fresh_until, self.is_failing) = (Moment::new(now), now + CONFIRMATION_TTL, false);
             self.due = Some(self.due_at_latest.min(self.fresh_until));
         }
     }
@@ -126,4 +144,28 @@ impl Entry {
 /// Varies a delay by up to 20%, so that agents do not poll in lockstep.
 fn with_jitter(delay: Duration) -> Duration {
     delay * fastrand::u32(800..=1_200) / 1_000
+}
+
+#[cfg(test)]
+mod tests {
+    use client::testing::TestCluster;
+
+    use super::*;
+    use crate::cache::Key;
+
+    #[tokio::test(start_paused = true)]
+    async fn age_includes_suspend_and_ignores_a_clock_that_is_set_back() {
+        let (cluster, limits, hour) =
+            (TestCluster::default(), crate::Config::default().cache_limits(), Duration::from_hours(1));
+        cluster.put("db", "one");
+        let item = Arc::new(Key::current("db".to_owned()).fetch(&cluster.client()).await.unwrap());
+        let (now, wall) = (Instant::now(), SystemTime::now());
+        let entry = |wall| Entry::new(item.clone(), "arn".into(), Moment { monotonic: now, wall }, now, &limits);
+
+        assert!(!entry(wall).reading(now, &limits).unwrap().is_stale);
+        let resumed = entry(wall - 2 * hour).reading(now, &limits).unwrap();
+        assert!(resumed.is_stale && resumed.age > hour);
+        assert!(entry(wall - 25 * hour).reading(now, &limits).is_none());
+        assert!(entry(wall + 25 * hour).reading(now + 25 * hour, &limits).is_none());
+    }
 }

@@ -55,6 +55,10 @@ impl Key {
         matches!(self.selector, Selector::Value { .. })
     }
 
+    pub(super) const fn selects_version(&self) -> bool {
+        self.is_value() && !self.is_authorized_by_watch()
+    }
+
     pub(super) const fn bytes(&self) -> usize {
         self.secret_id.len()
     }

@@ -4,6 +4,7 @@
 //! audits it. [`Client::cached`] is not used because it serves a few long-lived handles, whereas local programs choose
 //! this cache's contents: it needs memory limits, eviction, descriptions, and more secrets than one watch can name.
 
+mod access;
 mod entry;
 mod failure;
 mod item;
@@ -22,6 +23,7 @@ use futures_util::{StreamExt, stream};
 use tokio::sync::{Notify, Semaphore, watch as channel};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
+pub(crate) use self::access::Access;
 pub(crate) use self::failure::{Failure, FailureKind};
 pub(crate) use self::item::{Item, Key, Selector};
 
@@ -65,6 +67,8 @@ pub(crate) struct Reading {
 pub(crate) struct Stats {
     pub(crate) entries: usize,
     pub(crate) stale_entries: usize,
+    /// The entries whose last fetch the cluster refused.
+    pub(crate) denied_entries: usize,
     pub(crate) bytes: usize,
 }
 
@@ -82,6 +86,9 @@ pub(crate) struct Cache {
     due: Notify,
     /// The problem that was logged last, so that it is logged only once.
     problem: Mutex<Option<FailureKind>>,
+    access: channel::Sender<Access>,
+    /// Notifies the access task of a failure that may affect every request.
+    access_in_doubt: Notify,
 }
 
 /// A fetch whose result is shared by its waiters. It runs in its own task, so it outlives a cancelled caller.
@@ -105,10 +112,13 @@ impl Cache {
             request_count: AtomicU64::new(0),
             due: Notify::new(),
             problem: Mutex::default(),
+            access: channel::Sender::new(Access::Unknown),
+            access_in_doubt: Notify::new(),
         });
         for shard in 0..cache.queued.len() {
             tasks::spawn(watch::run(cache.clone(), shard));
         }
+        tasks::spawn(access::run(cache.clone()));
         tasks::spawn(cache.clone().refresh_due_entries());
         cache
     }
@@ -184,8 +194,12 @@ impl Cache {
         tasks::spawn(async move {
             let result = timeout(FETCH_TIMEOUT, cache.fetch(&key)).await;
             let result = result.unwrap_or_else(|_| Err(Failure::unavailable("the read timed out")));
-            if let Err(failure) = &result {
-                cache.update(|store, now| store.record_failure(&key, failure, now));
+            match &result {
+                Ok(_) => cache.set_access(Access::Accepted, ""),
+                Err(failure) => {
+                    cache.update(|store, now| store.record_failure(&key, failure, now));
+                    cache.doubt_access(failure);
+                }
             }
             cache.log_health(result.as_ref().err());
             lock(&cache.flights).remove(&key);

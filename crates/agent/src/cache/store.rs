@@ -16,7 +16,7 @@ use client::WatchedSecret;
 use tokio::time::Instant;
 use types::{ErrorCode, limits};
 
-use super::entry::Entry;
+use super::entry::{Entry, Moment};
 use super::{Failure, FailureKind, Item, Key, Limits, Reading, Stats};
 
 /// An entry is evicted if it has not been read for this long, because every refresh counts as a read of the secret.
@@ -28,7 +28,7 @@ const ENTRY_OVERHEAD_BYTES: usize = 1_024;
 #[derive(Clone, Copy)]
 pub(super) struct Ticket {
     clock: u64,
-    sent: Instant,
+    sent: Moment,
 }
 
 /// What the watch knows about a secret.
@@ -125,7 +125,8 @@ impl Store {
     pub(super) fn stats(&self, now: Instant) -> Stats {
         let readings = self.entries.values().filter_map(|entry| entry.reading(now, &self.limits));
         let stale_entries = readings.filter(|reading| reading.is_stale).count();
-        Stats { entries: self.entries.len(), stale_entries, bytes: self.measure() }
+        let denied_entries = self.entries.values().filter(|entry| entry.denial().is_some()).count();
+        Stats { entries: self.entries.len(), stale_entries, denied_entries, bytes: self.measure() }
     }
 
     fn keys_where(&self, holds: impl Fn(&Entry) -> bool) -> Vec<Key> {
@@ -135,8 +136,8 @@ impl Store {
 
 /// Fetches.
 impl Store {
-    pub(super) const fn ticket(&self, now: Instant) -> Ticket {
-        Ticket { clock: self.clock, sent: now }
+    pub(super) fn ticket(&self, now: Instant) -> Ticket {
+        Ticket { clock: self.clock, sent: Moment::new(now) }
     }
 
     /// Stores a response. Returns `None` if it was discarded, and a stale reading if it may already be outdated.
@@ -157,7 +158,7 @@ impl Store {
             self.bytes -= weight(key, &old);
         }
         self.evict();
-        Some(Reading { item, age: now.duration_since(ticket.sent), is_stale })
+        Some(Reading { item, age: ticket.sent.age(now), is_stale })
     }
 
     pub(super) fn record_failure(&mut self, key: &Key, failure: &Failure, now: Instant) {
@@ -171,12 +172,19 @@ impl Store {
         let (arn, had_item) = (entry.arn.clone(), entry.item().is_some());
         entry.deny(failure.clone());
         // The secret could be created during an outage, so its absence is not remembered.
-        if failure.error.code == ErrorCode::ResourceNotFound {
+        let is_missing = failure.error.code == ErrorCode::ResourceNotFound;
+        if is_missing {
             self.remove(key);
         }
-        // The refusal may also apply to the secret's other entries.
-        if had_item {
+        if !had_item {
+            return;
+        }
+        // The refusal may also apply to the secret's other entries, so an outage must not fall back to them. Versions
+        // and stages, however, disappear in normal operation.
+        if is_missing && key.selects_version() {
             self.recheck(&arn, now);
+        } else {
+            self.revoke(&arn, now);
         }
     }
 
@@ -278,8 +286,15 @@ impl Store {
         // A resumed watch repeats this event for the secrets that it has never reported.
         let is_news = |group: &&mut Group| group.shard == shard && group.coverage != Coverage::Unwatched;
         let Some(group) = self.groups.get_mut(arn).filter(is_news) else { return };
+        group.coverage = Coverage::Unwatched;
+        self.revoke(arn, now);
+    }
+
+    /// Drops each of a secret's items, including those in flight, and requires a fetch.
+    fn revoke(&mut self, arn: &str, now: Instant) {
+        let Some(group) = self.groups.get_mut(arn) else { return };
         self.clock += 1;
-        (group.coverage, group.revoked) = (Coverage::Unwatched, self.clock);
+        group.revoked = self.clock;
         for key in &group.keys {
             if let Some(entry) = self.entries.get_mut(key) {
                 entry.revoke(now);

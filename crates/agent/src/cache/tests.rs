@@ -214,3 +214,29 @@ async fn more_secrets_than_one_watch_holds_are_followed() {
     sleep(SECOND).await;
     assert_eq!(cluster.reads(), 2 * names.len());
 }
+
+#[tokio::test(start_paused = true)]
+async fn refusal_by_name_drops_the_value_that_is_cached_by_arn() {
+    let cluster = TestCluster::default();
+    cluster.put("db", "one");
+    let (client, now, name) = (cluster.client(), Instant::now(), key("db"));
+    let arn = key(name.fetch(&client).await.unwrap().arn());
+    let stage = Selector::Value { version_id: None, version_stage: Some("AWSCURRENT".to_owned()) };
+    let stage = Key::new("db".to_owned(), stage).unwrap();
+    for (refused, code, is_retained) in [
+        (&name, ErrorCode::AccessDenied, false),
+        (&name, ErrorCode::ResourceNotFound, false),
+        (&stage, ErrorCode::DecryptionFailure, false),
+        (&stage, ErrorCode::ResourceNotFound, true),
+    ] {
+        let mut store = Store::new(LIMITS);
+        for key in [refused, &arn] {
+            store.insert(key, store.ticket(now), key.fetch(&client).await.unwrap(), now).unwrap();
+        }
+        let (ticket, late) = (store.ticket(now), arn.fetch(&client).await.unwrap());
+        store.record_failure(refused, &Failure { error: code.into(), kind: FailureKind::Refused }, now);
+        assert_eq!(store.fallback(&arn, now).is_some(), is_retained, "{code:?}");
+        assert_eq!(store.insert(&arn, ticket, late, now).is_some(), is_retained, "{code:?}");
+        assert!(store.is_due(&arn, now));
+    }
+}

@@ -73,12 +73,14 @@ fn apply(cache: &Cache, shard: usize, event: Result<WatchEvent, client::Error>) 
         Ok(WatchEvent::Interrupted(error)) => {
             let failure = Failure::from(error);
             cache.update(|store, now| store.interrupted(shard, &failure, now));
+            cache.doubt_access(&failure);
             cache.log_health(Some(&failure));
         }
         Ok(_) => {}
         Err(error) => {
             let failure = Failure::from(error);
             cache.update(|store, now| store.rejected(shard, &failure, now));
+            cache.doubt_access(&failure);
             tracing::warn!(code = failure.error.code.aws_name(), "the cluster rejected the watch; retrying");
             return Some(Phase::Rejected);
         }

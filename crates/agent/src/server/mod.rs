@@ -1,5 +1,6 @@
 //! The local HTTP server: its socket, and the limits on connections.
 
+mod connections;
 mod guard;
 mod json;
 mod metrics;
@@ -24,12 +25,13 @@ use hyper_util::rt::{TokioIo, TokioTimer};
 use ipnet::IpNet;
 use socket2::SockRef;
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
-use tokio::sync::Semaphore;
 use tokio::time::{sleep, timeout};
 
 pub(crate) use self::routes::Routes;
 
-/// Further connections wait in the kernel's backlog.
+use self::connections::{Connections, Slot};
+
+/// If this many have authenticated, further connections wait in the kernel's backlog.
 const MAX_CONNECTIONS: usize = 1_024;
 const BACKLOG: u32 = 1_024;
 /// Maximum size of a request's line and headers.
@@ -49,12 +51,13 @@ pub(crate) struct Listener {
     address: SocketAddr,
     /// The networks that may connect, besides loopback.
     networks: Vec<IpNet>,
+    max_connections: usize,
 }
 
 impl Listener {
     pub(crate) fn bind(address: SocketAddr, networks: Vec<IpNet>) -> anyhow::Result<Self> {
         let socket = listen(address).with_context(|| format!("cannot listen on {address}"))?;
-        Ok(Self { address: socket.local_addr()?, socket, networks })
+        Ok(Self { address: socket.local_addr()?, socket, networks, max_connections: MAX_CONNECTIONS })
     }
 
     pub(crate) const fn address(&self) -> SocketAddr {
@@ -62,19 +65,25 @@ impl Listener {
     }
 
     pub(crate) async fn serve(self, routes: Arc<Routes>) -> Infallible {
-        let slots = Arc::new(Semaphore::new(MAX_CONNECTIONS));
+        let mut connections = Connections::new(self.max_connections);
         loop {
-            let slot = slots.clone().acquire_owned().await;
             match self.socket.accept().await {
                 Ok((stream, peer)) if guard::admits_peer(peer.ip(), &self.networks) => {
-                    let routes = routes.clone();
+                    let (routes, slot) = (routes.clone(), connections.admit().await);
                     tasks::spawn(async move {
-                        serve_connection(stream, routes).await;
-                        drop(slot);
+                        tokio::select! {
+                            () = serve_connection(stream, &routes, &slot) => {}
+                            () = slot.evicted() => routes.count_rejection(),
+                        }
                     });
                 }
                 Ok(_) => routes.count_rejection(),
-                Err(_) => sleep(ACCEPT_RETRY_DELAY).await,
+                Err(_) => {
+                    // The limit on file descriptors can be lower than the limit on connections.
+                    if !connections.evict().await {
+                        sleep(ACCEPT_RETRY_DELAY).await;
+                    }
+                }
             }
         }
     }
@@ -96,12 +105,10 @@ fn listen(address: SocketAddr) -> io::Result<TcpListener> {
 }
 
 /// Errors are not logged: they are the caller's, and any local user could fill the log with them.
-async fn serve_connection(stream: TcpStream, routes: Arc<Routes>) {
+async fn serve_connection(stream: TcpStream, routes: &Routes, slot: &Slot) {
     let Ok(local) = stream.set_nodelay(true).and_then(|()| stream.local_addr()) else { return };
-    let service = service_fn(move |request| {
-        let routes = routes.clone();
-        async move { Ok::<_, Infallible>(routes.respond(request, local).await) }
-    });
+    let service =
+        service_fn(move |request| async move { Ok::<_, Infallible>(routes.respond(request, local, slot).await) });
     let mut builder = http1::Builder::new();
     // With vectored writes, hyper does not copy a response into a buffer that is never zeroized.
     builder.timer(TokioTimer::new()).header_read_timeout(HEAD_TIMEOUT).max_buf_size(MAX_HEAD_BYTES).writev(true);

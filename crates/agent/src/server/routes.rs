@@ -14,13 +14,14 @@ use serde::Serialize;
 use tokio::time::{sleep, timeout};
 use types::{ApiError, ErrorCode};
 
+use super::connections::Slot;
 use super::json::{self, ItemJson, Protocol};
 use super::metrics::Metrics;
 use super::sdk::{Call, Operation};
 use super::signature::Authorization;
 use super::{guard, query};
 use crate::cache::{Cache, Reading};
-use crate::probe::Readiness;
+use crate::probe::{Readiness, State};
 use crate::token::Token;
 
 /// The token headers that AWS's Secrets Manager Agent accepts by default.
@@ -82,11 +83,11 @@ impl Routes {
         self.metrics.rejections.increment();
     }
 
-    /// Responds to a request that arrived at the address `local`.
-    pub(super) async fn respond(&self, request: Request<Incoming>, local: SocketAddr) -> Response {
+    /// Responds to a request that arrived at the address `local`. Only an authenticated connection is kept alive.
+    pub(super) async fn respond(&self, request: Request<Incoming>, local: SocketAddr, slot: &Slot) -> Response {
         let (request, body) = request.into_parts();
         let protocol = if request.method == Method::POST { Protocol::Sdk } else { Protocol::Query };
-        match self.route(&request, body, local).await {
+        let mut response = match self.route(&request, body, local, slot).await {
             Ok(response) => response,
             Err(RouteError::Failed(error)) => {
                 self.metrics.errors.increment();
@@ -97,16 +98,25 @@ impl Routes {
                 sleep(REJECTION_DELAY).await;
                 let mut response = error_response(&ApiError::new(ErrorCode::AccessDenied, reason), protocol);
                 *response.status_mut() = StatusCode::FORBIDDEN;
-                response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
                 response
             }
+        };
+        if !slot.is_authenticated() || response.status() == StatusCode::FORBIDDEN {
+            response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
         }
+        response
     }
 
-    async fn route(&self, request: &Parts, body: Incoming, local: SocketAddr) -> Result<Response, RouteError> {
+    async fn route(
+        &self,
+        request: &Parts,
+        body: Incoming,
+        local: SocketAddr,
+        slot: &Slot,
+    ) -> Result<Response, RouteError> {
         guard::check(request, local).map_err(RouteError::Forbidden)?;
         if request.method == Method::POST && request.uri == "/" {
-            return self.call(request, body).await;
+            return self.call(request, body, slot).await;
         }
         if request.method != Method::GET {
             return Err(RouteError::Forbidden(READ_ONLY));
@@ -114,17 +124,20 @@ impl Routes {
         let text = |status, text: &'static str| Ok(response(status, TEXT, text.into()));
         match request.uri.path() {
             "/ping" => text(StatusCode::OK, "healthy"),
-            "/readyz" if self.readiness.is_ready() => text(StatusCode::OK, "ready"),
-            "/readyz" => text(StatusCode::SERVICE_UNAVAILABLE, "starting"),
+            "/readyz" => {
+                let status = self.readiness.status(&self.cache);
+                let code = if status.state == State::Ready { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE };
+                Ok(response(code, TEXT, status.to_string().into()))
+            }
             "/metrics" => {
                 Ok(response(StatusCode::OK, "text/plain; version=0.0.4", self.metrics.render(&self.cache).into()))
             }
             "/credentials" => {
-                self.require_token(request, &[AUTHORIZATION.as_str()])?;
+                self.require_token(request, &[AUTHORIZATION.as_str()], slot)?;
                 Ok(self.credentials()?)
             }
             path => {
-                self.require_token(request, &TOKEN_HEADERS)?;
+                self.require_token(request, &TOKEN_HEADERS, slot)?;
                 if path != query::PATH && !path.starts_with(query::PATH_PREFIX) {
                     return text(StatusCode::NOT_FOUND, "Unknown path. Use /secretsmanager/get?secretId=ID or /v1/ID.");
                 }
@@ -134,9 +147,10 @@ impl Routes {
         }
     }
 
-    fn require_token(&self, request: &Parts, headers: &[&str]) -> Result<(), RouteError> {
+    fn require_token(&self, request: &Parts, headers: &[&str], slot: &Slot) -> Result<(), RouteError> {
         let mut presented = headers.iter().filter_map(|name| request.headers.get(*name));
         if presented.any(|value| self.token.matches(value.as_bytes())) {
+            slot.authenticate();
             Ok(())
         } else {
             Err(RouteError::Forbidden(BAD_TOKEN))
@@ -154,7 +168,7 @@ impl Routes {
         Ok(response(StatusCode::OK, media_type(Protocol::Query), json::to_bytes(&credentials)?))
     }
 
-    async fn call(&self, request: &Parts, body: Incoming) -> Result<Response, RouteError> {
+    async fn call(&self, request: &Parts, body: Incoming, slot: &Slot) -> Result<Response, RouteError> {
         let headers = &request.headers;
         let authorization = Authorization::parse(headers, &self.token).ok_or(RouteError::Forbidden(BAD_SIGNATURE))?;
         let operation = headers.get("x-amz-target").and_then(|target| Operation::from_target(target.as_bytes()));
@@ -163,6 +177,7 @@ impl Routes {
         if !authorization.verify(headers, &body, &self.token) {
             return Err(RouteError::Forbidden(BAD_SIGNATURE));
         }
+        slot.authenticate();
         let call = Call { cache: &self.cache, region: authorization.region, body: &body };
         if let Some(region) = &self.region {
             call.check_region(region)?;

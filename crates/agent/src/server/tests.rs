@@ -11,7 +11,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use super::signature::Authorization;
 use super::*;
 use crate::token::Token;
-use crate::{Agent, Config};
+use crate::{Agent, Config, State, Status};
 
 const VALUE: &str = "the \"secret\" value";
 const READ: &str = "GET /secretsmanager/get?secretId=prod/db";
@@ -25,12 +25,17 @@ struct Fixture {
 
 impl Fixture {
     fn start() -> Self {
+        Self::with_max_connections(MAX_CONNECTIONS)
+    }
+
+    fn with_max_connections(limit: usize) -> Self {
         let (cluster, dir) = (TestCluster::default(), tempfile::tempdir().unwrap());
         cluster.put("prod/db", VALUE);
         let mut config = Config::default();
         config.listen.set_port(0);
         config.token_file = dir.path().join("token");
-        let agent = Agent::bind(config, cluster.client()).unwrap();
+        let mut agent = Agent::bind(config, cluster.client()).unwrap();
+        agent.listener.max_connections = limit;
         let (address, token) = (agent.address(), std::fs::read_to_string(dir.path().join("token")).unwrap());
         tokio::spawn(agent.run());
         Self { cluster, address, token, _dir: dir }
@@ -189,4 +194,57 @@ async fn batch_reports_refusals_by_secret_and_fails_in_an_outage() {
     assert_eq!(batch["Errors"][0]["ErrorCode"], "ResourceNotFoundException");
     agent.cluster.fail(Some(client::ErrorCode::InternalService));
     assert_eq!(agent.call("BatchGetSecretValue", "us-east-1", body).await.0, 503);
+}
+
+/// Sends a request on a keep-alive connection, and reads until the response ends with `end`.
+async fn exchange(stream: &mut TcpStream, line: &str, headers: &str, end: &str) -> String {
+    stream.write_all(format!("{line} HTTP/1.1\r\n{headers}\r\n").as_bytes()).await.unwrap();
+    let mut response = String::new();
+    while !response.ends_with(end) {
+        response.push(stream.read_u8().await.unwrap().into());
+    }
+    response
+}
+
+#[tokio::test]
+async fn unauthenticated_responses_close_the_connection() {
+    let agent = Fixture::start();
+    for line in ["GET /ping", "GET /readyz", "GET /metrics", READ] {
+        let mut stream = TcpStream::connect(agent.address).await.unwrap();
+        assert!(exchange(&mut stream, line, &agent.host(), "\r\n\r\n").await.contains("connection: close"), "{line}");
+        stream.read_to_end(&mut Vec::new()).await.unwrap();
+    }
+}
+
+#[tokio::test]
+async fn oldest_unauthenticated_connection_is_evicted_when_full() {
+    let agent = Fixture::with_max_connections(3);
+    let connect = async || TcpStream::connect(agent.address).await.unwrap();
+    let mut authenticated = connect().await;
+    exchange(&mut authenticated, READ, &agent.authenticated(), "}").await;
+    let (mut oldest, mut newer) = (connect().await, connect().await);
+    assert_eq!(agent.get("/v1/prod/db").await.0, 200);
+    assert!(oldest.read_u8().await.is_err());
+    for stream in [&mut authenticated, &mut newer] {
+        assert!(exchange(stream, READ, &agent.authenticated(), "}").await.starts_with("HTTP/1.1 200"));
+    }
+}
+
+#[tokio::test]
+async fn status_waits_for_a_starting_agent() {
+    let agent = Fixture::start();
+    agent.cluster.fail(Some(client::ErrorCode::InternalService));
+    assert_eq!(Status::fetch(agent.address, Duration::ZERO).await.unwrap().state, State::Starting);
+    agent.cluster.fail(None);
+    let status = Status::fetch(agent.address, Duration::from_mins(1)).await.unwrap();
+    assert_eq!(status, Status { state: State::Ready, problems: Vec::new() });
+}
+
+#[tokio::test]
+async fn status_explains_a_rejection() {
+    let agent = Fixture::start();
+    agent.cluster.fail(Some(client::ErrorCode::UnrecognizedClient));
+    let status = Status::fetch(agent.address, Duration::from_mins(1)).await.unwrap();
+    assert!(status.state == State::Rejected && status.problems[0].contains("credentials"), "{status}");
+    assert_eq!(agent.get("/readyz").await.0, 503);
 }

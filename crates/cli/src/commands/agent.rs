@@ -2,8 +2,9 @@
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
-use agent::{Agent, Config};
+use agent::{Agent, Config, State, Status};
 use anyhow::ensure;
 use clap::{Args, Subcommand};
 use client::sessions::AssumeRoleRequest;
@@ -17,9 +18,11 @@ use super::{block_on, warn_certificate_validity, warn_ignored_env};
 use crate::connection::aws::ACCESS_KEY_ID;
 use crate::connection::{Caller, Connection, ConnectionOptions, Environment};
 use crate::input::read_token;
-use crate::output::Output;
+use crate::output::{Output, warn};
 
 const DEFAULT_SESSION_NAME: &str = "conclave-agent";
+/// How long `status` waits for an agent that is starting.
+const STATUS_WAIT: Duration = Duration::from_secs(5);
 
 #[derive(Debug, Args)]
 pub(crate) struct AgentArgs {
@@ -53,12 +56,17 @@ pub(crate) fn run(args: AgentArgs, output: Output) -> anyhow::Result<()> {
     match args.command {
         None => serve(config, args.connection, output),
         Some(AgentCommand::Env) => print_environment(&config, output),
-        Some(AgentCommand::Status) => block_on(async {
-            let is_ready = agent::is_ready(config.local_address()).await?;
-            ensure!(is_ready, "the agent has not yet loaded its prefetched secrets or rendered its files; see its log");
-            output.print(&json!({ "Ready": true }), |out| writeln!(out, "ready"))
-        }),
+        Some(AgentCommand::Status) => block_on(print_status(config.local_address(), output)),
     }
+}
+
+async fn print_status(address: SocketAddr, output: Output) -> anyhow::Result<()> {
+    let Status { state, problems } = Status::fetch(address, STATUS_WAIT).await?;
+    ensure!(state == State::Ready, "the agent is not ready: {}. See its log", problems.join("; "));
+    for problem in &problems {
+        warn(problem);
+    }
+    output.print(&json!({ "Ready": true, "Warnings": problems }), |out| writeln!(out, "ready"))
 }
 
 fn serve(mut config: Config, options: ConnectionOptions, output: Output) -> anyhow::Result<()> {

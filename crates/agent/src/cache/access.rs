@@ -1,0 +1,119 @@
+//! Tracks whether the cluster accepts the agent's credentials and region.
+//!
+//! A failed read does not show this: an unknown region looks like an invalid name, and a role that cannot be assumed
+//! looks like a denied secret. GetCallerIdentity needs no permission and has no input, so its result is unambiguous.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use client::sessions::GetCallerIdentityRequest;
+use tokio::time::{sleep, timeout};
+use types::ErrorCode;
+
+use super::{Cache, Failure, FailureKind};
+
+/// Interval between checks while the agent is accepted and no read fails.
+const INTERVAL: Duration = Duration::from_mins(1);
+/// Minimum interval between checks.
+const MIN_INTERVAL: Duration = Duration::from_secs(2);
+/// Interval between checks while the agent is rejected. The cluster throttles repeated authentication failures.
+const REJECTED_INTERVAL: Duration = Duration::from_secs(10);
+
+const BAD_CREDENTIALS: &str = "the cluster rejects the agent's credentials or role";
+const BAD_REGION: &str = "the cluster does not serve the agent's region: check `region` and AWS_REGION";
+const BAD_SIGNATURE: &str = "the cluster rejects the agent's signature: check the secret access key and the clock";
+
+/// The cluster's last decision. An outage does not change it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Access {
+    Unknown,
+    Accepted,
+    /// The reason is fixed text, because callers without the token can read it.
+    Rejected(&'static str),
+}
+
+pub(super) async fn run(cache: Arc<Cache>) {
+    let mut has_warned = false;
+    loop {
+        let response = Box::pin(cache.client.sessions().get_caller_identity(GetCallerIdentityRequest::default())).await;
+        match response.map(drop) {
+            Ok(()) => cache.set_access(Access::Accepted, ""),
+            Err(error) => {
+                let code = error.code();
+                let failure = Failure::from(error);
+                if let Some(access) = classify(code, &failure) {
+                    cache.set_access(access, &failure.error.message);
+                } else if cache.access() == Access::Unknown && !std::mem::replace(&mut has_warned, true) {
+                    tracing::warn!(cause = &*failure.error.message, "cannot reach the cluster; retrying");
+                }
+            }
+        }
+        sleep(MIN_INTERVAL).await;
+        match cache.access() {
+            Access::Unknown => {}
+            Access::Accepted => drop(timeout(INTERVAL, cache.access_in_doubt.notified()).await),
+            Access::Rejected(_) => sleep(REJECTED_INTERVAL).await,
+        }
+    }
+}
+
+/// Returns `None` if the cluster made no decision.
+fn classify(code: Option<ErrorCode>, failure: &Failure) -> Option<Access> {
+    let mentions = |text| failure.error.message.contains(text);
+    Some(match code {
+        // A node that lacks the operation has not rejected the agent.
+        Some(ErrorCode::UnknownOperation) => Access::Accepted,
+        Some(ErrorCode::Validation) if mentions("at 'region'") => Access::Rejected(BAD_REGION),
+        Some(ErrorCode::InvalidSignature) if mentions("valid region") => Access::Rejected(BAD_REGION),
+        Some(ErrorCode::InvalidSignature) => Access::Rejected(BAD_SIGNATURE),
+        _ if failure.is_transient() => return None,
+        _ => Access::Rejected(BAD_CREDENTIALS),
+    })
+}
+
+impl Cache {
+    pub(crate) fn access(&self) -> Access {
+        *self.access.borrow()
+    }
+
+    /// Waits until the cluster accepts the agent.
+    pub(crate) async fn accepted(&self) {
+        let _is_open = self.access.subscribe().wait_for(|access| *access == Access::Accepted).await.is_ok();
+    }
+
+    /// Applies what a failed read or watch implies about access.
+    pub(super) fn doubt_access(&self, failure: &Failure) {
+        if failure.kind == FailureKind::Unauthenticated {
+            self.set_access(Access::Rejected(BAD_CREDENTIALS), &failure.error.message);
+        }
+        if failure.error.code != ErrorCode::ResourceNotFound {
+            self.access_in_doubt.notify_one();
+        }
+    }
+
+    pub(super) fn set_access(&self, access: Access, cause: &str) {
+        match (self.access.send_replace(access), access) {
+            (previous, Access::Rejected(reason)) if previous != access => tracing::error!(cause, "{reason}"),
+            (Access::Rejected(_), Access::Accepted) => tracing::info!("the cluster accepts the agent again"),
+            _ => {}
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use types::ApiError;
+
+    use super::*;
+
+    #[test]
+    fn unknown_region_is_recognized_with_a_certificate_and_with_an_access_key() {
+        for (code, message, kind) in [
+            (ErrorCode::Validation, "Value 'mars-1' at 'region' failed to satisfy constraint", FailureKind::Refused),
+            (ErrorCode::InvalidSignature, "Credential should be scoped to a valid region.", FailureKind::Transient),
+        ] {
+            let failure = Failure { error: ApiError::new(code, message), kind };
+            assert_eq!(classify(Some(code), &failure), Some(Access::Rejected(BAD_REGION)));
+        }
+    }
+}
