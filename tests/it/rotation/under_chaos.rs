@@ -47,6 +47,7 @@ impl Logged {
 }
 
 impl Drop for Logged {
+    #[expect(clippy::print_stderr, reason = "the test runner shows the log if the test fails")]
     fn drop(&mut self) {
         if matches!(self.process.try_wait(), Ok(None)) {
             signal(self.process.id(), Signal::TERM);

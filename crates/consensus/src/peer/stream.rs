@@ -80,11 +80,14 @@ impl PeerStreams {
     }
 }
 
+/// A stream's request queue, and the context that the stream was opened with.
+type CurrentStream<Q, R> = (CallContext, RequestQueue<Q, R>);
+
 /// The client of one streaming RPC, with at most one current stream per peer.
 pub(crate) struct StreamingRpc<Q, R> {
     traffic: Traffic,
     open: Open<Q, R>,
-    streams: Mutex<HashMap<NodeId, (CallContext, RequestQueue<Q, R>)>>,
+    streams: Mutex<HashMap<NodeId, CurrentStream<Q, R>>>,
     /// When each peer last responded with `Unimplemented`.
     unsupported: Mutex<HashMap<NodeId, Instant>>,
 }
