@@ -185,6 +185,7 @@ impl State {
             policies,
             client_authorities,
             settings,
+            sign_ins,
             time: _,
             stamped: _,
             applying: _,
@@ -209,8 +210,6 @@ impl State {
             backup_schedule: _,
             backup_progress: _,
             monitoring: _,
-            // Only the console reads these, and its reads are never stale.
-            sign_ins: _,
             past_rotations: _,
         } = self;
         is_same(cluster.as_ref(), earlier.cluster.as_ref())
@@ -219,6 +218,7 @@ impl State {
             && accounts.ptr_eq(&earlier.accounts)
             && identities.is_authorization_unchanged(&earlier.identities)
             && keys.is_authorization_unchanged(&earlier.keys)
+            && sign_ins.is_authorization_unchanged(&earlier.sign_ins)
             && policies.ptr_eq(&earlier.policies)
     }
 

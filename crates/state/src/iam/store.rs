@@ -69,8 +69,8 @@ put_and_remove! {
 impl Identities {
     /// Returns `true` if the tables that authorization depends on are pointer-equal to those in `earlier`.
     ///
-    /// Last-used records are ignored because authorization does not read them. MFA devices and identity providers are
-    /// ignored because they only matter when a session is issued.
+    /// Last-used records are ignored because authorization does not read them. Identity providers are ignored because
+    /// they only matter when a session is issued. MFA devices are compared because removing one revokes sessions.
     pub(crate) fn is_authorization_unchanged(&self, earlier: &Self) -> bool {
         let Self {
             users,
@@ -80,7 +80,7 @@ impl Identities {
             access_keys,
             bindings,
             last_uses: _,
-            mfa_devices: _,
+            mfa_devices,
             oidc_providers: _,
             index: _,
         } = self;
@@ -90,6 +90,7 @@ impl Identities {
             && groups.ptr_eq(&earlier.groups)
             && roles.ptr_eq(&earlier.roles)
             && policies.ptr_eq(&earlier.policies)
+            && mfa_devices.ptr_eq(&earlier.mfa_devices)
     }
 }
 

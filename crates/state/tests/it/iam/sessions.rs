@@ -4,12 +4,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use state::{
-    IdentityChange as I, IdentityRefusal as R, MfaChange, NewMfaDevice, ProviderFacts, Refusal, SealedKey, TokenReview,
+    Command, EndSession, IdentityChange as I, IdentityRefusal as R, MfaChange, NewMfaDevice, ProviderFacts, Refusal,
+    SealedKey, TokenReview,
 };
 use types::{IdentityKind, Principal, Timestamp, UniqueId, limits};
 
 use crate::records::rebuilt;
-use crate::support::iam::{command, id, new_policy, new_role, new_user, refusal, session};
+use crate::support::iam::{command, id, key, new_policy, new_role, new_user, refusal, session};
 use crate::support::node::Node;
 
 const SERIAL: &str = "arn:aws:iam::000000000042:mfa/anna";
@@ -70,6 +71,25 @@ fn session_revocation_changes_the_principal() {
     assert_eq!(node.state.user(&anna).unwrap().sessions_revoked_at, node.index - 1);
     assert_eq!(node.state.role(&app).unwrap().sessions_revoked_at, node.index);
     assert_eq!(rebuilt(node.state.records()).unwrap(), node.state);
+}
+
+/// A stale read waits only for access changes, so each way to revoke a password session must count as one.
+#[test]
+fn sign_out_and_mfa_deactivation_are_access_changes() {
+    let mut node = Node::at_newest_level();
+    let anna = user(&mut node, "anna");
+    device(&mut node, SERIAL);
+    node.change_identity(of_device(MfaChange::Enable { user: anna, drift: 0, step: 100 })).unwrap();
+
+    let before = node.state.clone();
+    let (account, until) = (crate::support::node::account(), node.now.plus_days(1));
+    let sign_out = EndSession { account, id: key("ASIAANNA"), until, not_after: node.now, holder: Some(anna) };
+    node.run(Command::EndSession(sign_out)).unwrap();
+    assert!(!node.state.is_authorization_unchanged(&before));
+
+    let before = node.state.clone();
+    node.change_identity(of_device(MfaChange::Deactivate)).unwrap();
+    assert!(!node.state.is_authorization_unchanged(&before));
 }
 
 #[test]
@@ -178,7 +198,7 @@ fn mfa_seeds_are_resealed() {
     let key = SealedKey::MfaSeed(SERIAL.into());
     let from = node.state.sealed_keys().find(|(found, _)| *found == key).unwrap().1.clone();
     let resealed = state::Resealed { key, from, to: b"again".as_slice().into() };
-    node.run(state::Command::Reseal(state::Reseal { keys: vec![resealed] })).unwrap();
+    node.run(Command::Reseal(state::Reseal { keys: vec![resealed] })).unwrap();
     assert_eq!(&*node.state.mfa_device(SERIAL).unwrap().seed, b"again");
 }
 
@@ -200,7 +220,7 @@ fn token_review_credential_survives_reseal_and_update() {
     let key = SealedKey::ReviewCredential(facts.arn.clone());
     let from = node.state.sealed_keys().find(|(found, _)| *found == key).unwrap().1.clone();
     let resealed = state::Resealed { key: key.clone(), from, to: b"again".as_slice().into() };
-    node.run(state::Command::Reseal(state::Reseal { keys: vec![resealed] })).unwrap();
+    node.run(Command::Reseal(state::Reseal { keys: vec![resealed] })).unwrap();
     let root = Principal::Root(crate::support::node::account());
     let late = node.proposal_of(root, decided_at, command(reviewed(None)));
     assert_eq!(node.apply(late), Err(Refusal::Conflict));
