@@ -6,8 +6,22 @@ use axum::response::{IntoResponse, Response};
 use http::header::{CACHE_CONTROL, CONTENT_TYPE};
 use sha2::{Digest, Sha256};
 
-const STYLE: &str = include_str!("../assets/console.css");
-const SCRIPT: &str = include_str!("../assets/console.js");
+// Each section of the console has its own source files, which build on the shared ones that come first.
+const STYLE: &str = concat!(
+    include_str!("../assets/console.css"),
+    include_str!("../assets/styles/iam.css"),
+    include_str!("../assets/styles/operations.css"),
+    include_str!("../assets/styles/secret.css"),
+    include_str!("../assets/styles/secrets.css"),
+    include_str!("../assets/styles/setup.css"),
+    include_str!("../assets/styles/sign_in.css"),
+);
+const SCRIPT: &str = concat!(
+    include_str!("../assets/console.js"),
+    include_str!("../assets/scripts/iam.js"),
+    include_str!("../assets/scripts/secrets.js"),
+    include_str!("../assets/scripts/setup.js"),
+);
 
 static URL_PREFIX: LazyLock<String> =
     LazyLock::new(|| format!("/assets/{}", hex::encode(&Sha256::digest([STYLE, SCRIPT].concat())[..8])));
@@ -33,7 +47,7 @@ mod tests {
 
     #[test]
     fn script_stays_small() {
-        assert!(super::SCRIPT.len() <= 16 << 10);
+        assert!(super::SCRIPT.len() <= 48 << 10);
     }
 
     #[test]

@@ -3,26 +3,13 @@
 //! Each page has one handler that renders it and one that processes its forms. A successful form submission redirects,
 //! so that reloading does not repeat it. A failed one renders the page again with the error.
 
-mod accounts;
-mod audit;
-mod cluster;
-mod create_secret;
-mod grant_access;
-mod health;
-mod identities;
-mod identity;
-mod keys;
-mod managed_policy;
-mod paste;
-mod policy_lint;
-mod rotation;
+mod home;
+mod iam;
+mod operations;
 mod secret;
-mod secret_access;
-mod secret_value;
 mod secrets;
-mod session;
+mod setup;
 mod sign_in;
-mod usage;
 
 use axum::body::Body;
 use axum::extract::Request;
@@ -54,7 +41,9 @@ pub(crate) async fn handle(console: &Console, request: Request) -> Response {
         );
     };
     let result = match head.uri.path() {
-        "/sign-in" => sign_in::handle(&console.settings, service, &head, body).await,
+        path if path == "/sign-in" || path.starts_with("/sign-in/") => {
+            sign_in::handle(&console.settings, service, &head, body).await
+        }
         _ => handle_signed_in(&console.settings, service, &head, body).await,
     };
     result.unwrap_or_else(|error| match is_signed_out(&error) {
@@ -137,44 +126,29 @@ fn error_page(visit: &Visit<'_>, error: &ApiError) -> Response {
 /// A route: whether the path starts with a region, and the page name.
 type Route<'a> = (bool, &'a str);
 
-async fn show(visit: &Visit<'_>, page: Route<'_>) -> Result<Response, ApiError> {
-    match page {
-        (_, "") | (false, "sign-out") => Ok(Redirect::to(&visit.url_in(&visit.region, "secrets")).into_response()),
-        (true, "secrets") => Box::pin(secrets::show(visit)).await,
-        (true, "store") => Box::pin(create_secret::show(visit)).await,
-        (true, "name-check") => Box::pin(create_secret::check_name(visit)).await,
-        (true, "schedule-check") => Box::pin(rotation::check_schedule(visit)).await,
-        (true, "secret") => Box::pin(secret::show(visit)).await,
-        (true, "keys") => Box::pin(keys::show_all(visit)).await,
-        (true, "key") => Box::pin(keys::show(visit)).await,
-        (true, "rotators") => Box::pin(rotation::show_rotators(visit)).await,
-        (true, "grant") => Box::pin(grant_access::show(visit)).await,
-        (false, "people") => Box::pin(identities::show(visit)).await,
-        (false, "person") => Box::pin(identity::show(visit)).await,
-        (false, "me") => Box::pin(session::show(visit)).await,
-        (false, "cluster") => Box::pin(cluster::show(visit)).await,
-        (false, "health") => Box::pin(health::show(visit)).await,
-        (false, "audit") => Box::pin(audit::show(visit)).await,
-        (false, "usage") => Box::pin(usage::show(visit)).await,
-        (false, "accounts") => Box::pin(accounts::show(visit)).await,
-        _ => Err(ApiError::new(ErrorCode::NotFound, "This page does not exist.")),
-    }
+/// Returns the result of the first section that handles the route.
+macro_rules! first_section {
+    ($handler:ident, $visit:expr, $route:expr) => {
+        first_section!($handler, $visit, $route; home, iam, operations, secret, secrets, setup)
+    };
+    ($handler:ident, $visit:expr, $route:expr; $($section:ident),*) => {
+        'found: {
+            $(if let Some(result) = $section::$handler($visit, $route).await {
+                break 'found Some(result);
+            })*
+            None
+        }
+    };
 }
 
-async fn submit(visit: &Visit<'_>, page: Route<'_>) -> Result<Response, ApiError> {
-    match page {
-        (true, "secrets") => Box::pin(secrets::submit(visit)).await,
-        (true, "store") => Box::pin(create_secret::submit(visit)).await,
-        (true, "paste") => Ok(paste::submit(visit)),
-        (true, "secret") => Box::pin(secret::submit(visit)).await,
-        (true, "keys" | "key") => Box::pin(keys::submit(visit)).await,
-        (true, "grant") => Box::pin(grant_access::submit(visit)).await,
-        (false, "people") => Box::pin(identities::submit(visit)).await,
-        (false, "person") => Box::pin(identity::submit(visit)).await,
-        (false, "me") => Box::pin(session::submit(visit)).await,
-        (false, "sign-out") => Box::pin(session::sign_out(visit)).await,
-        (false, "cluster") => Box::pin(cluster::submit(visit)).await,
-        (false, "accounts") => Box::pin(accounts::submit(visit)).await,
-        _ => Err(unknown_action()),
+async fn show(visit: &Visit<'_>, route: Route<'_>) -> Result<Response, ApiError> {
+    if matches!(route, (_, "") | (false, "sign-out")) {
+        return Ok(Redirect::to(&visit.url_in(&visit.region, "secrets")).into_response());
     }
+    first_section!(show, visit, route)
+        .unwrap_or_else(|| Err(ApiError::new(ErrorCode::NotFound, "This page does not exist.")))
+}
+
+async fn submit(visit: &Visit<'_>, route: Route<'_>) -> Result<Response, ApiError> {
+    first_section!(submit, visit, route).unwrap_or_else(|| Err(unknown_action()))
 }

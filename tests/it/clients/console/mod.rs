@@ -2,6 +2,14 @@
 //! `clients/javascript/console`.
 #![expect(clippy::print_stdout, reason = "the test prints its measurements")]
 
+mod browser_home;
+mod browser_iam;
+mod browser_operations;
+mod browser_secret;
+mod browser_secrets;
+mod browser_setup;
+mod browser_sso;
+
 use std::path::Path;
 
 use client::{CreateSecret, PutSecretValue, SecretValue, UpdateSecret};

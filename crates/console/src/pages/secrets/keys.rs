@@ -42,7 +42,7 @@ async fn aliases_of(visit: &Visit<'_>, id: &str) -> Result<String, ApiError> {
     Ok(found["Aliases"].list().iter().map(|alias| alias["AliasName"].text()).collect::<Vec<_>>().join(", "))
 }
 
-pub(super) async fn show_all(visit: &Visit<'_>) -> Result<Response, ApiError> {
+pub(crate) async fn show_all(visit: &Visit<'_>) -> Result<Response, ApiError> {
     let (listed, mut keys) =
         (call!(visit, ListKeysInput { limit: PAGE_SIZE, marker: visit.query.non_empty("after") })?, Vec::new());
     for id in listed["Keys"].list().iter().map(|key| key["KeyId"].to_string()) {
@@ -53,7 +53,7 @@ pub(super) async fn show_all(visit: &Visit<'_>) -> Result<Response, ApiError> {
     visit.show(&ListPage { visit, keys, next: listed["NextMarker"].clone() })
 }
 
-pub(super) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
+pub(crate) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
     let key = call!(visit, DescribeKeyInput { key_id: visit.name() })?["KeyMetadata"].clone();
     let id = key["KeyId"].to_string();
     let page = DetailsPage {
@@ -69,7 +69,7 @@ pub(super) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
 }
 
 /// Validates an alias name, adding the `alias/` prefix if it is missing.
-pub(super) fn alias(typed: &str) -> Result<String, ApiError> {
+pub(crate) fn alias(typed: &str) -> Result<String, ApiError> {
     let name = format!("alias/{}", typed.trim_start_matches("alias/"));
     let is_own = AliasName::parse(&name).is_ok() && !name.starts_with("alias/aws/");
     if is_own {
@@ -80,7 +80,7 @@ pub(super) fn alias(typed: &str) -> Result<String, ApiError> {
 }
 
 /// Creates a key and its alias, and returns the key ID. The alias must not already exist.
-pub(super) async fn create(visit: &Visit<'_>, alias: &str, description: Option<String>) -> Result<String, ApiError> {
+pub(crate) async fn create(visit: &Visit<'_>, alias: &str, description: Option<String>) -> Result<String, ApiError> {
     match call!(visit, DescribeKeyInput { key_id: alias }) {
         Err(error) if error.code == ErrorCode::NotFound => {}
         Err(error) => return Err(error),
@@ -92,7 +92,7 @@ pub(super) async fn create(visit: &Visit<'_>, alias: &str, description: Option<S
     Ok(id)
 }
 
-pub(super) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
+pub(crate) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
     let (form, id) = (&visit.form, visit.name());
     match visit.action() {
         "create" => {

@@ -40,7 +40,7 @@ struct NewKey<'a> {
 }
 
 /// Shows the access key from a CreateAccessKey or CreateAccount response.
-pub(super) fn show_new_key(
+pub(crate) fn show_new_key(
     visit: &Visit<'_>,
     created: &Doc,
     sample: Option<&str>,
@@ -50,11 +50,11 @@ pub(super) fn show_new_key(
     visit.show(&NewKey { visit, id, secret: created["SecretAccessKey"].text(), sample, back })
 }
 
-pub(super) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
+pub(crate) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
     visit.show(&Page { visit, users: call_optional!(visit, ListUsersInput { max_items: 200 })?, policy: None })
 }
 
-pub(super) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
+pub(crate) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
     let (form, name) = (&visit.form, visit.form.get("who").trim());
     let secrets: Vec<&str> = form.get("secrets").split_whitespace().collect();
     if !(1..=MAX_SECRETS).contains(&secrets.len()) {

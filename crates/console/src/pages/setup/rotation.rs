@@ -8,8 +8,8 @@ use axum::response::Response;
 use http::StatusCode;
 use types::ApiError;
 
-use super::secret::Head;
 use crate::layout::render_page;
+use crate::pages::secret::tabs::Head;
 use crate::request::{Visit, call, call_optional, form_error, input, new_token, unknown_action};
 use crate::response_tree::Doc;
 
@@ -34,7 +34,7 @@ struct Step {
 }
 
 /// Returns whether a rotation has failed or is being retried after a failure.
-pub(super) fn has_failed(rotation: &Doc) -> bool {
+pub(crate) fn has_failed(rotation: &Doc) -> bool {
     if rotation["Ended"].is_there() { rotation["Result"].text() == "failed" } else { rotation["Failures"].whole() > 0 }
 }
 
@@ -88,13 +88,13 @@ impl Page<'_> {
     }
 }
 
-pub(super) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
+pub(crate) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
     let (head, rotators) = (Head::load(visit, "rotation").await?, call_optional!(visit, ListRotatorsInput {})?);
     let history = call_optional!(visit, DescribeSecretHistoryInput { secret_id: visit.name() })?;
     visit.show(&Page { visit, head, history, rotators, token: new_token() })
 }
 
-pub(super) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
+pub(crate) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
     let (name, token) = (visit.name(), visit.form.get("token"));
     match visit.action() {
         "configure" => return configure(visit, name, token.to_owned()).await.map(|_| visit.redirect_back("saved")),
@@ -124,7 +124,7 @@ pub(super) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
 }
 
 /// Configures rotation from the fields of the `rotation` template macro.
-pub(super) async fn configure(visit: &Visit<'_>, name: &str, token: String) -> Result<Doc, ApiError> {
+pub(crate) async fn configure(visit: &Visit<'_>, name: &str, token: String) -> Result<Doc, ApiError> {
     let form = &visit.form;
     call!(
         visit,
@@ -148,7 +148,7 @@ struct ScheduleCheck {
     preview: Doc,
 }
 
-pub(super) async fn check_schedule(visit: &Visit<'_>) -> Result<Response, ApiError> {
+pub(crate) async fn check_schedule(visit: &Visit<'_>) -> Result<Response, ApiError> {
     let query = &visit.query;
     let preview = call_optional!(
         visit,
@@ -164,6 +164,6 @@ struct Rotators<'a> {
     rotators: Doc,
 }
 
-pub(super) async fn show_rotators(visit: &Visit<'_>) -> Result<Response, ApiError> {
+pub(crate) async fn show_rotators(visit: &Visit<'_>) -> Result<Response, ApiError> {
     visit.show(&Rotators { visit, rotators: call!(visit, ListRotatorsInput {})? })
 }

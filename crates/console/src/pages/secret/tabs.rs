@@ -11,7 +11,9 @@ use axum::response::Response;
 use service::UseCases;
 use types::ApiError;
 
-use super::{rotation, secret_access, secret_value};
+use super::value;
+use crate::pages::iam::secret_access;
+use crate::pages::setup::rotation;
 use crate::request::{Visit, call, call_optional, form_error, input, new_token, unknown_action};
 use crate::response_tree::Doc;
 
@@ -37,16 +39,16 @@ const ACTIONS: [&str; 10] = [
 ];
 
 /// The data shared by all tabs of a secret.
-pub(super) struct Head {
-    pub(super) secret: Doc,
-    pub(super) tab: &'static str,
+pub(crate) struct Head {
+    pub(crate) secret: Doc,
+    pub(crate) tab: &'static str,
     /// Whether the latest rotation failed or is retrying a failed step.
-    pub(super) is_failing: bool,
+    pub(crate) is_failing: bool,
     denials: Doc,
 }
 
 impl Head {
-    pub(super) async fn load(visit: &Visit<'_>, tab: &'static str) -> Result<Self, ApiError> {
+    pub(crate) async fn load(visit: &Visit<'_>, tab: &'static str) -> Result<Self, ApiError> {
         let secret = call!(visit, DescribeSecretInput { secret_id: visit.name() })?["Secret"].clone();
         let actions = ACTIONS.map(|action| format!("secretsmanager:{action}")).to_vec();
         let denials = call_optional!(visit, ExplainOwnAccessInput { secret_id: visit.name(), action_names: actions })?
@@ -61,16 +63,16 @@ impl Head {
     }
 
     /// Returns the denial message for `action`, or an empty string if it is allowed.
-    pub(super) fn denial(&self, action: &str) -> &str {
+    pub(crate) fn denial(&self, action: &str) -> &str {
         self.denials[format!("secretsmanager:{action}").as_str()].text()
     }
 
-    pub(super) const fn tabs() -> [(&'static str, &'static str); 5] {
+    pub(crate) const fn tabs() -> [(&'static str, &'static str); 5] {
         TABS
     }
 
     /// Returns the primary region if this secret is a replica.
-    pub(super) fn primary(&self, visit: &Visit<'_>) -> Option<&str> {
+    pub(crate) fn primary(&self, visit: &Visit<'_>) -> Option<&str> {
         Some(self.secret["PrimaryRegion"].text())
             .filter(|region| !region.is_empty() && *region != visit.region.as_str())
     }
@@ -86,7 +88,7 @@ struct Versions<'a> {
 
 impl Versions<'_> {
     fn current(&self) -> &str {
-        secret_value::current(&self.history).map_or("", |version| version["VersionId"].text())
+        value::current(&self.history).map_or("", |version| version["VersionId"].text())
     }
 }
 
@@ -103,7 +105,7 @@ impl SettingsPage<'_> {
     }
 }
 
-pub(super) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
+pub(crate) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
     match visit.query.get("tab") {
         "versions" => {
             let history = call_optional!(visit, DescribeSecretHistoryInput { secret_id: visit.name() })?;
@@ -112,11 +114,11 @@ pub(super) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
         "rotation" => rotation::show(visit).await,
         "access" => secret_access::show(visit).await,
         "more" => visit.show(&SettingsPage { visit, head: Head::load(visit, "more").await? }),
-        _ => secret_value::show(visit).await,
+        _ => value::show(visit).await,
     }
 }
 
-pub(super) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
+pub(crate) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
     match visit.query.get("tab") {
         _ if visit.action() == "restore" => {
             call!(visit, RestoreSecretInput { secret_id: visit.name() }).map(|_| visit.redirect_back("restored"))
@@ -124,7 +126,7 @@ pub(super) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
         "rotation" => rotation::submit(visit).await,
         "access" => secret_access::submit(visit).await,
         "more" => submit_settings(visit).await,
-        _ => secret_value::submit(visit).await,
+        _ => value::submit(visit).await,
     }
 }
 

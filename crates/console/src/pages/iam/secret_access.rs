@@ -10,7 +10,7 @@ use askama::Template;
 use axum::response::Response;
 use types::ApiError;
 
-use super::secret::Head;
+use crate::pages::secret::tabs::Head;
 use crate::request::{Visit, call, call_optional, unknown_action};
 use crate::response_tree::Doc;
 
@@ -49,7 +49,7 @@ async fn allowed(visit: &Visit<'_>, action: &str, draft: Option<String>) -> Resu
     )
 }
 
-pub(super) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
+pub(crate) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
     let action = ACTIONS.into_iter().find(|action| *action == visit.query.get("action")).unwrap_or(ACTIONS[0]);
     let (head, allowed) = (Head::load(visit, "access").await?, allowed(visit, action, None).await?);
     let stored = call_optional!(visit, GetResourcePolicyInput { secret_id: visit.name() })?;
@@ -85,7 +85,7 @@ fn changes(now: &Doc, then: &Doc) -> Vec<(String, &'static str)> {
     losing.chain(others).map(|(arn, words)| (arn.to_owned(), words)).collect()
 }
 
-pub(super) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
+pub(crate) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
     match visit.action() {
         "check" => return show(visit).await,
         "save" => {}

@@ -17,10 +17,11 @@ use http::StatusCode;
 use service::{PolicyKind, policy_warnings};
 use types::{ApiError, ErrorCode, Plaintext, SecretName};
 
-use super::{keys, rotation};
+use super::rotation;
 use crate::form::Fields;
 use crate::key_value_editor;
 use crate::layout::{render_page, status_of};
+use crate::pages::secrets::keys;
 use crate::request::{Visit, call, call_optional, form_error, input, is_signed_out, new_token, redirect_to};
 use crate::response_tree::Doc;
 

@@ -11,7 +11,7 @@ use http::StatusCode;
 use http::header::{CONTENT_DISPOSITION, CONTENT_TYPE};
 use types::{ApiError, ErrorCode, Plaintext, limits};
 
-use super::secret::Head;
+use super::tabs::Head;
 use crate::form::Fields;
 use crate::key_value_editor;
 use crate::layout::render_page;
