@@ -1,5 +1,6 @@
 //! The lists of secrets and keys, and bulk actions.
 
+pub(super) mod confirm;
 pub(super) mod keys;
 mod list;
 

@@ -1,0 +1,220 @@
+//! The confirmation page for actions that can stop production.
+//!
+//! A form handler renders this page instead of acting until [`Visit::is_confirmed`] returns true. The page posts the
+//! same action back to the same URL, so it needs no route and no server-side state.
+
+use askama::Template;
+use axum::response::Response;
+use http::StatusCode;
+use service::UseCases;
+use types::{ApiError, Timestamp};
+
+use crate::layout::render_page;
+use crate::request::Visit;
+use crate::response_tree::Doc;
+
+/// The value of the `confirm` field if the user does not have to type anything.
+const CONFIRMED: &str = "yes";
+/// A secret that was read within this many days is probably still in use.
+const RECENT_DAYS: u64 = 7;
+const MILLIS_PER_DAY: u64 = 86_400_000;
+
+impl Visit<'_> {
+    /// Returns whether the form was submitted from a confirmation page that has no text to type.
+    pub(crate) fn is_confirmed(&self) -> bool {
+        self.has_typed(CONFIRMED)
+    }
+
+    /// Returns whether the user typed the text that [`Confirmation::require_typing`] asked for.
+    pub(crate) fn has_typed(&self, text: &str) -> bool {
+        !text.is_empty() && self.form.get("confirm").trim() == text
+    }
+}
+
+/// Describes an action and asks the user to confirm it.
+#[must_use]
+#[derive(Default)]
+pub(crate) struct Confirmation {
+    title: String,
+    effect: String,
+    notes: Vec<String>,
+    secrets: Vec<AffectedSecret>,
+    /// The number of affected secrets that are not listed.
+    unlisted: u64,
+    /// The heading and entries of a list of other affected resources.
+    items: Option<(String, Vec<String>)>,
+    fields: Vec<(String, String)>,
+    typed: Option<String>,
+    button: String,
+    cancel_url: Option<String>,
+}
+
+impl Confirmation {
+    /// `title` is a question, `effect` says what stops working and when, and `button` repeats the action.
+    pub(crate) fn new(title: impl Into<String>, effect: impl Into<String>, button: impl Into<String>) -> Self {
+        Self { title: title.into(), effect: effect.into(), button: button.into(), ..Self::default() }
+    }
+
+    /// Adds a paragraph below the effect, such as how to undo the action.
+    pub(crate) fn note(mut self, text: impl Into<String>) -> Self {
+        self.notes.push(text.into());
+        self
+    }
+
+    /// Lists affected secrets. The most recently read come first.
+    pub(crate) fn secrets(mut self, secrets: impl IntoIterator<Item = AffectedSecret>) -> Self {
+        self.secrets.extend(secrets);
+        self.secrets.sort_by_key(|secret| std::cmp::Reverse(secret.last_read));
+        self
+    }
+
+    /// Reports that `count` more secrets are affected. The listed ones must be the most recently read.
+    pub(crate) fn unlisted(mut self, count: u64) -> Self {
+        self.unlisted = count;
+        self
+    }
+
+    /// Lists affected resources that are not secrets, such as users or access keys.
+    pub(crate) fn items(mut self, heading: impl Into<String>, items: impl IntoIterator<Item = String>) -> Self {
+        self.items = Some((heading.into(), items.into_iter().collect()));
+        self
+    }
+
+    /// Adds a hidden field. It appears in the page's source, so it must not hold a secret value.
+    pub(crate) fn field(mut self, name: &str, value: impl Into<String>) -> Self {
+        self.fields.push((name.to_owned(), value.into()));
+        self
+    }
+
+    /// Copies every value of the named fields from the submitted form into hidden fields.
+    pub(crate) fn keep(mut self, visit: &Visit<'_>, names: &[&str]) -> Self {
+        for name in names {
+            self.fields.extend(visit.form.all(name).map(|value| ((*name).to_owned(), value.to_owned())));
+        }
+        self
+    }
+
+    /// Makes the user type `text`. The handler checks it with [`Visit::has_typed`].
+    pub(crate) fn require_typing(mut self, text: impl Into<String>) -> Self {
+        self.typed = Some(text.into());
+        self
+    }
+
+    /// Sets the target of the Cancel link. The default is the page that the form was posted to.
+    pub(crate) fn cancel_to(mut self, url: impl Into<String>) -> Self {
+        self.cancel_url = Some(url.into());
+        self
+    }
+
+    /// Renders the page. If the user has just typed the wrong text, the page says so.
+    pub(crate) fn show(self, visit: &Visit<'_>) -> Result<Response, ApiError> {
+        let is_mistyped = self.typed.is_some() && (visit.form.has("confirm") || visit.form.has("confirming"));
+        let status = if is_mistyped { StatusCode::BAD_REQUEST } else { StatusCode::OK };
+        Ok(render_page(status, &Page { visit, confirmation: self, is_mistyped, now: visit.service.now() }))
+    }
+}
+
+/// A row of the confirmation page.
+pub(crate) struct AffectedSecret {
+    name: String,
+    last_read: LastRead,
+    remark: String,
+}
+
+impl AffectedSecret {
+    /// Builds a row from the `Secret` field of a `DescribeSecret` response, or from a `SearchSecrets` result.
+    pub(crate) fn described(secret: &Doc) -> Self {
+        Self::new(secret["Name"].text(), secret["LastAccessedDate"].timestamp())
+    }
+
+    /// Builds a row for a secret that was last read on the day `last_read`, or never.
+    pub(crate) fn new(name: impl Into<String>, last_read: Option<Timestamp>) -> Self {
+        Self { name: name.into(), last_read: last_read.map_or(LastRead::Never, LastRead::On), remark: String::new() }
+    }
+
+    /// Builds a row for a secret whose metadata is unavailable, for example because the user may not describe it.
+    pub(crate) fn unknown(name: impl Into<String>) -> Self {
+        Self { name: name.into(), last_read: LastRead::Unknown, remark: String::new() }
+    }
+
+    /// Adds a line below the name.
+    pub(crate) fn remark(mut self, text: impl Into<String>) -> Self {
+        self.remark = text.into();
+        self
+    }
+}
+
+/// Ordered from the least to the most likely to be in use.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum LastRead {
+    Never,
+    Unknown,
+    On(Timestamp),
+}
+
+/// Returns the number of UTC calendar days from `day` to `now`.
+fn days_since(day: Timestamp, now: Timestamp) -> u64 {
+    (now.as_millis() / MILLIS_PER_DAY).saturating_sub(day.as_millis() / MILLIS_PER_DAY)
+}
+
+/// Formats an access date relative to `now`. The cluster records only the day of a read, so hours would be misleading.
+pub(crate) fn relative_day(day: Timestamp, now: Timestamp) -> String {
+    match days_since(day, now) {
+        0 => "today".to_owned(),
+        1 => "yesterday".to_owned(),
+        days => format!("{days} days ago"),
+    }
+}
+
+#[derive(Template)]
+#[template(path = "confirm.html")]
+struct Page<'a> {
+    visit: &'a Visit<'a>,
+    confirmation: Confirmation,
+    is_mistyped: bool,
+    now: Timestamp,
+}
+
+impl Page<'_> {
+    /// Returns each secret with its last read in words, and whether that read is recent.
+    fn rows(&self) -> Vec<(&AffectedSecret, String, bool)> {
+        let rows = self.confirmation.secrets.iter().map(|secret| match secret.last_read {
+            LastRead::Never => (secret, "never".to_owned(), false),
+            LastRead::Unknown => (secret, "unknown".to_owned(), false),
+            LastRead::On(day) => (secret, relative_day(day, self.now), days_since(day, self.now) <= RECENT_DAYS),
+        });
+        rows.collect()
+    }
+
+    fn usage_warning(&self) -> Option<String> {
+        let recent = self.rows().iter().filter(|(_, _, is_recent)| *is_recent).count();
+        let at_least = if self.confirmation.unlisted > 0 { "At least " } else { "" };
+        let subject = match (recent, self.confirmation.secrets.len()) {
+            (0, _) => return None,
+            (1, 1) => "This secret was".to_owned(),
+            (1, _) => format!("{at_least}1 of these secrets was"),
+            _ => format!("{at_least}{recent} of these secrets were"),
+        };
+        Some(format!("{subject} read in the last {RECENT_DAYS} days and may still be in use."))
+    }
+
+    fn cancel_url(&self) -> String {
+        let current = || format!("{}{}", self.visit.head.uri.path(), self.visit.query.with("done", ""));
+        self.confirmation.cancel_url.clone().unwrap_or_else(current)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn relative_day_counts_calendar_days() {
+        let day = Timestamp::from_millis(10 * MILLIS_PER_DAY);
+        let after = |millis| relative_day(day, Timestamp::from_millis(day.as_millis() + millis));
+        assert_eq!(after(MILLIS_PER_DAY - 1), "today");
+        assert_eq!(after(MILLIS_PER_DAY), "yesterday");
+        assert_eq!(after(9 * MILLIS_PER_DAY), "9 days ago");
+        assert_eq!(relative_day(day, Timestamp::from_millis(0)), "today");
+    }
+}
