@@ -7,14 +7,17 @@ mod access;
 mod node_load;
 mod password_session;
 mod passwords;
+mod permissions;
 mod search;
 mod secret_history;
 mod sign_in;
+mod step_up;
 
 pub(crate) use access::{ExplainOwnAccess, ListAllowedPrincipals};
 pub use node_load::LoadSample;
 pub(crate) use node_load::{DescribeNodeLoad, Load};
 pub(crate) use passwords::{DeleteLoginProfile, GetLoginProfile, Hashing};
+pub use permissions::{Permission, Permissions};
 pub(crate) use search::{SearchSecrets, Searches};
 pub(crate) use secret_history::{DescribeSecretHistory, PreviewSchedule};
 pub(crate) use sign_in::CreateConsoleLink;

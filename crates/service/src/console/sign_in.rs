@@ -353,7 +353,7 @@ impl<R: Replicated> Pipeline<R> {
     }
 
     /// Consumes a code from one of the user's MFA devices, and returns that device.
-    async fn use_code(&self, ctx: &RequestContext<'_>, typed: &Plaintext) -> Result<Parent, ApiError> {
+    pub(super) async fn use_code(&self, ctx: &RequestContext<'_>, typed: &Plaintext) -> Result<Parent, ApiError> {
         let digits = str::from_utf8(typed.expose_secret()).ok().filter(|digits| digits.len() == 6);
         let code = digits
             .and_then(|digits| digits.parse().ok())

@@ -17,6 +17,7 @@
 //!   secrets or their policies have changed.
 
 pub(crate) mod access_analysis;
+pub(crate) mod capability;
 mod condition_keys;
 mod cross_account;
 pub(crate) mod explain;

@@ -1,0 +1,126 @@
+//! A console user's own permissions, which pages consult to omit links and buttons that would be denied.
+//!
+//! Queries use this node's state, so they need no quorum. They are not audited, because they only predict decisions
+//! about the caller, and every operation is still authorized when it is called.
+
+use std::fmt;
+use std::sync::{Arc, OnceLock};
+
+use consensus::Published;
+use state::Owner;
+use types::{ApiError, ErrorCode, Namespace, Principal, Steps, limits};
+
+use crate::pipeline::authenticate::Authenticated;
+use crate::pipeline::authenticate::session::{Claims, Purpose, Session};
+use crate::pipeline::authorize::Action;
+use crate::pipeline::authorize::capability::{Resource, is_capable};
+use crate::pipeline::budget::RequestBudget;
+use crate::pipeline::caller::Caller;
+use crate::pipeline::{RequestContext, deadline};
+use crate::service::Service;
+
+/// The step budget that all queries of one page share.
+const PAGE_STEPS: u64 = 16 * limits::DECISION_STEPS;
+
+/// The predicted outcome of a request, from worst to best.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Permission {
+    Denied,
+    /// Denied now, but allowed once the user has entered an MFA code.
+    NeedsMfa,
+    Allowed,
+}
+
+/// A snapshot of a console session's permissions, for use while one page is rendered.
+pub struct Permissions {
+    service: Service,
+    caller: Caller,
+    published: Arc<Published>,
+    principal: Principal,
+    session: Arc<Session>,
+    /// The session as it would be after an MFA code. `None` unless the principal is an IAM user.
+    with_mfa: OnceLock<Option<Arc<Session>>>,
+    work: Arc<RequestBudget>,
+}
+
+impl fmt::Debug for Permissions {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "Permissions({})", self.principal)
+    }
+}
+
+impl Service {
+    /// Returns the permissions of the caller's console session in the caller's region.
+    ///
+    /// # Errors
+    /// Authentication errors.
+    pub fn permissions(&self, caller: Caller) -> Result<Permissions, ApiError> {
+        let (published, now) = (self.pipeline.replicated.local_state(), self.pipeline.clock.now());
+        let Authenticated { principal, session } =
+            self.pipeline.authenticator.authenticate(&caller.credential, &published.state, now)?;
+        let session = session.filter(|session| session.console.is_some()).ok_or(ErrorCode::UnrecognizedClient)?;
+        let work = Arc::new(RequestBudget::new(Steps::new(PAGE_STEPS), deadline(&caller)));
+        Ok(Permissions {
+            service: self.clone(),
+            caller,
+            published,
+            principal,
+            session,
+            with_mfa: OnceLock::new(),
+            work,
+        })
+    }
+}
+
+impl Permissions {
+    /// Predicts whether the session could perform `action` on `resource`.
+    pub fn check(&self, action: Action, resource: Resource<'_>) -> Permission {
+        let allows = |session: &Arc<Session>| is_capable(&self.context(session), action, resource);
+        if allows(&self.session) {
+            Permission::Allowed
+        } else if self.with_mfa.get_or_init(|| self.hypothetical_mfa_session()).as_ref().is_some_and(allows) {
+            Permission::NeedsMfa
+        } else {
+            Permission::Denied
+        }
+    }
+
+    /// Returns whether an MFA code was entered for this session.
+    pub fn has_mfa(&self) -> bool {
+        self.session.mfa.is_some()
+    }
+
+    /// Returns whether the principal is an IAM user with an MFA device.
+    pub fn has_mfa_device(&self) -> bool {
+        let Principal::User(user) = &self.principal else { return false };
+        self.published.state.mfa_devices_of(user.id).next().is_some()
+    }
+
+    /// Returns whether the principal is an IAM user with a console password.
+    pub fn has_password(&self) -> bool {
+        matches!(&self.principal, Principal::User(user) if self.published.state.login_profile(&user.id).is_some())
+    }
+
+    /// Returns the number of access keys of an IAM user, or 0 for any other principal.
+    pub fn access_key_count(&self) -> usize {
+        let Principal::User(user) = &self.principal else { return 0 };
+        self.published.state.access_keys_of(&Owner::User(user.id)).count()
+    }
+
+    fn context(&self, session: &Arc<Session>) -> RequestContext<'_> {
+        let namespace = Namespace { account: session.account, region: self.caller.region.clone() };
+        let mut ctx = self.service.pipeline.system_view(&self.caller, self.published.clone(), namespace);
+        (ctx.principal, ctx.session, ctx.work) = (self.principal.clone(), Some(session.clone()), self.work.clone());
+        ctx
+    }
+
+    /// Builds the session from a ticket that never leaves this function.
+    fn hypothetical_mfa_session(&self) -> Option<Arc<Session>> {
+        let Principal::User(_) = self.principal else { return None };
+        let (pipeline, state) = (&self.service.pipeline, &self.published.state);
+        let now = pipeline.clock.now();
+        let claims = Claims { mfa: Some(now), ..Claims::derived_from(&self.principal, Some(&self.session), now).ok()? };
+        let ticket = claims.ticket(pipeline.barrier(), state, Purpose::Cookie, self.session.console?).ok()?;
+        Session::of_ticket(pipeline.barrier(), state, Purpose::Cookie, &ticket).map(Arc::new)
+    }
+}

@@ -1,0 +1,110 @@
+//! MFA step-up: exchanges a user's console session for one that has presented an MFA code.
+//!
+//! The new session keeps the old one's expiry and credentials, and is also revoked together with the MFA device. The
+//! exchange is audited as a console sign-in, and the old session is revoked.
+
+use std::any::Any;
+use std::sync::Arc;
+
+use api::mfa_devices::EnableMFADeviceInput;
+use api::{OPERATIONS, RequestInput};
+use state::Parent;
+use types::{ApiError, ErrorCode, Plaintext, Principal};
+
+use super::sign_in::admit;
+use crate::operations::{Request, UseCases};
+use crate::pipeline::audit::OpenRecord;
+use crate::pipeline::authenticate::session::{Claims, Origin, Purpose, Session};
+use crate::pipeline::authorize::Action;
+use crate::pipeline::caller::Caller;
+use crate::pipeline::replicated::Replicated;
+use crate::pipeline::{Pipeline, RequestContext};
+use crate::service::Service;
+
+const NOT_A_USER: &str = "Only IAM users have MFA devices.";
+
+/// Evidence that the user holds an MFA device.
+enum Proof<'a> {
+    Code(&'a Plaintext),
+    /// The serial number of a device that the same request has just enabled with two codes.
+    Enrolment(&'a str),
+}
+
+impl Service {
+    /// Verifies an MFA code, and returns the cookie of a session that replaces the caller's.
+    ///
+    /// # Errors
+    /// MissingParameter if the code is wrong; InvalidRequest unless the caller is an IAM user; authentication errors.
+    pub async fn step_up(&self, caller: &Caller, code: &Plaintext) -> Result<Plaintext, ApiError> {
+        Box::pin(self.pipeline.step_up(caller, Proof::Code(code))).await
+    }
+
+    /// Calls EnableMFADevice. If the device now belongs to the caller, its two codes also count as a step-up, and the
+    /// cookie of the new session is returned. Otherwise the user would have to wait for a third code.
+    ///
+    /// # Errors
+    /// Those of EnableMFADevice. If only the step-up fails, the result is `Ok(None)`.
+    pub async fn enrol_mfa_device(
+        &self,
+        caller: &Caller,
+        input: EnableMFADeviceInput,
+    ) -> Result<Option<Plaintext>, ApiError> {
+        let serial = input.serial_number.clone().unwrap_or_default();
+        let mut request = Request::new(&OPERATIONS[EnableMFADeviceInput::OPERATION]);
+        *(request.input() as &mut dyn Any).downcast_mut().ok_or(ErrorCode::InternalService)? = input;
+        Box::pin(self.call(caller, request)).await?;
+        Ok(Box::pin(self.pipeline.step_up(caller, Proof::Enrolment(&serial))).await.ok())
+    }
+}
+
+impl<R: Replicated> Pipeline<R> {
+    async fn step_up(&self, caller: &Caller, proof: Proof<'_>) -> Result<Plaintext, ApiError> {
+        let mut record = self.open_record(Action::ConsoleLogin, caller);
+        let result = self.step_up_recorded(caller, proof, &mut record).await;
+        record.end(result).await
+    }
+
+    async fn step_up_recorded(
+        &self,
+        caller: &Caller,
+        proof: Proof<'_>,
+        record: &mut OpenRecord<'_>,
+    ) -> Result<Plaintext, ApiError> {
+        let _turn = self.enter(caller)?;
+        record.check_recordable()?;
+        let ctx = self.linearizable_view(caller, record).await?;
+        self.throttle.charge(&ctx.principal, caller.arrived)?;
+        let before = ctx.session.clone().ok_or(ErrorCode::UnrecognizedClient)?;
+        let terms = before.console.ok_or(ErrorCode::UnrecognizedClient)?;
+        let Principal::User(_) = ctx.principal else {
+            return Err(ApiError::new(ErrorCode::InvalidRequest, NOT_A_USER));
+        };
+        let device = match proof {
+            Proof::Code(code) => self.use_code(&ctx, code).await?,
+            Proof::Enrolment(serial) => own_device(&ctx, serial).ok_or(ErrorCode::NoSuchEntity)?,
+        };
+        let claims = Claims {
+            begun_on: before.begun_on,
+            mfa: Some(ctx.now),
+            secret: Origin::of_caller(&ctx).with(device).encode(ctx.state())?,
+            ..Claims::derived_from(&ctx.principal, Some(&before), ctx.now)?
+        };
+        let cookie = claims.ticket(self.barrier(), ctx.state(), Purpose::Cookie, terms)?;
+        let session = Session::of_ticket(self.barrier(), ctx.state(), Purpose::Cookie, &cookie);
+        let system = ctx.as_principal(Principal::System, &ctx.namespace);
+        admit(&system, session.ok_or(ErrorCode::InternalService)?, record)?;
+        // A session that was signed out in the meantime must not get a successor.
+        match self.revoke_console_session(&system, &before, before.ends).await? {
+            true => Ok(cookie),
+            false => Err(ErrorCode::UnrecognizedClient.into()),
+        }
+    }
+}
+
+/// Returns the device as a session's parent, if it is enabled for the caller.
+fn own_device(ctx: &RequestContext<'_>, serial: &str) -> Option<Parent> {
+    let Principal::User(user) = &ctx.principal else { return None };
+    let device = ctx.state().mfa_device(serial)?;
+    let enabled = device.enabled.filter(|enabled| enabled.user == user.id)?;
+    Some(Parent::MfaDevice { serial: Arc::clone(&device.serial), enabled_at: enabled.at })
+}

@@ -1,0 +1,215 @@
+//! Predicts whether the caller could perform an action, so that a user interface can omit what would be denied.
+//!
+//! A prediction grants nothing. It is optimistic: a condition on a request parameter counts as satisfied, and so does
+//! a decision that exceeds the step budget.
+
+use policy::{Effect, Layers, Resources};
+use types::{AccountId, ErrorCode, Principal};
+
+use super::explain::required_key_uses;
+use super::{
+    Action, KeyObject, Object, RoleObject, SecretObject, Target, condition_keys, decide, layers, may_use_key, named,
+    resource_layer, sessions, subject,
+};
+use crate::pipeline::RequestContext;
+use crate::pipeline::resource_id::{KeyTarget, SecretTarget, secret_target};
+
+/// Maximum number of resource patterns that are tried for [`Resource::Any`].
+const MAX_PATTERNS: usize = 64;
+/// Cost of analyzing the open conditions of one decision.
+const ANALYSIS_STEPS: u64 = 1 << 12;
+/// Prefixes of the condition keys that depend on a request's parameters, in lowercase.
+const REQUEST_KEYS: [&str; 8] =
+    ["aws:requesttag/", "aws:tagkeys", "secretsmanager:", "kms:", "iam:", "sts:", "sns:", "conclave:"];
+
+/// The resource of a permission query.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Resource<'a> {
+    /// At least one resource that the caller's identity policies name.
+    Any,
+    /// A secret's name or ARN.
+    Secret(&'a str),
+    /// A KMS key's ID, alias or ARN.
+    Key(&'a str),
+    /// The ARN of any other resource.
+    Arn(&'a str),
+}
+
+/// Returns whether some request for `action` on `resource` would be authorized.
+pub(crate) fn is_capable(ctx: &RequestContext<'_>, action: Action, resource: Resource<'_>) -> bool {
+    let probe = match resource {
+        Resource::Any => return is_capable_anywhere(ctx, action),
+        Resource::Secret(id) => secret_target(Some(id.to_owned()), &ctx.namespace).map(Probe::Secret),
+        Resource::Key(id) => KeyTarget::parse(id.to_owned(), &ctx.namespace).map(Probe::Key),
+        Resource::Arn(arn) if action == Action::AssumeRole => Ok(Probe::Role(arn)),
+        Resource::Arn(arn) => Ok(Probe::Named(arn)),
+    };
+    let Ok(probe) = probe else { return false };
+    let owners = ctx.cross_account(action, &probe);
+    let ctx = owners.as_ref().unwrap_or(ctx);
+    let object = probe.object(ctx);
+    is_possible(ctx, action, &object, is_request_key)
+        && required_key_uses(ctx, action, &object)
+            .into_iter()
+            .all(|used| may_use_key(ctx, used.action, used.key, || used.context).is_ok())
+}
+
+enum Probe<'a> {
+    Secret(SecretTarget),
+    Key(KeyTarget),
+    Role(&'a str),
+    Named(&'a str),
+}
+
+impl Target for Probe<'_> {
+    fn resource(&self) -> Option<&str> {
+        None
+    }
+
+    fn object<'v>(&'v self, ctx: &'v RequestContext<'_>) -> Object<'v> {
+        match self {
+            Self::Secret(target) => Object::Secret(SecretObject::of(target, ctx)),
+            Self::Key(target) => Object::Key(KeyObject::of(target, ctx)),
+            Self::Role(arn) => Object::Role(RoleObject::of(arn, ctx)),
+            Self::Named(arn) => {
+                let state = ctx.state();
+                let tags = state.id_of_arn(arn).and_then(|id| {
+                    let of_user = state.user(&id).map(|user| (user.account, user.tags.as_slice()));
+                    of_user.or_else(|| state.role(&id).map(|role| (role.account, role.tags.as_slice())))
+                });
+                let tags = tags.filter(|(account, _)| *account == ctx.namespace.account).map(|(_, tags)| tags);
+                Object::Named { arn: (*arn).into(), tags: tags.unwrap_or_default() }
+            }
+        }
+    }
+
+    fn owner(&self) -> Option<AccountId> {
+        match self {
+            Self::Secret(target) => target.owner(),
+            Self::Key(target) => Some(target.account),
+            Self::Role(_) | Self::Named(_) => None,
+        }
+    }
+}
+
+fn is_capable_anywhere(ctx: &RequestContext<'_>, action: Action) -> bool {
+    if !has_resource(action) {
+        return is_possible(ctx, action, &Object::Any, is_request_key);
+    }
+    // The resource is hypothetical, so it could have any tags.
+    let is_open = |key: &str| is_request_key(key) || key.to_ascii_lowercase().contains(":resourcetag/");
+    is_possible(ctx, action, &Object::Any, is_open)
+        || example_arns(ctx, action)
+            .into_iter()
+            .any(|arn| is_possible(ctx, action, &Object::Named { arn: arn.into(), tags: &[] }, is_open))
+}
+
+/// Returns whether a statement on a specific ARN can allow the action.
+fn has_resource(action: Action) -> bool {
+    let is_account_wide = action.name().starts_with("conclave:") && action != Action::TestRotator
+        || matches!(
+            action,
+            Action::LookupEvents
+                | Action::DescribeAlarms
+                | Action::DescribeAlarmHistory
+                | Action::GetMetricData
+                | Action::GetMetricStatistics
+                | Action::ListMetrics
+                | Action::ListTopics
+                | Action::ListSubscriptions
+                | Action::ListVirtualMFADevices
+                | Action::ListOpenIDConnectProviders
+                | Action::GetAccountSummary
+        );
+    !is_account_wide && policy::has_resource(action.name())
+}
+
+/// Returns one ARN for each resource pattern of the action's service in the caller's Allow statements.
+fn example_arns(ctx: &RequestContext<'_>, action: Action) -> Vec<String> {
+    let own = ctx.state().principal_policies(&ctx.principal).unwrap_or_default();
+    let of_session = ctx.session.as_ref().and_then(|session| session.policies(ctx.state())).unwrap_or_default();
+    let service = action.name().split(':').next().unwrap_or_default();
+    let user = match &ctx.principal {
+        Principal::User(user) => user.name.as_str(),
+        _ => "",
+    };
+    let (region, account) = (ctx.namespace.region.as_str(), ctx.namespace.account.to_string());
+    let policies = own.identity.iter().chain(&own.boundary).chain(&of_session);
+    let statements = policies.flat_map(|loaded| loaded.policy.statements()).inspect(|_| ctx.work.steps.take(1));
+    let patterns = statements.filter(|statement| statement.effect == Effect::Allow).flat_map(|statement| {
+        match &statement.resources {
+            Some(Resources::Are(patterns)) => patterns.as_slice(),
+            Some(Resources::AreNot(_)) | None => &[],
+        }
+    });
+    let arns = patterns.filter_map(|pattern| example_arn(&pattern.text, [service, region, &account], user));
+    arns.take(MAX_PATTERNS).collect()
+}
+
+/// Returns an ARN in the given service, region and account that may match `pattern`, or `None` if the pattern is for
+/// another service.
+fn example_arn(pattern: &str, [service, region, account]: [&str; 3], user: &str) -> Option<String> {
+    let parts: Vec<&str> = pattern.splitn(6, ':').collect();
+    let [_, _, named_service, _, _, resource] = parts[..] else { return None };
+    let region = if service == "iam" { "" } else { region };
+    let resource = resource.replace("${aws:username}", user).replace(['*', '?'], "x");
+    (named_service == service || named_service == "*")
+        .then(|| format!("arn:aws:{service}:{region}:{account}:{resource}"))
+}
+
+fn is_request_key(key: &str) -> bool {
+    let key = key.to_ascii_lowercase();
+    REQUEST_KEYS.iter().any(|prefix| key.starts_with(prefix)) && !key.contains(":resourcetag/")
+}
+
+/// Returns whether the action is allowed for some values of the absent condition keys that `is_open` accepts.
+fn is_possible(ctx: &RequestContext<'_>, action: Action, object: &Object<'_>, is_open: fn(&str) -> bool) -> bool {
+    let Err(denied) = decide(ctx, action, object, None, &|_| ()) else { return true };
+    if denied.decision.layer == policy::Layer::Guardrail || sessions::check_session_restrictions(ctx, action).is_err() {
+        return false;
+    }
+    if denied.error.code != ErrorCode::AccessDenied || ctx.work.steps.is_exhausted() {
+        return true;
+    }
+    let arn = ctx.principal.arn();
+    let Some(subject) = subject(&ctx.principal, &arn) else { return false };
+    let policies = ctx.state().principal_policies(&ctx.principal).unwrap_or_default();
+    let of_session = ctx.session.as_ref().and_then(|session| session.policies(ctx.state()));
+    let resource = resource_layer(ctx, object);
+    let (identity, session) = (named(&policies.identity), of_session.as_deref().map(named));
+    let layers = Layers { session: session.as_deref(), ..layers(&identity, &policies, resource.as_ref()) };
+    if !layers.uses_context() {
+        return false;
+    }
+    ctx.work.steps.take(ANALYSIS_STEPS);
+    let context = condition_keys::of(ctx, object);
+    policy::access(&subject, (action.name(), object.arn()), (&context, is_open), &layers).is_some()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn example_arns_match_their_pattern_in_the_callers_namespace() {
+        let example = |pattern, service| example_arn(pattern, [service, "eu-west-1", "123456789012"], "ann");
+        assert_eq!(
+            example("arn:aws:secretsmanager:*:*:secret:prod/*-??", "secretsmanager").unwrap(),
+            "arn:aws:secretsmanager:eu-west-1:123456789012:secret:prod/x-xx"
+        );
+        assert_eq!(
+            example("arn:aws:iam::*:user/${aws:username}", "iam").unwrap(),
+            "arn:aws:iam::123456789012:user/ann"
+        );
+        assert_eq!(example("arn:aws:kms:*:*:key/*", "iam"), None);
+        assert_eq!(example("*", "iam"), None);
+    }
+
+    #[test]
+    fn keys_that_describe_the_caller_or_the_resource_are_not_open() {
+        assert!(is_request_key("aws:RequestTag/team") && is_request_key("secretsmanager:VersionStage"));
+        for key in ["aws:MultiFactorAuthAge", "aws:PrincipalTag/team", "secretsmanager:ResourceTag/team"] {
+            assert!(!is_request_key(key), "{key}");
+        }
+    }
+}
