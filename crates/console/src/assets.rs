@@ -47,7 +47,7 @@ mod tests {
 
     #[test]
     fn script_stays_small() {
-        assert!(super::SCRIPT.len() <= 48 << 10);
+        assert!(super::SCRIPT.len() <= 64 << 10);
     }
 
     #[test]

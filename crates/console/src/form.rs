@@ -19,6 +19,16 @@ impl Fields {
         (fields.len() <= MAX_FIELDS).then_some(Self(fields))
     }
 
+    /// Returns every field's name and value.
+    pub(crate) fn pairs(&self) -> impl Iterator<Item = (&str, &str)> {
+        self.0.iter().map(|(name, value)| (name.as_str(), value.as_str()))
+    }
+
+    /// Returns whether a form holds anything besides the action of its button.
+    pub(crate) fn has_input(&self) -> bool {
+        self.pairs().any(|(name, value)| name != "do" && !value.is_empty())
+    }
+
     /// Returns all values of a repeated field.
     pub(crate) fn all<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a str> {
         self.0.iter().filter(move |(known, _)| known == name).map(|(_, value)| value.as_str())
@@ -51,8 +61,7 @@ impl Fields {
     /// Returns the query string with `name` set to `value`, or removed if `value` is empty. Also drops the pagination
     /// token and the flash message.
     pub(crate) fn with(&self, name: &str, value: &str) -> String {
-        let kept = self.0.iter().map(|(name, value)| (name.as_str(), value.as_str()));
-        let kept = kept.filter(|(known, _)| ![name, "after", "done"].contains(known)).chain([(name, value)]);
+        let kept = self.pairs().filter(|(known, _)| ![name, "after", "done"].contains(known)).chain([(name, value)]);
         format!("?{}", query(kept.filter(|(_, value)| !value.is_empty())))
     }
 }

@@ -3,89 +3,35 @@
 use askama::Template;
 use axum::response::{Html, IntoResponse, Response};
 use http::StatusCode;
-use service::UseCases;
-use types::{ApiError, ErrorCode, Principal, Region};
+use service::Visitor;
+use types::{ApiError, ErrorCode, Principal};
 
+use crate::navigation::mfa_url;
 use crate::request::Visit;
 use crate::response_tree::format_timestamp;
 
-/// Flash messages shown after an action. A URL can select one of these but cannot supply its own text.
-const FLASH_MESSAGES: [(&str, &str); 9] = [
-    ("stored", "Secret stored."),
-    ("saved", "Changes saved."),
-    ("made", "Created."),
-    ("version", "New version saved. It is now current."),
-    ("rolled-back", "Rolled back."),
-    ("deleted", "Deleted."),
-    ("scheduled", "Deletion scheduled. You can cancel it during the waiting period."),
-    ("restored", "Deletion cancelled."),
-    ("started", "Started. Refresh the page to see the progress."),
-];
 /// Number of account colours in the stylesheet.
 const COLOURS: u64 = 6;
 
-/// An item in the navigation bar.
-pub(crate) struct NavItem {
-    pub(crate) label: &'static str,
-    pub(crate) url: String,
-    pub(crate) is_current: bool,
-}
-
 impl Visit<'_> {
-    pub(crate) fn places(&self) -> Vec<NavItem> {
-        let section = self.section();
-        let mut places = vec![
-            ("Secrets", "secrets", &["secret", "store"][..]),
-            ("Keys", "keys", &["key"]),
-            ("Rotators", "rotators", &[]),
-            ("Access management", "people", &["person", "grant"]),
-            ("Audit", "audit", &[]),
-            ("Usage", "usage", &[]),
-        ];
-        // Only the first account administers the cluster.
-        if self.visitor.account_name.is_none() {
-            places.extend([("Cluster", "cluster", &[][..]), ("Health", "health", &[]), ("Accounts", "accounts", &[])]);
-        }
-        let place = |(label, own, below): (_, &str, &[&str])| NavItem {
-            label,
-            url: self.url_in(&self.region, own),
-            is_current: section == own || below.contains(&section),
-        };
-        places.into_iter().map(place).collect()
-    }
-
-    fn section(&self) -> &str {
-        self.head.uri.path().rsplit('/').next().unwrap_or_default()
-    }
-
-    /// Returns the URL of a section. Global sections carry the region in the query, so that it stays selected when the
-    /// user navigates to another page.
-    pub(crate) fn url_in(&self, region: &Region, section: &str) -> String {
-        match section {
-            "secrets" | "keys" | "rotators" | "store" | "grant" => format!("/{region}/{section}"),
-            _ if self.regions().first() == Some(region) => format!("/{section}"),
-            _ => format!("/{section}?region={region}"),
-        }
-    }
-
-    pub(crate) fn regions(&self) -> Vec<Region> {
-        self.service.regions().to_vec()
-    }
-
-    /// Returns the URL of this page's parent list in another region.
-    pub(crate) fn list_in(&self, region: &Region) -> String {
-        self.url_in(
-            region,
-            ["keys", "rotators"].into_iter().find(|list| list.starts_with(self.section())).unwrap_or("secrets"),
-        )
-    }
-
+    /// Returns the name that the header shows for the user.
     pub(crate) fn who(&self) -> String {
-        match &self.visitor.principal {
-            Principal::User(user) => user.name.to_string(),
-            Principal::Session(session) => format!("{} as {}", session.session, session.role_name),
-            Principal::Root(_) | Principal::System => "root".to_owned(),
-        }
+        display_name(&self.visitor)
+    }
+
+    /// Returns the name of the identity that "Switch back" returns to.
+    pub(crate) fn original_name(&self) -> Option<String> {
+        self.original.as_ref().map(display_name)
+    }
+
+    /// Returns the URL of the MFA prompt, which returns to this page.
+    pub(crate) fn mfa_url(&self) -> String {
+        mfa_url(&self.url())
+    }
+
+    /// Returns whether to offer the MFA prompt. Call it after rendering the page's content.
+    pub(crate) fn offers_mfa(&self) -> bool {
+        self.needs_mfa() && self.page() != "mfa" && self.can_use_mfa()
     }
 
     pub(crate) fn session_end(&self) -> String {
@@ -94,13 +40,6 @@ impl Visit<'_> {
 
     pub(crate) const fn colour(&self) -> u64 {
         self.visitor.account.number() % COLOURS
-    }
-
-    pub(crate) fn done(&self) -> Option<&'static str> {
-        FLASH_MESSAGES
-            .iter()
-            .find(|(word, _)| *word == self.query.get("done") && !self.is_post())
-            .map(|(_, text)| *text)
     }
 
     /// Returns the `--region` suffix for sample commands. Empty in the default region.
@@ -116,6 +55,14 @@ impl Visit<'_> {
     /// Renders a message page with a link to continue.
     pub(crate) fn notice(&self, status: StatusCode, title: &str, text: &str, next: (&str, &str)) -> Response {
         render_page(status, &Notice { visit: self, title, text, next })
+    }
+}
+
+fn display_name(visitor: &Visitor) -> String {
+    match &visitor.principal {
+        Principal::User(user) => user.name.to_string(),
+        Principal::Session(session) => format!("{} as {}", session.session, session.role_name),
+        Principal::Root(_) | Principal::System => "root".to_owned(),
     }
 }
 

@@ -16,14 +16,21 @@
 
 mod assets;
 mod chart;
+mod cookies;
+mod fetch;
+mod flash;
 mod form;
 mod key_value_editor;
 mod layout;
+mod multipart;
+mod navigation;
 mod pages;
+mod permissions;
 mod policy_editor;
 mod request;
 mod response_tree;
 mod security;
+mod time;
 
 use std::sync::{Arc, OnceLock};
 
@@ -71,10 +78,14 @@ impl Console {
         Router::new().fallback(move |request: Request| {
             let console = console.clone();
             async move {
+                let is_scripted = fetch::is_scripted(request.headers());
                 let mut response = match security::check_request(&console.settings, &request) {
                     Some(rejection) => rejection,
                     None => Box::pin(pages::handle(&console, request)).await,
                 };
+                if is_scripted {
+                    fetch::expose_redirect(&mut response);
+                }
                 security::add_security_headers(&console.settings, response.headers_mut());
                 response
             }

@@ -2,27 +2,26 @@
 
 use std::any::Any;
 use std::net::IpAddr;
+use std::sync::atomic::AtomicBool;
 use std::time::{Duration, Instant};
 
 use api::{OPERATIONS, RequestInput};
 use axum::body::Body;
 use axum::response::{IntoResponse, Redirect, Response};
-use http::header::{COOKIE, SET_COOKIE, USER_AGENT};
+use http::Method;
+use http::header::USER_AGENT;
 use http::request::Parts;
-use http::{HeaderValue, Method};
 use http_body_util::BodyExt;
 use net::ConnectionInfo;
-use service::{Caller, Credential, Request, Service, UseCases, Visitor};
+use service::{Caller, Credential, Permissions, Request, Service, UseCases, Visitor};
 use types::{ApiError, ErrorCode, KeyId, Plaintext, Region};
 use zeroize::Zeroizing;
 
-use crate::Settings;
 use crate::form::{Fields, query};
+use crate::permissions::Attempt;
 use crate::response_tree::Doc;
+use crate::{Settings, cookies, multipart};
 
-/// The `__Host-` prefix makes browsers accept the cookie only from this exact host, and only over TLS or from
-/// localhost.
-const COOKIE_NAME: &str = "__Host-conclave";
 /// Timeout for reading a form body.
 const FORM_TIMEOUT: Duration = Duration::from_secs(30);
 const MAX_USER_AGENT_CHARS: usize = 256;
@@ -33,6 +32,11 @@ pub(crate) struct Visit<'a> {
     pub(crate) head: &'a Parts,
     pub(crate) region: Region,
     pub(crate) visitor: Visitor,
+    /// The user's own session, if the user has switched to a role.
+    pub(crate) original: Option<Visitor>,
+    pub(crate) permissions: Permissions,
+    /// Set when something is withheld or denied that an MFA code would allow.
+    pub(crate) lacks_mfa: AtomicBool,
     pub(crate) query: Fields,
     /// Empty for a GET.
     pub(crate) form: Fields,
@@ -92,11 +96,25 @@ impl Visit<'_> {
     pub(crate) async fn ask<I: RequestInput>(&self, input: I) -> Result<Doc, ApiError> {
         let mut request = Request::new(&OPERATIONS[I::OPERATION]);
         *(request.input() as &mut dyn Any).downcast_mut().ok_or(ErrorCode::InternalService)? = input;
-        Box::pin(self.call(request)).await
+        let attempt = Attempt::of(&OPERATIONS[I::OPERATION], &mut request);
+        Box::pin(self.call(request, attempt)).await
     }
 
-    async fn call(&self, request: Request) -> Result<Doc, ApiError> {
-        Ok(Doc::from_output(self.service.call(&caller(self.head, self.region.clone()), request).await?.output.as_ref()))
+    async fn call(&self, request: Request, attempt: Attempt) -> Result<Doc, ApiError> {
+        let response = self.service.call(&self.caller(), request).await;
+        if response.as_ref().is_err_and(|error| error.code == ErrorCode::AccessDenied) {
+            attempt.denied(self);
+        }
+        Ok(Doc::from_output(response?.output.as_ref()))
+    }
+
+    pub(crate) fn caller(&self) -> Caller {
+        caller(self.head, self.region.clone())
+    }
+
+    /// Returns the path and query of this page, without its flash message and pagination token.
+    pub(crate) fn url(&self) -> String {
+        format!("{}{}", self.head.uri.path(), self.query.with("done", "").trim_end_matches('?'))
     }
 
     pub(crate) fn is_post(&self) -> bool {
@@ -185,23 +203,12 @@ fn peer(head: &Parts) -> Option<IpAddr> {
 }
 
 pub(crate) fn cookie(head: &Parts) -> Option<Plaintext> {
-    let pairs =
-        head.headers.get_all(COOKIE).into_iter().filter_map(|value| value.to_str().ok()).flat_map(|all| all.split(';'));
-    let own = pairs
-        .filter_map(|pair| pair.trim().strip_prefix(COOKIE_NAME)?.strip_prefix('='))
-        .find(|value| !value.is_empty());
-    own.map(|value| Plaintext::copy_from(value.as_bytes()))
+    cookies::SESSION.read(head)
 }
 
-/// Sets or clears the session cookie, unless the response already has a `Set-Cookie` header.
-pub(crate) fn with_cookie(mut response: Response, cookie: Option<&Plaintext>) -> Response {
-    let (value, end) = cookie.map_or((&[][..], "; Max-Age=0"), |cookie| (cookie.expose_secret(), ""));
-    let parts = [COOKIE_NAME.as_bytes(), b"=", value, b"; Path=/; Secure; HttpOnly; SameSite=Strict", end.as_bytes()];
-    if let Ok(mut value) = HeaderValue::from_bytes(&parts.concat()) {
-        value.set_sensitive(true);
-        response.headers_mut().entry(SET_COOKIE).or_insert(value);
-    }
-    response
+/// Sets or clears the session cookie, unless the response already does.
+pub(crate) fn with_cookie(response: Response, cookie: Option<&Plaintext>) -> Response {
+    cookies::SESSION.write(response, cookie)
 }
 
 /// Reads a form of at most `most` bytes, charging the node's request memory budget as the data arrives.
@@ -227,5 +234,6 @@ pub(crate) async fn read_form(
         }
         Ok(Zeroizing::new(parts.concat()))
     };
-    Fields::parse(&tokio::time::timeout(FORM_TIMEOUT, read).await.map_err(|_| too_large())??).ok_or_else(too_large)
+    let bytes = tokio::time::timeout(FORM_TIMEOUT, read).await.map_err(|_| too_large())??;
+    Fields::parse(&multipart::to_url_encoded(&head.headers, bytes)?).ok_or_else(too_large)
 }

@@ -135,6 +135,11 @@ impl Doc {
         self.timestamp().map(|moment| format_timestamp(moment, "%Y-%m-%d %H:%M:%S")).unwrap_or_default()
     }
 
+    /// Formats a timestamp for the `datetime` attribute.
+    pub(crate) fn rfc3339(&self) -> String {
+        self.timestamp().map(|moment| format_timestamp(moment, "%Y-%m-%dT%H:%M:%SZ")).unwrap_or_default()
+    }
+
     /// Formats a timestamp as a time of day.
     pub(crate) fn clock(&self) -> String {
         self.timestamp().map(|moment| format_timestamp(moment, "%H:%M:%S")).unwrap_or_default()

@@ -3,6 +3,7 @@
 //! Each page has one handler that renders it and one that processes its forms. A successful form submission redirects,
 //! so that reloading does not repeat it. A failed one renders the page again with the error.
 
+mod failure;
 mod home;
 mod iam;
 mod operations;
@@ -10,6 +11,8 @@ mod secret;
 mod secrets;
 mod setup;
 mod sign_in;
+
+use std::sync::atomic::AtomicBool;
 
 use axum::body::Body;
 use axum::extract::Request;
@@ -19,15 +22,18 @@ use http::{Method, StatusCode};
 use service::{Service, UseCases};
 use types::{ApiError, ErrorCode};
 
-use crate::form::{Fields, query};
-use crate::layout::{PlainPage, render_page, status_of};
-use crate::request::{Visit, caller, cookie, is_signed_out, read_form, unknown_action, with_cookie};
+use crate::cookies::{ORIGINAL_SESSION, SESSION};
+use crate::form::Fields;
+use crate::layout::{PlainPage, render_page};
+use crate::request::{Visit, caller, is_signed_out, read_form, unknown_action};
 use crate::{Console, Settings, assets};
+
+pub(crate) use secrets::confirm::relative_day;
 
 /// Maximum form size. Large enough for a secret value and a policy, even if percent-encoding triples every byte.
 const MAX_FORM_BYTES: usize = 512 << 10;
 const SEALED: &str = "The node is sealed or still starting. Run `conclave operator seal-status` to see why, and `conclave operator \
-     unseal` to unseal it.";
+     unseal` to unseal it. Then reload this page. If you were submitting a form, reloading sends it again.";
 
 pub(crate) async fn handle(console: &Console, request: Request) -> Response {
     let (head, body) = request.into_parts();
@@ -40,87 +46,83 @@ pub(crate) async fn handle(console: &Console, request: Request) -> Response {
             &PlainPage { title: "Sealed", text: SEALED, reloads: false },
         );
     };
-    let result = match head.uri.path() {
+    match head.uri.path() {
         path if path == "/sign-in" || path.starts_with("/sign-in/") => {
-            sign_in::handle(&console.settings, service, &head, body).await
+            match sign_in::handle(&console.settings, service, &head, body).await {
+                // Whoever signs in must not be able to switch back to the session of the browser's previous user.
+                Ok(response) if SESSION.is_written(&response) => ORIGINAL_SESSION.write(response, None),
+                Ok(response) => response,
+                Err(error) => failure::without_session(&head, &Fields::default(), &error),
+            }
         }
         _ => handle_signed_in(&console.settings, service, &head, body).await,
-    };
-    result.unwrap_or_else(|error| match is_signed_out(&error) {
-        true => redirect_to_sign_in(&head),
-        false => render_page(
-            status_of(&error),
-            &PlainPage { title: "The console cannot handle the request", text: &error.message, reloads: false },
-        ),
-    })
-}
-
-fn redirect_to_sign_in(head: &Parts) -> Response {
-    let is_get = head.method != Method::POST;
-    // Browsers omit the `SameSite=Strict` cookie on a cross-site navigation, but send it when this page reloads itself.
-    if is_get && cookie(head).is_none() && head.headers.get("sec-fetch-site").is_some_and(|site| site == "cross-site") {
-        return render_page(
-            StatusCode::OK,
-            &PlainPage { title: "One moment", text: "Checking your session.", reloads: true },
-        );
     }
-    let next = head
-        .uri
-        .path_and_query()
-        .map(http::uri::PathAndQuery::as_str)
-        .filter(|next| !["/", "/sign-out"].contains(next));
-    let url = next.map_or_else(|| "/sign-in".to_owned(), |next| format!("/sign-in?{}", query([("next", next)])));
-    Redirect::to(&url).into_response()
 }
 
-async fn handle_signed_in(
-    settings: &Settings,
-    service: &Service,
-    head: &Parts,
-    body: Body,
-) -> Result<Response, ApiError> {
-    let query = Fields::parse(head.uri.query().unwrap_or_default().as_bytes()).ok_or(ErrorCode::RequestTooLarge)?;
-    let path = head.uri.path().trim_start_matches('/');
-    let (named, page) = path.split_once('/').map_or((None, path), |(region, page)| (Some(region), page));
-    let regions = service.regions();
-    let served = |name: &str| regions.iter().find(|region| region.as_str() == name);
-    let region = served(named.unwrap_or(query.get("region"))).or(regions.first()).ok_or(ErrorCode::InternalService)?;
-    let visitor = service.visitor(&caller(head, region.clone()), settings.times).await?;
-    let form = if head.method == Method::POST {
-        read_form(service, head, body, MAX_FORM_BYTES).await?
-    } else {
-        Fields::default()
+async fn handle_signed_in(settings: &Settings, service: &Service, head: &Parts, body: Body) -> Response {
+    let mut visit = match identify(settings, service, head).await {
+        Ok(visit) => visit,
+        Err(error) => return failure::without_session(head, &failure::salvage(service, head, body).await, &error),
     };
-    let mut visit = Visit { settings, service, head, region: region.clone(), visitor, query, form, failure: None };
-
-    let page =
-        if named.is_none_or(|named| served(named).is_some()) { (named.is_some(), page) } else { (false, "unknown") };
-    let result = match visit.is_post() {
-        true => submit(&visit, page).await,
-        false => show(&visit, page).await,
-    };
-    let result = match result {
-        Err(error) if visit.is_post() && !is_signed_out(&error) => {
-            visit.failure = Some(error);
-            show(&visit, page).await
+    if head.method == Method::POST {
+        match read_form(service, head, body, MAX_FORM_BYTES).await {
+            Ok(form) => visit.form = form,
+            Err(error) => return failure::error_page(&visit, &error),
         }
-        result => result,
+    }
+    let response = match dispatch(&mut visit).await {
+        Ok(response) => response,
+        Err(error) if is_signed_out(&error) => return failure::without_session(head, &visit.form, &error),
+        Err(error) => failure::error_page(&visit, &error),
     };
-    let response =
-        result.or_else(|error| if is_signed_out(&error) { Err(error) } else { Ok(error_page(&visit, &error)) })?;
-    Ok(match &visit.visitor.renewed {
-        Some(renewed) => with_cookie(response, Some(renewed)),
-        None => response,
-    })
+    home::role_switch::renew_cookies(&visit, response)
 }
 
-fn error_page(visit: &Visit<'_>, error: &ApiError) -> Response {
-    let title = match status_of(error) {
-        StatusCode::FORBIDDEN => "Access denied",
-        StatusCode::NOT_FOUND => "Not found",
-        _ => "Cannot display this page",
+/// Splits a path into the region that it names, if any, and the page.
+fn split_path(head: &Parts) -> (Option<&str>, &str) {
+    let path = head.uri.path().trim_start_matches('/');
+    path.split_once('/').map_or((None, path), |(region, page)| (Some(region), page))
+}
+
+/// Authenticates the session, and returns the request's context without its form.
+async fn identify<'a>(settings: &'a Settings, service: &'a Service, head: &'a Parts) -> Result<Visit<'a>, ApiError> {
+    let query = Fields::parse(head.uri.query().unwrap_or_default().as_bytes()).ok_or(ErrorCode::RequestTooLarge)?;
+    let regions = service.regions();
+    let named = split_path(head).0.unwrap_or(query.get("region"));
+    let region = regions.iter().find(|region| region.as_str() == named).or(regions.first());
+    let region = region.ok_or(ErrorCode::InternalService)?.clone();
+    let visitor = service.visitor(&caller(head, region.clone()), settings.times).await?;
+    let mut visit = Visit {
+        settings,
+        service,
+        head,
+        permissions: service.permissions(caller(head, region.clone()))?,
+        region,
+        visitor,
+        original: None,
+        lacks_mfa: AtomicBool::new(false),
+        query,
+        form: Fields::default(),
+        failure: None,
     };
-    visit.notice(status_of(error), title, &error.message, ("Back to secrets", "/"))
+    visit.original = home::role_switch::original_session(&visit).await;
+    Ok(visit)
+}
+
+/// Runs the page's handler. If a form fails, renders its page again with the error.
+async fn dispatch(visit: &mut Visit<'_>) -> Result<Response, ApiError> {
+    let route = match split_path(visit.head) {
+        (None, page) => (false, page),
+        (Some(region), page) if region == visit.region.as_str() => (true, page),
+        (Some(_), _) => (false, "unknown"),
+    };
+    if visit.is_post() {
+        match submit(visit, route).await {
+            Err(error) if !is_signed_out(&error) => visit.failure = Some(error),
+            result => return result,
+        }
+    }
+    show(visit, route).await
 }
 
 /// A route: whether the path starts with a region, and the page name.
@@ -143,7 +145,7 @@ macro_rules! first_section {
 
 async fn show(visit: &Visit<'_>, route: Route<'_>) -> Result<Response, ApiError> {
     if matches!(route, (_, "") | (false, "sign-out")) {
-        return Ok(Redirect::to(&visit.url_in(&visit.region, "secrets")).into_response());
+        return Ok(Redirect::to(&visit.start_url()).into_response());
     }
     first_section!(show, visit, route)
         .unwrap_or_else(|| Err(ApiError::new(ErrorCode::NotFound, "This page does not exist.")))

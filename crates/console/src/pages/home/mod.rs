@@ -1,6 +1,9 @@
 //! Pages that every signed-in user can open.
 
-mod session;
+mod credentials;
+pub(super) mod mfa;
+pub(super) mod role_switch;
+mod start;
 
 use axum::response::Response;
 use types::ApiError;
@@ -11,7 +14,9 @@ use crate::request::Visit;
 /// Renders the page at `route`, if it belongs to this section.
 pub(super) async fn show(visit: &Visit<'_>, route: Route<'_>) -> Option<Result<Response, ApiError>> {
     Some(match route {
-        (false, "me") => Box::pin(session::show(visit)).await,
+        (false, "home") => start::show(visit),
+        (false, "me") => Box::pin(credentials::show(visit)).await,
+        (false, "mfa") => mfa::show(visit),
         _ => return None,
     })
 }
@@ -19,8 +24,9 @@ pub(super) async fn show(visit: &Visit<'_>, route: Route<'_>) -> Option<Result<R
 /// Processes a form sent to `route`, if it belongs to this section.
 pub(super) async fn submit(visit: &Visit<'_>, route: Route<'_>) -> Option<Result<Response, ApiError>> {
     Some(match route {
-        (false, "me") => Box::pin(session::submit(visit)).await,
-        (false, "sign-out") => Box::pin(session::sign_out(visit)).await,
+        (false, "me") => Box::pin(credentials::submit(visit)).await,
+        (false, "mfa") => Box::pin(mfa::submit(visit)).await,
+        (false, "sign-out") => Ok(Box::pin(role_switch::sign_out(visit)).await),
         _ => return None,
     })
 }

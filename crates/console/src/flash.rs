@@ -1,0 +1,34 @@
+//! Flash messages, which are shown after an action. A URL can select one but cannot supply its own text.
+
+use crate::request::Visit;
+
+const FLASH_MESSAGES: &[(&str, &str)] = &[
+    ("saved", "Changes saved."),
+    ("made", "Created."),
+    ("deleted", "Deleted."),
+    ("started", "Started. Refresh the page to see the progress."),
+    // The user's own credentials
+    ("password-changed", "Password changed."),
+    ("mfa-verified", "MFA code accepted."),
+    ("mfa-added", "MFA device added. You will need a code from it whenever you sign in with your password."),
+    ("mfa-removed", "MFA device removed."),
+    // Lists of secrets and keys
+    ("scheduled", "Deletion scheduled. You can cancel it during the waiting period."),
+    ("restored", "Deletion cancelled."),
+    // A single secret
+    ("version", "New version saved. It is now current."),
+    ("rolled-back", "Rolled back."),
+    // Setup
+    ("stored", "Secret stored."),
+    // Identities and policies
+
+    // Operations
+];
+
+impl Visit<'_> {
+    /// Returns the flash message that the URL selects.
+    pub(crate) fn done(&self) -> Option<&'static str> {
+        let selected = FLASH_MESSAGES.iter().find(|(word, _)| *word == self.query.get("done"));
+        selected.filter(|_| !self.is_post()).map(|(_, text)| *text)
+    }
+}

@@ -1,0 +1,144 @@
+//! Responses for requests whose page cannot be rendered.
+//!
+//! If a form was submitted, the response holds its fields in hidden inputs and offers to send them again, so that
+//! neither an expired session nor a lost quorum loses the user's input.
+
+use askama::Template;
+use axum::body::Body;
+use axum::response::{IntoResponse, Redirect, Response};
+use http::request::Parts;
+use http::uri::PathAndQuery;
+use http::{Method, StatusCode};
+use service::Service;
+use types::ApiError;
+
+use super::home;
+use crate::fetch;
+use crate::form::{Fields, query};
+use crate::layout::{PlainPage, render_page, status_of};
+use crate::request::{Visit, cookie, is_signed_out, read_form};
+
+/// Maximum size of a form that is read without a valid session, only to be returned to its sender.
+const MAX_SALVAGED_BYTES: usize = 128 << 10;
+const NOT_SAVED: &str = "Nothing was saved.";
+const UNCONFIRMED: &str = "The change was not confirmed, so it may or may not have been saved.";
+
+#[derive(Template)]
+#[template(path = "resend.html")]
+struct Resend<'a> {
+    title: &'a str,
+    message: &'a str,
+    outcome: &'a str,
+    /// The label and URL of what the user must do first, in another tab.
+    first: Option<(&'a str, String)>,
+    form: &'a Fields,
+}
+
+#[derive(Template)]
+#[template(path = "error.html")]
+struct ErrorPage<'a> {
+    visit: &'a Visit<'a>,
+    title: &'a str,
+    message: &'a str,
+    /// The labels and URLs of pages that work.
+    exits: Vec<(&'a str, String)>,
+    /// Whether to offer opening another secret.
+    is_secret: bool,
+}
+
+/// Returns whether the browser submitted a form by itself, and will replace that form with the response.
+fn is_form_navigation(head: &Parts) -> bool {
+    let is_navigation = head.headers.get("sec-fetch-mode").is_some_and(|mode| mode == "navigate");
+    head.method == Method::POST && is_navigation
+}
+
+/// Returns whether the form has input, and hidden fields would preserve it. HTML cannot represent a NUL.
+fn is_resendable(head: &Parts, form: &Fields) -> bool {
+    is_form_navigation(head) && form.has_input() && form.pairs().all(|(_, value)| !value.contains('\0'))
+}
+
+/// Reads the form of a request whose session could not be verified. Returns no fields if that fails.
+pub(super) async fn salvage(service: &Service, head: &Parts, body: Body) -> Fields {
+    if !is_form_navigation(head) {
+        return Fields::default();
+    }
+    read_form(service, head, body, MAX_SALVAGED_BYTES).await.unwrap_or_default()
+}
+
+/// Returns the response for a request whose session is invalid, or could not be verified.
+pub(super) fn without_session(head: &Parts, form: &Fields, error: &ApiError) -> Response {
+    match (is_signed_out(error), is_resendable(head, form)) {
+        (true, true) => {
+            let first = Some(("Sign in again", "/sign-in?reason=expired".to_owned()));
+            let (title, message) = ("Session expired", "Your session has expired.");
+            render_page(StatusCode::UNAUTHORIZED, &Resend { title, message, outcome: NOT_SAVED, first, form })
+        }
+        (true, false) => redirect_to_sign_in(head),
+        (false, true) => resend(form, error, None),
+        (false, false) => render_page(
+            status_of(error),
+            &PlainPage { title: "The console cannot handle the request", text: &error.message, reloads: false },
+        ),
+    }
+}
+
+fn redirect_to_sign_in(head: &Parts) -> Response {
+    let (is_post, has_cookie) = (head.method == Method::POST, cookie(head).is_some());
+    // Browsers omit the `SameSite=Strict` cookie on a cross-site navigation, but send it when this page reloads itself.
+    if !is_post && !has_cookie && head.headers.get("sec-fetch-site").is_some_and(|site| site == "cross-site") {
+        return render_page(
+            StatusCode::OK,
+            &PlainPage { title: "One moment", text: "Checking your session.", reloads: true },
+        );
+    }
+    let target = head.uri.path_and_query().map_or("/", PathAndQuery::as_str);
+    let reason = match target {
+        "/sign-out" => None,
+        _ if is_post => Some("unsaved"),
+        _ => has_cookie.then_some("expired"),
+    };
+    let next = Some(target).filter(|target| !["/", "/sign-out"].contains(target));
+    let fields = query(reason.map(|reason| ("reason", reason)).into_iter().chain(next.map(|next| ("next", next))));
+    Redirect::to(format!("/sign-in?{fields}").trim_end_matches('?')).into_response()
+}
+
+fn resend(form: &Fields, error: &ApiError, first: Option<(&str, String)>) -> Response {
+    let status = status_of(error);
+    let (title, outcome) = match status.is_server_error() {
+        true => ("Change not confirmed", UNCONFIRMED),
+        false => ("Change failed", ""),
+    };
+    render_page(status, &Resend { title, message: &error.message, outcome, first, form })
+}
+
+/// Returns the response for a signed-in user whose page failed with `error`.
+pub(super) fn error_page(visit: &Visit<'_>, error: &ApiError) -> Response {
+    // After a failed submission, its error matters more than that of the page.
+    let cause = visit.failure.as_ref().unwrap_or(error);
+    let status = status_of(cause);
+    let needs_mfa = status == StatusCode::FORBIDDEN && visit.offers_mfa();
+    if is_resendable(visit.head, &visit.form) {
+        return resend(&visit.form, cause, needs_mfa.then(|| ("Verify with MFA", visit.mfa_url())));
+    }
+    if needs_mfa && !fetch::is_scripted(&visit.head.headers) {
+        return home::mfa::prompt(visit, status, &visit.url());
+    }
+    let title = match status {
+        StatusCode::FORBIDDEN => "Access denied",
+        StatusCode::NOT_FOUND => "Not found",
+        StatusCode::SERVICE_UNAVAILABLE => "Cluster unavailable",
+        _ => "Cannot display this page",
+    };
+    let is_secret = visit.page() == "secret" && matches!(status, StatusCode::FORBIDDEN | StatusCode::NOT_FOUND);
+    render_page(status, &ErrorPage { visit, title, message: &cause.message, exits: exits(visit, status), is_secret })
+}
+
+/// Returns the pages to continue with. The home page makes no calls, so it always works.
+fn exits(visit: &Visit<'_>, status: StatusCode) -> Vec<(&'static str, String)> {
+    // The cluster page works without a quorum.
+    let (label, section) =
+        if status.is_server_error() { ("Check the cluster", "cluster") } else { ("Back to secrets", "secrets") };
+    let other = (visit.page() != section && visit.can_open(section)).then_some((label, section));
+    let exits = other.into_iter().chain([("Go to Home", "home")]);
+    exits.map(|(label, section)| (label, visit.section_url(section))).collect()
+}

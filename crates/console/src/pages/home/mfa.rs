@@ -1,0 +1,139 @@
+//! The MFA prompt, and enrolment of the user's own device. Both upgrade the session and return to the `next` page.
+
+use api::mfa_devices::{CreateVirtualMFADeviceInput, DeleteVirtualMFADeviceInput, EnableMFADeviceInput};
+use askama::Template;
+use axum::response::{IntoResponse, Redirect, Response};
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use http::StatusCode;
+use service::{Action, Permission};
+use types::{ApiError, ErrorCode, Plaintext, Principal};
+
+use crate::layout::{render_page, status_of};
+use crate::navigation::mfa_url;
+use crate::request::{Visit, call, form_error, input, redirect_to, unknown_action, with_cookie};
+use crate::response_tree::Doc;
+
+#[derive(Template)]
+#[template(path = "mfa_prompt.html")]
+struct Prompt<'a> {
+    visit: &'a Visit<'a>,
+    /// The URL that the forms are sent to.
+    action: String,
+    asks_for_code: bool,
+    can_enrol: bool,
+}
+
+#[derive(Template)]
+#[template(path = "mfa_enrol.html")]
+struct Enrolment<'a> {
+    visit: &'a Visit<'a>,
+    serial: &'a str,
+    /// The seed and its base64-encoded QR code. `None` when prompting for the codes again.
+    seed: Option<(&'a str, String)>,
+}
+
+/// Renders the page that asks for a code, or that offers enrolment to a user without a device.
+pub(in crate::pages) fn prompt(visit: &Visit<'_>, status: StatusCode, next: &str) -> Response {
+    let asks_for_code = visit.permissions.has_mfa_device() && visit.action() != "new-mfa";
+    let can_enrol = visit.enrolment_permission() == Permission::Allowed;
+    render_page(status, &Prompt { visit, action: mfa_url(next), asks_for_code, can_enrol })
+}
+
+pub(super) fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
+    user_name(visit)?;
+    if visit.action() == "enable-mfa" {
+        return visit.show(&Enrolment { visit, serial: visit.form.get("serial"), seed: None });
+    }
+    Ok(prompt(visit, visit.failure.as_ref().map_or(StatusCode::OK, status_of), next(visit)))
+}
+
+pub(super) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
+    let user = user_name(visit)?;
+    match visit.action() {
+        "verify" => {
+            let cookie = visit.service.step_up(&visit.caller(), &code(visit, "code")).await?;
+            Ok(with_cookie(redirect_to(next(visit), "mfa-verified"), Some(&cookie)))
+        }
+        "new-mfa" => {
+            let device = create_device(visit, user).await?;
+            let qr_code = STANDARD.encode(device["QRCodePNG"].bytes().unwrap_or_default());
+            let seed = Some((device["Base32StringSeed"].text(), qr_code));
+            visit.show(&Enrolment { visit, serial: device["SerialNumber"].text(), seed })
+        }
+        "enable-mfa" => {
+            let input = input!(EnableMFADeviceInput {
+                user_name: user,
+                serial_number: visit.form.get("serial"),
+                authentication_code1: code(visit, "first"),
+                authentication_code2: code(visit, "second"),
+            });
+            Ok(match visit.service.enrol_mfa_device(&visit.caller(), input).await? {
+                Some(cookie) => with_cookie(redirect_to(next(visit), "mfa-added"), Some(&cookie)),
+                None => Redirect::to(&format!("{}&done=mfa-added", mfa_url(next(visit)))).into_response(),
+            })
+        }
+        _ => Err(unknown_action()),
+    }
+}
+
+pub(super) fn user_name<'a>(visit: &'a Visit<'_>) -> Result<&'a str, ApiError> {
+    match &visit.visitor.principal {
+        Principal::User(user) => Ok(user.name.as_str()),
+        _ => Err(form_error("Only IAM users have their own passwords, MFA devices and access keys.")),
+    }
+}
+
+/// Returns a code without the space that authenticator apps show in its middle.
+fn code(visit: &Visit<'_>, field: &str) -> Plaintext {
+    Plaintext::new(visit.form.get(field).bytes().filter(|byte| !byte.is_ascii_whitespace()).collect())
+}
+
+fn next<'a>(visit: &'a Visit<'_>) -> &'a str {
+    Some(visit.query.get("next")).filter(|next| is_local_path(next)).unwrap_or("/home")
+}
+
+/// Returns whether a redirect to `url` stays on this host.
+fn is_local_path(url: &str) -> bool {
+    url.starts_with('/') && !url.starts_with("//") && url.bytes().all(|byte| byte.is_ascii_graphic() && byte != b'\\')
+}
+
+/// Creates an unassigned device. Names are unique in the account, so the name starts with that of the user.
+async fn create_device(visit: &Visit<'_>, user: &str) -> Result<Doc, ApiError> {
+    let serial = |name: &str| format!("arn:aws:iam::{}:mfa/{name}", visit.visitor.account);
+    // Many policies allow only a device that has exactly the user's name.
+    let labelled = visit.form.non_empty("device").map(|label| format!("{user}-{label}"));
+    let labelled = labelled.filter(|name| visit.can_on_arn(Action::CreateVirtualMFADevice, &serial(name)));
+    let name = labelled.unwrap_or_else(|| user.to_owned());
+    let exists = |error: &ApiError| error.code == ErrorCode::EntityAlreadyExists;
+    let created = call!(visit, CreateVirtualMFADeviceInput { virtual_mfa_device_name: name.as_str() });
+    if !created.as_ref().is_err_and(exists) {
+        return created;
+    }
+    // Replace a device whose enrolment was abandoned. Deleting an assigned one fails.
+    if !visit.can_on_arn(Action::DeleteVirtualMFADevice, &serial(&name)) {
+        return Err(name_taken(&name));
+    }
+    match call!(visit, DeleteVirtualMFADeviceInput { serial_number: serial(&name) }) {
+        Err(error) if error.code == ErrorCode::DeleteConflict => Err(name_taken(&name)),
+        Err(error) => Err(error),
+        Ok(_) => call!(visit, CreateVirtualMFADeviceInput { virtual_mfa_device_name: name.as_str() }),
+    }
+}
+
+fn name_taken(name: &str) -> ApiError {
+    form_error(format!(
+        "An MFA device named {name} already exists. Choose another name, or ask an administrator to delete that device."
+    ))
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn prompt_never_redirects_off_site() {
+        assert!(super::is_local_path("/us-east-1/secret?name=a%2Fb"));
+        for other in ["//other.example", "/\\other.example", "/\t/other.example", "https://other.example", ""] {
+            assert!(!super::is_local_path(other), "{other}");
+        }
+    }
+}

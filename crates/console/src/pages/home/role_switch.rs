@@ -1,0 +1,100 @@
+//! Switching to a role and back, and signing out.
+//!
+//! A switch keeps the user's own session alive in a second cookie. Switching back therefore restores exactly that
+//! session, with its MFA state and restrictions, and is impossible once it has expired or been revoked.
+
+use api::sessions::AssumeRoleInput;
+use axum::response::{IntoResponse, Redirect, Response};
+use service::{Caller, Credential, SignIn, Visitor};
+use types::{ApiError, Plaintext, Principal};
+
+use crate::cookies::{ORIGINAL_SESSION, SESSION};
+use crate::layout::{PlainPage, render_page, status_of};
+use crate::request::{Visit, call, form_error, is_signed_out};
+
+fn original_caller(visit: &Visit<'_>) -> Option<Caller> {
+    ORIGINAL_SESSION.read(visit.head).map(|cookie| Caller { credential: Credential::Console(cookie), ..visit.caller() })
+}
+
+/// Returns the name of the role sessions that a principal starts.
+fn session_name(principal: &Principal) -> String {
+    match principal {
+        Principal::Session(session) => session.session.to_string(),
+        // A role session name needs at least two characters.
+        Principal::User(user) => format!("{:_<2}", user.name.as_str()),
+        Principal::Root(_) | Principal::System => "root".to_owned(),
+    }
+}
+
+/// Returns the session that the user switched from, if it is still valid.
+pub(in crate::pages) async fn original_session(visit: &Visit<'_>) -> Option<Visitor> {
+    let Principal::Session(_) = visit.visitor.principal else { return None };
+    let original = visit.service.visitor(&original_caller(visit)?, visit.settings.times).await.ok()?;
+    // A node of the previous release does not clear the cookie when somebody else signs in.
+    (session_name(&original.principal) == session_name(&visit.visitor.principal)).then_some(original)
+}
+
+/// Extends the idle timeout of both sessions. Cookies that the response already sets are left alone.
+pub(in crate::pages) fn renew_cookies(visit: &Visit<'_>, mut response: Response) -> Response {
+    if let Some(renewed) = &visit.visitor.renewed {
+        response = SESSION.write(response, Some(renewed));
+    }
+    match &visit.original {
+        Some(Visitor { renewed: Some(renewed), .. }) => ORIGINAL_SESSION.write(response, Some(renewed)),
+        // The cookie is kept if the session is valid, but could not be verified because the node is busy.
+        None if original_caller(visit).is_some_and(|caller| visit.service.permissions(caller).is_err()) => {
+            ORIGINAL_SESSION.write(response, None)
+        }
+        _ => response,
+    }
+}
+
+pub(super) async fn switch_role(visit: &Visit<'_>) -> Result<Response, ApiError> {
+    let role = visit.form.non_empty("role").ok_or_else(|| form_error("Enter the name or ARN of a role."))?;
+    let arn =
+        if role.starts_with("arn:") { role } else { format!("arn:aws:iam::{}:role/{role}", visit.visitor.account) };
+    let name = session_name(&visit.visitor.principal);
+    let assumed = call!(visit, AssumeRoleInput { role_arn: arn, role_session_name: name })?;
+    let part = |name: &str| Plaintext::copy_from(assumed["Credentials"][name].text().as_bytes());
+    let id = assumed["Credentials"]["AccessKeyId"].to_string();
+    let way = SignIn::Role { id, secret: part("SecretAccessKey"), token: part("SessionToken") };
+    let cookie = visit.service.sign_in(visit.caller(), way, visit.settings.times).await?;
+    let response = SESSION.write(Redirect::to("/").into_response(), Some(&cookie));
+    if visit.original.is_some() {
+        // No cookie will refer to the previous role's session, so the user could not sign out of it later.
+        visit.service.sign_out(&visit.caller()).await?;
+        return Ok(response);
+    }
+    let current = SESSION.read(visit.head);
+    Ok(ORIGINAL_SESSION.write(response, visit.visitor.renewed.as_ref().or(current.as_ref())))
+}
+
+pub(super) async fn switch_back(visit: &Visit<'_>) -> Result<Response, ApiError> {
+    let (Some(original), Some(cookie)) = (&visit.original, ORIGINAL_SESSION.read(visit.head)) else {
+        return Err(form_error("Your original session has expired. Sign out, then sign in again."));
+    };
+    visit.service.sign_out(&visit.caller()).await?;
+    let response = SESSION.write(Redirect::to("/").into_response(), Some(original.renewed.as_ref().unwrap_or(&cookie)));
+    Ok(ORIGINAL_SESSION.write(response, None))
+}
+
+/// Revokes the session, and the one that the user switched from.
+pub(super) async fn sign_out(visit: &Visit<'_>) -> Response {
+    let mut failure = None;
+    for caller in [Some(visit.caller()), original_caller(visit)].into_iter().flatten() {
+        let result = visit.service.sign_out(&caller).await;
+        failure = failure.or(result.err().filter(|error| !is_signed_out(error)));
+    }
+    let response = failure.map_or_else(
+        || Redirect::to("/sign-in").into_response(),
+        |error| {
+            let text = format!(
+                "The session cookie was removed from this browser, but the cluster could not revoke the session: {}",
+                error.message
+            );
+            let page = PlainPage { title: "Signed out in this browser only", text: &text, reloads: false };
+            render_page(status_of(&error), &page)
+        },
+    );
+    ORIGINAL_SESSION.write(SESSION.write(response, None), None)
+}
