@@ -4,7 +4,9 @@
 
 const assert = require("node:assert/strict");
 const { execFileSync } = require("node:child_process");
+const { createHmac } = require("node:crypto");
 const { SecretsManager } = require("@aws-sdk/client-secrets-manager");
+const { source: axeSource } = require("axe-core");
 const { chromium } = require("playwright-core");
 
 const { CONCLAVE_BIN, PYTHON, CHROMIUM, CLUSTER_DIR, CANARY } = process.env;
@@ -47,16 +49,33 @@ async function open({ others = [], ...options } = {}) {
     if (request.url().includes(CANARY)) violations.push(`a value in ${request.url()}`);
   });
   page.on("response", (response) => isOwn(response.url()) && checkHeaders(response.url(), response.headers()));
-  page.on("dialog", (dialog) => (violations.push(`a dialog: ${dialog.message()}`), dialog.dismiss()));
+  page.leaveWarnings = 0;
+  page.staysOnWarning = false;
+  page.on("dialog", (dialog) => {
+    if (dialog.type() === "beforeunload" || dialog.message().startsWith("Leave this form?")) {
+      page.leaveWarnings += 1;
+      return page.staysOnWarning ? dialog.dismiss() : dialog.accept();
+    }
+    violations.push(`a dialog: ${dialog.message()}`);
+    return dialog.dismiss();
+  });
   page.on("pageerror", (error) => violations.push(`script error: ${error.stack}`));
   page.on("console", (message) => /Content.Security.Policy/i.test(message.text()) && violations.push(message.text()));
   for (const role of ["link", "button", "textbox", "radio", "checkbox", "combobox", "heading"]) {
     page[role] = (name) => page.getByRole(role, { name, exact: true });
   }
   page.sees = (text) => page.getByText(text).filter({ visible: true }).first().waitFor();
-  /** Presses a button or follows a link, and waits for the next page. */
+  /** Presses a button or follows a link, and waits for the next page, or for the script to replace `<main>`. */
   page.send = async (name, role = "button") => {
-    await Promise.all([page.waitForEvent("load"), page[role](name).first().click()]);
+    const content = page.locator("main, body > pre, body > form").first();
+    const before = await content.elementHandle();
+    await page[role](name).first().click();
+    // The handle becomes invalid when the browser loads another document.
+    await before.waitForElementState("hidden").catch((error) => {
+      if (error.name === "TimeoutError") throw error;
+    });
+    await content.waitFor();
+    await page.waitForLoadState();
   };
   return page;
 }
@@ -75,6 +94,57 @@ async function signIn(page, user, password, more = {}) {
     await page.getByLabel(label, { exact: true }).fill(text);
   }
   await page.send("Sign in");
+}
+
+const PASSWORD = `${CANARY}-password`;
+const allow = (Action, Resource = "*", Condition = undefined) => ({ Effect: "Allow", Action, Resource, Condition });
+
+/** Creates IAM users who sign in with `PASSWORD`. Each name maps to the statements of the user's inline policy. */
+function createUsers(users) {
+  python(`
+for name, statements in json.loads(${JSON.stringify(JSON.stringify(users))}).items():
+    iam.create_user(UserName=name)
+    iam.create_login_profile(UserName=name, Password="${PASSWORD}")
+    if statements:
+        iam.put_user_policy(UserName=name, PolicyName="own", PolicyDocument=json.dumps({"Version": "2012-10-17", "Statement": statements}))`);
+}
+
+/** Like `open`, and signs in as a user from `createUsers`. */
+async function signedInAs(user, options = {}) {
+  const page = await open(options);
+  await page.goto("/sign-in");
+  await signIn(page, user, PASSWORD);
+  return page;
+}
+
+/** Returns the code of an MFA device for a 30-second time step (RFC 6238). `seed` is in base32. */
+function totp(seed, step) {
+  const bits = [...seed.replace(/=+$/, "")].map((letter) => "ABCDEFGHIJKLMNOPQRSTUVWXYZ234567".indexOf(letter).toString(2).padStart(5, "0"));
+  const key = Buffer.from(bits.join("").match(/.{8}/g).map((byte) => Number.parseInt(byte, 2)));
+  const counter = Buffer.alloc(8);
+  counter.writeBigUInt64BE(BigInt(step));
+  const digest = createHmac("sha1", key).update(counter).digest();
+  return String((digest.readUInt32BE(digest[19] & 15) & 0x7fffffff) % 1_000_000).padStart(6, "0");
+}
+
+/** Checks the page with axe-core, which needs JavaScript. A violation fails the test when it ends. */
+async function axe(page, name = page.url(), options = {}) {
+  if (!(await page.evaluate(() => "axe" in window))) await page.evaluate(axeSource);
+  const found = await page.evaluate((given) => window.axe.run(given), { preload: false, ...options });
+  violations.push(...found.violations.map(({ id, nodes }) => `${name}: ${id} at ${nodes[0].html} (${nodes[0].failureSummary})`));
+}
+
+/** Saves dark, narrow and light screenshots. Checks both themes with axe-core, and that the page fits a phone. */
+async function shots(page, name) {
+  for (const [form, colorScheme, width] of [["dark", "dark", 1280], ["narrow", "light", 390], ["light", "light", 1280]]) {
+    await page.emulateMedia({ colorScheme });
+    await page.setViewportSize({ width, height: 800 });
+    await page.screenshot({ path: `${process.env.SCREENS}/${name}-${form}.png`, fullPage: true, caret: "initial" });
+    if (await page.evaluate(() => document.documentElement.scrollWidth > innerWidth)) violations.push(`${name}, ${form}: wider than the window`);
+    // The dark theme differs only in its colours.
+    if (form === "dark") await axe(page, `${name}, dark`, { runOnly: ["color-contrast", "link-in-text-block"] });
+  }
+  await axe(page, name);
 }
 
 const secretUrl = (name, tab = "value") => `/us-east-1/secret?${new URLSearchParams({ name, tab })}`;
@@ -104,5 +174,6 @@ function run(test) {
 }
 
 module.exports = {
-  CANARY, assert, checkHeaders, conclave, conclaveJson, consoles, nodes, open, python, run, secretUrl, secrets, signIn, signedIn, valueOf, versionsOf,
+  CANARY, PASSWORD, allow, assert, axe, checkHeaders, conclave, conclaveJson, consoles, createUsers, nodes, open, python, run, secretUrl, secrets,
+  shots, signIn, signedIn, signedInAs, totp, valueOf, versionsOf,
 };
