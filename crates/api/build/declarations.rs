@@ -47,10 +47,14 @@ pub(crate) const NON_AWS_OPERATIONS: &[&str] = &[
     "ExplainDecision",
     "UpdateOpenIDConnectProviderKeys",
     "UpdateOpenIDConnectProviderTokenReview",
+    "UpdateOpenIDConnectProviderSignIn",
     "RevokeRoleSessions",
     "RevokeUserSessions",
+    "RevokeSubjectSessions",
     "SignIn",
     "SignOut",
+    "StartDeviceSignIn",
+    "PollDeviceSignIn",
     "SearchEvents",
 ];
 
@@ -78,6 +82,8 @@ pub(crate) const LOGS: &str = "conclave.logs.v1";
 pub(crate) const SECRET: &[&str] = &[
     "authentication_code1",
     "authentication_code2",
+    "client_secret",
+    "device_code",
     "new_password",
     "old_password",
     "passphrase",

@@ -22,8 +22,12 @@ use crate::timeout::ResponseDeadline;
 
 const NO_CERTIFICATE: &str = "The gRPC API requires a client certificate or a signature, and the call has neither.";
 /// Methods for callers that have no session yet. The token or password is sent in the request message, which is small.
-const UNAUTHENTICATED_METHODS: [&str; 2] =
-    ["/conclave.identity.v1.Sessions/AssumeRoleWithWebIdentity", "/conclave.identity.v1.Sessions/SignIn"];
+const UNAUTHENTICATED_METHODS: [&str; 4] = [
+    "/conclave.identity.v1.Sessions/AssumeRoleWithWebIdentity",
+    "/conclave.identity.v1.Sessions/SignIn",
+    "/conclave.identity.v1.Sessions/StartDeviceSignIn",
+    "/conclave.identity.v1.Sessions/PollDeviceSignIn",
+];
 /// Methods that accept any client certificate, even an unknown one, because a sealed node cannot map a certificate to a
 /// principal. Cluster status and health are needed during outages, so their handlers authenticate the caller, even
 /// without a quorum. These methods have small request messages.

@@ -71,13 +71,15 @@ pub enum SealedKind {
     AuditIntents = 34,
     /// The credential for the API server that reviews an identity provider's tokens.
     ReviewCredential = 40,
+    /// The client secret for single sign-on through an identity provider.
+    SsoClientSecret = 41,
     /// The private key of a CA.
     AuthorityKey = 45,
     /// A secret cluster setting.
     Setting = 50,
     /// Authenticates the plaintext part of a backup against its encrypted part.
     BackupProof = 60,
-    /// A console session cookie or sign-in link.
+    /// A console session cookie, a sign-in link, or the state of a single sign-on in progress.
     ConsoleTicket = 70,
 }
 
@@ -470,7 +472,7 @@ mod tests {
     use super::*;
     use crate::golden::{self, Golden};
 
-    const KINDS: [SealedKind; 22] = [
+    const KINDS: [SealedKind; 23] = [
         SealedKind::LogPayload,
         SealedKind::StateRecord,
         SealedKind::SnapshotChunk,
@@ -490,6 +492,7 @@ mod tests {
         SealedKind::AuditTable,
         SealedKind::AuditIntents,
         SealedKind::ReviewCredential,
+        SealedKind::SsoClientSecret,
         SealedKind::AuthorityKey,
         SealedKind::BackupProof,
         SealedKind::ConsoleTicket,

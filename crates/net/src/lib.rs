@@ -24,7 +24,9 @@ mod swappable;
 pub mod tls;
 
 pub use client_cert::rejected::LogThrottle;
-pub use http_client::buffered::{FetchError, FetchRequest, PostRequest, Trust, connect_tls, fetch, post};
+pub use http_client::buffered::{
+    FetchError, FetchRequest, PostRequest, Trust, connect_tls, fetch, post, post_and_read,
+};
 pub use http_client::keep_alive::{ClientTls, KeepAliveClient};
 pub use http_client::proxy::Proxies;
 pub use http_client::streaming::{Route, StreamingResponse, send_request, send_request_via};

@@ -215,11 +215,15 @@ actions! {
     UpdateOpenIDConnectProviderKeys = "iam:UpdateOpenIDConnectProviderKeys", Root;
     /// Configures Kubernetes token review for an identity provider.
     UpdateOpenIDConnectProviderTokenReview = "iam:UpdateOpenIDConnectProviderTokenReview", Root;
+    /// Configures single sign-on through an identity provider.
+    UpdateOpenIDConnectProviderSignIn = "iam:UpdateOpenIDConnectProviderSignIn", Root;
     TagOpenIDConnectProvider = "iam:TagOpenIDConnectProvider", Root;
     UntagOpenIDConnectProvider = "iam:UntagOpenIDConnectProvider", Root;
     ListOpenIDConnectProviderTags = "iam:ListOpenIDConnectProviderTags", Reader;
     RevokeRoleSessions = "iam:RevokeRoleSessions", Root;
     RevokeUserSessions = "iam:RevokeUserSessions", Root;
+    /// Revokes the sessions of one subject of an identity provider.
+    RevokeSubjectSessions = "iam:RevokeSubjectSessions", Root;
     GetCallerIdentity = "sts:GetCallerIdentity", Reader;
     GetAccessKeyInfo = "sts:GetAccessKeyInfo", Reader;
     GetSessionToken = "sts:GetSessionToken", Operator;

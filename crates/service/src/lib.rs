@@ -71,6 +71,7 @@ pub use cloudtrail::verify::{NodeTrail, TrailAnchorsOutput, VerifyTrailOutput};
 pub use cloudwatch::{MailServer, MailTls, Monitoring, MonitoringSettings, NotifySettings};
 pub use consensus::Role;
 pub use console::{ConsoleEndpoint, LoadSample, Permission, Permissions, SessionTimeouts, SignIn, Visitor};
+pub use console::{SsoCallback, SsoGrant, SsoProvider, SsoRedirect, SsoRequest, SsoRole};
 pub use iam::policy_lint::policy_warnings;
 pub use key_service::ProviderKind;
 pub use kms::shredding::{KeyLifecycle, KeyRemains, ShredStatus};

@@ -31,6 +31,7 @@ use crate::cluster::settings::SetSettings;
 use crate::gc::Forget;
 use crate::iam::account::{ChangeAccount, PurgeAccount};
 use crate::iam::sign_in::{EndSession, NotePassword, PutLoginProfile};
+use crate::iam::sso::{ApproveDevice, CollectDevice};
 use crate::iam::{ChangeIdentity, KeysUsed};
 use crate::kms::{
     ChangeKey, CreateAlias, CreateKey, DeleteAlias, KeyDependencies, PurgeKeys, RewrapDataKeys, UpdateAlias, UsesKeys,
@@ -225,7 +226,7 @@ commands! {
         /// Re-encrypts stored keys under a newer barrier key term.
         Reseal from level: |state, by, command| Ok(state.reseal(by.index, command));
         /// Changes an IAM identity.
-        ChangeIdentity: |state, by, command| state.change_identity(by.index, command);
+        ChangeIdentity from level: |state, by, command| state.change_identity(by.index, command);
         /// Records when access keys were last used.
         KeysUsed: |state, _, command| Ok(state.keys_used(command));
         SetQuota: |state, _, command| state.set_quota(command);
@@ -289,6 +290,10 @@ commands! {
         NotePassword from 2: |state, _, command| state.note_password(&command);
         /// Signs out of a console session.
         EndSession from 2: |state, _, command| state.end_session(command);
+        /// Approves a command-line sign-in.
+        ApproveDevice from 3: |state, _, command| state.approve_device(command);
+        /// Records that a command line has received its credentials.
+        CollectDevice from 3: |state, _, command| state.collect_device(&command);
     }
 }
 

@@ -112,6 +112,7 @@ pub use iam::RevokedCredential;
 pub use iam::account::{Account, AccountChange, AccountState, ChangeAccount, NewAccount, PurgeAccount};
 pub use iam::credential::{CredentialKind, Parent, Revocation};
 pub use iam::sign_in::{EndSession, EndedSession, LoginProfile, NotePassword, Password, PutLoginProfile};
+pub use iam::sso::{ApproveDevice, CollectDevice, DeviceApproval, RevokeSubject, RevokedSubject, Sso, SsoClient};
 pub use iam::{
     AccessKey, Binding, BuiltInPolicy, CertificateName, ChangeIdentity, Cluster, Document, Group, Holder,
     IdentityApplied, IdentityChange, IdentityRefusal, InlinePolicy, KeyUse, KeysUsed, LastUse, LoadedPolicy,

@@ -70,9 +70,9 @@ const PAIRS: &[(&str, &str, &str)] = &[
 
 /// Messages that have no Rust type. Their fields are inlined into an enum variant.
 const INLINE: &str = "
-    BeginRotation ChangeMfaDevice CloseAccount CreateAccessKey CreatePolicyVersion DeleteInlinePolicy Deleted
-    EnableMfaDevice Granted KeyChanged KeyDeletionScheduled KeyRotated KeyringSet MaterialOfKey Membership PendingDeletion
-    PolicyOfIdentity PutInlinePolicy Replicated ResyncMfaDevice RetagAlarm ReviewTokens Rewrapped RoleInUse
+    BeginRotation ChangeMfaDevice CloseAccount ConfigureSso CreateAccessKey CreatePolicyVersion DeleteInlinePolicy
+    Deleted EnableMfaDevice Granted KeyChanged KeyDeletionScheduled KeyRotated KeyringSet MaterialOfKey Membership
+    PendingDeletion PolicyOfIdentity PutInlinePolicy Replicated ResyncMfaDevice RetagAlarm ReviewTokens Rewrapped RoleInUse
     RotationStepFailed TagIdentity TagMfaDevice UntagIdentity UpdateAccessKey UpdateIdentity UpdateRole UpdateTrustPolicy
     UseMfaCode VersionOfPolicy Written";
 

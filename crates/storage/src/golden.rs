@@ -19,6 +19,7 @@ mod people;
 mod restore;
 mod rotations;
 mod settings;
+mod sso;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -541,5 +541,21 @@ pub const LOGIN_PASSWORD_CHARS: std::ops::RangeInclusive<usize> = 8..=128;
 pub const REVOKED_SESSIONS_PER_ACCOUNT: usize = 20_000;
 /// The share of [`REVOKED_SESSIONS_PER_ACCOUNT`] that one user or role may use, so that it cannot lock out the others.
 pub const REVOKED_SESSIONS_PER_PRINCIPAL: usize = 200;
+/// Identity provider subjects per account whose sessions are revoked. Entries are retained for about 37 hours.
+pub const REVOKED_SUBJECTS_PER_ACCOUNT: usize = 10_000;
+/// Allowed length of a subject whose sessions are revoked. Kubernetes and GitHub exceed OpenID Connect's limit of 255.
+pub const REVOKED_SUBJECT_CHARS: std::ops::RangeInclusive<usize> = 1..=1_024;
+/// Time allowed for each step of single sign-on: signing in at the provider, choosing a role, and approving a device.
+pub const SSO_STEP_LIFETIME: Duration = Duration::from_secs(10 * 60);
+/// Size of the ticket that holds a person's roles and session tags until one role is chosen.
+pub const SSO_TICKET_BYTES: usize = 12 << 10;
+/// Scopes that single sign-on requests in addition to `openid`.
+pub const SSO_SCOPES: usize = 20;
+/// Allowed length of a single sign-on client secret.
+pub const SSO_CLIENT_SECRET_CHARS: std::ops::RangeInclusive<usize> = 1..=1_024;
+/// Size of a token endpoint's response. With hundreds of groups, each token in it takes tens of kilobytes.
+pub const SSO_TOKEN_RESPONSE_BYTES: usize = 512 << 10;
+/// Command-line sign-ins per account that can be approved within [`SSO_STEP_LIFETIME`].
+pub const DEVICE_APPROVALS_PER_ACCOUNT: usize = 1_000;
 /// Past rotations that are retained per secret in addition to the latest one.
 pub const PAST_ROTATIONS: usize = 19;

@@ -7,6 +7,9 @@ use types::ErrorCode;
 
 use crate::record::{Kind, Record};
 
+/// The errors for a wrong MFA code. Release 0.2.0 reports it as a missing parameter.
+const WRONG_CODE: [ErrorCode; 2] = [ErrorCode::InvalidAuthenticationCode, ErrorCode::MissingParameter];
+
 impl Record {
     /// Returns CloudTrail's `eventType`.
     pub fn event_type(&self) -> &'static str {
@@ -28,7 +31,7 @@ impl Record {
     pub fn is_failed_sign_in(&self) -> bool {
         let failure = self.failure.as_ref().filter(|_| self.action == "signin:ConsoleLogin");
         let is = |code: ErrorCode| failure.is_some_and(|failure| failure.code == code.aws_name());
-        is(ErrorCode::UnrecognizedClient) || is(ErrorCode::Throttling) || is(ErrorCode::MissingParameter)
+        is(ErrorCode::UnrecognizedClient) || is(ErrorCode::Throttling) || WRONG_CODE.into_iter().any(is)
     }
 
     fn is_console_event(&self) -> bool {
@@ -47,7 +50,7 @@ impl Record {
         let mut data = Vec::new();
         if self.is_console_event() && self.name() == "ConsoleLogin" {
             let has_mfa = self.actor.session.as_ref().is_some_and(|session| session.has_mfa);
-            let is_wrong_code = |code: &str| code == ErrorCode::MissingParameter.aws_name();
+            let is_wrong_code = |code: &str| WRONG_CODE.iter().any(|known| known.aws_name() == code);
             let used_mfa = has_mfa || self.failure.as_ref().is_some_and(|failure| is_wrong_code(&failure.code));
             data.extend([("MFAUsed", if used_mfa { "Yes" } else { "No" }), ("MobileVersion", "No")]);
         }

@@ -218,7 +218,8 @@ impl Record {
 pub(crate) fn is_unauthenticated(is_web_identity: bool, action: &str, error_code: Option<&str>) -> bool {
     // These errors occur only after the password or the key has been accepted.
     let is_after_proof = |code| {
-        let incomplete = [ErrorCode::MissingParameter, ErrorCode::PasswordPolicyViolation];
+        let incomplete =
+            [ErrorCode::MissingParameter, ErrorCode::InvalidAuthenticationCode, ErrorCode::PasswordPolicyViolation];
         code == "AccessDenied" || incomplete.iter().any(|known| known.aws_name() == code)
     };
     error_code.is_some_and(|code| is_web_identity || action == "signin:ConsoleLogin" && !is_after_proof(code))

@@ -68,10 +68,12 @@ const fn noun(kind: CredentialKind) -> &'static str {
         CredentialKind::Certificate => "certificate binding",
         CredentialKind::MfaDevice => "MFA device",
         CredentialKind::WebIdentityToken => "OIDC client ID",
+        CredentialKind::SsoIdentity => "SSO client",
         CredentialKind::UserSession
         | CredentialKind::RoleSession
         | CredentialKind::WebIdentitySession
         | CredentialKind::PasswordSession
+        | CredentialKind::SsoSession
         | CredentialKind::ConsoleLink
         | CredentialKind::ConsoleSession
         | CredentialKind::SwitchedRole => "session",

@@ -214,7 +214,7 @@ async fn unbound_certificate_is_rejected_before_body() {
     };
     assert_eq!(send(DESCRIBE, unread()).await, Some(ErrorCode::UnrecognizedClient));
     // Some methods are open to anyone, but only for small messages.
-    for method in ["AssumeRoleWithWebIdentity", "SignIn"] {
+    for method in ["AssumeRoleWithWebIdentity", "SignIn", "StartDeviceSignIn", "PollDeviceSignIn"] {
         let endless = stream::repeat_with(|| Ok::<_, io::Error>(Bytes::from_static(&[0; 1 << 10])));
         let path = format!("/conclave.identity.v1.Sessions/{method}");
         assert_eq!(send(&path, Body::from_stream(endless)).await, Some(ErrorCode::RequestTooLarge));

@@ -7,9 +7,9 @@ use std::time::Duration;
 
 use http::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE, HOST};
 use http::uri::{Authority, PathAndQuery, Scheme};
-use http::{HeaderMap, HeaderValue, Method, Request, StatusCode, Uri};
+use http::{HeaderMap, HeaderValue, Method, Request, Response, StatusCode, Uri};
 use http_body_util::{BodyExt, Full, Limited};
-use hyper::body::Bytes;
+use hyper::body::{Bytes, Incoming};
 use hyper::client::conn::http1;
 use hyper_util::rt::TokioIo;
 use rustls::pki_types::ServerName;
@@ -156,24 +156,52 @@ pub async fn post(
     limit: Duration,
     may_reach: impl Fn(&str, SocketAddr) -> bool,
 ) -> Result<(), FetchError> {
-    let address: Uri = address.parse().map_err(|_| FetchError::Address)?;
-    let tls = http_tls_config(trust)?;
     let posted = async {
-        let (authority, host, name) = parse_https_target(&address)?;
-        let port = authority.port_u16().unwrap_or(HTTPS_PORT);
-        let stream = connect(&host, port, name, tls, may_reach).await?;
-        let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await.map_err(FetchError::Http)?;
-        let _connection = AbortOnDropHandle::new(tokio::spawn(connection));
-        let request = Request::post(path(&address))
-            .header(HOST, authority.as_str())
-            .header(CONTENT_TYPE, document.media_type)
-            .body(Full::new(document.body));
-        let mut request = request.map_err(|_| FetchError::Address)?;
-        request.headers_mut().extend(document.headers);
-        let status = sender.send_request(request).await.map_err(FetchError::Http)?.status();
+        let status = send_post(address, trust, document, may_reach).await?.0.status();
         if status.is_success() { Ok(()) } else { Err(FetchError::Status(status)) }
     };
     timeout(limit, posted).await.map_err(|_| FetchError::Timeout)?
+}
+
+/// Like [`post`], but returns the status and a body of up to `max_bytes`, even if the status is an error.
+pub async fn post_and_read(
+    address: &str,
+    trust: Trust<'_>,
+    document: PostRequest,
+    max_bytes: usize,
+    limit: Duration,
+    may_reach: impl Fn(&str, SocketAddr) -> bool,
+) -> Result<(StatusCode, Vec<u8>), FetchError> {
+    let posted = async {
+        let (response, _connection) = send_post(address, trust, document, may_reach).await?;
+        let status = response.status();
+        let body = Limited::new(response.into_body(), max_bytes).collect().await.map_err(|_| FetchError::Body)?;
+        Ok((status, body.to_bytes().to_vec()))
+    };
+    timeout(limit, posted).await.map_err(|_| FetchError::Timeout)?
+}
+
+/// Sends a POST request. The body of the response can be read until the returned connection is dropped.
+async fn send_post(
+    address: &str,
+    trust: Trust<'_>,
+    document: PostRequest,
+    may_reach: impl Fn(&str, SocketAddr) -> bool,
+) -> Result<(Response<Incoming>, AbortOnDropHandle<hyper::Result<()>>), FetchError> {
+    let address: Uri = address.parse().map_err(|_| FetchError::Address)?;
+    let tls = http_tls_config(trust)?;
+    let (authority, host, name) = parse_https_target(&address)?;
+    let port = authority.port_u16().unwrap_or(HTTPS_PORT);
+    let stream = connect(&host, port, name, tls, may_reach).await?;
+    let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await.map_err(FetchError::Http)?;
+    let connection = AbortOnDropHandle::new(tokio::spawn(connection));
+    let request = Request::post(path(&address))
+        .header(HOST, authority.as_str())
+        .header(CONTENT_TYPE, document.media_type)
+        .body(Full::new(document.body));
+    let mut request = request.map_err(|_| FetchError::Address)?;
+    request.headers_mut().extend(document.headers);
+    Ok((sender.send_request(request).await.map_err(FetchError::Http)?, connection))
 }
 
 /// Opens a TLS connection for a protocol other than HTTP.

@@ -347,6 +347,7 @@ fn next_reseal(state: &State, barrier: &Barrier, newest: u32) -> Result<Option<R
             | SealedKey::AccessKey(_)
             | SealedKey::MfaSeed(_)
             | SealedKey::ReviewCredential(_)
+            | SealedKey::SsoClientSecret(_)
             | SealedKey::Setting(_)
             | SealedKey::Authority(_) => record_term(sealed),
         };
@@ -388,6 +389,7 @@ fn resealed(state: &State, from: &Barrier, to: &Barrier, key: &SealedKey, sealed
         SealedKey::AccessKey(id) => again(SealedKind::AccessKeySecret, id.as_str().as_bytes()),
         SealedKey::MfaSeed(serial) => again(SealedKind::MfaSeed, serial.as_bytes()),
         SealedKey::ReviewCredential(arn) => again(SealedKind::ReviewCredential, arn.as_bytes()),
+        SealedKey::SsoClientSecret(arn) => again(SealedKind::SsoClientSecret, arn.as_bytes()),
         SealedKey::Setting(key) => again(SealedKind::Setting, key.as_bytes()),
         SealedKey::Authority(role) => {
             let number =

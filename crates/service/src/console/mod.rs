@@ -11,6 +11,7 @@ mod permissions;
 mod search;
 mod secret_history;
 mod sign_in;
+mod sso;
 mod step_up;
 
 pub(crate) use access::{ExplainOwnAccess, ListAllowedPrincipals};
@@ -22,6 +23,7 @@ pub(crate) use search::{SearchSecrets, Searches};
 pub(crate) use secret_history::{DescribeSecretHistory, PreviewSchedule};
 pub(crate) use sign_in::CreateConsoleLink;
 pub use sign_in::{ConsoleEndpoint, SessionTimeouts, SignIn, Visitor};
+pub use sso::{SsoCallback, SsoGrant, SsoProvider, SsoRedirect, SsoRequest, SsoRole};
 
 use crate::pipeline::RequestContext;
 use crate::pipeline::authorize::{Object, Target};

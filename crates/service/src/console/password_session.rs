@@ -27,7 +27,7 @@ const NOT_FINAL: &str =
     "Password login is unavailable until the upgrade is finalized. Run `conclave cluster upgrade finalize`.";
 const NO_CONSOLE: &str = "Password login is disabled on this node because its configuration has no [console] section. \
                           Connect to a node that serves the console, or use an access key or a certificate.";
-const NOT_SIGNED_IN: &str = "The caller is not using a session that was started with a password.";
+const NOT_SIGNED_IN: &str = "The caller is not using a session that was started with a password or by single sign-on.";
 
 impl<R: Replicated> Pipeline<R> {
     /// Handles SignIn. The request's fields are not recorded, because users sometimes type a password as their name.
@@ -54,7 +54,10 @@ impl<R: Replicated> Pipeline<R> {
     ) -> Result<ServiceResponse<GetSessionTokenOutput>, ApiError> {
         let _turn = self.enter(caller)?;
         record.check_recordable()?;
-        let lifetime = lifetime(input.duration_seconds, self.extension::<OnceLock<ConsoleEndpoint>>().get())
+        let console = self.extension::<OnceLock<ConsoleEndpoint>>().get();
+        let lifetime = console
+            .ok_or_else(|| ApiError::new(ErrorCode::InvalidRequest, NO_CONSOLE))
+            .and_then(|console| lifetime(input.duration_seconds, console))
             .map_err(|error| self.reject_anonymous(caller.peer, error))?;
         let own = self.system_view_in_first_account(caller, self.state_for_sign_in(caller).await?)?;
         if own.state().level() < SINCE {
@@ -97,9 +100,8 @@ impl<R: Replicated> Pipeline<R> {
     }
 }
 
-/// Returns the requested lifetime, capped at that of a console session. Fails if the node does not serve the console.
-fn lifetime(seconds: Option<i64>, console: Option<&ConsoleEndpoint>) -> Result<Duration, ApiError> {
-    let console = console.ok_or_else(|| ApiError::new(ErrorCode::InvalidRequest, NO_CONSOLE))?;
+/// Returns the requested lifetime, capped at that of a console session.
+pub(super) fn lifetime(seconds: Option<i64>, console: &ConsoleEndpoint) -> Result<Duration, ApiError> {
     let (least, most) = limits::ROLE_SESSION_SECS.into_inner();
     let seconds = seconds.unwrap_or(most);
     if !limits::ROLE_SESSION_SECS.contains(&seconds) {

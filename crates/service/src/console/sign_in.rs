@@ -121,7 +121,7 @@ impl Service {
     ///
     /// # Errors
     /// UnrecognizedClient for invalid credentials; MissingParameter or PasswordPolicyViolation if the user must enter
-    /// an MFA code or a new password.
+    /// an MFA code or a new password; InvalidAuthenticationCode for a wrong MFA code.
     pub async fn sign_in(&self, caller: Caller, way: SignIn, times: SessionTimeouts) -> Result<Plaintext, ApiError> {
         Box::pin(self.pipeline.sign_in(caller, way, times)).await
     }
@@ -319,7 +319,7 @@ impl<R: Replicated> Pipeline<R> {
         record: &mut OpenRecord<'_>,
     ) -> Result<(Claims, Origin), ApiError> {
         let state = own.state();
-        let user = account_of(account, own)
+        let user = account_of(account, state)
             .zip(UserName::parse(name).ok())
             .and_then(|(account, name)| state.user_named(account, &name));
         let known = user.and_then(|user| state.login_profile(&user.id));
@@ -354,10 +354,13 @@ impl<R: Replicated> Pipeline<R> {
 
     /// Consumes a code from one of the user's MFA devices, and returns that device.
     pub(super) async fn use_code(&self, ctx: &RequestContext<'_>, typed: &Plaintext) -> Result<Parent, ApiError> {
+        if typed.is_empty() {
+            return Err(ApiError::new(ErrorCode::MissingParameter, NEEDS_CODE));
+        }
         let digits = str::from_utf8(typed.expose_secret()).ok().filter(|digits| digits.len() == 6);
         let code = digits
             .and_then(|digits| digits.parse().ok())
-            .ok_or_else(|| ApiError::new(ErrorCode::MissingParameter, NEEDS_CODE))?;
+            .ok_or_else(|| ApiError::new(ErrorCode::InvalidAuthenticationCode, NEEDS_CODE))?;
         let Principal::User(user) = &ctx.principal else {
             return Err(unauthenticated_error("Only IAM users have MFA devices."));
         };
@@ -383,7 +386,7 @@ impl<R: Replicated> Pipeline<R> {
             }
         }
         Err(ApiError::new(
-            ErrorCode::MissingParameter,
+            ErrorCode::InvalidAuthenticationCode,
             "The MFA code is incorrect or was already used. After five failed attempts, the device is temporarily \
              locked.",
         ))
@@ -410,10 +413,11 @@ impl<R: Replicated> Pipeline<R> {
         session: &Session,
         until: Timestamp,
     ) -> Result<bool, ApiError> {
-        let holder = match (session.console.and_then(|terms| terms.person), &session.holder) {
-            (Some(person), _) => Some(person.user),
-            (None, Holder::User(id) | Holder::Role { role: id, .. }) => Some(*id),
-            (None, Holder::Root) => None,
+        let holder = match (session.console.and_then(|terms| terms.person), session.subject(), &session.holder) {
+            (Some(person), ..) => Some(person.user),
+            (None, Some(subject), _) => Some(super::sso::quota_holder(subject)),
+            (None, None, Holder::User(id) | Holder::Role { role: id, .. }) => Some(*id),
+            (None, None, Holder::Root) => None,
         };
         let command =
             EndSession { account: session.account, id: session.access_key.clone(), until, not_after: own.now, holder };
@@ -453,12 +457,11 @@ fn must_be_final(state: &State) -> Result<(), ApiError> {
     if state.level() > state::Level::FIRST { Ok(()) } else { Err(ApiError::new(ErrorCode::InvalidRequest, NOT_FINAL)) }
 }
 
-/// Resolves an account ID, or an unambiguous account name, to an open account.
-fn account_of(given: &str, own: &RequestContext<'_>) -> Option<AccountId> {
-    let state = own.state();
+/// Resolves an account ID, or an unambiguous account name, to an open account. Empty means the first account.
+pub(super) fn account_of(given: &str, state: &State) -> Option<AccountId> {
     let mut named = state.accounts_after(None).filter(|account| *account.name == *given && state.is_open(account.id));
     match (given.parse(), named.next(), named.next()) {
-        _ if given.is_empty() => Some(own.namespace.account),
+        _ if given.is_empty() => state.cluster().map(|cluster| cluster.account),
         (Ok(id), ..) => Some(id).filter(|id| state.is_open(*id)),
         (_, Some(account), None) => Some(account.id),
         _ => None,

@@ -48,6 +48,7 @@ const ADMIN_ACTIONS: &[Action] = &[
     Action::BindCertificate,
     Action::CreateOpenIDConnectProvider,
     Action::UpdateOpenIDConnectProviderKeys,
+    Action::UpdateOpenIDConnectProviderSignIn,
 ];
 
 /// Describes the subject of a change that affects root or an administrator, or returns `None` for any other change.
@@ -89,9 +90,9 @@ pub(crate) fn admin_change_subject(change: &IdentityChange, state: &State) -> Op
         IdentityChange::CreateOidcProvider(facts) | IdentityChange::ChangeOidcProvider(facts) => {
             Some(facts.arn.as_ref().to_owned())
         }
-        IdentityChange::DeleteOidcProvider(arn) | IdentityChange::ReviewTokens { provider: arn, .. } => {
-            Some(arn.as_ref().to_owned())
-        }
+        IdentityChange::DeleteOidcProvider(arn)
+        | IdentityChange::ReviewTokens { provider: arn, .. }
+        | IdentityChange::ConfigureSso { provider: arn, .. } => Some(arn.as_ref().to_owned()),
         IdentityChange::CreateUser(_)
         | IdentityChange::UpdateUser { .. }
         | IdentityChange::DeleteUser(_)
@@ -108,6 +109,7 @@ pub(crate) fn admin_change_subject(change: &IdentityChange, state: &State) -> Op
         | IdentityChange::Tag { .. }
         | IdentityChange::Untag { .. }
         | IdentityChange::RevokeSessions(_)
+        | IdentityChange::RevokeSubject(_)
         | IdentityChange::CreateMfaDevice(_)
         | IdentityChange::DeleteMfaDevice(_)
         | IdentityChange::ChangeMfaDevice { .. }

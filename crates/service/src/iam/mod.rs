@@ -71,9 +71,10 @@ pub(crate) use oidc_providers::{
     AddClientIDToOpenIDConnectProvider, CreateOpenIDConnectProvider, DeleteOpenIDConnectProvider,
     GetOpenIDConnectProvider, ListOpenIDConnectProviderTags, ListOpenIDConnectProviders,
     RemoveClientIDFromOpenIDConnectProvider, TagOpenIDConnectProvider, UntagOpenIDConnectProvider,
-    UpdateOpenIDConnectProviderKeys, UpdateOpenIDConnectProviderThumbprint, UpdateOpenIDConnectProviderTokenReview,
+    UpdateOpenIDConnectProviderKeys, UpdateOpenIDConnectProviderSignIn, UpdateOpenIDConnectProviderThumbprint,
+    UpdateOpenIDConnectProviderTokenReview,
 };
-pub(crate) use revoke_sessions::{RevokeRoleSessions, RevokeUserSessions};
+pub(crate) use revoke_sessions::{RevokeRoleSessions, RevokeSubjectSessions, RevokeUserSessions};
 pub(crate) use roles::{
     CreateRole, DeleteRole, GetRole, ListRoles, UpdateAssumeRolePolicy, UpdateRole, UpdateRoleDescription,
 };

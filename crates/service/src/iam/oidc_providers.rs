@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use key_service::{Barrier, SealedKind};
-use state::{Applied, IdentityChange, IdentityRefusal, OidcProvider, ProviderFacts, TokenReview};
+use state::{Applied, IdentityChange, IdentityRefusal, OidcProvider, ProviderFacts, SsoClient, TokenReview};
 use types::{ApiError, ErrorCode, Plaintext, Tag, limits};
 
 use super::errors::refusal;
@@ -12,16 +12,16 @@ use super::messages::{
     DeleteOpenIDConnectProviderInput, GetOpenIDConnectProviderInput, GetOpenIDConnectProviderOutput,
     ListOpenIDConnectProviderTagsInput, ListOpenIDConnectProvidersInput, ListOpenIDConnectProvidersOutput,
     ListTagsOutput, RemoveClientIDFromOpenIDConnectProviderInput, TagOpenIDConnectProviderInput,
-    UntagOpenIDConnectProviderInput, UpdateOpenIDConnectProviderKeysInput, UpdateOpenIDConnectProviderThumbprintInput,
-    UpdateOpenIDConnectProviderTokenReviewInput,
+    UntagOpenIDConnectProviderInput, UpdateOpenIDConnectProviderKeysInput, UpdateOpenIDConnectProviderSignInInput,
+    UpdateOpenIDConnectProviderThumbprintInput, UpdateOpenIDConnectProviderTokenReviewInput,
 };
 use super::validate::{
-    ApiServerParams, ClientId, Entity, IdentityRequest, KeySource, NewProviderParams, Page, Thumbprints,
+    ApiServerParams, ClientId, Entity, IdentityRequest, KeySource, NewProviderParams, Page, SsoParams, Thumbprints,
     add_client_id_to_open_id_connect_provider, create_open_id_connect_provider, delete_open_id_connect_provider,
     get_open_id_connect_provider, list_open_id_connect_provider_tags, list_open_id_connect_providers, no_such_provider,
     remove_client_id_from_open_id_connect_provider, tag_open_id_connect_provider, untag_open_id_connect_provider,
-    update_open_id_connect_provider_keys, update_open_id_connect_provider_thumbprint,
-    update_open_id_connect_provider_token_review,
+    update_open_id_connect_provider_keys, update_open_id_connect_provider_sign_in,
+    update_open_id_connect_provider_thumbprint, update_open_id_connect_provider_token_review,
 };
 use super::{change, note, tags};
 use crate::pipeline::authorize::{Action, Authorized, may_tag};
@@ -42,7 +42,7 @@ use_case! {
 changes! {
     type Change = IdentityChange;
 
-    /// Deletes an identity provider. Sessions already issued for its tokens remain valid.
+    /// Deletes an identity provider. Its single sign-on sessions are revoked, but web identity sessions remain valid.
     DeleteOpenIDConnectProvider(DeleteOpenIDConnectProviderInput => IdentityRequest<()>) -> ()
         = delete_open_id_connect_provider, change = |request, ctx| {
             provider(&request.entity, ctx).map(|known| IdentityChange::DeleteOidcProvider(known.facts.arn.clone()))
@@ -92,6 +92,14 @@ changes! {
             });
             Ok(IdentityChange::ReviewTokens { provider, review })
         };
+    /// Enables, changes or disables single sign-on through an identity provider.
+    UpdateOpenIDConnectProviderSignIn(UpdateOpenIDConnectProviderSignInInput => IdentityRequest<Option<SsoParams>>)
+        -> () = update_open_id_connect_provider_sign_in, change = |request, ctx| {
+            let provider = provider(&request.entity, ctx)?.facts.arn.clone();
+            let params: &Option<SsoParams> = request;
+            let client = params.as_ref().map(|params| sso_client(ctx.barrier, &provider, params));
+            Ok(IdentityChange::ConfigureSso { provider, client })
+        };
     TagOpenIDConnectProvider(TagOpenIDConnectProviderInput => IdentityRequest<Vec<Tag>>) -> ()
         = tag_open_id_connect_provider, change = |request, ctx| {
             let mut facts = provider(&request.entity, ctx)?.facts.clone();
@@ -108,7 +116,7 @@ changes! {
         };
 }
 
-fn provider<'v>(entity: &Entity, ctx: &'v RequestContext<'_>) -> Result<&'v Arc<OidcProvider>, ApiError> {
+pub(super) fn provider<'v>(entity: &Entity, ctx: &'v RequestContext<'_>) -> Result<&'v Arc<OidcProvider>, ApiError> {
     let Entity::OidcProvider(arn) = entity else { return Err(ErrorCode::InternalService.into()) };
     let provider = ctx.state().oidc_provider(arn).filter(|provider| provider.account == ctx.namespace.account);
     provider.ok_or_else(|| no_such_provider(arn))
@@ -116,6 +124,16 @@ fn provider<'v>(entity: &Entity, ctx: &'v RequestContext<'_>) -> Result<&'v Arc<
 
 fn seal_credential(barrier: &Barrier, arn: &str, credential: &Plaintext) -> Arc<[u8]> {
     barrier.seal(SealedKind::ReviewCredential, arn.as_bytes(), credential.expose_secret()).into()
+}
+
+fn sso_client(barrier: &Barrier, arn: &str, params: &SsoParams) -> SsoClient {
+    let seal = |secret: &Plaintext| barrier.seal(SealedKind::SsoClientSecret, arn.as_bytes(), secret.expose_secret());
+    SsoClient {
+        client_id: params.client_id.clone(),
+        client_secret: params.client_secret.as_ref().map(|secret| seal(secret).into()),
+        name_claim: params.name_claim.clone(),
+        scopes: params.scopes.clone(),
+    }
 }
 
 fn new_provider(request: &NewProviderParams) -> IdentityChange {
@@ -157,7 +175,8 @@ impl Write for CreateOpenIDConnectProvider {
 
 impl Read for GetOpenIDConnectProvider {
     async fn act(request: Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Self::Output, ApiError> {
-        let OidcProvider { facts, review, created, .. } = provider(&request.entity, ctx)?.as_ref();
+        let OidcProvider { facts, review, sso, created, .. } = provider(&request.entity, ctx)?.as_ref();
+        let client = sso.as_ref().map(|sso| &sso.client);
         let texts = |texts: &[Arc<str>]| texts.iter().map(|text| text.as_ref().to_owned()).collect();
         let text = |text: &Option<Arc<str>>| text.as_deref().map(str::to_owned);
         Ok(GetOpenIDConnectProviderOutput {
@@ -171,6 +190,10 @@ impl Read for GetOpenIDConnectProvider {
             authorities: text(&facts.authorities),
             token_issuer: text(&facts.token_issuer),
             token_review_server: review.as_ref().map(|review| review.server.as_ref().to_owned()),
+            sign_in_client_id: client.map(|client| client.client_id.as_ref().to_owned()),
+            sign_in_name_claim: client.map(|client| client.name_claim.as_ref().to_owned()),
+            sign_in_scopes: client.map_or_else(Vec::new, |client| texts(&client.scopes)),
+            sign_in_has_client_secret: client.map(|client| client.client_secret.is_some()),
         })
     }
 }

@@ -5,7 +5,7 @@ use std::future::ready;
 use api::backups::RecoverSecretInput;
 use api::cluster::{SealStatusInput, ShredStatusInput, UnsealInput};
 use api::login_profiles::{ChangePasswordInput, CreateLoginProfileInput, UpdateLoginProfileInput};
-use api::sessions::{SignInInput, SignOutInput};
+use api::sessions::{PollDeviceSignInInput, SignInInput, SignOutInput, StartDeviceSignInInput};
 use api::topics::SubscribeInput;
 use api::{Operation, RequestInput};
 
@@ -53,11 +53,12 @@ use crate::iam::{
     ListPolicyTags, ListPolicyVersions, ListRolePolicies, ListRoleTags, ListRoles, ListUserPolicies, ListUserTags,
     ListUsers, ListVirtualMFADevices, PutGroupPolicy, PutRolePermissionsBoundary, PutRolePolicy,
     PutUserPermissionsBoundary, PutUserPolicy, RemoveClientIDFromOpenIDConnectProvider, RemoveUserFromGroup,
-    ResyncMFADevice, RevokeRoleSessions, RevokeUserSessions, SetDefaultPolicyVersion, SimulateCustomPolicy,
-    SimulatePrincipalPolicy, TagMFADevice, TagOpenIDConnectProvider, TagPolicy, TagRole, TagUser, UnbindCertificate,
-    UntagMFADevice, UntagOpenIDConnectProvider, UntagPolicy, UntagRole, UntagUser, UpdateAccessKey,
-    UpdateAssumeRolePolicy, UpdateGroup, UpdateOpenIDConnectProviderKeys, UpdateOpenIDConnectProviderThumbprint,
-    UpdateOpenIDConnectProviderTokenReview, UpdateRole, UpdateRoleDescription, UpdateUser,
+    ResyncMFADevice, RevokeRoleSessions, RevokeSubjectSessions, RevokeUserSessions, SetDefaultPolicyVersion,
+    SimulateCustomPolicy, SimulatePrincipalPolicy, TagMFADevice, TagOpenIDConnectProvider, TagPolicy, TagRole, TagUser,
+    UnbindCertificate, UntagMFADevice, UntagOpenIDConnectProvider, UntagPolicy, UntagRole, UntagUser, UpdateAccessKey,
+    UpdateAssumeRolePolicy, UpdateGroup, UpdateOpenIDConnectProviderKeys, UpdateOpenIDConnectProviderSignIn,
+    UpdateOpenIDConnectProviderThumbprint, UpdateOpenIDConnectProviderTokenReview, UpdateRole, UpdateRoleDescription,
+    UpdateUser,
 };
 use crate::kms::{
     CancelKeyDeletion, CreateAlias, CreateGrant, CreateKey, Decrypt, DeleteAlias, DescribeKey, DisableKey,
@@ -133,6 +134,16 @@ const CUSTOM: &[Entry] = &[
         operation: SignInInput::OPERATION,
         action: Action::ConsoleLogin,
         handler: || custom(|service, caller, input| Box::pin(service.pipeline.start_password_session(caller, input))),
+    },
+    Entry {
+        operation: StartDeviceSignInInput::OPERATION,
+        action: Action::ConsoleLogin,
+        handler: || custom(|service, caller, input| Box::pin(service.pipeline.start_device_sign_in(caller, input))),
+    },
+    Entry {
+        operation: PollDeviceSignInInput::OPERATION,
+        action: Action::ConsoleLogin,
+        handler: || custom(|service, caller, input| Box::pin(service.pipeline.poll_device_sign_in(caller, input))),
     },
     // No policy applies.
     Entry {
@@ -397,11 +408,13 @@ operations! {
     write UpdateOpenIDConnectProviderThumbprint;
     write UpdateOpenIDConnectProviderKeys;
     write UpdateOpenIDConnectProviderTokenReview;
+    write UpdateOpenIDConnectProviderSignIn;
     write TagOpenIDConnectProvider;
     write UntagOpenIDConnectProvider;
     read ListOpenIDConnectProviderTags;
     write RevokeRoleSessions;
     write RevokeUserSessions;
+    write RevokeSubjectSessions;
 
     // STS
     read GetCallerIdentity;

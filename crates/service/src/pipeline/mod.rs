@@ -318,8 +318,8 @@ impl<R: Replicated> Pipeline<R> {
             self.access_dates.flush().await;
         }
         let (mut ctx, mut past_barrier) = match self.context(caller, self.replicated.local_state(), record) {
-            // `apply` can tell which policies depend on tags, but it cannot see session policies or sign-outs.
-            Ok(ctx) if !ctx.session_depends_on_tags() && ctx.session.as_ref().is_none_or(|it| it.origin.is_none()) => {
+            // `apply` can tell which policies depend on tags, but it cannot see session policies, sign-outs or subjects.
+            Ok(ctx) if !ctx.session_depends_on_tags() && ctx.session.as_ref().is_none_or(|it| it.is_plain_sts()) => {
                 (ctx, false)
             }
             // The caller may also have been created too recently to appear in this node's local state.

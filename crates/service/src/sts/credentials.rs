@@ -27,6 +27,8 @@ pub(crate) struct SessionParams {
     pub(crate) policy: Option<Arc<str>>,
     pub(crate) policies: Vec<PolicyRef>,
     pub(crate) federation: Option<Federation>,
+    /// See [`Claims::source`].
+    pub(crate) source: Option<Federation>,
 }
 
 /// The context in which a session is issued.
@@ -63,6 +65,7 @@ pub(crate) fn issue_session(beginning: &IssueContext<'_>, asked: SessionParams) 
         policy,
         policies,
         federation,
+        source,
     } = asked;
     let is_packed = !tags.is_empty() || policy.is_some() || !policies.is_empty();
     let ends = Timestamp::from_millis(beginning.now.as_millis().saturating_add(u64::from(seconds) * 1_000));
@@ -84,6 +87,7 @@ pub(crate) fn issue_session(beginning: &IssueContext<'_>, asked: SessionParams) 
         policy,
         policies,
         federation,
+        source,
     };
     let (token, bytes) = match inherited {
         Some((origin, _)) => seal_with_origin(beginning.barrier, beginning.lineage, &claims, &origin),
@@ -98,7 +102,7 @@ pub(crate) fn issue_session(beginning: &IssueContext<'_>, asked: SessionParams) 
     Ok(IssuedSession { credentials, packed_percent: is_packed.then(|| u32::try_from(percent).unwrap_or(u32::MAX)) })
 }
 
-/// Returns the origin and the latest expiry of a role session that is derived from a password session.
+/// Returns the origin and the latest expiry of a role session that is derived from a session with an origin.
 fn inherited_origin(beginning: &IssueContext<'_>, holder: &Holder) -> Option<(Origin, Timestamp)> {
     let Holder::Role { role, .. } = holder else { return None };
     let (mut origin, latest) = origin_of(beginning.barrier, beginning.lineage, beginning.credential)?;

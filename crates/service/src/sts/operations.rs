@@ -110,6 +110,7 @@ fn session_token(request: &SessionTokenRequest, ctx: &RequestContext<'_>) -> Res
         policy: None,
         policies: Vec::new(),
         federation: None,
+        source: None,
     };
     issue_session(&issue_context(ctx), asked)
 }
@@ -188,6 +189,7 @@ fn assumed(request: &AssumeRoleRequest, role: &Role, ctx: &RequestContext<'_>) -
         policy: request.limits.policy.clone(),
         policies: policies(&request.limits, role, ctx.state())?,
         federation: None,
+        source: ctx.session.as_ref().and_then(|session| session.subject().cloned()),
     };
     let IssuedSession { credentials, packed_percent } = issue_session(&issue_context(ctx), asked)?;
     Ok(AssumeRoleOutput {
@@ -226,7 +228,7 @@ pub(super) fn policies(limits: &SessionLimits, role: &Role, state: &state::State
     limits.policy_arns.iter().map(known).collect()
 }
 
-pub(super) fn assumed_role_user(role: &Role, session: &SessionName) -> AssumedRoleUser {
+pub(crate) fn assumed_role_user(role: &Role, session: &SessionName) -> AssumedRoleUser {
     debug_assert_eq!(role.id.kind(), IdentityKind::Role);
     AssumedRoleUser { assumed_role_id: format!("{}:{session}", role.id), arn: role.session(session.clone()).arn() }
 }

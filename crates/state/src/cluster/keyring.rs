@@ -20,7 +20,7 @@ use crate::cluster::level::Level;
 use crate::cluster::settings::Settings;
 use crate::command::Command;
 use crate::iam::account::AccountChange;
-use crate::iam::{AccessKey, IdentityChange, MfaDevice};
+use crate::iam::{AccessKey, IdentityChange, MfaDevice, sso};
 use crate::kms::{EncryptionKey, KeyChange, KeyRefusal};
 use crate::outcome::{Applied, Outcome, Refusal};
 use crate::state::State;
@@ -79,6 +79,8 @@ pub enum SealedKey {
     Authority(AuthorityRole),
     /// The cluster setting with this key.
     Setting(Arc<str>),
+    /// The single sign-on client secret of the identity provider with this ARN.
+    SsoClientSecret(Arc<str>),
 }
 
 /// A key that has been re-encrypted.
@@ -106,6 +108,7 @@ impl Reseal {
         let level = |resealed: &Resealed| match resealed.key {
             SealedKey::Authority(_) => Level(2),
             SealedKey::Setting(_) => Settings::SINCE,
+            SealedKey::SsoClientSecret(_) => sso::SINCE,
             _ => Level::FIRST,
         };
         self.keys.iter().map(level).max().unwrap_or(Level::FIRST)
@@ -133,10 +136,15 @@ impl State {
             let review = provider.review.as_ref()?;
             Some((SealedKey::ReviewCredential(provider.facts.arn.clone()), &review.credential))
         });
+        let clients = self.identities.oidc_providers.values().filter_map(|provider| {
+            let secret = provider.sso.as_ref()?.client.client_secret.as_ref()?;
+            Some((SealedKey::SsoClientSecret(provider.facts.arn.clone()), secret))
+        });
         let authorities = self.authorities.iter().map(|(role, it)| (SealedKey::Authority(*role), &it.key));
         let settings = self.settings.iter().flat_map(|settings| &settings.secrets);
         let settings = settings.map(|secret| (SealedKey::Setting(secret.key.clone()), &secret.sealed));
-        idempotency.chain(access_keys).chain(materials).chain(seeds).chain(reviews).chain(authorities).chain(settings)
+        let keys = idempotency.chain(access_keys).chain(materials).chain(seeds);
+        keys.chain(reviews).chain(clients).chain(authorities).chain(settings)
     }
 
     pub(crate) fn set_keyring(&mut self, index: u64, command: SetKeyring) -> Outcome {
@@ -186,6 +194,7 @@ impl State {
                 SealedKey::ReviewCredential(arn) => self.reseal_review(&arn, &from, to),
                 SealedKey::Authority(role) => self.reseal_authority(role, &from, to),
                 SealedKey::Setting(key) => self.reseal_setting(&key, &from, to),
+                SealedKey::SsoClientSecret(arn) => self.reseal_sso_secret(&arn, &from, to),
             }
         }
         Applied::Resealed
@@ -220,6 +229,7 @@ fn holds_sealed_keys(command: &Command) -> bool {
                 IdentityChange::CreateAccessKey { .. }
                     | IdentityChange::CreateMfaDevice(_)
                     | IdentityChange::ReviewTokens { .. }
+                    | IdentityChange::ConfigureSso { .. }
             )
         }
         Command::ChangeAccount(command) => matches!(command.change, AccountChange::Create(_)),

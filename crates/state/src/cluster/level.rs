@@ -202,9 +202,13 @@ impl State {
     /// # Errors
     /// The error lists the objects that must be removed, using their user-facing names.
     pub fn check_downgrade(&self, to: Level) -> Result<(), ApiError> {
-        let above = self.records_above(to);
+        let above = self.records_blocking(to);
         let describe = |key: &RecordKey| self.describe(key).unwrap_or_else(|| record_name(key));
         if above.is_empty() { Ok(()) } else { Err(downgrade_blocked(self.level(), &above, describe)) }
+    }
+
+    fn records_blocking(&self, to: Level) -> Vec<RecordKey> {
+        self.records_above(to).into_iter().chain(self.revocations_blocking(to)).collect()
     }
 
     /// Returns the user-facing name of a record that can block a downgrade.
@@ -226,6 +230,15 @@ impl State {
                 let user = self.identities.users.get(&find(&self.sign_ins.profiles, key.id)?.user)?;
                 Some(format!("the console password of user {} (account {})", user.name, user.account))
             }
+            RecordKind::OidcProvider => find(&self.identities.oidc_providers, key.id)
+                .map(|it| format!("single sign-on through {}", it.facts.arn)),
+            RecordKind::RevokedSubject => find(&self.sign_ins.subjects, key.id).map(|it| {
+                let hours = it.until.since(self.time).as_secs().div_ceil(3_600);
+                format!(
+                    "the revoked sessions of subject {:?} of {} (they expire in {hours} h)",
+                    it.subject, it.provider
+                )
+            }),
             RecordKind::Authority => {
                 find(&self.authorities, key.id).map(|it| format!("the rotated {} CA", it.role.name()))
             }
@@ -248,7 +261,7 @@ impl State {
             return Err(Refusal::Conflict);
         }
         if to < from {
-            let above = self.records_above(to);
+            let above = self.records_blocking(to);
             if !above.is_empty() {
                 // The outcome is replicated, so this text must not differ from that of older releases.
                 return Err(downgrade_blocked(from, &above, record_name).into());
@@ -259,6 +272,7 @@ impl State {
             self.downgrade_credentials(to);
             self.downgrade_founding(to);
             self.downgrade_settings(to);
+            self.downgrade_sso(to);
         }
         if to == Level::FIRST {
             self.clear_certificates();

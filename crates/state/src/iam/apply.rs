@@ -89,6 +89,8 @@ impl State {
             IdentityChange::ChangeOidcProvider(facts) => self.change_oidc_provider(index, facts)?,
             IdentityChange::DeleteOidcProvider(arn) => self.delete_oidc_provider(&arn)?,
             IdentityChange::ReviewTokens { provider, review } => self.review_tokens(index, &provider, review)?,
+            IdentityChange::ConfigureSso { provider, client } => self.configure_sso(index, &provider, client)?,
+            IdentityChange::RevokeSubject(command) => self.revoke_subject(index, account, command)?,
         }
         Ok(Applied::Identity(IdentityApplied { at: self.time, version }))
     }

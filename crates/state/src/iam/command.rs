@@ -13,6 +13,8 @@ use super::certificate_binding::{CertificateName, NewBinding};
 use super::mfa::{MfaChange, NewMfaDevice};
 use super::oidc_provider::{ProviderFacts, TokenReview};
 use super::permissions::PolicyRef;
+use super::sso::{self, RevokeSubject, SsoClient};
+use crate::cluster::level::Level;
 
 /// Applies one IAM change in an account.
 #[derive(Clone, PartialEq, Eq)]
@@ -173,6 +175,14 @@ pub enum IdentityChange {
         /// `None` disables token review.
         review: Option<TokenReview>,
     },
+    /// Configures single sign-on through an identity provider.
+    ConfigureSso {
+        /// The provider's ARN.
+        provider: Arc<str>,
+        /// `None` disables single sign-on.
+        client: Option<SsoClient>,
+    },
+    RevokeSubject(RevokeSubject),
 }
 
 #[derive(Clone, PartialEq, Eq)]
@@ -234,6 +244,16 @@ pub struct IdentityApplied {
     pub version: Option<u32>,
 }
 
+impl ChangeIdentity {
+    /// See [`Command::level`](crate::Command::level).
+    pub(crate) const fn level(&self) -> Level {
+        match self.change {
+            IdentityChange::ConfigureSso { .. } | IdentityChange::RevokeSubject(_) => sso::SINCE,
+            _ => Level::FIRST,
+        }
+    }
+}
+
 impl IdentityChange {
     /// Returns the operation name for logs and metrics.
     pub const fn kind(&self) -> &'static str {
@@ -283,6 +303,8 @@ impl IdentityChange {
             Self::ChangeOidcProvider(_) => "ChangeOpenIDConnectProvider",
             Self::DeleteOidcProvider(_) => "DeleteOpenIDConnectProvider",
             Self::ReviewTokens { .. } => "ReviewTokens",
+            Self::ConfigureSso { .. } => "ConfigureSso",
+            Self::RevokeSubject(_) => "RevokeSubject",
         }
     }
 }

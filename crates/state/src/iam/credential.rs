@@ -9,9 +9,10 @@
 //!
 //! # Credentials that outlive their parent
 //! As on AWS, an STS session outlives the access key, MFA device, identity provider or session that was used to request
-//! it. Programs rely on that when they rotate keys. The only exception is a client certificate, which AWS does not
-//! have: revoking it also revokes its STS sessions. Console links and sessions never outlive the credential that was
-//! presented at sign-in. Neither does a password session, or anything that is derived from one.
+//! it. Programs rely on that when they rotate keys. There are two exceptions, which AWS does not have: revoking a
+//! client certificate or a provider's subject also revokes all STS sessions that were derived from it. Console links and
+//! sessions never outlive the credential that was presented at sign-in. Neither does a password session, a single
+//! sign-on session, or anything that is derived from one.
 
 use std::sync::Arc;
 
@@ -49,6 +50,8 @@ listed_enum! {
         MfaDevice,
         /// A token from a registered OpenID Connect provider.
         WebIdentityToken,
+        /// A person's login at an identity provider that is configured for single sign-on.
+        SsoIdentity,
         /// The result of `GetSessionToken`.
         UserSession,
         /// The result of `AssumeRole`.
@@ -57,6 +60,8 @@ listed_enum! {
         WebIdentitySession,
         /// The result of `SignIn`.
         PasswordSession,
+        /// The result of `PollDeviceSignIn`.
+        SsoSession,
         /// A single-use sign-in link.
         ConsoleLink,
         /// A console cookie.
@@ -85,6 +90,10 @@ listed_enum! {
         RemoveClientId,
         /// `DeleteOpenIDConnectProvider`.
         DeleteIdentityProvider,
+        /// `UpdateOpenIDConnectProviderSignIn` without a client ID.
+        DisableSso,
+        /// `RevokeSubjectSessions`.
+        RevokeSubjectSessions,
         /// `RevokeUserSessions`.
         RevokeUserSessions,
         /// `RevokeRoleSessions`.
@@ -93,7 +102,7 @@ listed_enum! {
         DeleteUser,
         /// `DeleteRole`.
         DeleteRole,
-        /// Signing out of a console or password session, or using a link.
+        /// Signing out of a console, password or single sign-on session, or using a link.
         SignOut,
         /// `CloseAccount`.
         CloseAccount,
@@ -104,7 +113,12 @@ impl CredentialKind {
     /// Returns the kinds that this one can be derived from. Stored credentials have none.
     pub const fn sources(self) -> &'static [Self] {
         match self {
-            Self::AccessKey | Self::Password | Self::Certificate | Self::MfaDevice | Self::WebIdentityToken => &[],
+            Self::AccessKey
+            | Self::Password
+            | Self::Certificate
+            | Self::MfaDevice
+            | Self::WebIdentityToken
+            | Self::SsoIdentity => &[],
             Self::UserSession => &[Self::AccessKey, Self::Certificate, Self::MfaDevice],
             Self::RoleSession | Self::ConsoleLink => &[
                 Self::AccessKey,
@@ -113,17 +127,21 @@ impl CredentialKind {
                 Self::RoleSession,
                 Self::WebIdentitySession,
                 Self::PasswordSession,
+                Self::SsoSession,
             ],
             Self::WebIdentitySession => &[Self::WebIdentityToken],
             Self::PasswordSession => &[Self::Password, Self::MfaDevice],
+            Self::SsoSession => &[Self::SsoIdentity],
             Self::ConsoleSession => &[
                 Self::AccessKey,
                 Self::Password,
                 Self::MfaDevice,
+                Self::SsoIdentity,
                 Self::UserSession,
                 Self::RoleSession,
                 Self::WebIdentitySession,
                 Self::PasswordSession,
+                Self::SsoSession,
                 Self::ConsoleLink,
             ],
             Self::SwitchedRole => &[Self::ConsoleSession, Self::SwitchedRole],
@@ -138,14 +156,21 @@ impl CredentialKind {
     /// Returns whether a credential of this kind is also revoked when `revocation` revokes its source.
     const fn inherits(self, revocation: Revocation) -> bool {
         match self {
-            Self::AccessKey | Self::Password | Self::Certificate | Self::MfaDevice | Self::WebIdentityToken => false,
+            Self::AccessKey
+            | Self::Password
+            | Self::Certificate
+            | Self::MfaDevice
+            | Self::WebIdentityToken
+            | Self::SsoIdentity => false,
             Self::UserSession | Self::RoleSession | Self::WebIdentitySession => {
-                matches!(revocation, Revocation::UnbindCertificate)
+                matches!(revocation, Revocation::UnbindCertificate | Revocation::RevokeSubjectSessions)
             }
             // Signing in consumes the link, and a role switch signs out of the previous session.
-            Self::PasswordSession | Self::ConsoleLink | Self::ConsoleSession | Self::SwitchedRole => {
-                !matches!(revocation, Revocation::SignOut)
-            }
+            Self::PasswordSession
+            | Self::SsoSession
+            | Self::ConsoleLink
+            | Self::ConsoleSession
+            | Self::SwitchedRole => !matches!(revocation, Revocation::SignOut),
         }
     }
 
@@ -163,32 +188,40 @@ impl Revocation {
             Self::ChangePassword | Self::DeletePassword => &[Kind::Password],
             Self::UnbindCertificate => &[Kind::Certificate],
             Self::DeactivateMfaDevice => &[Kind::MfaDevice],
-            Self::RemoveClientId | Self::DeleteIdentityProvider => &[Kind::WebIdentityToken],
+            Self::RemoveClientId | Self::DeleteIdentityProvider => &[Kind::WebIdentityToken, Kind::SsoIdentity],
+            Self::DisableSso => &[Kind::SsoIdentity],
+            Self::RevokeSubjectSessions => &[Kind::WebIdentitySession, Kind::SsoSession],
             Self::RevokeUserSessions => &[Kind::UserSession, Kind::PasswordSession],
             Self::DeleteUser => {
                 &[Kind::AccessKey, Kind::Password, Kind::Certificate, Kind::MfaDevice, Kind::UserSession]
             }
             Self::RevokeRoleSessions | Self::DeleteRole => {
-                &[Kind::RoleSession, Kind::WebIdentitySession, Kind::SwitchedRole]
+                &[Kind::RoleSession, Kind::WebIdentitySession, Kind::SsoSession, Kind::SwitchedRole]
             }
-            Self::SignOut => &[Kind::PasswordSession, Kind::ConsoleLink, Kind::ConsoleSession, Kind::SwitchedRole],
+            Self::SignOut => {
+                &[Kind::PasswordSession, Kind::SsoSession, Kind::ConsoleLink, Kind::ConsoleSession, Kind::SwitchedRole]
+            }
             Self::CloseAccount => Kind::ALL,
         }
     }
 
     /// Returns whether this revokes the last credential in `chain`. Each credential in the chain is derived from the
-    /// previous one, starting with a user's stored credential or a web identity token.
+    /// previous one, starting with a user's stored credential, a web identity token or a login at a provider.
     pub fn revokes(self, chain: &[CredentialKind]) -> bool {
         let Some((last, ancestors)) = chain.split_last() else { return false };
-        let is_by_password = ancestors.contains(&CredentialKind::PasswordSession);
+        let is_signed_in =
+            ancestors.iter().any(|kind| matches!(kind, CredentialKind::PasswordSession | CredentialKind::SsoSession));
+        let is_by_sso = ancestors == [CredentialKind::SsoIdentity];
         let is_direct = match self {
             // Signing in with a stored credential starts a session for the user who owns it.
-            Self::RevokeUserSessions => last.is_console_ticket() && ancestors.len() == 1,
+            Self::RevokeUserSessions => last.is_console_ticket() && ancestors.len() == 1 && !is_by_sso,
+            // Single sign-on starts a role session for a subject.
+            Self::RevokeSubjectSessions | Self::RevokeRoleSessions | Self::DeleteRole => is_by_sso,
             Self::DeleteUser => Self::UnbindCertificate.revokes(chain),
-            Self::SignOut => is_by_password,
+            Self::SignOut => is_signed_in,
             _ => false,
         };
-        let inherits = is_by_password || last.inherits(self);
+        let inherits = is_signed_in || last.inherits(self);
         is_direct || self.targets().contains(last) || (inherits && self.revokes(ancestors))
     }
 }
@@ -216,6 +249,8 @@ pub enum Parent {
     User(UniqueId),
     /// A role. Revoking all of the role's sessions also revokes the credential.
     Role(UniqueId),
+    /// Single sign-on through the identity provider with this ARN. Enabling it again does not restore its sessions.
+    Sso(Arc<str>),
     /// The list in which a sign-out would be recorded. See [`State::sign_out_list`].
     SignOutList(u64),
 }
@@ -243,6 +278,9 @@ impl State {
             Parent::Role(id) => {
                 self.role(id).is_some_and(|role| role.sessions_revoked_at <= since && self.is_open(role.account))
             }
+            Parent::Sso(arn) => self.oidc_provider(arn).is_some_and(|provider| {
+                provider.active_sso().is_some_and(|sso| sso.enabled_at <= since) && self.is_open(provider.account)
+            }),
             Parent::SignOutList(list) => self.sign_out_list() == Some(*list),
         }
     }
@@ -262,6 +300,8 @@ impl State {
                 | CredentialKind::WebIdentitySession => {}
                 // A password blocks the downgrade to level 1.
                 CredentialKind::Password => {}
+                // Single sign-on blocks the downgrade to level 2, and disabling it revokes its sessions.
+                CredentialKind::SsoIdentity | CredentialKind::SsoSession => {}
                 // The sign-out list is a parent of each of these, so dropping it revokes them all.
                 CredentialKind::PasswordSession
                 | CredentialKind::ConsoleLink

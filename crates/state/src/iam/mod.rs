@@ -30,6 +30,7 @@ mod revoke_all;
 mod role;
 mod root;
 pub(crate) mod sign_in;
+pub(crate) mod sso;
 mod store;
 mod tags;
 mod user;

@@ -5,7 +5,9 @@ use std::sync::Arc;
 use types::{AccountId, Tag, Timestamp, limits};
 
 use super::error::IdentityRefusal;
+use super::sso::{self, Sso};
 use super::tags;
+use crate::cluster::level::Level;
 use crate::outcome::Refusal;
 use crate::state::State;
 use crate::store::table::{Check, Stored, ensure};
@@ -17,6 +19,8 @@ pub struct OidcProvider {
     pub facts: ProviderFacts,
     /// The API server that reviews the provider's tokens, if any.
     pub review: Option<TokenReview>,
+    /// The single sign-on settings, if any. See also [`Self::active_sso`].
+    pub sso: Option<Sso>,
     pub created: Timestamp,
     /// The log index of the last change.
     pub changed_at: u64,
@@ -100,14 +104,19 @@ impl State {
         }
         let facts = facts.checked()?;
         let uid = self.allocate_uid();
-        let provider = OidcProvider { uid, account, facts, review: None, created: self.time, changed_at: index };
+        let provider =
+            OidcProvider { uid, account, facts, review: None, sso: None, created: self.time, changed_at: index };
         self.identities.put_oidc_provider(provider);
         Ok(())
     }
 
     pub(super) fn change_oidc_provider(&mut self, index: u64, facts: ProviderFacts) -> Result<(), Refusal> {
         let known = self.oidc_provider(&facts.arn).ok_or(Refusal::Conflict)?;
-        let next = OidcProvider { facts: facts.checked()?, changed_at: index, ..known.as_ref().clone() };
+        let mut next = OidcProvider { facts: facts.checked()?, changed_at: index, ..known.as_ref().clone() };
+        // Adding the client ID back must not restore the sessions that its removal revoked.
+        if let Some(sso) = next.sso.as_mut().filter(|_| known.active_sso().is_none()) {
+            sso.enabled_at = index;
+        }
         self.identities.put_oidc_provider(next);
         Ok(())
     }
@@ -143,6 +152,10 @@ impl Stored for OidcProvider {
 
     fn number(&self) -> u64 {
         self.uid
+    }
+
+    fn level(&self) -> Level {
+        if self.sso.is_some() { sso::SINCE } else { Level::FIRST }
     }
 
     fn check(&self, state: &State) -> Check {

@@ -167,9 +167,10 @@ impl State {
                     self.mfa_device_unchanged_since(serial, index) && concerned.is_none_or(is_there)
                 }
                 IdentityChange::ChangeOidcProvider(facts) => self.oidc_provider_unchanged_since(&facts.arn, index),
-                IdentityChange::DeleteOidcProvider(arn) | IdentityChange::ReviewTokens { provider: arn, .. } => {
-                    self.oidc_provider_unchanged_since(arn, index)
-                }
+                IdentityChange::DeleteOidcProvider(arn)
+                | IdentityChange::ReviewTokens { provider: arn, .. }
+                | IdentityChange::ConfigureSso { provider: arn, .. } => self.oidc_provider_unchanged_since(arn, index),
+                IdentityChange::RevokeSubject(revoke) => self.oidc_provider_unchanged_since(&revoke.provider, index),
                 IdentityChange::BindCertificate(new) => holder_is_same(&new.holder),
                 IdentityChange::UnbindCertificate(name) => {
                     self.binding(name).is_some_and(|known| known.changed_at <= index && holder_is_same(&known.holder))

@@ -47,11 +47,13 @@ impl State {
             CredentialKind::Certificate => self.unbind_certificates(kept),
             CredentialKind::MfaDevice => self.deactivate_mfa_devices(),
             CredentialKind::WebIdentityToken => self.remove_client_ids(),
+            CredentialKind::SsoIdentity => self.remove_sso_clients(),
             // These tokens are cryptographically bound to the lineage, which every restore replaces.
             CredentialKind::UserSession
             | CredentialKind::RoleSession
             | CredentialKind::WebIdentitySession
             | CredentialKind::PasswordSession
+            | CredentialKind::SsoSession
             | CredentialKind::ConsoleLink
             | CredentialKind::ConsoleSession
             | CredentialKind::SwitchedRole => Vec::new(),
@@ -97,6 +99,15 @@ impl State {
             Some(RevokedCredential { kind: CredentialKind::MfaDevice, name: Some(device.serial.clone()), owner })
         };
         devices.values().filter_map(deactivate).collect()
+    }
+
+    fn remove_sso_clients(&mut self) -> Vec<RevokedCredential> {
+        let revoked = |provider: Arc<OidcProvider>| RevokedCredential {
+            kind: CredentialKind::SsoIdentity,
+            name: provider.sso.as_ref().map(|sso| sso.client.client_id.clone()),
+            owner: Some(provider.facts.arn.to_string()),
+        };
+        self.disable_all_sso().into_iter().map(revoked).collect()
     }
 
     /// Removes all client IDs. Each provider then accepts no tokens, but keeps the rest of its configuration.

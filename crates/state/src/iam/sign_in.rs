@@ -8,6 +8,7 @@ use std::sync::Arc;
 use types::{AccessKeyId, AccountId, ApiError, ErrorCode, Timestamp, UniqueId, limits};
 
 use crate::cluster::level::Level;
+use crate::iam::sso::{DeviceApproval, RevokedSubject};
 use crate::outcome::{Applied, Outcome, Refusal};
 use crate::state::State;
 use crate::store::table::{Stored, Table};
@@ -122,6 +123,16 @@ fn list_marker_id() -> AccessKeyId {
 pub(crate) struct SignIns {
     pub(crate) profiles: Table<LoginProfile>,
     pub(crate) ended: Table<EndedSession>,
+    pub(crate) subjects: Table<RevokedSubject>,
+    pub(crate) devices: Table<DeviceApproval>,
+}
+
+impl SignIns {
+    /// Returns `true` if the tables that can revoke a session are pointer-equal to those in `earlier`.
+    pub(crate) fn is_authorization_unchanged(&self, earlier: &Self) -> bool {
+        let Self { profiles, ended, subjects, devices: _ } = self;
+        profiles.ptr_eq(&earlier.profiles) && ended.ptr_eq(&earlier.ended) && subjects.ptr_eq(&earlier.subjects)
+    }
 }
 
 impl SignIns {

@@ -69,8 +69,8 @@ put_and_remove! {
 impl Identities {
     /// Returns `true` if the tables that authorization depends on are pointer-equal to those in `earlier`.
     ///
-    /// Last-used records are ignored because authorization does not read them. Identity providers are ignored because
-    /// they only matter when a session is issued. MFA devices are compared because removing one revokes sessions.
+    /// Last-used records are ignored because authorization does not read them. MFA devices and identity providers are
+    /// compared because removing one revokes the sessions that were started with it.
     pub(crate) fn is_authorization_unchanged(&self, earlier: &Self) -> bool {
         let Self {
             users,
@@ -81,7 +81,7 @@ impl Identities {
             bindings,
             last_uses: _,
             mfa_devices,
-            oidc_providers: _,
+            oidc_providers,
             index: _,
         } = self;
         access_keys.ptr_eq(&earlier.access_keys)
@@ -91,6 +91,7 @@ impl Identities {
             && roles.ptr_eq(&earlier.roles)
             && policies.ptr_eq(&earlier.policies)
             && mfa_devices.ptr_eq(&earlier.mfa_devices)
+            && oidc_providers.ptr_eq(&earlier.oidc_providers)
     }
 }
 

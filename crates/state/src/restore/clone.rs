@@ -15,12 +15,13 @@ impl State {
     /// Converts the state for use by another cluster. `keys` are the stored keys, re-encrypted under that cluster's
     /// encryption barrier.
     ///
-    /// Access keys and passwords are revoked, and rotation, replication, notifications and audit sinks are disabled.
-    /// The caller must then start a new epoch.
+    /// Access keys and passwords are revoked, and single sign-on, rotation, replication, notifications and audit sinks
+    /// are disabled. The caller must then start a new epoch.
     #[must_use]
     pub fn into_cloned_cluster(mut self, keys: Vec<Resealed>) -> Self {
         self.reseal(0, Reseal { keys });
         self.deactivate_access_keys();
+        self.disable_all_sso();
         self.disable_all_rotations();
         self.remove_all_replicas();
         self.clear_notifications();

@@ -147,6 +147,7 @@ impl<'a> RestoreMerge<'a> {
             RecordKind::Proposal
             | RecordKind::NodeBoot
             | RecordKind::Join
+            | RecordKind::DeviceApproval
             | RecordKind::History
             | RecordKind::GoneSecret => Box::new(iter::empty()),
             // Every kind is listed, so that a new one cannot silently be taken from the wrong state.
@@ -190,6 +191,7 @@ impl<'a> RestoreMerge<'a> {
             | RecordKind::Stretch
             | RecordKind::Trial
             | RecordKind::LoginProfile
+            | RecordKind::RevokedSubject
             | RecordKind::EndedSession => self.newest.records_of(kind),
         }
     }

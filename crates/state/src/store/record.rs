@@ -20,6 +20,7 @@ use crate::cluster::quotas::Quotas;
 use crate::cluster::settings::Settings;
 use crate::iam::account::Account;
 use crate::iam::sign_in::{EndedSession, LoginProfile};
+use crate::iam::sso::{DeviceApproval, RevokedSubject};
 use crate::iam::{AccessKey, Binding, Cluster, Group, LastUse, ManagedPolicy, MfaDevice, OidcProvider, Role, User};
 use crate::invariants::BrokenInvariant;
 use crate::kms::{Alias, DestroyedKey, EncryptionKey, Grant, RewrapJob};
@@ -222,6 +223,10 @@ records! {
         EndedSession(EndedSession) = 111 in sign_ins.ended;
         /// A secret's rotation history.
         PastRotations(PastRotations) = 112 in past_rotations;
+        /// An identity provider's subject whose sessions were revoked.
+        RevokedSubject(RevokedSubject) = 140 in sign_ins.subjects;
+        /// An approved command-line sign-in.
+        DeviceApproval(DeviceApproval) = 141 in sign_ins.devices;
     }
 }
 

@@ -11,6 +11,7 @@ mod levels;
 mod restore;
 mod rotations;
 mod settings;
+mod sso;
 
 use std::sync::Arc;
 
@@ -405,6 +406,7 @@ fn resealed() -> impl Strategy<Value = Resealed> {
         access_key_id().prop_map(SealedKey::AccessKey),
         some_text().prop_map(SealedKey::MfaSeed),
         some_text().prop_map(SealedKey::Setting),
+        some_text().prop_map(SealedKey::SsoClientSecret),
         some_text().prop_map(SealedKey::ReviewCredential),
         (key_id(), any::<u32>()).prop_map(|(key, number)| SealedKey::Material { key, number }),
         authorities::role().prop_map(SealedKey::Authority),
@@ -508,6 +510,7 @@ pub(crate) fn command() -> impl Strategy<Value = Command> {
         1 => restore::command(),
         1 => backups::command(),
         1 => settings::command(),
+        1 => sso::command(),
     ]
 }
 
@@ -772,6 +775,7 @@ pub(crate) fn record() -> impl Strategy<Value = (RecordKey, Record)> {
         restore::record(),
         backups::records(),
         settings::records(),
+        sso::records(),
     ]
 }
 

@@ -232,7 +232,8 @@ pub(super) fn records() -> Vec<(&'static str, RecordKey, Record)> {
         ("reviewed-oidc-provider", of_cluster, Some(token_review())),
     ];
     records.extend(providers.map(|(name, facts, review)| {
-        let provider = OidcProvider { uid: 32, account: account(), facts, review, created: at(1), changed_at: 300 };
+        let provider =
+            OidcProvider { uid: 32, account: account(), facts, review, sso: None, created: at(1), changed_at: 300 };
         (name, key(RecordKind::OidcProvider, 32), Record::OidcProvider(Arc::new(provider)))
     }));
     records

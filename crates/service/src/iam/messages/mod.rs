@@ -10,7 +10,7 @@ mod outputs;
 pub use api::identity::*;
 pub use api::mfa_devices::*;
 pub use api::oidc_providers::*;
-pub use api::sessions::{RevokeRoleSessionsInput, RevokeUserSessionsInput};
+pub use api::sessions::{RevokeRoleSessionsInput, RevokeSubjectSessionsInput, RevokeUserSessionsInput};
 pub use certificates::*;
 pub use explain::*;
 pub use mfa_devices::*;

@@ -30,6 +30,11 @@ pub struct GetOpenIDConnectProviderOutput {
     pub token_issuer: Option<String>,
     /// URL of the Kubernetes API server that handles token reviews.
     pub token_review_server: Option<String>,
+    /// The single sign-on settings. All are absent or empty if it is not configured.
+    pub sign_in_client_id: Option<String>,
+    pub sign_in_name_claim: Option<String>,
+    pub sign_in_scopes: Vec<String>,
+    pub sign_in_has_client_secret: Option<bool>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -56,6 +61,10 @@ responses! {
         ours "Authorities": output.authorities,
         ours "TokenIssuer": output.token_issuer,
         ours "TokenReviewServer": output.token_review_server,
+        ours "SignInClientID": output.sign_in_client_id,
+        ours "SignInNameClaim": output.sign_in_name_claim,
+        ours "SignInScopes": omit_if_empty(&output.sign_in_scopes),
+        ours "SignInHasClientSecret": output.sign_in_has_client_secret,
     }
     ListOpenIDConnectProvidersOutput: |output| {
         aws "OpenIDConnectProviderList":

@@ -61,12 +61,12 @@ pub(crate) use mfa_devices::{
     list_virtual_mfa_devices, no_such_device, resync_mfa_device, tag_mfa_device, untag_mfa_device,
 };
 pub(crate) use oidc_providers::{
-    ApiServerParams, ClientId, KeySource, NewProviderParams, Thumbprints, add_client_id_to_open_id_connect_provider,
-    create_open_id_connect_provider, delete_open_id_connect_provider, get_open_id_connect_provider,
-    list_open_id_connect_provider_tags, list_open_id_connect_providers, no_such_provider,
-    remove_client_id_from_open_id_connect_provider, tag_open_id_connect_provider, untag_open_id_connect_provider,
-    update_open_id_connect_provider_keys, update_open_id_connect_provider_thumbprint,
-    update_open_id_connect_provider_token_review,
+    ApiServerParams, ClientId, KeySource, NewProviderParams, SsoParams, SubjectName, Thumbprints,
+    add_client_id_to_open_id_connect_provider, create_open_id_connect_provider, delete_open_id_connect_provider,
+    get_open_id_connect_provider, list_open_id_connect_provider_tags, list_open_id_connect_providers, no_such_provider,
+    remove_client_id_from_open_id_connect_provider, revoke_subject_sessions, tag_open_id_connect_provider,
+    untag_open_id_connect_provider, update_open_id_connect_provider_keys, update_open_id_connect_provider_sign_in,
+    update_open_id_connect_provider_thumbprint, update_open_id_connect_provider_token_review,
 };
 pub(crate) use revoke_sessions::{revoke_role_sessions, revoke_user_sessions};
 pub(crate) use roles::{

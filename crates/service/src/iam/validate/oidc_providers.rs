@@ -9,9 +9,9 @@ use super::{Constraints, Page, tags, take_arn, take_page};
 use crate::iam::messages::{
     AddClientIDToOpenIDConnectProviderInput, CreateOpenIDConnectProviderInput, DeleteOpenIDConnectProviderInput,
     GetOpenIDConnectProviderInput, ListOpenIDConnectProviderTagsInput, ListOpenIDConnectProvidersInput,
-    RemoveClientIDFromOpenIDConnectProviderInput, TagOpenIDConnectProviderInput, UntagOpenIDConnectProviderInput,
-    UpdateOpenIDConnectProviderKeysInput, UpdateOpenIDConnectProviderThumbprintInput,
-    UpdateOpenIDConnectProviderTokenReviewInput,
+    RemoveClientIDFromOpenIDConnectProviderInput, RevokeSubjectSessionsInput, TagOpenIDConnectProviderInput,
+    UntagOpenIDConnectProviderInput, UpdateOpenIDConnectProviderKeysInput, UpdateOpenIDConnectProviderSignInInput,
+    UpdateOpenIDConnectProviderThumbprintInput, UpdateOpenIDConnectProviderTokenReviewInput,
 };
 use crate::sts::web_identity::Keys;
 
@@ -20,6 +20,8 @@ const URL_CHARS: std::ops::RangeInclusive<usize> = 1..=255;
 /// The length of a SHA-1 digest in hexadecimal.
 const THUMBPRINT_CHARS: std::ops::RangeInclusive<usize> = 40..=40;
 const SCHEME: &str = "https://";
+const DEFAULT_NAME_CLAIM: &str = "preferred_username";
+const DEFAULT_SCOPES: [&str; 2] = ["profile", "email"];
 
 /// The source of a provider's keys.
 #[derive(Debug)]
@@ -37,6 +39,20 @@ pub(crate) struct ApiServerParams {
     pub(crate) credential: Plaintext,
     pub(crate) authorities: Option<Arc<str>>,
 }
+
+/// Conclave's registration as an OAuth client of a provider.
+#[derive(Debug)]
+pub(crate) struct SsoParams {
+    pub(crate) client_id: Arc<str>,
+    pub(crate) client_secret: Option<Plaintext>,
+    pub(crate) name_claim: Arc<str>,
+    /// Without duplicates, and without `openid`.
+    pub(crate) scopes: Vec<Arc<str>>,
+}
+
+/// The subject whose sessions to revoke.
+#[derive(Debug)]
+pub(crate) struct SubjectName(pub(crate) Arc<str>);
 
 #[derive(Debug)]
 pub(crate) struct NewProviderParams {
@@ -194,6 +210,64 @@ pub(crate) fn update_open_id_connect_provider_token_review(
         authorities: authorities(input.authorities)?,
     };
     Ok(IdentityRequest::new(request.entity, Some(asked)))
+}
+
+pub(crate) fn update_open_id_connect_provider_sign_in(
+    input: UpdateOpenIDConnectProviderSignInInput,
+    _: &Namespace,
+) -> Result<IdentityRequest<Option<SsoParams>>, ApiError> {
+    let secret = input.client_secret.map(|given| Plaintext::copy_from(given.expose_secret().trim_ascii()));
+    let given_scopes = input.scopes.unwrap_or_default();
+    let request = provider_request(input.open_id_connect_provider_arn, |constraints| {
+        constraints.text("clientID", input.client_id.clone(), URL_CHARS);
+        constraints.sensitive("clientSecret", secret.as_ref().map(Plaintext::len), limits::SSO_CLIENT_SECRET_CHARS);
+        constraints.text("nameClaim", input.name_claim.clone(), URL_CHARS);
+        constraints.list_length("scopes", Some(given_scopes.len()), 0..=limits::SSO_SCOPES);
+        constraints.each("scopes", &given_scopes, URL_CHARS, None);
+    })?;
+    let Some(client_id) = input.client_id else {
+        if secret.is_some() || input.name_claim.is_some() || !given_scopes.is_empty() {
+            return Err(invalid("A client secret, a name claim or scopes can only be specified with a client ID."));
+        }
+        return Ok(IdentityRequest::new(request.entity, None));
+    };
+    // RFC 6749, appendix A.
+    let is_printable = |text: &[u8]| text.iter().all(|byte| (b' '..=b'~').contains(byte));
+    if !is_printable(client_id.as_bytes()) || !secret.as_ref().is_none_or(|it| is_printable(it.expose_secret())) {
+        return Err(invalid("The client ID and the client secret must consist of printable ASCII characters."));
+    }
+    let params = SsoParams {
+        client_id: client_id.into(),
+        client_secret: secret,
+        name_claim: input.name_claim.as_deref().unwrap_or(DEFAULT_NAME_CLAIM).into(),
+        scopes: scopes(&given_scopes)?,
+    };
+    Ok(IdentityRequest::new(request.entity, Some(params)))
+}
+
+fn scopes(given: &[String]) -> Result<Vec<Arc<str>>, ApiError> {
+    if given.is_empty() {
+        return Ok(DEFAULT_SCOPES.map(Arc::from).to_vec());
+    }
+    let mut scopes: Vec<Arc<str>> = Vec::new();
+    for scope in given {
+        if !scope.bytes().all(|byte| byte.is_ascii_graphic() && !b"\"\\".contains(&byte)) {
+            return Err(invalid("A scope must not contain spaces, quotes, backslashes or non-ASCII characters."));
+        }
+        if scope != "openid" && scopes.iter().all(|known| **known != **scope) {
+            scopes.push(scope.as_str().into());
+        }
+    }
+    Ok(scopes)
+}
+
+pub(crate) fn revoke_subject_sessions(
+    input: RevokeSubjectSessionsInput,
+    _: &Namespace,
+) -> Result<IdentityRequest<SubjectName>, ApiError> {
+    provider_request(input.open_id_connect_provider_arn, |constraints| {
+        SubjectName(constraints.required("subject", input.subject, limits::REVOKED_SUBJECT_CHARS).into())
+    })
 }
 
 pub(crate) fn tag_open_id_connect_provider(

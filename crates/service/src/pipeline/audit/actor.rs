@@ -85,7 +85,7 @@ pub(super) fn as_other_account(actor: &Actor) -> Actor {
 }
 
 fn recorded(session: &Session) -> audit::Session {
-    let federation = session.federation.as_ref().map(|federation| audit::Federation {
+    let federation = session.subject().map(|federation| audit::Federation {
         provider: federation.provider.as_ref().to_owned(),
         subject: federation.subject.as_ref().to_owned(),
         audience: federation.audience.as_ref().to_owned(),

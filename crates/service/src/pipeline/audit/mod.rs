@@ -34,7 +34,7 @@ use std::time::{Duration, Instant};
 use api::{Input, Operation, Output, RequestInput};
 use audit::{Decided, Failure, Kind, MIN_INTENT_LIFETIME, Resource, Ticket, Unavailable, Value};
 use futures_util::FutureExt;
-use types::{ApiError, ErrorCode, KeyId, Principal, Region, limits};
+use types::{AccountId, ApiError, ErrorCode, KeyId, Principal, Region, limits};
 
 use super::authenticate::Authenticated;
 use super::authenticate::session::{Federation, Session};
@@ -223,6 +223,10 @@ pub(crate) struct OpenRecord<'a> {
     pub(crate) session: Option<Arc<Session>>,
     /// The subject asserted by an identity provider.
     pub(crate) federation: Option<Federation>,
+    /// The name of the person behind [`Self::federation`], recorded as the user name instead of the subject.
+    pub(crate) person: Option<String>,
+    /// The account whose trail gets the record if neither the principal nor the resource determines one.
+    pub(crate) account: Option<AccountId>,
     /// Request parameters that came from a web identity token.
     pub(crate) token_parameters: Vec<(String, Value)>,
     pub(crate) decision: Option<Decision>,
@@ -258,6 +262,8 @@ impl<'a> OpenRecord<'a> {
             principal: None,
             session: None,
             federation: None,
+            person: None,
+            account: None,
             token_parameters: Vec::new(),
             decision: None,
             subject: None,
@@ -467,6 +473,7 @@ impl<'a> OpenRecord<'a> {
         record.actor = actor::actor(caller, self.principal.as_ref(), self.session.as_deref(), record.time);
         if let Some(federation) = &self.federation {
             record.actor = actor::web_identity_actor(record.actor, federation);
+            record.actor.name = self.person.take().or(record.actor.name.take());
         }
         let RecordedResponse { members, arn, version_id, source_key, .. } = std::mem::take(&mut self.answered);
         let mut decision = self.decision.take();
@@ -474,7 +481,7 @@ impl<'a> OpenRecord<'a> {
         let created = arn.filter(|_| name.starts_with("Create")).map(issued_resource);
         let resource = created.or_else(|| decision.as_mut()?.resource.take());
         let account = self.principal.as_ref().and_then(Principal::account);
-        let account = account.or_else(|| resource.as_ref()?.account);
+        let account = account.or_else(|| resource.as_ref()?.account).or(self.account);
         record.account = account.or_else(|| self.recording.unauthenticated_account(caller));
         record.user_agent = caller.user_agent.as_deref().map(shortened);
         (record.tls, record.host) = (caller.tls, caller.host.as_deref().map(shortened));

@@ -9,6 +9,8 @@ use super::response_fields::{DATE, format_date};
 use super::summaries::{summary, without_credentials};
 use super::truncate::{fit, size};
 
+const REVOKED_SUBJECT: (&str, &str) = ("conclave.identity.v1.RevokeSubjectSessionsRequest", "Subject");
+
 /// Fields, keyed by their CloudTrail names.
 pub(super) type Members = Vec<(String, Value)>;
 
@@ -57,6 +59,10 @@ fn members(message: &Message, input: &mut dyn Input) -> Members {
     for (place, field) in message.fields.iter().enumerate() {
         let member = match (field.recorded, input.slot(place)) {
             (Some(name), Some(slot)) => value(field.message, slot).map(|value| (name, value)),
+            // The allowlist matches by name alone, and the subject of an SNS message must not be recorded.
+            (None, Some(slot)) if (message.name, field.name) == REVOKED_SUBJECT => {
+                value(None, slot).map(|value| ("subject", value))
+            }
             (None, Some(Slot::Text(Some(text)))) => summary(field.name, text),
             _ => None,
         };

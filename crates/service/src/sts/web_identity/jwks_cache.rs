@@ -9,15 +9,17 @@ use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
+use http::StatusCode;
 use key_service::Barrier;
-use net::{FetchError, FetchRequest, Trust};
+use net::{FetchError, FetchRequest, PostRequest, Trust};
 use serde::Deserialize;
-use state::OidcProvider;
+use state::{OidcProvider, ProviderFacts};
 use tasks::{FairPool, Permit, PoolLimits};
 use tokio::sync::{Notify, OnceCell, Semaphore, SemaphorePermit};
 use tokio::time::timeout;
 use types::{AccountId, ApiError, ErrorCode, limits};
 
+use super::code_flow::DiscoveryCache;
 use super::jwks::Keys;
 use super::token_review::{ApiServer, Reviews};
 use crate::pipeline::egress::{DNS_TIMEOUT, EgressPolicy, Nodes};
@@ -58,8 +60,9 @@ pub(super) struct Provider {
     /// Wakes waiters when a fetch completes.
     answered: Notify,
     waiting: Semaphore,
-    /// When a token review failure was last logged for this provider.
+    /// When a failed call was last logged for this provider.
     complained: Mutex<Option<Instant>>,
+    pub(super) discovery: DiscoveryCache,
 }
 
 #[derive(Default)]
@@ -171,6 +174,7 @@ impl IdentityProviders {
             answered: Notify::new(),
             waiting: Semaphore::new(MAX_WAITERS_PER_PROVIDER),
             complained: Mutex::default(),
+            discovery: DiscoveryCache::default(),
         };
         providers.entry(uid).or_insert_with(|| Arc::new(new())).clone()
     }
@@ -181,7 +185,7 @@ impl Provider {
         self.known.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Rate-limits log messages about the provider's API server. Returns `true`, and restarts the interval, if nothing
+    /// Rate-limits log messages about the provider's servers. Returns `true`, and restarts the interval, if nothing
     /// was logged within `pause`.
     pub(super) fn should_log_failure(&self, pause: Duration) -> bool {
         let mut complained = self.complained.lock().unwrap_or_else(PoisonError::into_inner);
@@ -218,11 +222,14 @@ fn unreachable() -> ApiError {
     )
 }
 
-/// The OpenID Connect discovery document, which holds the URL of the issuer's keys.
+/// The OpenID Connect discovery document. Issuers that only sign workload tokens have no endpoints.
 #[derive(Deserialize)]
-struct Discovery {
+pub(super) struct Discovery {
     issuer: String,
     jwks_uri: String,
+    pub(super) authorization_endpoint: Option<String>,
+    pub(super) token_endpoint: Option<String>,
+    pub(super) token_endpoint_auth_methods_supported: Option<Vec<String>>,
 }
 
 /// An HTTP client for one provider's servers.
@@ -244,6 +251,41 @@ impl<'a> ProviderClient<'a> {
             |host: &str, address: SocketAddr| self.reach.allows(host, address, &self.nodes, self.may_be_here);
         net::fetch(&asked, may_reach).await
     }
+
+    /// Sends a token request, subject to the egress policy. Returns the status and the body.
+    pub(super) async fn post(
+        &self,
+        address: &str,
+        trust: Trust<'_>,
+        request: PostRequest,
+    ) -> Result<(StatusCode, Vec<u8>), FetchError> {
+        let may_reach =
+            |host: &str, address: SocketAddr| self.reach.allows(host, address, &self.nodes, self.may_be_here);
+        let (max_bytes, limit) = (limits::SSO_TOKEN_RESPONSE_BYTES, limits::IDENTITY_PROVIDER_TIMEOUT);
+        net::post_and_read(address, trust, request, max_bytes, limit, may_reach).await
+    }
+
+    /// Fetches the provider's discovery document and checks its issuer.
+    pub(super) async fn discover(&self, facts: &ProviderFacts) -> Result<Discovery, String> {
+        let issuer = facts.token_issuer();
+        let address = format!("{}/.well-known/openid-configuration", issuer.trim_end_matches('/'));
+        let text =
+            self.send(get_request(&address, trust(facts))).await.map_err(|error| describe_fetch_error(&error))?;
+        let discovery: Discovery =
+            serde_json::from_slice(&text).map_err(|_| "the issuer's discovery document is invalid")?;
+        if discovery.issuer != issuer {
+            return Err("the issuer in the discovery document does not match the configured issuer".to_owned());
+        }
+        Ok(discovery)
+    }
+}
+
+/// Returns the certificates to trust for a provider's servers.
+pub(super) fn trust(facts: &ProviderFacts) -> Trust<'_> {
+    match &facts.authorities {
+        Some(authorities) => Trust::Authorities(authorities),
+        None => Trust::System { thumbprints: &facts.thumbprints },
+    }
 }
 
 /// Builds an unauthenticated GET request.
@@ -260,34 +302,20 @@ pub(super) fn describe_fetch_error(error: &FetchError) -> String {
 
 async fn fetch(provider: &OidcProvider, barrier: &Barrier, calls: &ProviderClient<'_>) -> Result<Keys, String> {
     let facts = &provider.facts;
-    let trust = match &facts.authorities {
-        Some(authorities) => Trust::Authorities(authorities),
-        None => Trust::System { thumbprints: &facts.thumbprints },
-    };
     let get = async |address: &str| {
-        calls.send(get_request(address, trust)).await.map_err(|error| describe_fetch_error(&error))
+        calls.send(get_request(address, trust(facts))).await.map_err(|error| describe_fetch_error(&error))
     };
     let text = match (&facts.keys_url, &provider.review) {
         (Some(url), _) => get(url).await?,
         // The API server serves its keys to any service account, but usually not to anonymous clients.
         (None, Some(_)) => ApiServer::open(provider, barrier)?.keys(calls).await?,
-        (None, None) => {
-            let issuer = facts.token_issuer();
-            let address = format!("{}/.well-known/openid-configuration", issuer.trim_end_matches('/'));
-            let discovery: Discovery = serde_json::from_slice(&get(&address).await?)
-                .map_err(|_| "the issuer's discovery document is invalid")?;
-            if discovery.issuer != issuer {
-                return Err("the issuer in the discovery document does not match the configured issuer".to_owned());
-            }
-            get(&discovery.jwks_uri).await?
-        }
+        (None, None) => get(&calls.discover(facts).await?.jwks_uri).await?,
     };
     Keys::parse(&text).map_err(str::to_owned)
 }
 
 #[cfg(test)]
 mod tests {
-    use state::ProviderFacts;
     use tokio::net::TcpListener;
     use types::ClusterId;
 
@@ -316,7 +344,15 @@ mod tests {
         let account = "123456789012".parse().unwrap();
         (
             listener,
-            OidcProvider { uid: 1, account, facts, review: None, created: types::Timestamp::ZERO, changed_at: 7 },
+            OidcProvider {
+                uid: 1,
+                account,
+                facts,
+                review: None,
+                sso: None,
+                created: types::Timestamp::ZERO,
+                changed_at: 7,
+            },
         )
     }
 

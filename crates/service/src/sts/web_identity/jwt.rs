@@ -128,6 +128,16 @@ impl<'t> Token<'t> {
         self.header.kid.as_deref()
     }
 
+    /// Returns the unverified payload.
+    pub(super) fn payload(&self) -> &[u8] {
+        &self.payload
+    }
+
+    /// Returns the number of audiences in the token.
+    pub(super) fn audience_count(&self) -> usize {
+        self.body.aud.as_ref().map_or(0, |audiences| audiences.as_slice().len())
+    }
+
     /// Verifies the token's signature, audience and validity period.
     ///
     /// # Errors
@@ -188,7 +198,7 @@ fn seconds(at: Timestamp) -> f64 {
     (at.as_millis() / 1_000) as f64
 }
 
-pub(super) fn invalid(text: impl Into<std::borrow::Cow<'static, str>>) -> ApiError {
+pub(crate) fn invalid(text: impl Into<std::borrow::Cow<'static, str>>) -> ApiError {
     ApiError::new(ErrorCode::InvalidIdentityToken, text)
 }
 
@@ -198,7 +208,7 @@ pub(super) fn no_provider(issuer: &str) -> ApiError {
 }
 
 /// Returns text from a token if it is safe to quote in an error, and `fallback` otherwise.
-pub(super) fn echoed<'t>(text: &'t str, fallback: &'t str) -> &'t str {
+pub(crate) fn echoed<'t>(text: &'t str, fallback: &'t str) -> &'t str {
     let is_harmless = text.len() <= ECHOED_CHARS && text.bytes().all(|byte| byte.is_ascii_graphic());
     if is_harmless { text } else { fallback }
 }

@@ -7,6 +7,7 @@
 //! impersonate another, and a cluster that is down or serves the wrong keys does not affect the others.
 
 mod claim_keys;
+pub(crate) mod code_flow;
 mod jwks;
 mod jwks_cache;
 pub(crate) mod jwt;
@@ -48,11 +49,11 @@ use crate::service::Service;
 pub(crate) use claim_keys::Claim;
 pub(crate) use jwks::Keys;
 pub(crate) use jwks_cache::IdentityProviders;
-use jwks_cache::WaiterSlot;
+pub(crate) use jwks_cache::WaiterSlot;
 use jwt::{Token, TokenClaims, VerifiedIdentity, invalid, no_provider};
 
 /// Steps charged per byte of a verified token, for parsing and flattening its claims.
-const STEPS_PER_TOKEN_BYTE: u64 = 200;
+pub(crate) const STEPS_PER_TOKEN_BYTE: u64 = 200;
 
 const RESERVED_ISSUER: &str = "The identity provider's condition keys would collide with built-in keys. Register it \
                                under a fully qualified host name, with --token-issuer.";
@@ -218,6 +219,7 @@ impl<R: Replicated> Pipeline<R> {
             policy: request.limits.policy.clone(),
             policies: policies(&request.limits, role, state)?,
             federation: Some(federation),
+            source: None,
         };
         let IssuedSession { credentials, packed_percent } = issue_session(&beginning, asked)?;
         let principal: Principal = role.session(session.clone());

@@ -59,7 +59,7 @@ impl SessionClaims {
     ///
     /// # Errors
     /// InvalidIdentityToken if the token lists only other roles.
-    pub(super) fn authorizes_role(&self, arn: &str) -> Result<bool, ApiError> {
+    pub(crate) fn authorizes_role(&self, arn: &str) -> Result<bool, ApiError> {
         match &self.roles {
             None => Ok(false),
             Some(roles) if roles.iter().any(|role| role == arn) => Ok(true),

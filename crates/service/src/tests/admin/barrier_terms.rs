@@ -13,8 +13,13 @@ use tempfile::TempDir;
 use types::{ClusterId, NodeId, Timestamp};
 
 use crate::admin::barrier_terms::{ChangedTerms, KeyringEditor, Members, TermMaintenance, Terms, TermsHealth};
-use crate::iam::messages::{CreateOpenIDConnectProviderInput, UpdateOpenIDConnectProviderTokenReviewInput};
-use crate::iam::{CreateOpenIDConnectProvider, UpdateOpenIDConnectProviderTokenReview};
+use crate::iam::messages::{
+    CreateOpenIDConnectProviderInput, UpdateOpenIDConnectProviderSignInInput,
+    UpdateOpenIDConnectProviderTokenReviewInput,
+};
+use crate::iam::{
+    CreateOpenIDConnectProvider, UpdateOpenIDConnectProviderSignIn, UpdateOpenIDConnectProviderTokenReview,
+};
 use crate::kms::CreateKey;
 use crate::kms::messages::CreateKeyInput;
 use crate::pipeline::Pipeline;
@@ -221,10 +226,17 @@ impl Leader {
     }
 }
 
-/// Creates an identity provider with an encrypted credential.
+/// Creates an identity provider with an encrypted review credential and an encrypted client secret.
 async fn review_tokens(world: &World) {
     let provider = CreateOpenIDConnectProviderInput { url: text("https://idp.example"), ..Default::default() };
     let created = world.write::<CreateOpenIDConnectProvider>(provider).await.unwrap();
+    let sign_in = UpdateOpenIDConnectProviderSignInInput {
+        open_id_connect_provider_arn: Some(created.open_id_connect_provider_arn.clone()),
+        client_id: text("conclave"),
+        client_secret: bytes("client secret"),
+        ..Default::default()
+    };
+    world.write::<UpdateOpenIDConnectProviderSignIn>(sign_in).await.unwrap();
     let review = UpdateOpenIDConnectProviderTokenReviewInput {
         open_id_connect_provider_arn: Some(created.open_id_connect_provider_arn),
         server: text("https://k8s.example:6443"),

@@ -95,6 +95,7 @@ async fn sign_in_filters_find_failures_and_missing_mfa() {
         assert_eq!(sign_in(&people, with_code(typed), TIMES).await.is_ok(), succeeds);
         assert_eq!(counts(), expected);
     }
+    assert_eq!(found(&people, "{ $.errorCode = InvalidAuthenticationCode }").len(), 1);
     assert_eq!(found(&people, "{ $.eventName = CheckMfa }").len(), 1);
     assert_eq!(found(&people, "{ $.additionalEventData.MFAUsed = Yes }").len(), 2);
     for event in found(&people, FAILED_SIGN_IN) {

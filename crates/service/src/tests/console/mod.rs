@@ -3,4 +3,5 @@
 mod password_session;
 mod search;
 pub(crate) mod sign_in;
+mod sso;
 mod tickets;

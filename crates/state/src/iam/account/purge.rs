@@ -49,6 +49,7 @@ impl State {
         if state == AccountState::Purged {
             self.purge_root_of(account.id);
             self.purge_rotators_of(account.id);
+            self.purge_sso_of(account.id);
             self.purge_tombstones_of(account.id);
         }
         let next = Account { state, changed_at: index, ..account.as_ref().clone() };

@@ -234,7 +234,9 @@ impl Model {
             | I::CreateOidcProvider(_)
             | I::ChangeOidcProvider(_)
             | I::DeleteOidcProvider(_)
-            | I::ReviewTokens { .. } => panic!("no draft generates it"),
+            | I::ReviewTokens { .. }
+            | I::ConfigureSso { .. }
+            | I::RevokeSubject(_) => panic!("no draft generates it"),
         }
     }
 

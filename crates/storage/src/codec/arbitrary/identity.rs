@@ -247,12 +247,13 @@ fn token_review() -> impl Strategy<Value = Option<TokenReview>> {
 }
 
 fn oidc_provider() -> impl Strategy<Value = OidcProvider> {
-    (any::<(u64, u64)>(), account(), provider_facts(), token_review(), timestamp()).prop_map(
-        |((uid, changed_at), account, facts, review, created)| OidcProvider {
+    (any::<(u64, u64)>(), account(), provider_facts(), token_review(), super::sso::settings(), timestamp()).prop_map(
+        |((uid, changed_at), account, facts, review, sso, created)| OidcProvider {
             uid,
             account,
             facts,
             review,
+            sso,
             created,
             changed_at,
         },

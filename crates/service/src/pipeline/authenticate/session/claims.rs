@@ -9,6 +9,9 @@ use zeroize::Zeroizing;
 
 /// The format version. Tokens with any other version are rejected.
 const VERSION: u8 = 1;
+/// The keys of the tags in which [`Claims::source`] is encoded. No real tag contains a NUL character. Release 0.2.0
+/// rejects unknown fields but accepts these tags, so the sessions survive a downgrade.
+const SOURCE_KEYS: [&str; 4] = ["\0provider", "\0issuer", "\0subject", "\0audience"];
 
 /// The owner of a session's credentials.
 #[derive(Clone, PartialEq, Eq)]
@@ -61,9 +64,31 @@ pub(crate) struct Claims {
     /// The managed session policies.
     pub(crate) policies: Vec<PolicyRef>,
     pub(crate) federation: Option<Federation>,
+    /// The federated subject whose session assumed this role, directly or through other roles. Unlike `federation`, it
+    /// is not visible to policies.
+    pub(crate) source: Option<Federation>,
+}
+
+impl Federation {
+    const fn fields(&self) -> [&Arc<str>; 4] {
+        [&self.provider, &self.issuer, &self.subject, &self.audience]
+    }
+
+    /// Removes the tags that encode [`Claims::source`] from the end of `tags`.
+    fn take_from(tags: &mut Vec<Tag>) -> Option<Self> {
+        let last = tags.last_chunk::<4>().filter(|last| last.iter().map(|tag| &*tag.key).eq(SOURCE_KEYS))?;
+        let [provider, issuer, subject, audience] = last.each_ref().map(|tag| tag.value.clone());
+        tags.truncate(tags.len() - SOURCE_KEYS.len());
+        Some(Self { provider, issuer, subject, audience })
+    }
 }
 
 impl Claims {
+    /// Returns the federated subject that started this session or one of its ancestors.
+    pub(crate) fn subject(&self) -> Option<&Federation> {
+        self.federation.as_ref().or(self.source.as_ref())
+    }
+
     pub(crate) fn encode(&self) -> Zeroizing<Vec<u8>> {
         let mut out = Writer(Zeroizing::new(Vec::with_capacity(1_024)));
         out.bytes(&[VERSION]);
@@ -88,9 +113,11 @@ impl Claims {
         out.option(self.mfa.as_ref(), |out, at| out.number(at.as_millis()));
         out.option(self.certificate.as_ref(), |out, uri| out.text(uri));
         out.option(self.source_identity.as_ref(), |out, identity| out.text(identity));
-        out.list(&self.tags, |out, tag| {
-            out.text(&tag.key);
-            out.text(&tag.value);
+        let source = self.source.iter().flat_map(|source| SOURCE_KEYS.into_iter().zip(source.fields()));
+        let tags: Vec<_> = self.tags.iter().map(|tag| (&*tag.key, &tag.value)).chain(source).collect();
+        out.list(&tags, |out, (key, value)| {
+            out.text(key);
+            out.text(value);
         });
         out.list(&self.transitive, |out, key| out.text(key));
         out.option(self.policy.as_ref(), |out, policy| out.text(policy));
@@ -99,9 +126,7 @@ impl Claims {
             PolicyRef::BuiltIn(policy) => out.text(policy.name()),
         });
         out.option(self.federation.as_ref(), |out, federation| {
-            [&federation.provider, &federation.issuer, &federation.subject, &federation.audience]
-                .into_iter()
-                .for_each(|text| out.text(text));
+            federation.fields().into_iter().for_each(|text| out.text(text));
         });
         out.0
     }
@@ -112,7 +137,7 @@ impl Claims {
         if read.array()? != [VERSION] {
             return None;
         }
-        let claims = Self {
+        let mut claims = Self {
             access_key: AccessKeyId::parse(read.text()?)?,
             secret: Plaintext::copy_from(read.prefixed()?),
             account: AccountId::from_number(read.number()?)?,
@@ -147,7 +172,9 @@ impl Claims {
                     audience: read.shared()?,
                 })
             })?,
+            source: None,
         };
+        claims.source = Federation::take_from(&mut claims.tags);
         read.0.is_empty().then_some(claims)
     }
 }
@@ -280,6 +307,7 @@ mod tests {
                 subject: "system:serviceaccount:a:b".into(),
                 audience: "sts.amazonaws.com".into(),
             }),
+            source: None,
         }
     }
 
@@ -299,11 +327,13 @@ mod tests {
             ..claims()
         };
         let user = Claims { holder: Holder::User(UniqueId::new(IdentityKind::User, [3; 17])), ..claims() };
-        for claims in [full, bare, user] {
+        let chained = Claims { source: claims().federation, federation: None, ..claims() };
+        for claims in [full, bare, user, chained] {
             let encoded = claims.encode();
             let decoded = Claims::decode(&encoded).unwrap();
             assert_eq!(decoded.secret.expose_secret(), claims.secret.expose_secret());
             assert!(decoded.holder == claims.holder && decoded.federation == claims.federation);
+            assert!(decoded.source == claims.source);
             assert_eq!((decoded.mfa, decoded.ends, &decoded.tags), (claims.mfa, claims.ends, &claims.tags));
             assert_eq!(decoded.encode(), encoded);
         }

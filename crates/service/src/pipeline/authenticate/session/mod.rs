@@ -33,7 +33,7 @@ use crate::pipeline::key_cache::KeyCache;
 pub(crate) use claims::{Claims, Federation, Holder};
 pub(crate) use origin::Origin;
 pub(crate) use password::{origin_of, seal_with_origin};
-pub(crate) use ticket::{ConsoleAttributes, Purpose, SignedInUser};
+pub(crate) use ticket::{ConsoleAttributes, Purpose, SignedInUser, open_payload, seal_payload};
 
 pub(crate) const PREFIX: &str = "v1.";
 /// The name of the inline session policy in authorization decisions.
@@ -46,7 +46,7 @@ pub(crate) struct Session {
     /// Additional attributes of a console session.
     pub(crate) console: Option<ConsoleAttributes>,
     /// The credentials that were presented at sign-in. `None` for an STS session, unless it was derived from a password
-    /// session.
+    /// session or a single sign-on session.
     pub(crate) origin: Option<Origin>,
 }
 
@@ -107,8 +107,15 @@ impl Session {
     pub(crate) fn is_revoked(&self, state: &State) -> bool {
         let is_unbound = |uri: &Arc<str>| !state.is_unrevoked(&Parent::Certificate(uri.clone()), self.begun_on);
         self.certificate.as_ref().is_some_and(is_unbound)
+            || self.subject().is_some_and(|it| state.is_subject_revoked(&it.provider, &it.subject, self.begun_on))
             || self.origin.as_ref().is_some_and(|origin| origin.is_revoked(state))
             || (self.origin.is_some() && state.is_session_revoked(&self.access_key))
+    }
+
+    /// Returns whether the session has neither an origin nor a federated subject, so that every revocation of it also
+    /// changes its user or role.
+    pub(crate) fn is_plain_sts(&self) -> bool {
+        self.origin.is_none() && self.subject().is_none()
     }
 
     fn customer_policies(&self) -> Vec<UniqueId> {

@@ -1,4 +1,5 @@
-//! The origin of a console link, a console session or a password session: the credentials that were presented to obtain it.
+//! The origin of a console link, a console session, a password session or a single sign-on session: the credentials
+//! that were presented to obtain it.
 //!
 //! A ticket is never used to sign requests, so the `secret` field of its claims is otherwise unused. The origin is
 //! stored in that field, which release 0.2.0 ignores but preserves when it renews a cookie. Both releases can therefore
@@ -19,7 +20,7 @@ pub(crate) struct Origin {
     pub(crate) parents: Vec<Parent>,
     /// The long-term or temporary access key that was presented, for the audit trail.
     pub(crate) access_key: Option<AccessKeyId>,
-    /// The password session and role sessions that this one was derived from. Signing out of any of them revokes it.
+    /// The password, single sign-on and role sessions that this one was derived from. Signing out of any of them revokes it.
     ancestors: Vec<AccessKeyId>,
 }
 
@@ -122,6 +123,7 @@ fn encode_parent(parent: &Parent) -> String {
         Parent::MfaDevice { serial, enabled_at } => format!("mfa {} {serial}", enabled_at.as_millis()),
         Parent::User(id) => format!("user {id}"),
         Parent::Role(id) => format!("role {id}"),
+        Parent::Sso(provider) => format!("sso {provider}"),
         Parent::SignOutList(list) => format!("list {list}"),
     }
 }
@@ -138,6 +140,7 @@ fn decode_parent(line: &str) -> Option<Parent> {
         }
         ("user", id) => Parent::User(UniqueId::parse(id)?),
         ("role", id) => Parent::Role(UniqueId::parse(id)?),
+        ("sso", provider) => Parent::Sso(provider.into()),
         ("list", list) => Parent::SignOutList(list.parse().ok()?),
         _ => return None,
     })

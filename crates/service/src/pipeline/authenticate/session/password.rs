@@ -1,4 +1,4 @@
-//! Tokens of password sessions, and of the role sessions that are derived from them.
+//! Tokens of password and single sign-on sessions, and of the role sessions that are derived from them.
 //!
 //! Such a token is used like an STS token, but also holds its [`Origin`], so that it is revoked together with the
 //! password or the MFA device. It is encrypted under a separate context, so release 0.2.0, which would not check the

@@ -1,4 +1,4 @@
-//! Tickets: console cookies and sign-in links.
+//! Tickets: console cookies, sign-in links, and the state of a single sign-on in progress.
 //!
 //! A ticket holds session claims, like an STS token. However, a token is sent in headers and URLs and is not enough to
 //! authenticate by itself, whereas a ticket is a bearer credential. Tokens, cookies and links are therefore encrypted
@@ -7,8 +7,10 @@
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use key_service::{Barrier, SealedKind};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 use state::{Level, Lineage, Parent, State};
-use types::{ApiError, ErrorCode, Plaintext, Principal, Timestamp, UniqueId};
+use types::{ApiError, ErrorCode, Plaintext, Principal, Timestamp, UniqueId, limits};
 use zeroize::Zeroizing;
 
 use super::access_key_id::generate_session_key_id;
@@ -24,6 +26,14 @@ const TOO_LARGE: &str = "The policies and tags of this session are too large for
 pub(crate) enum Purpose {
     Cookie = 1,
     Link = 2,
+    /// The secrets of a single sign-on while the browser is at the identity provider.
+    SsoFlow = 3,
+    /// A person whom an identity provider has authenticated, before a role is chosen.
+    SsoGrant = 4,
+    /// What a command line presents to collect its credentials.
+    DeviceCode = 5,
+    /// A grant that is stored until a command line collects it.
+    DeviceApproval = 6,
 }
 
 /// The attributes that a console session has in addition to its claims.
@@ -157,6 +167,7 @@ impl Claims {
             policy: before.and_then(|before| before.policy.clone()),
             policies: before.map(|before| before.policies.clone()).unwrap_or_default(),
             federation: before.and_then(|before| before.federation.clone()),
+            source: before.and_then(|before| before.source.clone()),
         })
     }
 
@@ -180,6 +191,30 @@ impl Claims {
             Err(ApiError::new(ErrorCode::PackedPolicyTooLarge, TOO_LARGE))
         }
     }
+}
+
+/// Encrypts a ticket that holds `payload` instead of session claims.
+pub(crate) fn seal_payload(
+    barrier: &Barrier,
+    state: &State,
+    purpose: Purpose,
+    payload: &impl Serialize,
+) -> Result<Plaintext, ApiError> {
+    let bytes = Zeroizing::new(serde_json::to_vec(payload).map_err(|_| ErrorCode::InternalService)?);
+    let sealed = barrier.seal(SealedKind::ConsoleTicket, &name(state.lineage(), purpose, CHECKS_ORIGIN), &bytes);
+    Ok(Plaintext::new(URL_SAFE_NO_PAD.encode(sealed).into_bytes()))
+}
+
+/// Decrypts a ticket from [`seal_payload`]. Returns `None` if this cluster did not issue it for `purpose`.
+pub(crate) fn open_payload<T: DeserializeOwned>(
+    barrier: &Barrier,
+    state: &State,
+    purpose: Purpose,
+    ticket: &[u8],
+) -> Option<T> {
+    let sealed = URL_SAFE_NO_PAD.decode(Some(ticket).filter(|text| text.len() <= limits::SSO_TICKET_BYTES)?).ok()?;
+    let opened = barrier.open(SealedKind::ConsoleTicket, &name(state.lineage(), purpose, CHECKS_ORIGIN), &sealed);
+    serde_json::from_slice(&opened.ok()?).ok()
 }
 
 /// Returns a ticket's associated data. From [`CHECKS_ORIGIN`] onwards, the data differs from what release 0.2.0 uses.

@@ -73,7 +73,7 @@ async fn server(said: MockResponse, barrier: &Barrier) -> OidcProvider {
         authorities: Some(authority.to_pem().0.into()),
     };
     let account = "123456789012".parse().unwrap();
-    OidcProvider { uid: 1, account, facts, review: Some(review), created: Timestamp::ZERO, changed_at: 0 }
+    OidcProvider { uid: 1, account, facts, review: Some(review), sso: None, created: Timestamp::ZERO, changed_at: 0 }
 }
 
 fn accepting(user: &str, audience: &str) -> Value {

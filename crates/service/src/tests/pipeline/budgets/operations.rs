@@ -39,10 +39,12 @@ const LONGEST_TURN: u64 = 1 << 27;
 const PROBE_STEPS: u64 = 2 * limits::DECISION_STEPS;
 
 /// Operations that bypass the table of use cases, each with a description of what limits its work.
-const OUTSIDE_THE_TABLE: [(&str, &str); 13] = [
+const OUTSIDE_THE_TABLE: [(&str, &str); 15] = [
     ("AssumeRoleWithWebIdentity", "a body of UNSIGNED_BODY_BYTES, and the limit on failed authentications"),
     ("SignIn", "a body of UNSIGNED_BODY_BYTES, the limit on failed authentications, and the pool of password hashes"),
     ("SignOut", "an empty input, and REVOKED_SESSIONS_PER_PRINCIPAL"),
+    ("StartDeviceSignIn", "a body of UNSIGNED_BODY_BYTES; it stores nothing"),
+    ("PollDeviceSignIn", "SSO_TICKET_BYTES, ROLES_PER_ACCOUNT, and the limit on failed authentications"),
     ("ChangePassword", "the pool of password hashes"),
     ("CreateLoginProfile", "the pool of password hashes"),
     ("UpdateLoginProfile", "the pool of password hashes"),

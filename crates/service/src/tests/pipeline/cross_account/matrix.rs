@@ -374,10 +374,12 @@ matrix! {
     write i::UpdateOpenIDConnectProviderThumbprint: UpdateOpenIDConnectProviderThumbprintInput { open_id_connect_provider_arn: PROVIDER, thumbprint_list: |_| vec!["0".repeat(40)] };
     write i::UpdateOpenIDConnectProviderKeys: UpdateOpenIDConnectProviderKeysInput { open_id_connect_provider_arn: PROVIDER, keys_url: |_| "https://idp.example/keys".to_owned() };
     write i::UpdateOpenIDConnectProviderTokenReview: UpdateOpenIDConnectProviderTokenReviewInput { open_id_connect_provider_arn: PROVIDER };
+    write i::UpdateOpenIDConnectProviderSignIn: UpdateOpenIDConnectProviderSignInInput { open_id_connect_provider_arn: PROVIDER, client_id: INLINE };
     write i::TagOpenIDConnectProvider: TagOpenIDConnectProviderInput { open_id_connect_provider_arn: PROVIDER, tags: TAGS };
     write i::UntagOpenIDConnectProvider: UntagOpenIDConnectProviderInput { open_id_connect_provider_arn: PROVIDER, tag_keys: TAG_KEYS };
     read i::ListOpenIDConnectProviderTags: ListOpenIDConnectProviderTagsInput { open_id_connect_provider_arn: PROVIDER };
     write i::RevokeRoleSessions: RevokeRoleSessionsInput { role_name: ROLE };
+    write i::RevokeSubjectSessions: RevokeSubjectSessionsInput { open_id_connect_provider_arn: PROVIDER, subject: INLINE };
     write i::RevokeUserSessions: RevokeUserSessionsInput { user_name: USER };
     write crate::sts::operations::AssumeRole: AssumeRoleInput { role_arn: ROLE_ARN, role_session_name: INLINE };
     read crate::sts::operations::GetAccessKeyInfo: GetAccessKeyInfoInput { access_key_id: ACCESS_KEY };

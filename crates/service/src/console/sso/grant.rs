@@ -1,0 +1,249 @@
+//! Grants, and the sessions that are issued for them.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use aws_lc_rs::digest::{SHA256, digest};
+use key_service::Barrier;
+use serde::{Deserialize, Serialize};
+use state::{Command, EndSession, OidcProvider, Parent, Refusal, Role, State};
+use types::{AccessKeyId, ApiError, ErrorCode, IdentityKind, Plaintext, SessionName, Tag, Timestamp, UniqueId, limits};
+
+use super::callback::note_provider;
+use super::{SsoGrant, SsoRole};
+use crate::console::sign_in::{SessionTimeouts, admit};
+use crate::pipeline::audit::OpenRecord;
+use crate::pipeline::authenticate::session::{
+    Claims, ConsoleAttributes, Federation, Origin, Purpose, Session, open_payload, seal_payload,
+};
+use crate::pipeline::authorize::Action;
+use crate::pipeline::caller::Caller;
+use crate::pipeline::replicated::Replicated;
+use crate::pipeline::{Pipeline, RequestContext};
+
+const SPENT: &str = "This sign-in has expired or has already been used. Sign in again.";
+const REVOKED: &str = "This sign-in has been revoked.";
+const NO_ROLE: &str = "The role is not available to you, or has changed since you signed in. Sign in again.";
+const TOO_LARGE: &str = "You have too many roles or session tags for single sign-on.";
+
+/// A person whom an identity provider has authenticated, and the roles that trust them.
+#[derive(Serialize, Deserialize)]
+pub(super) struct Grant {
+    /// The ID under which the spent grant is stored in the sign-out list.
+    pub(super) id: String,
+    /// The provider's ARN.
+    pub(super) provider: String,
+    pub(super) subject: String,
+    /// The value of the name claim.
+    pub(super) name: String,
+    /// The role session name.
+    pub(super) session: String,
+    /// Record numbers, which are shorter than role IDs and are never reused either.
+    pub(super) roles: Vec<u64>,
+    pub(super) source_identity: Option<String>,
+    pub(super) tags: Vec<(String, String)>,
+    pub(super) transitive: Vec<String>,
+    /// See [`SsoGrant::context`].
+    pub(super) context: String,
+    /// The log index at which the trust policies were evaluated. Any later revocation applies to the grant.
+    pub(super) index: u64,
+    pub(super) expires_ms: u64,
+}
+
+impl Grant {
+    pub(super) fn seal(&self, barrier: &Barrier, state: &State, purpose: Purpose) -> Result<Plaintext, ApiError> {
+        Some(seal_payload(barrier, state, purpose, self)?)
+            .filter(|token| token.len() <= limits::SSO_TICKET_BYTES)
+            .ok_or_else(|| ApiError::new(ErrorCode::PackedPolicyTooLarge, TOO_LARGE))
+    }
+
+    pub(super) fn open(barrier: &Barrier, state: &State, token: &Plaintext) -> Result<Self, ApiError> {
+        open_payload(barrier, state, Purpose::SsoGrant, token.expose_secret()).ok_or_else(|| rejected(SPENT))
+    }
+
+    pub(super) fn check_unspent(&self, state: &State, now: Timestamp) -> Result<(), ApiError> {
+        if now.as_millis() >= self.expires_ms || state.is_session_revoked(&self.key_id()?) {
+            return Err(rejected(SPENT));
+        }
+        Ok(())
+    }
+
+    pub(super) fn describe(&self, state: &State, token: Plaintext) -> Result<SsoGrant, ApiError> {
+        let describe = |role: &Arc<Role>| SsoRole {
+            arn: role.arn(),
+            name: role.name.as_str().to_owned(),
+            description: role.description.as_deref().map(str::to_owned),
+        };
+        let roles = self.usable_roles(state)?.into_iter().map(describe).collect();
+        Ok(SsoGrant { token, name: self.name.clone(), roles, context: self.context.clone() })
+    }
+
+    /// Returns the granted roles that have not changed since their trust policies were evaluated. Never empty.
+    pub(super) fn usable_roles<'s>(&self, state: &'s State) -> Result<Vec<&'s Arc<Role>>, ApiError> {
+        let (provider, _) = self.federation(state)?;
+        let granted: BTreeSet<u64> = self.roles.iter().copied().collect();
+        let is_usable = |role: &&Arc<Role>| granted.contains(&role.uid) && role.changed_at <= self.index;
+        let roles: Vec<_> = state.roles(provider.account, None).filter(is_usable).collect();
+        if roles.is_empty() { Err(no_role()) } else { Ok(roles) }
+    }
+
+    /// Returns the usable role with this ARN.
+    pub(super) fn role<'s>(&self, state: &'s State, arn: &str) -> Result<&'s Arc<Role>, ApiError> {
+        let (roles, wanted) = (self.usable_roles(state)?, state.role_of_arn(arn).map(|role| role.id));
+        roles.into_iter().find(|role| Some(role.id) == wanted).ok_or_else(no_role)
+    }
+
+    /// Returns the provider and the subject, unless either has been revoked.
+    fn federation<'s>(&self, state: &'s State) -> Result<(&'s OidcProvider, Federation), ApiError> {
+        let is_valid = |(_, it): &(&OidcProvider, Federation)| {
+            state.is_unrevoked(&Parent::Sso(it.provider.clone()), self.index)
+                && !state.is_subject_revoked(&it.provider, &it.subject, self.index)
+        };
+        self.identity(state).filter(is_valid).ok_or_else(|| ApiError::new(ErrorCode::AccessDenied, REVOKED))
+    }
+
+    fn identity<'s>(&self, state: &'s State) -> Option<(&'s OidcProvider, Federation)> {
+        let provider: &OidcProvider = state.oidc_provider(&self.provider)?;
+        let federation = Federation {
+            provider: provider.facts.arn.clone(),
+            issuer: provider.facts.issuer().into(),
+            subject: self.subject.as_str().into(),
+            audience: provider.sso.as_ref().map_or_else(|| Arc::from(""), |sso| sso.client.client_id.clone()),
+        };
+        Some((provider, federation))
+    }
+
+    /// Records the person as the caller.
+    pub(super) fn attribute(&self, state: &State, record: &mut OpenRecord<'_>) {
+        if let Some((provider, federation)) = self.identity(state) {
+            note_provider(record, provider);
+            (record.federation, record.person) = (Some(federation), Some(self.name.clone()));
+        }
+    }
+
+    /// Builds the claims and the origin of a session in `role`, which lasts at most `lifetime`. The claims have no secret.
+    pub(super) fn session(
+        &self,
+        own: &RequestContext<'_>,
+        role: &Role,
+        lifetime: Duration,
+    ) -> Result<(Claims, Origin), ApiError> {
+        let (_, federation) = self.federation(own.state())?;
+        let origin = Origin::new(self.index, vec![Parent::Sso(federation.provider.clone()), Parent::Role(role.id)]);
+        let tag = |(key, value): &(String, String)| Tag { key: key.as_str().into(), value: value.as_str().into() };
+        let claims = Claims {
+            begun_on: own.index(),
+            ends: own.now.plus(lifetime.min(Duration::from_secs(role.max_session_secs.into()))),
+            source_identity: self.source_identity.as_deref().map(Arc::from),
+            tags: self.tags.iter().map(tag).collect(),
+            transitive: self.transitive.iter().map(|key| key.as_str().into()).collect(),
+            federation: Some(federation),
+            ..Claims::derived_from(&role.session(self.session_name()?), None, own.now)?
+        };
+        Ok((claims, origin))
+    }
+
+    pub(super) fn session_name(&self) -> Result<SessionName, ApiError> {
+        SessionName::parse(&self.session).map_err(|_| ErrorCode::InternalService.into())
+    }
+
+    fn key_id(&self) -> Result<AccessKeyId, ApiError> {
+        AccessKeyId::parse(&self.id).ok_or_else(|| ErrorCode::InternalService.into())
+    }
+}
+
+impl<R: Replicated> Pipeline<R> {
+    pub(crate) async fn sign_in_with_sso(
+        &self,
+        caller: &Caller,
+        token: &Plaintext,
+        role_arn: &str,
+        times: SessionTimeouts,
+    ) -> Result<Plaintext, ApiError> {
+        let mut record = self.open_record(Action::ConsoleLogin, caller);
+        let result = Box::pin(self.issue_sso_cookie(caller, (token, role_arn), times, &mut record)).await;
+        record.end(result).await
+    }
+
+    async fn issue_sso_cookie(
+        &self,
+        caller: &Caller,
+        (token, role_arn): (&Plaintext, &str),
+        times: SessionTimeouts,
+        record: &mut OpenRecord<'_>,
+    ) -> Result<Plaintext, ApiError> {
+        let _turn = self.enter(caller)?;
+        let (own, grant) = self.open_grant(caller, token, record).await?;
+        let role = grant.role(own.state(), role_arn)?;
+        let (claims, origin) = grant.session(&own, role, times.whole)?;
+        let claims = Claims { secret: origin.encode(own.state())?, ..claims };
+        let terms = ConsoleAttributes { idle_ends: own.now.plus(times.idle), person: None };
+        let cookie = claims.ticket(self.barrier(), own.state(), Purpose::Cookie, terms)?;
+        self.spend(&own, &grant).await?;
+        let session = Session::of_ticket(self.barrier(), own.state(), Purpose::Cookie, &cookie);
+        admit_in_role(&own, role, &grant, session, record)?;
+        Ok(cookie)
+    }
+
+    /// Authenticates the holder of an unspent grant. Returns a context for the system principal on the current state.
+    pub(super) async fn open_grant<'a>(
+        &'a self,
+        caller: &'a Caller,
+        token: &Plaintext,
+        record: &mut OpenRecord<'_>,
+    ) -> Result<(RequestContext<'a>, Grant), ApiError> {
+        record.check_recordable()?;
+        let own = self.system_view_in_first_account(caller, self.state_for_sign_in(caller).await?)?;
+        let anonymous = |error| self.reject_anonymous(caller.peer, error);
+        let grant = Grant::open(self.barrier(), own.state(), token).map_err(anonymous)?;
+        grant.attribute(own.state(), record);
+        grant.check_unspent(own.state(), own.now).map_err(anonymous)?;
+        Ok((own, grant))
+    }
+
+    /// Marks a grant as used on all nodes. Of several concurrent calls, only one succeeds.
+    pub(super) async fn spend(&self, own: &RequestContext<'_>, grant: &Grant) -> Result<(), ApiError> {
+        let (provider, federation) = grant.federation(own.state())?;
+        let command = EndSession {
+            account: provider.account,
+            id: grant.key_id()?,
+            until: Timestamp::from_millis(grant.expires_ms),
+            not_after: own.now,
+            holder: Some(quota_holder(&federation)),
+        };
+        match self.propose(own, Command::EndSession(command)).await?.0 {
+            Ok(_) => Ok(()),
+            Err(Refusal::Api(error)) => Err(error),
+            Err(_) => Err(rejected(SPENT)),
+        }
+    }
+}
+
+/// Like [`admit`], and records the new role session as the caller.
+pub(super) fn admit_in_role(
+    own: &RequestContext<'_>,
+    role: &Role,
+    grant: &Grant,
+    session: Option<Session>,
+    record: &mut OpenRecord<'_>,
+) -> Result<(), ApiError> {
+    admit(own, session.ok_or(ErrorCode::InternalService)?, record)?;
+    (record.principal, record.federation) = (Some(role.session(grant.session_name()?)), None);
+    Ok(())
+}
+
+/// Returns the ID against which a subject's entries in the sign-out list are counted. Many people share a role, so they
+/// must not share its limit.
+pub(in crate::console) fn quota_holder(subject: &Federation) -> UniqueId {
+    let hash = digest(&SHA256, format!("{} {}", subject.provider, subject.subject).as_bytes());
+    UniqueId::new(IdentityKind::User, std::array::from_fn(|at| hash.as_ref()[at]))
+}
+
+pub(super) fn rejected(text: &'static str) -> ApiError {
+    ApiError::new(ErrorCode::UnrecognizedClient, text)
+}
+
+fn no_role() -> ApiError {
+    ApiError::new(ErrorCode::AccessDenied, NO_ROLE)
+}

@@ -1,0 +1,316 @@
+//! The client side of OpenID Connect's authorization code flow with PKCE: the requests to the provider, and the
+//! validation of its ID token (OpenID Connect Core, 3.1).
+
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::{Duration, Instant};
+
+use aws_lc_rs::digest::{SHA256, digest};
+use base64::Engine as _;
+use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
+use bytes::Bytes;
+use http::header::{ACCEPT, AUTHORIZATION};
+use http::{HeaderMap, HeaderValue, StatusCode};
+use key_service::SealedKind;
+use net::PostRequest;
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_encode};
+use serde::Deserialize;
+use serde_json::{Map, Value};
+use state::{OidcProvider, SsoClient};
+use types::{ApiError, ErrorCode, Plaintext, Timestamp, limits};
+use zeroize::Zeroizing;
+
+use super::jwks_cache::{Discovery, IdentityProviders, ProviderClient, WaiterSlot, describe_fetch_error, trust};
+use super::jwt::{Token, VerifiedIdentity, echoed, invalid};
+
+/// How long a failed discovery is cached. Anyone can start a sign-in, which must not flood a provider that is down.
+const DISCOVERY_RETRY: Duration = Duration::from_secs(5);
+const FAILURE_LOG_INTERVAL: Duration = Duration::from_mins(1);
+const ENDPOINT_BYTES: usize = 1_024;
+/// The maximum length of a subject (OpenID Connect Core, 2).
+const SUBJECT_BYTES: usize = 255;
+/// Everything except the unreserved characters of RFC 3986.
+const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
+
+const UNREACHABLE: &str = "The identity provider is unavailable, and the node's log has the reason. Try again later, or \
+                           sign in with a password or an access key.";
+
+/// The parameters of one sign-in, which the authorization request and the token request share.
+pub(crate) struct CodeFlow<'a> {
+    pub(crate) provider: &'a OidcProvider,
+    pub(crate) client: &'a SsoClient,
+    pub(crate) redirect_uri: &'a str,
+    /// The random secret from which the state, the nonce and the PKCE verifier are derived.
+    pub(crate) seed: &'a [u8; 32],
+    /// Whether the provider may be on this machine.
+    pub(crate) may_be_here: bool,
+}
+
+impl CodeFlow<'_> {
+    pub(crate) fn state(seed: &[u8; 32]) -> String {
+        derive(seed, "state")
+    }
+
+    /// Returns the URL at which the person signs in.
+    ///
+    /// # Errors
+    /// IdentityProviderUnreachable.
+    pub(crate) async fn authorization_url(&self, providers: &IdentityProviders) -> Result<String, ApiError> {
+        let endpoints = self.endpoints(providers, &WaiterSlot::new()).await?;
+        let scopes: Vec<&str> = ["openid"].into_iter().chain(self.client.scopes.iter().map(|scope| &**scope)).collect();
+        let verifier = Zeroizing::new(derive(self.seed, "verifier"));
+        let query = encode_form(&[
+            ("response_type", b"code"),
+            ("client_id", self.client.client_id.as_bytes()),
+            ("redirect_uri", self.redirect_uri.as_bytes()),
+            ("scope", scopes.join(" ").as_bytes()),
+            ("state", Self::state(self.seed).as_bytes()),
+            ("nonce", derive(self.seed, "nonce").as_bytes()),
+            ("code_challenge", URL_SAFE_NO_PAD.encode(digest(&SHA256, verifier.as_bytes())).as_bytes()),
+            ("code_challenge_method", b"S256"),
+        ]);
+        let separator = if endpoints.authorization.contains('?') { '&' } else { '?' };
+        Ok(format!("{}{separator}{}", endpoints.authorization, *query))
+    }
+
+    /// Exchanges an authorization code for an ID token, which is not verified yet.
+    ///
+    /// # Errors
+    /// InvalidIdentityToken if the provider rejects the code or the client; IdentityProviderUnreachable.
+    pub(crate) async fn redeem(
+        &self,
+        providers: &IdentityProviders,
+        code: &Plaintext,
+        slot: &WaiterSlot,
+    ) -> Result<Plaintext, ApiError> {
+        let endpoints = self.endpoints(providers, slot).await?;
+        let request = self.token_request(providers, &endpoints, code)?;
+        let (entry, egress) = (providers.provider_entry(self.provider.uid), providers.egress_policy());
+        let _permit = providers.wait(&entry, self.provider.account, slot).await.ok_or_else(unreachable)?;
+        let client = ProviderClient::new(&egress, self.may_be_here).await;
+        let response = client.post(&endpoints.token, trust(&self.provider.facts), request).await;
+        let (status, body) = response.map_err(|error| self.failed(providers, &describe_fetch_error(&error)))?;
+        match (status, serde_json::from_slice(&Zeroizing::new(body))) {
+            (StatusCode::OK, Ok(TokenResponse { id_token: Some(token), .. })) => Ok(Plaintext::new(token.into_bytes())),
+            (_, Ok(TokenResponse { error: Some(error), .. })) if !status.is_server_error() => Err(rejected(&error)),
+            _ => Err(self.failed(providers, &format!("the token endpoint returned {status} and no ID token"))),
+        }
+    }
+
+    /// Verifies that the provider issued an ID token to this client, for this sign-in.
+    ///
+    /// # Errors
+    /// InvalidIdentityToken, ExpiredIdentityToken, IdentityProviderRejectedClaim, IdentityProviderUnreachable.
+    pub(crate) async fn verify(
+        &self,
+        providers: &IdentityProviders,
+        token: &Token<'_>,
+        now: Timestamp,
+        slot: &WaiterSlot,
+    ) -> Result<VerifiedIdentity, ApiError> {
+        if token.issuer() != self.provider.facts.token_issuer() {
+            return Err(invalid("The ID token's issuer is not the identity provider."));
+        }
+        let keys = providers.keys(self.provider, token.key(), self.may_be_here, slot).await?;
+        let identity = token.verify(&keys, std::slice::from_ref(&self.client.client_id), now)?;
+        let claims: IdTokenClaims =
+            serde_json::from_slice(token.payload()).map_err(|_| invalid("The ID token has a malformed claim."))?;
+        let is_ours = claims.azp.as_deref().map_or(token.audience_count() == 1, |azp| *azp == *self.client.client_id);
+        if !is_ours {
+            return Err(invalid("The ID token's authorized party (azp) is not this client."));
+        }
+        if claims.nonce != Some(derive(self.seed, "nonce")) {
+            return Err(invalid("The ID token's nonce does not belong to this sign-in."));
+        }
+        if identity.subject.len() > SUBJECT_BYTES {
+            return Err(invalid(format!("The ID token's subject is longer than {SUBJECT_BYTES} bytes.")));
+        }
+        Ok(identity)
+    }
+
+    fn token_request(
+        &self,
+        providers: &IdentityProviders,
+        endpoints: &Endpoints,
+        code: &Plaintext,
+    ) -> Result<PostRequest, ApiError> {
+        let arn = self.provider.facts.arn.as_bytes();
+        let open = |sealed| providers.barrier.open(SealedKind::SsoClientSecret, arn, sealed);
+        let secret = self.client.client_secret.as_deref().map(open).transpose();
+        let secret =
+            secret.map_err(|error| self.failed(providers, &format!("failed to decrypt the secret: {error}")))?;
+        let (client_id, verifier) = (self.client.client_id.as_bytes(), Zeroizing::new(derive(self.seed, "verifier")));
+        let mut fields: Vec<(&str, &[u8])> = vec![
+            ("grant_type", b"authorization_code"),
+            ("code", code.expose_secret()),
+            ("redirect_uri", self.redirect_uri.as_bytes()),
+            ("code_verifier", verifier.as_bytes()),
+        ];
+        let mut headers = HeaderMap::new();
+        headers.insert(ACCEPT, HeaderValue::from_static("application/json"));
+        match &secret {
+            Some(secret) if endpoints.accepts_basic => {
+                headers.insert(AUTHORIZATION, basic_authorization(client_id, secret)?);
+            }
+            Some(secret) => fields.extend([("client_id", client_id), ("client_secret", secret.as_slice())]),
+            None => fields.push(("client_id", client_id)),
+        }
+        let body = Bytes::from_owner(Zeroizing::new(encode_form(&fields).as_bytes().to_vec()));
+        Ok(PostRequest { media_type: "application/x-www-form-urlencoded", headers, body })
+    }
+
+    /// Returns the provider's endpoints. At most one discovery request per provider is in flight.
+    async fn endpoints(&self, providers: &IdentityProviders, slot: &WaiterSlot) -> Result<Arc<Endpoints>, ApiError> {
+        let entry = providers.provider_entry(self.provider.uid);
+        if let Some(cached) = entry.discovery.fresh(self.provider) {
+            return cached;
+        }
+        let _permit = providers.wait(&entry, self.provider.account, slot).await.ok_or_else(unreachable)?;
+        let _fetching = entry.discovery.fetching.lock().await;
+        if let Some(cached) = entry.discovery.fresh(self.provider) {
+            return cached;
+        }
+        let egress = providers.egress_policy();
+        let discovery = ProviderClient::new(&egress, self.may_be_here).await.discover(&self.provider.facts).await;
+        let endpoints = discovery.and_then(Endpoints::new).map(Arc::new);
+        let endpoints = endpoints.map_err(|error| self.failed(providers, &error));
+        entry.discovery.store(self.provider, endpoints.clone());
+        endpoints
+    }
+
+    /// Logs why a call to the provider failed. The caller is unauthenticated, so the error does not say.
+    fn failed(&self, providers: &IdentityProviders, error: &str) -> ApiError {
+        if providers.provider_entry(self.provider.uid).should_log_failure(FAILURE_LOG_INTERVAL) {
+            tracing::warn!(provider = &*self.provider.facts.url, error, "single sign-on request failed");
+        }
+        unreachable()
+    }
+}
+
+/// Rejects a verified ID token that omits some of its claims (OpenID Connect Core, 5.6.2). The person would otherwise
+/// silently lack the roles that depend on them.
+pub(crate) fn reject_distributed_claims(token: &Token<'_>) -> Result<(), ApiError> {
+    let claims: DistributedClaims =
+        serde_json::from_slice(token.payload()).map_err(|_| invalid("The ID token's _claim_names is malformed."))?;
+    let Some(name) = claims.names.iter().flat_map(Map::keys).next() else { return Ok(()) };
+    Err(invalid(format!(
+        "The ID token has _claim_names instead of the claim {}. Entra ID does this for members of more than 200 groups. \
+         Configure the provider to send only the groups that are assigned to this application.",
+        echoed(name, "that it refers to")
+    )))
+}
+
+/// Encodes a query string or a form. The result is allocated once, so that no copy of a secret is left behind.
+pub(crate) fn encode_form(fields: &[(&str, &[u8])]) -> Zeroizing<String> {
+    let capacity = fields.iter().map(|(name, value)| name.len() + 3 * value.len() + 2).sum();
+    let mut form = Zeroizing::new(String::with_capacity(capacity));
+    for (name, value) in fields {
+        let separator = if form.is_empty() { "" } else { "&" };
+        form.extend([separator, *name, "="]);
+        form.extend(percent_encode(value, ESCAPED));
+    }
+    form
+}
+
+/// The result of the last discovery request to one provider.
+#[derive(Default)]
+pub(super) struct DiscoveryCache {
+    last: Mutex<Option<Discovered>>,
+    fetching: tokio::sync::Mutex<()>,
+}
+
+struct Discovered {
+    /// The log index of the provider configuration that was used.
+    changed_at: u64,
+    fetched: Instant,
+    result: Result<Arc<Endpoints>, ApiError>,
+}
+
+impl DiscoveryCache {
+    fn fresh(&self, provider: &OidcProvider) -> Option<Result<Arc<Endpoints>, ApiError>> {
+        let last = self.last.lock().unwrap_or_else(PoisonError::into_inner);
+        let last = last.as_ref().filter(|last| last.changed_at == provider.changed_at)?;
+        let lifetime = if last.result.is_ok() { limits::IDENTITY_KEYS_AGE } else { DISCOVERY_RETRY };
+        (last.fetched.elapsed() < lifetime).then(|| last.result.clone())
+    }
+
+    fn store(&self, provider: &OidcProvider, result: Result<Arc<Endpoints>, ApiError>) {
+        let discovered = Discovered { changed_at: provider.changed_at, fetched: Instant::now(), result };
+        *self.last.lock().unwrap_or_else(PoisonError::into_inner) = Some(discovered);
+    }
+}
+
+struct Endpoints {
+    authorization: String,
+    token: String,
+    /// Whether the client secret goes in a header (`client_secret_basic`) rather than in the form.
+    accepts_basic: bool,
+}
+
+impl Endpoints {
+    fn new(discovery: Discovery) -> Result<Self, String> {
+        let is_valid = |url: &String| {
+            url.starts_with("https://")
+                && url.len() <= ENDPOINT_BYTES
+                && url.bytes().all(|byte| byte.is_ascii_graphic() && byte != b'#')
+        };
+        let checked = |url: Option<String>, name: &str| {
+            url.filter(is_valid).ok_or_else(|| format!("the discovery document has no valid HTTPS {name}"))
+        };
+        let methods = discovery.token_endpoint_auth_methods_supported;
+        Ok(Self {
+            authorization: checked(discovery.authorization_endpoint, "authorization_endpoint")?,
+            token: checked(discovery.token_endpoint, "token_endpoint")?,
+            accepts_basic: methods.is_none_or(|methods| methods.iter().any(|method| method == "client_secret_basic")),
+        })
+    }
+}
+
+#[derive(Deserialize)]
+struct TokenResponse {
+    id_token: Option<String>,
+    error: Option<String>,
+}
+
+#[derive(Deserialize)]
+struct IdTokenClaims {
+    azp: Option<String>,
+    nonce: Option<String>,
+}
+
+#[derive(Deserialize)]
+struct DistributedClaims {
+    #[serde(rename = "_claim_names")]
+    names: Option<Map<String, Value>>,
+}
+
+fn derive(seed: &[u8; 32], label: &str) -> String {
+    let key = aws_lc_rs::hmac::Key::new(aws_lc_rs::hmac::HMAC_SHA256, seed);
+    URL_SAFE_NO_PAD.encode(aws_lc_rs::hmac::sign(&key, label.as_bytes()))
+}
+
+/// Builds the header for `client_secret_basic`, whose two parts are form-encoded first (RFC 6749, 2.3.1).
+fn basic_authorization(client_id: &[u8], secret: &[u8]) -> Result<HeaderValue, ApiError> {
+    let mut pair = Zeroizing::new(String::with_capacity(3 * (client_id.len() + secret.len()) + 1));
+    pair.extend(percent_encode(client_id, ESCAPED).chain([":"]).chain(percent_encode(secret, ESCAPED)));
+    let encoded = Zeroizing::new(STANDARD.encode(pair.as_bytes()));
+    let header = Zeroizing::new(["Basic ", encoded.as_str()].concat());
+    let mut value = HeaderValue::from_str(&header).map_err(|_| ErrorCode::InternalService)?;
+    value.set_sensitive(true);
+    Ok(value)
+}
+
+/// Converts an OAuth error code (RFC 6749, 5.2).
+fn rejected(error: &str) -> ApiError {
+    let error = echoed(error, "unknown error");
+    invalid(match error {
+        "invalid_client" | "unauthorized_client" => format!(
+            "The identity provider rejected the client ID or the client secret ({error}). An administrator can set them \
+             with `conclave iam oidc-provider sign-in`."
+        ),
+        _ => format!("The identity provider rejected the authorization code ({error}). Sign in again."),
+    })
+}
+
+fn unreachable() -> ApiError {
+    ApiError::new(ErrorCode::IdentityProviderUnreachable, UNREACHABLE)
+}

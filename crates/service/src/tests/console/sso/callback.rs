@@ -1,0 +1,164 @@
+//! Tests of the round trip to the provider, and of console sessions.
+
+use serde_json::json;
+use state::IdentityChange;
+use types::{ErrorCode, IdentityKind, Plaintext};
+
+use super::provider::CLIENT_ID;
+use super::{DEVELOPERS, Fixture, OPERATORS, anonymous, copy};
+use crate::pipeline::caller::Credential;
+use crate::tests::console::sign_in::code;
+use crate::tests::support::principals::{command, id};
+use crate::tests::support::world::{START, caller};
+use crate::{SsoCallback, SsoRequest};
+
+#[tokio::test]
+async fn person_gets_a_session_that_names_them() {
+    for method in ["client_secret_basic", "client_secret_post", "none"] {
+        let sso = Fixture::with_method(method).await;
+        let before = sso.world.cluster.lock().next_index();
+        let grant = sso.grant(json!({"preferred_username": "Anna Müller"})).await.unwrap();
+        assert_eq!(sso.world.cluster.lock().next_index(), before, "nothing is written before a role is chosen");
+        assert_eq!((grant.name.as_str(), grant.context.as_str()), ("Anna Müller", "/next"));
+        assert_eq!(sso.last_record().actor.name.as_deref(), Some("Anna Müller"));
+
+        let browser = sso.browser(&grant, DEVELOPERS).await.unwrap();
+        let (record, arn) = (sso.last_record(), "arn:aws:sts::123456789012:assumed-role/developers/Anna-M-ller");
+        assert_eq!((record.name(), record.actor.arn.as_deref()), ("ConsoleLogin", Some(arn)));
+        assert_eq!(sso.identity(&browser).await.unwrap(), arn);
+        assert_eq!(sso.last_record().actor.session.unwrap().federation.unwrap().subject, "subject-1");
+    }
+}
+
+#[tokio::test]
+async fn groups_decide_the_roles_and_stay_out_of_the_cookie() {
+    let sso = Fixture::new().await;
+    let mut groups: Vec<_> = (0..498).map(|number| format!("/engineering/platform/{number:036}")).collect();
+    groups.extend(["operators", "developers"].map(str::to_owned));
+    let grant = sso.grant(json!({"groups": groups})).await.unwrap();
+    assert_eq!(grant.roles.iter().map(|role| role.arn.as_str()).collect::<Vec<_>>(), [DEVELOPERS, OPERATORS]);
+    let Credential::Console(cookie) = sso.browser(&grant, OPERATORS).await.unwrap().credential else { panic!() };
+    assert!(cookie.len() < 1_000, "{}", cookie.len());
+
+    let grant = sso.grant(json!({})).await.unwrap();
+    for role in [OPERATORS, "arn:aws:iam::123456789012:role/app", "arn:aws:iam::210987654321:role/developers", ""] {
+        assert_eq!(code(sso.browser(&grant, role).await), Some(ErrorCode::AccessDenied), "{role}");
+    }
+    sso.browser(&grant, DEVELOPERS).await.unwrap();
+}
+
+#[tokio::test]
+async fn invalid_id_token_is_refused_and_recorded() {
+    use ErrorCode::{AccessDenied, ExpiredIdentityToken, InvalidIdentityToken};
+    let sso = Fixture::new().await;
+    for (claims, expected, reason) in [
+        (json!({"nonce": "other"}), InvalidIdentityToken, "nonce"),
+        (json!({"nonce": null}), InvalidIdentityToken, "nonce"),
+        (json!({"aud": "other"}), InvalidIdentityToken, "audience"),
+        (json!({"aud": [CLIENT_ID, "other"]}), InvalidIdentityToken, "azp"),
+        (json!({"azp": "other"}), InvalidIdentityToken, "azp"),
+        (json!({"iss": "https://idp.example"}), InvalidIdentityToken, "issuer"),
+        (json!({"exp": START.as_millis() / 1_000 - 120}), ExpiredIdentityToken, "expired"),
+        (json!({"sub": "s".repeat(256)}), InvalidIdentityToken, "subject"),
+        (json!({"preferred_username": null}), InvalidIdentityToken, "preferred_username"),
+        (json!({"groups": null, "_claim_names": {"groups": "src1"}}), InvalidIdentityToken, "_claim_names"),
+        (json!({"groups": ["sales"]}), AccessDenied, "No role trusts anna"),
+        (json!({"https://aws.amazon.com/roles": OPERATORS}), AccessDenied, "No role"),
+    ] {
+        // Unauthenticated records are limited per second.
+        sso.world.pass_minutes(1);
+        let error = sso.grant(claims.clone()).await.unwrap_err();
+        assert!(error.code == expected && error.message.contains(reason), "{claims}: {error}");
+        let record = sso.last_record();
+        assert_eq!((record.name(), &*record.resources[0].arn), ("SsoCallback", &*sso.arn));
+        assert_eq!(record.failure.unwrap().message, error.message);
+    }
+    sso.grant(json!({"aud": [CLIENT_ID, "other"], "azp": CLIENT_ID})).await.unwrap();
+}
+
+#[tokio::test]
+async fn foreign_callback_is_refused_and_recorded() {
+    let sso = Fixture::new().await;
+    let own = async || sso.callback(json!({})).await;
+    let (other, empty) = (own().await, || Plaintext::new(Vec::new()));
+    let grant = sso.grant(json!({})).await.unwrap();
+    for (callback, reason) in [
+        (SsoCallback { ticket: empty(), ..own().await }, "no sign-in in progress"),
+        (SsoCallback { ticket: copy(&grant.token), ..own().await }, "no sign-in in progress"),
+        (SsoCallback { state: other.state.clone(), ..own().await }, "different sign-in"),
+        (SsoCallback { state: String::new(), ..own().await }, "different sign-in"),
+        (SsoCallback { code: copy(&other.code), ..own().await }, "invalid_grant"),
+        (SsoCallback { code: empty(), ..own().await }, "no valid authorization code"),
+        (SsoCallback { issuer: "https://other.example".to_owned(), ..own().await }, "issuer"),
+        (SsoCallback { error: "access_denied".to_owned(), ..own().await }, "access_denied"),
+    ] {
+        let error = sso.complete(callback).await.unwrap_err();
+        assert!(error.message.contains(reason), "{reason}: {error}");
+        assert_eq!(sso.last_record().failure.unwrap().message, error.message);
+    }
+    for ticket in [&other.ticket, &grant.token] {
+        let cookie = caller(Credential::Console(copy(ticket)), "us-east-1");
+        assert_eq!(code(sso.identity(&cookie).await), Some(ErrorCode::UnrecognizedClient));
+    }
+    sso.configure(Some(CLIENT_ID), Some("wrong")).await.unwrap();
+    assert!(sso.grant(json!({})).await.unwrap_err().message.contains("client secret"));
+}
+
+#[tokio::test]
+async fn one_sign_in_yields_one_session() {
+    let sso = Fixture::new().await;
+    let first = sso.callback(json!({})).await;
+    let replay = || SsoCallback {
+        ticket: copy(&first.ticket),
+        state: first.state.clone(),
+        code: copy(&first.code),
+        issuer: String::new(),
+        error: String::new(),
+    };
+    let (one, other) = (sso.complete(replay()).await.unwrap(), sso.complete(replay()).await.unwrap());
+    let results = tokio::join!(sso.browser(&one, DEVELOPERS), sso.browser(&other, DEVELOPERS));
+    assert_ne!(results.0.is_ok(), results.1.is_ok());
+    assert_eq!(code(sso.browser(&one, DEVELOPERS).await), Some(ErrorCode::UnrecognizedClient));
+    let error = sso.complete(replay()).await.unwrap_err();
+    assert!(error.message.contains("already been used"), "{error}");
+    assert_eq!(sso.last_record().failure.unwrap().message, error.message);
+}
+
+#[tokio::test]
+async fn every_step_and_the_session_expire() {
+    let sso = Fixture::new().await;
+    let (callback, grant) = (sso.callback(json!({})).await, sso.grant(json!({})).await.unwrap());
+    let browser = sso.sign_in(json!({})).await;
+    sso.world.pass_minutes(10);
+    assert_eq!(code(sso.complete(callback).await), Some(ErrorCode::UnrecognizedClient));
+    assert_eq!(code(sso.browser(&grant, DEVELOPERS).await), Some(ErrorCode::UnrecognizedClient));
+    let state = sso.world.state();
+    let session = sso.world.pipeline.authenticator.authenticate(&browser.credential, &state, START).unwrap().session;
+    assert_eq!(session.unwrap().ends.since(START).as_secs(), 3_600, "the role's maximum applies");
+}
+
+#[tokio::test]
+async fn grant_does_not_outlive_the_trust_policy() {
+    let sso = Fixture::new().await;
+    let grant = sso.grant(json!({})).await.unwrap();
+    let document = r#"{"Version":"2012-10-17","Statement":{"Effect":"Allow","Principal":{"AWS":"123456789012"},"Action":"sts:AssumeRole"}}"#;
+    let change = IdentityChange::UpdateTrustPolicy { role: id(IdentityKind::Role, b'd'), document: document.into() };
+    sso.world.cluster.lock().commit(command(change)).unwrap();
+    assert_eq!(code(sso.browser(&grant, DEVELOPERS).await), Some(ErrorCode::AccessDenied));
+}
+
+#[tokio::test]
+async fn invalid_start_is_refused_and_recorded() {
+    let sso = Fixture::new().await;
+    for (request, expected) in [
+        (SsoRequest { provider: format!("{}.other", sso.arn), ..sso.request() }, ErrorCode::NoSuchEntity),
+        (SsoRequest { redirect_uri: "javascript:alert(1)".to_owned(), ..sso.request() }, ErrorCode::Validation),
+        (SsoRequest { context: "x".repeat(1_537), ..sso.request() }, ErrorCode::Validation),
+        (SsoRequest { context: "\0".repeat(1_536), ..sso.request() }, ErrorCode::Validation),
+    ] {
+        assert_eq!(code(sso.world.pipeline.begin_sso(&anonymous(), request).await), Some(expected));
+        assert_eq!(sso.last_record().failure.unwrap().code, expected.aws_name());
+    }
+    let longest = SsoRequest { context: "x".repeat(1_536), ..sso.request() };
+    sso.world.pipeline.begin_sso(&anonymous(), longest).await.unwrap();
+}
