@@ -1,0 +1,73 @@
+//! The pages where a person approves `conclave login --sso` by typing the code from their terminal.
+//!
+//! The code is never part of a link, because a link from an attacker would then need only a click. Approving starts no
+//! console session.
+
+use askama::Template;
+use axum::response::{IntoResponse, Redirect, Response};
+use http::StatusCode;
+use service::{SsoGrant, SsoRole};
+use types::{ApiError, ErrorCode};
+
+use super::intent::{Intent, ProviderLink};
+use super::sso::{is_grant_usable_after, rejected, token_text};
+use super::{Attempt, failed, status};
+use crate::layout::render_page;
+
+#[derive(Template)]
+#[template(path = "sign_in_device.html")]
+struct StartPage {
+    providers: Vec<ProviderLink>,
+    has_quorum: bool,
+    is_approved: bool,
+}
+
+#[derive(Template)]
+#[template(path = "sign_in_approve.html")]
+struct ApprovalPage<'a> {
+    name: &'a str,
+    token: &'a str,
+    roles: Vec<&'a SsoRole>,
+    chosen: &'a str,
+    code: &'a str,
+    failure: Option<&'a ApiError>,
+}
+
+pub(super) fn show(attempt: &Attempt<'_>) -> Response {
+    let page = StartPage {
+        providers: Intent::for_device(&attempt.query).provider_links(attempt.service),
+        has_quorum: attempt.service.ready(),
+        is_approved: attempt.query.get("done") == "approved",
+    };
+    render_page(StatusCode::OK, &page)
+}
+
+/// Asks an authenticated person for the role and the code.
+pub(super) fn approval_page(attempt: &Attempt<'_>, grant: &SsoGrant, failure: Option<&ApiError>) -> Response {
+    let intent = Intent::decode(grant.context.as_bytes());
+    let roles: Vec<_> = grant.roles.iter().filter(|role| intent.role.is_empty() || role.arn == intent.role).collect();
+    if roles.is_empty() {
+        let message = format!(
+            "{} cannot use the role that the command line asked for. To choose among your roles, run the command again \
+             without --role-arn.",
+            grant.name
+        );
+        return failed(&ApiError::new(ErrorCode::AccessDenied, message), &intent);
+    }
+    let (chosen, code) = (attempt.form.get("role"), attempt.form.get("code"));
+    render_page(
+        status(failure),
+        &ApprovalPage { name: &grant.name, token: token_text(grant), roles, chosen, code, failure },
+    )
+}
+
+pub(super) async fn approve(attempt: &Attempt<'_>) -> Result<Response, ApiError> {
+    let (form, token, caller) = (&attempt.form, attempt.form.secret("grant"), attempt.caller()?);
+    let Err(error) = attempt.service.approve_device(&caller, &token, form.get("role"), form.get("code")).await else {
+        return Ok(Redirect::to("/sign-in/device?done=approved").into_response());
+    };
+    Ok(match attempt.service.sso_grant(&token) {
+        Ok(grant) if is_grant_usable_after(&error) => approval_page(attempt, &grant, Some(&error)),
+        _ => rejected(attempt, &error),
+    })
+}
