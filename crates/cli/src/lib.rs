@@ -102,6 +102,7 @@ pub fn run(binary: &Binary) -> ExitCode {
         Command::Sts(command) => commands::iam::sessions::run(*command, output),
         Command::Login(args) => commands::login::login(*args, output),
         Command::Logout { connection } => commands::login::logout(connection, output),
+        Command::CredentialProcess { connection } => commands::login::credential_process::run(&connection),
         Command::Console { print, fingerprint, connection } => {
             commands::console::run(&connection, print, fingerprint, output)
         }

@@ -31,12 +31,15 @@ pub use proto::identity::v1::{
     GetOidcProviderRequest, GetOidcProviderResponse, GetSessionTokenRequest, GetSessionTokenResponse,
     ListMfaDevicesRequest, ListMfaDevicesResponse, ListOidcProviderTagsRequest, ListOidcProviderTagsResponse,
     ListOidcProvidersRequest, ListOidcProvidersResponse, ListVirtualMfaDevicesRequest, ListVirtualMfaDevicesResponse,
-    MfaDevice, RemoveClientIdFromOidcProviderRequest, RemoveClientIdFromOidcProviderResponse, ResyncMfaDeviceRequest,
-    ResyncMfaDeviceResponse, RevokeRoleSessionsRequest, RevokeRoleSessionsResponse, RevokeUserSessionsRequest,
-    RevokeUserSessionsResponse, SignInRequest, SignInResponse, SignOutRequest, SignOutResponse, TagOidcProviderRequest,
-    TagOidcProviderResponse, UntagOidcProviderRequest, UntagOidcProviderResponse, UpdateOidcProviderKeysRequest,
-    UpdateOidcProviderKeysResponse, UpdateOidcProviderThumbprintRequest, UpdateOidcProviderThumbprintResponse,
-    UpdateOidcProviderTokenReviewRequest, UpdateOidcProviderTokenReviewResponse, VirtualMfaDevice,
+    MfaDevice, PollDeviceSignInRequest, PollDeviceSignInResponse, RemoveClientIdFromOidcProviderRequest,
+    RemoveClientIdFromOidcProviderResponse, ResyncMfaDeviceRequest, ResyncMfaDeviceResponse, RevokeRoleSessionsRequest,
+    RevokeRoleSessionsResponse, RevokeSubjectSessionsRequest, RevokeSubjectSessionsResponse, RevokeUserSessionsRequest,
+    RevokeUserSessionsResponse, SignInRequest, SignInResponse, SignOutRequest, SignOutResponse,
+    StartDeviceSignInRequest, StartDeviceSignInResponse, TagOidcProviderRequest, TagOidcProviderResponse,
+    UntagOidcProviderRequest, UntagOidcProviderResponse, UpdateOidcProviderKeysRequest, UpdateOidcProviderKeysResponse,
+    UpdateOidcProviderSignInRequest, UpdateOidcProviderSignInResponse, UpdateOidcProviderThumbprintRequest,
+    UpdateOidcProviderThumbprintResponse, UpdateOidcProviderTokenReviewRequest, UpdateOidcProviderTokenReviewResponse,
+    VirtualMfaDevice,
 };
 
 use crate::messages::services;
@@ -58,9 +61,15 @@ services! {
         Idempotent revoke_role_sessions(RevokeRoleSessionsRequest) -> RevokeRoleSessionsResponse;
         /// Revokes all existing sessions of a user.
         Idempotent revoke_user_sessions(RevokeUserSessionsRequest) -> RevokeUserSessionsResponse;
+        /// Revokes all existing sessions of one subject of an OIDC provider.
+        Idempotent revoke_subject_sessions(RevokeSubjectSessionsRequest) -> RevokeSubjectSessionsResponse;
+        /// Starts a single sign-on that a person approves in the console. The client needs no credentials.
+        Read start_device_sign_in(StartDeviceSignInRequest) -> StartDeviceSignInResponse;
+        /// Returns the role session of an approved single sign-on, once. The credentials are absent until the approval.
+        Never poll_device_sign_in(PollDeviceSignInRequest) -> PollDeviceSignInResponse;
         /// Creates a user session from a console password and an MFA code. The client needs no credentials.
         Never sign_in(SignInRequest) -> SignInResponse;
-        /// Revokes the calling session, which must have been started with a password.
+        /// Revokes the calling session, which must have been started with a password or single sign-on.
         Idempotent sign_out(SignOutRequest) -> SignOutResponse;
     }
     /// Client for managing an account's MFA devices.
@@ -100,6 +109,8 @@ services! {
         Idempotent update_oidc_provider_keys(UpdateOidcProviderKeysRequest) -> UpdateOidcProviderKeysResponse;
         /// Sets or removes the Kubernetes API server that reviews a provider's tokens.
         Idempotent update_oidc_provider_token_review(UpdateOidcProviderTokenReviewRequest) -> UpdateOidcProviderTokenReviewResponse;
+        /// Sets or removes the client with which people sign in through a provider.
+        Idempotent update_oidc_provider_sign_in(UpdateOidcProviderSignInRequest) -> UpdateOidcProviderSignInResponse;
         /// Adds or updates a provider's tags.
         Idempotent tag_oidc_provider(TagOidcProviderRequest) -> TagOidcProviderResponse;
         /// Removes tags from a provider.

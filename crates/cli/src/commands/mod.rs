@@ -87,8 +87,8 @@ fn connect_in(
 ) -> anyhow::Result<Client> {
     let mut builder = builder_for(connection)?;
     let wrong = |error| Usage(format!("{:#}", anyhow::Error::from(error)));
-    // A password session does not depend on a certificate or an access key.
-    if let Some(of) = session.filter(|session| session.user.is_some()) {
+    // A password or single sign-on session does not depend on a certificate or an access key.
+    if let Some(of) = session.filter(|session| session.is_standalone()) {
         error::set_credential(Credential::LoginSession);
         builder = builder.access_key(&of.access_key_id, &of.secret_access_key, Some(&of.session_token));
         return Ok(adjust(builder).connect().map_err(wrong)?);

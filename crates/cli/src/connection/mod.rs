@@ -258,6 +258,9 @@ impl Connection {
             Ok(_) if cluster.user.is_some() => {
                 (None, Some(format!("no active password session: run `conclave login --cluster {name}`")))
             }
+            Ok(_) if cluster.sso.is_some() => {
+                (None, Some(format!("no active single sign-on session: run `conclave login --cluster {name}`")))
+            }
             Ok(access_key) => (access_key, None),
             Err(problem) => (None, Some(problem)),
         };
@@ -312,7 +315,7 @@ impl Connection {
             (None, None, Details { access_key: Some(access_key), .. }) => Ok(Caller::AccessKey(access_key)),
             (None, None, Details { problem: None, .. }) => Err(Usage(format!(
                 "no credentials found: set a client certificate ({CERTIFICATE} and {KEY}) or an AWS access key ({} \
-                 and {}), or run `conclave login --user NAME`",
+                 and {}), or run `conclave login --user NAME` or `conclave login --sso`",
                 aws::ACCESS_KEY_ID,
                 aws::SECRET_ACCESS_KEY,
             ))),

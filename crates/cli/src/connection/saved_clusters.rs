@@ -38,6 +38,18 @@ pub(crate) struct SavedCluster {
     /// The user who logs in with a password. The password is not saved; only a session is.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) user: Option<PasswordUser>,
+    /// Present if the caller logs in with single sign-on.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) sso: Option<SsoAccount>,
+}
+
+/// The account that a person logs in to with single sign-on.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct SsoAccount {
+    /// The account's ID or name. `None` for the cluster's first account.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) account: Option<String>,
 }
 
 /// A user who logs in with a console password.
@@ -55,6 +67,9 @@ impl fmt::Display for SavedCluster {
         write!(f, "{} with ", self.endpoints)?;
         if let Some(user) = &self.user {
             return write!(f, "the password of {}", user.name);
+        }
+        if self.sso.is_some() {
+            return f.write_str("single sign-on");
         }
         match (&self.cert, &self.aws_profile, &self.access_key_id) {
             (Some(cert), _, _) => write!(f, "the certificate {}", cert.display()),
@@ -178,6 +193,7 @@ mod tests {
                 endpoints: "a:1,b:1".to_owned(),
                 ca: "/it's/ca".into(),
                 aws_profile: Some("billing".to_owned()),
+                sso: Some(SsoAccount { account: None }),
                 ..SavedCluster::default()
             };
             for name in ["prod", "a.b-c_d"] {

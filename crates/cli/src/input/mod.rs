@@ -13,4 +13,4 @@ pub(crate) use self::json::diagnose_json;
 pub(crate) use self::jwks::read_jwks;
 pub(crate) use self::pem::{read_certificates, read_key_pair, read_private_key};
 pub(crate) use self::policy::{policy_from_argument, read_policy};
-pub(crate) use self::token::read_token;
+pub(crate) use self::token::{read_client_secret, read_token};

@@ -1,4 +1,4 @@
-//! Reads bearer tokens from files.
+//! Reads bearer tokens and client secrets from files.
 
 use std::path::Path;
 
@@ -19,6 +19,21 @@ pub(crate) fn read_token(path: &Path) -> anyhow::Result<String> {
     }
 }
 
+/// Reads a file that contains an OAuth client secret and trims surrounding whitespace. Unlike a token, it may contain
+/// any printable ASCII character.
+///
+/// # Errors
+/// The error names the file and the cause, but never quotes the secret.
+pub(crate) fn read_client_secret(path: &Path) -> anyhow::Result<String> {
+    let text = Zeroizing::new(read_text(path)?);
+    let cause = match text.trim() {
+        "" => "it is empty",
+        secret if secret.contains(['\n', '\r']) => "it has multiple lines. Save only the secret, on one line",
+        secret => return Ok(secret.to_owned()),
+    };
+    Err(Usage(format!("cannot read the client secret from {}: {cause}", path.display())).into())
+}
+
 fn problem(token: &str) -> Option<&'static str> {
     Some(match token {
         "" => "it is empty",
@@ -35,6 +50,20 @@ fn problem(token: &str) -> Option<&'static str> {
 mod tests {
     use super::*;
     use crate::input::testing::saved_forms;
+
+    #[test]
+    fn client_secret_is_one_trimmed_line() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("secret");
+        let read = |content: &str| {
+            std::fs::write(&path, content).unwrap();
+            read_client_secret(&path).map_err(|error| error.to_string())
+        };
+        assert_eq!(read("{hunter 2\r\n").unwrap(), "{hunter 2");
+        assert!(read("\n").unwrap_err().contains("it is empty"));
+        let error = read("id\nhunter2").unwrap_err();
+        assert!(error.contains("multiple lines") && !error.contains("hunter2"), "{error}");
+    }
 
     #[test]
     fn token_is_trimmed_and_validated() {

@@ -10,7 +10,7 @@ const GROUPS: [(&str, &[&str]); 5] = [
         "Everyday commands",
         &["secret", "run", "render", "agent", "import", "export", "key", "login", "logout", "whoami", "console"],
     ),
-    ("Access control", &["iam", "policy", "sts", "audit", "alarm"]),
+    ("Access control", &["iam", "policy", "sts", "credential-process", "audit", "alarm"]),
     ("Cluster administration", &["cluster", "operator", "backup", "restore", "account", "rotator", "usage"]),
     ("Running nodes", &["init", "join", "dev", "server", "chaos"]),
     ("Other commands", &["completions"]),

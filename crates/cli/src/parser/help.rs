@@ -161,6 +161,20 @@ const EXAMPLES: &[(&str, &[&str])] = &[
             "conclave iam oidc-provider create --url https://k8s.example.com \\\n      --client-id sts.amazonaws.com --jwks jwks.json",
         ],
     ),
+    (
+        "iam oidc-provider sign-in",
+        &[
+            "conclave iam oidc-provider sign-in arn:aws:iam::123456789012:oidc-provider/id.example.com \\\n      --client-id conclave --client-secret-file client-secret.txt",
+            "conclave iam oidc-provider sign-in arn:aws:iam::123456789012:oidc-provider/id.example.com --off",
+        ],
+    ),
+    (
+        "iam revoke-sessions",
+        &[
+            "conclave iam revoke-sessions --user-name anna",
+            "conclave iam revoke-sessions --provider arn:aws:iam::123456789012:oidc-provider/id.example.com \\\n      --subject 248289761001",
+        ],
+    ),
     ("iam create-user", &["conclave iam create-user billing"]),
     ("iam create-access-key", &["conclave iam create-access-key billing --output json > billing.json"]),
     ("iam put-user-policy", &["conclave iam put-user-policy billing read --policy-document file://policy.json"]),
@@ -202,10 +216,12 @@ const EXAMPLES: &[(&str, &[&str])] = &[
              --key anna.key",
             "conclave login --cluster prod                       # uses the `aws` access key or the `env` settings",
             "conclave login --cluster prod --endpoints node-1:7400 --ca client-ca.pem --user anna",
+            "conclave login --cluster prod --endpoints node-1:7400 --ca client-ca.pem --sso",
             "conclave login --role-arn arn:aws:iam::123456789012:role/admin \\\n      --mfa-serial \
              arn:aws:iam::123456789012:mfa/anna",
         ],
     ),
+    ("credential-process", &["conclave credential-process --cluster prod"]),
     ("logout", &["conclave logout", "conclave logout --cluster prod"]),
     ("whoami", &["conclave whoami", "conclave whoami --cluster prod --output json"]),
     (

@@ -148,14 +148,22 @@ pub(crate) enum Command {
     /// Save a cluster's connection settings or start a session.
     ///
     /// Subsequent commands use the session. A session can use an MFA code, a role, or both. With `--user`, it starts from
-    /// your console password, and needs no certificate or access key.
+    /// your console password, and with `--sso` from your identity provider. Neither needs a certificate or an access key.
     Login(Box<LoginArgs>),
     /// End the local session; with `--cluster`, also remove that saved cluster.
     ///
-    /// A session that was started with a password is also revoked on all nodes.
+    /// A session that was started with a password or single sign-on is also revoked on all nodes.
     Logout {
         #[command(flatten)]
         connection: ConnectionOptions,
+    },
+    /// Print the login session's credentials for the AWS CLI and SDKs.
+    ///
+    /// Set `credential_process = conclave credential-process --cluster NAME` in a profile in `~/.aws/config`. The output
+    /// is always JSON. Exits 2 if there is no session or it has expired.
+    CredentialProcess {
+        #[command(flatten)]
+        connection: Connection,
     },
     /// Open the web console, signed in with your current identity.
     ///

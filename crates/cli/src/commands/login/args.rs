@@ -1,12 +1,13 @@
 //! The arguments of `conclave login`.
 
-use clap::Args;
+use clap::{ArgGroup, Args};
 
 use crate::connection::ConnectionOptions;
 use crate::prompt::password::InlinePassword;
 
 /// Save a cluster's connection settings or start a session.
 #[derive(Debug, Args)]
+#[command(group(ArgGroup::new("person").args(["user", "sso"])))]
 pub(crate) struct LoginArgs {
     /// Read defaults from this profile, defined in `config.toml` in your Conclave configuration directory.
     #[arg(long, env = "CONCLAVE_PROFILE", value_name = "NAME")]
@@ -14,12 +15,15 @@ pub(crate) struct LoginArgs {
     /// Log in as this user with a console password. The password and the MFA code are read from prompts or stdin.
     #[arg(long, aliases = ["user-name", "username"], value_name = "NAME", conflicts_with_all = ["mfa_serial", "cert", "key"])]
     pub(crate) user: Option<String>,
-    /// The user's account, by ID or name [default: the cluster's first account].
-    #[arg(long, value_name = "ACCOUNT", requires = "user")]
+    /// Log in with single sign-on. Prints a console address and a code to enter there, from a browser on any machine.
+    #[arg(long, conflicts_with_all = ["mfa_serial", "cert", "key", "role_session_name", "external_id"])]
+    pub(crate) sso: bool,
+    /// The account to log in to, by ID or name [default: the cluster's first account].
+    #[arg(long, value_name = "ACCOUNT", requires = "person")]
     pub(crate) account: Option<String>,
     #[command(flatten)]
     pub(crate) refused: InlinePassword,
-    /// Role to assume [default: none; keep your own identity].
+    /// Role to assume [default: keep your own identity; with `--sso`, choose in the browser].
     #[arg(long, value_name = "ARN")]
     pub(crate) role_arn: Option<String>,
     /// Role session name.

@@ -1,9 +1,12 @@
 //! `conclave login`, `logout` and `whoami`: the user's saved clusters and sessions.
 
 pub(crate) mod args;
+pub(crate) mod credential_process;
 pub(crate) mod identity_mismatch;
 mod password;
 pub(crate) mod session;
+mod sso;
+mod standalone;
 
 use std::path::{Path, PathBuf};
 
@@ -17,7 +20,7 @@ use self::args::LoginArgs;
 use self::session::Session;
 use super::iam::sessions::prompt_mfa_code;
 use super::{block_on, connect, connect_in, warn_certificate_validity, warn_ignored_env};
-use crate::connection::saved_clusters::{self, PasswordUser, SavedCluster};
+use crate::connection::saved_clusters::{self, PasswordUser, SavedCluster, SsoAccount};
 use crate::connection::{Connection, ConnectionOptions, Environment};
 use crate::output::{Output, note, warn};
 
@@ -55,32 +58,39 @@ pub(crate) fn login(args: LoginArgs, output: Output) -> anyhow::Result<()> {
         let connection = Connection::find(args.connection, environment);
         warn_ignored_env(&connection);
         warn_certificate_validity(&connection);
-        if wanted.user.is_none() && !has_certificate {
-            wanted.user = previous_user(&connection, environment);
+        if !wanted.is_standalone() && !has_certificate {
+            (wanted.user, wanted.sso) = previous_login(&connection, environment);
         }
-        let session = start_session(wanted, &connection)?;
+        let session = start_session(wanted, &connection, output)?;
         session.save(&connection)?;
+        if session.sso.is_some() {
+            // The person and the role were chosen elsewhere, so show them.
+            let (arn, until) = (caller_arn(Some(&session), &connection)?, &session.expiration);
+            let response = json!({ "Arn": arn, "Expiration": until });
+            return output.print(&response, |out| writeln!(out, "logged in as {arn} until {until}"));
+        }
         let text = format!("logged in until {}", session.expiration);
         return output.print(&json!({ "Expiration": session.expiration }), |out| writeln!(out, "{text}"));
     };
 
     if wanted.user.is_none() && !has_certificate && args.connection.endpoints.is_none() {
-        wanted.user = saved_clusters::look_up(&name, environment).map_err(Usage)?.and_then(|saved| saved.user);
+        let saved = saved_clusters::look_up(&name, environment).map_err(Usage)?.unwrap_or_default();
+        match &mut wanted.sso {
+            Some(sso) => sso.account = sso.account.take().or_else(|| saved.sso?.account),
+            None => (wanted.user, wanted.sso) = (saved.user, saved.sso),
+        }
     }
-    let connection = match wanted.user {
-        Some(_) => resolve_for_password(&name, args.connection, environment)?,
-        None => resolve_named_cluster(&name, args.connection, environment)?,
+    let connection = match wanted.is_standalone() {
+        true => resolve_for_standalone(&name, args.connection, environment)?,
+        false => resolve_named_cluster(&name, args.connection, environment)?,
     };
     warn_certificate_validity(&connection);
-    let cluster = entry(&connection, wanted.user.as_ref())?;
+    let cluster = entry(&connection, &wanted)?;
     let session = match wanted.is_requested() || cluster.access_key_id.is_some() {
-        true => Some(start_session(wanted, &connection)?),
+        true => Some(start_session(wanted, &connection, output)?),
         false => None,
     };
-    let caller = block_on(async {
-        let client = connect_in(session.as_ref(), &connection, |builder| builder)?;
-        Ok(client.sessions().get_caller_identity(GetCallerIdentityRequest {}).await?)
-    })?;
+    let arn = caller_arn(session.as_ref(), &connection)?;
     saved_clusters::save_cluster(&name, &cluster, environment)?;
     match &session {
         Some(session) => session.save(&connection)?,
@@ -90,9 +100,16 @@ pub(crate) fn login(args: LoginArgs, output: Output) -> anyhow::Result<()> {
         warn(&format!("commands in this shell use this login only if you pass `--cluster {name}`"));
     }
     let until = session.map(|session| session.expiration.clone());
-    output.print(&json!({ "Cluster": name, "Arn": caller.arn, "Expiration": until }), |out| match &until {
-        Some(until) => writeln!(out, "{name}: logged in as {} until {until}", caller.arn),
-        None => writeln!(out, "{name}: logged in as {}", caller.arn),
+    output.print(&json!({ "Cluster": name, "Arn": arn, "Expiration": until }), |out| match &until {
+        Some(until) => writeln!(out, "{name}: logged in as {arn} until {until}"),
+        None => writeln!(out, "{name}: logged in as {arn}"),
+    })
+}
+
+fn caller_arn(session: Option<&Session>, connection: &Connection) -> anyhow::Result<String> {
+    block_on(async {
+        let client = connect_in(session, connection, |builder| builder)?;
+        Ok(client.sessions().get_caller_identity(GetCallerIdentityRequest {}).await?.arn)
     })
 }
 
@@ -113,7 +130,7 @@ fn resolve_named_cluster(
     if given.endpoints.is_none() {
         return Ok(Connection::from_saved(name, known, options, environment));
     }
-    let new = entry(&given, None)?;
+    let new = entry(&given, &SessionOptions::default())?;
     if !is_by_option && !known.is_same(&new) {
         let text = format!(
             "{name} is already saved as {known}, but the environment specifies {new}. Run `conclave logout \
@@ -125,9 +142,9 @@ fn resolve_named_cluster(
     Ok(given.with_cluster_name(name))
 }
 
-/// Returns the connection to save as `name` for a password login. Only `--endpoints` can move a saved name to another
-/// cluster, so the environment never decides where the password is sent.
-fn resolve_for_password(
+/// Returns the connection to save as `name` for a password or single sign-on login. Only `--endpoints` can move a saved
+/// name to another cluster, so the environment never decides where a password is sent.
+fn resolve_for_standalone(
     name: &str,
     options: ConnectionOptions,
     environment: Environment<'_>,
@@ -139,18 +156,21 @@ fn resolve_for_password(
     Ok(connection.without_credentials())
 }
 
-/// Returns the user whose password started the saved session, or who is saved with the cluster.
-fn previous_user(connection: &Connection, environment: Environment<'_>) -> Option<PasswordUser> {
-    let of_session = Session::load(connection).ok().flatten().and_then(|session| session.user.clone());
-    of_session.or_else(|| saved_clusters::find(connection.details.cluster.as_deref()?, environment).ok()?.user)
+/// Returns the password user or single sign-on account of the saved session, or else of the saved cluster.
+fn previous_login(connection: &Connection, environment: Environment<'_>) -> (Option<PasswordUser>, Option<SsoAccount>) {
+    if let Some(session) = Session::load(connection).ok().flatten().filter(Session::is_standalone) {
+        return (session.user.clone(), session.sso.clone());
+    }
+    let saved = connection.details.cluster.as_deref().and_then(|name| saved_clusters::find(name, environment).ok());
+    saved.map(|saved| (saved.user, saved.sso)).unwrap_or_default()
 }
 
 /// Builds the saved entry for a connection, with absolute paths.
-fn entry(connection: &Connection, user: Option<&PasswordUser>) -> anyhow::Result<SavedCluster> {
+fn entry(connection: &Connection, wanted: &SessionOptions) -> anyhow::Result<SavedCluster> {
     let absolute = |path: &Path| std::path::absolute(path).context("invalid file path");
     let optional = |path: &Option<PathBuf>| path.as_deref().map(absolute).transpose();
     let (endpoints, ca) = connection.endpoints_and_ca()?;
-    if user.is_none() {
+    if !wanted.is_standalone() {
         connection.caller()?;
     }
     let access_key = connection.details.access_key.as_ref();
@@ -163,13 +183,16 @@ fn entry(connection: &Connection, user: Option<&PasswordUser>) -> anyhow::Result
         access_key_id: access_key.filter(|_| aws_profile.is_none()).map(|key| key.id.clone()),
         aws_profile,
         region: connection.region.clone(),
-        user: user.cloned(),
+        user: wanted.user.clone(),
+        sso: wanted.sso.clone(),
     })
 }
 
 /// Session parameters from the options and the profile.
+#[derive(Default)]
 struct SessionOptions {
     user: Option<PasswordUser>,
+    sso: Option<SsoAccount>,
     role_arn: Option<String>,
     role_session_name: Option<String>,
     external_id: Option<String>,
@@ -183,6 +206,7 @@ impl SessionOptions {
         let either = |given: &Option<String>, kept: Option<String>| given.clone().or(kept);
         Ok(Self {
             user: args.user.clone().map(|name| PasswordUser { name, account: args.account.clone() }),
+            sso: args.sso.then(|| SsoAccount { account: args.account.clone() }),
             role_arn: either(&args.role_arn, profile.role_arn),
             role_session_name: either(&args.role_session_name, profile.role_session_name),
             external_id: either(&args.external_id, profile.external_id),
@@ -191,13 +215,21 @@ impl SessionOptions {
         })
     }
 
+    /// Returns whether the login needs no certificate or access key.
+    const fn is_standalone(&self) -> bool {
+        self.user.is_some() || self.sso.is_some()
+    }
+
     const fn is_requested(&self) -> bool {
-        self.user.is_some() || self.role_arn.is_some() || self.mfa_serial.is_some() || self.duration_seconds.is_some()
+        self.is_standalone() || self.role_arn.is_some() || self.mfa_serial.is_some() || self.duration_seconds.is_some()
     }
 }
 
-fn start_session(wanted: SessionOptions, connection: &Connection) -> anyhow::Result<Session> {
-    let SessionOptions { user, role_arn, role_session_name, external_id, mfa_serial, duration_seconds } = wanted;
+fn start_session(wanted: SessionOptions, connection: &Connection, output: Output) -> anyhow::Result<Session> {
+    let SessionOptions { user, sso, role_arn, role_session_name, external_id, mfa_serial, duration_seconds } = wanted;
+    if let Some(account) = sso {
+        return sso::sign_in(account, role_arn, duration_seconds, connection, output);
+    }
     let base = match (&user, &role_arn) {
         (Some(user), None) => return password::sign_in(user, duration_seconds, connection),
         (Some(user), Some(_)) => Some(password::sign_in(user, None, connection)?),
@@ -233,7 +265,8 @@ fn start_session(wanted: SessionOptions, connection: &Connection) -> anyhow::Res
 }
 
 /// Deletes the saved session and, if `--cluster` is given, the saved cluster. Unless the session was started with a
-/// password, copies of it remain valid until they expire or `conclave iam revoke-sessions` revokes them.
+/// password or single sign-on, copies of it remain valid until they expire or `conclave iam revoke-sessions` revokes
+/// them.
 pub(crate) fn logout(options: ConnectionOptions, output: Output) -> anyhow::Result<()> {
     let environment = Environment::from_process();
     let named = options.cluster.clone();
@@ -241,7 +274,7 @@ pub(crate) fn logout(options: ConnectionOptions, output: Output) -> anyhow::Resu
         saved_clusters::find(name, environment).map_err(Usage)?;
     }
     let connection = Connection::find(options, environment);
-    password::sign_out(&connection);
+    standalone::sign_out(&connection);
     let had_session = session::delete_session(&connection)?;
     let forgotten = match &named {
         Some(name) => saved_clusters::delete_cluster(name, environment)?,
@@ -321,8 +354,11 @@ mod tests {
                 key: Some("key".into()),
                 ..ConnectionOptions::default()
             };
-            let first =
-                entry(&resolve_named_cluster("prod", options(Some("prod:1")), environment).unwrap(), None).unwrap();
+            let first = entry(
+                &resolve_named_cluster("prod", options(Some("prod:1")), environment).unwrap(),
+                &SessionOptions::default(),
+            )
+            .unwrap();
             assert!(first.ca.is_absolute() && first.access_key_id.is_none());
             saved_clusters::save_cluster("prod", &first, environment).unwrap();
 

@@ -2,7 +2,7 @@
 //!
 //! Each session is saved in a file with mode 0600, keyed by the cluster's CA and the certificate or access key that
 //! started it. In this CLI, a session started with one certificate cannot be used with another. The AWS API, however,
-//! accepts the session credentials on their own. A password session is saved under the credential that it stands in
+//! accepts the session credentials on their own. A password or single sign-on session is saved under the credential that it stands in
 //! for, if there is one.
 
 use std::fs;
@@ -18,7 +18,7 @@ use sha2::{Digest, Sha256};
 use types::report::Usage;
 use zeroize::{Zeroize, Zeroizing};
 
-use crate::connection::saved_clusters::{self, PasswordUser};
+use crate::connection::saved_clusters::{self, PasswordUser, SsoAccount};
 use crate::connection::{Connection, Environment};
 use crate::output::format::date;
 
@@ -34,6 +34,9 @@ pub(crate) struct Session {
     /// The user whose password started the session.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) user: Option<PasswordUser>,
+    /// Present if single sign-on started the session.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) sso: Option<SsoAccount>,
 }
 
 impl Drop for Session {
@@ -54,12 +57,18 @@ impl Session {
             session_token: credentials.session_token.clone(),
             expiration: date(expiration),
             user: None,
+            sso: None,
         })
     }
 
     pub(super) fn started_by(mut self, user: Option<&PasswordUser>) -> Self {
         self.user = user.cloned();
         self
+    }
+
+    /// Returns whether the session was started without a certificate or an access key.
+    pub(crate) const fn is_standalone(&self) -> bool {
+        self.user.is_some() || self.sso.is_some()
     }
 
     /// Returns the current login session, if there is one.
@@ -70,9 +79,9 @@ impl Session {
         let Some(session) = Self::load(connection)? else { return Ok(None) };
         if session.expiration.parse::<jiff::Timestamp>().is_ok_and(|end| end <= jiff::Timestamp::now()) {
             let text = format!(
-                "the session expired at {}: run `conclave login` to start a new one, or `conclave logout` to \
-                 discard it",
-                session.expiration
+                "the session expired at {}: run `{}` to start a new one, or `conclave logout` to discard it",
+                session.expiration,
+                login_command(connection)
             );
             return Err(Usage(text).into());
         }
@@ -101,6 +110,12 @@ pub(crate) fn delete_session(connection: &Connection) -> anyhow::Result<bool> {
         files::remove(path)?;
     }
     Ok(path.is_some())
+}
+
+/// Returns the command that starts a session for this connection.
+pub(super) fn login_command(connection: &Connection) -> String {
+    let cluster = connection.details.cluster.as_ref();
+    cluster.map_or_else(|| "conclave login".to_owned(), |name| format!("conclave login --cluster {name}"))
 }
 
 /// Returns the error for a cluster that was saved with an access key ID and has no session.

@@ -212,6 +212,9 @@ impl Profile {
             let lines: Vec<&str> =
                 [value].into_iter().chain(continued.iter().map(|line| &line.1)).map(|line| line.as_str()).collect();
             let command_line = Zeroizing::new(lines.join("\n"));
+            if process::prints_login_session(&command_line) {
+                return Ok(None);
+            }
             return process::run(&command_line, &self.name).map(Some).map_err(|problem| setting.error(&problem));
         }
         if let Some(key) = of(self.in_config())? {

@@ -30,7 +30,7 @@ pub(crate) enum IamCommand {
     Certificates(CertificateCommand),
     #[command(flatten)]
     Account(AccountCommand),
-    /// Revoke all existing sessions of a role or user.
+    /// Revoke all existing sessions of a role, a user, or a person who uses single sign-on.
     ///
     /// Takes effect on every node immediately.
     RevokeSessions(RevokeArgs),

@@ -93,15 +93,21 @@ pub(crate) enum StsCommand {
     },
 }
 
-/// Selects the role or user whose sessions to revoke.
+/// Selects the role, user or OIDC subject whose sessions to revoke.
 #[derive(Debug, Args)]
 pub(crate) struct RevokeArgs {
     /// Role name.
-    #[arg(long, required_unless_present = "user_name", conflicts_with = "user_name")]
+    #[arg(long, required_unless_present_any = ["user_name", "provider", "subject"], conflicts_with = "user_name")]
     pub(crate) role_name: Option<String>,
     /// User name. The user's access keys and certificates remain valid.
     #[arg(long)]
     pub(crate) user_name: Option<String>,
+    /// ARN of the OIDC provider that authenticated the subject.
+    #[arg(long, value_name = "ARN", requires = "subject", conflicts_with_all = ["role_name", "user_name"])]
+    pub(crate) provider: Option<String>,
+    /// The `sub` claim of the person's tokens, not their name. They can sign in again unless the provider blocks them.
+    #[arg(long, value_name = "SUBJECT", requires = "provider", conflicts_with_all = ["role_name", "user_name"])]
+    pub(crate) subject: Option<String>,
     #[command(flatten)]
     pub(crate) connection: Connection,
 }
@@ -166,6 +172,30 @@ pub(crate) struct KeyArgs {
     /// Trust only the CAs in this PEM file when fetching the signing keys [default: each node's system trust store].
     #[arg(long = "ca-file", value_name = "FILE")]
     pub(crate) authorities: Option<PathBuf>,
+}
+
+/// A provider's single sign-on settings.
+#[derive(Debug, Args)]
+pub(crate) struct SignInArgs {
+    /// Provider ARN.
+    pub(crate) arn: String,
+    /// Client ID that is registered for Conclave at the provider.
+    #[arg(long, value_name = "ID")]
+    pub(crate) client_id: Option<String>,
+    /// File containing the client secret [default: none; a public client].
+    #[arg(long, value_name = "FILE", requires = "client_id", conflicts_with = "off")]
+    pub(crate) client_secret_file: Option<PathBuf>,
+    /// ID token claim that names the person in sessions and the audit trail [default: preferred_username].
+    #[arg(long, value_name = "CLAIM", requires = "client_id", conflicts_with = "off")]
+    pub(crate) name_claim: Option<String>,
+    /// Scope to request in addition to `openid` (repeatable) [default: profile and email].
+    #[arg(long = "scope", value_name = "SCOPE", requires = "client_id", conflicts_with = "off")]
+    pub(crate) scopes: Vec<String>,
+    /// Disable single sign-on through this provider and revoke its sessions.
+    #[arg(long, conflicts_with = "client_id")]
+    pub(crate) off: bool,
+    #[command(flatten)]
+    pub(crate) connection: Connection,
 }
 
 /// OIDC identity provider commands.
@@ -238,6 +268,11 @@ pub(crate) enum OidcProviderCommand {
         #[command(flatten)]
         connection: Connection,
     },
+    /// Set up, show or disable single sign-on through a provider.
+    ///
+    /// With `--client-id`, replaces all settings, including the client secret. Without options, shows them. Register
+    /// `https://CONSOLE/sign-in/callback` as a redirect URI at the provider.
+    SignIn(SignInArgs),
     /// Add a client ID.
     AddClientId {
         /// Provider ARN.

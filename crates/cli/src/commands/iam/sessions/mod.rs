@@ -1,6 +1,7 @@
 //! `conclave sts`, and the `conclave iam` commands for sessions, MFA devices and OIDC providers.
 
 pub(crate) mod args;
+mod sign_in;
 
 use std::io::Write;
 
@@ -12,7 +13,8 @@ use client::sessions::{
     DeleteVirtualMfaDeviceRequest, EnableMfaDeviceRequest, GetAccessKeyInfoRequest, GetCallerIdentityRequest,
     GetOidcProviderRequest, GetSessionTokenRequest, ListMfaDevicesRequest, ListOidcProvidersRequest,
     RemoveClientIdFromOidcProviderRequest, ResyncMfaDeviceRequest, RevokeRoleSessionsRequest,
-    RevokeUserSessionsRequest, UpdateOidcProviderKeysRequest, UpdateOidcProviderTokenReviewRequest,
+    RevokeSubjectSessionsRequest, RevokeUserSessionsRequest, UpdateOidcProviderKeysRequest,
+    UpdateOidcProviderTokenReviewRequest,
 };
 use qrcodegen::{QrCode, QrCodeEcc};
 use serde_json::{Value, json};
@@ -94,8 +96,12 @@ async fn execute(command: StsCommand) -> anyhow::Result<Value> {
 }
 
 pub(super) async fn revoke(args: RevokeArgs) -> anyhow::Result<Value> {
-    let RevokeArgs { role_name, user_name, connection } = args;
+    let RevokeArgs { role_name, user_name, provider, subject, connection } = args;
     let sessions = connect(&connection)?.sessions();
+    if let Some((open_id_connect_provider_arn, subject)) = provider.zip(subject) {
+        let request = RevokeSubjectSessionsRequest { open_id_connect_provider_arn, subject };
+        return Ok(sessions.revoke_subject_sessions(request).await?.json());
+    }
     Ok(match (role_name, user_name) {
         (Some(role_name), _) => sessions.revoke_role_sessions(RevokeRoleSessionsRequest { role_name }).await?.json(),
         (None, user_name) => {
@@ -291,6 +297,7 @@ pub(super) async fn oidc_provider(command: OidcProviderCommand) -> anyhow::Resul
             };
             connect(&connection)?.oidc_providers().update_oidc_provider_token_review(request).await?.json()
         }
+        OidcProviderCommand::SignIn(args) => sign_in::run(args).await?,
         OidcProviderCommand::AddClientId { arn, client_id, connection } => {
             let request = AddClientIdToOidcProviderRequest { open_id_connect_provider_arn: arn, client_id };
             connect(&connection)?.oidc_providers().add_client_id_to_oidc_provider(request).await?.json()

@@ -1,0 +1,44 @@
+//! `conclave iam oidc-provider sign-in`: a provider's single sign-on settings.
+
+use client::sessions::{GetOidcProviderRequest, UpdateOidcProviderSignInRequest};
+use serde_json::{Value, json};
+
+use super::args::SignInArgs;
+use crate::commands::connect;
+use crate::input::read_client_secret;
+
+pub(super) async fn run(args: SignInArgs) -> anyhow::Result<Value> {
+    let SignInArgs {
+        arn: open_id_connect_provider_arn,
+        client_id,
+        client_secret_file,
+        name_claim,
+        scopes,
+        off,
+        connection,
+    } = args;
+    let client_secret = client_secret_file.as_deref().map(read_client_secret).transpose()?;
+    let providers = connect(&connection)?.oidc_providers();
+    if client_id.is_some() || off {
+        let request = UpdateOidcProviderSignInRequest {
+            open_id_connect_provider_arn,
+            client_id,
+            client_secret,
+            name_claim,
+            scopes,
+        };
+        providers.update_oidc_provider_sign_in(request).await?;
+        return Ok(json!({}));
+    }
+    let provider = providers.get_oidc_provider(GetOidcProviderRequest { open_id_connect_provider_arn }).await?;
+    Ok(match &provider.sign_in_client_id {
+        Some(client_id) => json!({
+            "Enabled": true,
+            "ClientId": client_id,
+            "HasClientSecret": provider.sign_in_has_client_secret.unwrap_or_default(),
+            "NameClaim": provider.sign_in_name_claim,
+            "Scopes": provider.sign_in_scopes,
+        }),
+        None => json!({ "Enabled": false }),
+    })
+}
