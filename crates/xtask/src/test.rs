@@ -69,6 +69,7 @@ const DATABASES: &str = "CONCLAVE_TEST_DATABASES";
 pub(crate) const SCALE: &str = "CONCLAVE_TEST_SCALE";
 /// The cluster tests that rotate PostgreSQL passwords.
 const POSTGRES_TESTS: &[&str] = &[
+    "clients::console::browser_setup::postgres_",
     "rotation::rotators::databases_",
     "rotation::rotators::postgres_",
     "rotation::applications::",
