@@ -1,1 +1,9 @@
-//! Browser tests.
+//! Tests single sign-on in Chromium and on the command line, against npm's `oidc-provider`.
+
+use testkit::Cluster;
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[test]
+fn browser_and_command_line_use_single_sign_on() {
+    super::in_browser(Cluster::start(3).unwrap(), "sso.cjs", &[]);
+}
