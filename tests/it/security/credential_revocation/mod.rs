@@ -5,9 +5,11 @@
 //! revocations, so adding a new variant breaks the build until the test can exercise it.
 
 mod node;
+mod provider;
 mod subject;
 
 use std::fs;
+use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
 use net::pki::{CertificateAuthority, PrivateKeyPem};
@@ -21,6 +23,7 @@ use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 
 use self::node::{Credential, Node};
+use self::provider::Provider;
 use self::subject::Subject;
 use crate::operations::restore::backup;
 use crate::support::restored_node::Restored;
@@ -97,21 +100,24 @@ fn run(cluster: &Cluster, line: &str) -> String {
     cluster.conclave(line.split(' ')).run().unwrap().success().unwrap()
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn revoked_credentials_stay_rejected_everywhere() {
-    let mut cluster = Cluster::start_with(3, &NO_THROTTLING).unwrap();
-    let nodes = Node::all(&cluster);
-    let [both, only_first] = [(); 2].map(|()| TempDir::with_prefix("conclave-backups-").unwrap());
+/// Returns whether a case leaves something in the state that blocks a downgrade.
+fn blocks_downgrade(revocation: Option<Revocation>, chain: &[CredentialKind]) -> bool {
+    chain[0] == CredentialKind::SsoIdentity || revocation == Some(Revocation::RevokeSubjectSessions)
+}
 
-    let mut subjects = Vec::new();
+/// Runs one half of the matrix, and checks each case on all nodes. Takes one backup before the credentials are issued
+/// and one after they are revoked, and returns the path of the first.
+async fn issue_and_revoke(cluster: &Cluster, nodes: &[Node], backups: &Path, blocking: bool) -> (Vec<Case>, PathBuf) {
+    let (provider, mut subjects) = (Provider::start().await, Vec::new());
     for (number, (revocation, chain)) in matrix().into_iter().enumerate() {
         let is_tenant = revocation == Some(Revocation::CloseAccount);
-        subjects.push((revocation, Subject::create(&cluster, &nodes[0], number, &chain, is_tenant).await, chain));
+        // Tenants cannot reach a provider on loopback.
+        if blocks_downgrade(revocation, &chain) == blocking && !(is_tenant && chain[0] == CredentialKind::SsoIdentity) {
+            let subject = Subject::create(cluster, &nodes[0], provider.clone(), number, &chain, is_tenant).await;
+            subjects.push((revocation, subject, chain));
+        }
     }
-    let first = backup(&cluster, both.path());
-    let first_alone = only_first.path().join(first.file_name().unwrap());
-    fs::copy(&first, &first_alone).unwrap();
+    let first = backup(cluster, backups);
 
     let mut cases = Vec::new();
     for (revocation, subject, chain) in subjects {
@@ -126,7 +132,39 @@ async fn revoked_credentials_stay_rejected_everywhere() {
         }
         cases.push(case);
     }
-    backup(&cluster, both.path());
+    backup(cluster, backups);
+    (cases, first)
+}
+
+/// Restores the first backup, with and without the newer one.
+async fn check_restores(mut cluster: Cluster, cases: &[Case], first: &Path) {
+    let only_first = TempDir::with_prefix("conclave-backups-").unwrap();
+    let first_alone = only_first.path().join(first.file_name().unwrap());
+    fs::copy(first, &first_alone).unwrap();
+    cluster.terminate().unwrap();
+
+    // The newer backup contains the revocations. Without it, only `--revoke-credentials` keeps the credentials revoked.
+    for (file, options) in [(first, &[][..]), (first_alone.as_path(), &["--revoke-credentials"][..])] {
+        let mut restored = Restored::new(&cluster);
+        let restore = restored.restore(file, &restored.keyfile()).args(["--bind", "127.0.0.1"]).args(options);
+        let output = restore.run().unwrap().success().unwrap();
+        assert!(["[oidc]", "[rotation]", "[audit]", "[notify]"].iter().all(|name| output.contains(name)), "{output}");
+        let console = format!("127.0.0.1:{}", free_port().unwrap());
+        let with_console = [("CONCLAVE_CONSOLE_LISTEN", &*console), ("CONCLAVE_CONSOLE_PLAIN_HTTP", "true")];
+        // This waits until the operator's root certificate is accepted.
+        restored.start_with(&[with_console, NO_THROTTLING].concat());
+        let node = [Node::new(&cluster, restored.address(), console)];
+        let is_valid = |case: &Case| options.is_empty() && case.chain.len() == 1 && !case.is_revoked();
+        check_all(cases, &node, &format!("after restore {options:?}"), |case| Some(is_valid(case))).await;
+    }
+}
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn revoked_credentials_stay_rejected_everywhere() {
+    let cluster = Cluster::start_with(3, &NO_THROTTLING).unwrap();
+    let (nodes, backups) = (Node::all(&cluster), TempDir::with_prefix("conclave-backups-").unwrap());
+    let (cases, first) = issue_and_revoke(&cluster, &nodes, backups.path(), false).await;
 
     run(&cluster, "cluster upgrade revert");
     check_all(&cases, &nodes, "after a downgrade", |case| Some(!case.is_revoked())).await;
@@ -140,22 +178,19 @@ async fn revoked_credentials_stay_rejected_everywhere() {
         run(&cluster, "cluster upgrade finalize");
     }
     check_all(&cases, &nodes, "after level 1", |case| case.is_revoked().then_some(false)).await;
-    cluster.terminate().unwrap();
+    check_restores(cluster, &cases, &first).await;
+}
 
-    // The newer backup contains the revocations. Without it, only `--revoke-credentials` keeps the credentials revoked.
-    for (file, options) in [(&first, &[][..]), (&first_alone, &["--revoke-credentials"][..])] {
-        let mut restored = Restored::new(&cluster);
-        let restore = restored.restore(file, &restored.keyfile()).args(["--bind", "127.0.0.1"]).args(options);
-        let output = restore.run().unwrap().success().unwrap();
-        assert!(["[oidc]", "[rotation]", "[audit]", "[notify]"].iter().all(|name| output.contains(name)), "{output}");
-        let console = format!("127.0.0.1:{}", free_port().unwrap());
-        let with_console = [("CONCLAVE_CONSOLE_LISTEN", &*console), ("CONCLAVE_CONSOLE_PLAIN_HTTP", "true")];
-        // This waits until the operator's root certificate is accepted.
-        restored.start_with(&[with_console, NO_THROTTLING].concat());
-        let node = [Node::new(&cluster, restored.address(), console)];
-        let is_valid = |case: &Case| options.is_empty() && case.chain.len() == 1 && !case.is_revoked();
-        check_all(&cases, &node, &format!("after restore {options:?}"), |case| Some(is_valid(case))).await;
-    }
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn revoked_sso_credentials_stay_rejected_everywhere() {
+    let cluster = Cluster::start_with(3, &NO_THROTTLING).unwrap();
+    let (nodes, backups) = (Node::all(&cluster), TempDir::with_prefix("conclave-backups-").unwrap());
+    let (cases, first) = issue_and_revoke(&cluster, &nodes, backups.path(), true).await;
+
+    let refusal = cluster.conclave(["cluster", "upgrade", "revert"]).run().unwrap().success().unwrap_err();
+    assert!(format!("{refusal:#}").contains("single sign-on through"), "{refusal:#}");
+    check_restores(cluster, &cases, &first).await;
 }
 
 /// Returns whether a client that trusts `bundle` accepts a server with a new certificate from `authority`.

@@ -13,6 +13,9 @@ use types::ErrorCode;
 
 use crate::support::mfa::Device;
 
+/// The cookie of a single sign-on in progress.
+const SSO_COOKIE: &str = "__Host-conclave-sso";
+
 /// A long-term or temporary access key.
 #[derive(Clone)]
 pub(super) struct Key {
@@ -29,6 +32,7 @@ pub(super) enum Credential {
     Password { account: String, user: String, password: String },
     Code(Key, Device),
     WebToken { role: String, token: String },
+    SsoLogin { provider: String },
     Link(String),
     Cookie(String),
 }
@@ -76,7 +80,9 @@ impl Node {
                 let is_rejected = |error: &client::Error| error.code() == Some(ErrorCode::UnrecognizedClient);
                 return result.inspect_err(|error| assert!(is_rejected(error), "{error}")).is_ok();
             }
-            Credential::Password { .. } | Credential::Link(_) => return self.sign_in(credential).is_some(),
+            Credential::Password { .. } | Credential::SsoLogin { .. } | Credential::Link(_) => {
+                return self.sign_in(credential).is_some();
+            }
             Credential::Cookie(cookie) => {
                 let (status, _) = self.request("GET /me", cookie, &[]);
                 assert!([200, 303].contains(&status), "status {status}");
@@ -140,14 +146,44 @@ impl Node {
                 post(&[("do", "password"), ("account", account), ("user", user), ("password", password)])
             }
             Credential::Link(token) => post(&[("do", "link"), ("token", token)]),
+            Credential::SsoLogin { provider } => {
+                let response = self.visit_provider(&[("provider", provider)])?;
+                assert_eq!(status(&response), 200, "{response}");
+                return session_cookie(&response);
+            }
             _ => panic!("the console does not accept this credential"),
         };
-        assert!([303, 400].contains(&status), "status {status}");
+        assert!([303, 400, 403].contains(&status), "status {status}");
         cookie
+    }
+
+    /// Signs in at the provider and enters a command line's code.
+    pub(super) fn approve_device(&self, provider: &str, role: &str, user_code: &str) {
+        let page = self.visit_provider(&[("provider", provider), ("device", "1")]).unwrap();
+        let grant = between(&page, r#"name="grant" value=""#, '"');
+        let fields = [("grant", grant), ("role", role), ("code", user_code)];
+        let response = self.exchange("POST /sign-in/device", "", &fields);
+        assert_eq!(status(&response), 303, "{response}");
+    }
+
+    /// Starts single sign-on and returns the response to its callback, or `None` if the provider does not offer it.
+    fn visit_provider(&self, query: &[(&str, &str)]) -> Option<String> {
+        let redirect = self.exchange(&format!("GET /sign-in/sso?{}", encode(query)), "", &[]);
+        if status(&redirect) == 404 {
+            return None;
+        }
+        let callback = [("state", between(&redirect, "&state=", '&')), ("code", between(&redirect, "&nonce=", '&'))];
+        let cookie = format!("{SSO_COOKIE}={}", between(&redirect, &format!("{SSO_COOKIE}="), ';'));
+        Some(self.exchange(&format!("GET /sign-in/callback?{}", encode(&callback)), &cookie, &[]))
     }
 
     /// Sends `METHOD /path` to the console. Returns the status and the new cookie.
     pub(super) fn request(&self, line: &str, cookie: &str, fields: &[(&str, &str)]) -> (u16, Option<String>) {
+        let response = self.exchange(line, cookie, fields);
+        (status(&response), session_cookie(&response))
+    }
+
+    fn exchange(&self, line: &str, cookie: &str, fields: &[(&str, &str)]) -> String {
         let (host, body) = (&self.console, encode(fields));
         let request = format!(
             "{line} HTTP/1.1\r\nHost: {host}\r\nOrigin: http://{host}\r\nSec-Fetch-Site: same-origin\r\n\
@@ -158,9 +194,22 @@ impl Node {
         stream.set_read_timeout(Some(WAIT_TIMEOUT)).unwrap();
         stream.write_all(request.as_bytes()).unwrap();
         stream.read_to_string(&mut response).unwrap();
-        let cookie = response.lines().find_map(|line| line.strip_prefix("set-cookie: ")?.split(';').next());
-        (response.split(' ').nth(1).unwrap().parse().unwrap(), cookie.map(str::to_owned))
+        response
     }
+}
+
+fn status(response: &str) -> u16 {
+    response.split(' ').nth(1).unwrap().parse().unwrap()
+}
+
+fn session_cookie(response: &str) -> Option<String> {
+    let mut cookies = response.lines().filter_map(|line| line.strip_prefix("set-cookie: ")?.split(';').next());
+    cookies.find(|cookie| !cookie.starts_with(SSO_COOKIE)).map(str::to_owned)
+}
+
+fn between<'t>(text: &'t str, start: &str, end: char) -> &'t str {
+    let (_, rest) = text.split_once(start).unwrap_or_else(|| panic!("no {start} in {text}"));
+    rest.split(end).next().unwrap()
 }
 
 fn encode(fields: &[(&str, &str)]) -> String {

@@ -1,18 +1,18 @@
 //! The identities of one test case. Issues each kind of credential, and applies each revocation.
 
 use std::fs;
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::sync::Arc;
+use std::time::SystemTime;
 
-use aws_lc_rs::signature::{Ed25519KeyPair, KeyPair};
 use base64::Engine as _;
-use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use client::Client;
 use client::accounts::{CloseAccountRequest, CreateAccountRequest, ReopenAccountRequest};
 use client::console::CreateConsoleLinkRequest;
 use client::identity::{BindCertificateRequest, UnbindCertificateRequest};
 use client::sessions::{
-    AssumeRoleRequest, CreateOidcProviderRequest, Credentials, GetSessionTokenRequest, RevokeRoleSessionsRequest,
-    RevokeUserSessionsRequest, SignInRequest, SignOutRequest,
+    AssumeRoleRequest, CreateOidcProviderRequest, Credentials, GetSessionTokenRequest, PollDeviceSignInRequest,
+    RevokeRoleSessionsRequest, RevokeSubjectSessionsRequest, RevokeUserSessionsRequest, SignInRequest, SignOutRequest,
+    StartDeviceSignInRequest, UpdateOidcProviderSignInRequest,
 };
 use net::pki::{CertificateAuthority, PrivateKeyPem};
 use serde_json::json;
@@ -21,11 +21,11 @@ use testkit::Cluster;
 use testkit::signed_client::AwsResponse;
 
 use super::node::{Credential, Key, Node};
+use super::provider::{AUDIENCE, Provider, SUBJECT};
 use crate::support::mfa::{Device, base32};
 
 const FIRST_ACCOUNT: &str = "123456789012";
 const PASSWORD: &str = "correct horse";
-const AUDIENCE: &str = "sts.amazonaws.com";
 
 /// A user, a role and an identity provider that share one name. Only those that the case needs are created.
 pub(super) struct Subject {
@@ -38,18 +38,27 @@ pub(super) struct Subject {
     key: Option<Key>,
     device: Option<Device>,
     has_password: bool,
+    provider: Arc<Provider>,
     /// The stored credential that the chain starts with.
     stored: Option<Credential>,
 }
 
 impl Subject {
     /// Creates everything that `chain` needs in the replicated state.
-    pub(super) async fn create(cluster: &Cluster, node: &Node, number: usize, chain: &[Kind], is_tenant: bool) -> Self {
+    pub(super) async fn create(
+        cluster: &Cluster,
+        node: &Node,
+        provider: Arc<Provider>,
+        number: usize,
+        chain: &[Kind],
+        is_tenant: bool,
+    ) -> Self {
         let [id, secret] = ["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"].map(|name| cluster.variable(name).unwrap());
         let operator = Key { id: id.to_owned(), secret: secret.to_owned(), token: None };
         let (name, account, root) = (format!("case{number}"), FIRST_ACCOUNT.to_owned(), operator.clone());
         let has_password = chain.contains(&Kind::Password) || chain.contains(&Kind::PasswordSession);
-        let mut subject = Self { name, account, root, operator, key: None, device: None, has_password, stored: None };
+        let mut subject =
+            Self { name, account, root, operator, key: None, device: None, has_password, provider, stored: None };
         if is_tenant {
             let request = CreateAccountRequest { name: subject.name.clone(), account_id: None };
             let tenant = subject.as_operator(node).accounts().create_account(request).await.unwrap();
@@ -66,8 +75,9 @@ impl Subject {
             subject.device = Some(subject.create_device(node).await);
         }
         subject.stored = Some(subject.create_stored(cluster, node, chain[0]).await);
-        if chain.iter().any(|kind| *kind == Kind::WebIdentityToken || Revocation::DeleteRole.targets().contains(kind)) {
-            subject.create_role(node, chain[0] == Kind::WebIdentityToken).await;
+        let is_federated = matches!(chain[0], Kind::WebIdentityToken | Kind::SsoIdentity);
+        if is_federated || chain.iter().any(|kind| Revocation::DeleteRole.targets().contains(kind)) {
+            subject.create_role(node, is_federated).await;
         }
         subject
     }
@@ -81,7 +91,15 @@ impl Subject {
                 Credential::Password { account, user, password: PASSWORD.to_owned() }
             }
             Kind::Certificate => self.create_certificate(cluster, node).await,
-            Kind::WebIdentityToken => self.create_provider(node).await,
+            Kind::WebIdentityToken => {
+                self.create_provider(node).await;
+                Credential::WebToken { role: self.arn("role"), token: self.provider.token(&self.name, None) }
+            }
+            Kind::SsoIdentity => {
+                self.create_provider(node).await;
+                self.configure_sso(node, Some(AUDIENCE)).await;
+                Credential::SsoLogin { provider: self.provider_arn() }
+            }
             _ => panic!("the test cannot create a stored {kind:?}"),
         }
     }
@@ -97,7 +115,12 @@ impl Subject {
 
     async fn derive(&self, node: &Node, kind: Kind, source: Credential) -> Credential {
         match kind {
-            Kind::AccessKey | Kind::Password | Kind::Certificate | Kind::MfaDevice | Kind::WebIdentityToken => source,
+            Kind::AccessKey
+            | Kind::Password
+            | Kind::Certificate
+            | Kind::MfaDevice
+            | Kind::WebIdentityToken
+            | Kind::SsoIdentity => source,
             Kind::UserSession => {
                 let device = self.device.as_ref().unwrap();
                 let (serial_number, token_code) = (Some(device.serial.clone()), Some(device.code()));
@@ -123,6 +146,14 @@ impl Subject {
                     duration_seconds: None,
                 };
                 temporary(node.anonymous().sessions().sign_in(request).await.unwrap().credentials)
+            }
+            Kind::SsoSession => {
+                let client = node.anonymous();
+                let started =
+                    client.sessions().start_device_sign_in(StartDeviceSignInRequest::default()).await.unwrap();
+                node.approve_device(&self.provider_arn(), &self.arn("role"), &started.user_code);
+                let request = PollDeviceSignInRequest { device_code: started.device_code.clone() };
+                temporary(client.sessions().poll_device_sign_in(request).await.unwrap().credentials)
             }
             Kind::ConsoleLink => {
                 let link = node.client(&source).console().create_console_link(CreateConsoleLinkRequest {}).await;
@@ -159,6 +190,12 @@ impl Subject {
             }
             Revocation::DeleteIdentityProvider => {
                 drop(self.iam(node, "DeleteOpenIDConnectProvider", &[provider]).await)
+            }
+            Revocation::DisableSso => self.configure_sso(node, None).await,
+            Revocation::RevokeSubjectSessions => {
+                let (open_id_connect_provider_arn, subject) = (self.provider_arn(), SUBJECT.to_owned());
+                let request = RevokeSubjectSessionsRequest { open_id_connect_provider_arn, subject };
+                self.as_root(node).sessions().revoke_subject_sessions(request).await.unwrap();
             }
             Revocation::RevokeUserSessions => {
                 let request = RevokeUserSessionsRequest { user_name: name };
@@ -230,23 +267,24 @@ impl Subject {
         Credential::Certificate { certificate: issued.certificate, key: issued.key.expose_secret().to_owned() }
     }
 
-    /// Registers a provider with static keys, so that no node connects to it, and returns one of its tokens.
-    async fn create_provider(&self, node: &Node) -> Credential {
-        let (pair, url) = (Ed25519KeyPair::generate().unwrap(), format!("https://{}", self.issuer()));
-        let jwk = json!({"kty": "OKP", "kid": "one", "crv": "Ed25519", "x": URL_SAFE_NO_PAD.encode(pair.public_key())});
+    /// Registers a provider with static keys, so that nodes connect to it only for single sign-on.
+    async fn create_provider(&self, node: &Node) {
         let request = CreateOidcProviderRequest {
-            url: url.clone(),
+            url: format!("https://{}", self.issuer()),
+            token_issuer: Some(self.provider.issuer(&self.name)),
             client_id_list: vec![AUDIENCE.to_owned()],
-            keys: Some(json!({"keys": [jwk]}).to_string()),
+            keys: Some(self.provider.jwks()),
+            authorities: Some(self.provider.ca.clone()),
             ..Default::default()
         };
         self.as_root(node).oidc_providers().create_oidc_provider(request).await.unwrap();
-        let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_secs();
-        let claims = json!({"iss": url, "sub": "workload", "aud": AUDIENCE, "iat": now, "exp": now + 3_600});
-        let parts = [json!({"alg": "EdDSA", "kid": "one"}), claims];
-        let signed = parts.map(|part| URL_SAFE_NO_PAD.encode(part.to_string())).join(".");
-        let token = format!("{signed}.{}", URL_SAFE_NO_PAD.encode(pair.sign(signed.as_bytes())));
-        Credential::WebToken { role: self.arn("role"), token }
+    }
+
+    async fn configure_sso(&self, node: &Node, client_id: Option<&str>) {
+        let mut request = UpdateOidcProviderSignInRequest::default();
+        request.open_id_connect_provider_arn = self.provider_arn();
+        request.client_id = client_id.map(str::to_owned);
+        self.as_root(node).oidc_providers().update_oidc_provider_sign_in(request).await.unwrap();
     }
 
     async fn create_role(&self, node: &Node, is_federated: bool) {
@@ -255,7 +293,7 @@ impl Subject {
             json!({
                 "Effect": "Allow", "Action": "sts:AssumeRoleWithWebIdentity",
                 "Principal": {"Federated": self.provider_arn()},
-                "Condition": {"StringEquals": {format!("{}:sub", self.issuer()): "workload"}},
+                "Condition": {"StringEquals": {format!("{}:sub", self.issuer()): SUBJECT}},
             })
         }));
         let trust = json!({"Version": "2012-10-17", "Statement": statements}).to_string();
