@@ -10,9 +10,11 @@ mod passwords;
 mod permissions;
 mod search;
 mod secret_history;
+mod secret_keys;
 mod sign_in;
 mod sso;
 mod step_up;
+mod user_search;
 
 pub(crate) use access::{ExplainOwnAccess, ListAllowedPrincipals};
 pub use node_load::LoadSample;
@@ -24,6 +26,7 @@ pub(crate) use secret_history::{DescribeSecretHistory, PreviewSchedule};
 pub(crate) use sign_in::CreateConsoleLink;
 pub use sign_in::{ConsoleEndpoint, SessionTimeouts, SignIn, Visitor};
 pub use sso::{SsoCallback, SsoGrant, SsoProvider, SsoRedirect, SsoRequest, SsoRole};
+pub use user_search::UserSearch;
 
 use crate::pipeline::RequestContext;
 use crate::pipeline::authorize::{Object, Target};

@@ -1,6 +1,6 @@
 //! The findings of `conclave policy lint`, for the console's policy editors.
 
-use policy::{Actions, Kind, Policy, Statement};
+use policy::{Actions, Kind, Policy, Severity, Statement};
 use types::limits;
 
 /// Size limit for parsing: the longest resource policy, if every character takes four bytes.
@@ -12,18 +12,53 @@ const COMPARISONS: usize = 50_000;
 const KNOWN_ACTIONS: usize = 64;
 const TOO_LARGE: &str = "This policy is too large to check here. Run `conclave policy lint` on it.";
 
-/// Returns one sentence for each finding. A malformed policy yields no findings, because the error is reported when it
-/// is saved.
-pub fn policy_warnings(text: &str, kind: Kind) -> Vec<String> {
+/// A problem in a policy.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PolicyFinding {
+    pub kind: FindingKind,
+    /// The line of a syntax error, or the first line of the statement. Starts at 1.
+    pub line: usize,
+    pub message: String,
+}
+
+/// How serious a [`PolicyFinding`] is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum FindingKind {
+    /// The policy is malformed and cannot be saved.
+    Malformed,
+    /// The policy can be saved, but probably does not do what its author intended.
+    Warning,
+    Suggestion,
+}
+
+/// Checks a policy. A malformed policy yields only its first error.
+pub fn policy_findings(text: &str, kind: Kind) -> Vec<PolicyFinding> {
+    let too_large = || vec![PolicyFinding { kind: FindingKind::Warning, line: 1, message: TOO_LARGE.to_owned() }];
     if text.len() > TEXT_BYTES {
-        return vec![TOO_LARGE.to_owned()];
+        return too_large();
     }
-    let Ok(policy) = Policy::parse(text, kind) else { return Vec::new() };
+    let policy = match Policy::parse(text, kind) {
+        Ok(policy) => policy,
+        Err(error) => {
+            let message = format!("{}.", error.what);
+            return vec![PolicyFinding { kind: FindingKind::Malformed, line: error.line, message }];
+        }
+    };
     if policy.statements().iter().map(comparisons).fold(0, usize::saturating_add) > COMPARISONS {
-        return vec![TOO_LARGE.to_owned()];
+        return too_large();
     }
-    let lints = policy::lint(&policy, kind).into_iter();
-    lints.map(|lint| format!("Line {}: {}", lint.position.line, lint.message)).collect()
+    let findings = policy::lint(&policy, kind).into_iter().map(|lint| PolicyFinding {
+        kind: if lint.severity == Severity::Suggestion { FindingKind::Suggestion } else { FindingKind::Warning },
+        line: lint.position.line,
+        message: lint.message,
+    });
+    findings.collect()
+}
+
+/// Returns one sentence for each finding in a well-formed policy.
+pub fn policy_warnings(text: &str, kind: Kind) -> Vec<String> {
+    let findings = policy_findings(text, kind).into_iter().filter(|finding| finding.kind != FindingKind::Malformed);
+    findings.map(|finding| format!("Line {}: {}", finding.line, finding.message)).collect()
 }
 
 fn comparisons(statement: &Statement) -> usize {
@@ -38,13 +73,22 @@ mod tests {
     fn warnings(actions: &[String]) -> Vec<String> {
         let statement = serde_json::json!({ "Effect": "Deny", "Action": actions, "Resource": "*" });
         let policy = serde_json::json!({ "Version": "2012-10-17", "Statement": statement });
-        policy_warnings(&policy.to_string(), Kind::Identity)
+        policy_findings(&policy.to_string(), Kind::Identity).into_iter().map(|finding| finding.message).collect()
     }
 
     #[test]
     fn misspelled_action_is_reported() {
         let found = warnings(&["secretsmanager:GetSecretValu".to_owned()]);
-        assert_eq!(found, ["Line 1: There is no action secretsmanager:GetSecretValu."]);
+        assert_eq!(found, ["There is no action secretsmanager:GetSecretValu."]);
+    }
+
+    #[test]
+    fn syntax_error_is_reported_with_its_line() {
+        let found = policy_findings("{\n\"Version\": \"2012-10-17\",\n]", Kind::Identity);
+        assert_eq!(
+            found.iter().map(|found| (found.kind, found.line)).collect::<Vec<_>>(),
+            [(FindingKind::Malformed, 3)]
+        );
     }
 
     #[test]

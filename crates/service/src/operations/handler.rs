@@ -3,11 +3,12 @@
 
 use api::{Input, Output, RequestInput, Writer};
 use futures_util::future::BoxFuture;
-use types::ApiError;
+use types::{ApiError, ErrorCode};
 
 use crate::admin::use_case::Administration;
 use crate::iam::OnAbsent;
 use crate::pipeline::caller::{Caller, ServiceResponse};
+use crate::pipeline::policy_precondition::PolicyDigest;
 use crate::pipeline::{Call, Read, UseCase, Write};
 use crate::service::Service;
 
@@ -15,6 +16,11 @@ use crate::service::Service;
 pub(super) trait Handler: Output {
     /// The input, for the frontend to fill in.
     fn input(&mut self) -> &mut dyn Input;
+
+    /// Makes a write conditional. Other operations cannot check the condition, and fail with InternalService.
+    fn expect_policy(&mut self, _: PolicyDigest) -> Result<(), ApiError> {
+        Err(ErrorCode::InternalService.into())
+    }
 
     /// Runs the operation and stores its output.
     fn run<'a>(&'a mut self, service: &'a Service, caller: &'a Caller) -> ResponseFuture<'a, ()>;
@@ -68,6 +74,11 @@ struct WriteHandler<U: UseCase>(Call<U>);
 impl<U: Write<Input: RequestInput>> Handler for WriteHandler<U> {
     fn input(&mut self) -> &mut dyn Input {
         self.0.input.get_or_insert_default()
+    }
+
+    fn expect_policy(&mut self, expected: PolicyDigest) -> Result<(), ApiError> {
+        self.0.expected_policy = Some(expected);
+        Ok(())
     }
 
     fn run<'a>(&'a mut self, service: &'a Service, caller: &'a Caller) -> ResponseFuture<'a, ()> {

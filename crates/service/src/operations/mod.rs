@@ -15,6 +15,7 @@ use crate::pipeline::audit::Rejected;
 use crate::pipeline::authorize::Action;
 use crate::pipeline::caller::{Caller, ServiceResponse};
 use crate::pipeline::intake::Intake;
+use crate::pipeline::policy_precondition::PolicyDigest;
 use crate::service::Service;
 use handler::Handler;
 pub(crate) use table::action_of;
@@ -133,6 +134,15 @@ impl Request {
     /// Returns the action that identifies the operation in policies and audit records.
     pub const fn action(&self) -> Action {
         self.action
+    }
+
+    /// Makes a policy write fail with PreconditionNotMet unless it replaces the `expected` policy. The check and the
+    /// write are atomic.
+    ///
+    /// # Errors
+    /// InternalService if the operation is not a write.
+    pub fn expect_policy(&mut self, expected: PolicyDigest) -> Result<(), ApiError> {
+        self.handler.expect_policy(expected)
     }
 
     pub fn input(&mut self) -> &mut dyn Input {

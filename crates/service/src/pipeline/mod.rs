@@ -17,6 +17,7 @@ mod key_cache;
 pub(crate) mod last_accessed;
 pub(crate) mod live;
 pub(crate) mod macros;
+pub(crate) mod policy_precondition;
 pub(crate) mod replicated;
 pub(crate) mod request_id;
 pub(crate) mod resource_id;

@@ -12,6 +12,7 @@ use super::audit::{OpenRecord, RecordableInput};
 use super::authorize::{Action, Authorized, Decision, Target, authorize};
 use super::caller::ServiceResponse;
 use super::encryption::cannot_encrypt;
+use super::policy_precondition::PolicyDigest;
 
 /// The types, action and input parser of a use case.
 pub(crate) trait UseCase: 'static {
@@ -92,11 +93,18 @@ pub(crate) struct Call<U: UseCase> {
     pub(crate) input: Option<U::Input>,
     request: Option<U::Request>,
     pub(crate) output: Option<U::Output>,
+    /// For a conditional write, the policy that it must replace.
+    pub(crate) expected_policy: Option<PolicyDigest>,
 }
 
 impl<U: UseCase> Call<U> {
     pub(crate) const fn new(input: U::Input) -> Self {
-        Self { input: Some(input), request: None, output: None }
+        Self { input: Some(input), request: None, output: None, expected_policy: None }
+    }
+
+    /// Returns the output of a call that has succeeded.
+    pub(crate) fn into_output(self) -> Result<Box<dyn Output>, ApiError> {
+        Ok(Box::new(self.output.ok_or(ErrorCode::InternalService)?))
     }
 
     fn request(&self) -> Result<&U::Request, ApiError> {
@@ -231,7 +239,12 @@ impl<U: Write> DynWrite for Call<U> {
                 self.output = Some(output);
                 Plan::Respond(())
             }
-            Plan::Propose(command) => Plan::Propose(command),
+            Plan::Propose(command) => {
+                if let Some(expected) = self.expected_policy {
+                    expected.check(&command, ctx.state())?;
+                }
+                Plan::Propose(command)
+            }
             Plan::Prepare(command) => Plan::Prepare(command),
             Plan::Refuse(command, error) => Plan::Refuse(command, error),
         })

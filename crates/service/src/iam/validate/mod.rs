@@ -83,7 +83,9 @@ pub(crate) use tags::{
     untag_user,
 };
 pub(crate) use target::{Entity, IdentityRequest};
-pub(crate) use users::{NewUserParams, RenamedUser, create_user, delete_user, get_user, list_users, update_user};
+pub(crate) use users::{
+    NewUserParams, RenamedUser, create_user, delete_user, get_user, list_users, update_user, user_target,
+};
 
 /// The allowed range and the default of a role's maximum session duration, in seconds.
 const SESSION_SECS: std::ops::RangeInclusive<i64> = 3_600..=43_200;

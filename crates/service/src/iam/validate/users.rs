@@ -74,6 +74,11 @@ pub(crate) fn delete_user(input: DeleteUserInput, _: &Namespace) -> Result<Ident
     Ok(IdentityRequest::new(user(&name)?, ()))
 }
 
+/// Returns the authorization target of a request about an existing user.
+pub(crate) fn user_target(name: &UserName) -> IdentityRequest<()> {
+    IdentityRequest::new(Entity::User(name.clone()), ())
+}
+
 pub(super) fn take_user(constraints: &mut Constraints, given: Option<String>) -> String {
     take_name(constraints, "userName", given, USER_NAME_CHARS)
 }
