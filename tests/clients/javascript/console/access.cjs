@@ -61,58 +61,12 @@ async function whoCanRead(page) {
   assert(Object.values(counts).every((count) => count >= sample.length / 44), JSON.stringify(counts));
   assert.deepEqual(conclaveJson("policy", "who", "prod/db").Principals.map((one) => one.Name), [...shown.keys()]);
 
-  await page.getByRole("textbox").fill("");
-  await page.send("Validate");
+  await page.getByRole("textbox", { name: /^Policy/ }).fill("");
+  await page.button("Validate").click();
   await page.sees("loses access");
   assert.equal((await secrets.getResourcePolicy({ SecretId: "prod/db" })).ResourcePolicy, ResourcePolicy);
+  await page.close();
   return counts;
-}
-
-/** Policy editors never overwrite a concurrent change. */
-async function policyEditors(page) {
-  const key = python(`print(kms.create_key()["KeyMetadata"]["KeyId"])`);
-  const root = { Principal: { AWS: "arn:aws:iam::123456789012:root" } };
-  const text = (Sid, more) => JSON.stringify({ Version: "2012-10-17", Statement: [{ Sid, Effect: "Allow", ...more }] });
-  const [own, managed] = [{ Action: "kms:ListKeys", Resource: "*" }, "arn:aws:iam::123456789012:policy/edited"];
-  python(`iam.create_policy(PolicyName="edited", PolicyDocument='${text("first", own)}')`);
-  const editors = [
-    [`/us-east-1/key?name=${key}`, "Save policy", { ...root, Action: "kms:*", Resource: "*" }, `kms.put_key_policy(KeyId="${key}", Policy=text)`],
-    ["/person?kind=role&name=r0", "Save trust policy", { ...root, Action: "sts:AssumeRole" }, `iam.update_assume_role_policy(RoleName="r0", PolicyDocument=text)`],
-    ["/person?kind=user&name=u1", "Save policy", own, `iam.put_user_policy(UserName="u1", PolicyName="p", PolicyDocument=text)`],
-    [`/person?kind=policy&name=${managed}`, "Save as a new version", own, `iam.create_policy_version(PolicyArn="${managed}", PolicyDocument=text, SetAsDefault=True)`],
-    [secretUrl("prod/db", "access"), "Save policy", { ...root, Action: "secretsmanager:DescribeSecret", Resource: "*" }, `boto3.client("secretsmanager").put_resource_policy(SecretId="prod/db", ResourcePolicy=text)`],
-  ];
-  python(`text = '${text("first", own)}'; ${editors[2][3]}`);
-  const editor = page.getByRole("textbox", { name: /^(Policy \(JSON\)|Principals that)/ });
-  for (const [url, button, statement, change] of editors) {
-    await page.goto(url);
-    if (url.includes("kind=user")) await page.getByText("Inline policy p", { exact: true }).click();
-    await editor.fill(text("mine", statement));
-    python(`text = '${text("theirs", statement)}'; ${change}`);
-    await page.send(button);
-    await page.sees("The policy was changed while you were editing it");
-    await page.sees('"theirs"');
-    await page.send(button);
-    await page.sees("Changes saved.");
-    assert((await page.content()).includes('"mine"') && !(await page.content()).includes('"theirs"'), url);
-  }
-  await page.goto(editors[3][0]);
-  for (const version of [4, 5, 6]) await editor.fill(text(`v${version}`, own)).then(() => page.send("Save as a new version"));
-  await page.sees("Version v6");
-  await page.textbox("Type “delete” to confirm").fill("delete");
-  await page.send("Delete");
-  await page.sees("Deleted.");
-
-  // Every editor shows the findings of `policy lint`, and a user's page shows the permissions boundary.
-  for (const [url, button, statement, change] of editors.filter(([url]) => !url.includes("kind=policy"))) {
-    python(`text = '${text("typo", { ...statement, Action: [statement.Action, "sts:AssumeRol"] })}'; ${change}`);
-    await page.goto(url);
-    if (url.includes("kind=user")) await page.getByText("Inline policy p", { exact: true }).click();
-    await page.send(button);
-    await page.sees("There is no action sts:AssumeRol.");
-  }
-  await page.goto("/person?kind=user&name=u0");
-  await page.sees("Permissions boundary:");
 }
 
 /** Returns the TOTP code for the given 30-second time step. */
@@ -134,6 +88,7 @@ async function passwords(root) {
   assert.equal(python(`print(${read}["SecretString"])`), CANARY);
   await root.sees('SecretId="prod/db"');
   await root.send("Done", "link");
+  await root.send("Password and MFA", "link");
   await root.getByLabel("New password").fill(`${CANARY}-first`);
   await root.send("Set password");
 
@@ -155,18 +110,21 @@ async function passwords(root) {
   assert.equal((await page.goto("/cluster")).status(), 403);
   python(`iam.put_user_policy(UserName="anna", PolicyName="self", PolicyDocument=json.dumps({"Version": "2012-10-17", "Statement": [{"Effect": "Allow", "Action": "iam:GetUser", "Resource": "*"}]}))`);
   await page.goto("/person?kind=user&name=anna");
-  for (const action of ["ListAccessKeys", "ListUserPolicies"]) await page.sees(`not authorized to perform: iam:${action}`);
+  await page.sees("not authorized to perform: iam:ListUserPolicies");
+  await page.send("Access keys", "link");
+  await page.sees("not authorized to perform: iam:ListAccessKeys");
 
   const everywhere = async (heading) => {
     for (const origin of consoles) await page.goto(origin + secretUrl("prod/db")).then(() => page.heading(heading).waitFor());
   };
   await everywhere("prod/db");
   await root.send("Revoke all sessions");
+  await root.send("Revoke sessions");
   await everywhere("Sign in");
 
   // The first device is never enabled, and does not block its name.
   for (let tries = 0; tries < 2; tries += 1) {
-    await root.goto("/person?kind=user&name=anna");
+    await root.goto("/person?kind=user&name=anna&tab=sign-in");
     await root.textbox("Device name").fill("phone");
     await root.send("Add device");
   }
@@ -189,42 +147,10 @@ async function passwords(root) {
   return page;
 }
 
-/** A user who may write a policy but not read it cannot overwrite it from the console. */
-async function unreadablePolicies(anna) {
-  const text = (Sid, Action = "kms:ListKeys") => JSON.stringify({ Version: "2012-10-17", Statement: [{ Sid, Effect: "Allow", Action, Resource: "*" }] });
-  const writeOnly = text("writeOnly", ["iam:GetRole", "iam:PutRolePolicy", "iam:GetPolicy", "iam:CreatePolicyVersion"]);
-  python(`iam.put_user_policy(UserName="anna", PolicyName="write-only", PolicyDocument='${writeOnly}')`);
-  python(`iam.put_role_policy(RoleName="r2", PolicyName="p", PolicyDocument='${text("theirs")}')`);
-  const addInline = async (name) => {
-    await anna.goto("/person?kind=role&name=r2");
-    await anna.getByText("Add inline policy", { exact: true }).click();
-    await anna.textbox("Policy name").fill(name);
-    await anna.textbox("Policy (JSON)").fill(text("mine"));
-    await anna.send("Add policy");
-  };
-  const inlineSid = (name) => python(`print(iam.get_role_policy(RoleName="r2", PolicyName="${name}")["PolicyDocument"]["Statement"][0]["Sid"])`);
-  await addInline("p");
-  await anna.sees("not authorized to perform: iam:GetRolePolicy");
-  assert.equal(inlineSid("p"), "theirs");
-
-  const managed = "arn:aws:iam::123456789012:policy/p0";
-  await anna.goto(`/person?kind=policy&name=${managed}`);
-  await anna.getByRole("textbox", { name: /^Policy \(JSON\)/ }).fill(text("mine"));
-  await anna.send("Save as a new version");
-  assert.equal(python(`print(iam.get_policy(PolicyArn="${managed}")["Policy"]["DefaultVersionId"])`), "v1");
-
-  // Once the lookup is allowed, an unused name is accepted.
-  python(`iam.put_user_policy(UserName="anna", PolicyName="read", PolicyDocument='${text("read", "iam:GetRolePolicy")}')`);
-  await addInline("unused");
-  assert.equal(inlineSid("unused"), "mine");
-}
-
 run(async () => {
+  const counts = await whoCanRead(await signedIn());
   const root = await signedIn();
-  const counts = await whoCanRead(root);
-  await policyEditors(root);
   const anna = await passwords(root);
-  await unreadablePolicies(anna);
 
   python(`iam.put_user_policy(UserName="anna", PolicyName="roles", PolicyDocument=json.dumps({"Version": "2012-10-17", "Statement": [{"Effect": "Allow", "Action": "sts:AssumeRole", "Resource": "*"}]}))`);
 

@@ -1,110 +1,134 @@
 //! The form that grants an application read access to secrets. In one step it picks a user or role, attaches a
 //! least-privilege policy, creates an access key and shows sample code.
 
+use std::collections::BTreeSet;
+
 use api::identity::{
-    CreateAccessKeyInput, CreateUserInput, GetUserInput, ListUsersInput, PutRolePolicyInput, PutUserPolicyInput,
+    CreateUserInput, ListAccessKeysInput, ListRolesInput, ListUsersInput, PutRolePolicyInput, PutUserPolicyInput,
 };
-use api::keys::DescribeKeyInput;
-use api::secrets::DescribeSecretInput;
 use askama::Template;
 use axum::response::Response;
 use serde_json::json;
+use service::Action;
 use sha2::{Digest, Sha256};
 use types::{ApiError, ErrorCode};
 
-use super::identities::person_url;
-use crate::request::{Visit, call, call_optional, form_error, partial_failure, redirect_to};
+use super::kind::Kind;
+pub(crate) use super::new_key::show_new_key;
+use super::new_key::{create_access_key, key_ids};
+use super::read_section;
+use crate::request::{Visit, call, form_error, inline_error, input, partial_failure, redirect_to};
 use crate::response_tree::Doc;
 
 const MAX_SECRETS: usize = 10;
+const MAX_SUGGESTIONS: i64 = 1_000;
 
 #[derive(Template)]
 #[template(path = "grant.html")]
 struct Page<'a> {
     visit: &'a Visit<'a>,
     users: Doc,
-    /// A preview of the policy, once requested.
-    policy: Option<String>,
+    roles: Doc,
+    review: Option<Review>,
 }
 
-/// The page that shows a new access key. The key is shown only once.
-#[derive(Template)]
-#[template(path = "new_key.html")]
-struct NewKey<'a> {
-    visit: &'a Visit<'a>,
-    id: &'a str,
-    secret: &'a str,
-    /// The secret that the sample code reads.
-    sample: Option<&'a str>,
-    back: &'a str,
+impl Page<'_> {
+    fn cancel_url(&self) -> String {
+        let (visit, secret) = (self.visit, self.visit.name());
+        if secret.is_empty() { Kind::User.list_or_start_url(visit) } else { visit.secret_url(secret) }
+    }
 }
 
-/// Shows the access key from a CreateAccessKey or CreateAccount response.
-pub(crate) fn show_new_key(
-    visit: &Visit<'_>,
-    created: &Doc,
-    sample: Option<&str>,
-    back: &str,
-) -> Result<Response, ApiError> {
-    let id = if created["AccessKey"].is_there() { &created["AccessKey"] } else { created }["AccessKeyId"].text();
-    visit.show(&NewKey { visit, id, secret: created["SecretAccessKey"].text(), sample, back })
+/// A preview of the grant.
+struct Review {
+    policy: String,
+    /// Identifies the principal and the policy, so that an edit after the review leads to another review.
+    digest: String,
+    known_keys: String,
+}
+
+impl Visit<'_> {
+    /// Returns a secret's `ARN` and the `KeyArns` of the customer managed keys that encrypt it. Unlike the `KmsKeyId` of
+    /// DescribeSecret, these stay correct when an alias moves.
+    pub(crate) async fn secret_keys(&self, name: &str) -> Result<Doc, ApiError> {
+        let output = Box::pin(self.service.secret_keys(&self.caller(), name)).await?;
+        Ok(Doc::from_output(output.as_ref()))
+    }
+}
+
+/// Returns whether the user could complete the form.
+pub(crate) fn is_available(visit: &Visit<'_>) -> bool {
+    visit.can(Action::DescribeSecret) && (visit.can(Action::PutUserPolicy) || visit.can(Action::PutRolePolicy))
 }
 
 pub(crate) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
-    visit.show(&Page { visit, users: call_optional!(visit, ListUsersInput { max_items: 200 })?, policy: None })
+    let users = read_section(visit, None, input!(ListUsersInput { max_items: MAX_SUGGESTIONS })).await?;
+    let roles = read_section(visit, None, input!(ListRolesInput { max_items: MAX_SUGGESTIONS })).await?;
+    visit.show(&Page { visit, users, roles, review: None })
 }
 
 pub(crate) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
     let (form, name) = (&visit.form, visit.form.get("who").trim());
+    let kind = if form.get("kind") == "role" { Kind::Role } else { Kind::User };
     let secrets: Vec<&str> = form.get("secrets").split_whitespace().collect();
     if !(1..=MAX_SECRETS).contains(&secrets.len()) {
         return Err(form_error(format!("Enter 1 to {MAX_SECRETS} secret names.")));
     }
     let policy = least_privilege_policy(visit, &secrets).await?;
-    if visit.action() != "grant" {
-        return visit.show(&Page { visit, users: Doc::Absent, policy: Some(policy) });
+    let digest = hex::encode(Sha256::digest(format!("{} {name} {policy}", kind.name())));
+    if visit.action() != "grant" || form.non_empty("reviewed").is_some_and(|reviewed| reviewed != digest) {
+        let review = Some(Review { policy, digest, known_keys: known_keys(visit, kind, name).await? });
+        return visit.show(&Page { visit, users: Doc::Absent, roles: Doc::Absent, review });
     }
     // The policy name is derived from its content, so a different grant never overwrites an earlier one.
     let policy_name = format!("read-secrets-{}", hex::encode(&Sha256::digest(&policy)[..4]));
-    if form.get("kind") == "role" {
+    if kind == Kind::Role {
         call!(visit, PutRolePolicyInput { role_name: name, policy_name: policy_name, policy_document: policy })?;
-        return Ok(redirect_to(&person_url("role", name), "saved"));
+    } else {
+        grant_to_user(visit, name, &policy_name, &policy).await?;
     }
-    let is_new =
-        call!(visit, GetUserInput { user_name: name }).is_err_and(|error| error.code == ErrorCode::NoSuchEntity);
-    if is_new {
-        call!(visit, CreateUserInput { user_name: name })?;
+    let next = kind.link(visit, &kind.arn(visit, name)).url.unwrap_or_else(|| visit.start_url());
+    if kind == Kind::Role || !form.has("key") {
+        return Ok(redirect_to(&next, "saved"));
     }
-    let allowed =
-        call!(visit, PutUserPolicyInput { user_name: name, policy_name: policy_name, policy_document: policy });
-    allowed.map_err(|error| {
-        if is_new { partial_failure("The user was created, but adding the policy failed", &error) } else { error }
-    })?;
-    if !form.has("key") {
-        return Ok(redirect_to(&person_url("user", name), "saved"));
+    let created = create_access_key(visit, name).await;
+    let created =
+        created.map_err(|error| partial_failure("The user has read access, but got no new access key", &error))?;
+    show_new_key(visit, &created, secrets.first().copied(), &next)
+}
+
+async fn known_keys(visit: &Visit<'_>, kind: Kind, name: &str) -> Result<String, ApiError> {
+    if kind == Kind::Role || !visit.can_on_arn(Action::ListAccessKeys, &kind.arn(visit, name)) {
+        return Ok(String::new());
     }
-    let created = call!(visit, CreateAccessKeyInput { user_name: name });
-    let created = created
-        .map_err(|error| partial_failure("The user now has read access, but creating the access key failed", &error))?;
-    show_new_key(visit, &created, secrets.first().copied(), &person_url("user", name))
+    Ok(key_ids(&match call!(visit, ListAccessKeysInput { user_name: name }) {
+        Err(error) if error.code == ErrorCode::NoSuchEntity => Doc::Absent,
+        listed => inline_error(listed)?,
+    }))
+}
+
+/// Adds the policy to a user, creating the user if necessary.
+async fn grant_to_user(visit: &Visit<'_>, name: &str, policy_name: &str, policy: &str) -> Result<Doc, ApiError> {
+    let input = || input!(PutUserPolicyInput { user_name: name, policy_name: policy_name, policy_document: policy });
+    match visit.ask(input()).await {
+        Err(error) if error.code == ErrorCode::NoSuchEntity => {
+            call!(visit, CreateUserInput { user_name: name })?;
+            let added = visit.ask(input()).await;
+            added.map_err(|error| partial_failure("The user was created, but adding the policy failed", &error))
+        }
+        added => added,
+    }
 }
 
 /// Returns a policy that allows reading these secrets, and using their KMS keys for that purpose only.
 async fn least_privilege_policy(visit: &Visit<'_>, names: &[&str]) -> Result<String, ApiError> {
-    let (mut secrets, mut keys) = (Vec::new(), Vec::new());
+    let (mut secrets, mut keys) = (Vec::new(), BTreeSet::new());
     for name in names {
-        let found = call!(visit, DescribeSecretInput { secret_id: *name });
+        let found = visit.secret_keys(name).await;
         let found = found.map_err(|error| ApiError::new(error.code, format!("{name}: {}", error.message)))?;
-        secrets.push(found["Secret"]["ARN"].to_string());
-        if found["Secret"]["KmsKeyId"].is_there() {
-            keys.push(
-                call!(visit, DescribeKeyInput { key_id: found["Secret"]["KmsKeyId"].text() })?["KeyMetadata"]["Arn"]
-                    .to_string(),
-            );
-        }
+        secrets.push(found["ARN"].to_string());
+        keys.extend(found["KeyArns"].list().iter().map(Doc::to_string));
     }
-    keys.sort();
-    keys.dedup();
     let read = json!({ "Effect": "Allow", "Action": ["secretsmanager:GetSecretValue", "secretsmanager:DescribeSecret"], "Resource": secrets });
     let via = json!({ "StringEquals": { "kms:ViaService": format!("secretsmanager.{}.amazonaws.com", visit.region) } });
     let decrypt = (!keys.is_empty())

@@ -1,29 +1,35 @@
-//! The lists of users, roles, groups, policies and client certificates.
+//! The lists of users, groups, roles, policies and client certificates.
 
-use api::identity::{
-    CreateGroupInput, CreatePolicyInput, CreateRoleInput, CreateUserInput, ListCertificateBindingsInput,
-    ListGroupsInput, ListPoliciesInput, ListRolesInput, ListUsersInput,
-};
+use api::identity::{ListCertificateBindingsInput, ListGroupsInput, ListPoliciesInput, ListRolesInput};
 use askama::Template;
 use axum::response::Response;
-use types::ApiError;
+use service::{Action, UseCases, UserSearch};
+use types::{ApiError, ErrorCode};
 
-use crate::form::query;
-use crate::request::{Visit, call, call_optional, redirect_to, unknown_action};
+use super::kind::{Kind, Link};
+use super::trust;
+use crate::request::{Visit, call, form_error};
 use crate::response_tree::Doc;
 
-const PAGE_SIZE: i64 = 100;
-/// The tabs. `list` and `name` are the response fields that hold the list and each item's name.
+const PAGE_SIZE: usize = 50;
+const MAX_SEARCH_CHARS: usize = 256;
+/// IAM cannot search, so a list is read in full, in requests of this size.
+const BATCH_SIZE: i64 = 1_000;
+/// Enough for an account at its quotas, whose long trust policies shorten the batches.
+const MAX_BATCHES: usize = 64;
+/// An access key of this age is due for rotation, according to the CIS AWS Foundations Benchmark.
+const OLD_KEY_DAYS: u64 = 90;
+const MILLIS_PER_DAY: u64 = 86_400_000;
+
 const TABS: [Tab; 5] = [
-    Tab { kind: "user", label: "Users", list: "Users", name: "UserName", command: "list-users" },
-    Tab { kind: "role", label: "Roles", list: "Roles", name: "RoleName", command: "list-roles" },
-    Tab { kind: "group", label: "Groups", list: "Groups", name: "GroupName", command: "list-groups" },
-    Tab { kind: "policy", label: "Policies", list: "Policies", name: "PolicyName", command: "list-policies" },
+    Tab { kind: "user", label: "Users", action: Action::ListUsers, command: "list-users" },
+    Tab { kind: "group", label: "Groups", action: Action::ListGroups, command: "list-groups" },
+    Tab { kind: "role", label: "Roles", action: Action::ListRoles, command: "list-roles" },
+    Tab { kind: "policy", label: "Policies", action: Action::ListPolicies, command: "list-policies" },
     Tab {
         kind: "certificate",
         label: "Certificates",
-        list: "Bindings",
-        name: "CertificateUri",
+        action: Action::ListCertificateBindings,
         command: "list-certificate-bindings",
     },
 ];
@@ -32,8 +38,7 @@ const TABS: [Tab; 5] = [
 struct Tab {
     kind: &'static str,
     label: &'static str,
-    list: &'static str,
-    name: &'static str,
+    action: Action,
     /// The equivalent `conclave iam` subcommand.
     command: &'static str,
 }
@@ -42,56 +47,100 @@ struct Tab {
 #[template(path = "people.html")]
 struct Page<'a> {
     visit: &'a Visit<'a>,
-    tabs: [Tab; 5],
     tab: Tab,
-    listed: Doc,
+    rows: Vec<Doc>,
+    /// Starts at 1.
+    page: usize,
+    total: usize,
 }
 
 impl Page<'_> {
-    /// Returns the policy document that prefills the form for a new role or policy.
-    fn document(&self) -> String {
-        let statement = match self.tab.kind {
-            _ if self.visit.is_post() => return self.visit.form.get("document").to_owned(),
-            "role" => {
-                format!(r#""Principal": {{"AWS": "{}"}}, "Action": "sts:AssumeRole""#, self.visit.visitor.account)
-            }
-            _ => r#""Action": "secretsmanager:ListSecrets", "Resource": "*""#.to_owned(),
-        };
-        format!(
-            "{{\n  \"Version\": \"2012-10-17\",\n  \"Statement\": [\n    {{\"Effect\": \"Allow\", {statement}}}\n  ]\n}}"
-        )
+    fn tabs(&self) -> Vec<Tab> {
+        TABS.into_iter().filter(|tab| self.visit.can(tab.action)).collect()
+    }
+
+    fn can_create(&self) -> bool {
+        Kind::parse(self.tab.kind).and_then(|kind| kind.action("Create*")).is_some_and(|action| self.visit.can(action))
+    }
+
+    fn can_grant(&self) -> bool {
+        super::grant_access::is_available(self.visit)
+    }
+
+    fn link(&self, row: &Doc) -> Link {
+        let certificate = || Link { text: row["CertificateUri"].to_string(), url: None };
+        Kind::parse(self.tab.kind).map_or_else(certificate, |kind| kind.link(self.visit, row["Arn"].text()))
+    }
+
+    /// Returns whether the service included a detail, which it does only if the user may see it.
+    fn is_visible(detail: &Doc) -> bool {
+        !matches!(detail, Doc::Absent)
+    }
+
+    /// Returns the age of a user's oldest active access key in words, and whether it is due for rotation.
+    fn key_age(&self, user: &Doc) -> Option<(String, bool)> {
+        let created = user["OldestKeyDate"].timestamp()?;
+        let days = self.visit.service.now().as_millis().saturating_sub(created.as_millis()) / MILLIS_PER_DAY;
+        Some((if days == 1 { "1 day".to_owned() } else { format!("{days} days") }, days >= OLD_KEY_DAYS))
+    }
+
+    fn trusted(role: &Doc) -> String {
+        trust::summary(role["AssumeRolePolicyDocument"].text())
+    }
+
+    fn range(&self) -> String {
+        let first = (self.page - 1) * PAGE_SIZE;
+        format!("{}–{} of {}", first + 1, first + self.rows.len(), self.total)
+    }
+
+    fn previous_url(&self) -> Option<String> {
+        let previous = (self.page - 1).min(self.total.div_ceil(PAGE_SIZE));
+        (previous > 0).then(|| self.visit.query.with("page", &previous.to_string()))
+    }
+
+    fn next_url(&self) -> Option<String> {
+        (self.page * PAGE_SIZE < self.total).then(|| self.visit.query.with("page", &(self.page + 1).to_string()))
     }
 }
 
-/// Returns the URL of the details page for a user, role, group or policy.
-pub(super) fn person_url(kind: &str, name: &str) -> String {
-    format!("/person?{}", query([("kind", kind), ("name", name)]))
-}
-
 pub(super) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
-    let (tab, after) = (
-        TABS.into_iter().find(|tab| tab.kind == visit.query.get("kind")).unwrap_or(TABS[0]),
-        visit.query.non_empty("after"),
-    );
-    let listed = match tab.kind {
-        "user" => call_optional!(visit, ListUsersInput { marker: after, max_items: PAGE_SIZE }),
-        "role" => call_optional!(visit, ListRolesInput { marker: after, max_items: PAGE_SIZE }),
-        "group" => call_optional!(visit, ListGroupsInput { marker: after, max_items: PAGE_SIZE }),
-        "policy" => call_optional!(visit, ListPoliciesInput { marker: after, max_items: PAGE_SIZE }),
-        _ => call_optional!(visit, ListCertificateBindingsInput { marker: after, max_items: PAGE_SIZE }),
-    }?;
-    visit.show(&Page { visit, tabs: TABS, tab, listed })
+    let named = TABS.into_iter().find(|tab| tab.kind == visit.query.get("kind"));
+    let tab = named.or_else(|| TABS.into_iter().find(|tab| visit.can(tab.action))).unwrap_or(TABS[0]);
+    let text = visit.query.get("q").trim().to_ascii_lowercase();
+    if text.chars().count() > MAX_SEARCH_CHARS {
+        return Err(form_error(format!("The search text may have at most {MAX_SEARCH_CHARS} characters.")));
+    }
+    let page = usize::from(visit.query.get("page").parse::<u16>().unwrap_or(1).max(1));
+    let offset = (page - 1) * PAGE_SIZE;
+    let (rows, total) = if tab.kind == "user" {
+        let (caller, search) = (visit.caller(), UserSearch { text, offset, limit: PAGE_SIZE });
+        let found = Doc::from_output(Box::pin(visit.service.search_users(&caller, search)).await?.as_ref());
+        (found["Users"].list().to_vec(), usize::try_from(found["TotalCount"].whole()).unwrap_or(usize::MAX))
+    } else {
+        let mut found = list_all(visit, tab).await?;
+        let fields = ["GroupName", "RoleName", "PolicyName", "CertificateUri", "PrincipalArn"];
+        found.retain(|row| fields.iter().any(|field| row[*field].text().to_ascii_lowercase().contains(&text)));
+        let total = found.len();
+        (found.into_iter().skip(offset).take(PAGE_SIZE).collect(), total)
+    };
+    visit.show(&Page { visit, tab, rows, page, total })
 }
 
-pub(super) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
-    let (name, document) = (visit.form.get("name").trim(), visit.form.lines("document"));
-    let created = match visit.action() {
-        "user" => call!(visit, CreateUserInput { user_name: name }),
-        "role" => call!(visit, CreateRoleInput { role_name: name, assume_role_policy_document: document.as_str() }),
-        "group" => call!(visit, CreateGroupInput { group_name: name }),
-        "policy" => call!(visit, CreatePolicyInput { policy_name: name, policy_document: document.as_str() }),
-        _ => Err(unknown_action()),
-    }?;
-    let arn = Some(created["Policy"]["Arn"].text()).filter(|arn| !arn.is_empty());
-    Ok(redirect_to(&person_url(visit.action(), arn.unwrap_or(name)), "made"))
+async fn list_all(visit: &Visit<'_>, tab: Tab) -> Result<Vec<Doc>, ApiError> {
+    let (mut rows, mut marker) = (Vec::new(), None::<String>);
+    for _ in 0..MAX_BATCHES {
+        let (batch, field) = match tab.kind {
+            "group" => (call!(visit, ListGroupsInput { marker: marker, max_items: BATCH_SIZE })?, "Groups"),
+            "role" => (call!(visit, ListRolesInput { marker: marker, max_items: BATCH_SIZE })?, "Roles"),
+            "policy" => (call!(visit, ListPoliciesInput { marker: marker, max_items: BATCH_SIZE })?, "Policies"),
+            _ => (call!(visit, ListCertificateBindingsInput { marker: marker, max_items: BATCH_SIZE })?, "Bindings"),
+        };
+        rows.extend_from_slice(batch[field].list());
+        if !batch["Marker"].is_there() {
+            return Ok(rows);
+        }
+        marker = Some(batch["Marker"].to_string());
+    }
+    let message = format!("The list is too long for the console. Run `conclave iam {}`.", tab.command);
+    Err(ApiError::new(ErrorCode::LimitExceeded, message))
 }

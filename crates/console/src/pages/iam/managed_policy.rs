@@ -2,30 +2,53 @@
 //! prevent saving or deleting the policy.
 
 use api::identity::{
-    CreatePolicyVersionInput, DeletePolicyInput, DeletePolicyVersionInput, GetPolicyInput, GetPolicyVersionInput,
-    ListPolicyVersionsInput,
+    CreatePolicyVersionInput, DeletePolicyInput, DeletePolicyVersionInput, GetPolicyVersionInput,
+    ListEntitiesForPolicyInput, ListPolicyVersionsInput,
 };
 use askama::Template;
 use axum::response::Response;
-use types::{ApiError, ErrorCode, limits};
+use types::{ApiError, ErrorCode, IdentityKind, UniqueId, limits};
 
-use crate::request::{Visit, call, form_error, inline_error};
+use super::identity::{Identity, saved};
+use super::kind::{Kind, Link};
+use super::read_section;
+use crate::pages::secrets::confirm::Confirmation;
+use crate::request::{Visit, call, form_error, input, redirect_to};
 use crate::response_tree::Doc;
 
 #[derive(Template)]
 #[template(path = "policy.html")]
 struct Page<'a> {
     visit: &'a Visit<'a>,
-    policy: Doc,
+    identity: Identity<'a>,
     version: Doc,
 }
 
-async fn policy(visit: &Visit<'_>) -> Result<Doc, ApiError> {
-    Ok(call!(visit, GetPolicyInput { policy_arn: visit.name() })?["Policy"].clone())
+#[derive(Template)]
+#[template(path = "policy_entities.html")]
+struct EntitiesPage<'a> {
+    visit: &'a Visit<'a>,
+    identity: Identity<'a>,
+    listed: Doc,
 }
 
-async fn default_version(visit: &Visit<'_>, policy: &Doc) -> Result<Doc, ApiError> {
-    call!(visit, GetPolicyVersionInput { policy_arn: visit.name(), version_id: policy["DefaultVersionId"].text() })
+impl EntitiesPage<'_> {
+    fn rows(&self) -> Vec<(Link, Kind)> {
+        let row = |holder: &Doc| {
+            let kind = match UniqueId::parse(holder["Id"].text()).map(|id| id.kind()) {
+                Some(IdentityKind::User) => Kind::User,
+                Some(IdentityKind::Group) => Kind::Group,
+                _ => Kind::Role,
+            };
+            (kind.link(self.visit, &kind.arn(self.visit, holder["Name"].text())), kind)
+        };
+        self.listed["Holders"].list().iter().map(row).collect()
+    }
+}
+
+/// Returns the number of identities that have the policy attached or use it as their boundary.
+fn usage_count(policy: &Identity<'_>) -> u64 {
+    policy.at("AttachmentCount").whole() + policy.at("PermissionsBoundaryUsageCount").whole()
 }
 
 /// Returns the IDs of the non-default versions, oldest first.
@@ -37,39 +60,59 @@ async fn old_versions(visit: &Visit<'_>) -> Result<Vec<String>, ApiError> {
     Ok(ids)
 }
 
-pub(super) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
-    let policy = policy(visit).await?;
-    visit.show(&Page { visit, version: inline_error(default_version(visit, &policy).await)?, policy })
+pub(super) async fn show(visit: &Visit<'_>, identity: Identity<'_>) -> Result<Response, ApiError> {
+    let input =
+        input!(GetPolicyVersionInput { policy_arn: visit.name(), version_id: identity.at("DefaultVersionId").text() });
+    let version = read_section(visit, Some(identity.arn()), input).await?;
+    visit.show(&Page { visit, identity, version })
 }
 
-/// Saves `document` as the new default version. At the version limit, deletes the oldest version first.
-pub(super) async fn save(visit: &Visit<'_>, document: &str) -> Result<Doc, ApiError> {
-    visit.ensure_based_on(&default_version(visit, &policy(visit).await?).await?["PolicyVersion"]["Document"])?;
-    let create = async || {
-        call!(
-            visit,
-            CreatePolicyVersionInput { policy_arn: visit.name(), policy_document: document, set_as_default: true }
-        )
+pub(super) async fn show_entities(visit: &Visit<'_>, identity: Identity<'_>) -> Result<Response, ApiError> {
+    let input = input!(ListEntitiesForPolicyInput { policy_arn: visit.name(), marker: visit.query.non_empty("after") });
+    let listed = read_section(visit, Some(identity.arn()), input).await?;
+    visit.show(&EntitiesPage { visit, identity, listed })
+}
+
+/// Saves the draft as the new default version. At the version limit, deletes the oldest version first.
+pub(super) async fn save(visit: &Visit<'_>) -> Result<Response, ApiError> {
+    let document = visit.form.lines("policy");
+    let input = || {
+        input!(CreatePolicyVersionInput {
+            policy_arn: visit.name(),
+            policy_document: document.as_str(),
+            set_as_default: true
+        })
     };
-    match create().await {
+    match visit.save_policy(input()).await {
         Err(error) if error.code == ErrorCode::LimitExceeded && error.message.contains("versions") => {
             let old = old_versions(visit).await?;
             let oldest = old.first().filter(|_| old.len() + 1 >= limits::POLICY_VERSIONS).ok_or(error)?;
             call!(visit, DeletePolicyVersionInput { policy_arn: visit.name(), version_id: oldest.as_str() })?;
-            create().await
+            visit.save_policy(input()).await
         }
-        made => made,
-    }
+        created => created,
+    }?;
+    Ok(saved(visit, Kind::Policy, "permissions"))
 }
 
 /// Deletes the policy and all its versions.
-pub(super) async fn delete(visit: &Visit<'_>) -> Result<Doc, ApiError> {
-    let policy = policy(visit).await?;
-    if policy["AttachmentCount"].whole() + policy["PermissionsBoundaryUsageCount"].whole() > 0 {
-        return Err(form_error("The policy is still attached. Nothing was deleted."));
+pub(super) async fn delete(visit: &Visit<'_>) -> Result<Response, ApiError> {
+    let policy = Identity::load(visit, Kind::Policy).await?;
+    if usage_count(&policy) > 0 {
+        return Err(form_error(
+            "The policy is in use, and nothing was deleted. First detach it from everything under “Entities attached”.",
+        ));
+    }
+    if !visit.has_typed(policy.name()) {
+        let effect = "The policy and all of its versions are deleted permanently.";
+        return Confirmation::new(format!("Delete the policy {}?", policy.name()), effect, "Delete policy")
+            .note("No user, group or role has it attached. A session that was started with it as a session policy loses that access.")
+            .require_typing(policy.name())
+            .show(visit);
     }
     for id in old_versions(visit).await? {
         call!(visit, DeletePolicyVersionInput { policy_arn: visit.name(), version_id: id })?;
     }
-    call!(visit, DeletePolicyInput { policy_arn: visit.name() })
+    call!(visit, DeletePolicyInput { policy_arn: visit.name() })?;
+    Ok(redirect_to(&Kind::Policy.list_or_start_url(visit), "deleted"))
 }

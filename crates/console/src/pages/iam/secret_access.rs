@@ -8,10 +8,13 @@ use api::secrets::{
 };
 use askama::Template;
 use axum::response::Response;
+use service::Action;
 use types::ApiError;
 
+use super::denied;
+use super::kind::{Kind, Link};
 use crate::pages::secret::tabs::Head;
-use crate::request::{Visit, call, call_optional, unknown_action};
+use crate::request::{Visit, call_optional, input, unknown_action};
 use crate::response_tree::Doc;
 
 const ACTIONS: [&str; 6] =
@@ -39,9 +42,23 @@ impl Page<'_> {
     const fn actions() -> [&'static str; 6] {
         ACTIONS
     }
+
+    fn link(&self, principal: &Doc) -> Link {
+        let other = || Link { text: principal["Name"].to_string(), url: None };
+        Kind::parse(principal["Kind"].text()).map_or_else(other, |kind| kind.link(self.visit, principal["Arn"].text()))
+    }
+
+    fn can_grant(&self) -> bool {
+        super::grant_access::is_available(self.visit)
+    }
 }
 
 async fn allowed(visit: &Visit<'_>, action: &str, draft: Option<String>) -> Result<Doc, ApiError> {
+    if !visit.can(Action::SimulatePrincipalPolicy) {
+        return Ok(denied(Action::SimulatePrincipalPolicy));
+    } else if !visit.can_on_secret(Action::GetResourcePolicy, visit.name()) {
+        return Ok(denied(Action::GetResourcePolicy));
+    }
     let action = format!("secretsmanager:{action}");
     call_optional!(
         visit,
@@ -52,7 +69,10 @@ async fn allowed(visit: &Visit<'_>, action: &str, draft: Option<String>) -> Resu
 pub(crate) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
     let action = ACTIONS.into_iter().find(|action| *action == visit.query.get("action")).unwrap_or(ACTIONS[0]);
     let (head, allowed) = (Head::load(visit, "access").await?, allowed(visit, action, None).await?);
-    let stored = call_optional!(visit, GetResourcePolicyInput { secret_id: visit.name() })?;
+    let stored = match visit.can_on_secret(Action::GetResourcePolicy, visit.name()) {
+        true => call_optional!(visit, GetResourcePolicyInput { secret_id: visit.name() })?,
+        false => denied(Action::GetResourcePolicy),
+    };
     let trial = if visit.action() == "check" { Some(validate_draft(visit, action, &allowed).await?) } else { None };
     visit.show(&Page { visit, head, action, allowed, stored, trial })
 }
@@ -91,13 +111,16 @@ pub(crate) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
         "save" => {}
         _ => return Err(unknown_action()),
     }
-    visit.ensure_based_on(&call!(visit, GetResourcePolicyInput { secret_id: visit.name() })?["ResourcePolicy"])?;
     match visit.form.lines("policy").trim_end() {
-        "" => call!(visit, DeleteResourcePolicyInput { secret_id: visit.name() }),
-        policy => call!(
-            visit,
-            PutResourcePolicyInput { secret_id: visit.name(), resource_policy: policy, block_public_policy: true }
-        ),
+        "" => visit.save_policy(input!(DeleteResourcePolicyInput { secret_id: visit.name() })).await,
+        policy => {
+            let input = input!(PutResourcePolicyInput {
+                secret_id: visit.name(),
+                resource_policy: policy,
+                block_public_policy: true
+            });
+            visit.save_policy(input).await
+        }
     }?;
     Ok(visit.redirect_back("saved"))
 }

@@ -1,0 +1,245 @@
+//! A user's access keys, password and MFA devices, and the sessions of a user or role.
+
+use api::identity::{DeleteAccessKeyInput, GetAccessKeyLastUsedInput, ListAccessKeysInput, UpdateAccessKeyInput};
+use api::login_profiles::{
+    CreateLoginProfileInput, DeleteLoginProfileInput, GetLoginProfileInput, UpdateLoginProfileInput,
+};
+use api::mfa_devices::{
+    CreateVirtualMFADeviceInput, DeactivateMFADeviceInput, DeleteVirtualMFADeviceInput, EnableMFADeviceInput,
+    ListMFADevicesInput,
+};
+use api::sessions::{RevokeRoleSessionsInput, RevokeUserSessionsInput};
+use askama::Template;
+use axum::response::Response;
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use service::Action;
+use types::{ApiError, ErrorCode, limits};
+
+use super::identity::{Identity, saved, tab_url};
+use super::kind::Kind;
+use super::new_key::{create_access_key, key_ids, show_new_key};
+use super::read_section;
+use crate::pages::secrets::confirm::Confirmation;
+use crate::request::{Visit, call, inline_error, input, partial_failure, unknown_action};
+use crate::response_tree::Doc;
+
+#[derive(Template)]
+#[template(path = "person_keys.html")]
+struct KeysPage<'a> {
+    visit: &'a Visit<'a>,
+    identity: Identity<'a>,
+    listed: Doc,
+    /// Each access key, and when it was last used.
+    keys: Vec<(Doc, Doc)>,
+}
+
+impl KeysPage<'_> {
+    fn known_keys(&self) -> String {
+        key_ids(&self.listed)
+    }
+
+    const fn is_full(&self) -> bool {
+        self.keys.len() >= limits::ACCESS_KEYS_PER_USER
+    }
+}
+
+#[derive(Template)]
+#[template(path = "person_sign_in.html")]
+struct SignInPage<'a> {
+    visit: &'a Visit<'a>,
+    identity: Identity<'a>,
+    password: Doc,
+    devices: Doc,
+}
+
+#[derive(Template)]
+#[template(path = "person_mfa.html")]
+struct MfaPage<'a> {
+    visit: &'a Visit<'a>,
+    serial: &'a str,
+    /// The seed and its base64-encoded QR code. `None` when prompting for the codes again.
+    seed: Option<(&'a str, String)>,
+}
+
+pub(super) async fn list_keys(visit: &Visit<'_>, user: &Identity<'_>) -> Result<Doc, ApiError> {
+    read_section(visit, Some(user.arn()), input!(ListAccessKeysInput { user_name: user.name() })).await
+}
+
+pub(super) async fn list_devices(visit: &Visit<'_>, user: &Identity<'_>) -> Result<Doc, ApiError> {
+    read_section(visit, Some(user.arn()), input!(ListMFADevicesInput { user_name: user.name() })).await
+}
+
+/// Returns the user's login profile, which is absent if the user has no password.
+pub(super) async fn login_profile(visit: &Visit<'_>, user: &Identity<'_>) -> Result<Doc, ApiError> {
+    if !user.can("GetLoginProfile") {
+        return Ok(super::denied(Action::GetLoginProfile));
+    }
+    match call!(visit, GetLoginProfileInput { user_name: user.name() }) {
+        Err(error) if error.code == ErrorCode::NoSuchEntity => Ok(Doc::Absent),
+        response => inline_error(response),
+    }
+}
+
+/// Says when an access key was last used, as a phrase that follows its ID.
+pub(super) async fn describe_last_use(visit: &Visit<'_>, key: &str) -> Result<String, ApiError> {
+    let used = read_section(visit, None, input!(GetAccessKeyLastUsedInput { access_key_id: key })).await?;
+    Ok(match used["LastUsedDate"].timestamp() {
+        Some(time) => format!("last used {} for {}", visit.ago(time), used["ServiceName"]),
+        None if used.refusal().is_some() => "last use unknown".to_owned(),
+        None => "no recorded use".to_owned(),
+    })
+}
+
+pub(super) async fn show_keys(visit: &Visit<'_>, identity: Identity<'_>) -> Result<Response, ApiError> {
+    let (listed, mut keys) = (list_keys(visit, &identity).await?, Vec::new());
+    for key in listed["AccessKeyMetadata"].list() {
+        let input = input!(GetAccessKeyLastUsedInput { access_key_id: key["AccessKeyId"].text() });
+        keys.push((key.clone(), read_section(visit, Some(identity.arn()), input).await?));
+    }
+    visit.show(&KeysPage { visit, identity, listed, keys })
+}
+
+pub(super) async fn show_sign_in(visit: &Visit<'_>, identity: Identity<'_>) -> Result<Response, ApiError> {
+    if visit.action() == "enable-mfa" {
+        return visit.show(&MfaPage { visit, serial: visit.form.get("serial"), seed: None });
+    }
+    let (password, devices) = (login_profile(visit, &identity).await?, list_devices(visit, &identity).await?);
+    visit.show(&SignInPage { visit, identity, password, devices })
+}
+
+pub(super) async fn revoke_sessions(visit: &Visit<'_>, kind: Kind) -> Result<Response, ApiError> {
+    let name = visit.name();
+    if !visit.is_confirmed() {
+        let effect = "Console sessions and temporary credentials stop working immediately. Applications that use them \
+                      fail until they get new credentials.";
+        let confirmation = Confirmation::new(format!("Revoke all sessions of {name}?"), effect, "Revoke sessions");
+        return confirmation.note("This does not prevent new sessions.").show(visit);
+    }
+    revoke(visit, kind, name).await?;
+    Ok(visit.redirect_back("saved"))
+}
+
+pub(super) async fn revoke(visit: &Visit<'_>, kind: Kind, name: &str) -> Result<Doc, ApiError> {
+    match kind {
+        Kind::Role => call!(visit, RevokeRoleSessionsInput { role_name: name }),
+        _ => call!(visit, RevokeUserSessionsInput { user_name: name }),
+    }
+}
+
+pub(super) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
+    match visit.action() {
+        "new-key" | "Active" | "Inactive" | "delete-key" => submit_key(visit).await,
+        "first-password" | "password" | "no-password" => submit_password(visit).await,
+        "new-mfa" | "enable-mfa" | "remove-mfa" => submit_device(visit).await,
+        _ => Err(unknown_action()),
+    }
+}
+
+async fn submit_key(visit: &Visit<'_>) -> Result<Response, ApiError> {
+    let (name, key) = (visit.name(), visit.form.get("key"));
+    match visit.action() {
+        "new-key" => {
+            let created = create_access_key(visit, name).await?;
+            return show_new_key(visit, &created, None, &tab_url(visit, Kind::User, "keys"));
+        }
+        "Inactive" | "delete-key" if !visit.is_confirmed() => return confirm_key(visit, key).await,
+        "delete-key" => call!(visit, DeleteAccessKeyInput { user_name: name, access_key_id: key }),
+        status => call!(visit, UpdateAccessKeyInput { user_name: name, access_key_id: key, status: status }),
+    }?;
+    Ok(saved(visit, Kind::User, "keys"))
+}
+
+async fn confirm_key(visit: &Visit<'_>, key: &str) -> Result<Response, ApiError> {
+    let (verb, effect, note) = match visit.action() {
+        "Inactive" => (
+            "Deactivate",
+            "Requests signed with this key fail immediately, and console sessions started with it are revoked.",
+            "You can activate the key again.",
+        ),
+        _ => ("Delete", "Requests signed with this key fail from now on.", "A deleted key cannot be restored."),
+    };
+    Confirmation::new(format!("{verb} an access key of {}?", visit.name()), effect, format!("{verb} key"))
+        .note(note)
+        .items("Access key", [format!("{key}: {}", describe_last_use(visit, key).await?)])
+        .keep(visit, &["key"])
+        .show(visit)
+}
+
+async fn submit_password(visit: &Visit<'_>) -> Result<Response, ApiError> {
+    let (name, password, must_change) = (visit.name(), visit.form.secret("password"), visit.form.has("must_change"));
+    match visit.action() {
+        "first-password" => {
+            call!(
+                visit,
+                CreateLoginProfileInput { user_name: name, password: password, password_reset_required: must_change }
+            )
+        }
+        "password" => {
+            call!(
+                visit,
+                UpdateLoginProfileInput { user_name: name, password: password, password_reset_required: must_change }
+            )
+        }
+        _ if !visit.is_confirmed() => {
+            let effect =
+                format!("{name} can no longer sign in with a password, and sessions started with it are revoked.");
+            let confirmation = Confirmation::new(format!("Remove the password of {name}?"), effect, "Remove password");
+            return confirmation.note("Access keys keep working.").show(visit);
+        }
+        _ => call!(visit, DeleteLoginProfileInput { user_name: name }),
+    }?;
+    Ok(saved(visit, Kind::User, "sign-in"))
+}
+
+async fn submit_device(visit: &Visit<'_>) -> Result<Response, ApiError> {
+    let (form, name, serial) = (&visit.form, visit.name(), visit.form.get("serial"));
+    match visit.action() {
+        "new-mfa" => {
+            let created = create_device(visit).await?;
+            let qr_code = STANDARD.encode(created["QRCodePNG"].bytes().unwrap_or_default());
+            let seed = Some((created["Base32StringSeed"].text(), qr_code));
+            return visit.show(&MfaPage { visit, serial: created["SerialNumber"].text(), seed });
+        }
+        "enable-mfa" => call!(
+            visit,
+            EnableMFADeviceInput {
+                user_name: name,
+                serial_number: serial,
+                authentication_code1: form.secret("first"),
+                authentication_code2: form.secret("second"),
+            }
+        ),
+        _ if !visit.is_confirmed() => {
+            let device = serial.rsplit('/').next().unwrap_or_default();
+            let effect = "Its codes stop working, and sessions started with it are revoked.";
+            return Confirmation::new(format!("Remove the MFA device {device}?"), effect, "Remove device")
+                .note(format!("Without another device, {name} is denied everything that requires MFA."))
+                .keep(visit, &["serial"])
+                .show(visit);
+        }
+        _ => remove_device(visit, name, serial).await,
+    }?;
+    Ok(saved(visit, Kind::User, "sign-in"))
+}
+
+pub(super) async fn remove_device(visit: &Visit<'_>, user: &str, serial: &str) -> Result<Doc, ApiError> {
+    call!(visit, DeactivateMFADeviceInput { user_name: user, serial_number: serial })?;
+    let deleted = call!(visit, DeleteVirtualMFADeviceInput { serial_number: serial });
+    deleted.map_err(|error| partial_failure("The device was deactivated, but not deleted", &error))
+}
+
+/// Creates a virtual MFA device. Device names must be unique in the account, so the user name is used as a prefix.
+async fn create_device(visit: &Visit<'_>) -> Result<Doc, ApiError> {
+    let name = format!("{}-{}", visit.name(), visit.form.get("device").trim());
+    let create = async || call!(visit, CreateVirtualMFADeviceInput { virtual_mfa_device_name: name.as_str() });
+    match create().await {
+        // Replace a device that was never activated. Deleting an active one fails.
+        Err(error) if error.code == ErrorCode::EntityAlreadyExists => {
+            let serial = format!("arn:aws:iam::{}:mfa/{name}", visit.visitor.account);
+            call!(visit, DeleteVirtualMFADeviceInput { serial_number: serial }).map_err(|_| error)?;
+            create().await
+        }
+        created => created,
+    }
+}

@@ -1,0 +1,273 @@
+//! The policies of a user, group or role: attached, inline, trust policy and permissions boundary.
+
+use api::identity::{
+    DeleteRolePermissionsBoundaryInput, DeleteUserPermissionsBoundaryInput, PutRolePermissionsBoundaryInput,
+    PutUserPermissionsBoundaryInput, UpdateAssumeRolePolicyInput,
+};
+use askama::Template;
+use axum::response::Response;
+use types::{ApiError, ErrorCode};
+
+use super::identity::{Identity, PickPage, saved};
+use super::kind::{Kind, Link, by_kind};
+use super::picker::{BUILT_IN_PREFIX, Picker, picked_policies};
+use super::read_section;
+use crate::form::query;
+use crate::pages::secrets::confirm::Confirmation;
+use crate::request::{Visit, call, form_error, input, partial_failure, unknown_action};
+use crate::response_tree::Doc;
+
+const MAX_INLINE_POLICIES: i64 = 1_000;
+
+#[derive(Template)]
+#[template(path = "person_permissions.html")]
+struct Page<'a> {
+    visit: &'a Visit<'a>,
+    identity: Identity<'a>,
+    attached: Doc,
+    inline: Doc,
+}
+
+impl Page<'_> {
+    fn policy_link(&self, policy: &Doc) -> Link {
+        Kind::Policy.link(self.visit, policy["PolicyArn"].text())
+    }
+
+    fn policy_type(policy: &Doc) -> &'static str {
+        if policy["PolicyArn"].text().starts_with(BUILT_IN_PREFIX) { "AWS managed" } else { "Customer managed" }
+    }
+
+    fn inline_link(&self, name: &Doc) -> Link {
+        let url = format!("{}&{}", self.identity.url("inline"), query([("policy", name.text())]));
+        Link { text: name.to_string(), url: self.identity.can("Get*Policy").then_some(url) }
+    }
+}
+
+#[derive(Template)]
+#[template(path = "person_inline.html")]
+struct InlinePage<'a> {
+    visit: &'a Visit<'a>,
+    identity: Identity<'a>,
+    /// Empty for a new policy.
+    name: &'a str,
+    stored: Doc,
+}
+
+#[derive(Template)]
+#[template(path = "person_trust.html")]
+struct TrustPage<'a> {
+    visit: &'a Visit<'a>,
+    identity: Identity<'a>,
+}
+
+pub(super) async fn list_attached(visit: &Visit<'_>, identity: &Identity<'_>) -> Result<Doc, ApiError> {
+    by_kind!(
+        identity.kind,
+        identity.name(),
+        ListAttachedUserPoliciesInput | ListAttachedRolePoliciesInput | ListAttachedGroupPoliciesInput {},
+        |input| read_section(visit, Some(identity.arn()), input).await
+    )
+}
+
+pub(super) async fn list_inline(visit: &Visit<'_>, identity: &Identity<'_>) -> Result<Doc, ApiError> {
+    by_kind!(
+        identity.kind,
+        identity.name(),
+        ListUserPoliciesInput | ListRolePoliciesInput | ListGroupPoliciesInput { max_items: MAX_INLINE_POLICIES },
+        |input| read_section(visit, Some(identity.arn()), input).await
+    )
+}
+
+pub(super) async fn show(visit: &Visit<'_>, identity: Identity<'_>) -> Result<Response, ApiError> {
+    let (attached, inline) = (list_attached(visit, &identity).await?, list_inline(visit, &identity).await?);
+    visit.show(&Page { visit, identity, attached, inline })
+}
+
+pub(super) async fn show_picker(visit: &Visit<'_>, identity: Identity<'_>) -> Result<Response, ApiError> {
+    let attached = list_attached(visit, &identity).await?;
+    let picker =
+        Picker::of(visit, Kind::Policy, "policy_name").await?.without(&attached["AttachedPolicies"], "PolicyArn");
+    let help = "The policies take effect immediately.";
+    visit.show(&PickPage {
+        visit,
+        identity,
+        title: "Attach policies",
+        help,
+        picker,
+        action: "attach",
+        parent: "permissions",
+    })
+}
+
+pub(super) async fn show_boundary_picker(visit: &Visit<'_>, identity: Identity<'_>) -> Result<Response, ApiError> {
+    let picker = Picker::of(visit, Kind::Policy, "policy_name").await?.for_boundary(visit);
+    let help = "A boundary grants nothing. It sets the most that the other policies can grant.";
+    visit.show(&PickPage {
+        visit,
+        identity,
+        title: "Set boundary",
+        help,
+        picker,
+        action: "boundary",
+        parent: "permissions",
+    })
+}
+
+pub(super) fn show_trust(visit: &Visit<'_>, identity: Identity<'_>) -> Result<Response, ApiError> {
+    visit.show(&TrustPage { visit, identity })
+}
+
+pub(super) async fn show_inline(visit: &Visit<'_>, identity: Identity<'_>) -> Result<Response, ApiError> {
+    let name = if visit.action() == "put" { visit.form.get("policy_name") } else { visit.query.get("policy") };
+    if name.is_empty() {
+        return visit.show(&InlinePage { visit, identity, name, stored: Doc::Absent });
+    }
+    let stored = by_kind!(
+        identity.kind,
+        identity.name(),
+        GetUserPolicyInput | GetRolePolicyInput | GetGroupPolicyInput { policy_name: name },
+        |input| visit.ask(input).await
+    );
+    let stored = match stored {
+        // Someone else has deleted the policy. The editor keeps the draft and says so.
+        Err(error) if error.code == ErrorCode::NoSuchEntity && visit.action() == "put" => Doc::Absent,
+        stored => stored?,
+    };
+    visit.show(&InlinePage { visit, identity, name, stored })
+}
+
+pub(super) async fn submit(visit: &Visit<'_>, kind: Kind) -> Result<Response, ApiError> {
+    let (name, policy) = (visit.name(), visit.form.get("policy_name").trim());
+    match visit.action() {
+        "detach" | "drop" if !visit.is_confirmed() => return confirm_removal(visit, kind, policy),
+        "detach" => detach(visit, kind, name, policy).await?,
+        "drop" => delete_inline(visit, kind, name, policy).await?,
+        "attach" => {
+            let arns = picked_policies(visit, "policy_name").await?;
+            if arns.is_empty() {
+                return Err(form_error("Select at least one policy."));
+            }
+            attach(visit, kind, name, &arns).await?;
+        }
+        "add" | "put" => save_inline(visit, kind, policy).await?,
+        "trust" if kind == Kind::Role => {
+            let document = visit.form.lines("policy");
+            let input = input!(UpdateAssumeRolePolicyInput { role_name: name, policy_document: document.as_str() });
+            visit.save_policy(input).await?;
+            return Ok(saved(visit, kind, "trust"));
+        }
+        "boundary" | "no-boundary" if kind != Kind::Group => return change_boundary(visit, kind).await,
+        _ => return Err(unknown_action()),
+    }
+    Ok(saved(visit, kind, "permissions"))
+}
+
+fn confirm_removal(visit: &Visit<'_>, kind: Kind, policy: &str) -> Result<Response, ApiError> {
+    let (name, policy) = (visit.name(), policy.rsplit('/').next().unwrap_or_default());
+    let affected = match kind {
+        Kind::Group => format!("Every member of {name}"),
+        Kind::Role => format!("Every session of {name}"),
+        _ => name.to_owned(),
+    };
+    let effect = format!(
+        "{affected} immediately loses the access that only this policy grants. Its Deny statements also stop applying."
+    );
+    let confirmation = match visit.action() {
+        "detach" => Confirmation::new(format!("Detach {policy} from {name}?"), effect, "Detach policy")
+            .note("The policy is not deleted, and you can attach it again."),
+        _ => Confirmation::new(format!("Delete the inline policy {policy}?"), effect, "Delete policy")
+            .note("An inline policy cannot be restored."),
+    };
+    confirmation.keep(visit, &["policy_name"]).show(visit)
+}
+
+pub(super) async fn attach(visit: &Visit<'_>, kind: Kind, name: &str, arns: &[String]) -> Result<(), ApiError> {
+    for (done, arn) in arns.iter().enumerate() {
+        let attached = by_kind!(
+            kind,
+            name,
+            AttachUserPolicyInput | AttachRolePolicyInput | AttachGroupPolicyInput { policy_arn: arn.as_str() },
+            |input| visit.ask(input).await
+        );
+        attached.map_err(|error| match done {
+            0 => error,
+            _ => partial_failure(&format!("Attached {done} of {} policies, but not {arn}", arns.len()), &error),
+        })?;
+    }
+    Ok(())
+}
+
+pub(super) async fn detach(visit: &Visit<'_>, kind: Kind, name: &str, arn: &str) -> Result<(), ApiError> {
+    by_kind!(
+        kind,
+        name,
+        DetachUserPolicyInput | DetachRolePolicyInput | DetachGroupPolicyInput { policy_arn: arn },
+        |input| visit.ask(input).await.map(drop)
+    )
+}
+
+pub(super) async fn delete_inline(visit: &Visit<'_>, kind: Kind, name: &str, policy: &str) -> Result<(), ApiError> {
+    by_kind!(
+        kind,
+        name,
+        DeleteUserPolicyInput | DeleteRolePolicyInput | DeleteGroupPolicyInput { policy_name: policy },
+        |input| visit.ask(input).await.map(drop)
+    )
+}
+
+async fn save_inline(visit: &Visit<'_>, kind: Kind, policy: &str) -> Result<(), ApiError> {
+    // Warnings have the same error code as a conflict, which is reworded below.
+    visit.check_draft("inline")?;
+    let document = visit.form.lines("policy");
+    let result = by_kind!(
+        kind,
+        visit.name(),
+        PutUserPolicyInput
+            | PutRolePolicyInput
+            | PutGroupPolicyInput { policy_name: policy, policy_document: document.as_str() },
+        |input| visit.save_policy(input).await
+    );
+    match result {
+        Err(error) if error.code == ErrorCode::PreconditionNotMet && visit.action() == "add" => {
+            Err(form_error("A policy with this name already exists."))
+        }
+        result => result.map(drop),
+    }
+}
+
+/// Returns the ARN of the policy in the boundary picker.
+pub(super) async fn picked_boundary(visit: &Visit<'_>) -> Result<Option<String>, ApiError> {
+    let mut arns = picked_policies(visit, "boundary").await?;
+    if arns.len() > 1 {
+        return Err(form_error("Select only one policy as the permissions boundary."));
+    }
+    Ok(arns.pop())
+}
+
+async fn change_boundary(visit: &Visit<'_>, kind: Kind) -> Result<Response, ApiError> {
+    let (name, boundary) = (visit.name(), picked_boundary(visit).await?);
+    if !visit.is_confirmed() {
+        let confirmation = match boundary {
+            Some(arn) => {
+                let policy = arn.rsplit('/').next().unwrap_or_default();
+                let effect = format!("{name} immediately loses all access that {policy} does not also allow.");
+                Confirmation::new(format!("Set the permissions boundary of {name}?"), effect, "Set boundary")
+                    .field("boundary", arn)
+            }
+            None => {
+                let effect = format!("{name} immediately gets all access that its policies grant.");
+                Confirmation::new(format!("Remove the permissions boundary of {name}?"), effect, "Remove boundary")
+            }
+        };
+        return confirmation.show(visit);
+    }
+    match (kind, boundary) {
+        (Kind::User, Some(arn)) => {
+            call!(visit, PutUserPermissionsBoundaryInput { user_name: name, permissions_boundary: arn })
+        }
+        (Kind::User, None) => call!(visit, DeleteUserPermissionsBoundaryInput { user_name: name }),
+        (_, Some(arn)) => call!(visit, PutRolePermissionsBoundaryInput { role_name: name, permissions_boundary: arn }),
+        (_, None) => call!(visit, DeleteRolePermissionsBoundaryInput { role_name: name }),
+    }?;
+    Ok(saved(visit, kind, "permissions"))
+}

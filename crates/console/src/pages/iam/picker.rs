@@ -1,0 +1,140 @@
+//! A searchable list of checkboxes for choosing users, groups, roles or policies.
+//!
+//! If the list is denied or incomplete, a text field with the same name accepts names instead.
+
+use api::identity::{GetPolicyInput, ListGroupsInput, ListPoliciesInput, ListRolesInput, ListUsersInput};
+use askama::Template;
+use types::{ApiError, ErrorCode};
+
+use super::kind::Kind;
+use super::read_section;
+use crate::request::{Visit, call, form_error, input};
+use crate::response_tree::Doc;
+
+const MAX_CHOICES: i64 = 1_000;
+/// Each selected item costs one write.
+const MAX_SELECTED: usize = 50;
+pub(super) const BUILT_IN_PREFIX: &str = "arn:aws:iam::aws:policy/";
+
+#[derive(Template)]
+#[template(path = "picker.html")]
+pub(super) struct Picker {
+    legend: &'static str,
+    field: &'static str,
+    choices: Vec<Choice>,
+    /// The values in the submitted form.
+    selected: Vec<String>,
+    /// Why some choices are missing.
+    gap: Option<String>,
+    is_single: bool,
+}
+
+#[derive(Clone)]
+struct Choice {
+    value: String,
+    label: String,
+    note: &'static str,
+}
+
+impl Picker {
+    /// Offers the identities of one kind. The values are names, or ARNs for policies.
+    pub(super) async fn of(visit: &Visit<'_>, kind: Kind, field: &'static str) -> Result<Self, ApiError> {
+        let mut picker = Self::empty(visit, kind.plural(), field);
+        picker.add(visit, kind, kind == Kind::Policy).await?;
+        Ok(picker)
+    }
+
+    /// Offers users and roles. The values are ARNs.
+    pub(super) async fn of_principals(visit: &Visit<'_>, field: &'static str) -> Result<Self, ApiError> {
+        let mut picker = Self::empty(visit, "Trusted users and roles", field);
+        picker.add(visit, Kind::User, true).await?;
+        picker.add(visit, Kind::Role, true).await?;
+        Ok(picker)
+    }
+
+    /// Removes the choices whose value is the `field` of an entry in `present`.
+    pub(super) fn without(mut self, present: &Doc, field: &str) -> Self {
+        self.choices.retain(|choice| present.list().iter().all(|entry| entry[field].text() != choice.value));
+        self
+    }
+
+    /// Returns a picker for one of the same policies, as the permissions boundary.
+    pub(super) fn for_boundary(&self, visit: &Visit<'_>) -> Self {
+        let empty = Self::empty(visit, "Permissions boundary", "boundary");
+        Self { choices: self.choices.clone(), gap: self.gap.clone(), is_single: true, ..empty }
+    }
+
+    fn empty(visit: &Visit<'_>, legend: &'static str, field: &'static str) -> Self {
+        let selected = submitted(visit, field).map(str::to_owned).collect();
+        Self { legend, field, choices: Vec::new(), selected, gap: None, is_single: false }
+    }
+
+    async fn add(&mut self, visit: &Visit<'_>, kind: Kind, by_arn: bool) -> Result<(), ApiError> {
+        let listed = match kind {
+            Kind::User => read_section(visit, None, input!(ListUsersInput { max_items: MAX_CHOICES })).await,
+            Kind::Group => read_section(visit, None, input!(ListGroupsInput { max_items: MAX_CHOICES })).await,
+            Kind::Role => read_section(visit, None, input!(ListRolesInput { max_items: MAX_CHOICES })).await,
+            Kind::Policy => read_section(visit, None, input!(ListPoliciesInput { max_items: MAX_CHOICES })).await,
+        }?;
+        if let Some(reason) = listed.refusal() {
+            self.gap = Some(reason.to_owned());
+        } else if listed["Marker"].is_there() {
+            self.gap = Some(format!("Only the first {} are listed.", kind.plural().to_lowercase()));
+        }
+        self.choices.extend(listed[kind.plural()].list().iter().map(|entry| {
+            let (arn, name) = (entry["Arn"].text(), entry["Arn"].last_part());
+            let note = match kind {
+                Kind::Policy if arn.starts_with(BUILT_IN_PREFIX) => "AWS managed",
+                Kind::Policy => "Customer managed",
+                _ if by_arn => kind.name(),
+                _ => "",
+            };
+            Choice { value: if by_arn { arn } else { name }.to_owned(), label: name.to_owned(), note }
+        }));
+        Ok(())
+    }
+
+    fn is_selected(&self, choice: &Choice) -> bool {
+        self.selected.contains(&choice.value)
+    }
+
+    /// Returns the submitted values that are not among the choices.
+    fn typed(&self) -> String {
+        let typed = self.selected.iter().filter(|value| self.choices.iter().all(|choice| choice.value != **value));
+        typed.map(String::as_str).collect::<Vec<_>>().join(" ")
+    }
+}
+
+/// IAM names may contain commas, but never whitespace.
+fn submitted<'a>(visit: &'a Visit<'_>, field: &'a str) -> impl Iterator<Item = &'a str> {
+    visit.form.all(field).flat_map(str::split_whitespace)
+}
+
+/// Returns the values that were selected or typed in a picker.
+pub(super) fn picked<'a>(visit: &'a Visit<'_>, field: &'a str) -> Result<Vec<&'a str>, ApiError> {
+    let values: Vec<_> = submitted(visit, field).take(MAX_SELECTED + 1).collect();
+    if values.len() > MAX_SELECTED {
+        return Err(form_error(format!("Select at most {MAX_SELECTED} items at a time.")));
+    }
+    Ok(values)
+}
+
+/// Returns the ARNs of the policies in a picker. For a typed name, the account's own policy takes precedence over a
+/// built-in one.
+pub(super) async fn picked_policies(visit: &Visit<'_>, field: &str) -> Result<Vec<String>, ApiError> {
+    let mut arns = Vec::new();
+    for given in picked(visit, field)? {
+        let own = Kind::Policy.arn(visit, given);
+        let is_missing = |error: ApiError| error.code == ErrorCode::NoSuchEntity;
+        arns.push(if given.starts_with("arn:") {
+            given.to_owned()
+        } else if Kind::Policy.can(visit, "Get*", &own)
+            && call!(visit, GetPolicyInput { policy_arn: own.as_str() }).is_err_and(is_missing)
+        {
+            format!("{BUILT_IN_PREFIX}{given}")
+        } else {
+            own
+        });
+    }
+    Ok(arns)
+}

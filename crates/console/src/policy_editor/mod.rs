@@ -1,0 +1,144 @@
+//! The policy editor, which every kind of policy shares.
+//!
+//! The form carries the digest of the document that editing started from, and the service saves the draft only if that
+//! document is still the stored one. Lint warnings stop a save until the user has accepted them.
+
+mod examples;
+
+use std::any::Any;
+
+use api::{OPERATIONS, RequestInput};
+use askama::Template;
+use service::{FindingKind, PolicyDigest, PolicyFinding, PolicyKind, Request, UseCases, policy_findings};
+use types::{ApiError, ErrorCode};
+
+use crate::request::Visit;
+use crate::response_tree::Doc;
+use examples::Example;
+
+const HAS_WARNINGS: &str =
+    "The policy has warnings, and nothing was saved. Fix them, or select “Save despite these warnings”.";
+
+/// The state of an editor, rendered by the `editor` macro in `policy_editor.html`.
+pub(crate) struct Draft<'a> {
+    /// The type of policy: `trust`, `key`, `resource`, `inline` or `managed`.
+    pub(crate) id: &'a str,
+    pub(crate) text: &'a str,
+    /// The digest of the document that editing started from.
+    pub(crate) base: String,
+    /// The stored document, if the save was rejected and it has changed. Empty if it was deleted.
+    pub(crate) conflict: Option<&'a str>,
+    visit: &'a Visit<'a>,
+}
+
+impl Draft<'_> {
+    pub(crate) fn findings(&self) -> Findings {
+        Findings::new(self.visit, self.id, self.text)
+    }
+
+    pub(crate) fn warnings(&self) -> Vec<String> {
+        service::policy_warnings(self.text, policy_kind(self.id))
+    }
+
+    pub(crate) fn examples(&self) -> Vec<Example> {
+        examples::for_editor(self.id, &self.visit.visitor.account.to_string(), self.visit.region.as_str())
+    }
+}
+
+/// The lint results below an editor.
+#[derive(Template)]
+#[template(path = "policy_findings.html")]
+pub(crate) struct Findings {
+    findings: Vec<PolicyFinding>,
+    is_blank: bool,
+    /// Identifies the warnings, if there are any, so that accepting them does not accept later ones.
+    token: Option<String>,
+    is_accepted: bool,
+}
+
+impl Findings {
+    pub(crate) fn new(visit: &Visit<'_>, editor: &str, text: &str) -> Self {
+        let is_blank = text.trim().is_empty();
+        let findings = if is_blank { Vec::new() } else { policy_findings(text, policy_kind(editor)) };
+        let warnings = findings.iter().filter(|finding| finding.kind == FindingKind::Warning);
+        let warnings: String = warnings.map(|finding| finding.message.as_str()).collect();
+        let token = (!warnings.is_empty()).then(|| digest(&warnings));
+        let is_accepted = token.as_deref() == Some(visit.form.get("accept_warnings"));
+        Self { findings, is_blank, token, is_accepted }
+    }
+
+    pub(crate) const fn is_empty(&self) -> bool {
+        self.findings.is_empty()
+    }
+
+    /// Returns each finding with its badge's class and label.
+    fn rows(&self) -> impl Iterator<Item = (&PolicyFinding, &'static str, &'static str)> {
+        self.findings.iter().map(|finding| match finding.kind {
+            FindingKind::Malformed => (finding, "bad", "Error"),
+            FindingKind::Warning => (finding, "warn", "Warning"),
+            FindingKind::Suggestion => (finding, "", "Suggestion"),
+        })
+    }
+}
+
+impl Visit<'_> {
+    /// Returns the state of editor `id`: the submitted text if its form was posted, otherwise the stored document.
+    pub(crate) fn draft<'a>(&'a self, id: &'a str, stored: &'a Doc) -> Draft<'a> {
+        let (stored, base) = (stored.text(), digest(stored.text()));
+        if self.form.get("editor") != id {
+            return Draft { id, text: stored, base, conflict: None, visit: self };
+        }
+        let is_rejected = self.failure.as_ref().is_some_and(|error| error.code == ErrorCode::PreconditionNotMet);
+        // The base advances only once the user has been shown the other version.
+        let conflict = (is_rejected && base != self.form.get("base")).then_some(stored);
+        let base = if conflict.is_some() { base } else { self.form.get("base").to_owned() };
+        Draft { id, text: self.form.get("policy"), base, conflict, visit: self }
+    }
+
+    /// Returns the state of an editor for a policy that does not exist yet.
+    pub(crate) fn new_draft<'a>(&'a self, id: &'a str, initial: &'a str) -> Draft<'a> {
+        let text = if self.is_post() { self.form.get("policy") } else { initial };
+        Draft { id, text, base: digest(""), conflict: None, visit: self }
+    }
+
+    /// Fails if the draft in editor `id` has warnings that the user has not accepted.
+    pub(crate) fn check_draft(&self, id: &str) -> Result<(), ApiError> {
+        let findings = Findings::new(self, id, self.form.get("policy"));
+        if findings.token.is_some() && !findings.is_accepted {
+            return Err(ApiError::new(ErrorCode::PreconditionNotMet, HAS_WARNINGS));
+        }
+        Ok(())
+    }
+
+    /// Fails unless the submitted draft is based on the `stored` document.
+    pub(crate) fn ensure_based_on(&self, stored: &Doc) -> Result<(), ApiError> {
+        if digest(stored.text()) == self.form.get("base") {
+            return Ok(());
+        }
+        Err(ApiError::new(ErrorCode::PreconditionNotMet, "The policy was changed while you were editing it."))
+    }
+
+    /// Checks the submitted draft, then calls the operation that stores it, as a conditional write.
+    pub(crate) async fn save_policy<I: RequestInput>(&self, input: I) -> Result<Doc, ApiError> {
+        self.check_draft(self.form.get("editor"))?;
+        // A form without a valid base can create a policy, but never replace one.
+        let base = hex::decode(self.form.get("base")).ok().and_then(|bytes| bytes.try_into().ok());
+        let mut request = Request::new(&OPERATIONS[I::OPERATION]);
+        *(request.input() as &mut dyn Any).downcast_mut().ok_or(ErrorCode::InternalService)? = input;
+        request.expect_policy(base.map_or_else(|| PolicyDigest::of(""), PolicyDigest))?;
+        let response = Box::pin(self.service.call(&self.caller(), request)).await?;
+        Ok(Doc::from_output(response.output.as_ref()))
+    }
+}
+
+fn policy_kind(editor: &str) -> PolicyKind {
+    match editor {
+        "trust" => PolicyKind::Trust,
+        "key" | "resource" => PolicyKind::Resource,
+        _ => PolicyKind::Identity,
+    }
+}
+
+fn digest(text: &str) -> String {
+    hex::encode(PolicyDigest::of(text).0)
+}
