@@ -2,17 +2,18 @@
 //! matches.
 //!
 //! Scanning avoids maintaining a word index on every node, and also matches substrings of names. The scan runs on a
-//! blocking thread. An unfiltered listing by name needs no scan.
+//! blocking thread. A listing by name reads only the name index, and its first page takes bounded time.
 
 use std::collections::BTreeMap;
 use std::ops::Bound::Excluded;
+use std::ops::Range;
 use std::sync::Arc;
 
 use api::console::SearchSecretsInput;
 use api::responses;
-use state::{NamespaceIndex, RotationResult, Secret, State};
+use state::{NamespaceIndex, RotationResult, Secret, SecretUid, State};
 use tasks::{FairPool, PoolLimits};
-use types::{AccountId, ApiError, ErrorCode, Namespace, Region, SecretName, Steps, Timestamp};
+use types::{AccountId, ApiError, ErrorCode, KeyId, Namespace, Region, SecretName, Steps, Timestamp};
 
 use crate::pipeline::authorize::Authorized;
 use crate::pipeline::budget::budget_exceeded;
@@ -20,10 +21,14 @@ use crate::pipeline::macros::{no_resource, use_case};
 use crate::pipeline::validate::Constraints;
 use crate::pipeline::{Read, RequestContext};
 use crate::rotation::rotate_secret::describe as describe_rotation;
-use crate::secrets::{key_of, name_bounds};
+use crate::secrets::{key_of, key_of_current, name_bounds};
 
 const WORDS: usize = 8;
+const TAGS: usize = 10;
+const NAMES: usize = 100;
 const FOLDERS: usize = 50;
+/// A listing by name counts the secrets in each folder only up to this total, because counting visits every name.
+const COUNTED_SECRETS: usize = 10_000;
 const STATES: [&str; 5] = ["rotating", "late", "failed", "not-rotating", "deleted"];
 const ORDERS: [(&str, Order); 4] =
     [("name", Order::Name), ("created", Order::Created), ("changed", Order::Changed), ("read", Order::Read)];
@@ -53,13 +58,14 @@ use_case! {
 pub(crate) struct Search {
     words: Vec<String>,
     prefix: String,
-    tag: Option<String>,
+    tags: Vec<String>,
+    names: Option<Vec<SecretName>>,
     key: Option<String>,
     state: Option<&'static str>,
     unread_days: Option<u32>,
     order: Order,
     size: usize,
-    after: Option<SortKey>,
+    cursor: Option<Cursor>,
 }
 
 no_resource!(Search);
@@ -73,23 +79,71 @@ enum Order {
 }
 
 /// A secret's sort key: a rank that is lower for newer dates, then the name.
-type SortKey = (u64, SecretName);
+type SortKey<'a> = (u64, &'a SecretName);
+
+/// A position between two pages, just after the secret with this sort key. That secret need not exist any more.
+#[derive(Clone)]
+struct Cursor {
+    rank: u64,
+    name: SecretName,
+    /// Whether the requested page ends at this position instead of starting there.
+    is_backward: bool,
+}
+
+impl Cursor {
+    fn parse(token: &str, is_backward: bool) -> Result<Self, ApiError> {
+        let parts = token.split_once(':').and_then(|(rank, name)| rank.parse().ok().zip(SecretName::parse(name).ok()));
+        let invalid = || ApiError::new(ErrorCode::InvalidNextToken, "The page token is not valid for a search.");
+        parts.map(|(rank, name)| Self { rank, name, is_backward }).ok_or_else(invalid)
+    }
+
+    fn follows(&self, key: SortKey<'_>) -> bool {
+        key <= (self.rank, &self.name)
+    }
+}
+
+/// A page of the matching secrets.
+struct Page<'a> {
+    total: usize,
+    offset: usize,
+    /// The page's secrets in order, preceded by the last secret of the previous page if there is one.
+    secrets: Vec<&'a Arc<Secret>>,
+    /// Empty except on the first page.
+    folders: Vec<Folder>,
+}
 
 fn parse(input: SearchSecretsInput, _: &Namespace) -> Result<Search, ApiError> {
     let mut constraints = Constraints::default();
+    // The longest ARN has about 600 characters.
+    let words = constraints.text("words", input.words, 0..=1_024).unwrap_or_default();
     let mut text = |path, given| constraints.text(path, given, 0..=512).filter(|text: &String| !text.is_empty());
-    let (words, prefix) = (text("words", input.words).unwrap_or_default(), text("namePrefix", input.name_prefix));
+    let prefix = text("namePrefix", input.name_prefix);
     let (tag, key) = (text("tag", input.tag), text("kmsKeyId", input.kms_key_id));
     let words: Vec<String> = words.split_whitespace().map(str::to_owned).collect();
     constraints.list_length("words", Some(words.len()), 0..=WORDS);
-    let place = |token: String| {
-        let parts = token.split_once(':').and_then(|(rank, name)| rank.parse().ok().zip(SecretName::parse(name).ok()));
-        parts.ok_or_else(|| ApiError::new(ErrorCode::InvalidNextToken, "The next token is not valid for a search."))
+    let (mut tags, mut names) = (input.tag_filters.unwrap_or_default(), input.names.unwrap_or_default());
+    for (path, list, most) in [("tagFilters", &tags, TAGS), ("names", &names, NAMES)] {
+        constraints.list_length(path, Some(list.len()), 0..=most);
+        constraints.each(path, list, 1..=512, None);
+    }
+    tags.extend(tag);
+    names.sort_unstable();
+    names.dedup();
+    let cursor = match (input.next_token, input.previous_token) {
+        (None, None) => None,
+        (Some(token), None) => Some(Cursor::parse(&token, false)?),
+        (None, Some(token)) => Some(Cursor::parse(&token, true)?),
+        (Some(_), Some(_)) => {
+            let message = "Specify either the next token or the previous token, not both.";
+            return Err(ApiError::new(ErrorCode::InvalidNextToken, message));
+        }
     };
     let search = Search {
         words,
         prefix: prefix.unwrap_or_default(),
-        tag,
+        tags,
+        // An invalid name matches no secret.
+        names: (!names.is_empty()).then(|| names.iter().filter_map(|name| SecretName::parse(name).ok()).collect()),
         key,
         state: constraints.one_of("state", input.state.as_deref(), &STATES.map(|state| (state, state))),
         unread_days: constraints
@@ -100,7 +154,7 @@ fn parse(input: SearchSecretsInput, _: &Namespace) -> Result<Search, ApiError> {
             .number("maxResults", input.max_results, 1..=100)
             .and_then(|size| size.try_into().ok())
             .unwrap_or(50),
-        after: input.next_token.map(place).transpose()?,
+        cursor,
     };
     constraints.finish().map(|()| search)
 }
@@ -110,7 +164,7 @@ impl Read for SearchSecrets {
 
     async fn act(search: Authorized<'_, Search>, ctx: &RequestContext<'_>) -> Result<SearchResults, ApiError> {
         let (search, state, home, now) = (Search::clone(&search), ctx.state().clone(), ctx.namespace.clone(), ctx.now);
-        if search.is_unfiltered() {
+        if search.needs_only_names() && search.prefix.is_empty() && search.cursor.is_none() {
             return search.find(&state, &home, now, &ctx.work.steps);
         }
         let slot =
@@ -125,12 +179,12 @@ impl Read for SearchSecrets {
 }
 
 impl Search {
-    /// Returns whether this is an unfiltered listing sorted by name.
-    fn is_unfiltered(&self) -> bool {
-        let Self { words, prefix, tag, key, state, unread_days, order, .. } = self;
+    /// Returns whether this is a listing by name with no filter other than the prefix.
+    fn needs_only_names(&self) -> bool {
+        let Self { words, tags, names, key, state, unread_days, order, .. } = self;
         words.is_empty()
-            && prefix.is_empty()
-            && tag.is_none()
+            && tags.is_empty()
+            && names.is_none()
             && key.is_none()
             && state.is_none()
             && unread_days.is_none()
@@ -139,44 +193,85 @@ impl Search {
 
     fn find(&self, state: &State, home: &Namespace, now: Timestamp, steps: &Steps) -> Result<SearchResults, ApiError> {
         let Some(index) = state.namespace(home) else { return Ok(SearchResults::default()) };
-        let (mut first, mut total) = (BTreeMap::<(u64, &SecretName), &Arc<Secret>>::new(), 0);
-        let after = self.after.as_ref().map(|(rank, name)| (*rank, name));
-        if self.is_unfiltered() {
-            let from = after.map_or(std::ops::Bound::Unbounded, |(_, name)| Excluded(name.clone()));
-            let next =
-                index.by_name.range((from, std::ops::Bound::Unbounded)).filter_map(|(_, uid)| state.secret(*uid));
-            (first, total) =
-                (next.take(self.size + 1).map(|secret| ((0, &secret.name), secret)).collect(), index.by_name.len());
+        let Page { total, offset, secrets, folders: matching_folders } =
+            if self.needs_only_names() { self.list(index, state) } else { self.scan(index, state, now, steps)? };
+        let token = |secret: &&Arc<Secret>| format!("{}:{}", self.rank(secret), secret.name);
+        let rows = secrets.get(offset.min(1)..).unwrap_or_default();
+        Ok(SearchResults {
+            previous_token: secrets.first().filter(|_| offset > 0).map(token),
+            next_token: rows.last().filter(|_| offset + rows.len() < total).map(token),
+            secrets: rows.iter().map(|secret| Row::of(secret, state, now)).collect(),
+            total,
+            offset,
+            folders: folders(index, &self.prefix),
+            matching_folders,
+        })
+    }
+
+    /// Returns the offset of the page and the positions of [`Page::secrets`], given the sort keys of the matches. Keys
+    /// beyond the cursor may be left out.
+    fn locate<'a>(&self, keys: impl Iterator<Item = SortKey<'a>>, total: usize) -> (usize, Range<usize>) {
+        let offset = self.cursor.as_ref().map_or(0, |cursor| {
+            let passed = keys.filter(|key| cursor.follows(*key)).count();
+            if cursor.is_backward { passed.saturating_sub(self.size) } else { passed }
+        });
+        (offset, offset.saturating_sub(1)..total.min(offset + self.size))
+    }
+
+    fn list<'a>(&self, index: &'a NamespaceIndex, state: &'a State) -> Page<'a> {
+        let entries = || names_under(index, &self.prefix);
+        let total = if self.prefix.is_empty() { index.by_name.len() } else { entries().count() };
+        let is_passed = |key: &SortKey<'_>| self.cursor.as_ref().is_some_and(|cursor| cursor.follows(*key));
+        let (offset, window) = self.locate(entries().map(|(name, _)| (0, name)).take_while(is_passed), total);
+        let secrets = entries().skip(window.start).take(window.len()).filter_map(|(_, uid)| state.secret(*uid));
+        let folders = if offset > 0 {
+            Vec::new()
+        } else if total <= COUNTED_SECRETS {
+            count_folders(entries().map(|(name, _)| name), &self.prefix)
         } else {
-            // Scan in creation order, which matches the order of secrets in the state.
-            for secret in index.by_creation.iter().filter_map(|uid| state.secret(*uid)) {
-                steps.take(STEPS_PER_SECRET);
-                let is_wanted = self.matches_filters(secret, state, now, steps);
-                if steps.is_exhausted() {
-                    return Err(budget_exceeded());
-                }
-                if !is_wanted {
-                    continue;
-                }
-                total += 1;
-                let (place, is_full) = ((self.rank(secret), &secret.name), first.len() > self.size);
-                if after.is_none_or(|after| place > after)
-                    && !(is_full && first.last_key_value().is_some_and(|(last, _)| *last < place))
-                {
-                    first.insert(place, secret);
-                    if is_full {
-                        first.pop_last();
-                    }
-                }
+            folders(index, &self.prefix).into_iter().map(|name| Folder { name, count: None }).collect()
+        };
+        Page { total, offset, secrets: secrets.collect(), folders }
+    }
+
+    fn scan<'a>(
+        &self,
+        index: &NamespaceIndex,
+        state: &'a State,
+        now: Timestamp,
+        steps: &Steps,
+    ) -> Result<Page<'a>, ApiError> {
+        let candidates: Box<dyn Iterator<Item = &SecretUid>> = match &self.names {
+            Some(names) => Box::new(names.iter().filter_map(|name| index.by_name.get(name))),
+            // Creation order matches the order of secrets in the state.
+            None if self.prefix.is_empty() => Box::new(index.by_creation.iter()),
+            None => Box::new(names_under(index, &self.prefix).map(|(_, uid)| uid)),
+        };
+        let mut matches: Vec<(SortKey<'a>, &'a Arc<Secret>)> = Vec::new();
+        for secret in candidates.filter_map(|uid| state.secret(*uid)) {
+            steps.take(STEPS_PER_SECRET);
+            if self.matches_filters(secret, state, now, steps) {
+                matches.push(((self.rank(secret), &secret.name), secret));
+            }
+            if steps.is_exhausted() {
+                return Err(budget_exceeded());
             }
         }
-        let last = first.keys().nth(self.size - 1).filter(|_| first.len() > self.size);
-        Ok(SearchResults {
-            next_token: last.map(|(rank, name)| format!("{rank}:{name}")),
-            secrets: first.values().take(self.size).map(|secret| Row::of(secret, state, now)).collect(),
-            total,
-            folders: folders(index, &self.prefix),
-        })
+        let total = matches.len();
+        let (offset, window) = self.locate(matches.iter().map(|(key, _)| *key), total);
+        let names = matches.iter().map(|((_, name), _)| *name);
+        let folders = if offset > 0 { Vec::new() } else { count_folders(names, &self.prefix) };
+        // Two selections isolate the page in linear time, so that only the page is sorted.
+        if window.end < total {
+            matches.select_nth_unstable_by_key(window.end, |(key, _)| *key);
+            matches.truncate(window.end);
+        }
+        if window.start > 0 {
+            matches.select_nth_unstable_by_key(window.start, |(key, _)| *key);
+            matches.drain(..window.start);
+        }
+        matches.sort_unstable_by_key(|(key, _)| *key);
+        Ok(Page { total, offset, secrets: matches.into_iter().map(|(_, secret)| secret).collect(), folders })
     }
 
     fn rank(&self, secret: &Secret) -> u64 {
@@ -192,10 +287,16 @@ impl Search {
     fn matches_filters(&self, secret: &Secret, state: &State, now: Timestamp, steps: &Steps) -> bool {
         let has = |text: &str, word: &str| has(text, word, steps);
         let tags = || secret.tags.iter().flatten();
+        let has_pair = |key: &str, value: &str, word: &str| {
+            steps.take(STEPS_PER_TAG + (key.len() + value.len()) as u64);
+            has(&[key, "=", value].concat(), word)
+        };
         let has_word = |word: &String| {
             has(secret.name.as_str(), word)
                 || secret.description.as_ref().is_some_and(|text| has(text, word))
                 || tags().any(|tag| has(&tag.key, word) || has(&tag.value, word))
+                || (word.contains('=') && tags().any(|tag| has_pair(&tag.key, &tag.value, word)))
+                || (word.starts_with("arn:") && secret.arn.as_str().starts_with(word.as_str()))
         };
         // A tag key may itself contain an equals sign.
         let has_tag = |wanted: &String| {
@@ -214,12 +315,17 @@ impl Search {
         // Only the day of the last access is recorded, not the time.
         let is_unread =
             |days: u32| secret.last_accessed.map_or(secret.created, |day| day.plus_days(1)).plus_days(days) <= now;
+        // The current value can still be encrypted under a key that the secret is no longer configured with.
+        let uses_key = |id: &String| {
+            let Ok(id) = id.parse::<KeyId>() else { return false };
+            key_of(secret, state).into_iter().chain(key_of_current(secret, state)).any(|key| key.id == id)
+        };
         secret.name.as_str().starts_with(&self.prefix)
             && self.words.iter().all(has_word)
-            && self.tag.as_ref().is_none_or(has_tag)
+            && self.tags.iter().all(has_tag)
             && self.unread_days.is_none_or(is_unread)
             && self.state.is_none_or(is_in)
-            && self.key.as_ref().is_none_or(|id| key_of(secret, state).is_some_and(|key| key.id.to_string() == *id))
+            && self.key.as_ref().is_none_or(uses_key)
     }
 }
 
@@ -244,6 +350,32 @@ fn rotation_state(secret: &Secret, state: &State, now: Timestamp) -> &'static st
     if rotation.next_rotation_date.is_some_and(|due| due < now) { "late" } else { "rotating" }
 }
 
+/// Returns the entries of the name index that start with `prefix`, in order.
+fn names_under<'a>(
+    index: &'a NamespaceIndex,
+    prefix: &str,
+) -> impl Iterator<Item = (&'a SecretName, &'a SecretUid)> + use<'a> {
+    name_bounds(Some(prefix)).into_iter().flat_map(move |bounds| index.by_name.range(bounds))
+}
+
+/// Returns the folder directly under `prefix` that contains `name`, if there is one.
+fn folder_of<'a>(name: &'a SecretName, prefix: &str) -> Option<&'a str> {
+    let end = name.as_str().get(prefix.len()..)?.find('/')?;
+    name.as_str().get(..=prefix.len() + end)
+}
+
+/// Counts the `names` in each of the first few folders under `prefix`. The names can be in any order.
+fn count_folders<'a>(names: impl Iterator<Item = &'a SecretName>, prefix: &str) -> Vec<Folder> {
+    let mut counts = BTreeMap::<&str, usize>::new();
+    for folder in names.filter_map(|name| folder_of(name, prefix)) {
+        *counts.entry(folder).or_default() += 1;
+        if counts.len() > FOLDERS {
+            counts.pop_last();
+        }
+    }
+    counts.into_iter().map(|(name, count)| Folder { name: name.to_owned(), count: Some(count) }).collect()
+}
+
 /// Returns the first few folders under `prefix`, that is, the distinct name prefixes up to the next slash. Each folder
 /// takes one lookup, regardless of its size.
 fn folders(index: &NamespaceIndex, prefix: &str) -> Vec<String> {
@@ -251,8 +383,7 @@ fn folders(index: &NamespaceIndex, prefix: &str) -> Vec<String> {
     let Some((mut from, until)) = name_bounds(Some(prefix)) else { return found };
     while found.len() < FOLDERS && steps < 100 * FOLDERS {
         let Some((name, _)) = index.by_name.range((from, until.clone())).next() else { break };
-        let end = name.as_str().get(prefix.len()..).and_then(|rest| rest.find('/'));
-        let dir = end.map(|end| &name.as_str()[..=prefix.len() + end]);
+        let dir = folder_of(name, prefix);
         from = match dir.and_then(|dir| name_bounds(Some(dir))) {
             Some((_, std::ops::Bound::Included(last))) => Excluded(last),
             _ => Excluded(name.clone()),
@@ -269,6 +400,14 @@ pub(crate) struct SearchResults {
     pub(crate) total: usize,
     pub(crate) folders: Vec<String>,
     pub(crate) next_token: Option<String>,
+    pub(crate) offset: usize,
+    pub(crate) previous_token: Option<String>,
+    pub(crate) matching_folders: Vec<Folder>,
+}
+
+pub(crate) struct Folder {
+    pub(crate) name: String,
+    pub(crate) count: Option<usize>,
 }
 
 pub(crate) struct Row {
@@ -295,6 +434,13 @@ responses! {
         "TotalCount": found.total,
         "Folders": found.folders,
         "NextToken": found.next_token,
+        "Offset": found.offset,
+        "PreviousToken": found.previous_token,
+        "MatchingFolders": found.matching_folders,
+    }
+    Folder: |folder| {
+        "Name": folder.name,
+        "SecretCount": folder.count,
     }
     Row: |row| {
         "Name": row.secret.name,

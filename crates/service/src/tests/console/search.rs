@@ -67,6 +67,80 @@ async fn each_filter_narrows_the_list() {
     assert_eq!(names(world, |input| input.unread_days = Some(4)).await, "old/ftp prod/pay/db");
 }
 
+fn texts(texts: &[&str]) -> Option<Vec<String>> {
+    Some(texts.iter().map(|text| (*text).to_owned()).collect())
+}
+
+#[tokio::test]
+async fn words_match_tag_pairs_and_arns() {
+    let world = &world().await;
+    assert_eq!(names(world, |input| input.words = text("team=ops")).await, "old/ftp prod/mail");
+    assert_eq!(names(world, |input| input.words = text("ops=team")).await, "");
+    let arn = world.describe("prod/mail").await.unwrap().arn.to_string();
+    let (partial, _) = arn.rsplit_once('-').unwrap();
+    assert_eq!(names(world, |input| input.words = text(&arn)).await, "prod/mail");
+    assert_eq!(names(world, |input| input.words = text(partial)).await, "prod/mail");
+    assert_eq!(names(world, |input| input.words = text(&arn.replace("aws:", "aws:x"))).await, "");
+    assert_eq!(names(world, |input| input.words = text("secretsmanager")).await, "");
+}
+
+#[tokio::test]
+async fn filters_combine() {
+    let world = &world().await;
+    assert_eq!(names(world, |input| input.tag_filters = texts(&["team", "team=ops"])).await, "old/ftp prod/mail");
+    assert_eq!(
+        names(world, |input| (input.tag, input.tag_filters) = (text("team=pay"), texts(&["team=ops"]))).await,
+        ""
+    );
+    let in_prod = names(world, |input| (input.name_prefix, input.tag) = (text("prod/"), text("team=ops"))).await;
+    assert_eq!(in_prod, "prod/mail");
+    let named = names(world, |input| input.names = texts(&["top", "prod/pay", "old/ftp", "top"])).await;
+    assert_eq!(named, "old/ftp top");
+    assert_eq!(names(world, |input| input.names = texts(&["not a name"])).await, "");
+}
+
+#[tokio::test]
+async fn previous_token_retraces_the_pages() {
+    let world = world().await;
+    // The first order reads the name index, and the second one scans.
+    for order in ["name", "created"] {
+        let page = async |next_token: Option<String>, previous_token: Option<String>| {
+            let (sort_by, max_results) = (text(order), Some(2));
+            let input = SearchSecretsInput { sort_by, max_results, next_token, previous_token, ..Default::default() };
+            let found = world.read::<SearchSecrets>(input).await.unwrap();
+            let names: Vec<_> = found.secrets.iter().map(|row| row.secret.name.to_string()).collect();
+            (found.offset, names, found.previous_token, found.next_token)
+        };
+        let first = page(None, None).await;
+        let second = page(first.3.clone(), None).await;
+        let third = page(second.3.clone(), None).await;
+        assert_eq!([first.0, second.0, third.0], [0, 2, 4], "{order}");
+        assert_eq!((&first.2, &third.3), (&None, &None), "{order}");
+        assert_eq!(page(None, third.2.clone()).await, second, "{order}");
+        assert_eq!(page(None, second.2.clone()).await, first, "{order}");
+
+        let beyond = page(text(&format!("{}:z", u64::MAX)), None).await;
+        assert_eq!((beyond.0, beyond.1.len(), &beyond.3), (5, 0, &None), "{order}");
+        assert_eq!(page(None, beyond.2).await.0, 3, "{order}");
+    }
+}
+
+#[tokio::test]
+async fn matching_folders_count_only_matches() {
+    let world = world().await;
+    for (prefix, tag, expected) in [
+        ("", "", "old/=1 prod/=3"),
+        ("", "team=pay", "prod/=2"),
+        ("prod/", "", "prod/pay/=2"),
+        ("prod/", "team=ops", ""),
+    ] {
+        let input = SearchSecretsInput { name_prefix: text(prefix), tag: text(tag), ..Default::default() };
+        let found = world.read::<SearchSecrets>(input).await.unwrap().matching_folders;
+        let found: Vec<_> = found.iter().map(|folder| format!("{}={}", folder.name, folder.count.unwrap())).collect();
+        assert_eq!(found.join(" "), expected);
+    }
+}
+
 #[tokio::test]
 async fn dates_sort_newest_first() {
     let world = &world().await;
@@ -93,6 +167,12 @@ async fn search_beyond_limits_is_rejected() {
     for (input, expected) in [
         (SearchSecretsInput { words: text("1 2 3 4 5 6 7 8 9"), ..none() }, ErrorCode::Validation),
         (SearchSecretsInput { tag: text(&"t".repeat(513)), ..none() }, ErrorCode::Validation),
+        (SearchSecretsInput { tag_filters: texts(&["t"; 11]), ..none() }, ErrorCode::Validation),
+        (SearchSecretsInput { names: texts(&["n"; 101]), ..none() }, ErrorCode::Validation),
+        (
+            SearchSecretsInput { next_token: text("0:a"), previous_token: text("0:a"), ..none() },
+            ErrorCode::InvalidNextToken,
+        ),
         (SearchSecretsInput { max_results: Some(0), ..none() }, ErrorCode::Validation),
         (SearchSecretsInput { sort_by: text("size"), ..none() }, ErrorCode::Validation),
         (SearchSecretsInput { next_token: text("later"), ..none() }, ErrorCode::InvalidNextToken),
