@@ -1,10 +1,28 @@
-// Live search results.
+// The secrets list: live search results, and the number of selected secrets.
 
-if (one("#search")) {
-  const address = () => `?${new URLSearchParams([...new FormData(one("#search"))].filter(([, value]) => value))}`;
-  one("#search").addEventListener("input", latest(address, (page, asked) => {
-    for (const part of ["#found", ".command"]) one(part).replaceWith(one(part, page));
-    history.replaceState(null, "", asked);
-    say(one("#count").textContent, true);
-  }));
+if (document.querySelector("#search")) {
+  const form = /** @type {HTMLFormElement} */ (document.querySelector("#search"));
+
+  const address = () => {
+    const query = new URLSearchParams();
+    new FormData(form).forEach((value, name) => {
+      if (value) query.append(name, String(value));
+    });
+    return `?${query}`;
+  };
+
+  /** @type {(page: Document, url: string) => void} */
+  const showResults = (page, url) => {
+    for (const part of ["#found", ".command"]) document.querySelector(part)?.replaceWith(page.querySelector(part) ?? "");
+    history.replaceState(null, "", url);
+    say(document.querySelector("#count")?.textContent, true);
+  };
+  form.addEventListener("input", latest(address, showResults));
+
+  const countSelected = () => {
+    const label = document.querySelector("#selected");
+    if (label) label.textContent = `: ${document.querySelectorAll("[name=chosen]:checked").length}`;
+  };
+  // "Select all" fires no change event. A listener on the window runs after its handler on the document.
+  for (const type of ["click", "pageshow"]) window.addEventListener(type, countSelected);
 }

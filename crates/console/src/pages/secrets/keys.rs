@@ -1,16 +1,12 @@
-//! The list of a region's KMS keys, and the key details page.
+//! The list of a region's KMS keys, and key creation.
 
-use api::console::SearchSecretsInput;
-use api::keys::{
-    CancelKeyDeletionInput, CreateAliasInput, CreateKeyInput, DescribeKeyInput, DisableKeyInput,
-    DisableKeyRotationInput, EnableKeyInput, EnableKeyRotationInput, GetKeyPolicyInput, GetKeyRotationStatusInput,
-    ListAliasesInput, ListGrantsInput, ListKeysInput, PutKeyPolicyInput, RotateKeyOnDemandInput,
-    ScheduleKeyDeletionInput,
-};
+use api::keys::{CreateAliasInput, CreateKeyInput, DescribeKeyInput, ListAliasesInput, ListKeysInput};
 use askama::Template;
 use axum::response::Response;
+use service::Action;
 use types::{AliasName, ApiError, ErrorCode};
 
+use super::key::{alias_names, can_open, find_alias};
 use crate::request::{Visit, call, call_optional, form_error, partial_failure, redirect_to, unknown_action};
 use crate::response_tree::Doc;
 
@@ -18,54 +14,68 @@ const PAGE_SIZE: i64 = 25;
 
 #[derive(Template)]
 #[template(path = "keys.html")]
-struct ListPage<'a> {
+struct Page<'a> {
     visit: &'a Visit<'a>,
-    /// Each key's ID, metadata and aliases.
-    keys: Vec<(String, Doc, String)>,
-    next: Doc,
+    /// The `ListKeys` response.
+    listed: Doc,
+    rows: Vec<Row>,
+    /// The reason why aliases are not shown.
+    alias_error: Option<String>,
 }
 
-#[derive(Template)]
-#[template(path = "key.html")]
-struct DetailsPage<'a> {
-    visit: &'a Visit<'a>,
-    key: Doc,
-    aliases: String,
-    rotation: Doc,
-    policy: Doc,
-    grants: Doc,
-    secrets: Doc,
+struct Row {
+    id: String,
+    /// The key's aliases, or its ID if it has none.
+    title: String,
+    /// The `KeyMetadata`, or the reason why it is unavailable.
+    metadata: Doc,
+    can_open: bool,
 }
 
-async fn aliases_of(visit: &Visit<'_>, id: &str) -> Result<String, ApiError> {
-    let found = call_optional!(visit, ListAliasesInput { key_id: id })?;
-    Ok(found["Aliases"].list().iter().map(|alias| alias["AliasName"].text()).collect::<Vec<_>>().join(", "))
-}
-
-pub(crate) async fn show_all(visit: &Visit<'_>) -> Result<Response, ApiError> {
-    let (listed, mut keys) =
-        (call!(visit, ListKeysInput { limit: PAGE_SIZE, marker: visit.query.non_empty("after") })?, Vec::new());
-    for id in listed["Keys"].list().iter().map(|key| key["KeyId"].to_string()) {
-        let described = call_optional!(visit, DescribeKeyInput { key_id: id.as_str() })?["KeyMetadata"].clone();
-        let aliases = aliases_of(visit, &id).await?;
-        keys.push((id, described, aliases));
-    }
-    visit.show(&ListPage { visit, keys, next: listed["NextMarker"].clone() })
-}
-
-pub(crate) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
-    let key = call!(visit, DescribeKeyInput { key_id: visit.name() })?["KeyMetadata"].clone();
-    let id = key["KeyId"].to_string();
-    let page = DetailsPage {
-        visit,
-        key,
-        aliases: aliases_of(visit, &id).await?,
-        rotation: call_optional!(visit, GetKeyRotationStatusInput { key_id: id.as_str() })?,
-        policy: call_optional!(visit, GetKeyPolicyInput { key_id: id.as_str() })?,
-        grants: call_optional!(visit, ListGrantsInput { key_id: id.as_str(), limit: 100 })?,
-        secrets: call_optional!(visit, SearchSecretsInput { kms_key_id: id.as_str(), max_results: 1 })?,
+pub(super) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
+    let has_other_task = visit.can(Action::DescribeKey) || visit.can(Action::CreateKey);
+    let listed = if has_other_task && !visit.can(Action::ListKeys) {
+        Doc::Failed("Listing keys requires the kms:ListKeys permission.".to_owned())
+    } else {
+        call!(visit, ListKeysInput { limit: PAGE_SIZE, marker: visit.query.non_empty("after") })?
     };
-    visit.show(&page)
+    let aliases = if !listed["Keys"].is_there() {
+        Doc::Absent
+    } else if visit.can(Action::ListAliases) {
+        call_optional!(visit, ListAliasesInput { limit: 100 })?
+    } else {
+        Doc::Failed("Showing aliases requires the kms:ListAliases permission.".to_owned())
+    };
+    let mut rows = Vec::new();
+    for key in listed["Keys"].list() {
+        rows.push(load_row(visit, key["KeyId"].text(), &aliases).await?);
+    }
+    visit.show(&Page { visit, listed, rows, alias_error: aliases.refusal().map(str::to_owned) })
+}
+
+/// `aliases` is the first page of the region's aliases. Usually it is the only one, which saves a call for each key.
+async fn load_row(visit: &Visit<'_>, id: &str, aliases: &Doc) -> Result<Row, ApiError> {
+    let names = match aliases["NextMarker"].is_there() {
+        true => alias_names(&call_optional!(visit, ListAliasesInput { key_id: id })?, id),
+        false => alias_names(aliases, id),
+    };
+    let metadata = match visit.can_on_key(Action::DescribeKey, id) {
+        true => call_optional!(visit, DescribeKeyInput { key_id: id })?,
+        false => Doc::Failed("Requires kms:DescribeKey".to_owned()),
+    };
+    let metadata = if metadata.is_there() { metadata["KeyMetadata"].clone() } else { metadata };
+    let title = if names.is_empty() { id.to_owned() } else { names };
+    Ok(Row { id: id.to_owned(), title, metadata, can_open: can_open(visit, id) })
+}
+
+pub(super) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
+    if visit.action() != "create" {
+        return Err(unknown_action());
+    }
+    let alias = alias(visit.form.get("alias").trim())?;
+    let id = create(visit, &alias, visit.form.non_empty("description")).await?;
+    let page = if visit.can(Action::DescribeKey) { format!("key?name={id}") } else { "keys".to_owned() };
+    Ok(redirect_to(&format!("/{}/{page}", visit.region), "made"))
 }
 
 /// Validates an alias name, adding the `alias/` prefix if it is missing.
@@ -81,10 +91,13 @@ pub(crate) fn alias(typed: &str) -> Result<String, ApiError> {
 
 /// Creates a key and its alias, and returns the key ID. The alias must not already exist.
 pub(crate) async fn create(visit: &Visit<'_>, alias: &str, description: Option<String>) -> Result<String, ApiError> {
-    match call!(visit, DescribeKeyInput { key_id: alias }) {
-        Err(error) if error.code == ErrorCode::NotFound => {}
-        Err(error) => return Err(error),
-        Ok(_) => return Err(form_error("A key with this alias already exists.")),
+    // A key cannot be deleted for seven days, so avoid creating one whose alias is bound to fail.
+    if visit.can(Action::CreateKey) && !visit.can(Action::CreateAlias) {
+        let message = "Naming a key requires the kms:CreateAlias permission. No key was created.";
+        return Err(ApiError::new(ErrorCode::AccessDenied, message));
+    }
+    if is_known_alias(visit, alias).await? {
+        return Err(form_error("A key with this alias already exists."));
     }
     let id = call!(visit, CreateKeyInput { description: description })?["KeyMetadata"]["KeyId"].to_string();
     let named = call!(visit, CreateAliasInput { alias_name: alias, target_key_id: id.as_str() });
@@ -92,35 +105,15 @@ pub(crate) async fn create(visit: &Visit<'_>, alias: &str, description: Option<S
     Ok(id)
 }
 
-pub(crate) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
-    let (form, id) = (&visit.form, visit.name());
-    match visit.action() {
-        "create" => {
-            let alias = alias(form.get("alias").trim())?;
-            let id = create(visit, &alias, form.non_empty("description")).await?;
-            return Ok(redirect_to(&format!("/{}/key?name={id}", visit.region), "made"));
+/// Returns whether `alias` exists, as far as the user's permissions can show. `CreateAlias` has the final say.
+async fn is_known_alias(visit: &Visit<'_>, alias: &str) -> Result<bool, ApiError> {
+    if visit.can(Action::DescribeKey) {
+        match call!(visit, DescribeKeyInput { key_id: alias }) {
+            Ok(_) => return Ok(true),
+            Err(error) if error.code == ErrorCode::NotFound => return Ok(false),
+            Err(error) if error.code == ErrorCode::AccessDenied => {}
+            Err(error) => return Err(error),
         }
-        "enable" => call!(visit, EnableKeyInput { key_id: id }),
-        "disable" => call!(visit, DisableKeyInput { key_id: id }),
-        "rotate-yearly" => call!(visit, EnableKeyRotationInput { key_id: id }),
-        "rotate-never" => call!(visit, DisableKeyRotationInput { key_id: id }),
-        "rotate" => call!(visit, RotateKeyOnDemandInput { key_id: id }),
-        "policy" => {
-            visit.ensure_based_on(&call!(visit, GetKeyPolicyInput { key_id: id })?["Policy"])?;
-            call!(visit, PutKeyPolicyInput { key_id: id, policy: form.lines("policy").as_str() })
-        }
-        "keep" => call!(visit, CancelKeyDeletionInput { key_id: id }),
-        "delete" if form.get("confirm").trim() != "delete" => {
-            Err(form_error("Type “delete” to confirm. Nothing was deleted."))
-        }
-        "delete" => call!(
-            visit,
-            ScheduleKeyDeletionInput {
-                key_id: id,
-                pending_window_in_days: form.get("days").parse::<i64>().unwrap_or(0)
-            }
-        ),
-        _ => Err(unknown_action()),
-    }?;
-    Ok(visit.redirect_back("saved"))
+    }
+    Ok(find_alias(visit, alias).await?.is_some())
 }

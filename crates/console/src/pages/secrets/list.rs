@@ -1,87 +1,156 @@
-//! The list of secrets. The URL holds the entire search state.
+//! The list of secrets.
 
-use api::console::SearchSecretsInput;
-use api::secrets::{DeleteSecretInput, RestoreSecretInput, TagInput, TagResourceInput};
 use askama::Template;
 use axum::response::Response;
-use types::ApiError;
-use types::shell::quoted;
+use http::StatusCode;
+use service::Action;
+use types::{ApiError, ErrorCode};
 
-use crate::request::{Visit, call, form_error, input, unknown_action};
+use super::filters::{Filters, Link, STATES};
+use super::receipt::Receipt;
+use crate::form::query;
+use crate::layout::render_page;
+use crate::request::Visit;
 use crate::response_tree::Doc;
 
-/// Maximum number of secrets in a bulk action, equal to one page.
-const MAX_SELECTED: usize = 50;
-/// Each filter's query parameter and chip label.
-const FILTERS: [(&str, &str); 5] =
-    [("prefix", "folder"), ("tag", "tag"), ("key", "key"), ("state", "state"), ("unread", "days unread")];
+/// The number of folders that get a row of their own. The others are collapsed, so that secrets stay in view.
+const FOLDER_ROWS: usize = 5;
+/// The number of folders that `SearchSecrets` returns at most.
+const MAX_FOLDERS: usize = 50;
+const TAGS_PER_ROW: usize = 2;
 
 #[derive(Template)]
 #[template(path = "secrets.html")]
 struct Page<'a> {
     visit: &'a Visit<'a>,
+    view: Filters,
+    /// The search results, or the reason why the filters are invalid.
     found: Doc,
+    /// The bulk action that has just completed.
+    receipt: Option<Receipt>,
 }
 
-impl Page<'_> {
-    /// Returns the query parameter and label of each active filter.
-    fn chips(&self) -> Vec<(&'static str, &'static str)> {
-        FILTERS.into_iter().filter(|(name, _)| self.visit.query.has(name)).collect()
-    }
-
-    fn is_narrowed(&self) -> bool {
-        self.visit.query.has("q") || !self.chips().is_empty()
-    }
-
-    fn command(&self) -> String {
-        let options = [("prefix", "--name"), ("q", "--search"), ("tag", "--tag")].into_iter();
-        let given = options
-            .filter_map(|(name, option)| Some(format!(" {option} {}", quoted(&self.visit.query.non_empty(name)?))));
-        format!("conclave secret list --long{}", given.collect::<String>())
-    }
+struct Folder {
+    link: Link,
+    /// Empty if the secrets were not counted.
+    size: String,
 }
 
 pub(super) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
-    let query = &visit.query;
-    let found = call!(
-        visit,
-        SearchSecretsInput {
-            words: query.non_empty("q"),
-            name_prefix: query.non_empty("prefix"),
-            tag: query.non_empty("tag"),
-            kms_key_id: query.non_empty("key"),
-            state: query.non_empty("state"),
-            unread_days: query.non_empty("unread").map(|days| days.parse::<i64>().unwrap_or(0)),
-            sort_by: query.non_empty("sort"),
-            next_token: query.non_empty("after"),
+    let view = Filters::parse(&visit.query);
+    let found = match view.search() {
+        Ok(search) => visit.ask(search).await,
+        Err(error) => Err(error),
+    };
+    match found {
+        Ok(found) => visit.show(&Page { visit, view, found, receipt: Receipt::parse(&visit.query) }),
+        // The chips stay on the page, so that the user can remove the invalid filter.
+        Err(error) if is_invalid_filter(&error) => {
+            let found = Doc::Failed(error.message.into_owned());
+            Ok(render_page(StatusCode::BAD_REQUEST, &Page { visit, view, found, receipt: None }))
         }
-    )?;
-    visit.show(&Page { visit, found })
+        Err(error) => Err(error),
+    }
 }
 
-pub(super) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
-    if let Some(name) = visit.form.non_empty("restore") {
-        return call!(visit, RestoreSecretInput { secret_id: name }).map(|_| visit.redirect_back("restored"));
+const fn is_invalid_filter(error: &ApiError) -> bool {
+    matches!(error.code, ErrorCode::Validation | ErrorCode::InvalidParameter | ErrorCode::InvalidNextToken)
+}
+
+/// Formats a number of secrets: `1 secret`, `1,020 secrets`.
+pub(super) fn count_secrets(count: u64) -> String {
+    format!("{} {}", Doc::Integer(count).count(), if count == 1 { "secret" } else { "secrets" })
+}
+
+impl Page<'_> {
+    fn secrets(&self) -> &[Doc] {
+        self.found["Secrets"].list()
     }
-    let chosen: Vec<&str> = visit.form.all("chosen").collect();
-    if !(1..=MAX_SELECTED).contains(&chosen.len()) {
-        return Err(form_error("Select secrets with the checkboxes next to their names."));
+
+    fn total(&self) -> String {
+        count_secrets(self.found["TotalCount"].whole())
     }
-    if visit.action() == "delete" && visit.form.get("confirm") != "delete" {
-        return Err(form_error("Type “delete” to confirm. Nothing was deleted."));
+
+    /// Returns the position of this page: `51–100 of 200`.
+    fn range(&self) -> String {
+        let offset = self.found["Offset"].whole();
+        let [first, last] = [offset + 1, offset + self.secrets().len() as u64].map(|n| Doc::Integer(n).count());
+        format!("{first}–{last} of {}", self.found["TotalCount"].count())
     }
-    for (done, name) in chosen.iter().enumerate() {
-        let result = match visit.action() {
-            "tag" => {
-                let tag = input!(TagInput { key: visit.form.get("key").trim(), value: visit.form.get("value").trim() });
-                call!(visit, TagResourceInput { secret_id: *name, tags: vec![tag] })
-            }
-            "delete" => call!(visit, DeleteSecretInput { secret_id: *name }),
-            _ => return Err(unknown_action()),
-        };
-        result.map_err(|error| {
-            ApiError::new(error.code, format!("Completed {done} of {}. {name}: {}", chosen.len(), error.message))
-        })?;
+
+    fn folders(&self) -> impl Iterator<Item = Folder> {
+        self.found["MatchingFolders"].list().iter().map(|folder| {
+            let path = folder["Name"].text();
+            let label = path.strip_prefix(self.view.get("prefix")).unwrap_or(path).to_owned();
+            let count = &folder["SecretCount"];
+            let size = if count.is_there() { count_secrets(count.whole()) } else { String::new() };
+            Folder { link: Link { label, url: self.view.with("prefix", path) }, size }
+        })
     }
-    Ok(visit.redirect_back(if visit.action() == "tag" { "saved" } else { "scheduled" }))
+
+    fn folder_rows(&self) -> Vec<Folder> {
+        self.folders().take(FOLDER_ROWS).collect()
+    }
+
+    fn collapsed_folders(&self) -> Vec<Folder> {
+        self.folders().skip(FOLDER_ROWS).collect()
+    }
+
+    fn may_have_unlisted_folders(&self) -> bool {
+        self.found["MatchingFolders"].list().len() >= MAX_FOLDERS
+    }
+
+    /// Returns links that add a secret's first tags to the filters. Tags that would narrow the list come first.
+    fn tag_links(&self, secret: &Doc) -> Vec<Link> {
+        let mut tags: Vec<_> =
+            secret["Tags"].list().iter().map(|tag| format!("{}={}", tag["Key"], tag["Value"])).collect();
+        tags.sort_by_key(|tag| self.view.tags().any(|active| active == tag));
+        tags.into_iter().take(TAGS_PER_ROW).map(|label| Link { url: self.view.with("tag", &label), label }).collect()
+    }
+
+    fn hidden_tags(&self, secret: &Doc) -> usize {
+        secret["Tags"].list().len().saturating_sub(TAGS_PER_ROW)
+    }
+
+    fn states(&self) -> [(&'static str, &'static str); 5] {
+        STATES
+    }
+
+    /// Returns the choices of the "Last read" filter, including a value that came from the URL.
+    fn unread_options(&self) -> Vec<&str> {
+        let (mut options, current) = (vec!["7", "30", "90", "365"], self.view.get("unread"));
+        if !current.is_empty() && !options.contains(&current) {
+            options.push(current);
+        }
+        options
+    }
+
+    /// Returns the URL of the wizard, with the current folder as the start of the name.
+    fn store_here_url(&self) -> Option<String> {
+        let folder = self.view.get("prefix");
+        (folder.ends_with('/') && self.visit.can_open("store")).then(|| format!("store?{}", query([("name", folder)])))
+    }
+
+    /// Returns whether a failed submission had selected `secret`.
+    fn is_selected(&self, secret: &Doc) -> bool {
+        self.visit.form.all("chosen").any(|name| name == secret["Name"].text())
+    }
+
+    fn can_restore(&self, secret: &Doc) -> bool {
+        secret["DeletionDate"].is_there() && self.visit.can_on_secret(Action::RestoreSecret, secret["Name"].text())
+    }
+
+    fn can_restore_any(&self) -> bool {
+        self.secrets().iter().any(|secret| self.can_restore(secret))
+    }
+
+    fn can_delete_any(&self) -> bool {
+        self.visit.can(Action::DeleteSecret) && self.secrets().iter().any(|secret| !secret["DeletionDate"].is_there())
+    }
+
+    fn has_bulk_actions(&self) -> bool {
+        [Action::TagResource, Action::UntagResource].into_iter().any(|action| self.visit.can(action))
+            || self.can_delete_any()
+            || self.can_restore_any()
+    }
 }

@@ -1,8 +1,12 @@
 //! The lists of secrets and keys, and bulk actions.
 
+mod bulk;
 pub(super) mod confirm;
+mod filters;
+mod key;
 pub(super) mod keys;
 mod list;
+mod receipt;
 
 use axum::response::Response;
 use types::ApiError;
@@ -14,8 +18,8 @@ use crate::request::Visit;
 pub(super) async fn show(visit: &Visit<'_>, route: Route<'_>) -> Option<Result<Response, ApiError>> {
     Some(match route {
         (true, "secrets") => Box::pin(list::show(visit)).await,
-        (true, "keys") => Box::pin(keys::show_all(visit)).await,
-        (true, "key") => Box::pin(keys::show(visit)).await,
+        (true, "keys") => Box::pin(keys::show(visit)).await,
+        (true, "key") => Box::pin(key::show(visit)).await,
         _ => return None,
     })
 }
@@ -23,8 +27,9 @@ pub(super) async fn show(visit: &Visit<'_>, route: Route<'_>) -> Option<Result<R
 /// Processes a form sent to `route`, if it belongs to this section.
 pub(super) async fn submit(visit: &Visit<'_>, route: Route<'_>) -> Option<Result<Response, ApiError>> {
     Some(match route {
-        (true, "secrets") => Box::pin(list::submit(visit)).await,
-        (true, "keys" | "key") => Box::pin(keys::submit(visit)).await,
+        (true, "secrets") => Box::pin(bulk::submit(visit)).await,
+        (true, "keys") => Box::pin(keys::submit(visit)).await,
+        (true, "key") => Box::pin(key::submit(visit)).await,
         _ => return None,
     })
 }

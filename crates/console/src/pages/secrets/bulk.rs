@@ -1,0 +1,241 @@
+//! Actions on the secrets that are selected in the list.
+//!
+//! Each secret is changed by its own operation, so an action can succeed for some secrets and fail for others.
+
+use api::console::SearchSecretsInput;
+use api::secrets::{DeleteSecretInput, RestoreSecretInput, TagInput, TagResourceInput, UntagResourceInput};
+use askama::Template;
+use axum::response::{IntoResponse, Redirect, Response};
+use http::StatusCode;
+use service::Action;
+use types::{ApiError, ErrorCode};
+
+use super::confirm::{AffectedSecret, Confirmation};
+use super::filters::Filters;
+use super::list::count_secrets;
+use super::receipt::{BulkAction, MAX_SELECTED, Receipt, TaggedName, decode_names, form_fields};
+use crate::layout::{render_page, status_of};
+use crate::request::{Visit, call, form_error, input, is_signed_out, redirect_to, unknown_action};
+use crate::response_tree::Doc;
+
+const RECOVERY_DAYS: i64 = 30;
+/// Reverse proxies commonly reject headers above 4 KiB. A longer receipt is rendered without a redirect.
+const MAX_REDIRECT_BYTES: usize = 3_000;
+const NOT_ATTEMPTED: &str = "Not attempted, because an earlier request failed.";
+
+pub(super) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
+    let list_url = format!("/{}/secrets{}", visit.region, Filters::parse(&visit.query).url());
+    if let Some(name) = visit.form.non_empty("restore") {
+        return call!(visit, RestoreSecretInput { secret_id: name }).map(|_| redirect_to(&list_url, "restored"));
+    }
+    let plan = Plan::load(visit).await?;
+    if let Some(confirmation) = plan.confirmation(visit) {
+        return confirmation.keep(visit, &["chosen", "key", "value", "to"]).cancel_to(list_url).show(visit);
+    }
+    let (receipt, failures) = plan.run(visit).await;
+    let url = format!("{list_url}&{}", receipt.to_query());
+    if failures.is_empty() && url.len() <= MAX_REDIRECT_BYTES {
+        return Ok(Redirect::to(&url).into_response());
+    }
+    // This page makes no further calls, so it can report the outcome even after the quorum was lost.
+    let status = failures.first().map_or(StatusCode::OK, |failure| status_of(&failure.error));
+    Ok(render_page(status, &ResultPage { visit, receipt, failures, list_url }))
+}
+
+/// The changes that a submitted form asks for.
+struct Plan {
+    action: BulkAction,
+    tag_key: String,
+    steps: Vec<Step>,
+    /// The number of selected secrets that are already in the requested state.
+    skipped: usize,
+}
+
+struct Step {
+    name: String,
+    /// The secret's search result. Absent if the secret no longer exists.
+    secret: Doc,
+    old_tag: Option<String>,
+    new_tag: Option<String>,
+}
+
+struct Failure {
+    name: String,
+    new_tag: Option<String>,
+    error: ApiError,
+}
+
+impl Plan {
+    async fn load(visit: &Visit<'_>) -> Result<Self, ApiError> {
+        let action = BulkAction::parse(visit.action()).ok_or_else(unknown_action)?;
+        let selected = selection(visit, action)?;
+        let tag_key = visit.form.get("key").trim().to_owned();
+        if action.changes_tag() && tag_key.is_empty() {
+            return Err(form_error("Enter a tag key."));
+        }
+        let names: Vec<String> = selected.iter().map(|(name, _)| name.clone()).collect();
+        let found = call!(visit, SearchSecretsInput { names: names })?;
+        let step = |(name, new_tag): TaggedName| {
+            let secret = found["Secrets"].list().iter().find(|secret| secret["Name"].text() == name);
+            let secret = secret.cloned().unwrap_or_default();
+            let old_tag = secret["Tags"].list().iter().find(|tag| tag["Key"].text() == tag_key);
+            let old_tag = old_tag.map(|tag| tag["Value"].to_string());
+            Step { name, secret, old_tag, new_tag }
+        };
+        let (steps, skipped): (Vec<_>, Vec<_>) =
+            selected.into_iter().map(step).partition(|step| step.is_needed(action));
+        if steps.is_empty() {
+            return Err(form_error(match action {
+                BulkAction::Delete => "The selected secrets are already pending deletion.",
+                BulkAction::Restore => "None of the selected secrets is pending deletion.",
+                BulkAction::Tag | BulkAction::RevertTag => "The selected secrets are already tagged this way.",
+                BulkAction::Untag => "None of the selected secrets has this tag.",
+            }));
+        }
+        Ok(Self { action, tag_key, steps, skipped: skipped.len() })
+    }
+
+    /// Returns the page to show first, unless the action is harmless or has been confirmed.
+    fn confirmation(&self, visit: &Visit<'_>) -> Option<Confirmation> {
+        let secrets = count_secrets(self.steps.len() as u64);
+        let tag_change = |verb: &str, preposition: &str| {
+            let effect = "Policies can depend on tags. Reads that a policy allows only because of the current tag \
+                          fail immediately.";
+            let title = format!("{verb} the tag “{}” {preposition} {secrets}?", self.tag_key);
+            Confirmation::new(title, effect, format!("{verb} tag"))
+        };
+        let confirmation = match self.action {
+            BulkAction::Restore => return None,
+            BulkAction::Delete if visit.has_typed("delete") => return None,
+            BulkAction::Delete => {
+                let effect = format!("Reads fail immediately, not after the {RECOVERY_DAYS}-day recovery window.");
+                Confirmation::new(format!("Delete {secrets}?"), effect, format!("Delete {secrets}"))
+                    .note(format!("You can restore a secret for {RECOVERY_DAYS} days. Then it is deleted permanently."))
+                    .require_typing("delete")
+            }
+            _ if visit.is_confirmed() => return None,
+            BulkAction::Tag if self.steps.iter().all(|step| step.old_tag.is_none()) => return None,
+            BulkAction::Tag | BulkAction::RevertTag => tag_change("Change", "on"),
+            BulkAction::Untag => tag_change("Remove", "from"),
+        };
+        let confirmation = confirmation.secrets(self.steps.iter().map(|step| step.describe(visit, self.action)));
+        Some(match self.skipped {
+            0 => confirmation,
+            count => confirmation.note(format!("Skipping {}: already in this state.", count_secrets(count as u64))),
+        })
+    }
+
+    async fn run(self, visit: &Visit<'_>) -> (Receipt, Vec<Failure>) {
+        let (mut changed, mut failures) = (Vec::new(), Vec::new());
+        let mut fatal: Option<ErrorCode> = None;
+        for step in self.steps {
+            let result = match fatal {
+                Some(code) => Err(ApiError::new(code, NOT_ATTEMPTED)),
+                None => step.run(visit, self.action, &self.tag_key).await,
+            };
+            match result {
+                Ok(_) => changed.push((step.name, step.old_tag)),
+                Err(error) => {
+                    // Without a quorum, each remaining request would wait for its own timeout.
+                    if is_signed_out(&error) || status_of(&error).is_server_error() {
+                        fatal = Some(error.code);
+                    }
+                    failures.push(Failure { name: step.name, new_tag: step.new_tag, error });
+                }
+            }
+        }
+        (Receipt { action: self.action, tag_key: self.tag_key, changed }, failures)
+    }
+}
+
+/// Returns the selected secrets without duplicates, each with the tag value that it should get.
+fn selection(visit: &Visit<'_>, action: BulkAction) -> Result<Vec<TaggedName>, ApiError> {
+    let form = &visit.form;
+    let mut selected = decode_names(form.all("chosen"), form.all("to"));
+    if selected.is_empty() {
+        return Err(form_error("Select secrets with the checkboxes next to their names."));
+    }
+    if selected.len() > MAX_SELECTED {
+        return Err(form_error(format!("Select at most {MAX_SELECTED} secrets.")));
+    }
+    // The Retry button submits a value for each secret, and the list one for all.
+    if action == BulkAction::Tag && !form.has("to") {
+        for (_, value) in &mut selected {
+            *value = Some(form.get("value").trim().to_owned());
+        }
+    }
+    selected.sort_by(|(one, _), (other, _)| one.cmp(other));
+    selected.dedup_by(|(one, _), (other, _)| one == other);
+    Ok(selected)
+}
+
+impl Step {
+    /// Returns false if the step would change nothing. Undo must leave such a secret alone, and deleting it again would
+    /// restart its recovery window.
+    fn is_needed(&self, action: BulkAction) -> bool {
+        match action {
+            _ if !self.secret.is_there() => true,
+            BulkAction::Delete => !self.secret["DeletionDate"].is_there(),
+            BulkAction::Restore => self.secret["DeletionDate"].is_there(),
+            BulkAction::Tag | BulkAction::Untag | BulkAction::RevertTag => self.old_tag != self.new_tag,
+        }
+    }
+
+    fn describe(&self, visit: &Visit<'_>, action: BulkAction) -> AffectedSecret {
+        if !self.secret.is_there() {
+            return AffectedSecret::unknown(&self.name).remark("This secret no longer exists.");
+        }
+        let tag =
+            |value: &Option<String>| value.as_ref().map_or_else(|| "no tag".to_owned(), |value| format!("“{value}”"));
+        let remark = if self.secret["PrimaryRegion"].is_there() {
+            format!("This is a replica. Change it in {}.", self.secret["PrimaryRegion"])
+        } else if action.changes_tag() {
+            format!("{} → {}", tag(&self.old_tag), tag(&self.new_tag))
+        } else if visit.can_on_secret(Action::DeleteSecret, &self.name) {
+            String::new()
+        } else {
+            "You do not have permission to delete this secret.".to_owned()
+        };
+        AffectedSecret::described(&self.secret).remark(remark)
+    }
+
+    async fn run(&self, visit: &Visit<'_>, action: BulkAction, tag_key: &str) -> Result<Doc, ApiError> {
+        let name = self.name.as_str();
+        match (action, &self.new_tag) {
+            (BulkAction::Delete, _) => {
+                call!(visit, DeleteSecretInput { secret_id: name, recovery_window_in_days: RECOVERY_DAYS })
+            }
+            (BulkAction::Restore, _) => call!(visit, RestoreSecretInput { secret_id: name }),
+            (_, Some(value)) => {
+                let tag = input!(TagInput { key: tag_key, value: value.as_str() });
+                call!(visit, TagResourceInput { secret_id: name, tags: vec![tag] })
+            }
+            (_, None) => call!(visit, UntagResourceInput { secret_id: name, tag_keys: vec![tag_key.to_owned()] }),
+        }
+    }
+}
+
+#[derive(Template)]
+#[template(path = "bulk_result.html")]
+struct ResultPage<'a> {
+    visit: &'a Visit<'a>,
+    receipt: Receipt,
+    failures: Vec<Failure>,
+    list_url: String,
+}
+
+impl ResultPage<'_> {
+    fn title(&self) -> String {
+        let total = count_secrets((self.receipt.changed.len() + self.failures.len()) as u64);
+        match self.failures.len() {
+            0 => format!("Changed {total}"),
+            failed => format!("The action failed for {failed} of {total}"),
+        }
+    }
+
+    fn retry_fields(&self) -> Vec<(&'static str, String)> {
+        let failed: Vec<_> =
+            self.failures.iter().map(|failure| (failure.name.clone(), failure.new_tag.clone())).collect();
+        form_fields(self.receipt.action, &self.receipt.tag_key, &failed)
+    }
+}

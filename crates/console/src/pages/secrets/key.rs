@@ -1,0 +1,303 @@
+//! The page of one KMS key. Its URL can name the key by ID, alias or ARN.
+//!
+//! Most KMS operations reject aliases, and an alias can move to another key while the page is open. Every form
+//! therefore posts to a URL that names the key itself.
+
+use api::console::SearchSecretsInput;
+use api::keys::{
+    CancelKeyDeletionInput, DescribeKeyInput, DisableKeyInput, DisableKeyRotationInput, EnableKeyInput,
+    EnableKeyRotationInput, GetKeyPolicyInput, GetKeyRotationStatusInput, ListAliasesInput, ListGrantsInput,
+    PutKeyPolicyInput, RotateKeyOnDemandInput, ScheduleKeyDeletionInput,
+};
+use askama::Template;
+use axum::response::Response;
+use service::Action;
+use types::{ApiError, KeyId};
+
+use super::confirm::{AffectedSecret, Confirmation};
+use super::list::count_secrets;
+use crate::form::query;
+use crate::request::{Visit, call, call_optional, form_error, input, redirect_to, unknown_action};
+use crate::response_tree::Doc;
+
+/// A user who has any of these actions on a key has a use for its page.
+const PAGE_ACTIONS: [Action; 11] = [
+    Action::DescribeKey,
+    Action::GetKeyPolicy,
+    Action::GetKeyRotationStatus,
+    Action::ListGrants,
+    Action::EnableKey,
+    Action::DisableKey,
+    Action::EnableKeyRotation,
+    Action::DisableKeyRotation,
+    Action::RotateKeyOnDemand,
+    Action::ScheduleKeyDeletion,
+    Action::CancelKeyDeletion,
+];
+/// The number of `ListAliases` pages that are searched for an alias.
+const MAX_ALIAS_PAGES: usize = 10;
+/// The number of secrets that a confirmation page lists.
+const LISTED_SECRETS: i64 = 50;
+
+/// Calls an operation for one section of the page if the user is allowed to. Otherwise the section names the missing
+/// permission, and the audit trail gets no denial.
+macro_rules! section {
+    ($is_allowed:expr, $permission:literal, $($call:tt)+) => {
+        match $is_allowed {
+            true => call_optional!($($call)+)?,
+            false => Doc::Failed(concat!("Requires the ", $permission, " permission.").to_owned()),
+        }
+    };
+}
+
+struct Key {
+    /// The ID or ARN that operations accept.
+    reference: String,
+    /// The `KeyMetadata`. Absent if the user may not describe the key.
+    metadata: Doc,
+}
+
+impl Key {
+    async fn load(visit: &Visit<'_>) -> Result<Self, ApiError> {
+        let name = key_name(visit);
+        if !visit.can_on_key(Action::DescribeKey, &name) && can_open(visit, &name) {
+            let reference = if is_alias(&name) { find_alias(visit, &name).await? } else { Some(name.clone()) };
+            if let Some(reference) = reference {
+                return Ok(Self { reference, metadata: Doc::Absent });
+            }
+        }
+        let metadata = call!(visit, DescribeKeyInput { key_id: name.as_str() })?["KeyMetadata"].clone();
+        // Only an ARN can name a key in another account.
+        let reference = metadata[if name.starts_with("arn:") { "Arn" } else { "KeyId" }].to_string();
+        Ok(Self { reference, metadata })
+    }
+}
+
+/// Returns the key that the URL names. The `alias/` prefix is optional, as it is when a key is created.
+fn key_name(visit: &Visit<'_>) -> String {
+    let name = visit.name().trim();
+    let is_complete = name.is_empty() || name.starts_with("arn:") || is_alias(name) || name.parse::<KeyId>().is_ok();
+    if is_complete { name.to_owned() } else { format!("alias/{name}") }
+}
+
+fn is_alias(name: &str) -> bool {
+    name.starts_with("alias/") || name.contains(":alias/")
+}
+
+fn key_id(reference: &str) -> &str {
+    reference.rsplit('/').next().unwrap_or(reference)
+}
+
+fn key_url(visit: &Visit<'_>, reference: &str) -> String {
+    format!("/{}/key?{}", visit.region, query([("name", reference)]))
+}
+
+/// Returns whether the user has a use for the page of a key.
+pub(super) fn can_open(visit: &Visit<'_>, name: &str) -> bool {
+    PAGE_ACTIONS.into_iter().any(|action| visit.can_on_key(action, name))
+}
+
+/// Resolves an alias without `kms:DescribeKey`. Returns `None` if it is not among the aliases that the user can list.
+pub(super) async fn find_alias(visit: &Visit<'_>, name: &str) -> Result<Option<String>, ApiError> {
+    if !visit.can(Action::ListAliases) {
+        return Ok(None);
+    }
+    let mut marker: Option<String> = None;
+    for _ in 0..MAX_ALIAS_PAGES {
+        let page = call!(visit, ListAliasesInput { limit: 100, marker: marker })?;
+        let is_named = |alias: &&Doc| [alias["AliasName"].text(), alias["AliasArn"].text()].contains(&name);
+        if let Some(alias) = page["Aliases"].list().iter().find(is_named) {
+            return Ok(Some(alias["TargetKeyId"].to_string()));
+        }
+        if !page["NextMarker"].is_there() {
+            break;
+        }
+        marker = Some(page["NextMarker"].to_string());
+    }
+    Ok(None)
+}
+
+/// Returns the comma-separated aliases of key `id` in a `ListAliases` response.
+pub(super) fn alias_names(listed: &Doc, id: &str) -> String {
+    let own = listed["Aliases"].list().iter().filter(|alias| alias["TargetKeyId"].text() == id);
+    own.map(|alias| alias["AliasName"].text()).collect::<Vec<_>>().join(", ")
+}
+
+/// Returns a key's aliases, or its ID if the user can see none.
+async fn title(visit: &Visit<'_>, reference: &str) -> Result<String, ApiError> {
+    let listed =
+        section!(visit.can(Action::ListAliases), "kms:ListAliases", visit, ListAliasesInput { key_id: reference });
+    let names = alias_names(&listed, key_id(reference));
+    Ok(if names.is_empty() { key_id(reference).to_owned() } else { names })
+}
+
+/// Searches for the secrets that use a key, most recently read first.
+async fn dependent_secrets(visit: &Visit<'_>, reference: &str, count: i64) -> Result<Doc, ApiError> {
+    Ok(section!(
+        visit.can(Action::ListSecrets),
+        "secretsmanager:ListSecrets",
+        visit,
+        SearchSecretsInput { kms_key_id: key_id(reference), sort_by: "read", max_results: count }
+    ))
+}
+
+#[derive(Template)]
+#[template(path = "key.html")]
+struct Page<'a> {
+    visit: &'a Visit<'a>,
+    key: Key,
+    title: String,
+    rotation: Doc,
+    policy: Doc,
+    grants: Doc,
+    secrets: Doc,
+}
+
+impl Page<'_> {
+    fn id(&self) -> &str {
+        key_id(&self.key.reference)
+    }
+
+    fn url(&self) -> String {
+        key_url(self.visit, &self.key.reference)
+    }
+
+    fn state(&self) -> &str {
+        self.key.metadata["KeyState"].text()
+    }
+
+    fn secret_count(&self) -> String {
+        count_secrets(self.secrets["TotalCount"].whole())
+    }
+
+    /// Returns whether to offer `action`: the user may perform it, and the key's state, if known, admits it.
+    fn offers(&self, action: Action) -> bool {
+        let is_in = |states: &[&str]| self.state().is_empty() || states.contains(&self.state());
+        let rotates =
+            |is_on: bool| !self.rotation.is_there() || self.rotation["KeyRotationEnabled"].is_there() == is_on;
+        let is_possible = match action {
+            Action::EnableKey => is_in(&["Disabled"]),
+            Action::CancelKeyDeletion => is_in(&["PendingDeletion"]),
+            Action::ScheduleKeyDeletion => self.state() != "PendingDeletion",
+            Action::EnableKeyRotation => is_in(&["Enabled"]) && rotates(false),
+            Action::DisableKeyRotation => is_in(&["Enabled"]) && rotates(true),
+            Action::DisableKey | Action::RotateKeyOnDemand => is_in(&["Enabled"]),
+            _ => true,
+        };
+        is_possible
+            && self.key.metadata["KeyManager"].text() != "AWS"
+            && self.visit.can_on_key(action, &self.key.reference)
+    }
+
+    /// Returns the action, label and class of each button in the heading.
+    fn buttons(&self) -> Vec<(&'static str, &'static str, &'static str)> {
+        let all = [
+            (Action::RotateKeyOnDemand, ("rotate", "Rotate now", "")),
+            (Action::EnableKeyRotation, ("rotate-yearly", "Enable yearly rotation", "")),
+            (Action::DisableKeyRotation, ("rotate-never", "Disable automatic rotation", "")),
+            (Action::CancelKeyDeletion, ("keep", "Cancel deletion", "primary")),
+            (Action::EnableKey, ("enable", "Enable", "primary")),
+            (Action::DisableKey, ("disable", "Disable", "danger")),
+        ];
+        all.into_iter().filter(|(action, _)| self.offers(*action)).map(|(_, button)| button).collect()
+    }
+
+    fn can_edit_policy(&self) -> bool {
+        self.offers(Action::PutKeyPolicy)
+    }
+
+    fn can_delete(&self) -> bool {
+        self.offers(Action::ScheduleKeyDeletion)
+    }
+}
+
+pub(super) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
+    let key = Key::load(visit).await?;
+    let reference = key.reference.as_str();
+    let can = |action| visit.can_on_key(action, reference);
+    let title = title(visit, reference).await?;
+    let rotation = section!(
+        can(Action::GetKeyRotationStatus),
+        "kms:GetKeyRotationStatus",
+        visit,
+        GetKeyRotationStatusInput { key_id: reference }
+    );
+    let policy =
+        section!(can(Action::GetKeyPolicy), "kms:GetKeyPolicy", visit, GetKeyPolicyInput { key_id: reference });
+    let grants =
+        section!(can(Action::ListGrants), "kms:ListGrants", visit, ListGrantsInput { key_id: reference, limit: 100 });
+    let secrets = dependent_secrets(visit, reference, 1).await?;
+    visit.show(&Page { visit, key, title, rotation, policy, grants, secrets })
+}
+
+pub(super) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
+    let name = key_name(visit);
+    let reference = if is_alias(&name) { Key::load(visit).await?.reference } else { name };
+    let key = reference.as_str();
+    let mut flash = "saved";
+    match visit.action() {
+        "enable" => call!(visit, EnableKeyInput { key_id: key }),
+        "disable" if !visit.is_confirmed() => return confirm_disabling(visit, key).await,
+        "disable" => call!(visit, DisableKeyInput { key_id: key }),
+        "rotate-yearly" => call!(visit, EnableKeyRotationInput { key_id: key }),
+        "rotate-never" => call!(visit, DisableKeyRotationInput { key_id: key }),
+        "rotate" => call!(visit, RotateKeyOnDemandInput { key_id: key }),
+        "policy" => {
+            let policy = visit.form.lines("policy");
+            visit.save_policy(input!(PutKeyPolicyInput { key_id: key, policy: policy.as_str() })).await
+        }
+        "keep" => {
+            flash = "key-kept";
+            call!(visit, CancelKeyDeletionInput { key_id: key })
+        }
+        "delete" if !visit.has_typed("delete") => return confirm_deletion(visit, key).await,
+        "delete" => {
+            flash = "scheduled";
+            let days = waiting_period(visit)?;
+            call!(visit, ScheduleKeyDeletionInput { key_id: key, pending_window_in_days: days })
+        }
+        _ => Err(unknown_action()),
+    }?;
+    Ok(redirect_to(&key_url(visit, key), flash))
+}
+
+fn waiting_period(visit: &Visit<'_>) -> Result<i64, ApiError> {
+    let days = visit.form.get("days").trim().parse::<i64>().ok().filter(|days| (7..=30).contains(days));
+    days.ok_or_else(|| form_error("The waiting period must be 7 to 30 days."))
+}
+
+async fn confirm_disabling(visit: &Visit<'_>, key: &str) -> Result<Response, ApiError> {
+    let title = format!("Disable {}?", title(visit, key).await?);
+    let effect = "Reads of every secret that this key encrypts fail immediately.";
+    let confirmation = Confirmation::new(title, effect, "Disable key")
+        .note("New versions and rotations fail too. Everything works again when you enable the key.");
+    list_secrets(visit, key, confirmation).await?.show(visit)
+}
+
+async fn confirm_deletion(visit: &Visit<'_>, key: &str) -> Result<Response, ApiError> {
+    let days = waiting_period(visit)?;
+    let title = format!("Schedule the deletion of {}?", title(visit, key).await?);
+    let effect = format!("Reads of every secret that this key encrypts fail immediately, not after {days} days.");
+    let confirmation = Confirmation::new(title, effect, "Schedule deletion")
+        .note(format!("After {days} days the key is destroyed, and the data that it encrypts is lost permanently."))
+        .note("Until then you can cancel the deletion. The key then stays disabled until you enable it.")
+        .keep(visit, &["days"])
+        .require_typing("delete");
+    list_secrets(visit, key, confirmation).await?.show(visit)
+}
+
+/// Adds the secrets that use `key` to a confirmation. A failed search must not look like an unused key.
+async fn list_secrets(visit: &Visit<'_>, key: &str, confirmation: Confirmation) -> Result<Confirmation, ApiError> {
+    let found = dependent_secrets(visit, key, LISTED_SECRETS).await?;
+    let (listed, total) = (found["Secrets"].list(), found["TotalCount"].whole());
+    let summary = match found.refusal() {
+        Some(reason) => format!("The secrets that use this key cannot be listed. {reason}"),
+        None => format!(
+            "This key encrypts {} of this account in {}. Other uses, such as direct KMS calls, are not listed.",
+            count_secrets(total),
+            visit.region
+        ),
+    };
+    let unlisted = total.saturating_sub(listed.len() as u64);
+    Ok(confirmation.note(summary).secrets(listed.iter().map(AffectedSecret::described)).unlisted(unlisted))
+}
