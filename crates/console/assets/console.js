@@ -92,20 +92,19 @@ async function showValue(body) {
   const shown = one("#value", parsed(await response.text()));
   // Values were hidden (by a tab switch, for example) while the request was in flight.
   if (before !== hidings) return;
-  const hasValues = one("#hide", shown);
-  veiled = hasValues ? (veiled ?? one("#value")) : null;
+  veiled ??= one("#value");
   one("#value").replaceWith(shown);
-  one("#hide, button", shown).focus();
+  one("#hide", shown).focus();
   clearTimeout(hiding);
-  if (hasValues) hiding = setTimeout(hideValues, SHOWN_MS);
-  say(hasValues ? "Value shown for 30 seconds." : "Keys listed.", true);
+  hiding = setTimeout(hideValues, SHOWN_MS);
+  say("Value shown for 30 seconds.", true);
 }
 
 let clearing;
 async function copyValue(body) {
   const text = ask(location.href, { method: "POST", body }).then(async (response) => {
     if (!response.ok) throw await refusal(response);
-    return new Blob([await response.text()], { type: "text/plain" });
+    return new Blob([await response.arrayBuffer()], { type: "text/plain" });
   });
   // Browsers allow clipboard writes only during the click, so pass a promise instead of awaiting the response.
   await Promise.all([text, navigator.clipboard.write([new ClipboardItem({ "text/plain": text })])]);
@@ -120,7 +119,7 @@ window.addEventListener("pagehide", hideValues);
 
 /** Handles the buttons that reveal or copy a value. Returns false for other buttons. */
 function submitValueAction(form, submitter) {
-  const actions = { show: showValue, keys: showValue, "reveal-comparison": showValue, copy: copyValue };
+  const actions = { show: showValue, "reveal-comparison": showValue, copy: copyValue };
   if (!form.closest("#value") || !Object.hasOwn(actions, submitter?.value)) return false;
   actions[submitter.value](new URLSearchParams(new FormData(form, submitter))).catch((error) => say(error.message));
   return true;
@@ -235,18 +234,21 @@ document.addEventListener("submit", async (event) => {
   if (event.defaultPrevented || form.getAttribute("method") !== "post") return;
   if (submitValueAction(form, submitter)) return event.preventDefault();
   const usesFetch = form.hasAttribute("data-fetch") || submitter?.hasAttribute("data-fetch");
-  if (form === checkedForm || (!usesFetch && !unsavedForms(views[viewIndex]).includes(form))) {
-    // Prevent a double-click from submitting the form twice.
-    if (isSubmitting(form)) event.preventDefault();
-    else lastSubmission = { form, time: Date.now() };
+  // Prevent a double-click from submitting the form twice.
+  if (isSubmitting(form) && submitter === lastSubmission.submitter) return event.preventDefault();
+  const carriesInput = unsavedForms(views[viewIndex]).includes(form) || (viewIndex > 0 && form.closest("main"));
+  if (form === checkedForm || (!usesFetch && !carriesInput)) {
+    lastSubmission = { form, submitter, time: Date.now() };
     return;
   }
   event.preventDefault();
-  if (form.hasAttribute("aria-busy") || isSubmitting(form) || (usesFetch && isLeaving)) return;
+  if (form.hasAttribute("aria-busy") || (usesFetch && isLeaving)) return;
   // Encoding would silently replace half of a surrogate pair with U+FFFD.
   if (all("input, textarea", form).some((field) => /\p{Surrogate}/u.test(field.value))) {
     return showFormError(form, "A field contains an incomplete Unicode character, which cannot be stored. Remove it.");
   }
+  const oversized = all("input[type=file]", form).find((field) => field.files[0]?.size > VALUE_BYTES);
+  if (oversized) return showFormError(form, `The file is ${oversized.files[0].size} bytes long, but the limit is ${VALUE_BYTES}.`);
   form.setAttribute("aria-busy", "true");
   try {
     await (usesFetch ? submitWithFetch : submitAfterCheck)(form, submitter);
@@ -260,7 +262,9 @@ document.addEventListener("submit", async (event) => {
 document.addEventListener("input", (event) => event.target.closest("form") && editedForms.add(event.target.closest("form")));
 
 window.addEventListener("beforeunload", (event) => {
-  const unsaved = views.slice(0, viewIndex + 1).flatMap(unsavedForms);
+  // Submitting a later step, such as a confirmation, completes the forms that led to it.
+  const isCompleting = viewIndex > 0 && all("form", views[viewIndex]).some(isSubmitting);
+  const unsaved = views.slice(isCompleting ? viewIndex : 0, viewIndex + 1).flatMap(unsavedForms);
   if (!isLeaving && unsaved.some((form) => !isSubmitting(form))) event.preventDefault();
 });
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use diff::Part;
+use diff::{EditedField, Part};
 use types::ApiError;
 
 use crate::form::{Fields, normalize_newlines};
@@ -11,7 +11,18 @@ use crate::request::form_error;
 /// Maximum number of keys in a value that can be edited as rows.
 const MAX_ROWS: usize = 200;
 
-/// Returns the form's non-empty rows.
+/// Returns the form's non-empty rows. The spare rows of a page without JavaScript come last and have no origin.
+pub(crate) fn edited_fields(form: &Fields) -> Vec<EditedField> {
+    let origins = form.all("origin").map(|origin| origin.parse().ok()).chain(std::iter::repeat(None));
+    let rows = form.all("key").zip(form.all("value")).zip(origins).map(|((key, value), origin)| EditedField {
+        key: key.trim().to_owned(),
+        text: normalize_newlines(value),
+        origin,
+    });
+    rows.filter(|row| !row.key.is_empty() || !row.text.is_empty()).collect()
+}
+
+/// Returns the keys and values of the form's non-empty rows.
 pub(crate) fn from_form(form: &Fields) -> Vec<(&str, Part)> {
     let rows = form.all("key").zip(form.all("value")).map(|(key, value)| (key.trim(), normalize_newlines(value)));
     rows.filter(|(key, value)| !key.is_empty() || !value.is_empty()).collect()
@@ -19,34 +30,42 @@ pub(crate) fn from_form(form: &Fields) -> Vec<(&str, Part)> {
 
 /// Builds a JSON object from the form's rows. `before` is the value that was used to prefill the rows.
 pub(crate) fn to_json(form: &Fields, before: &str) -> Result<Part, ApiError> {
-    let rows = from_form(form);
-    let keys: BTreeSet<&str> = rows.iter().map(|(key, _)| *key).filter(|key| !key.is_empty()).collect();
+    let rows = edited_fields(form);
+    let keys: BTreeSet<&str> = rows.iter().map(|row| row.key.as_str()).filter(|key| !key.is_empty()).collect();
     match rows.len() {
         0 => Err(form_error("Enter a secret value.")),
         count if keys.len() < count => Err(form_error("Each row needs a unique key.")),
-        _ => Ok(diff::object(before, &rows)),
+        _ => Ok(diff::edited_object(before, &rows)),
     }
 }
 
 /// Splits a value into rows. Returns `None` if the rows would not survive a round trip through the browser unchanged.
-pub(crate) fn from_json(value: &str) -> Option<Vec<(String, Part)>> {
-    let members = diff::json_fields(value)?;
-    let is_plain = |(key, text): &&(String, Part)| {
+pub(crate) fn from_json(value: &str) -> Option<Vec<EditedField>> {
+    let fields = diff::editable_fields(value)?;
+    let is_plain = |EditedField { key, text, .. }: &&EditedField| {
         !key.is_empty() && key.trim() == key && !key.contains(char::is_control) && !text.contains(['\r', '\0'])
     };
-    let keys: BTreeSet<&String> = members.iter().filter(is_plain).map(|(key, _)| key).collect();
-    (keys.len() == members.len() && (1..=MAX_ROWS).contains(&keys.len())).then_some(members)
+    let keys: BTreeSet<&String> = fields.iter().filter(is_plain).map(|field| &field.key).collect();
+    (keys.len() == fields.len() && (1..=MAX_ROWS).contains(&keys.len())).then_some(fields)
 }
 
 #[cfg(test)]
 mod tests {
+    use super::*;
+
     #[test]
     fn values_that_cannot_round_trip_have_no_rows() {
-        assert_eq!(super::from_json(r#"{"a":"two\nlines","b":[1]}"#).unwrap().len(), 2);
-        for value in
-            ["text", "{}", r#"{"a":1,"a":2}"#, r#"{" a":1}"#, r#"{"":1}"#, r#"{"a":"x\r\n"}"#, r#"{"a\n b":1}"#]
-        {
-            assert!(super::from_json(value).is_none(), "{value}");
+        assert_eq!(from_json(r#"{"a":"two\nlines","b":[1]}"#).unwrap().len(), 2);
+        let keys = [r#"{"a":1,"a":2}"#, r#"{" a":1}"#, r#"{"":1}"#, r#"{"a\n b":1}"#];
+        let values = [r#"{"a":"x\r\n"}"#, r#"{"a":"\u0000"}"#, r#"{"a":"\ud800"}"#];
+        for value in ["text", "{}"].into_iter().chain(keys).chain(values) {
+            assert!(from_json(value).is_none(), "{value}");
         }
+    }
+
+    #[test]
+    fn rows_follow_their_origin() {
+        let form = Fields::parse(b"key=&value=&origin=0&key=port&value=1&origin=1&key=spare&value=2").unwrap();
+        assert_eq!(to_json(&form, r#"{"gone":"x","Port":1}"#).unwrap().as_str(), r#"{"port":1,"spare":"2"}"#);
     }
 }

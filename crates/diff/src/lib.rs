@@ -4,7 +4,6 @@
 //!
 //! The console computes diffs on a node's request threads, so the work and the number of changes are bounded. Beyond
 //! those limits the diff is coarser, but still covers every difference.
-use std::collections::BTreeSet;
 use std::fmt;
 use std::ops::Range;
 use std::time::{Duration, Instant};
@@ -35,9 +34,17 @@ pub struct Change {
     pub before: Option<Part>,
     /// The new content, or `None` for a removal.
     pub after: Option<Part>,
+    /// The JSON type of the old content, such as `number`. Empty for a string or a line.
+    pub before_type: &'static str,
+    /// The JSON type of the new content.
+    pub after_type: &'static str,
 }
 
 impl Change {
+    const fn of_lines(place: String, before: Option<Part>, after: Option<Part>) -> Self {
+        Self { place, before, after, before_type: "", after_type: "" }
+    }
+
     /// Returns the symbol and label of the change: `+ added`, `- removed` or `~ changed`.
     pub const fn kind(&self) -> (char, &'static str) {
         match (&self.before, &self.after) {
@@ -60,27 +67,67 @@ pub fn json_fields(value: &str) -> Option<Vec<(String, Part)>> {
     Some(raw_fields(value)?.into_iter().map(|(key, raw)| (key, unquoted(raw))).collect())
 }
 
-/// Builds a JSON object from fields in the form that [`json_fields`] returns.
+/// A field of a JSON object in an editor.
+pub struct EditedField {
+    pub key: String,
+    /// The field's value, unquoted if it is a string.
+    pub text: Part,
+    /// The field's position in the object that is being edited, or `None` for a new field.
+    pub origin: Option<usize>,
+}
+
+impl fmt::Debug for EditedField {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "EditedField({:?})", self.origin)
+    }
+}
+
+/// Like [`json_fields`], but also returns `None` if a string has an unpaired surrogate and so cannot be unquoted.
+pub fn editable_fields(value: &str) -> Option<Vec<EditedField>> {
+    let field = |(origin, (key, raw)): (usize, (String, &str))| {
+        let text = if is_json_string(raw) { serde_json::from_str(raw).ok()? } else { raw.to_owned() };
+        Some(EditedField { key, text: Part::new(text), origin: Some(origin) })
+    };
+    raw_fields(value)?.into_iter().enumerate().map(field).collect()
+}
+
+/// Builds a JSON object from the edited fields of `before`.
 ///
-/// A field that is a number, boolean or nested value in `before` stays unquoted as long as its text is valid JSON. If
-/// no field changed, returns `before` verbatim.
-pub fn object(before: &str, members: &[(&str, Part)]) -> Part {
+/// A field whose text is unchanged keeps its exact JSON, even under a new key. A number, boolean or nested value stays
+/// unquoted as long as its text is valid JSON. If no field changed, returns `before` verbatim.
+pub fn edited_object(before: &str, fields: &[EditedField]) -> Part {
     let old = raw_fields(before).unwrap_or_default();
     let is_same =
-        |((old_key, raw), (key, text)): (&(String, &str), &(&str, Part))| old_key == key && unquoted(raw) == *text;
-    if !old.is_empty() && old.len() == members.len() && old.iter().zip(members).all(is_same) {
+        |((key, raw), field): (&(String, &str), &EditedField)| *key == field.key && unquoted(raw) == field.text;
+    if !old.is_empty() && old.len() == fields.len() && old.iter().zip(fields).all(is_same) {
         return Part::new(before.to_owned());
     }
     let quoted = |text: &str| Part::new(serde_json::to_string(text).unwrap_or_default());
-    let bare: BTreeSet<&str> =
-        old.iter().filter(|(_, raw)| !is_json_string(raw)).map(|(key, _)| key.as_str()).collect();
-    let member = |(key, text): &(&str, Part)| {
-        let is_bare = bare.contains(key) && serde_json::from_str::<&RawValue>(text).is_ok();
-        Part::new([&quoted(key), ":", &if is_bare { text.clone() } else { quoted(text) }].concat())
+    let is_bare = |text: &str| {
+        !is_json_string(text) && serde_json::from_str::<&RawValue>(text).is_ok_and(|raw| raw.get() == text)
     };
-    let members: Vec<Part> = members.iter().map(member).collect();
-    let joined = Part::new(members.iter().map(|member| member.as_str()).collect::<Vec<_>>().join(","));
+    let encode = |field: &EditedField| {
+        let value = match field.origin.and_then(|origin| old.get(origin)) {
+            Some((_, raw)) if unquoted(raw) == field.text => Part::new((*raw).to_owned()),
+            Some((_, raw)) if !is_json_string(raw) && is_bare(&field.text) => field.text.clone(),
+            _ => quoted(&field.text),
+        };
+        Part::new([quoted(&field.key).as_str(), ":", value.as_str()].concat())
+    };
+    let encoded: Vec<Part> = fields.iter().map(encode).collect();
+    let joined = Part::new(encoded.iter().map(|field| field.as_str()).collect::<Vec<_>>().join(","));
     Part::new(["{", &joined, "}"].concat())
+}
+
+/// Like [`edited_object`], where each field originates from the field of `before` that has the same key.
+pub fn object(before: &str, fields: &[(&str, Part)]) -> Part {
+    let old = raw_fields(before).unwrap_or_default();
+    let field = |(key, text): &(&str, Part)| EditedField {
+        key: (*key).to_owned(),
+        text: text.clone(),
+        origin: old.iter().rposition(|(known, _)| known == key),
+    };
+    edited_object(before, &fields.iter().map(field).collect::<Vec<_>>())
 }
 
 /// Returns the changes from `before` to `after`. The result is empty only if they are byte-for-byte identical.
@@ -92,6 +139,17 @@ pub fn between(before: &str, after: &str) -> Vec<Change> {
 
 fn is_json_string(raw: &str) -> bool {
     raw.starts_with('"')
+}
+
+fn json_type(raw: &str) -> &'static str {
+    match raw.as_bytes().first() {
+        None | Some(b'"') => "",
+        Some(b'{') => "object",
+        Some(b'[') => "array",
+        Some(b't' | b'f') => "boolean",
+        Some(b'n') => "null",
+        Some(_) => "number",
+    }
 }
 
 fn unquoted(raw: &str) -> Part {
@@ -110,8 +168,9 @@ fn diff_fields(before: &[(String, &str)], after: &[(String, &str)]) -> Vec<Chang
         let has_other_type =
             before.zip(after).is_some_and(|(before, after)| is_json_string(before) != is_json_string(after));
         let shown = |raw: &str| if has_other_type { Part::new(raw.to_owned()) } else { unquoted(raw) };
+        let [before_type, after_type] = [before, after].map(|raw| raw.map_or("", json_type));
         let (before, after) = (before.map(shown), after.map(shown));
-        (before != after).then(|| Change { place: key.clone(), before, after })
+        (before != after).then(|| Change { place: key.clone(), before, after, before_type, after_type })
     };
     after.iter().chain(before).filter_map(change).collect()
 }
@@ -125,19 +184,23 @@ fn diff_lines(before: &str, after: &str) -> Vec<Change> {
     if old.len() + new.len() > MAX_LINES {
         let joined = |lines: &[&str]| (!lines.is_empty()).then(|| Part::new(lines.concat()));
         let place = format!("lines {}-{}", start + 1, start + old.len().max(new.len()));
-        return vec![Change { place, before: joined(old), after: joined(new) }];
+        return vec![Change::of_lines(place, joined(old), joined(new))];
     }
     let mut edits = Replace::new(Capture::new());
     let Ok(()) = diff_slices_deadline(Algorithm::Myers, &mut edits, old, new, Some(Instant::now() + TIMEOUT));
     let numbered = |lines: &[&str], range: Range<usize>| -> Vec<(String, Option<Part>)> {
-        let text = |at: usize| Part::new(lines[at].trim_end_matches('\n').to_owned());
+        let text = |at: usize| {
+            // Otherwise an added or removed final line break would look the same on both sides.
+            let keeps_break = at + 1 == lines.len() && before.ends_with('\n') != after.ends_with('\n');
+            Part::new(if keeps_break { lines[at] } else { lines[at].trim_end_matches('\n') }.to_owned())
+        };
         range.map(|at| (format!("line {}", start + at + 1), Some(text(at)))).collect()
     };
     let mut changes = Vec::new();
     for edit in edits.into_inner().into_ops().iter().filter(|edit| edit.tag() != DiffTag::Equal) {
         let (removed, added) = (numbered(old, edit.old_range()), numbered(new, edit.new_range()));
-        changes.extend(removed.into_iter().map(|(place, before)| Change { place, before, after: None }));
-        changes.extend(added.into_iter().map(|(place, after)| Change { place, before: None, after }));
+        changes.extend(removed.into_iter().map(|(place, before)| Change::of_lines(place, before, None)));
+        changes.extend(added.into_iter().map(|(place, after)| Change::of_lines(place, None, after)));
     }
     changes
 }
@@ -220,6 +283,25 @@ mod tests {
         assert_eq!(edited(&[("port", "5432"), ("pin", "1"), ("tls", "true")]), before);
         let changed = edited(&[("port", "1.10"), ("pin", "2"), ("tls", "say \"no\""), ("new", "3")]);
         assert_eq!(changed, r#"{"port":1.10,"pin":"2","tls":"say \"no\"","new":"3"}"#);
+    }
+
+    #[test]
+    fn renamed_fields_keep_their_json() {
+        let before = r#"{"Port":5432,"opts":{"ssl": true},"name":"\u00e9","pin":1}"#;
+        let mut fields = editable_fields(before).unwrap();
+        for field in &mut fields {
+            field.key.push('2');
+        }
+        fields[3].text = Part::new("\"x\"".to_owned());
+        let after = edited_object(before, &fields);
+        assert_eq!(after.as_str(), r#"{"Port2":5432,"opts2":{"ssl": true},"name2":"\u00e9","pin2":"\"x\""}"#);
+        let types: Vec<_> = between(before, &after).iter().take(3).map(|change| change.after_type).collect();
+        assert_eq!(types, ["number", "object", ""]);
+    }
+
+    #[test]
+    fn final_line_break_is_part_of_the_change() {
+        assert_eq!(between("hunter2", "hunter2\n")[1].after.as_ref().unwrap().as_str(), "hunter2\n");
     }
 
     #[test]

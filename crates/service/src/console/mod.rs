@@ -9,6 +9,7 @@ mod password_session;
 mod passwords;
 mod permissions;
 mod search;
+mod secret_fields;
 mod secret_history;
 mod secret_keys;
 mod sign_in;

@@ -1,7 +1,13 @@
 //! The pages of a single secret.
 
+mod editor;
+pub(super) mod invisible;
+mod readers;
+mod settings;
 pub(super) mod tabs;
+mod upload;
 mod value;
+mod versions;
 
 use axum::response::Response;
 use types::ApiError;

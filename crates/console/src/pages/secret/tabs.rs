@@ -1,74 +1,110 @@
-//! The secret page: the shared header, tab routing, and the Settings tab with tags, replicas and deletion.
+//! The header that all tabs of a secret share, and routing to the tabs.
 
-use api::console::{DescribeSecretHistoryInput, ExplainOwnAccessInput};
-use api::secrets::{
-    DeleteSecretInput, DescribeSecretInput, RemoveRegionsFromReplicationInput, ReplicaRegionInput,
-    ReplicateSecretToRegionsInput, RestoreSecretInput, StopReplicationToReplicaInput, TagInput, TagResourceInput,
-    UntagResourceInput, UpdateSecretInput,
-};
-use askama::Template;
+use api::console::DescribeSecretHistoryInput;
+use api::secrets::{DescribeSecretInput, RestoreSecretInput};
 use axum::response::Response;
-use service::UseCases;
-use types::ApiError;
+use service::{Action, Permission, Resource};
+use types::{ApiError, ErrorCode};
 
-use super::value;
+use super::{editor, settings, upload, value, versions};
+use crate::form::query;
 use crate::pages::iam::secret_access;
+use crate::pages::secrets::confirm::AffectedSecret;
 use crate::pages::setup::rotation;
-use crate::request::{Visit, call, call_optional, form_error, input, new_token, unknown_action};
+use crate::request::{Visit, call, call_optional, caller};
 use crate::response_tree::Doc;
 
-const TABS: [(&str, &str); 5] = [
-    ("value", "Value"),
-    ("versions", "Versions"),
-    ("rotation", "Rotation"),
-    ("access", "Access"),
-    ("more", "Settings"),
+pub(super) const CURRENT: &str = "AWSCURRENT";
+
+/// Each tab's query parameter and label, and the actions of which any one makes it useful.
+const TABS: [(&str, &str, &[Action]); 5] = [
+    ("value", "Value", &[Action::DescribeSecret, Action::GetSecretValue, Action::PutSecretValue]),
+    ("versions", "Versions", &[Action::ListSecretVersionIds]),
+    ("rotation", "Rotation", &[Action::DescribeSecret]),
+    ("access", "Access", &[Action::GetResourcePolicy]),
+    ("more", "Settings", &[Action::DescribeSecret]),
 ];
-/// The IAM actions that the buttons on all tabs require.
-const ACTIONS: [&str; 10] = [
-    "GetSecretValue",
-    "PutSecretValue",
-    "UpdateSecret",
-    "UpdateSecretVersionStage",
-    "RotateSecret",
-    "PutResourcePolicy",
-    "TagResource",
-    "ReplicateSecretToRegions",
-    "DeleteSecret",
-    "RestoreSecret",
+/// The actions that the buttons on all tabs require.
+const ACTIONS: [Action; 12] = [
+    Action::GetSecretValue,
+    Action::PutSecretValue,
+    Action::UpdateSecret,
+    Action::UpdateSecretVersionStage,
+    Action::PutResourcePolicy,
+    Action::TagResource,
+    Action::UntagResource,
+    Action::ReplicateSecretToRegions,
+    Action::RemoveRegionsFromReplication,
+    Action::StopReplicationToReplica,
+    Action::DeleteSecret,
+    Action::RestoreSecret,
 ];
 
 /// The data shared by all tabs of a secret.
 pub(crate) struct Head {
+    /// The secret's metadata. Holds only `Name` if the user may not describe the secret.
     pub(crate) secret: Doc,
     pub(crate) tab: &'static str,
     /// Whether the latest rotation failed or is retrying a failed step.
     pub(crate) is_failing: bool,
-    denials: Doc,
+    denials: Vec<(Action, String)>,
+}
+
+pub(crate) struct Tab {
+    pub(crate) label: &'static str,
+    /// `None` if the user cannot use the tab.
+    pub(crate) url: Option<String>,
+    pub(crate) is_current: bool,
+    pub(crate) required_action: &'static str,
 }
 
 impl Head {
     pub(crate) async fn load(visit: &Visit<'_>, tab: &'static str) -> Result<Self, ApiError> {
-        let secret = call!(visit, DescribeSecretInput { secret_id: visit.name() })?["Secret"].clone();
-        let actions = ACTIONS.map(|action| format!("secretsmanager:{action}")).to_vec();
-        let denials = call_optional!(visit, ExplainOwnAccessInput { secret_id: visit.name(), action_names: actions })?
-            ["Denials"]
-            .clone();
-        let history = match secret["RotationEnabled"].is_there() {
+        let secret = describe(visit, tab).await?;
+        let can = |action| visit.can_on_secret(action, visit.name());
+        let history = match secret["RotationEnabled"].is_there() && can(Action::ListSecretVersionIds) {
             true => call_optional!(visit, DescribeSecretHistoryInput { secret_id: visit.name() })?,
             false => Doc::Absent,
         };
         let is_failing = history["Rotations"].list().first().is_some_and(rotation::has_failed);
-        Ok(Self { secret, tab, is_failing, denials })
+        let denied = ACTIONS.into_iter().filter(|action| !can(*action));
+        Ok(Self { secret, tab, is_failing, denials: denied.map(|action| (action, denial(visit, action))).collect() })
     }
 
-    /// Returns the denial message for `action`, or an empty string if it is allowed.
+    /// Returns why a Secrets Manager action such as `TagResource` would be denied, or an empty string if it is allowed.
     pub(crate) fn denial(&self, action: &str) -> &str {
-        self.denials[format!("secretsmanager:{action}").as_str()].text()
+        let is_named = |denied: &Action| denied.name().strip_prefix("secretsmanager:") == Some(action);
+        self.denials.iter().find(|(denied, _)| is_named(denied)).map_or("", |(_, message)| message)
     }
 
-    pub(crate) const fn tabs() -> [(&'static str, &'static str); 5] {
-        TABS
+    pub(crate) fn tabs(&self, visit: &Visit<'_>) -> [Tab; 5] {
+        TABS.map(|(name, label, actions)| Tab {
+            label,
+            url: can_use(visit, actions).then(|| format!("?{}", query([("name", visit.name()), ("tab", name)]))),
+            is_current: name == self.tab,
+            required_action: actions[0].name(),
+        })
+    }
+
+    /// Returns the name and list URL of each folder above the secret. Empty if the user may not list secrets.
+    pub(crate) fn folders(&self, visit: &Visit<'_>) -> Vec<(&str, String)> {
+        if !visit.can_open("secrets") {
+            return Vec::new();
+        }
+        let (name, list) = (self.secret["Name"].text(), visit.section_url("secrets"));
+        let mut folders = vec![("Secrets", list.clone())];
+        let mut start = 0;
+        for (end, _) in name.match_indices('/').filter(|_| self.is_described()) {
+            if end > start {
+                folders.push((&name[start..end], format!("{list}?{}", query([("prefix", &name[..=end])]))));
+            }
+            start = end + 1;
+        }
+        folders
+    }
+
+    pub(crate) fn is_described(&self) -> bool {
+        self.secret["ARN"].is_there()
     }
 
     /// Returns the primary region if this secret is a replica.
@@ -76,105 +112,91 @@ impl Head {
         Some(self.secret["PrimaryRegion"].text())
             .filter(|region| !region.is_empty() && *region != visit.region.as_str())
     }
-}
 
-#[derive(Template)]
-#[template(path = "secret_versions.html")]
-struct Versions<'a> {
-    visit: &'a Visit<'a>,
-    head: Head,
-    history: Doc,
-}
+    /// Returns the URL of the secret's primary or replica in `region`, if the user can open it.
+    pub(crate) fn url_in_region(&self, visit: &Visit<'_>, region: &str) -> Option<String> {
+        let name = self.secret["Name"].text();
+        let region = visit.regions().into_iter().find(|served| served.as_str() == region)?;
+        let url = format!("/{region}/secret?{}", query([("name", name)]));
+        let permissions = visit.service.permissions(caller(visit.head, region)).ok()?;
+        (permissions.check(Action::DescribeSecret, Resource::Secret(name)) == Permission::Allowed).then_some(url)
+    }
 
-impl Versions<'_> {
-    fn current(&self) -> &str {
-        value::current(&self.history).map_or("", |version| version["VersionId"].text())
+    /// Returns whether the secret accepts changes, which a replica or a secret pending deletion does not.
+    pub(super) fn is_writable(&self, visit: &Visit<'_>) -> bool {
+        self.primary(visit).is_none() && !self.secret["DeletedDate"].is_there()
+    }
+
+    /// Returns the ID of the current version, or an empty string if there is none or it is unknown.
+    pub(super) fn current_version(&self) -> &str {
+        let Doc::Members(versions) = &self.secret["VersionIdsToStages"] else { return "" };
+        versions.iter().find(|(_, stages)| stages.has(CURRENT)).map_or("", |(id, _)| id)
+    }
+
+    /// Returns the secret's row for a confirmation page.
+    pub(super) fn affected(&self) -> AffectedSecret {
+        match self.is_described() {
+            true => AffectedSecret::described(&self.secret),
+            false => AffectedSecret::unknown(self.secret["Name"].text()),
+        }
     }
 }
 
-#[derive(Template)]
-#[template(path = "secret_more.html")]
-struct SettingsPage<'a> {
-    visit: &'a Visit<'a>,
-    head: Head,
+fn can_use(visit: &Visit<'_>, actions: &[Action]) -> bool {
+    visit.is_allowed(visit.best_permission(actions, Resource::Secret(visit.name())))
 }
 
-impl SettingsPage<'_> {
-    fn is_in_use(&self) -> bool {
-        self.head.secret["LastAccessedDate"].timestamp().is_some_and(|day| day.plus_days(8) > self.visit.service.now())
+pub(super) fn denial(visit: &Visit<'_>, action: Action) -> String {
+    let uses_key = matches!(action, Action::GetSecretValue | Action::PutSecretValue);
+    let key = if uses_key { ", or to use its KMS key" } else { "" };
+    format!("{} is not authorized to perform: {} on this secret{key}.", visit.who(), action.name())
+}
+
+/// Returns the secret's metadata, or only its name if `tab` works with a permission other than DescribeSecret.
+async fn describe(visit: &Visit<'_>, tab: &str) -> Result<Doc, ApiError> {
+    let name = visit.name();
+    // An unverified name appears in sample commands, so it must need no quoting.
+    let is_plain = !name.is_empty() && name.chars().all(|c| c.is_ascii_alphanumeric() || "/_+=.@-:".contains(c));
+    let actions = TABS.iter().filter(|(known, ..)| *known == tab).flat_map(|(.., actions)| actions.iter().copied());
+    let others: Vec<Action> = actions.filter(|action| *action != Action::DescribeSecret).collect();
+    let is_optional = is_plain && can_use(visit, &others);
+    let name_only = || Doc::Members(vec![("Name".to_owned(), Doc::Text(name.to_owned().into()))]);
+    if is_optional && !visit.can_on_secret(Action::DescribeSecret, name) {
+        return Ok(name_only());
+    }
+    match call!(visit, DescribeSecretInput { secret_id: name }) {
+        Err(error) if is_optional && error.code == ErrorCode::AccessDenied => Ok(name_only()),
+        result => Ok(result?["Secret"].clone()),
     }
 }
 
 pub(crate) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
     match visit.query.get("tab") {
-        "versions" => {
-            let history = call_optional!(visit, DescribeSecretHistoryInput { secret_id: visit.name() })?;
-            visit.show(&Versions { visit, head: Head::load(visit, "versions").await?, history })
-        }
+        "versions" => versions::show(visit).await,
         "rotation" => rotation::show(visit).await,
         "access" => secret_access::show(visit).await,
-        "more" => visit.show(&SettingsPage { visit, head: Head::load(visit, "more").await? }),
+        "more" => settings::show(visit).await,
+        "upload" => upload::show(visit).await,
+        _ if visit.form.has("token") => editor::show_rejected(visit).await,
         _ => value::show(visit).await,
     }
 }
 
 pub(crate) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
-    match visit.query.get("tab") {
-        _ if visit.action() == "restore" => {
+    match (visit.query.get("tab"), visit.action()) {
+        (_, "restore") => {
             call!(visit, RestoreSecretInput { secret_id: visit.name() }).map(|_| visit.redirect_back("restored"))
         }
-        "rotation" => rotation::submit(visit).await,
-        "access" => secret_access::submit(visit).await,
-        "more" => submit_settings(visit).await,
+        ("rotation", _) => rotation::submit(visit).await,
+        ("access", _) => secret_access::submit(visit).await,
+        ("more", _) => settings::submit(visit).await,
+        ("upload", _) => upload::submit(visit).await,
+        (_, "edit") => editor::open(visit).await,
+        (_, "as-text" | "as-rows") => editor::switch_mode(visit).await,
+        (_, "review") => editor::review(visit).await,
+        (_, "save") => editor::save(visit).await,
+        (_, "compare" | "reveal-comparison") => versions::compare(visit).await,
+        (_, "roll-back") => versions::roll_back(visit).await,
         _ => value::submit(visit).await,
     }
-}
-
-async fn submit_settings(visit: &Visit<'_>) -> Result<Response, ApiError> {
-    let (form, name) = (&visit.form, visit.name());
-    match visit.action() {
-        "describe" => call!(
-            visit,
-            UpdateSecretInput {
-                secret_id: name,
-                client_request_token: new_token(),
-                description: form.get("description").trim()
-            }
-        ),
-        "tag" => {
-            let tag = input!(TagInput { key: form.get("key").trim(), value: form.get("value").trim() });
-            call!(visit, TagResourceInput { secret_id: name, tags: vec![tag] })
-        }
-        "untag" => call!(visit, UntagResourceInput { secret_id: name, tag_keys: vec![form.get("key").to_owned()] }),
-        "replicate" => {
-            let region = input!(ReplicaRegionInput { region: form.get("to") });
-            call!(visit, ReplicateSecretToRegionsInput { secret_id: name, add_replica_regions: vec![region] })
-        }
-        "remove-replica" => call!(
-            visit,
-            RemoveRegionsFromReplicationInput {
-                secret_id: name,
-                remove_replica_regions: vec![form.get("from").to_owned()]
-            }
-        ),
-        "promote" => call!(visit, StopReplicationToReplicaInput { secret_id: name }),
-        "delete" => return delete(visit).await,
-        _ => Err(unknown_action()),
-    }?;
-    Ok(visit.redirect_back("saved"))
-}
-
-async fn delete(visit: &Visit<'_>) -> Result<Response, ApiError> {
-    let found = call!(visit, DescribeSecretInput { secret_id: visit.name() })?;
-    if visit.form.get("confirm").trim() != found["Secret"]["Name"].text() {
-        return Err(form_error("Type the name of the secret to confirm. Nothing was deleted."));
-    }
-    let days = visit
-        .form
-        .get("days")
-        .trim()
-        .parse::<i64>()
-        .map_err(|_| form_error("The waiting period must be 7 to 30 days."))?;
-    call!(visit, DeleteSecretInput { secret_id: visit.name(), recovery_window_in_days: days })?;
-    Ok(visit.redirect_back("scheduled"))
 }

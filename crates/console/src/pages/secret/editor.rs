@@ -1,0 +1,278 @@
+//! Edits a secret's value as text or as key/value rows, with a review before it is saved.
+//!
+//! An edit records the version that it started from, and is saved only if that version is still current. A user who may
+//! write but not read starts from an empty editor.
+
+use api::console::DescribeSecretHistoryInput;
+use api::secrets::PutSecretValueInput;
+use askama::Template;
+use axum::response::Response;
+use diff::{Change, EditedField, Part};
+use http::StatusCode;
+use service::Action;
+use types::{ApiError, ErrorCode, Plaintext, limits};
+
+use super::tabs::Head;
+use super::value::Value;
+use super::versions;
+use crate::form::Fields;
+use crate::key_value_editor;
+use crate::layout::render_page;
+use crate::request::{Visit, call, call_optional, form_error, new_token, redirect_to};
+use crate::response_tree::Doc;
+
+/// The state that the editor's forms carry from one request to the next.
+struct Draft {
+    /// The version that the edit started from. Empty if the secret has no value or its version is unknown.
+    base: String,
+    text: Part,
+    /// Whether lines end with CRLF. Browsers submit every line ending as CRLF, so the text cannot tell.
+    uses_crlf: bool,
+    token: String,
+}
+
+impl Draft {
+    /// Returns the submitted draft without applying its rows.
+    fn submitted(form: &Fields) -> Self {
+        let (text, uses_crlf) = (form.lines("text"), form.has("crlf"));
+        let text = if uses_crlf { Part::new(text.replace('\n', "\r\n")) } else { text };
+        Self { base: form.get("base").to_owned(), text, uses_crlf, token: new_token() }
+    }
+
+    /// Returns the submitted draft with the value that it would store.
+    fn edited(form: &Fields) -> Result<Self, ApiError> {
+        let mut draft = Self::submitted(form);
+        if form.has("in_rows") {
+            draft.text = key_value_editor::to_json(form, &draft.text)?;
+            draft.uses_crlf &= !has_bare_line_feed(&draft.text);
+        }
+        if let Some(reason) = unsupported(&draft.text) {
+            return Err(form_error(format!("The value {reason}, which the editor cannot preserve. Upload a file.")));
+        }
+        // A form can be several times larger than the value limit. Do not diff text that is too large to save.
+        let (length, limit) = (draft.text.len(), limits::SECRET_VALUE_BYTES);
+        if length > limit {
+            return Err(form_error(format!("The value is {length} bytes long, but the limit is {limit}. Shorten it.")));
+        }
+        Ok(draft)
+    }
+}
+
+fn has_bare_line_feed(text: &str) -> bool {
+    text.matches('\n').count() > text.matches("\r\n").count()
+}
+
+/// Returns why `text` would not survive a round trip through an HTML form.
+fn unsupported(text: &str) -> Option<&'static str> {
+    let pairs = text.matches("\r\n").count();
+    if text.contains('\0') {
+        Some("contains a NUL character")
+    } else if text.matches('\r').count() > pairs {
+        Some("contains a carriage return without a line feed")
+    } else if pairs > 0 && has_bare_line_feed(text) {
+        Some("mixes LF and CRLF line endings")
+    } else {
+        None
+    }
+}
+
+/// The value that an edit replaces.
+struct Current {
+    version: String,
+    /// `None` if the user may not read the value, or it is binary.
+    text: Option<Part>,
+    is_binary: bool,
+}
+
+impl Current {
+    async fn load(visit: &Visit<'_>, head: &Head) -> Result<Self, ApiError> {
+        if !head.denial("GetSecretValue").is_empty() {
+            return Ok(Self { version: head.current_version().to_owned(), text: None, is_binary: false });
+        }
+        match Value::read(visit, None).await {
+            Ok(Value { version, text, is_binary }) => {
+                Ok(Self { version, text: (!is_binary).then_some(text), is_binary })
+            }
+            Err(error) if error.code == ErrorCode::ResourceNotFound => {
+                Ok(Self { version: String::new(), text: Some(Part::default()), is_binary: false })
+            }
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Returns the changes that saving `text` would make. Against an unknown value, everything is an addition.
+    fn changes(&self, text: &str) -> Vec<Change> {
+        let nothing = if diff::json_fields(text).is_some_and(|fields| !fields.is_empty()) { "{}" } else { "" };
+        diff::between(self.text.as_ref().filter(|old| !old.is_empty()).map_or(nothing, |old| old.as_str()), text)
+    }
+}
+
+#[derive(Template)]
+#[template(path = "secret_edit.html")]
+struct Editor<'a> {
+    visit: &'a Visit<'a>,
+    head: Head,
+    draft: Draft,
+    /// The key/value rows, when editing in that mode.
+    rows: Option<Vec<EditedField>>,
+    notice: Option<String>,
+    conflict: Option<Conflict>,
+}
+
+/// A version that someone else stored during the edit.
+struct Conflict {
+    text: Option<Part>,
+    /// Its entry in the secret's history, if the user may list versions.
+    version: Doc,
+}
+
+impl<'a> Editor<'a> {
+    fn new(visit: &'a Visit<'a>, head: Head, draft: Draft, in_rows: bool) -> Self {
+        let rows = key_value_editor::from_json(&draft.text).filter(|_| in_rows);
+        Self { visit, head, draft, rows, notice: None, conflict: None }
+    }
+
+    fn origin(row: &EditedField) -> String {
+        row.origin.map(|origin| origin.to_string()).unwrap_or_default()
+    }
+}
+
+#[derive(Template)]
+#[template(path = "secret_review.html")]
+struct Review<'a> {
+    visit: &'a Visit<'a>,
+    head: Head,
+    draft: Draft,
+    changes: Vec<Change>,
+    /// Whether the changes could not be compared with the current value.
+    is_blind: bool,
+    is_no_longer_json: bool,
+}
+
+pub(super) async fn open(visit: &Visit<'_>) -> Result<Response, ApiError> {
+    let head = Head::load(visit, "value").await?;
+    let Current { version, text, is_binary } = Current::load(visit, &head).await?;
+    let reason = if is_binary { Some("is binary") } else { text.as_ref().and_then(|text| unsupported(text)) };
+    let notice = reason.map(|reason| {
+        format!(
+            "The current value {reason}, which the editor cannot preserve. To change it, download it and upload the \
+             edited file. Anything that you enter here replaces the whole value."
+        )
+    });
+    let text = text.filter(|_| reason.is_none()).unwrap_or_default();
+    let draft = Draft { base: version, uses_crlf: text.contains("\r\n"), text, token: new_token() };
+    visit.show(&Editor { notice, ..Editor::new(visit, head, draft, true) })
+}
+
+/// Renders the editor again with the input of a rejected form.
+pub(super) async fn show_rejected(visit: &Visit<'_>) -> Result<Response, ApiError> {
+    let (form, head) = (&visit.form, Head::load(visit, "value").await?);
+    let rows = form.has("in_rows").then(|| key_value_editor::edited_fields(form));
+    visit.show(&Editor { rows, ..Editor::new(visit, head, Draft::submitted(form), false) })
+}
+
+/// Switches between key/value rows and plain text, or returns from the review to either.
+pub(super) async fn switch_mode(visit: &Visit<'_>) -> Result<Response, ApiError> {
+    let (form, in_rows) = (&visit.form, visit.action() == "as-rows");
+    let has_no_rows = form.has("in_rows") && key_value_editor::from_form(form).is_empty();
+    let draft =
+        if has_no_rows { Draft { text: Part::default(), ..Draft::submitted(form) } } else { Draft::edited(form)? };
+    let mut editor = Editor::new(visit, Head::load(visit, "value").await?, draft, in_rows);
+    if in_rows && editor.rows.is_none() {
+        if !editor.draft.text.is_empty() {
+            return Err(form_error(
+                "Only a JSON object with up to 200 unique keys, and without carriage returns, NULs or unpaired \
+                 surrogates, can be edited as key/value rows.",
+            ));
+        }
+        editor.rows = Some(Vec::new());
+    }
+    visit.show(&editor)
+}
+
+pub(super) async fn review(visit: &Visit<'_>) -> Result<Response, ApiError> {
+    let draft = Draft::edited(&visit.form)?;
+    if draft.text.is_empty() {
+        return Err(form_error("Enter a secret value."));
+    }
+    let head = Head::load(visit, "value").await?;
+    let current = Current::load(visit, &head).await?;
+    if current.version != draft.base {
+        return show_conflict(visit, head, draft, current).await;
+    }
+    let changes = current.changes(&draft.text);
+    if changes.is_empty() {
+        let notice = Some("The values are identical. There is nothing to save.".to_owned());
+        return visit.show(&Editor { notice, ..Editor::new(visit, head, draft, visit.form.has("in_rows")) });
+    }
+    let is_json = |text: &str| diff::json_fields(text).is_some();
+    let is_no_longer_json = current.text.as_ref().is_some_and(|text| is_json(text)) && !is_json(&draft.text);
+    visit.show(&Review { visit, head, draft, changes, is_blind: current.text.is_none(), is_no_longer_json })
+}
+
+pub(super) async fn save(visit: &Visit<'_>) -> Result<Response, ApiError> {
+    let (draft, token) = (Draft::edited(&visit.form)?, visit.form.get("token"));
+    // PutSecretValue has no condition for "there is no value yet". A repeated submission finds its own version.
+    if draft.base.is_empty() {
+        let head = Head::load(visit, "value").await?;
+        let current = Current::load(visit, &head).await?;
+        if !current.version.is_empty() && current.version != token {
+            return show_conflict(visit, head, draft, current).await;
+        }
+    }
+    let saved = call!(
+        visit,
+        PutSecretValueInput {
+            secret_id: visit.name(),
+            client_request_token: token,
+            secret_string: Plaintext::copy_from(draft.text.as_bytes()),
+            expected_current_version_id: visit.form.non_empty("base"),
+        }
+    );
+    match saved {
+        Err(error) if error.code == ErrorCode::PreconditionNotMet => {
+            let head = Head::load(visit, "value").await?;
+            let current = Current::load(visit, &head).await?;
+            show_conflict(visit, head, draft, current).await
+        }
+        saved => saved.map(|_| redirect_to(&visit.secret_url(visit.name()), "version")),
+    }
+}
+
+/// Shows the draft next to the value that was stored in the meantime, and rebases the draft on that value.
+async fn show_conflict(visit: &Visit<'_>, head: Head, draft: Draft, current: Current) -> Result<Response, ApiError> {
+    let history = match visit.can_on_secret(Action::ListSecretVersionIds, visit.name()) {
+        true => call_optional!(visit, DescribeSecretHistoryInput { secret_id: visit.name() })?,
+        false => Doc::Absent,
+    };
+    let version = versions::current(&history).cloned().unwrap_or_default();
+    let editor = Editor::new(visit, head, Draft { base: current.version, ..draft }, false);
+    let conflict = Some(Conflict { text: current.text, version });
+    Ok(render_page(StatusCode::CONFLICT, &Editor { conflict, ..editor }))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn edited(form: &str) -> Option<String> {
+        Draft::edited(&Fields::parse(form.as_bytes()).unwrap()).ok().map(|draft| draft.text.to_string())
+    }
+
+    #[test]
+    fn line_endings_follow_the_original() {
+        assert_eq!(edited("text=a%0D%0Ab%0D%0A").unwrap(), "a\nb\n");
+        assert_eq!(edited("text=a%0D%0Ab%0A&crlf=1").unwrap(), "a\r\nb\r\n");
+    }
+
+    #[test]
+    fn text_that_a_form_would_alter_is_refused() {
+        for text in ["a\r\nb\n", "a\rb", "a\0"] {
+            assert!(unsupported(text).is_some(), "{text:?}");
+        }
+        for text in ["", "a\nb\n", "\r\na\r\n"] {
+            assert_eq!(unsupported(text), None, "{text:?}");
+        }
+        assert_eq!(edited("text=a%00"), None);
+    }
+}

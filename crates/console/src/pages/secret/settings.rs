@@ -1,0 +1,172 @@
+//! The Settings tab: description, encryption key, tags, replicas and deletion.
+
+use std::ops::RangeInclusive;
+
+use api::keys::ListAliasesInput;
+use api::secrets::{
+    DeleteSecretInput, RemoveRegionsFromReplicationInput, ReplicaRegionInput, ReplicateSecretToRegionsInput,
+    StopReplicationToReplicaInput, TagInput, TagResourceInput, UntagResourceInput, UpdateSecretInput,
+};
+use askama::Template;
+use axum::response::Response;
+use service::Action;
+use types::ApiError;
+
+use super::tabs::Head;
+use crate::pages::secrets::confirm::{AffectedSecret, Confirmation};
+use crate::request::{Visit, call, call_optional, form_error, input, new_token, unknown_action};
+use crate::response_tree::Doc;
+
+const DEFAULT_KEY: &str = "aws/secretsmanager";
+const WAITING_DAYS: RangeInclusive<i64> = 7..=30;
+
+#[derive(Template)]
+#[template(path = "secret_more.html")]
+struct Page<'a> {
+    visit: &'a Visit<'a>,
+    head: Head,
+    aliases: Doc,
+}
+
+impl Page<'_> {
+    /// Returns what the user typed if the form for `action` was rejected, or else `stored`.
+    fn typed<'v>(&'v self, action: &str, field: &str, stored: &'v str) -> &'v str {
+        if self.visit.action() == action { self.visit.form.get(field) } else { stored }
+    }
+
+    fn current_key(&self) -> &str {
+        key_name(self.head.secret["KmsKeyId"].text())
+    }
+
+    /// Returns the keys to choose from, without the current one.
+    fn other_keys(&self) -> Vec<&str> {
+        let aliases = self.aliases["Aliases"].list().iter().map(|alias| alias["AliasName"].text());
+        let keys = std::iter::once(DEFAULT_KEY).chain(aliases.filter(|alias| !alias.starts_with("alias/aws/")));
+        keys.filter(|key| *key != self.current_key()).collect()
+    }
+}
+
+fn key_name(id: &str) -> &str {
+    if id.is_empty() { DEFAULT_KEY } else { id }
+}
+
+pub(super) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
+    let head = Head::load(visit, "more").await?;
+    let aliases = match head.denial("UpdateSecret").is_empty() && visit.can(Action::ListAliases) {
+        true => call_optional!(visit, ListAliasesInput { limit: 100 })?,
+        false => Doc::Absent,
+    };
+    visit.show(&Page { visit, head, aliases })
+}
+
+pub(super) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
+    let (form, name) = (&visit.form, visit.name());
+    match visit.action() {
+        "delete" => return delete(visit).await,
+        "change-key" | "untag" | "remove-replica" | "promote" if !visit.is_confirmed() => return confirm(visit).await,
+        "describe" => call!(
+            visit,
+            UpdateSecretInput {
+                secret_id: name,
+                client_request_token: new_token(),
+                description: form.get("description").trim()
+            }
+        ),
+        "change-key" => {
+            // An empty ID selects the default key.
+            let key = Some(chosen_key(visit)?).filter(|key| key != DEFAULT_KEY).unwrap_or_default();
+            call!(visit, UpdateSecretInput { secret_id: name, client_request_token: new_token(), kms_key_id: key })
+        }
+        "tag" => {
+            let tag = input!(TagInput { key: form.get("key").trim(), value: form.get("value").trim() });
+            call!(visit, TagResourceInput { secret_id: name, tags: vec![tag] })
+        }
+        "untag" => call!(visit, UntagResourceInput { secret_id: name, tag_keys: vec![form.get("key").to_owned()] }),
+        "replicate" => {
+            let region = input!(ReplicaRegionInput { region: form.get("to") });
+            call!(visit, ReplicateSecretToRegionsInput { secret_id: name, add_replica_regions: vec![region] })
+        }
+        "remove-replica" => call!(
+            visit,
+            RemoveRegionsFromReplicationInput {
+                secret_id: name,
+                remove_replica_regions: vec![form.get("from").to_owned()]
+            }
+        ),
+        "promote" => call!(visit, StopReplicationToReplicaInput { secret_id: name }),
+        _ => Err(unknown_action()),
+    }?;
+    Ok(visit.redirect_back("saved"))
+}
+
+/// Returns the typed key if there is one, or else the one selected from the list.
+fn chosen_key(visit: &Visit<'_>) -> Result<String, ApiError> {
+    let key = visit.form.non_empty("other_kms").or_else(|| visit.form.non_empty("kms"));
+    key.ok_or_else(|| form_error("Choose a key, or enter its ID or ARN."))
+}
+
+/// States the effect of a change that can break applications.
+async fn confirm(visit: &Visit<'_>) -> Result<Response, ApiError> {
+    let (form, head) = (&visit.form, Head::load(visit, "more").await?);
+    let page = match visit.action() {
+        "change-key" => confirm_key_change(&head, &chosen_key(visit)?),
+        "untag" => Confirmation::new(
+            format!("Remove the tag {}?", form.get("key")),
+            "Policies that allow or deny access by this tag stop applying to the secret immediately.",
+            "Remove tag",
+        )
+        .secrets([head.affected()]),
+        "remove-replica" => confirm_replica_removal(&head, form.get("from"))?,
+        _ => Confirmation::new(
+            "Promote this replica?",
+            "It keeps its current value, but no longer receives new values or rotated passwords from the primary.",
+            "Promote",
+        )
+        .note("A standalone secret cannot become a replica again without being overwritten.")
+        .secrets([head.affected()]),
+    };
+    page.keep(visit, &["kms", "other_kms", "key", "from"]).show(visit)
+}
+
+fn confirm_key_change(head: &Head, key: &str) -> Confirmation {
+    let effect = match key {
+        DEFAULT_KEY => {
+            "Reads from other accounts fail immediately, because they cannot use the default key.".to_owned()
+        }
+        _ => format!("Reads fail immediately for every application and rotation function that may not use {key}."),
+    };
+    let old = key_name(head.secret["KmsKeyId"].text());
+    Confirmation::new(format!("Change the encryption key to {key}?"), effect, "Change key")
+        .note(format!(
+            "Versions with a staging label are re-encrypted. Other versions, and any that you may not decrypt, still \
+             need {old}."
+        ))
+        .secrets([head.affected()])
+}
+
+fn confirm_replica_removal(head: &Head, region: &str) -> Result<Confirmation, ApiError> {
+    let replica = head.secret["ReplicationStatus"].list().iter().find(|replica| replica["Region"].text() == region);
+    let replica = replica.ok_or_else(|| form_error("The secret has no replica in this region."))?;
+    let affected = AffectedSecret::new(head.secret["Name"].text(), replica["LastAccessedDate"].timestamp());
+    let effect = format!("The replica is deleted, and reads in {region} fail immediately.");
+    Ok(Confirmation::new(format!("Remove the replica in {region}?"), effect, "Remove replica")
+        .secrets([affected.remark(format!("Replica in {region}"))]))
+}
+
+async fn delete(visit: &Visit<'_>) -> Result<Response, ApiError> {
+    let days = visit.form.get("days").trim().parse().ok().filter(|days| WAITING_DAYS.contains(days));
+    let days: i64 = days.ok_or_else(|| form_error("The waiting period must be 7 to 30 days."))?;
+    let head = Head::load(visit, "more").await?;
+    let name = head.secret["Name"].text();
+    if !visit.has_typed(name) {
+        let effect = "Reads fail immediately, not at the end of the waiting period.";
+        return Confirmation::new("Delete this secret?", effect, "Schedule deletion")
+            .note(format!("You can restore it for {days} days. After that, it is permanently deleted."))
+            .secrets([head.affected()])
+            .keep(visit, &["days"])
+            .require_typing(name)
+            .show(visit);
+    }
+    call!(visit, DeleteSecretInput { secret_id: visit.name(), recovery_window_in_days: days })?;
+    Ok(visit.redirect_back("scheduled"))
+}

@@ -1,0 +1,108 @@
+//! The Versions tab: the history of a secret, comparisons and rollback.
+
+use api::console::DescribeSecretHistoryInput;
+use api::secrets::UpdateSecretVersionStageInput;
+use askama::Template;
+use axum::response::Response;
+use diff::Change;
+use service::Action;
+use types::ApiError;
+
+use super::tabs::{CURRENT, Head, denial};
+use super::value::Value;
+use crate::pages::secrets::confirm::Confirmation;
+use crate::request::{Visit, call, call_optional, form_error};
+use crate::response_tree::Doc;
+
+#[derive(Template)]
+#[template(path = "secret_versions.html")]
+struct Page<'a> {
+    visit: &'a Visit<'a>,
+    head: Head,
+    history: Doc,
+}
+
+impl Page<'_> {
+    fn current_id(&self) -> &str {
+        current(&self.history).map_or("", |version| version["VersionId"].text())
+    }
+
+    fn can_read(&self) -> bool {
+        self.head.denial("GetSecretValue").is_empty() && !self.head.secret["DeletedDate"].is_there()
+    }
+}
+
+#[derive(Template)]
+#[template(path = "secret_compare.html")]
+struct Comparison<'a> {
+    visit: &'a Visit<'a>,
+    head: Head,
+    numbers: [u64; 2],
+    changes: Vec<Change>,
+    reveals: bool,
+}
+
+/// Returns the current version from a secret's history.
+pub(super) fn current(history: &Doc) -> Option<&Doc> {
+    history["Versions"].list().iter().find(|version| version["VersionStages"].has(CURRENT))
+}
+
+fn number(history: &Doc, id: &str) -> Result<u64, ApiError> {
+    let version = history["Versions"].list().iter().find(|version| version["VersionId"].text() == id);
+    version.map(|version| version["Number"].whole()).ok_or_else(|| form_error("The secret has no such version."))
+}
+
+pub(super) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
+    let head = Head::load(visit, "versions").await?;
+    let history = match visit.can_on_secret(Action::ListSecretVersionIds, visit.name()) {
+        true => call_optional!(visit, DescribeSecretHistoryInput { secret_id: visit.name() })?,
+        false => Doc::Failed(denial(visit, Action::ListSecretVersionIds)),
+    };
+    visit.show(&Page { visit, head, history })
+}
+
+pub(super) async fn compare(visit: &Visit<'_>) -> Result<Response, ApiError> {
+    let (form, history) = (&visit.form, call!(visit, DescribeSecretHistoryInput { secret_id: visit.name() })?);
+    let numbers = [number(&history, form.get("from"))?, number(&history, form.get("to"))?];
+    let from = Value::read(visit, form.non_empty("from")).await?;
+    let to = Value::read(visit, form.non_empty("to")).await?;
+    let (head, changes) = (Head::load(visit, "versions").await?, diff::between(&from.text, &to.text));
+    visit.show(&Comparison { visit, head, numbers, changes, reveals: visit.action() != "compare" })
+}
+
+/// Moves the AWSCURRENT label, provided that it is still attached to the version that the page showed as current.
+pub(super) async fn roll_back(visit: &Visit<'_>) -> Result<Response, ApiError> {
+    if !visit.is_confirmed() {
+        return confirm_rollback(visit).await;
+    }
+    call!(
+        visit,
+        UpdateSecretVersionStageInput {
+            secret_id: visit.name(),
+            version_stage: CURRENT,
+            move_to_version_id: visit.form.get("to"),
+            remove_from_version_id: visit.form.non_empty("current"),
+        }
+    )?;
+    Ok(visit.redirect_back("rolled-back"))
+}
+
+async fn confirm_rollback(visit: &Visit<'_>) -> Result<Response, ApiError> {
+    let head = Head::load(visit, "versions").await?;
+    let history = call!(visit, DescribeSecretHistoryInput { secret_id: visit.name() })?;
+    let target = number(&history, visit.form.get("to"))?;
+    let rotation = if head.secret["RotationEnabled"].is_there() {
+        " Rotation is enabled for this secret, and the database keeps its current password, so their logins may fail."
+    } else if head.is_described() {
+        ""
+    } else {
+        " If the secret is rotated, the database keeps its current password, so their logins may fail."
+    };
+    let effect = format!("Applications receive version {target} immediately.{rotation}");
+    let page = Confirmation::new(format!("Roll back to version {target}?"), effect, "Roll back");
+    let page = match number(&history, visit.form.get("current")) {
+        Ok(replaced) => page.note(format!("Version {replaced} becomes AWSPREVIOUS. To undo this, roll back to it.")),
+        Err(_) => page,
+    };
+    page.secrets([head.affected()]).keep(visit, &["to", "current"]).show(visit)
+}
