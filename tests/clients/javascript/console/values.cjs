@@ -18,7 +18,6 @@ async function showing() {
 
   await page.clock.install();
   await page.goto(secretUrl("shown"));
-  await page.button("List keys only").click();
   await page.button("Copy password").waitFor();
   await hasNone("before Show");
   assert(!(await Promise.all(bodies)).join().includes(CANARY));
@@ -86,6 +85,7 @@ async function editing() {
   assert.match(await pages[1].textbox("Current value").inputValue(), /of browser 0/);
   assert.equal(await versionsOf("edited"), 2);
   assert.equal(await valueOf("edited"), '{"z": 1.10,\n"a": "of browser 0"}');
+  await pages[1].send("Review changes");
   await pages[1].send("Save");
   assert.match(await valueOf("edited"), /of browser 1/);
 
@@ -109,7 +109,7 @@ async function editingRows() {
   await page.button("Add row").click();
   await page.textbox("Key").last().fill("pin");
   await page.textbox("Value").last().fill(`two\n${CANARY}`);
-  await page.send("Review changes");
+  await page.button("Review changes").click();
   await page.sees("Each row needs a unique key.");
   await page.textbox("Key").last().fill("note");
   await page.send("Review changes");

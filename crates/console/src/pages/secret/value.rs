@@ -98,7 +98,8 @@ impl Page<'_> {
     }
 
     fn can_grant(&self) -> bool {
-        self.head.is_described() && self.visit.can(Action::PutUserPolicy)
+        self.head.is_described()
+            && [Action::PutUserPolicy, Action::PutRolePolicy].into_iter().any(|action| self.visit.can(action))
     }
 }
 
