@@ -21,6 +21,10 @@ const FLASH_MESSAGES: &[(&str, &str)] = &[
     ("rolled-back", "Rolled back."),
     // Setup
     ("stored", "Secret stored."),
+    ("rotation-started", "Rotation started."),
+    ("rotation-off", "Rotation turned off."),
+    ("rotator-created", "Rotator created."),
+    ("rotator-deleted", "Rotator deleted."),
     // Identities and policies
 
     // Operations

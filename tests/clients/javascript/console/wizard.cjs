@@ -60,6 +60,40 @@ async function withMouse() {
   assert.equal(await valueOf("prod/../pasted"), '{"A":"1","B":"x=y","C":"a\\nb"}');
 }
 
+/** Enter, Back and Forward neither lose nor alter input. */
+async function withHistory() {
+  const page = await signedIn();
+  const hasFocus = (element) => element.and(page.locator(":focus")).waitFor();
+  await page.goto("/us-east-1/store?name=prod/");
+  await hasFocus(page.getByRole("radio", { name: "Other type of secret" }));
+  await page.textbox("Key").fill("token");
+  await page.textbox("Value").pressSequentially(`${CANARY} \n`);
+  await hasFocus(page.textbox("Secret name"));
+  await page.keyboard.press("Enter");
+  await page.keyboard.type("app/typed\n");
+  await hasFocus(page.checkbox("Automatic rotation"));
+  await page.keyboard.type("\n/n\n");
+  await hasFocus(page.heading("Review"));
+  await page.getByRole("definition").getByText("Ends with a space.").waitFor();
+
+  for (const field of [page.checkbox("Automatic rotation"), page.textbox("Secret name"), page.getByRole("radio", { name: "Other type" })]) {
+    await page.goBack();
+    await hasFocus(field);
+  }
+  assert.equal(await page.textbox("Value").inputValue(), `${CANARY} `);
+  // Forward does not skip validation.
+  await page.textbox("Key").fill("");
+  await page.goForward();
+  await page.textbox("Key").fill("token");
+  await page.goForward();
+  await page.goForward();
+  await hasFocus(page.heading("Review"));
+  const stored = await page.evaluate(() => JSON.stringify([localStorage, sessionStorage, history.state, location.href]));
+  assert(!stored.includes(CANARY) && !stored.includes("typed"), stored);
+  await page.send("Store");
+  assert.deepEqual(JSON.parse(await valueOf("prod/app/typed")), { token: `${CANARY} ` });
+}
+
 /** Presses Tab until an element has the focus. */
 async function tabTo(page, element) {
   await element.waitFor();
@@ -95,9 +129,13 @@ async function withoutScript() {
   await page.getByRole("radio", { name: "Credentials for a database" }).check();
   const typed = { "User name": "app", Password: CANARY, "Server address": "db.example.com", Port: "none", "Secret name": "no-script" };
   for (const [name, text] of Object.entries(typed)) await page.textbox(name).fill(text);
+  await page.textbox("Password").press("Enter");
   await page.send("Store");
   await page.sees("The port must be a number");
   await page.textbox("Port").fill("5432");
+  await page.send("Store");
+  await page.sees("A value starts or ends with a space or a line break.");
+  await page.textbox("Password").fill(CANARY);
   // A rejected submission leaves neither a secret nor a key behind.
   const keys = () => python(`print(len(kms.list_keys()["Keys"]))`);
   const [before, everybody] = [keys(), '{"Version":"2012-10-17","Statement":{"Effect":"Allow","Principal":"*","Action":"*","Resource":"*"}}'];
@@ -126,6 +164,7 @@ async function withoutScript() {
 
 run(async () => {
   await withMouse();
+  await withHistory();
   await withKeyboard();
   await withoutScript();
 });

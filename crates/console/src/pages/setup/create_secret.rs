@@ -1,123 +1,186 @@
-//! The "Store a new secret" wizard, with the same four steps as the AWS console.
+//! Creates a secret, and its key, policy and rotation, from the wizard's form.
 //!
-//! All steps are one form, which the script reveals step by step. The secret value is therefore sent only once, on
-//! "Store".
+//! Everything is validated as far as possible before anything is created, and every step is idempotent, so that the
+//! form can be submitted again after a failure.
 
-use api::console::PreviewScheduleInput;
-use api::keys::{DescribeKeyInput, ListAliasesInput};
-use api::rotations::ListRotatorsInput;
+use api::keys::DescribeKeyInput;
 use api::secrets::{
     CreateSecretInput, DescribeSecretInput, PutResourcePolicyInput, ReplicaRegionInput, TagInput,
     ValidateResourcePolicyInput,
 };
-use askama::Template;
-use axum::response::Response;
 use diff::Part;
-use http::StatusCode;
-use service::{PolicyKind, policy_warnings};
-use types::{ApiError, ErrorCode, Plaintext, SecretName};
+use service::Action;
+use sha2::{Digest, Sha256};
+use types::{ApiError, ErrorCode, KeyId, Plaintext, SecretName, limits};
 
-use super::rotation;
+use super::name_lookup::NAME_TAKEN;
+use super::progress::Progress;
+use super::rotation_form::{RotationForm, RotationPlan};
+use super::rotator_form::master_arn;
 use crate::form::Fields;
 use crate::key_value_editor;
-use crate::layout::{render_page, status_of};
 use crate::pages::secrets::keys;
-use crate::request::{Visit, call, call_optional, form_error, input, is_signed_out, new_token, redirect_to};
-use crate::response_tree::Doc;
+use crate::request::{Visit, call, form_error, input, new_token};
 
-const NAME_TAKEN: &str = "A secret with this name already exists.";
+/// The key picker's option for creating a key.
+pub(super) const NEW_KEY: &str = "new";
+/// The key picker's option for typing a key ID or alias.
+pub(super) const OTHER_KEY: &str = "other";
 
-#[derive(Template)]
-#[template(path = "store.html")]
-struct Page<'a> {
-    visit: &'a Visit<'a>,
+/// The wizard's steps that have fields, in order.
+#[derive(Clone, Copy)]
+enum Step {
+    Value,
+    Details,
+    Rotation,
+}
+
+/// A failed submission.
+pub(super) struct Rejection {
+    /// The index of the step where the user can fix it.
+    pub(super) step: usize,
+    pub(super) error: ApiError,
+}
+
+impl Step {
+    fn rejects(self) -> impl Fn(ApiError) -> Rejection {
+        move |error| Rejection { step: self as usize, error }
+    }
+}
+
+/// The validated form.
+struct NewSecret {
+    name: String,
     token: String,
-    aliases: Doc,
-    rotators: Doc,
+    value: Part,
+    /// A key ID or alias. `None` selects the default key.
+    key: Option<String>,
+    creates_key: bool,
+    policy: Option<String>,
+    rotation: Option<RotationPlan>,
 }
 
-impl Page<'_> {
-    fn rows(&self) -> Vec<(&str, Part)> {
-        key_value_editor::from_form(&self.visit.form)
+/// Creates everything that the form asks for, and returns the secret's name.
+pub(super) async fn store(visit: &Visit<'_>) -> Result<String, Rejection> {
+    let mut new = Box::pin(validate(visit)).await?;
+    let new_key = new.key.clone().filter(|_| new.creates_key);
+    let mut progress = Progress::new([
+        new.rotation.as_ref().and_then(RotationPlan::new_rotator),
+        new_key.as_ref().map(|alias| format!("the key {alias}")),
+        Some(format!("the secret {}", new.name)),
+        new.policy.as_ref().map(|_| "the resource policy".to_owned()),
+        new.rotation.as_ref().map(|_| RotationPlan::SCHEDULE.to_owned()),
+    ]);
+    // The rotator comes first because only creating it validates its settings.
+    if let Some(rotation) = &mut new.rotation {
+        rotation.create_rotator(visit, &mut progress).await.map_err(Step::Rotation.rejects())?;
     }
-
-    /// Returns the 0-based index of the step that contains the rejected field.
-    fn step(&self) -> usize {
-        let is_of_name = |error: &ApiError| {
-            [ErrorCode::ResourceExists, ErrorCode::InvalidRequest, ErrorCode::MalformedPolicyDocument]
-                .contains(&error.code)
-        };
-        self.visit.failure.as_ref().is_some_and(is_of_name).into()
+    if let Some(alias) = &new_key {
+        progress.record(create_key(visit, alias).await).map_err(Step::Value.rejects())?;
     }
-
-    fn has_replica(&self, region: &str) -> bool {
-        self.visit.form.all("replica").any(|chosen| chosen == region)
-    }
-}
-
-pub(super) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
-    let (aliases, rotators) =
-        (call_optional!(visit, ListAliasesInput { limit: 100 })?, call_optional!(visit, ListRotatorsInput {})?);
-    visit.show(&Page { visit, token: visit.form.non_empty("token").unwrap_or_else(new_token), aliases, rotators })
-}
-
-pub(super) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
-    let (form, name) = (&visit.form, visit.form.non_empty("name").unwrap_or_default());
-    // Validate as much as possible before creating anything.
-    SecretName::parse(&name).map_err(|error| form_error(format!("Secret name: {error}")))?;
-    let (value, policy) = (value(form)?, form.non_empty("policy"));
-    if let Some(policy) = &policy {
-        validate_policy(visit, policy).await?;
-    }
-    if form.has("rotates") {
-        form.non_empty("rotator").ok_or_else(|| form_error("Choose a rotation function, or turn off rotation."))?;
-        call!(
+    progress.record(create_secret(visit, &new).await).map_err(Step::Details.rejects())?;
+    if let Some(policy) = new.policy {
+        let result = call!(
             visit,
-            PreviewScheduleInput {
-                schedule_expression: form.get("schedule").trim(),
-                duration: form.non_empty("window")
-            }
-        )?;
+            PutResourcePolicyInput { secret_id: new.name.as_str(), resource_policy: policy, block_public_policy: true }
+        );
+        progress.record(result).map_err(Step::Details.rejects())?;
     }
+    if let Some(rotation) = new.rotation {
+        let token = format!("{}-rotation", new.token);
+        rotation.enable(visit, &new.name, &token, &mut progress).await.map_err(Step::Rotation.rejects())?;
+    }
+    Ok(new.name)
+}
+
+async fn validate(visit: &Visit<'_>) -> Result<NewSecret, Rejection> {
+    let form = &visit.form;
+    let master = master_secret(visit).await.map_err(Step::Rotation.rejects())?;
+    let value = value(form, master).map_err(Step::Value.rejects())?;
+    let key = key(form).map_err(Step::Value.rejects())?;
+    let name = name(visit).map_err(Step::Details.rejects())?;
+    let policy = form.lines("policy").trim().to_owned();
+    let policy = Some(policy).filter(|policy| !policy.is_empty());
+    if let Some(policy) = &policy {
+        validate_policy(visit, policy).await.map_err(Step::Details.rejects())?;
+    }
+    let mut rotation = None;
+    if form.has("rotates") {
+        let plan = RotationForm::from_form(form).validate(visit, &name, Some(value.as_str())).await;
+        rotation = Some(plan.map_err(Step::Rotation.rejects())?);
+    }
+    let (token, creates_key) = (request_token(form), form.get("kms") == NEW_KEY);
+    if creates_key || rotation.as_ref().is_some_and(|rotation| rotation.new_rotator().is_some()) {
+        ensure_name_is_free(visit, &name, &token).await.map_err(Step::Details.rejects())?;
+    }
+    Ok(NewSecret { name, token, value, key, creates_key, policy, rotation })
+}
+
+fn name(visit: &Visit<'_>) -> Result<String, ApiError> {
+    let name = visit.form.get("name").trim();
+    SecretName::parse(name).map_err(|error| form_error(format!("Secret name: {error}")))?;
+    if name.ends_with('/') && name == visit.name() {
+        return Err(form_error("Enter a secret name after the folder."));
+    }
+    Ok(name.to_owned())
+}
+
+/// Derives the idempotency token from the form's own token and the secret's metadata.
+///
+/// `CreateSecret` ignores the metadata of a repeated request. If the user changes it after the secret was stored, the
+/// request must fail instead of dropping the change.
+fn request_token(form: &Fields) -> String {
+    let mut hash = Sha256::new_with_prefix(form.non_empty("token").unwrap_or_else(new_token));
+    for name in ["description", "tags", "kms", "alias", "key_id", "replica"] {
+        for value in form.all(name) {
+            hash.update(Sha256::digest(format!("{name}={value}")));
+        }
+    }
+    let hash = hash.finalize();
+    KeyId(std::array::from_fn(|index| hash[index])).to_string()
+}
+
+/// Fails early if the name is taken, so that no unused key or rotator is left behind. `CreateSecret` never overwrites
+/// a secret, so the check can be skipped for users who may not describe it.
+async fn ensure_name_is_free(visit: &Visit<'_>, name: &str, token: &str) -> Result<(), ApiError> {
+    if !visit.can_on_secret(Action::DescribeSecret, name) {
+        return Ok(());
+    }
+    match call!(visit, DescribeSecretInput { secret_id: name }) {
+        Ok(found) if found["Secret"]["VersionIdsToStages"][token].is_there() => Ok(()),
+        Ok(_) => Err(name_taken()),
+        Err(error) if matches!(error.code, ErrorCode::ResourceNotFound | ErrorCode::AccessDenied) => Ok(()),
+        Err(error) => Err(error),
+    }
+}
+
+fn name_taken() -> ApiError {
+    ApiError::new(ErrorCode::ResourceExists, format!("{NAME_TAKEN} Choose another name, or edit it on its own page."))
+}
+
+async fn create_secret(visit: &Visit<'_>, new: &NewSecret) -> Result<(), ApiError> {
+    let form = &visit.form;
     let replicas: Vec<_> = form.all("replica").map(|region| input!(ReplicaRegionInput { region: region })).collect();
-    call!(
+    let result = call!(
         visit,
         CreateSecretInput {
-            name: name.as_str(),
-            client_request_token: form.get("token"),
+            name: new.name.as_str(),
+            client_request_token: new.token.as_str(),
             description: form.non_empty("description"),
-            kms_key_id: key(visit, &name).await?,
-            secret_string: value,
+            kms_key_id: new.key.clone(),
+            secret_string: Plaintext::copy_from(new.value.as_bytes()),
             tags: tags(form.get("tags")),
             add_replica_regions: Some(replicas).filter(|replicas| !replicas.is_empty()),
         }
-    )?;
-
-    let url = visit.secret_url(&name);
-    let lacking = |error: &ApiError, what: &str, tab: &str| {
-        let title = format!("The secret was stored without its {what}");
-        Ok(visit.notice(status_of(error), &title, &error.message, ("Try again", &format!("{url}&tab={tab}"))))
-    };
-    if let Some(policy) = policy
-        && let Err(error) = call!(
-            visit,
-            PutResourcePolicyInput { secret_id: name.as_str(), resource_policy: policy, block_public_policy: true }
-        )
-    {
-        return lacking(&error, if form.has("rotates") { "policy and rotation" } else { "policy" }, "access");
-    }
-    if form.has("rotates")
-        && let Err(error) = rotation::configure(visit, &name, format!("{}-rotation", form.get("token"))).await
-    {
-        return lacking(&error, "rotation", "rotation");
-    }
-    // The Access tab shows the warnings.
-    let has_warnings = !policy_warnings(form.get("policy"), PolicyKind::Resource).is_empty();
-    Ok(redirect_to(&if has_warnings { format!("{url}&tab=access") } else { url }, "stored"))
+    );
+    result.map(drop).map_err(|error| if error.code == ErrorCode::ResourceExists { name_taken() } else { error })
 }
 
-/// Rejects a policy that PutResourcePolicy would reject. Skips the check if the user may not validate policies.
+/// Rejects a policy that `PutResourcePolicy` would reject. Skips the check if the user may not validate policies.
 async fn validate_policy(visit: &Visit<'_>, policy: &str) -> Result<(), ApiError> {
+    if !visit.can(Action::ValidateResourcePolicy) {
+        return Ok(());
+    }
     match call!(visit, ValidateResourcePolicyInput { resource_policy: policy }) {
         Ok(checked) if !checked["PolicyValidationPassed"].is_there() => {
             let findings = checked["ValidationErrors"].list().iter().map(|finding| finding["ErrorMessage"].text());
@@ -128,55 +191,70 @@ async fn validate_policy(visit: &Visit<'_>, policy: &str) -> Result<(), ApiError
     }
 }
 
-/// Returns the KMS key selected in the form. A new key is created only if the secret name is available.
-async fn key(visit: &Visit<'_>, name: &str) -> Result<Option<String>, ApiError> {
-    if visit.form.get("kms") != "new" {
-        return Ok(visit.form.non_empty("kms"));
+/// Returns the ID or alias of the selected KMS key.
+fn key(form: &Fields) -> Result<Option<String>, ApiError> {
+    let required = |field: &str, message: &'static str| form.non_empty(field).ok_or_else(|| form_error(message));
+    match form.get("kms") {
+        NEW_KEY => keys::alias(&required("alias", "Enter an alias for the new key.")?).map(Some),
+        OTHER_KEY => required("key_id", "Enter the ID, ARN or alias of the encryption key.").map(Some),
+        _ => Ok(form.non_empty("kms")),
     }
-    let alias =
-        keys::alias(&visit.form.non_empty("alias").ok_or_else(|| form_error("Enter an alias for the new key."))?)?;
-    // If the secret and the key both exist, leave it to CreateSecret to distinguish a repeated click on "Store" from a
-    // name conflict.
-    match call!(visit, DescribeSecretInput { secret_id: name }) {
-        Ok(_) => {
-            call!(visit, DescribeKeyInput { key_id: alias.as_str() }).map_err(|error| match error.code {
-                ErrorCode::NotFound => ApiError::new(ErrorCode::ResourceExists, NAME_TAKEN),
-                _ => error,
-            })?;
-        }
-        // A user may be allowed to create secrets but not to describe them. CreateSecret never overwrites a secret, so
-        // a name conflict at worst leaves an unused key.
-        Err(error) if matches!(error.code, ErrorCode::ResourceNotFound | ErrorCode::AccessDenied) => {
-            keys::create(visit, &alias, None).await?;
-        }
-        Err(error) => return Err(error),
+}
+
+/// Creates a key, unless an earlier submission of this form did. The key's description identifies the form.
+async fn create_key(visit: &Visit<'_>, alias: &str) -> Result<(), ApiError> {
+    let form_id = hex::encode(&Sha256::digest(visit.form.non_empty("token").unwrap_or_else(new_token))[..8]);
+    let description = format!("Created in the console with a new secret (form {form_id})");
+    match call!(visit, DescribeKeyInput { key_id: alias }) {
+        Ok(found) if found["KeyMetadata"]["Description"].text() == description => Ok(()),
+        Err(error) if error.code != ErrorCode::NotFound => Err(error),
+        _ => keys::create(visit, alias, Some(description)).await.map(drop),
     }
-    Ok(Some(alias))
+}
+
+/// Returns the master secret's ARN if database credentials are to be rotated with alternating users.
+async fn master_secret(visit: &Visit<'_>) -> Result<Option<String>, ApiError> {
+    let form = &visit.form;
+    if !(form.has("rotates") && form.get("type") == "database" && form.get("strategy") == "alternating") {
+        return Ok(None);
+    }
+    let master = form.non_empty("master").ok_or_else(|| form_error("Alternating users require a master secret."))?;
+    master_arn(visit, &master).await.map(Some)
 }
 
 /// Returns the secret value from the selected input mode.
-fn value(form: &Fields) -> Result<Plaintext, ApiError> {
-    let text = match (form.get("type"), form.get("form")) {
-        ("database", _) => credentials(form)?,
-        (_, "plain") if form.has("plaintext") => form.lines("plaintext"),
+fn value(form: &Fields, master: Option<String>) -> Result<Part, ApiError> {
+    let (value, field) = match (form.get("type"), form.get("form")) {
+        ("database", _) => (credentials(form, master)?, "password"),
+        (_, "plain") if form.has("plaintext") => (form.lines("plaintext"), "plaintext"),
         (_, "plain") => return Err(form_error("Enter a secret value.")),
-        _ => key_value_editor::to_json(form, "")?,
+        _ => (key_value_editor::to_json(form, "")?, "value"),
     };
-    Ok(Plaintext::copy_from(text.as_bytes()))
+    // Without the script, Enter adds a line break to a masked field and nothing points it out.
+    if form.has("unreviewed") && !form.has("keep_whitespace") && form.all(field).any(|text| text.trim() != text) {
+        return Err(form_error(
+            "A value starts or ends with a space or a line break. Remove it, or select “Keep whitespace around values”.",
+        ));
+    }
+    if value.len() > limits::SECRET_VALUE_BYTES {
+        return Err(form_error(format!("The secret value exceeds the limit of {} bytes.", limits::SECRET_VALUE_BYTES)));
+    }
+    Ok(value)
 }
 
 /// Returns database credentials in AWS's JSON format.
-fn credentials(form: &Fields) -> Result<Part, ApiError> {
-    if !["host", "username", "password"].iter().all(|key| form.has(key)) {
+fn credentials(form: &Fields, master: Option<String>) -> Result<Part, ApiError> {
+    if !form.has("password") || ["host", "username"].iter().any(|key| form.non_empty(key).is_none()) {
         return Err(form_error("Database credentials require a user name, a password and a server address."));
     }
-    let port = form
-        .non_empty("port")
-        .map(|port| port.parse::<u16>().map_err(|_| form_error("The port must be a number up to 65535.")));
+    let port = form.non_empty("port").map(|port| {
+        port.parse::<std::num::NonZeroU16>().map_err(|_| form_error("The port must be a number from 1 to 65535."))
+    });
     let port = port.transpose()?.map(|port| ("port", port.to_string().into()));
     let texts =
         ["engine", "host", "dbname", "username"].into_iter().filter_map(|key| Some((key, form.non_empty(key)?.into())));
-    let members: Vec<_> = texts.chain([("password", form.lines("password"))]).chain(port).collect();
+    let master = master.map(|arn| ("masterarn", arn.into()));
+    let members: Vec<_> = texts.chain([("password", form.lines("password"))]).chain(port).chain(master).collect();
     // This template makes the port a JSON number.
     Ok(diff::object(r#"{"port":0}"#, &members))
 }
@@ -189,31 +267,4 @@ fn tags(lines: &str) -> Option<Vec<TagInput>> {
     };
     Some(lines.lines().filter(|line| !line.trim().is_empty()).map(tag).collect::<Vec<_>>())
         .filter(|tags| !tags.is_empty())
-}
-
-/// The result of validating a secret name as the user types it.
-#[derive(Template)]
-#[template(path = "name_check.html")]
-struct NameCheck {
-    text: String,
-    /// The URL of the existing secret with this name.
-    taken_by: Option<String>,
-}
-
-pub(super) async fn check_name(visit: &Visit<'_>) -> Result<Response, ApiError> {
-    let name = visit.name().trim();
-    let (text, is_taken) = match SecretName::parse(name) {
-        Err(_) if name.is_empty() => (String::new(), false),
-        Err(error) => (error.to_string(), false),
-        Ok(_) => match call!(visit, DescribeSecretInput { secret_id: name }) {
-            Ok(found) if found["Secret"]["DeletedDate"].is_there() => {
-                ("A secret with this name is pending deletion.".to_owned(), true)
-            }
-            Ok(_) => (NAME_TAKEN.to_owned(), true),
-            Err(error) if is_signed_out(&error) => return Err(error),
-            Err(error) if error.code == ErrorCode::ResourceNotFound => ("The name is available.".to_owned(), false),
-            Err(_) => (String::new(), false),
-        },
-    };
-    Ok(render_page(StatusCode::OK, &NameCheck { text, taken_by: is_taken.then(|| visit.secret_url(name)) }))
 }

@@ -1,19 +1,51 @@
-//! A secret's Rotation tab, and the list of a region's rotators.
+//! A secret's Rotation tab.
 
-use api::console::{DescribeSecretHistoryInput, PreviewScheduleInput};
-use api::rotations::{ListRotatorsInput, RetryRotationInput, RollBackRotationInput, TestRotatorInput};
-use api::secrets::{CancelRotateSecretInput, RotateSecretInput, RotationRulesInput};
+use api::console::DescribeSecretHistoryInput;
+use api::rotations::{RetryRotationInput, RollBackRotationInput, TestRotatorInput};
+use api::secrets::{CancelRotateSecretInput, DescribeSecretInput, GetSecretValueInput, RotateSecretInput};
 use askama::Template;
 use axum::response::Response;
-use http::StatusCode;
-use types::ApiError;
+use service::Action;
+use types::{ApiError, ErrorCode};
 
-use crate::layout::render_page;
+use super::progress::Progress;
+use super::rotation_form::{RotationForm, RotationPlan, list_rotators};
+use super::schedule::Schedule;
 use crate::pages::secret::tabs::Head;
-use crate::request::{Visit, call, call_optional, form_error, input, new_token, unknown_action};
+use crate::pages::secrets::confirm::{AffectedSecret, Confirmation};
+use crate::request::{Visit, call, call_optional, form_error, new_token, unknown_action};
 use crate::response_tree::Doc;
 
 const STEPS: [&str; 4] = ["createSecret", "setSecret", "testSecret", "finishSecret"];
+/// The fields of the settings form, which a confirmation page carries over. None of them holds a secret value.
+const SETTINGS: [&str; 24] = [
+    "token",
+    "settings",
+    "immediately",
+    "rotator_source",
+    "rotator",
+    "rotator_name",
+    "rotator_type",
+    "allow_hosts",
+    "allow_cidrs",
+    "allow_users",
+    "master_secrets",
+    "rotator_url",
+    "tls_mode",
+    "rotator_ca",
+    "timeout",
+    "concurrency",
+    "frequency",
+    "hours",
+    "days",
+    "weekday",
+    "day",
+    "hour",
+    "schedule",
+    "window",
+];
+const ROTATION_EFFECT: &str = "The credentials change immediately, both in the secret and in the system that they \
+     belong to. Applications that keep the old value may fail to log in until they read the secret again.";
 
 #[derive(Template)]
 #[template(path = "secret_rotation.html")]
@@ -22,7 +54,10 @@ struct Page<'a> {
     head: Head,
     history: Doc,
     rotators: Doc,
+    rotation: RotationForm,
     token: String,
+    /// The result of an action that changed nothing.
+    success: Option<&'static str>,
 }
 
 /// A step in the rotation timeline.
@@ -74,96 +109,149 @@ impl Page<'_> {
         STEPS.map(step).into()
     }
 
-    /// Returns a form field's submitted value, falling back to the secret's current setting.
-    fn field(&self, name: &str) -> String {
-        let (secret, rules) = (&self.head.secret, &self.head.secret["RotationRules"]);
-        match name {
-            _ if self.visit.action() == "configure" => self.visit.form.get(name).to_owned(),
-            "rotator" => secret["RotationLambdaARN"].to_string(),
-            "window" => rules["Duration"].to_string(),
-            _ if rules["ScheduleExpression"].is_there() => rules["ScheduleExpression"].to_string(),
-            _ if rules.is_there() => format!("rate({} days)", rules["AutomaticallyAfterDays"]),
-            _ => String::new(),
+    /// Returns why a button is disabled, or an empty string if the user may use it.
+    fn denial(&self, button: &str) -> String {
+        let action = match button {
+            "cancel" => Action::CancelRotateSecret,
+            "try" => Action::TestRotator,
+            "prefill" => Action::GetSecretValue,
+            _ => Action::RotateSecret,
+        };
+        if self.head.primary(self.visit).is_some() {
+            "A replica is rotated with its primary secret.".to_owned()
+        } else if self.head.secret["DeletedDate"].is_there() {
+            "The secret is pending deletion.".to_owned()
+        } else if self.visit.can_on_secret(action, self.visit.name()) {
+            String::new()
+        } else {
+            format!("This requires the {} permission.", action.name())
         }
+    }
+
+    fn schedule(&self) -> String {
+        let rules = &self.head.secret["RotationRules"];
+        if rules.is_there() { Schedule::from_rules(rules).summary() } else { "On demand only".to_owned() }
+    }
+
+    /// Returns whether the secret's rotator is registered, or `None` if the rotators could not be listed.
+    fn has_rotator(&self) -> Option<bool> {
+        let arn = self.head.secret["RotationLambdaARN"].text();
+        let is_listed = self.rotators["Rotators"].list().iter().any(|listed| listed["Arn"].text() == arn);
+        self.rotators.is_there().then_some(is_listed)
+    }
+
+    /// Returns whether the latest rotation is expected to finish within seconds.
+    fn is_running(&self) -> bool {
+        let latest = self.history["Rotations"].list().first();
+        latest.is_some_and(|rotation| !rotation["Ended"].is_there() && !has_failed(rotation))
     }
 }
 
 pub(crate) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
-    let (head, rotators) = (Head::load(visit, "rotation").await?, call_optional!(visit, ListRotatorsInput {})?);
-    let history = call_optional!(visit, DescribeSecretHistoryInput { secret_id: visit.name() })?;
-    visit.show(&Page { visit, head, history, rotators, token: new_token() })
+    render(visit, visit.form.has("settings").then(|| RotationForm::from_form(&visit.form)), None).await
+}
+
+/// Renders the tab with the `typed` settings, or with the secret's current ones.
+async fn render(
+    visit: &Visit<'_>,
+    typed: Option<RotationForm>,
+    success: Option<&'static str>,
+) -> Result<Response, ApiError> {
+    let (head, rotators) = (Head::load(visit, "rotation").await?, list_rotators(visit).await?);
+    let history = match visit.can_on_secret(Action::ListSecretVersionIds, visit.name()) {
+        true => call_optional!(visit, DescribeSecretHistoryInput { secret_id: visit.name() })?,
+        false => Doc::Failed("The history requires the secretsmanager:ListSecretVersionIds permission.".to_owned()),
+    };
+    let rotation = typed.unwrap_or_else(|| RotationForm::for_secret(visit, &head.secret, &rotators));
+    // Keeping the token makes it safe to repeat a request whose outcome is unknown.
+    let token = visit.form.non_empty("token").unwrap_or_else(new_token);
+    visit.show(&Page { visit, head, history, rotators, rotation, token, success })
 }
 
 pub(crate) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
     let (name, token) = (visit.name(), visit.form.get("token"));
+    if let Some(page) = confirmation(visit.action(), name).filter(|_| !visit.is_confirmed()) {
+        return confirm(visit, page.keep(visit, &["token"])).await;
+    }
     match visit.action() {
-        "configure" => return configure(visit, name, token.to_owned()).await.map(|_| visit.redirect_back("saved")),
+        "configure" => return Box::pin(configure(visit)).await,
+        "try" => return Box::pin(test_connection(visit)).await,
+        "prefill" => return Box::pin(prefill(visit)).await,
         "cancel" => {
-            return call!(visit, CancelRotateSecretInput { secret_id: name }).map(|_| visit.redirect_back("saved"));
-        }
-        "try" => {
-            let rotator = visit.form.get("rotator").rsplit(':').next().unwrap_or_default();
-            let tried = call!(visit, TestRotatorInput { name: rotator, secret_id: name })?;
-            if tried["Failure"].is_there() {
-                return Err(form_error(format!("The connection test failed: {}", tried["Failure"])));
-            }
-            let back = format!("{}&tab=rotation", visit.secret_url(name));
-            return Ok(visit.notice(
-                StatusCode::OK,
-                "Connection test succeeded",
-                "The rotator logged in with the current value.",
-                ("Back to the secret", &back),
-            ));
+            call!(visit, CancelRotateSecretInput { secret_id: name })?;
+            return Ok(visit.redirect_back("rotation-off"));
         }
         "rotate" => call!(visit, RotateSecretInput { secret_id: name, client_request_token: token }),
         "retry" => call!(visit, RetryRotationInput { secret_id: name }),
         "go-back" => call!(visit, RollBackRotationInput { secret_id: name }),
         _ => Err(unknown_action()),
     }?;
-    Ok(visit.redirect_back("started"))
+    Ok(visit.redirect_back("rotation-started"))
 }
 
-/// Configures rotation from the fields of the `rotation` template macro.
-pub(crate) async fn configure(visit: &Visit<'_>, name: &str, token: String) -> Result<Doc, ApiError> {
-    let form = &visit.form;
-    call!(
-        visit,
-        RotateSecretInput {
-            secret_id: name,
-            client_request_token: token,
-            rotation_lambda_arn: form.non_empty("rotator"),
-            rotation_rules: input!(RotationRulesInput {
-                schedule_expression: form.get("schedule").trim(),
-                duration: form.non_empty("window")
-            }),
-            rotate_immediately: form.has("immediately"),
-        }
-    )
+/// Returns the confirmation page for an action that always needs one.
+fn confirmation(action: &str, name: &str) -> Option<Confirmation> {
+    Some(match action {
+        "rotate" => Confirmation::new(format!("Rotate {name} now?"), ROTATION_EFFECT, "Rotate now")
+            .note("With alternating users, the old value keeps working until the next rotation."),
+        "cancel" => Confirmation::new(
+            format!("Turn off rotation for {name}?"),
+            "Scheduled rotations stop immediately. If a rotation is in progress, the database may be left with a \
+             password that is not the secret's current value.",
+            "Turn off rotation",
+        )
+        .note("The secret stays readable and keeps its rotation settings, so you can turn rotation on again."),
+        "go-back" => Confirmation::new(
+            format!("Roll back the rotation of {name}?"),
+            "The database password is reset to the secret's current value, and the pending value stops working.",
+            "Roll back rotation",
+        ),
+        _ => return None,
+    })
 }
 
-/// The live preview of a schedule as the user types it.
-#[derive(Template)]
-#[template(path = "schedule_check.html")]
-struct ScheduleCheck {
-    preview: Doc,
+async fn confirm(visit: &Visit<'_>, page: Confirmation) -> Result<Response, ApiError> {
+    let secret = match call!(visit, DescribeSecretInput { secret_id: visit.name() }) {
+        Ok(described) => AffectedSecret::described(&described["Secret"]),
+        Err(error) if error.code == ErrorCode::AccessDenied => AffectedSecret::unknown(visit.name()),
+        Err(error) => return Err(error),
+    };
+    page.secrets([secret]).show(visit)
 }
 
-pub(crate) async fn check_schedule(visit: &Visit<'_>) -> Result<Response, ApiError> {
-    let query = &visit.query;
-    let preview = call_optional!(
-        visit,
-        PreviewScheduleInput { schedule_expression: query.get("schedule").trim(), duration: query.non_empty("window") }
-    )?;
-    Ok(render_page(StatusCode::OK, &ScheduleCheck { preview }))
+async fn configure(visit: &Visit<'_>) -> Result<Response, ApiError> {
+    let name = visit.name();
+    let mut plan = RotationForm::from_form(&visit.form).validate(visit, name, None).await?;
+    if plan.immediately && !visit.is_confirmed() {
+        let page = Confirmation::new(format!("Save and rotate {name} now?"), ROTATION_EFFECT, "Save and rotate");
+        return confirm(visit, page.keep(visit, &SETTINGS)).await;
+    }
+    let mut progress = Progress::new([plan.new_rotator(), Some(RotationPlan::SCHEDULE.to_owned())]);
+    plan.create_rotator(visit, &mut progress).await?;
+    plan.enable(visit, name, visit.form.get("token"), &mut progress).await?;
+    Ok(visit.redirect_back("saved"))
 }
 
-#[derive(Template)]
-#[template(path = "rotators.html")]
-struct Rotators<'a> {
-    visit: &'a Visit<'a>,
-    rotators: Doc,
+async fn test_connection(visit: &Visit<'_>) -> Result<Response, ApiError> {
+    let rotator = visit.form.get("rotator").trim().rsplit(':').next().unwrap_or_default();
+    if rotator.is_empty() {
+        return Err(form_error("Choose a rotation function to test."));
+    }
+    let tested = call!(visit, TestRotatorInput { name: rotator, secret_id: visit.name() })?;
+    if tested["Failure"].is_there() {
+        return Err(form_error(format!("The connection test failed: {}", tested["Failure"])));
+    }
+    let typed = visit.form.has("settings").then(|| RotationForm::from_form(&visit.form));
+    render(visit, typed, Some("Connection test succeeded. The rotator logged in with the current value.")).await
 }
 
-pub(crate) async fn show_rotators(visit: &Visit<'_>) -> Result<Response, ApiError> {
-    visit.show(&Rotators { visit, rotators: call!(visit, ListRotatorsInput {})? })
+/// Fills in the new rotator from the secret's value. The user must see the host before the cluster may connect to it,
+/// because anyone who can write the secret may have chosen it.
+async fn prefill(visit: &Visit<'_>) -> Result<Response, ApiError> {
+    let current = call!(visit, GetSecretValueInput { secret_id: visit.name() })?;
+    let mut typed = RotationForm::from_form(&visit.form);
+    typed.new_rotator.restrict_to(current["SecretString"].text())?;
+    typed.new_rotator.name_after(current["Name"].text());
+    render(visit, Some(typed), Some("The rotator was filled in from the secret. Check its host and user, then save."))
+        .await
 }

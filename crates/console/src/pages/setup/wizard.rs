@@ -1,0 +1,141 @@
+//! The "Store a new secret" wizard, with the same four steps as the AWS console.
+//!
+//! All steps are one form, which the script reveals step by step. The secret value is therefore sent only once, on
+//! "Store".
+
+use api::keys::ListAliasesInput;
+use askama::Template;
+use axum::response::Response;
+use diff::Part;
+use http::StatusCode;
+use service::{Action, PolicyKind, policy_warnings};
+use types::ApiError;
+
+use super::choice::{Choice, choices};
+use super::create_secret::{self, NEW_KEY, OTHER_KEY, Rejection};
+use super::rotation_form::{RotationForm, list_rotators};
+use super::rotator_form::FROM_SECRET;
+use crate::form::query;
+use crate::key_value_editor;
+use crate::layout::{render_page, status_of};
+use crate::request::{Visit, call_optional, is_signed_out, new_token, redirect_to};
+use crate::response_tree::Doc;
+
+const ENGINES: [(&str, &str); 6] = [
+    ("postgres", "PostgreSQL"),
+    ("mysql", "MySQL"),
+    ("mariadb", "MariaDB"),
+    ("mongo", "MongoDB"),
+    ("redshift", "Redshift"),
+    ("", "Other"),
+];
+/// Maximum number of aliases in the key picker. Any other key can be entered by ID or alias.
+const MAX_ALIASES: i64 = 100;
+
+#[derive(Template)]
+#[template(path = "store.html")]
+struct Page<'a> {
+    visit: &'a Visit<'a>,
+    token: String,
+    aliases: Doc,
+    rotators: Doc,
+    rotation: RotationForm,
+    rejection: Option<Rejection>,
+}
+
+impl Page<'_> {
+    fn rows(&self) -> Vec<(&str, Part)> {
+        key_value_editor::from_form(&self.visit.form)
+    }
+
+    /// Returns the typed name, or the folder that the wizard was opened in.
+    fn name(&self) -> &str {
+        if self.visit.is_post() { self.visit.form.get("name") } else { self.visit.name() }
+    }
+
+    fn engines(&self) -> Vec<Choice> {
+        choices(ENGINES, if self.visit.is_post() { self.visit.form.get("engine") } else { ENGINES[0].0 })
+    }
+
+    fn keys(&self) -> Vec<Choice> {
+        let aliases = self.aliases["Aliases"].list().iter().map(|alias| alias["AliasName"].text());
+        let aliases = aliases.filter(|alias| !alias.starts_with("alias/aws/"));
+        let mut options = vec![("", "aws/secretsmanager (default)")];
+        options.extend(aliases.map(|alias| (alias, alias.strip_prefix("alias/").unwrap_or(alias))));
+        options.push((OTHER_KEY, "Enter an ID or alias"));
+        options.extend(self.visit.can(Action::CreateKey).then_some((NEW_KEY, "Add new key")));
+        choices(options, self.visit.form.get("kms"))
+    }
+
+    /// Returns whether to show an optional field. Input is never hidden, even if the permission was just revoked.
+    fn offers(&self, field: &str) -> bool {
+        let action = match field {
+            "tags" => Action::TagResource,
+            "policy" => Action::PutResourcePolicy,
+            "replica" => Action::ReplicateSecretToRegions,
+            _ => Action::RotateSecret,
+        };
+        self.visit.form.has(field) || self.visit.can(action)
+    }
+
+    fn has_replica(&self, region: &str) -> bool {
+        self.visit.form.all("replica").any(|chosen| chosen == region)
+    }
+
+    fn cancel_url(&self) -> String {
+        let visit = self.visit;
+        match visit.name() {
+            _ if !visit.can_open("secrets") => visit.start_url(),
+            folder if folder.ends_with('/') => format!("secrets?{}", query([("prefix", folder)])),
+            _ => "secrets".to_owned(),
+        }
+    }
+}
+
+pub(super) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
+    render(visit, None).await
+}
+
+pub(super) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
+    match create_secret::store(visit).await {
+        Ok(name) => Ok(redirect_to(&destination(visit, &name), "stored")),
+        Err(rejection) if is_signed_out(&rejection.error) => Err(rejection.error),
+        Err(rejection) => render(visit, Some(rejection)).await,
+    }
+}
+
+async fn render(visit: &Visit<'_>, rejection: Option<Rejection>) -> Result<Response, ApiError> {
+    let status = rejection.as_ref().map_or(StatusCode::OK, |rejection| status_of(&rejection.error));
+    let (mut aliases, mut rotators) = (Doc::Absent, Doc::Absent);
+    // Without a quorum, each picker would wait for its own timeout.
+    if !status.is_server_error() {
+        if visit.can(Action::ListAliases) {
+            aliases = call_optional!(visit, ListAliasesInput { limit: MAX_ALIASES })?;
+        }
+        rotators = list_rotators(visit).await?;
+    }
+    let rotation = if visit.is_post() {
+        RotationForm::from_form(&visit.form)
+    } else {
+        let mut rotation = RotationForm::for_secret(visit, &Doc::Absent, &rotators);
+        FROM_SECRET.clone_into(&mut rotation.new_rotator.kind);
+        rotation
+    };
+    let token = visit.form.non_empty("token").unwrap_or_else(new_token);
+    Ok(render_page(status, &Page { visit, token, aliases, rotators, rotation, rejection }))
+}
+
+/// Returns the page that shows the result, among those that the user may open.
+fn destination(visit: &Visit<'_>, name: &str) -> String {
+    let (url, can_describe) = (visit.secret_url(name), visit.can_on_secret(Action::DescribeSecret, name));
+    let has_warnings = !policy_warnings(visit.form.get("policy"), PolicyKind::Resource).is_empty();
+    if can_describe && has_warnings && visit.can_on_secret(Action::GetResourcePolicy, name) {
+        format!("{url}&tab=access")
+    } else if can_describe && visit.form.has("rotates") {
+        format!("{url}&tab=rotation")
+    } else if visit.can_open_secret(name) {
+        url
+    } else {
+        visit.start_url()
+    }
+}
