@@ -28,6 +28,8 @@ const FLASH_MESSAGES: &[(&str, &str)] = &[
     // Identities and policies
 
     // Operations
+    ("leader-changed", "Leadership transferred."),
+    ("test-queued", "Test notification queued. Check that it arrives."),
 ];
 
 impl Visit<'_> {

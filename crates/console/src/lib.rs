@@ -51,6 +51,8 @@ pub struct Settings {
     pub times: SessionTimeouts,
     /// The URL of the node's client port, used in sample code.
     pub endpoint: String,
+    /// Returns the PEM bundle that verifies the nodes' client ports, or `None` if the cluster does not have it.
+    pub server_cas: fn(&Service) -> Option<String>,
     /// The node's ID.
     pub node: u64,
 }

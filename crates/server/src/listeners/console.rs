@@ -7,6 +7,7 @@ use anyhow::Context;
 use console::{Console, Settings};
 use net::ListenerLimits;
 use service::{ConsoleEndpoint, Service};
+use state::AuthorityRole;
 use tokio_util::sync::CancellationToken;
 
 use crate::config::Config;
@@ -42,6 +43,7 @@ impl ConsolePort {
             has_hsts: section.hsts,
             times: section.times(),
             endpoint: format!("https://{}", config.client.advertise),
+            server_cas,
             node: config.node.id.0,
         });
         let (app, browsers) = (console.router(), Arc::new(tls.console.for_browsers()));
@@ -66,6 +68,16 @@ impl ConsolePort {
         service.set_console_endpoint(self.place);
         self.console.open(service.clone());
     }
+}
+
+/// Returns the current server CA and, during a rotation, the previous one. Returns `None` if they verify no node.
+fn server_cas(service: &Service) -> Option<String> {
+    let published = service.replica().local_state();
+    // A report that predates the cluster's CAs lists even the node certificate as external, so it says nothing.
+    let mut reports = published.state.node_certificates().filter(|report| report.peer.authority != 0).peekable();
+    let is_external = reports.peek().is_some() && reports.all(|report| report.server.authority == 0);
+    let bundle = consensus::trusted_authorities(&published.state, AuthorityRole::Server);
+    (!is_external && !bundle.is_empty()).then_some(bundle)
 }
 
 /// Chooses the host name for links: a configured host, then the advertised client host, then any host that the console

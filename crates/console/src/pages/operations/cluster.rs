@@ -4,9 +4,11 @@ use api::cluster::{ListQuotasInput, StatusInput, TransferLeaderInput};
 use api::console::DescribeNodeLoadInput;
 use askama::Template;
 use axum::response::Response;
+use service::Action;
 use types::ApiError;
 
 use crate::chart::Chart;
+use crate::pages::secrets::confirm::Confirmation;
 use crate::request::{Visit, call, call_optional, unknown_action};
 use crate::response_tree::Doc;
 
@@ -73,12 +75,22 @@ pub(super) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
     let hours = visit.query.get("hours").parse().ok().filter(|hours| [1, 6, 24].contains(hours)).unwrap_or(1);
     let (status, load) =
         (call!(visit, StatusInput {})?, call_optional!(visit, DescribeNodeLoadInput { hours: hours })?);
-    let quotas = if has_quorum(&status) { call_optional!(visit, ListQuotasInput {})? } else { Doc::Absent };
+    let can_list_quotas = has_quorum(&status) && visit.can(Action::ListQuotas);
+    let quotas = if can_list_quotas { call_optional!(visit, ListQuotasInput {})? } else { Doc::Absent };
     let charts = CHARTS.map(|(title, figure)| Chart::plot(title, figure, load["Samples"].list())).into();
     visit.show(&Page { visit, status, hours, load, charts, quotas })
 }
 
 pub(super) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
     let node = visit.form.get("leader").parse::<i64>().map_err(|_| unknown_action())?;
-    call!(visit, TransferLeaderInput { id: node }).map(|_| visit.redirect_back("saved"))
+    if !visit.is_confirmed() {
+        let effect = "The whole cluster holds an election. Reads and writes pause until it ends, normally for less than \
+                      a second.";
+        return Confirmation::new(format!("Make node {node} the leader?"), effect, "Make leader")
+            .note("Rotations, scheduled backups and alarm evaluation move to the new leader.")
+            .note(format!("If node {node} is down or has not caught up, the current leader stays."))
+            .keep(visit, &["leader"])
+            .show(visit);
+    }
+    call!(visit, TransferLeaderInput { id: node }).map(|_| visit.redirect_back("leader-changed"))
 }

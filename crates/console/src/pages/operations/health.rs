@@ -5,6 +5,8 @@ use askama::Template;
 use axum::response::Response;
 use types::ApiError;
 
+use super::count;
+use super::status::Status;
 use crate::request::{Visit, call};
 use crate::response_tree::Doc;
 
@@ -16,16 +18,20 @@ struct Page<'a> {
 }
 
 impl Page<'_> {
-    /// Returns a CSS class and a sentence that summarize the findings.
     fn verdict(&self) -> (&'static str, String) {
-        let count =
-            |severity| self.health["Findings"].list().iter().filter(|it| it["Severity"].text() == severity).count();
-        match (count("problem"), count("unknown")) {
-            (0, 0) => ("good", "The cluster is healthy.".to_owned()),
-            (0, _) => ("warn", "No problems were found, but some facts could not be collected.".to_owned()),
-            (1, _) => ("bad", "The cluster has a problem.".to_owned()),
-            (problems, _) => ("bad", format!("The cluster has {problems} problems.")),
-        }
+        let (status, sentence) = verdict(&self.health);
+        (status.class(), sentence)
+    }
+}
+
+/// Summarizes the findings of a `CheckHealth` response.
+pub(super) fn verdict(health: &Doc) -> (Status, String) {
+    let found = |status| health["Findings"].list().iter().filter(|it| Status::of_finding(it) == status).count() as u64;
+    match (found(Status::Problem), found(Status::Unknown), found(Status::Warning)) {
+        (0, 0, 0) => (Status::Ok, "The cluster is healthy.".to_owned()),
+        (0, 0, warnings) => (Status::Warning, format!("The cluster is healthy, with {}.", count(warnings, "warning"))),
+        (0, ..) => (Status::Unknown, "No problems were found, but some facts could not be collected.".to_owned()),
+        (problems, ..) => (Status::Problem, format!("The cluster has {}.", count(problems, "problem"))),
     }
 }
 

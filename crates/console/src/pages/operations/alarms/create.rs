@@ -1,0 +1,255 @@
+//! Creates an alarm from a preset or from any metric, together with its topic and subscription.
+
+use std::collections::BTreeSet;
+
+use api::monitoring::{DimensionInput, ListMetricsInput, PutMetricAlarmInput};
+use api::secrets::DescribeSecretInput;
+use askama::Template;
+use axum::response::Response;
+use service::Action;
+use types::{ApiError, ErrorCode};
+
+use super::presets::{PRESETS, Preset, SECURITY, Source};
+use super::subscriptions::{Endpoint, Topic, list_topics};
+use super::undo::Created;
+use super::{Alarm, COMPARISONS, MISSING_DATA, can_create, secret_filter};
+use crate::request::{Visit, call, call_optional, form_error, input, redirect_to};
+use crate::response_tree::Doc;
+
+const MAX_NAME_CHARS: usize = 255;
+/// Built-in metrics have one data point per minute, so shorter periods are not offered.
+const PERIODS: [(&str, &str); 5] =
+    [("60", "1 minute"), ("300", "5 minutes"), ("900", "15 minutes"), ("3600", "1 hour"), ("86400", "1 day")];
+const STATISTICS: [(&str, &str); 8] = [
+    ("Sum", "Sum"),
+    ("Average", "Average"),
+    ("Minimum", "Minimum"),
+    ("Maximum", "Maximum"),
+    ("SampleCount", "Sample count"),
+    ("p50", "Median"),
+    ("p90", "90th percentile"),
+    ("p99", "99th percentile"),
+];
+/// Values of the `topic` field that are not topic names.
+const NO_TOPIC: &str = "(none)";
+const NEW_TOPIC: &str = "(new)";
+
+#[derive(Template)]
+#[template(path = "alarm_presets.html")]
+struct PresetsPage<'a> {
+    visit: &'a Visit<'a>,
+    /// Each preset with its URL, if the user may use it.
+    presets: Vec<(&'static Preset, Option<String>)>,
+}
+
+#[derive(Template)]
+#[template(path = "new_alarm.html")]
+struct FormPage<'a> {
+    visit: &'a Visit<'a>,
+    preset: &'static Preset,
+    topics: Doc,
+    metrics: Doc,
+}
+
+impl FormPage<'_> {
+    /// Returns what the user submitted in a field, or the field's initial value.
+    fn value(&self, field: &str) -> &str {
+        match field {
+            _ if self.visit.is_post() => self.visit.form.get(field),
+            "alarm_name" if !self.is_custom() => self.preset.id,
+            "secret" => self.visit.query.get("secret"),
+            "namespace" => SECURITY,
+            "threshold" | "periods" => "1",
+            "topic" if !self.topics["Topics"].is_there() && self.visit.can(Action::CreateTopic) => NEW_TOPIC,
+            "topic_name" => "alarms",
+            _ => "",
+        }
+    }
+
+    /// Returns the value and label of each option of a `<select>`, and whether it is selected.
+    fn options(&self, field: &str) -> Vec<(&str, &str, bool)> {
+        let options = match field {
+            "period" => PERIODS.to_vec(),
+            "statistic" => STATISTICS.to_vec(),
+            "comparison" => COMPARISONS.to_vec(),
+            "missing_data" => MISSING_DATA.to_vec(),
+            _ => {
+                let names = self.topics["Topics"].list().iter().map(|topic| topic["TopicArn"].last_part());
+                let mut options = vec![("", "Choose a topic")];
+                options.extend(names.map(|name| (name, name)));
+                options.extend(self.visit.can(Action::CreateTopic).then_some((NEW_TOPIC, "Create a new topic")));
+                options.push((NO_TOPIC, "None: show the alarm only in the console"));
+                options
+            }
+        };
+        options.into_iter().map(|(value, label)| (value, label, value == self.value(field))).collect()
+    }
+
+    /// Returns the distinct values of a field of the known metrics.
+    fn suggestions(&self, field: &str) -> BTreeSet<&str> {
+        let built_in = PRESETS.iter().filter_map(|preset| match preset.source {
+            Source::Security { metric, .. } => Some(if field == "Namespace" { SECURITY } else { metric }),
+            _ => None,
+        });
+        let mut values: BTreeSet<&str> = built_in.collect();
+        values.extend(self.metrics["Metrics"].list().iter().map(|metric| metric[field].text()));
+        values
+    }
+
+    fn is_custom(&self) -> bool {
+        self.preset.source == Source::Custom
+    }
+
+    fn needs_secret(&self) -> bool {
+        self.preset.source == Source::SecretReads
+    }
+}
+
+fn selected_preset(visit: &Visit<'_>) -> Option<&'static Preset> {
+    PRESETS.iter().find(|preset| preset.id == visit.query.get("preset"))
+}
+
+pub(crate) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
+    if !can_create(visit) && !visit.is_post() {
+        let message = "To create an alarm, you need cloudwatch:PutMetricAlarm and cloudwatch:DescribeAlarms.";
+        return Err(ApiError::new(ErrorCode::AccessDenied, message));
+    }
+    let Some(preset) = selected_preset(visit) else {
+        let url = |preset: &Preset| {
+            let is_usable = preset.source != Source::SecretReads || secret_filter::can_create(visit);
+            is_usable.then(|| visit.page_url("new-alarm", &[("preset", preset.id)]))
+        };
+        return visit.show(&PresetsPage { visit, presets: PRESETS.iter().map(|it| (it, url(it))).collect() });
+    };
+    let metrics = match preset.source == Source::Custom && visit.can(Action::ListMetrics) {
+        true => call_optional!(visit, ListMetricsInput {})?,
+        false => Doc::Absent,
+    };
+    let topics = list_topics(visit).await?;
+    visit.show(&FormPage { visit, preset, topics, metrics })
+}
+
+pub(crate) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
+    let preset = selected_preset(visit).ok_or_else(|| form_error("Choose what the alarm watches."))?;
+    let mut plan = Plan::parse(visit, preset)?;
+    if Alarm::find(visit, plan.name).await?.is_some() {
+        let message = "An alarm with this name already exists. Choose another name. Nothing was changed.";
+        return Err(form_error(message));
+    }
+    if preset.source == Source::SecretReads {
+        Box::pin(plan.add_secret_filter(visit)).await?;
+    }
+    let url = visit.page_url("alarm", &[("name", plan.name)]);
+    let mut created = Created::default();
+    match Box::pin(plan.execute(visit, &mut created)).await {
+        Ok(()) => Ok(redirect_to(&url, "made")),
+        Err(error) => Err(created.undo(visit, error).await),
+    }
+}
+
+/// Everything that a submitted form creates.
+struct Plan<'a> {
+    name: &'a str,
+    alarm: PutMetricAlarmInput,
+    topic: Option<Topic>,
+    is_topic_new: bool,
+    endpoint: Option<Endpoint<'a>>,
+    /// The pattern of the metric filter to create.
+    filter: Option<String>,
+}
+
+impl<'a> Plan<'a> {
+    fn parse(visit: &'a Visit<'_>, preset: &Preset) -> Result<Self, ApiError> {
+        let form = &visit.form;
+        let name = form.get("alarm_name").trim();
+        if !(1..=MAX_NAME_CHARS).contains(&name.chars().count()) || name.chars().any(char::is_control) {
+            return Err(form_error("An alarm name has 1 to 255 printable characters."));
+        }
+        let topic = match form.get("topic") {
+            "" => return Err(form_error("Choose a topic to notify, or none.")),
+            NO_TOPIC => None,
+            NEW_TOPIC => Some(Topic::parse(visit, form.get("topic_name"))?),
+            existing => Some(Topic::parse(visit, existing)?),
+        };
+        let is_topic_new = form.get("topic") == NEW_TOPIC;
+        // A new topic without a subscription would notify nobody.
+        let subscribes = topic.is_some() && (is_topic_new || form.non_empty("endpoint").is_some());
+        let endpoint = subscribes.then(|| Endpoint::parse(form.get("endpoint"))).transpose()?;
+        let actions: Vec<String> = topic.iter().map(|topic| topic.arn.clone()).collect();
+        let alarm = PutMetricAlarmInput {
+            alarm_name: Some(name.to_owned()),
+            ok_actions: form.has("notify_ok").then(|| actions.clone()),
+            alarm_actions: Some(actions),
+            ..condition(visit, preset, name)?
+        };
+        Ok(Self { name, alarm, topic, is_topic_new, endpoint, filter: None })
+    }
+
+    async fn add_secret_filter(&mut self, visit: &Visit<'_>) -> Result<(), ApiError> {
+        let secret = visit.form.non_empty("secret").ok_or_else(|| form_error("Enter the name of the secret."))?;
+        let described = call!(visit, DescribeSecretInput { secret_id: secret })?;
+        let secret = &described["Secret"];
+        let pattern = secret_filter::pattern(secret["ARN"].text());
+        self.filter = (!secret_filter::exists(visit, self.name, &pattern).await?).then_some(pattern);
+        self.alarm.alarm_description.get_or_insert_with(|| format!("The secret {} was read.", secret["Name"]));
+        Ok(())
+    }
+
+    async fn execute(self, visit: &Visit<'_>, created: &mut Created) -> Result<(), ApiError> {
+        if let Some(topic) = &self.topic {
+            if self.is_topic_new {
+                topic.ensure_exists(visit, created).await?;
+            }
+            if let Some(endpoint) = &self.endpoint {
+                topic.subscribe(visit, endpoint, created).await?;
+            }
+        }
+        if let Some(pattern) = &self.filter {
+            secret_filter::create(visit, self.name, pattern).await?;
+            created.filter = Some(self.name.to_owned());
+        }
+        visit.ask(self.alarm).await.map(drop)
+    }
+}
+
+/// Builds the part of the request that says when the alarm fires.
+fn condition(visit: &Visit<'_>, preset: &Preset, name: &str) -> Result<PutMetricAlarmInput, ApiError> {
+    let field = |name| visit.form.get(name).trim();
+    let (namespace, metric, dimensions, statistic) = match preset.source {
+        Source::Security { metric, dimensions, statistic } => (SECURITY, metric, dimensions, statistic),
+        Source::SecretReads => (secret_filter::NAMESPACE, name, "", "Sum"),
+        Source::Custom => (field("namespace"), field("metric"), field("dimensions"), field("statistic")),
+    };
+    let (comparison, periods, missing_data) = match preset.source {
+        Source::Custom => (field("comparison"), field("periods"), field("missing_data")),
+        _ => ("GreaterThanOrEqualToThreshold", "1", "notBreaching"),
+    };
+    let default_description = matches!(preset.source, Source::Security { .. }).then(|| preset.description.to_owned());
+    let threshold = field("threshold").parse::<f64>().ok().filter(|threshold| threshold.is_finite());
+    let whole = |text: &str, label: &str| {
+        text.parse::<i64>().map_err(|_| form_error(format!("The {label} must be a whole number.")))
+    };
+    let is_percentile = statistic.starts_with('p');
+    Ok(input!(PutMetricAlarmInput {
+        alarm_description: visit.form.non_empty("description").or(default_description),
+        namespace: namespace,
+        metric_name: metric,
+        dimensions: parse_dimensions(dimensions)?,
+        statistic: (!is_percentile).then(|| statistic.to_owned()),
+        extended_statistic: is_percentile.then(|| statistic.to_owned()),
+        comparison_operator: comparison,
+        threshold: threshold.ok_or_else(|| form_error("The threshold must be a number."))?,
+        period: whole(field("period"), "period")?,
+        evaluation_periods: whole(periods, "number of periods")?,
+        treat_missing_data: missing_data,
+    }))
+}
+
+/// Parses one `NAME=VALUE` pair per line.
+fn parse_dimensions(text: &str) -> Result<Vec<DimensionInput>, ApiError> {
+    let dimension = |line: &str| {
+        let (name, value) = line.split_once('=').ok_or_else(|| form_error("Write each dimension as NAME=VALUE."))?;
+        Ok(input!(DimensionInput { name: name.trim(), value: value.trim() }))
+    };
+    text.lines().filter(|line| !line.trim().is_empty()).map(dimension).collect()
+}

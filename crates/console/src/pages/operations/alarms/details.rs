@@ -1,0 +1,129 @@
+//! An alarm's definition, recipients and history, and the actions on it.
+
+use api::monitoring::{
+    DeleteAlarmsInput, DescribeAlarmHistoryInput, DisableAlarmActionsInput, EnableAlarmActionsInput,
+};
+use api::topics::ListSubscriptionsByTopicInput;
+use askama::Template;
+use axum::response::Response;
+use service::Action;
+use types::shell::quoted;
+use types::{ApiError, ErrorCode};
+
+use super::presets::SECURITY;
+use super::{Alarm, secret_filter};
+use crate::layout::status_of;
+use crate::pages::secrets::confirm::Confirmation;
+use crate::request::{Visit, call, call_optional, partial_failure, redirect_to, unknown_action};
+use crate::response_tree::Doc;
+
+const HISTORY_PAGE_SIZE: i64 = 25;
+
+#[derive(Template)]
+#[template(path = "alarm.html")]
+struct Page<'a> {
+    visit: &'a Visit<'a>,
+    alarm: Alarm,
+    topics: Vec<Topic>,
+    history: Doc,
+}
+
+/// A topic that the alarm notifies.
+struct Topic {
+    name: String,
+    /// The states that trigger a notification.
+    states: String,
+    subscriptions: Doc,
+}
+
+impl Page<'_> {
+    fn can(&self, action: Action) -> bool {
+        self.visit.can_on_arn(action, self.alarm.at("AlarmArn").text())
+    }
+
+    fn command(&self) -> String {
+        format!("conclave alarm describe{} -- {}", self.visit.region_option(), quoted(self.alarm.name()))
+    }
+
+    /// Returns the audit search for the events that the alarm counts, if there is one.
+    fn audit_url(&self) -> Option<String> {
+        let filter = match (self.alarm.at("Namespace").text(), self.alarm.at("MetricName").text()) {
+            (SECURITY, "AccessDenied") => ("show", "denied"),
+            (SECURITY, "RotationFailed") => ("event", "RotationFailed"),
+            (SECURITY, "RootActivity") => ("user", "root"),
+            (SECURITY, "PolicyChange") => ("show", "changes"),
+            (secret_filter::NAMESPACE, _) => ("show", "reads"),
+            _ => return None,
+        };
+        self.visit.can_open("audit").then(|| self.visit.page_url("audit", &[filter]))
+    }
+}
+
+pub(crate) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
+    let alarm = existing(visit).await?;
+    let mut topics = Vec::new();
+    for (arn, states) in alarm.topics() {
+        let subscriptions = match visit.can_on_arn(Action::ListSubscriptionsByTopic, arn.text()) {
+            true => call_optional!(visit, ListSubscriptionsByTopicInput { topic_arn: arn.text() })?,
+            false => Doc::Failed("You need sns:ListSubscriptionsByTopic to see the recipients.".to_owned()),
+        };
+        topics.push(Topic { name: arn.last_part().to_owned(), states: states.join(", "), subscriptions });
+    }
+    let history = match visit.can(Action::DescribeAlarmHistory) {
+        true => call_optional!(
+            visit,
+            DescribeAlarmHistoryInput {
+                alarm_name: alarm.name(),
+                max_records: HISTORY_PAGE_SIZE,
+                next_token: visit.query.non_empty("after"),
+            }
+        )?,
+        false => Doc::Failed("You need cloudwatch:DescribeAlarmHistory to see the history.".to_owned()),
+    };
+    visit.show(&Page { visit, alarm, topics, history })
+}
+
+pub(crate) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
+    // These operations ignore unknown names, and would report success for an alarm that someone else has deleted.
+    let alarm = existing(visit).await?;
+    let names = vec![alarm.name().to_owned()];
+    match visit.action() {
+        "enable" => call!(visit, EnableAlarmActionsInput { alarm_names: names }),
+        "disable" => call!(visit, DisableAlarmActionsInput { alarm_names: names }),
+        "delete" => return Box::pin(delete(visit, &alarm)).await,
+        _ => Err(unknown_action()),
+    }?;
+    Ok(visit.redirect_back("saved"))
+}
+
+async fn existing(visit: &Visit<'_>) -> Result<Alarm, ApiError> {
+    let missing = || ApiError::new(ErrorCode::NotFound, format!("This alarm does not exist in {}.", visit.region));
+    Alarm::find(visit, visit.name()).await?.ok_or_else(missing)
+}
+
+async fn delete(visit: &Visit<'_>, alarm: &Alarm) -> Result<Response, ApiError> {
+    let deletes_filter = secret_filter::is_removable_with(visit, alarm).await?;
+    if !visit.is_confirmed() {
+        let effect = "The alarm stops watching and notifying immediately. This cannot be undone.";
+        let mut confirmation = Confirmation::new(format!("Delete the alarm {}?", alarm.name()), effect, "Delete alarm")
+            .note(format!("Condition: {}.", alarm.condition()))
+            .note("To stop notifications temporarily, disable its actions instead.")
+            .items(
+                "Topics that it no longer notifies",
+                alarm.topics().iter().map(|(arn, _)| arn.last_part().to_owned()),
+            );
+        if deletes_filter {
+            confirmation = confirmation.note("The metric filter that counts the secret's reads is deleted too.");
+        }
+        return confirmation.show(visit);
+    }
+    call!(visit, DeleteAlarmsInput { alarm_names: vec![alarm.name().to_owned()] })?;
+    let list = visit.page_url("alarms", &[]);
+    if deletes_filter && let Err(error) = secret_filter::delete(visit, alarm.name()).await {
+        // The alarm's page no longer exists, so it cannot show the error.
+        let error = partial_failure("The alarm was deleted, but its metric filter was not", &error);
+        let status = status_of(&error);
+        return Ok(visit.notice(status, "Alarm deleted", &error.message, ("Back to alarms", &list)));
+    }
+    Ok(redirect_to(&list, "deleted"))
+}

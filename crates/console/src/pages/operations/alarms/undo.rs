@@ -1,0 +1,46 @@
+//! Reverts the completed steps of a form that needs several operations, if a later step is rejected.
+
+use api::topics::DeleteTopicInput;
+use types::ApiError;
+
+use super::secret_filter;
+use crate::request::{Visit, call};
+
+/// What the form has created so far.
+#[derive(Default)]
+pub(super) struct Created {
+    /// The ARN of a topic that is known not to have existed before.
+    pub(super) topic: Option<String>,
+    pub(super) has_subscription: bool,
+    /// The name of the alarm whose metric filter was created.
+    pub(super) filter: Option<String>,
+}
+
+impl Created {
+    /// Deletes what was created. Returns `error`, with a list of anything that remains.
+    pub(super) async fn undo(self, visit: &Visit<'_>, error: ApiError) -> ApiError {
+        // After a server error, the failed step may still have taken effect, and it needs the earlier ones.
+        let is_rejected = error.code.http_status() < 500;
+        let mut remaining = Vec::new();
+        if let Some(alarm) = &self.filter
+            && !(is_rejected && secret_filter::delete(visit, alarm).await.is_ok())
+        {
+            remaining.push("metric filter");
+        }
+        match self.topic {
+            Some(arn) => {
+                if !(is_rejected && call!(visit, DeleteTopicInput { topic_arn: arn }).is_ok()) {
+                    remaining.push("topic");
+                }
+            }
+            // Subscribing is idempotent, so the subscription may be an older one.
+            None if self.has_subscription => remaining.push("subscription"),
+            None => {}
+        }
+        if remaining.is_empty() {
+            return error;
+        }
+        let message = format!("{} Already saved, and reused if you retry: {}.", error.message, remaining.join(", "));
+        ApiError::new(error.code, message)
+    }
+}

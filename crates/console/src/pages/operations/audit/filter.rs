@@ -1,0 +1,241 @@
+//! The filters of an audit search.
+//!
+//! The lookup API matches whole, case-sensitive values, and searches quickly. A partial match is evaluated here
+//! instead, on the events that the other filters select.
+
+use std::time::Duration;
+
+use api::audit::{LookupAttributeInput, SearchEventsInput};
+use types::shell::quoted;
+use types::{ApiError, Timestamp};
+
+use super::event::Event;
+use super::names;
+use crate::form::Fields;
+use crate::request::{form_error, input};
+
+/// Each preset's value of `show`, label and description.
+pub(super) const PRESETS: [(&str, &str, &str); 4] = [
+    ("", "All events", "Every request"),
+    ("changes", "Changes", "Requests that are not read-only"),
+    ("reads", "Reads", "Reads of secret values"),
+    ("denied", "Denied", "Requests that a policy did not allow"),
+];
+/// The value of `range` that selects the dates in `from` and `until`.
+pub(super) const DATES: &str = "dates";
+/// Each time range's value of `range`, label and length in hours.
+pub(super) const RANGES: [(&str, &str, Option<u64>); 6] = [
+    ("90d", "Last 90 days", Some(90 * 24)),
+    ("30d", "Last 30 days", Some(30 * 24)),
+    ("7d", "Last 7 days", Some(7 * 24)),
+    ("24h", "Last 24 hours", Some(24)),
+    ("1h", "Last hour", Some(1)),
+    (DATES, "Between dates", None),
+];
+/// The value of `match` that selects partial matching.
+const PARTIAL: &str = "partial";
+const ANY_ERROR: &str = "*";
+/// The limit of the lookup API.
+const MAX_VALUE_CHARS: usize = 2_000;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Field {
+    User,
+    Resource,
+    Event,
+    Error,
+}
+
+type Conditions<'a> = Vec<(Field, &'a str)>;
+
+/// All conditions must match.
+#[derive(Clone, Debug)]
+pub(super) struct Filter {
+    /// The time that relative ranges end at. It stays fixed across pages, because tokens are bound to the range.
+    pub(super) now: Timestamp,
+    from: Option<Timestamp>,
+    until: Option<Timestamp>,
+    /// The relative range, in the syntax of `--since`.
+    age: Option<&'static str>,
+    only_changes: bool,
+    /// Conditions from presets and known names, which are always exact.
+    known: Vec<(Field, &'static str)>,
+    /// Conditions as the user typed them.
+    typed: Vec<(Field, String)>,
+    /// Whether `typed` matches parts of names and ignores case.
+    is_partial: bool,
+}
+
+impl Filter {
+    pub(super) fn parse(query: &Fields, now: Timestamp) -> Result<Self, ApiError> {
+        let now = query.get("at").parse().map_or(now, Timestamp::from_millis);
+        let (known, only_changes) = match query.get("show") {
+            "" => (vec![], false),
+            "changes" => (vec![], true),
+            "reads" => (vec![(Field::Event, "GetSecretValue")], false),
+            "denied" => (vec![(Field::Error, "AccessDenied")], false),
+            _ => return Err(form_error("Choose one of the presets.")),
+        };
+        let (typed, is_partial) = (Vec::new(), query.get("match") == PARTIAL);
+        let mut filter = Self { now, from: None, until: None, age: None, only_changes, known, typed, is_partial };
+        filter.set_time_range(query)?;
+        for (name, field) in
+            [("user", Field::User), ("secret", Field::Resource), ("event", Field::Event), ("outcome", Field::Error)]
+        {
+            let Some(text) = query.non_empty(name) else { continue };
+            if text.chars().count() > MAX_VALUE_CHARS {
+                return Err(form_error("A filter can have at most 2,000 characters."));
+            }
+            let known = match field {
+                Field::Error if text == ANY_ERROR => Some(ANY_ERROR),
+                Field::Event if !is_partial => names::event(&text),
+                Field::Error if !is_partial => names::error(&text),
+                _ => None,
+            };
+            match known {
+                Some(name) => filter.known.push((field, name)),
+                None => filter.typed.push((field, text)),
+            }
+        }
+        Ok(filter)
+    }
+
+    fn set_time_range(&mut self, query: &Fields) -> Result<(), ApiError> {
+        // The form also submits dates that it hides. They apply only if no relative range is selected.
+        let range = if query.has("range") { query.get("range") } else { DATES };
+        match RANGES.iter().find(|(id, ..)| *id == range) {
+            Some((id, _, Some(hours))) => {
+                self.from = Some(Timestamp::from_millis(self.now.as_millis().saturating_sub(hours * 3_600_000)));
+                self.age = Some(id);
+            }
+            Some(_) => {
+                self.from = parse_date(query.get("from"))?;
+                self.until = parse_date(query.get("until"))?.map(|day| day.plus(Duration::from_secs(86_399)));
+            }
+            None => return Err(form_error("Choose one of the time ranges.")),
+        }
+        Ok(())
+    }
+
+    /// Returns the same search with partial matching, unless that would change nothing.
+    pub(super) fn relaxed(&self) -> Option<Self> {
+        (!self.is_partial && !self.typed.is_empty()).then(|| Self { is_partial: true, ..self.clone() })
+    }
+
+    /// Returns the value of the `match` parameter.
+    pub(super) const fn mode(&self) -> &'static str {
+        if self.is_partial { PARTIAL } else { "" }
+    }
+
+    /// Returns the conditions that the API evaluates, and those that are evaluated here.
+    fn split(&self) -> (Conditions<'_>, Conditions<'_>) {
+        let known = self.known.iter().map(|(field, text)| (*field, *text, false));
+        let typed = self.typed.iter().map(|(field, text)| (*field, text.as_str(), self.is_partial));
+        let (mut remote, mut local): (Conditions<'_>, _) = (Vec::new(), Vec::new());
+        for (field, text, is_partial) in known.chain(typed) {
+            // The API accepts only one error code.
+            let is_second_error = field == Field::Error && remote.iter().any(|(known, _)| *known == Field::Error);
+            let conditions = if is_partial || is_second_error { &mut local } else { &mut remote };
+            conditions.push((field, text));
+        }
+        (remote, local)
+    }
+
+    /// Returns whether events must be fetched and tested here.
+    pub(super) fn is_scan(&self) -> bool {
+        !self.split().1.is_empty()
+    }
+
+    pub(super) fn request(&self) -> SearchEventsInput {
+        let attribute =
+            |key: &str, value: &str| input!(LookupAttributeInput { attribute_key: key, attribute_value: value });
+        let mut attributes = Vec::from_iter(self.only_changes.then(|| attribute("ReadOnly", "false")));
+        let mut error = None;
+        for (field, text) in self.split().0 {
+            match field {
+                Field::User => attributes.push(attribute("Username", text)),
+                Field::Resource => attributes.push(attribute("ResourceName", text)),
+                Field::Event => attributes.push(attribute("EventName", text)),
+                Field::Error => error = Some(text.to_owned()),
+            }
+        }
+        input!(SearchEventsInput {
+            lookup_attributes: attributes,
+            error_code: error,
+            start_time: self.from,
+            end_time: self.until,
+        })
+    }
+
+    /// Evaluates the conditions that [`Self::request`] leaves out.
+    pub(super) fn matches(&self, event: &Event) -> bool {
+        self.split().1.into_iter().all(|(field, text)| {
+            let has_part = |name: &str| name.to_lowercase().contains(&text.to_lowercase());
+            let has_words = |name: &str| !name.is_empty() && names::normalize(name).contains(&names::normalize(text));
+            match field {
+                Field::User => has_part(&event.caller()) || has_part(event.user_name()),
+                Field::Resource => has_part(event.resource()) || event.resource_names().any(has_part),
+                Field::Event => has_words(event.name()),
+                Field::Error if text == ANY_ERROR => !event.error_code().is_empty(),
+                Field::Error => has_words(event.error_code()),
+            }
+        })
+    }
+
+    /// Returns the options of the closest `conclave audit lookup` command.
+    pub(super) fn command_options(&self) -> String {
+        let option = |field| match field {
+            Field::User => "--user",
+            Field::Resource => "--resource",
+            Field::Event => "--event",
+            Field::Error => "--error",
+        };
+        let mut options: Vec<_> = self.split().0.into_iter().map(|(field, text)| (option(field), text)).collect();
+        options.extend(self.age.map(|age| ("--since", age)));
+        options.sort_by_key(|(option, _)| *option);
+        options.dedup_by_key(|(option, _)| *option);
+        options.iter().map(|(option, text)| format!(" {option} {}", quoted(text))).collect::<Vec<_>>().concat()
+    }
+}
+
+/// Parses a date such as 2026-12-24 as midnight UTC.
+fn parse_date(text: &str) -> Result<Option<Timestamp>, ApiError> {
+    if text.is_empty() {
+        return Ok(None);
+    }
+    let start = format!("{text}T00:00:00Z").parse::<jiff::Timestamp>().ok();
+    let millis = start.and_then(|start| u64::try_from(start.as_millisecond()).ok());
+    millis.map(|millis| Some(Timestamp::from_millis(millis))).ok_or_else(|| form_error("Enter dates as YYYY-MM-DD."))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const HOUR_MS: u64 = 3_600_000;
+
+    fn parse(query: &str) -> Result<Filter, ApiError> {
+        Filter::parse(&Fields::parse(query.as_bytes()).unwrap(), Timestamp::from_millis(100 * HOUR_MS))
+    }
+
+    #[test]
+    fn presets_and_filters_combine() {
+        let filter = parse("show=denied&user=anna&event=putsecretvalue&outcome=throttling").unwrap();
+        let remote = [(Field::Error, "AccessDenied"), (Field::Event, "PutSecretValue"), (Field::User, "anna")];
+        assert_eq!(filter.split(), (remote.to_vec(), vec![(Field::Error, "Throttling")]));
+        assert_eq!(filter.relaxed().unwrap().split().1, [(Field::Error, "Throttling"), (Field::User, "anna")]);
+    }
+
+    #[test]
+    fn relative_range_is_fixed_across_pages() {
+        assert_eq!(parse("range=1h").unwrap().from, Some(Timestamp::from_millis(99 * HOUR_MS)));
+        assert_eq!(parse(&format!("range=1h&at={}", 2 * HOUR_MS)).unwrap().from, Some(Timestamp::from_millis(HOUR_MS)));
+    }
+
+    #[test]
+    fn invalid_filters_are_rejected_rather_than_ignored() {
+        for query in ["from=yesterday", "range=dates&until=2026-13-01", "range=1y", "show=everything"] {
+            assert!(parse(query).is_err(), "{query}");
+        }
+    }
+}

@@ -1,0 +1,87 @@
+//! Runs an audit search, one API page at a time.
+
+use std::time::{Duration, Instant};
+
+use api::audit::SearchEventsInput;
+use types::ApiError;
+
+use super::event::Event;
+use super::filter::Filter;
+use crate::request::Visit;
+
+const PAGE_SIZE: usize = 50;
+/// The API page sizes of a partial-match search. It stops as soon as it has a page of matches. A token cannot point
+/// into the middle of an API page, so all matches in the last one are shown.
+const SCAN_SIZES: [usize; 6] = [200, 800, 1_000, 1_000, 1_000, 1_000];
+/// A partial-match search requests no further page after this time.
+const SCAN_TIME: Duration = Duration::from_secs(5);
+
+/// One page of matching events, newest first.
+pub(super) struct Results {
+    /// The filter that was used, which is the relaxed one if nothing matched exactly.
+    pub(super) filter: Filter,
+    pub(super) events: Vec<Event>,
+    /// The number of events that the API returned.
+    pub(super) examined: u64,
+    pub(super) next: Option<String>,
+}
+
+pub(super) struct Search<'a> {
+    visit: &'a Visit<'a>,
+    filter: Filter,
+    token: Option<String>,
+    examined: u64,
+}
+
+impl<'a> Search<'a> {
+    pub(super) const fn new(visit: &'a Visit<'a>, filter: Filter, token: Option<String>) -> Self {
+        Self { visit, filter, token, examined: 0 }
+    }
+
+    /// Fetches up to `size` further events and returns those that match.
+    pub(super) async fn advance(&mut self, size: usize) -> Result<Vec<Event>, ApiError> {
+        let (next_token, max_results) = (self.token.take(), i64::try_from(size).ok());
+        let response = self.visit.ask(SearchEventsInput { next_token, max_results, ..self.filter.request() }).await?;
+        self.token = response["NextToken"].is_there().then(|| response["NextToken"].to_string());
+        let mut events = Vec::new();
+        for chunk in response["Events"].list().chunks(PAGE_SIZE) {
+            self.examined += chunk.len() as u64;
+            for event in chunk {
+                events.extend(Some(Event::parse(event)?).filter(|event| self.filter.matches(event)));
+            }
+            // Parsing a whole page would block the runtime for milliseconds.
+            tokio::task::yield_now().await;
+        }
+        Ok(events)
+    }
+
+    /// Returns whether [`Self::advance`] has reached the oldest event.
+    pub(super) const fn is_finished(&self) -> bool {
+        self.token.is_none()
+    }
+
+    async fn page(mut self) -> Result<Results, ApiError> {
+        let sizes: &[usize] = if self.filter.is_scan() { &SCAN_SIZES } else { &[PAGE_SIZE] };
+        let (started, mut events) = (Instant::now(), Vec::new());
+        for size in sizes {
+            events.extend(self.advance(*size).await?);
+            if self.is_finished() || events.len() >= PAGE_SIZE || started.elapsed() >= SCAN_TIME {
+                break;
+            }
+        }
+        Ok(Results { filter: self.filter, events, examined: self.examined, next: self.token })
+    }
+}
+
+/// Returns the requested page. If no event at all matches exactly, searches for partial matches instead.
+pub(super) async fn page(visit: &Visit<'_>, filter: Filter) -> Result<Results, ApiError> {
+    let token = visit.query.non_empty("after");
+    let relaxed = filter.relaxed().filter(|_| token.is_none());
+    let results = Search::new(visit, filter, token).page().await?;
+    match relaxed {
+        Some(relaxed) if results.events.is_empty() && results.next.is_none() => {
+            Search::new(visit, relaxed, None).page().await
+        }
+        _ => Ok(results),
+    }
+}

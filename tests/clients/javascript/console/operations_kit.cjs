@@ -1,0 +1,49 @@
+// Fixtures for the tests of the overview, alarms and the audit trail.
+const { readFileSync } = require("node:fs");
+const { setTimeout: delay } = require("node:timers/promises");
+const { SecretsManager } = require("@aws-sdk/client-secrets-manager");
+const { assert, open, python } = require("./kit.cjs");
+
+/** Creates a user who is allowed `actions` on every resource, plus `statements`. Returns the user's access key. */
+function createUser(name, actions, statements = []) {
+  const policy = JSON.stringify({ Version: "2012-10-17", Statement: [{ Effect: "Allow", Action: actions, Resource: "*" }, ...statements] });
+  const [accessKeyId, secretAccessKey] = python(`iam.create_user(UserName="${name}")
+iam.put_user_policy(UserName="${name}", PolicyName="test", PolicyDocument='${policy}')
+key = iam.create_access_key(UserName="${name}")["AccessKey"]
+print(key["AccessKeyId"], key["SecretAccessKey"])`).split(" ");
+  return { accessKeyId, secretAccessKey };
+}
+
+/** Signs in with an access key, and opens `next`. */
+async function signInWithKey({ accessKeyId, secretAccessKey }, next, options = {}) {
+  const page = await open(options);
+  await page.goto(`/sign-in?${new URLSearchParams({ with: "key", next })}`);
+  await page.textbox("Access key ID").fill(accessKeyId);
+  await page.getByLabel("Secret access key").fill(secretAccessKey);
+  await page.send("Sign in");
+  return page;
+}
+
+async function readAndBeDenied(credentials, SecretId) {
+  await assert.rejects(new SecretsManager({ credentials }).getSecretValue({ SecretId }), { name: "AccessDeniedException" });
+}
+
+/** Polls until `condition` holds. Alarms, backups and rotations run on the cluster's timers. */
+async function eventually(what, condition, seconds = 60) {
+  for (const deadline = Date.now() + seconds * 1000; !(await condition()); await delay(500)) assert(Date.now() < deadline, `timed out: ${what}`);
+}
+
+const card = (page, name) => page.getByRole("region", { name, exact: true });
+
+/** Reloads the overview until a card's text matches. */
+const waitForCard = (page, name, pattern, seconds) =>
+  eventually(`${name} matches ${pattern}`, async () => (await page.reload()).ok() && pattern.test(await card(page, name).innerText()), seconds);
+
+/** Follows a link that downloads a file. */
+async function download(page, link) {
+  const [file] = await Promise.all([page.waitForEvent("download"), page.link(link).first().click()]);
+  const path = await file.path();
+  return { name: file.suggestedFilename(), path, text: readFileSync(path, "utf8") };
+}
+
+module.exports = { card, createUser, download, eventually, readAndBeDenied, signInWithKey, waitForCard };

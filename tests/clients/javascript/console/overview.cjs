@@ -1,0 +1,114 @@
+// Tests the overview's cards, the CA download and the cluster page, on three nodes.
+const { mkdtempSync, rmSync } = require("node:fs");
+const { tmpdir } = require("node:os");
+const { join } = require("node:path");
+const { assert, conclave, conclaveJson, nodes, open, python, run, secrets, shots, signedIn } = require("./kit.cjs");
+const { card, createUser, download, eventually, signInWithKey, waitForCard } = require("./operations_kit.cjs");
+
+/** Returns each card's status by its title. */
+const statuses = (page) =>
+  page.locator("main section").evaluateAll((all) => Object.fromEntries(all.map((it) => [it.querySelector("h2").textContent, it.querySelector(".badge").textContent])));
+
+async function cards(page, backups) {
+  await page.send("Overview", "link");
+  await page.sees("No backups are scheduled.");
+  await page.sees("No rotation has failed or is overdue in us-east-1.");
+  conclave("backup", "schedule", "set", "--to", backups, "--every", "1h");
+  // The secret's host is not on the rotator's allow list, so rotation fails before it connects.
+  conclave("rotator", "create", "postgres", "--builtin", "postgres", "--allow-host", "allowed.invalid", "--allow-user", "app");
+  await secrets.createSecret({ Name: "prod/db", SecretString: JSON.stringify({ engine: "postgres", host: "db.invalid", username: "app", password: "x" }) });
+  conclave("secret", "rotate", "prod/db", "--rotator", "postgres", "--automatically-after-days", "30");
+  conclave("alarm", "put", "quiet", "--metric", "PendingDeletionKeyUse");
+
+  await waitForCard(page, "Rotations", /1 failed rotation in us-east-1/);
+  await waitForCard(page, "Backups", /Last backup: /);
+  await waitForCard(page, "Certificates", /No certificate needs renewal/);
+  const { Alarms, Rotations, Backups, Certificates } = await statuses(page);
+  assert.deepEqual([Alarms, Rotations, Backups, Certificates], ["OK", "Problem", "OK", "OK"]);
+  await shots(page, "overview");
+  const urls = await page.getByRole("region").getByRole("link").evaluateAll((all) => all.map((link) => link.href));
+  for (const url of urls) assert.equal((await page.goto(url)).status(), 200, url);
+  await page.goto("/overview");
+  await page.send("prod/db", "link");
+  await page.heading("prod/db").waitFor();
+}
+
+async function limitedUsers() {
+  const unknown = { "Cluster health": "Unknown", Alarms: "Unknown", Rotations: "Unknown", Backups: "Unknown", Certificates: "Unknown" };
+  const watcher = await signInWithKey(createUser("watcher", ["cloudwatch:DescribeAlarms"]), "/overview");
+  assert.deepEqual(await statuses(watcher), { ...unknown, Alarms: "OK" });
+  await watcher.sees("Could not be checked: cluster health, rotations, backups, certificates.");
+  await watcher.sees("You need the permission secretsmanager:ListSecrets.");
+  await shots(watcher, "overview-limited");
+  assert.equal(conclave("audit", "lookup", "--user", "watcher", "--error", "AccessDenied"), "");
+
+  const lister = await signInWithKey(createUser("lister", ["secretsmanager:ListSecrets", "conclave:DescribeBackups"]), "/overview");
+  assert.deepEqual(await statuses(lister), { ...unknown, Rotations: "Problem", Backups: "OK" });
+  assert.equal(await lister.link("prod/db").count(), 0);
+
+  const account = conclaveJson("account", "create", "tenant");
+  const tenant = await signInWithKey({ accessKeyId: account.access_key_id, secretAccessKey: account.secret_access_key }, "/overview");
+  assert.deepEqual(await statuses(tenant), { Alarms: "Warning", Rotations: "OK" });
+  assert.doesNotMatch(await tenant.getByRole("main").innerText(), /prod\/db/);
+  return tenant;
+}
+
+async function caDownload(page) {
+  const verify = ({ path }) => assert.equal(python(`print(boto3.client("sts", verify="${path}").get_caller_identity()["Account"])`), "123456789012");
+  const count = ({ text }) => text.match(/BEGIN CERTIFICATE/g).length;
+  const before = await download(page, "Download CA certificate");
+  assert.equal(before.name, "conclave-ca.pem");
+  assert.doesNotMatch(before.text, /PRIVATE KEY/);
+  verify(before);
+
+  conclave("cluster", "authority", "rotate", "server");
+  await page.reload();
+  const during = await download(page, "Download CA certificate");
+  assert(during.text.includes(before.text) && count(during) > count(before), "both CAs are trusted during a rotation");
+  verify(during);
+
+  const anonymous = await open();
+  await anonymous.goto("/ca.pem");
+  await anonymous.heading("Sign in").waitFor();
+}
+
+async function leaderTransfer(page) {
+  const leader = () => page.getByRole("row").filter({ has: page.getByText("leader", { exact: true }) }).locator("b").allTextContents();
+  await page.goto("/cluster");
+  const before = await leader();
+  await page.send("Make leader");
+  await page.sees("Reads and writes pause");
+  await page.send("Cancel", "link");
+  assert.deepEqual(await leader(), before);
+  await page.send("Make leader");
+  const [, target] = /node (\d)/.exec(await page.getByRole("heading", { level: 1 }).textContent());
+  await page.send("Make leader");
+  await eventually("the leader changes", async () => (await page.reload()).ok() && (await leader()).join() === target);
+
+  const observer = await signInWithKey(createUser("observer", ["conclave:DescribeCluster"]), "/cluster");
+  await observer.sees("3 of 3 nodes are healthy.");
+  assert.equal(await observer.button("Make leader").count(), 0);
+  assert.equal(conclave("audit", "lookup", "--user", "observer", "--error", "AccessDenied"), "");
+}
+
+async function lostQuorum(page) {
+  await page.goto("/overview");
+  for (const { pid } of nodes().slice(1)) process.kill(pid, "SIGKILL");
+  await waitForCard(page, "Alarms", /The cluster has no quorum/);
+  assert.deepEqual(await statuses(page), { "Cluster health": "Problem", Alarms: "Unknown", Rotations: "Unknown", Backups: "Unknown", Certificates: "Unknown" });
+  assert.match(await card(page, "Cluster health").innerText(), /quorum/);
+  await shots(page, "overview-no-quorum");
+}
+
+run(async () => {
+  const backups = mkdtempSync(join(tmpdir(), "console-backups-"));
+  try {
+    const page = await signedIn();
+    await cards(page, backups);
+    await caDownload(await limitedUsers());
+    await leaderTransfer(page);
+    await lostQuorum(page);
+  } finally {
+    rmSync(backups, { recursive: true, force: true });
+  }
+});
