@@ -95,7 +95,7 @@ async function crossOriginRequests() {
   const link = new URL(conclave("console", "--print")).searchParams.get("token");
   for (const token of [python(`print(sts.get_session_token()["Credentials"]["SessionToken"])`), link, value.slice(0, -4), "x"]) {
     const response = await ask("/people", { headers: { cookie: `${name}=${token}` } });
-    assert.equal(response.headers.location, "/sign-in?next=%2Fpeople");
+    assert.equal(response.headers.location, "/sign-in?reason=expired&next=%2Fpeople");
   }
   return { name, value };
 }

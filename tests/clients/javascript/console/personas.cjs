@@ -1,0 +1,201 @@
+// Root, two developers, an auditor and a user who must enrol MFA each complete a task by following links. No link that
+// they are offered leads to a dead end, and following links adds no denials to the audit trail.
+
+const { crawl } = require("./crawler.cjs");
+const { CANARY, PASSWORD, allow, assert, conclave, createUsers, open, python, run, secretUrl, secrets, shots, signIn, signedIn, signedInAs, totp, valueOf } = require("./kit.cjs");
+
+const SECRET = "prod/checkout/db";
+const PREFIX = "arn:aws:secretsmanager:*:*:secret:prod/checkout/*";
+const OWN_USER = "arn:aws:iam::*:user/$" + "{aws:username}";
+const ENROLMENT = ["iam:CreateVirtualMFADevice", "iam:EnableMFADevice", "iam:ListMFADevices"];
+
+const faults = [];
+const pages = {};
+const section = (page, name) => page.getByRole("navigation", { name: "Main" }).getByRole("link", { name });
+const sections = async (page) => (await section(page).allInnerTexts()).map((text) => text.replace(/\s+/g, " ").trim());
+
+async function fill() {
+  conclave("rotator", "create", "postgres", "--builtin", "postgres", "--allow-host", "allowed.invalid", "--allow-user", "app");
+  const key = python(`key = kms.create_key()["KeyMetadata"]["KeyId"]; kms.create_alias(AliasName="alias/billing", TargetKeyId=key); print(key)`);
+  for (const [Name, KmsKeyId] of [[SECRET], ["prod/billing/db", key], ["legacy/ftp"]]) {
+    await secrets.createSecret({ Name, KmsKeyId, SecretString: JSON.stringify({ password: CANARY }), Tags: [{ Key: "team", Value: "checkout" }] });
+  }
+  await secrets.putSecretValue({ SecretId: SECRET, SecretString: JSON.stringify({ user: "app", password: CANARY }) });
+  await secrets.deleteSecret({ SecretId: "legacy/ftp" });
+  createUsers({
+    developer: [allow(["secretsmanager:GetSecretValue", "secretsmanager:DescribeSecret"], PREFIX)],
+    reader: [allow("secretsmanager:GetSecretValue", PREFIX)],
+    auditor: [],
+    newcomer: [
+      allow(["secretsmanager:ListSecrets", "iam:CreateVirtualMFADevice"]),
+      allow(["secretsmanager:GetSecretValue", "secretsmanager:DescribeSecret"], PREFIX),
+      allow(["iam:EnableMFADevice", "iam:ListMFADevices", "iam:DeactivateMFADevice"], OWN_USER),
+      { Effect: "Deny", NotAction: [...ENROLMENT, "signin:*"], Resource: "*", Condition: { BoolIfExists: { "aws:MultiFactorAuthPresent": "false" } } },
+    ],
+  });
+  python(`
+iam.attach_user_policy(UserName="auditor", PolicyArn="arn:aws:iam::aws:policy/ConclaveAuditor")
+iam.create_group(GroupName="checkout")
+iam.add_user_to_group(GroupName="checkout", UserName="developer")
+iam.create_role(RoleName="deploy", AssumeRolePolicyDocument=json.dumps({"Version": "2012-10-17", "Statement": [{"Effect": "Allow", "Principal": {"AWS": "123456789012"}, "Action": "sts:AssumeRole"}]}))
+boto3.client("cloudwatch").put_metric_alarm(AlarmName="load", Namespace="App", MetricName="Load", Statistic="Sum", Period=60, EvaluationPeriods=1, Threshold=1, ComparisonOperator="GreaterThanThreshold")`);
+}
+
+async function explore(page, who, starts) {
+  const { visited, deadEnds } = await crawl(page, starts);
+  faults.push(...deadEnds.map((fault) => `${who}: ${fault}`));
+  pages[who] = visited.length;
+  return visited;
+}
+
+/** Returns the audit events of each user's denied requests. */
+const denials = (users) =>
+  JSON.parse(python(`
+lookup = boto3.client("cloudtrail").get_paginator("lookup_events")
+events = [(user, json.loads(event["CloudTrailEvent"])) for user in ${JSON.stringify(users)}
+          for page in lookup.paginate(LookupAttributes=[{"AttributeKey": "Username", "AttributeValue": user}]) for event in page["Events"]]
+print(json.dumps(sorted({f"{user}: {event['eventName']}" for user, event in events if "AccessDenied" in event.get("errorCode", "")})))`));
+
+async function openByName(page, name) {
+  await page.textbox("Secret name or ARN").fill(name);
+  await page.send("Open");
+}
+
+async function readsValue(page) {
+  await page.getByRole("button", { name: /^Show/ }).first().click();
+  await page.sees(CANARY);
+}
+
+async function root() {
+  const page = await signedIn();
+  await page.send("Home", "link");
+  await shots(page, "home-root");
+  await page.send("Store a new secret", "link");
+  await page.textbox("Key").fill("token");
+  await page.textbox("Value").fill(CANARY);
+  await page.button("Next").click();
+  await page.textbox("Secret name").fill("prod/checkout/api");
+  for (let step = 2; step < 4; step += 1) await page.button("Next").click();
+  await page.send("Store");
+  assert.deepEqual(JSON.parse(await valueOf("prod/checkout/api")), { token: CANARY });
+  const visited = await explore(page, "root");
+  for (const path of ["/overview", "/alarm", "/person", "/us-east-1/key", "/us-east-1/secret", "/accounts"]) {
+    assert(visited.some((url) => url.split("?")[0] === path), path);
+  }
+}
+
+async function developer(user, name) {
+  const page = await signedInAs(user);
+  await page.heading("Home").waitFor();
+  assert.deepEqual(await sections(page), ["Home"]);
+  if (user === "developer") await shots(page, "home-developer");
+  await openByName(page, name);
+  await readsValue(page);
+  await explore(page, user, ["/", page.url()]);
+  return page;
+}
+
+/** An error page offers only pages that work, and never itself. */
+async function errorPages(page) {
+  await page.send("Home", "link");
+  await openByName(page, "prod/billing/db");
+  await page.heading("Access denied").waitFor();
+  await shots(page, "denied");
+  await openByName(page, "prod/checkout/typo");
+  await page.heading("Not found").waitFor();
+  assert.equal(await page.textbox("Secret name or ARN").inputValue(), "prod/checkout/typo");
+  for (const url of ["/us-east-1/secrets", "/audit", "/cluster", "/nowhere"]) {
+    assert([403, 404].includes((await page.goto(url)).status()), url);
+    const links = await page.locator("a[href^='/']").evaluateAll((all) => all.map((link) => link.getAttribute("href")));
+    assert(links.includes("/home") && !links.includes(url), `${url}: ${links}`);
+    assert.deepEqual((await crawl(page, links)).deadEnds, []);
+  }
+}
+
+async function auditor() {
+  const page = await signedInAs("auditor");
+  await page.send("Audit trail", "link");
+  await page.send("Reads", "link");
+  await page.getByRole("row").filter({ hasText: "developer" }).filter({ hasText: SECRET }).first().waitFor();
+  await page.send(SECRET, "link");
+  await page.heading(SECRET).waitFor();
+  assert(!(await page.content()).includes(CANARY));
+  await explore(page, "auditor");
+}
+
+async function newcomer() {
+  const [page, other] = [await signedInAs("newcomer"), await signedInAs("newcomer")];
+  await page.heading("Home").waitFor();
+  assert((await sections(page)).includes("Secrets MFA"));
+  await shots(page, "home-newcomer");
+  await explore(page, "newcomer");
+  await section(page, "Secrets").click();
+  await page.heading("Set up MFA").waitFor();
+  await shots(page, "mfa-setup");
+  await page.textbox("Device name").fill("phone");
+  await page.send("Add device");
+  await page.getByRole("img", { name: "QR code for MFA setup" }).waitFor();
+  await shots(page, "mfa-enrol");
+  const seed = await page.getByText(/^[A-Z2-7=]{26,}$/).textContent();
+  const enrol = async (first, second) => {
+    await page.textbox("MFA code 1").fill(totp(seed, first));
+    await page.textbox("MFA code 2").fill(totp(seed, second));
+    await page.send("Add device");
+  };
+  await enrol(1, 2);
+  await page.sees("Authentication code for device is not valid.");
+  const step = Math.floor(Date.now() / 30_000);
+  await enrol(step - 1, step);
+  await page.heading("Secrets").waitFor();
+  await page.send("Home", "link");
+  await openByName(page, SECRET);
+  await readsValue(page);
+  await explore(page, "newcomer with MFA");
+  return { page, other, seed, step };
+}
+
+/** A session from before the enrolment is asked for a code, and returns to the page that was denied. */
+async function stepUp({ page, other, seed, step }) {
+  assert.equal((await other.goto(secretUrl(SECRET))).status(), 403);
+  await other.heading("Enter your MFA code").waitFor();
+  await shots(other, "mfa-code");
+  const before = await other.context().cookies();
+  // The enrolment has used this code.
+  await other.textbox("MFA code").fill(totp(seed, step));
+  await other.send("Verify");
+  await other.sees("The MFA code is incorrect or was already used.");
+  await other.textbox("MFA code").fill(totp(seed, step + 1));
+  await other.send("Verify");
+  await other.heading(SECRET).waitFor();
+  await readsValue(other);
+
+  const stale = await open();
+  await stale.context().addCookies(before);
+  await stale.goto("/home");
+  await stale.heading("Sign in").waitFor();
+
+  // Removing the device revokes both sessions that used it.
+  await page.send("Home", "link");
+  await page.locator("main").getByRole("link", { name: "Security credentials" }).click();
+  await page.send("Remove");
+  await page.sees("console sessions that used it are signed out");
+  await page.send("Remove device");
+  await other.goto("/home");
+  await other.heading("Sign in").waitFor();
+  await signIn(page, "newcomer", PASSWORD);
+  await page.sees("No MFA devices.");
+}
+
+run(async () => {
+  await fill();
+  const page = await developer("developer", SECRET);
+  await developer("reader", (await secrets.describeSecret({ SecretId: SECRET })).ARN);
+  await auditor();
+  const enrolled = await newcomer();
+  await root();
+  faults.push(...denials(["developer", "reader", "auditor", "newcomer"]).map((denial) => `denied while following links: ${denial}`));
+  await errorPages(page);
+  await stepUp(enrolled);
+  assert.deepEqual(faults, []);
+  return pages;
+});

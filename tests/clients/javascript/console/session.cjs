@@ -1,0 +1,164 @@
+// A user's own access keys and password, switching roles, and forms that outlive their session or the quorum.
+
+const { CANARY, PASSWORD, allow, assert, conclave, createUsers, nodes, open, python, run, secretUrl, secrets, shots, signIn, signedInAs } = require("./kit.cjs");
+
+const OWN_USER = "arn:aws:iam::*:user/$" + "{aws:username}";
+const DESCRIPTION = `"Quoted" <b>&amp; ünïcode`;
+
+const keysOf = (user) => JSON.parse(python(`print(json.dumps([key["Status"] for key in iam.list_access_keys(UserName="${user}")["AccessKeyMetadata"]]))`));
+const descriptionOf = async (SecretId) => (await secrets.describeSecret({ SecretId })).Description;
+
+async function accessKeys(page) {
+  await page.goto("/me");
+  await page.send("Create access key");
+  await page.sees("AWS_ACCESS_KEY_ID=AKIA");
+  await page.reload();
+  await page.sees("no other key was created");
+  assert.deepEqual(keysOf("ann"), ["Active"]);
+  await page.goto("/me");
+  await shots(page, "me");
+  await page.send("Deactivate");
+  await page.sees("fail immediately");
+  assert.deepEqual(keysOf("ann"), ["Active"]);
+  await page.send("Deactivate key");
+  assert.deepEqual(keysOf("ann"), ["Inactive"]);
+  await page.send("Delete");
+  await page.send("Delete key");
+  assert.deepEqual(keysOf("ann"), []);
+}
+
+/** Creating a key needs no permission to list keys, and nothing else is offered. */
+async function singlePermission() {
+  const page = await signedInAs("bert");
+  await page.goto("/me");
+  assert.deepEqual(await page.locator("main form button").allInnerTexts(), ["Switch role", "Create access key"]);
+  await page.send("Create access key");
+  await page.reload();
+  assert.deepEqual(keysOf("bert"), ["Active"]);
+}
+
+async function switchRole(page, role) {
+  await page.goto("/me");
+  await page.textbox("Role").fill(role);
+  await page.send("Switch role");
+  await page.locator("header").getByText(`ann as ${role}`).waitFor();
+}
+
+/** Returns whether a browser that holds only this cookie as its session is signed in. */
+async function isValid({ value }, [session]) {
+  const page = await open();
+  await page.context().addCookies([{ ...session, name: "__Host-conclave", value }]);
+  await page.goto("/home");
+  const isSignedIn = new URL(page.url()).pathname === "/home";
+  await page.context().close();
+  return isSignedIn;
+}
+
+async function roles(page) {
+  const validities = async (cookies) => Promise.all(cookies.map((cookie) => isValid(cookie, cookies)));
+  await switchRole(page, "first");
+  await shots(page, "switched");
+  await switchRole(page, "second");
+  const switched = (await page.context().cookies()).sort((one, other) => one.name.localeCompare(other.name));
+  await page.send("Switch back to ann");
+  await page.sees("Signed in as ann");
+  assert.equal(await page.getByRole("button", { name: /^Switch back/ }).count(), 0);
+  assert.deepEqual(await validities(switched), [false, true], "switching back revokes the role's session");
+
+  await switchRole(page, "first");
+  const both = await page.context().cookies();
+  await page.locator("header").getByText("ann as first").click();
+  await page.send("Sign out");
+  assert.deepEqual(await page.context().cookies(), []);
+  assert.deepEqual(await validities(both), [false, false], "signing out revokes both sessions");
+
+  // The browser's next user does not inherit the session to switch back to.
+  await signIn(page, "ann", PASSWORD);
+  await switchRole(page, "first");
+  await page.goto("/sign-in");
+  await signIn(page, "ann", PASSWORD);
+  assert.deepEqual((await page.context().cookies()).map(({ name }) => name), ["__Host-conclave"]);
+}
+
+async function password(page) {
+  await page.goto("/me");
+  const change = async (again) => {
+    for (const [label, text] of [["Current password", PASSWORD], ["New password", `${CANARY}-new`], ["Confirm new password", again]]) {
+      await page.getByLabel(label, { exact: true }).fill(text);
+    }
+    await page.send("Change password");
+  };
+  await change("something else entirely");
+  await page.sees("The new passwords do not match.");
+  await change(`${CANARY}-new`);
+  assert.equal(new URL(page.url()).searchParams.get("reason"), "changed");
+  await signIn(page, "ann", `${CANARY}-new`);
+  await page.heading("Security credentials").waitFor();
+}
+
+async function editDescription(page, text) {
+  await page.goto(secretUrl("app", "more"));
+  await page.textbox("Description").fill(text);
+  return page.locator("form", { has: page.textbox("Description") }).getByRole("button").first();
+}
+
+async function expiredSession(page) {
+  const save = await editDescription(page, DESCRIPTION);
+  conclave("iam", "revoke-sessions", "--user-name", "carol");
+  await save.click();
+  await page.heading("Session expired").waitFor();
+  await page.screenshot({ path: `${process.env.SCREENS}/resend-light.png` });
+  assert(!(await page.locator("body").innerText()).includes("Quoted"));
+  assert.equal(await descriptionOf("app"), undefined);
+
+  const tab = await page.context().newPage();
+  await tab.goto("/me");
+  assert.equal(new URL(tab.url()).search, "?reason=expired&next=%2Fme");
+  await tab.getByLabel("User name").fill("carol");
+  await tab.getByLabel("Password", { exact: true }).fill(PASSWORD);
+  await tab.getByRole("button", { name: "Sign in", exact: true }).click();
+  await tab.waitForURL("/me");
+  await tab.close();
+  await page.send("Send again");
+  assert.equal(await descriptionOf("app"), DESCRIPTION);
+}
+
+async function lostQuorum(page) {
+  const save = await editDescription(page, "saved later");
+  const signal = (name) => nodes().slice(1).map(({ pid }) => process.kill(pid, name));
+  signal("SIGSTOP");
+  try {
+    await save.click({ timeout: 90_000 });
+    await page.heading("Change not confirmed").waitFor();
+  } finally {
+    signal("SIGCONT");
+  }
+  // The first attempt may come before a leader is elected.
+  for (let tries = 0; await page.button("Send again").count(); tries += 1) {
+    assert(tries < 5);
+    await page.send("Send again");
+  }
+  await page.sees("Changes saved.");
+  assert.equal(await descriptionOf("app"), "saved later");
+}
+
+run(async () => {
+  createUsers({
+    ann: [allow(["iam:*AccessKey*", "iam:ChangePassword", "iam:*MFADevice*"], [OWN_USER, "arn:aws:iam::*:mfa/*"]), allow("sts:AssumeRole")],
+    bert: [allow("iam:CreateAccessKey", OWN_USER)],
+    carol: [allow("secretsmanager:*")],
+  });
+  python(`
+for name in ["first", "second"]:
+    iam.create_role(RoleName=name, AssumeRolePolicyDocument=json.dumps({"Version": "2012-10-17", "Statement": [{"Effect": "Allow", "Principal": {"AWS": "123456789012"}, "Action": "sts:AssumeRole"}]}))
+iam.put_role_policy(RoleName="first", PolicyName="chain", PolicyDocument=json.dumps({"Version": "2012-10-17", "Statement": [{"Effect": "Allow", "Action": "sts:AssumeRole", "Resource": "*"}]}))`);
+  await secrets.createSecret({ Name: "app", SecretString: CANARY });
+  const ann = await signedInAs("ann");
+  await accessKeys(ann);
+  await singlePermission();
+  await roles(ann);
+  await password(ann);
+  const carol = await signedInAs("carol", { javaScriptEnabled: false });
+  await expiredSession(carol);
+  await lostQuorum(carol);
+});
