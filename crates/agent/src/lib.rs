@@ -15,9 +15,10 @@
 mod cache;
 mod config;
 mod prefetch;
-mod probe;
+mod readiness;
 mod render;
 mod server;
+mod status;
 mod token;
 
 use std::convert::Infallible;
@@ -29,10 +30,10 @@ use client::Client;
 use inject::follow::RenderedFile;
 
 pub use crate::config::Config;
-pub use crate::probe::{State, Status};
+pub use crate::status::{State, Status};
 
 use crate::cache::Cache;
-use crate::probe::Readiness;
+use crate::readiness::Readiness;
 use crate::server::{Listener, Routes};
 use crate::token::Token;
 

@@ -9,7 +9,7 @@ use futures_util::{StreamExt, TryStreamExt, stream};
 use tokio::time::sleep;
 
 use crate::cache::{Cache, Failure, FailureKind, Key};
-use crate::probe::Step;
+use crate::readiness::Step;
 
 /// Interval between rounds. A round finds new secrets under a prefix, and keeps unused ones from expiring.
 const INTERVAL: Duration = Duration::from_mins(5);

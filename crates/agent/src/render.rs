@@ -8,7 +8,7 @@ use inject::follow::{Event, Follower, RenderedFile, UpdateError};
 use types::report::Usage;
 
 use crate::config::FileConfig;
-use crate::probe::Step;
+use crate::readiness::Step;
 
 /// Reads the templates and checks their syntax.
 pub(crate) fn load(files: &[FileConfig]) -> Result<Vec<RenderedFile>, Usage> {

@@ -21,7 +21,8 @@ use super::sdk::{Call, Operation};
 use super::signature::Authorization;
 use super::{guard, query};
 use crate::cache::{Cache, Reading};
-use crate::probe::{Readiness, State};
+use crate::readiness::Readiness;
+use crate::status::State;
 use crate::token::Token;
 
 /// The token headers that AWS's Secrets Manager Agent accepts by default.

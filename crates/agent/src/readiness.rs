@@ -1,38 +1,12 @@
 //! Readiness: whether the cluster accepts the agent, and the agent has loaded its secrets and rendered its files once.
 
-use std::fmt;
-use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::Duration;
-
-use anyhow::Context;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpStream;
-use tokio::time::{Instant, sleep, timeout};
 
 use crate::cache::{Access, Cache};
+use crate::status::{State, Status};
 
-const PROBE_TIMEOUT: Duration = Duration::from_secs(5);
-const PROBE_INTERVAL: Duration = Duration::from_millis(100);
-const MAX_RESPONSE_BYTES: u64 = 64 << 10;
 /// Maximum number of problems in a status.
 const MAX_PROBLEMS: usize = 50;
-
-/// An agent's status. Its `Display` form is the body of `/readyz`: the state, then one problem per line.
-#[derive(Debug, PartialEq, Eq)]
-pub struct Status {
-    pub state: State,
-    /// Why the agent is not ready, or warnings if it is. They name no secrets, because `/readyz` needs no token.
-    pub problems: Vec<String>,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum State {
-    Ready,
-    Starting,
-    /// The cluster rejects the agent's credentials or region.
-    Rejected,
-}
 
 /// The steps that must complete before the agent is ready.
 #[derive(Default)]
@@ -46,57 +20,6 @@ struct Progress {
     /// What the step waits for, until it first completes.
     pending: Option<String>,
     problems: Vec<String>,
-}
-
-impl Status {
-    /// Asks the agent at `address` for its status, and waits up to `wait` for it to start.
-    ///
-    /// # Errors
-    /// Fails if no agent responds there.
-    pub async fn fetch(address: SocketAddr, wait: Duration) -> anyhow::Result<Self> {
-        let deadline = Instant::now() + wait;
-        loop {
-            let result = timeout(PROBE_TIMEOUT, Self::request(address)).await;
-            let result = result.unwrap_or_else(|elapsed| Err(elapsed.into()));
-            if result.as_ref().is_ok_and(|status| status.state != State::Starting) || Instant::now() >= deadline {
-                return result.with_context(|| format!("cannot reach an agent at {address}"));
-            }
-            sleep(PROBE_INTERVAL).await;
-        }
-    }
-
-    async fn request(address: SocketAddr) -> anyhow::Result<Self> {
-        let mut stream = TcpStream::connect(address).await?;
-        let request = format!("GET /readyz HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\n\r\n");
-        stream.write_all(request.as_bytes()).await?;
-        let mut response = String::new();
-        stream.take(MAX_RESPONSE_BYTES).read_to_string(&mut response).await?;
-        Self::parse(&response).context("unexpected response")
-    }
-
-    fn parse(response: &str) -> Option<Self> {
-        let mut lines = response.split_once("\r\n\r\n")?.1.lines();
-        let name = lines.next()?;
-        let state = [State::Ready, State::Starting, State::Rejected].into_iter().find(|state| state.name() == name)?;
-        Some(Self { state, problems: lines.map(|line| line.replace(char::is_control, " ")).collect() })
-    }
-}
-
-impl fmt::Display for Status {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.state.name())?;
-        self.problems.iter().try_for_each(|problem| write!(f, "\n{problem}"))
-    }
-}
-
-impl State {
-    const fn name(self) -> &'static str {
-        match self {
-            Self::Ready => "ready",
-            Self::Starting => "starting",
-            Self::Rejected => "rejected",
-        }
-    }
 }
 
 impl Readiness {
@@ -141,8 +64,11 @@ impl Step {
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use client::ErrorCode;
     use client::testing::TestCluster;
+    use tokio::time::sleep;
 
     use super::*;
     use crate::cache::Key;
