@@ -33,6 +33,8 @@ use self::store::Store;
 const MAX_FLIGHTS: usize = 4_096;
 /// Maximum number of concurrent requests to the cluster.
 const MAX_REQUESTS: usize = 32;
+/// One second for the largest cache.
+const STATS_LIFETIME_PER_ENTRY: Duration = Duration::from_micros(20);
 /// The part of [`MAX_REQUESTS`] that background refreshes may use.
 const MAX_REFRESHES: usize = 8;
 /// Timeout for a fetch, including the time that it is queued.
@@ -64,6 +66,7 @@ pub(crate) struct Reading {
     pub(crate) is_stale: bool,
 }
 
+#[derive(Clone, Copy)]
 pub(crate) struct Stats {
     pub(crate) entries: usize,
     pub(crate) stale_entries: usize,
@@ -78,6 +81,8 @@ pub(crate) struct Cache {
     /// If both are locked, `flights` is locked first.
     store: Mutex<Store>,
     flights: Mutex<HashMap<Key, Flight>>,
+    /// The last statistics and when they expire. Locked before `store`.
+    stats: Mutex<Option<(Stats, Instant)>>,
     requests: Semaphore,
     request_count: AtomicU64,
     /// Notifies each shard's watch task of secrets that it must add.
@@ -108,6 +113,7 @@ impl Cache {
             queued: (0..store.shard_count()).map(|_| Notify::new()).collect(),
             store: Mutex::new(store),
             flights: Mutex::default(),
+            stats: Mutex::default(),
             requests: Semaphore::new(MAX_REQUESTS),
             request_count: AtomicU64::new(0),
             due: Notify::new(),
@@ -170,8 +176,17 @@ impl Cache {
         &self.limits
     }
 
+    /// Returns recent statistics. Computing them blocks reads while it visits every entry, and unauthenticated clients
+    /// can request them, so they are reused for a time proportional to the size of the cache.
     pub(crate) fn stats(&self) -> Stats {
-        self.update(|store, now| store.stats(now))
+        let mut cached = self.stats.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some((stats, _)) = cached.filter(|(_, expires)| Instant::now() < *expires) {
+            return stats;
+        }
+        let stats = self.update(|store, now| store.stats(now));
+        let lifetime = STATS_LIFETIME_PER_ENTRY.saturating_mul(stats.entries.try_into().unwrap_or(u32::MAX));
+        *cached = Some((stats, Instant::now() + lifetime));
+        stats
     }
 
     /// Returns the number of requests for items that have been sent to the cluster.

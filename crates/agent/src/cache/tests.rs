@@ -196,6 +196,17 @@ async fn least_recently_used_entries_are_evicted() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn repeated_requests_for_statistics_share_one_scan() {
+    let (cluster, cache) = warm(LIMITS).await;
+    assert_eq!(cache.stats().entries, 1);
+    cluster.put("other", "two");
+    read(&cache, "other").await.unwrap();
+    assert_eq!(cache.stats().entries, 1);
+    sleep(SECOND).await;
+    assert_eq!(cache.stats().entries, 2);
+}
+
+#[tokio::test(start_paused = true)]
 async fn unused_entries_expire() {
     let (_cluster, cache) = warm(LIMITS).await;
     sleep(Duration::from_hours(25)).await;
