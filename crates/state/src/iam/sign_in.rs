@@ -135,14 +135,6 @@ impl SignIns {
     }
 }
 
-impl SignIns {
-    /// Returns `true` if the tables that can revoke a password session are pointer-equal to those in `earlier`.
-    pub(crate) fn is_authorization_unchanged(&self, earlier: &Self) -> bool {
-        let Self { profiles, ended } = self;
-        profiles.ptr_eq(&earlier.profiles) && ended.ptr_eq(&earlier.ended)
-    }
-}
-
 impl State {
     pub fn login_profile(&self, user: &UniqueId) -> Option<&Arc<LoginProfile>> {
         self.sign_ins.profiles.get(user)

@@ -22,7 +22,7 @@ const MAX_CODE_ATTEMPTS: u32 = 3;
 /// Prompts for the password and signs in.
 pub(super) fn sign_in(user: &PasswordUser, seconds: Option<i64>, connection: &Connection) -> anyhow::Result<Session> {
     // Report incomplete settings before prompting.
-    builder_for(connection)?;
+    drop(builder_for(connection)?);
     let mut request = SignInRequest {
         account: user.account.clone(),
         user_name: user.name.clone(),

@@ -6,7 +6,9 @@ use types::{AccessKeyId, Tag};
 
 use super::managed_policies::Usage;
 use super::mfa_devices::{ListMfaDevicesParams, MfaDeviceSerial, NewMfaDeviceParams, TwoCodes};
-use super::oidc_providers::{ApiServerParams, ClientId, KeySource, NewProviderParams, Thumbprints};
+use super::oidc_providers::{
+    ApiServerParams, ClientId, KeySource, NewProviderParams, SsoParams, SubjectName, Thumbprints,
+};
 use super::{
     AbsentResourceParams, AccessKeyParams, AttachmentParams, BoundCertificate, ContextKeysParams, ExplainParams,
     InlinePolicyParams, ListAttachmentsParams, ListByPathParams, ListEntitiesParams, ListPoliciesParams, Membership,
@@ -68,6 +70,8 @@ no_condition_keys!(
     NewGroupParams,
     NewVersion,
     Option<ApiServerParams>,
+    Option<SsoParams>,
+    SubjectName,
     Page,
     RenamedGroup,
     RenamedUser,
