@@ -129,7 +129,10 @@ function submitValueAction(form, submitter) {
 
 /** The `<main>` elements of this document, one for each history entry that a form's response has added. */
 const views = [one("main")];
+const titles = [document.title];
 let viewIndex = 0;
+// A reload discards the other views, and keeps the state of its history entry.
+if (history.state?.view) history.replaceState(null, "");
 const editedForms = new WeakSet();
 let isLeaving = false;
 
@@ -155,6 +158,7 @@ function navigate(address) {
 function showView(index) {
   hideValues();
   viewIndex = index;
+  document.title = titles[index];
   one("main").replaceWith(views[index]);
   scrollTo(0, 0);
   (one("[autofocus]", views[index]) ?? views[index]).focus();
@@ -167,6 +171,7 @@ function render(page, form) {
   const index = isSameForm ? viewIndex : viewIndex + 1;
   if (!isSameForm) history.pushState({ view: index }, "");
   views.splice(index, Infinity, document.adoptNode(one("main", page)));
+  titles[index] = page.title;
   // The parser ran with scripting disabled, so it turned the content of these elements into fields.
   for (const fallback of all("noscript", views[index])) fallback.remove();
   showView(index);
@@ -274,6 +279,13 @@ window.addEventListener("popstate", (event) => {
   const losesInput = hasUnsavedInput() && !hasUnsavedInput(index);
   if (losesInput && !confirm("Leave this form? Your changes have not been saved.")) history.go(viewIndex - index);
   else showView(index);
+});
+
+// Cancelling a confirmation returns to the form that led to it, which still holds its input.
+document.addEventListener("click", (event) => {
+  if (viewIndex === 0 || !event.target.matches(".confirmation a.button")) return;
+  event.preventDefault();
+  history.back();
 });
 
 // A page restored from the back/forward cache would show input that has since been saved.
@@ -385,6 +397,8 @@ document.addEventListener("keydown", (event) => {
 });
 
 const CLICKS = {
+  // Following the link would add a history entry without a view, which would replace an open form.
+  ".skip": () => one("main").focus(),
   "#hide": hideValues,
   "#clear-clipboard": async (button) => {
     await navigator.clipboard.writeText("");
@@ -430,7 +444,11 @@ one("#link")?.requestSubmit(one("#link button"));
 
 const hasShortcuts = () => localStorage.getItem("shortcuts") !== "off";
 const SHORTCUTS = {
-  "/": () => one("[role=search] input:not([type=hidden])")?.focus() ?? (one("[role=search]") || one(".side a[href$='/secrets']")?.click()),
+  "/": () => {
+    const search = one("[role=search] input:not([type=hidden])");
+    if (search) search.focus();
+    else one(".side a[href$='/secrets']")?.click();
+  },
   n: () => one("#new")?.click(),
   e: () => one("#value [value=edit]")?.click(),
   "?": () => one(".side") && location.assign("/me"),

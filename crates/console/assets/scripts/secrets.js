@@ -1,6 +1,14 @@
 // The secrets list: live search results, and the number of selected secrets.
 
 if (document.querySelector("#search")) {
+  /**
+   * Functions from console.js, which the type checker does not see.
+   * @type {{
+   *   latest(address: () => string, use: (page: Document, url: string) => void): () => void,
+   *   say(text: string, quiet: boolean): void,
+   * }}
+   */
+  const { latest, say } = /** @type {never} */ (globalThis);
   const form = /** @type {HTMLFormElement} */ (document.querySelector("#search"));
 
   const address = () => {
@@ -15,7 +23,7 @@ if (document.querySelector("#search")) {
   const showResults = (page, url) => {
     for (const part of ["#found", ".command"]) document.querySelector(part)?.replaceWith(page.querySelector(part) ?? "");
     history.replaceState(null, "", url);
-    say(document.querySelector("#count")?.textContent, true);
+    say(document.querySelector("#count")?.textContent ?? "", true);
   };
   form.addEventListener("input", latest(address, showResults));
 

@@ -1,8 +1,7 @@
 // The value editor neither loses nor alters input. Needs three nodes.
-"use strict";
 
 const {
-  CANARY, PASSWORD, allow, assert, conclave, createUsers, nodes, run, secretUrl, secrets, shots, signedIn, signedInAs, valueOf, versionsOf,
+  CANARY, PASSWORD, allow, assert, conclave, createUsers, nodes, run, secretUrl, secrets, shots, signedIn, signedInAs, valueOf: read, versionsOf,
 } = require("./kit.cjs");
 
 async function edit(page, Name, SecretString) {
@@ -31,14 +30,14 @@ async function rows(page) {
   assert.equal(await password.inputValue(), "hunter2 ");
 
   page.staysOnWarning = true;
-  await page.locator("main").focus();
+  await page.link("Skip to main content").press("Enter");
   for (const key of "/n?e") await page.keyboard.press(key);
   await Promise.all([page.waitForEvent("dialog"), page.link("Versions").click({ noWaitAfter: true })]);
   page.staysOnWarning = false;
   await page.button("Trim").click();
   await save(page);
   assert.equal(page.leaveWarnings, 1);
-  assert.equal(await valueOf("rows"), '{"port":5432,"password":"hunter2"}');
+  assert.equal(await read("rows"), '{"port":5432,"password":"hunter2"}');
 }
 
 async function exactText(page) {
@@ -50,7 +49,7 @@ async function exactText(page) {
     await edit(page, `kept-${index}`, before);
     await page.textbox("New value").fill((await page.textbox("New value").inputValue()).replace("old", "new"));
     await save(page);
-    assert.equal(await valueOf(`kept-${index}`), after);
+    assert.equal(await read(`kept-${index}`), after);
   }
   const refused = { "a\r\nb\n": "mixes LF and CRLF", "a\rb": "carriage return without a line feed", "a\0": "NUL character" };
   for (const [index, [text, reason]] of Object.entries(refused).entries()) {
@@ -79,7 +78,7 @@ async function expiredSession() {
   conclave("iam", "revoke-sessions", "--user-name", "ann");
   await page.button("Save").click();
   await page.sees("Your session has expired. Nothing was saved.");
-  assert.equal(await valueOf("expired"), "old");
+  assert.equal(await read("expired"), "old");
   assert(!(await page.evaluate(() => JSON.stringify([localStorage, sessionStorage, history.state]))).includes(CANARY));
 
   const [tab] = await Promise.all([page.context().waitForEvent("page"), page.link("Sign in again in a new tab").click()]);
@@ -88,7 +87,7 @@ async function expiredSession() {
   await tab.getByRole("button", { name: "Sign in", exact: true }).click();
   await tab.getByRole("heading", { name: "Secrets", exact: true }).waitFor();
   await page.send("Save");
-  assert.equal(await valueOf("expired"), CANARY);
+  assert.equal(await read("expired"), CANARY);
 }
 
 async function lostQuorum(page) {
@@ -106,7 +105,7 @@ async function lostQuorum(page) {
   // The SDK retries until the cluster has a leader again.
   await secrets.describeSecret({ SecretId: "quorum" });
   await page.send("Save");
-  assert.equal(await valueOf("quorum"), CANARY);
+  assert.equal(await read("quorum"), CANARY);
   assert.equal(await versionsOf("quorum"), 2);
 }
 

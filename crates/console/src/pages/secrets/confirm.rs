@@ -6,6 +6,7 @@
 use askama::Template;
 use axum::response::Response;
 use http::StatusCode;
+use http::uri::PathAndQuery;
 use service::UseCases;
 use types::{ApiError, Timestamp};
 
@@ -196,6 +197,11 @@ impl Page<'_> {
             _ => format!("{at_least}{recent} of these secrets were"),
         };
         Some(format!("{subject} read in the last {RECENT_DAYS} days and may still be in use."))
+    }
+
+    /// Returns the URL that the form was posted to. The browser's address differs if the script submitted that form.
+    fn action_url(&self) -> &str {
+        self.visit.head.uri.path_and_query().map_or("", PathAndQuery::as_str)
     }
 
     fn cancel_url(&self) -> String {
