@@ -5,7 +5,7 @@ const { PASSWORD, allow, assert, createUsers, open, run, secrets, shots, signIn,
 const LIST = "/us-east-1/secrets";
 
 const listed = (page) => page.locator("[name=chosen]").evaluateAll((boxes) => boxes.map((box) => box.value));
-const cells = (page) => page.locator("tbody tr").evaluateAll((rows) => rows.map((row) => [...row.cells].map((cell) => cell.innerText.trim())));
+const cells = (page) => page.locator("tbody tr").evaluateAll((rows) => rows.map((row) => [...row.cells].map((cell) => cell.textContent.trim())));
 const describe = (SecretId) => secrets.describeSecret({ SecretId });
 const areDeleted = (...names) => Promise.all(names.map(async (name) => "DeletedDate" in (await describe(name))));
 const tagValues = (key, ...names) => Promise.all(names.map(async (name) => (await describe(name)).Tags.find((tag) => tag.Key === key)?.Value));
@@ -168,6 +168,16 @@ async function undoLongNames(page) {
   assert(!(await areDeleted(...names)).includes(true));
 }
 
+/** A crafted Undo link cannot delete a secret that the confirmation page does not list. */
+async function craftedReceipt(page) {
+  const { ARN } = await describe("ci/token");
+  await page.goto(`${LIST}?${new URLSearchParams({ did: "restore", on: ARN })}`);
+  await page.send("Undo");
+  await page.sees("This secret no longer exists.");
+  await confirmDeletion(page, "1 secret");
+  assert.deepEqual(await areDeleted("ci/token"), [false]);
+}
+
 async function partialFailure() {
   const actions = ["DescribeSecret", "DeleteSecret", "RestoreSecret"].map((action) => `secretsmanager:${action}`);
   createUsers({ ann: [allow("secretsmanager:ListSecrets"), allow(actions, "arn:aws:secretsmanager:*:*:secret:prod/*")] });
@@ -207,5 +217,6 @@ run(async () => {
   await deleteAndUndo(page);
   await tagAndUndoWithoutScript();
   await undoLongNames(page);
+  await craftedReceipt(page);
   await partialFailure();
 });

@@ -1,8 +1,7 @@
 // The page of a secret needs only the permissions of its task, and viewing it is not a read.
-"use strict";
 
 const {
-  CANARY, allow, assert, conclave, createUsers, python, run, secretUrl, secrets, shots, signedIn, signedInAs, valueOf,
+  CANARY, allow, assert, conclave, createUsers, python, run, secretUrl, secrets, shots, signedIn, signedInAs, valueOf: read,
 } = require("./kit.cjs");
 
 const describe = (SecretId) => secrets.describeSecret({ SecretId });
@@ -58,7 +57,7 @@ async function leastPrivilege() {
   await writer.send("Review changes");
   await writer.send("Save");
   await writer.sees("New version saved.");
-  assert.equal(await valueOf("prod/db"), "blind");
+  assert.equal(await read("prod/db"), "blind");
   assert(!conclave("audit", "lookup", "--error", "*").includes("AccessDenied"));
 }
 
@@ -70,15 +69,28 @@ async function versions(page) {
   await page.send("Versions", "link");
   await page.send("Roll back to 1");
   await page.sees("Applications receive version 1 immediately.");
-  assert.equal(await valueOf("prod/db"), "blind");
+  assert.equal(await read("prod/db"), "blind");
   await page.send("Roll back");
-  assert((await valueOf("prod/db")).includes(CANARY));
+  assert((await read("prod/db")).includes(CANARY));
 }
 
 async function settings(page) {
   python(`kms.create_alias(AliasName="alias/app", TargetKeyId=kms.create_key()["KeyMetadata"]["KeyId"])`);
+  await secrets.updateSecret({ SecretId: "prod/db", Description: "two\nlines" });
   await page.goto(secretUrl("prod/db", "more"));
   await shots(page, "secret-settings");
+  await page.send("Save description");
+  await page.sees("Changes saved.");
+  assert.equal((await describe("prod/db")).Description, "two\nlines");
+
+  await page.textbox("Key").fill("team");
+  await page.textbox("Value").fill("billing");
+  await page.send("Add tag");
+  await page.sees("“payments” → “billing”");
+  assert.equal((await describe("prod/db")).Tags[0].Value, "payments");
+  await page.send("Change tag");
+  assert.equal((await describe("prod/db")).Tags[0].Value, "billing");
+
   await page.getByRole("combobox", { name: "New key" }).selectOption("alias/app");
   await page.send("Change key");
   await page.sees("Reads fail immediately for every application");
@@ -110,7 +122,7 @@ async function uploading(page, Name) {
   assert(bytes.equals((await secrets.getSecretValue({ SecretId: Name })).SecretBinary));
   await choose(Buffer.from("\ufeffa\r\nb\n\0"));
   await page.send("Upload");
-  assert.equal(await valueOf(Name), "\ufeffa\r\nb\n\0");
+  assert.equal(await read(Name), "\ufeffa\r\nb\n\0");
 }
 
 run(async () => {

@@ -69,7 +69,7 @@ pub(super) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
             UpdateSecretInput {
                 secret_id: name,
                 client_request_token: new_token(),
-                description: form.get("description").trim()
+                description: form.lines("description").trim()
             }
         ),
         "change-key" => {
@@ -78,7 +78,11 @@ pub(super) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
             call!(visit, UpdateSecretInput { secret_id: name, client_request_token: new_token(), kms_key_id: key })
         }
         "tag" => {
-            let tag = input!(TagInput { key: form.get("key").trim(), value: form.get("value").trim() });
+            let (key, value) = (form.get("key").trim(), form.get("value").trim());
+            if let Some(confirmation) = confirm_tag_change(visit, key, value).await? {
+                return confirmation.keep(visit, &["key", "value"]).show(visit);
+            }
+            let tag = input!(TagInput { key: key, value: value });
             call!(visit, TagResourceInput { secret_id: name, tags: vec![tag] })
         }
         "untag" => call!(visit, UntagResourceInput { secret_id: name, tag_keys: vec![form.get("key").to_owned()] }),
@@ -126,6 +130,21 @@ async fn confirm(visit: &Visit<'_>) -> Result<Response, ApiError> {
         .secrets([head.affected()]),
     };
     page.keep(visit, &["kms", "other_kms", "key", "from"]).show(visit)
+}
+
+/// Returns the page to show first if setting a tag would replace its value.
+async fn confirm_tag_change(visit: &Visit<'_>, key: &str, value: &str) -> Result<Option<Confirmation>, ApiError> {
+    if visit.is_confirmed() || !visit.can_on_secret(Action::DescribeSecret, visit.name()) {
+        return Ok(None);
+    }
+    let head = Head::load(visit, "more").await?;
+    let is_replaced = |tag: &&Doc| tag["Key"].text() == key && tag["Value"].text() != value;
+    Ok(head.secret["Tags"].list().iter().find(is_replaced).map(|old| {
+        let effect = "Policies can depend on tags. Reads that a policy allows only because of the current value fail \
+                      immediately.";
+        Confirmation::new(format!("Change the tag {key}?"), effect, "Change tag")
+            .secrets([head.affected().remark(format!("“{}” → “{value}”", old["Value"]))])
+    }))
 }
 
 fn confirm_key_change(head: &Head, key: &str) -> Confirmation {

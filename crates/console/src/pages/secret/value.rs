@@ -12,6 +12,7 @@ use super::readers::Readers;
 use super::tabs::Head;
 use crate::fetch;
 use crate::form::query;
+use crate::pages::iam::grant_access;
 use crate::request::{Visit, call, form_error, inline_error, unknown_action};
 use crate::response_tree::Doc;
 
@@ -98,8 +99,7 @@ impl Page<'_> {
     }
 
     fn can_grant(&self) -> bool {
-        self.head.is_described()
-            && [Action::PutUserPolicy, Action::PutRolePolicy].into_iter().any(|action| self.visit.can(action))
+        self.head.is_described() && grant_access::is_available(self.visit)
     }
 }
 

@@ -21,6 +21,7 @@ use crate::response_tree::Doc;
 const RECOVERY_DAYS: i64 = 30;
 /// Reverse proxies commonly reject headers above 4 KiB. A longer receipt is rendered without a redirect.
 const MAX_REDIRECT_BYTES: usize = 3_000;
+const MISSING: &str = "This secret no longer exists.";
 const NOT_ATTEMPTED: &str = "Not attempted, because an earlier request failed.";
 
 pub(super) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
@@ -183,7 +184,7 @@ impl Step {
 
     fn describe(&self, visit: &Visit<'_>, action: BulkAction) -> AffectedSecret {
         if !self.secret.is_there() {
-            return AffectedSecret::unknown(&self.name).remark("This secret no longer exists.");
+            return AffectedSecret::unknown(&self.name).remark(MISSING);
         }
         let tag =
             |value: &Option<String>| value.as_ref().map_or_else(|| "no tag".to_owned(), |value| format!("“{value}”"));
@@ -200,6 +201,10 @@ impl Step {
     }
 
     async fn run(&self, visit: &Visit<'_>, action: BulkAction, tag_key: &str) -> Result<Doc, ApiError> {
+        // The operations also accept an ARN, which the confirmation page would have reported as a missing secret.
+        if !self.secret.is_there() {
+            return Err(ApiError::new(ErrorCode::ResourceNotFound, MISSING));
+        }
         let name = self.name.as_str();
         match (action, &self.new_tag) {
             (BulkAction::Delete, _) => {
