@@ -2,7 +2,7 @@
 //!
 //! * Under `target/`, at pinned versions: a Python environment with boto3, the AWS CLI, Ansible and grpcio, and a
 //!   Node.js environment with the AWS SDK, grpc-js and pg.
-//! * Tools: AWS CLI v2, Go, strace, libfaketime, Chromium, SoftHSM, Terraform and sops.
+//! * Tools: AWS CLI v2, Go, strace, libfaketime, Chromium, OpenSSL, SoftHSM, Terraform and sops.
 //! * Servers: PostgreSQL, PgBouncer, MariaDB, MySQL, MongoDB, SeaweedFS, Prometheus, Vault and the Kubernetes API
 //!   server.
 //! * A minimal Debian root file system.
@@ -284,6 +284,11 @@ pub(crate) fn vim() -> Result<()> {
 /// Ensures that jq is installed.
 pub(crate) fn jq() -> Result<()> {
     if exists("jq", "--version") { Ok(()) } else { debian_packages(&["jq"]) }
+}
+
+/// Installs the `openssl` command if necessary. The test identity provider creates its certificates with it.
+pub(crate) fn openssl() -> Result<()> {
+    if exists("openssl", "version") { Ok(()) } else { debian_packages(&["openssl"]) }
 }
 
 /// Returns the path of the SoftHSM library, installing it if necessary.

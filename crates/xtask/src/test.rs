@@ -109,6 +109,7 @@ const BROWSER_TESTS: &[&str] = &["clients::console::browser_"];
 const FAKETIME_TESTS: &[&str] = &["operations::certificates::offline_cluster_", "operations::cluster_health::skewed_"];
 /// The tests whose documentation examples need jq.
 const JQ_TESTS: &[&str] = &["clients::kubernetes::", "docs::"];
+const OPENSSL_TESTS: &[&str] = &["clients::console::browser_sso::"];
 const VIM_TESTS: &[&str] = &["clients::edit::vim_"];
 /// The tests that need the binary of the previous release.
 const PREVIOUS_TESTS: &[&str] = &["operations::upgrade::previous_release_"];
@@ -215,6 +216,11 @@ impl TestDependencies {
             Ok(()) => {}
             Err(error) if skip_missing => provided.skipped.push((JQ_TESTS, error)),
             Err(error) => return Err(error.context("tests need jq; pass --skip-missing to skip them")),
+        }
+        match provision::openssl() {
+            Ok(()) => {}
+            Err(error) if skip_missing => provided.skipped.push((OPENSSL_TESTS, error)),
+            Err(error) => return Err(error.context("tests need OpenSSL; pass --skip-missing to skip them")),
         }
         match provision::vim() {
             Ok(()) => {}
