@@ -204,7 +204,8 @@ impl Replica {
         }
         status.ensure_all_support(lower)?;
         if status.level == from {
-            self.inner.publisher.current().state.check_downgrade(lower).map_err(UpgradeError::Refused)?;
+            let now = self.inner.clock.now();
+            self.inner.publisher.current().state.check_downgrade(lower, now).map_err(UpgradeError::Refused)?;
             self.inner.set_level(SetLevel { from, to: lower, held: true }, deadline).await?;
         }
         let fallen = self.inner.current_levels(deadline).await?;

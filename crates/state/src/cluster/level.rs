@@ -12,7 +12,7 @@
 use std::fmt;
 use std::sync::Arc;
 
-use types::{ApiError, ErrorCode, Namespace};
+use types::{ApiError, ErrorCode, Namespace, Timestamp};
 
 use crate::command::Command;
 use crate::outcome::{Applied, Outcome, Refusal};
@@ -199,20 +199,24 @@ impl State {
 
     /// Checks that no record requires a level above `to`. Called before a downgrade is proposed.
     ///
+    /// `now` is the caller's clock. The state's own time only advances with commands, so an idle cluster would never
+    /// see a revocation expire.
+    ///
     /// # Errors
     /// The error lists the objects that must be removed, using their user-facing names.
-    pub fn check_downgrade(&self, to: Level) -> Result<(), ApiError> {
-        let above = self.records_blocking(to);
-        let describe = |key: &RecordKey| self.describe(key).unwrap_or_else(|| record_name(key));
+    pub fn check_downgrade(&self, to: Level, now: Timestamp) -> Result<(), ApiError> {
+        let now = now.max(self.time);
+        let above = self.records_blocking(to, now);
+        let describe = |key: &RecordKey| self.describe(key, now).unwrap_or_else(|| record_name(key));
         if above.is_empty() { Ok(()) } else { Err(downgrade_blocked(self.level(), &above, describe)) }
     }
 
-    fn records_blocking(&self, to: Level) -> Vec<RecordKey> {
-        self.records_above(to).into_iter().chain(self.revocations_blocking(to)).collect()
+    fn records_blocking(&self, to: Level, now: Timestamp) -> Vec<RecordKey> {
+        self.records_above(to).into_iter().chain(self.revocations_blocking(to, now)).collect()
     }
 
     /// Returns the user-facing name of a record that can block a downgrade.
-    fn describe(&self, key: &RecordKey) -> Option<String> {
+    fn describe(&self, key: &RecordKey, now: Timestamp) -> Option<String> {
         fn find<R: Stored>(table: &Table<R>, number: u64) -> Option<&Arc<R>> {
             table.values().find(|record| record.number() == number)
         }
@@ -233,7 +237,7 @@ impl State {
             RecordKind::OidcProvider => find(&self.identities.oidc_providers, key.id)
                 .map(|it| format!("single sign-on through {}", it.facts.arn)),
             RecordKind::RevokedSubject => find(&self.sign_ins.subjects, key.id).map(|it| {
-                let hours = it.until.since(self.time).as_secs().div_ceil(3_600);
+                let hours = it.until.since(now).as_secs().div_ceil(3_600);
                 format!(
                     "the revoked sessions of subject {:?} of {} (they expire in {hours} h)",
                     it.subject, it.provider
@@ -261,7 +265,7 @@ impl State {
             return Err(Refusal::Conflict);
         }
         if to < from {
-            let above = self.records_blocking(to);
+            let above = self.records_blocking(to, self.time);
             if !above.is_empty() {
                 // The outcome is replicated, so this text must not differ from that of older releases.
                 return Err(downgrade_blocked(from, &above, record_name).into());

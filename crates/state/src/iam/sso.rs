@@ -208,8 +208,8 @@ impl State {
 
     /// Returns the keys of the revocations whose sessions may not have expired yet. They block a downgrade to `to`,
     /// because an older release would accept those sessions again.
-    pub(crate) fn revocations_blocking(&self, to: Level) -> impl Iterator<Item = RecordKey> {
-        let live = self.sign_ins.subjects.values().filter(move |revoked| to < SINCE && revoked.until > self.time);
+    pub(crate) fn revocations_blocking(&self, to: Level, now: Timestamp) -> impl Iterator<Item = RecordKey> {
+        let live = self.sign_ins.subjects.values().filter(move |revoked| to < SINCE && revoked.until > now);
         live.map(|revoked| RecordKey::numbered(RecordKind::RevokedSubject, revoked.uid))
     }
 

@@ -121,7 +121,8 @@ async fn downgrade_waits_until_revoked_sessions_have_expired() {
     let sso = Fixture::new().await;
     sso.approved_device(StartDeviceSignInInput::default()).await;
     sso.revoke("subject-1").await;
-    let blockers = || sso.world.state().check_downgrade(Level(2)).unwrap_err().message;
+    let check = || sso.world.state().check_downgrade(Level(2), sso.world.pipeline.clock.now());
+    let blockers = || check().unwrap_err().message;
     assert!(blockers().contains("single sign-on through") && blockers().contains("expire in 13 h"), "{}", blockers());
     sso.configure(None, None).await.unwrap();
     let command = Command::SetLevel(SetLevel { from: Level(3), to: Level(2), held: true });
@@ -129,6 +130,8 @@ async fn downgrade_waits_until_revoked_sessions_have_expired() {
     sso.world.pass_hours(12);
     downgrade().unwrap_err();
     sso.world.pass_hours(2);
+    // No command has been applied since the sessions expired.
+    check().unwrap();
     downgrade().unwrap();
     let is_new = |kind| matches!(kind, state::RecordKind::RevokedSubject | state::RecordKind::DeviceApproval);
     assert!(!sso.world.state().records().any(|(key, _)| is_new(key.kind)));
