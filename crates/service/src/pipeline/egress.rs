@@ -91,6 +91,8 @@ pub(crate) struct EgressPolicy {
     /// Ports that this node listens on besides those in its membership entry.
     ports: Vec<u16>,
     members: Option<Box<dyn Fn() -> Vec<Member> + Send + Sync>>,
+    #[cfg(test)]
+    is_loopback_remote: bool,
 }
 
 /// The addresses and ports of the cluster's nodes.
@@ -107,13 +109,25 @@ impl EgressPolicy {
         ports: Vec<u16>,
         members: Box<dyn Fn() -> Vec<Member> + Send + Sync>,
     ) -> Self {
-        Self { destinations, ports, members: Some(members) }
+        Self {
+            destinations,
+            ports,
+            members: Some(members),
+            #[cfg(test)]
+            is_loopback_remote: false,
+        }
     }
 
     /// Creates a policy without any cluster members.
     #[cfg(test)]
     pub(crate) fn to(destinations: Destinations) -> Self {
         Self { destinations, ..Self::default() }
+    }
+
+    /// Creates a policy that treats loopback like another machine, so that a tenant can reach a mock server.
+    #[cfg(test)]
+    pub(crate) fn with_remote_loopback() -> Self {
+        Self { is_loopback_remote: true, ..Self::default() }
     }
 
     /// Resolves the addresses of the cluster's nodes. If a node's name does not currently resolve, its address is not
@@ -135,6 +149,8 @@ impl EgressPolicy {
     /// Returns whether the node may connect to `address`, which `host` resolved to. `may_be_here` permits loopback
     /// addresses.
     pub(crate) fn allows(&self, host: &str, address: SocketAddr, nodes: &Nodes, may_be_here: bool) -> bool {
+        #[cfg(test)]
+        let may_be_here = may_be_here || self.is_loopback_remote;
         let ip = canonical_destination(address.ip());
         let is_node = (ip.is_loopback() || nodes.addresses.contains(&ip)) && nodes.ports.contains(&address.port());
         !is_forbidden_destination(ip)

@@ -33,7 +33,8 @@ function withClaims(token, changes, key) {
 }
 
 /**
- * Starts the provider. `people` maps names to groups, and a person's subject is `id-NAME`.
+ * Starts the provider. `people` maps names to groups, and a person's subject is `id-NAME`. `redirectUris` is a function
+ * of the issuer.
  *
  * Browsers reach it at `origin`, which is another site than the console, so that `SameSite` cookies behave as in production.
  * `issued` collects every code and token. `changeNextToken` alters the claims of the next ID token.
@@ -47,7 +48,7 @@ async function startProvider({ dir, clientSecret, redirectUris, people }) {
   const [issuer, origin] = ["127.0.0.1", "stranger.test"].map((host) => `https://${host}:${server.address().port}`);
   const { privateKey } = generateKeyPairSync("rsa", { modulusLength: 2048 });
   const provider = new Provider(issuer, {
-    clients: [{ client_id: "conclave", client_secret: clientSecret, redirect_uris: redirectUris }],
+    clients: [{ client_id: "conclave", client_secret: clientSecret, redirect_uris: redirectUris(issuer) }],
     jwks: { keys: [{ ...privateKey.export({ format: "jwk" }), kid: "test", alg: "RS256", use: "sig" }] },
     claims: { openid: ["sub"], profile: ["preferred_username", "groups"], email: ["email"] },
     conformIdTokenClaims: false,

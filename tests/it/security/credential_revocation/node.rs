@@ -15,6 +15,7 @@ use crate::support::mfa::Device;
 
 /// The cookie of a single sign-on in progress.
 const SSO_COOKIE: &str = "__Host-conclave-sso";
+const SESSION_COOKIE: &str = "__Host-conclave=";
 
 /// A long-term or temporary access key.
 #[derive(Clone)]
@@ -174,7 +175,8 @@ impl Node {
         }
         let callback = [("state", between(&redirect, "&state=", '&')), ("code", between(&redirect, "&nonce=", '&'))];
         let cookie = format!("{SSO_COOKIE}={}", between(&redirect, &format!("{SSO_COOKIE}="), ';'));
-        Some(self.exchange(&format!("GET /sign-in/callback?{}", encode(&callback)), &cookie, &[]))
+        let path = between(&redirect, "%2Fsign-in", '&').replace("%2F", "/");
+        Some(self.exchange(&format!("GET /sign-in{path}?{}", encode(&callback)), &cookie, &[]))
     }
 
     /// Sends `METHOD /path` to the console. Returns the status and the new cookie.
@@ -204,7 +206,7 @@ fn status(response: &str) -> u16 {
 
 fn session_cookie(response: &str) -> Option<String> {
     let mut cookies = response.lines().filter_map(|line| line.strip_prefix("set-cookie: ")?.split(';').next());
-    cookies.find(|cookie| !cookie.starts_with(SSO_COOKIE)).map(str::to_owned)
+    cookies.find(|cookie| cookie.starts_with(SESSION_COOKIE)).map(str::to_owned)
 }
 
 fn between<'t>(text: &'t str, start: &str, end: char) -> &'t str {

@@ -54,7 +54,7 @@ pub(super) async fn handle(
         ("/sign-in", &Method::POST) => credentials::submit(&attempt).await,
         ("/sign-in", _) => Ok(credentials::show(&attempt, None)),
         ("/sign-in/sso", &Method::GET) => sso::begin(&attempt).await,
-        (sso::CALLBACK_PATH, &Method::GET) => sso::callback(&attempt).await,
+        (path, &Method::GET) if path.starts_with(sso::CALLBACK_PATH) => sso::callback(&attempt).await,
         ("/sign-in/role", &Method::POST) => sso::choose_role(&attempt).await,
         // The role choice cannot be reloaded, because its grant is only in the form.
         ("/sign-in/role", _) => Ok(Redirect::to("/sign-in").into_response()),

@@ -19,7 +19,7 @@ use super::{Attempt, device, failed, status};
 use crate::layout::render_page;
 use crate::request::with_cookie;
 
-/// The path of the redirect URI that is registered with the identity provider.
+/// The start of every redirect URI's path. The rest identifies the provider.
 pub(super) const CALLBACK_PATH: &str = "/sign-in/callback";
 /// Holds the encrypted state, nonce and PKCE verifier.
 const TICKET_COOKIE: &str = "__Host-conclave-sso";
@@ -52,7 +52,7 @@ pub(super) async fn begin(attempt: &Attempt<'_>) -> Result<Response, ApiError> {
     }
     let request = SsoRequest {
         provider: attempt.query.get("provider").to_owned(),
-        redirect_uri: redirect_uri(attempt).ok_or(ErrorCode::InternalService)?,
+        callback_url: callback_url(attempt).ok_or(ErrorCode::InternalService)?,
         context: intent.encode(),
     };
     let caller = attempt.caller()?;
@@ -71,6 +71,7 @@ pub(super) async fn callback(attempt: &Attempt<'_>) -> Result<Response, ApiError
     let query = &attempt.query;
     let callback = SsoCallback {
         ticket: Plaintext::copy_from(named_cookie(attempt.head, TICKET_COOKIE)),
+        path: attempt.head.uri.path().strip_prefix(CALLBACK_PATH).unwrap_or_default().to_owned(),
         state: query.get("state").to_owned(),
         code: query.secret("code"),
         issuer: query.get("iss").to_owned(),
@@ -138,7 +139,7 @@ fn role_page(attempt: &Attempt<'_>, grant: &SsoGrant, failure: Option<&ApiError>
 }
 
 /// Returns the callback's URL on the host that the browser used, which has passed the host check.
-fn redirect_uri(attempt: &Attempt<'_>) -> Option<String> {
+fn callback_url(attempt: &Attempt<'_>) -> Option<String> {
     let head = attempt.head;
     let authority = head.uri.authority().map(Authority::as_str).or_else(|| head.headers.get(HOST)?.to_str().ok())?;
     let scheme = if attempt.settings.is_https { "https" } else { "http" };

@@ -21,7 +21,7 @@ use crate::sts::web_identity::code_flow::{CodeFlow, reject_distributed_claims};
 use crate::sts::web_identity::jwt::{Token, TokenClaims, echoed, invalid};
 use crate::sts::web_identity::{Claim, IdentityProviders, STEPS_PER_TOKEN_BYTE, WaiterSlot, WebIdentity};
 
-const REDIRECT_URI_BYTES: usize = 512;
+const CALLBACK_URL_BYTES: usize = 512;
 const CONTEXT_BYTES: usize = 1_536;
 /// Browsers limit a cookie to 4,096 bytes, including its name and attributes.
 const COOKIE_BYTES: usize = 3_800;
@@ -51,7 +51,7 @@ struct Flow {
     provider: String,
     /// See [`CodeFlow::seed`].
     seed: [u8; 32],
-    redirect_uri: String,
+    callback_url: String,
     context: String,
     /// The log index at the start of the sign-in.
     index: u64,
@@ -63,7 +63,7 @@ impl Flow {
         Some(CodeFlow {
             provider,
             client: &provider.active_sso()?.client,
-            redirect_uri: &self.redirect_uri,
+            redirect_uri: format!("{}{}", self.callback_url, callback_path(provider)),
             seed: &self.seed,
             // Only operators may reach services on a node's own machine.
             may_be_here: state.is_first_account(provider.account),
@@ -91,9 +91,9 @@ impl<R: Replicated> Pipeline<R> {
 
     async fn redirect_to_provider(&self, caller: &Caller, request: SsoRequest) -> Result<SsoRedirect, ApiError> {
         let _turn = self.enter(caller)?;
-        let SsoRequest { provider: arn, redirect_uri, context } = request;
+        let SsoRequest { provider: arn, callback_url, context } = request;
         let bad_request = || self.reject_anonymous(caller.peer, ApiError::new(ErrorCode::Validation, BAD_REQUEST));
-        if !is_redirect_uri(&redirect_uri) || context.len() > CONTEXT_BYTES {
+        if !is_callback_url(&callback_url) || context.len() > CONTEXT_BYTES {
             return Err(bad_request());
         }
         let published = self.replicated.read_barrier(deadline(caller)).await.map_err(no_quorum)?;
@@ -104,7 +104,7 @@ impl<R: Replicated> Pipeline<R> {
             id: generate_session_key_id(provider.account)?.as_str().to_owned(),
             provider: arn,
             seed: key_service::random(),
-            redirect_uri,
+            callback_url,
             context,
             index: published.applied_index,
             expires_ms: self.clock.now().plus(limits::SSO_STEP_LIFETIME).as_millis(),
@@ -238,7 +238,8 @@ impl<R: Replicated> Pipeline<R> {
         if !state.is_unrevoked(&Parent::Sso(provider.facts.arn.clone()), flow.index) {
             return Err(rejected(CHANGED));
         }
-        if !callback.issuer.is_empty() && callback.issuer != provider.facts.token_issuer() {
+        let has_other_issuer = !callback.issuer.is_empty() && callback.issuer != provider.facts.token_issuer();
+        if has_other_issuer || callback.path != callback_path(provider) {
             return Err(invalid(FOREIGN_ISSUER));
         }
         if !callback.error.is_empty() {
@@ -282,9 +283,14 @@ pub(super) fn note_provider(record: &mut OpenRecord<'_>, provider: &OidcProvider
     record.resources.push(Resource::from_arn(provider.facts.arn.as_ref().to_owned()));
 }
 
-fn is_redirect_uri(uri: &str) -> bool {
+/// Returns the suffix that distinguishes a provider's redirect URI from that of every other provider.
+fn callback_path(provider: &OidcProvider) -> String {
+    format!("/{}/{}", provider.account, provider.facts.issuer())
+}
+
+fn is_callback_url(uri: &str) -> bool {
     (uri.starts_with("https://") || uri.starts_with("http://"))
-        && uri.len() <= REDIRECT_URI_BYTES
+        && uri.len() <= CALLBACK_URL_BYTES
         && uri.bytes().all(|byte| byte.is_ascii_graphic() && byte != b'#')
 }
 

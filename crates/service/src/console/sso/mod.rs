@@ -9,6 +9,10 @@
 //! the person and the roles whose trust policies admit their ID token. The token and its groups are then discarded, so a
 //! session cannot be extended without the provider. Spending a grant adds its ID to the sign-out list, which makes the
 //! whole sign-in single-use.
+//!
+//! Each provider has its own redirect URI. Otherwise a malicious provider could forward a person to an honest one, and
+//! receive the authorization code that the honest one issues (a mix-up attack; RFC 9700, 4.4). The `iss` parameter
+//! prevents that too, but not every provider sends it.
 
 mod callback;
 mod device;
@@ -40,8 +44,9 @@ pub struct SsoProvider {
 pub struct SsoRequest {
     /// The provider's ARN.
     pub provider: String,
-    /// The absolute URL of the console's callback page, up to 512 bytes.
-    pub redirect_uri: String,
+    /// The absolute URL of the console's callback page, up to 512 bytes. The redirect URI is this URL followed by
+    /// `/ACCOUNT_ID/PROVIDER_NAME`.
+    pub callback_url: String,
     /// Up to 1,536 bytes that are returned in [`SsoGrant::context`].
     pub context: String,
 }
@@ -61,6 +66,8 @@ pub struct SsoRedirect {
 pub struct SsoCallback {
     /// See [`SsoRedirect::ticket`].
     pub ticket: Plaintext,
+    /// The part of the request's path that follows [`SsoRequest::callback_url`].
+    pub path: String,
     pub state: String,
     pub code: Plaintext,
     /// The `iss` parameter (RFC 9207).

@@ -19,6 +19,7 @@ use state::{OidcProvider, SsoClient};
 use types::{ApiError, ErrorCode, Plaintext, Timestamp, limits};
 use zeroize::Zeroizing;
 
+use super::RESERVED_ISSUER;
 use super::jwks_cache::{Discovery, IdentityProviders, ProviderClient, WaiterSlot, describe_fetch_error, trust};
 use super::jwt::{Token, VerifiedIdentity, echoed, invalid};
 
@@ -38,7 +39,7 @@ const UNREACHABLE: &str = "The identity provider is unavailable, and the node's 
 pub(crate) struct CodeFlow<'a> {
     pub(crate) provider: &'a OidcProvider,
     pub(crate) client: &'a SsoClient,
-    pub(crate) redirect_uri: &'a str,
+    pub(crate) redirect_uri: String,
     /// The random secret from which the state, the nonce and the PKCE verifier are derived.
     pub(crate) seed: &'a [u8; 32],
     /// Whether the provider may be on this machine.
@@ -107,6 +108,9 @@ impl CodeFlow<'_> {
         now: Timestamp,
         slot: &WaiterSlot,
     ) -> Result<VerifiedIdentity, ApiError> {
+        if policy::is_reserved_issuer(self.provider.facts.issuer()) {
+            return Err(invalid(RESERVED_ISSUER));
+        }
         if token.issuer() != self.provider.facts.token_issuer() {
             return Err(invalid("The ID token's issuer is not the identity provider."));
         }

@@ -270,8 +270,8 @@ pub(crate) enum OidcProviderCommand {
     },
     /// Set up, show or disable single sign-on through a provider.
     ///
-    /// With `--client-id`, replaces all settings, including the client secret. Without options, shows them. Register
-    /// `https://CONSOLE/sign-in/callback` as a redirect URI at the provider.
+    /// With `--client-id`, replaces all settings, including the client secret. Without options, shows them. At the
+    /// provider, register the console's address followed by the `RedirectPath` of the output as a redirect URI.
     SignIn(SignInArgs),
     /// Add a client ID.
     AddClientId {

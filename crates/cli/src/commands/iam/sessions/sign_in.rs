@@ -19,6 +19,7 @@ pub(super) async fn run(args: SignInArgs) -> anyhow::Result<Value> {
     } = args;
     let client_secret = client_secret_file.as_deref().map(read_client_secret).transpose()?;
     let providers = connect(&connection)?.oidc_providers();
+    let redirect_path = redirect_path(&open_id_connect_provider_arn);
     if client_id.is_some() || off {
         let request = UpdateOidcProviderSignInRequest {
             open_id_connect_provider_arn,
@@ -28,17 +29,25 @@ pub(super) async fn run(args: SignInArgs) -> anyhow::Result<Value> {
             scopes,
         };
         providers.update_oidc_provider_sign_in(request).await?;
-        return Ok(json!({}));
+        return Ok(if off { json!({}) } else { json!({ "RedirectPath": redirect_path }) });
     }
     let provider = providers.get_oidc_provider(GetOidcProviderRequest { open_id_connect_provider_arn }).await?;
     Ok(match &provider.sign_in_client_id {
         Some(client_id) => json!({
-            "Enabled": true,
+            // Removing the client ID from the provider suspends single sign-on.
+            "Enabled": provider.client_id_list.contains(client_id),
+            "RedirectPath": redirect_path,
             "ClientId": client_id,
             "HasClientSecret": provider.sign_in_has_client_secret.unwrap_or_default(),
             "NameClaim": provider.sign_in_name_claim,
             "Scopes": provider.sign_in_scopes,
         }),
-        None => json!({ "Enabled": false }),
+        None => json!({ "Enabled": false, "RedirectPath": redirect_path }),
     })
+}
+
+/// Returns the path of a provider's redirect URI.
+fn redirect_path(arn: &str) -> Option<String> {
+    let (account, name) = arn.strip_prefix("arn:aws:iam::")?.split_once(":oidc-provider/")?;
+    Some(format!("/sign-in/callback/{account}/{name}"))
 }

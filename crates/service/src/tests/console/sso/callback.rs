@@ -1,15 +1,15 @@
 //! Tests of the round trip to the provider, and of console sessions.
 
 use serde_json::json;
-use state::IdentityChange;
-use types::{ErrorCode, IdentityKind, Plaintext};
+use state::{IdentityChange, ProviderFacts};
+use types::{ErrorCode, IdentityKind, Plaintext, UniqueId, limits};
 
-use super::provider::CLIENT_ID;
-use super::{DEVELOPERS, Fixture, OPERATORS, anonymous, copy};
+use super::provider::{CLIENT_ID, CLIENT_SECRET};
+use super::{DEVELOPERS, Fixture, OPERATORS, anonymous, copy, new_role, trust};
 use crate::pipeline::caller::Credential;
 use crate::tests::console::sign_in::code;
 use crate::tests::support::principals::{command, id};
-use crate::tests::support::world::{START, caller};
+use crate::tests::support::world::{START, account, caller};
 use crate::{SsoCallback, SsoRequest};
 
 #[tokio::test]
@@ -104,12 +104,58 @@ async fn foreign_callback_is_refused_and_recorded() {
     assert!(sso.grant(json!({})).await.unwrap_err().message.contains("client secret"));
 }
 
+/// In a mix-up attack, the provider of the sign-in forwards the browser to another provider, whose response then
+/// arrives with the right state and without `iss`.
+#[tokio::test]
+async fn response_for_another_provider_is_refused() {
+    let sso = Fixture::new().await;
+    let own = async || SsoCallback { issuer: String::new(), ..sso.callback(json!({})).await };
+    assert_eq!(own().await.path, "/123456789012/idp.example");
+    for path in ["", "/123456789012/other.example", "/210987654321/idp.example", "/123456789012/idp.example/realm"] {
+        let error = sso.complete(SsoCallback { path: path.to_owned(), ..own().await }).await.unwrap_err();
+        assert!(error.message.contains("not the identity provider"), "{path}: {error}");
+    }
+    sso.complete(own().await).await.unwrap();
+}
+
+/// Release 0.2.0 could register such a provider. Its claims would set condition keys such as `aws:SourceIp`.
+#[tokio::test]
+async fn provider_with_a_reserved_name_is_refused() {
+    let mut sso = Fixture::new().await;
+    let facts = sso.world.state().oidc_provider(&sso.arn).unwrap().facts.clone();
+    sso.arn = sso.arn.replace("idp.example", "aws");
+    let facts = ProviderFacts { arn: sso.arn.as_str().into(), url: "https://aws".into(), ..facts };
+    sso.world.cluster.lock().commit(command(IdentityChange::CreateOidcProvider(facts))).unwrap();
+    sso.configure(Some(CLIENT_ID), Some(CLIENT_SECRET)).await.unwrap();
+    assert!(sso.grant(json!({})).await.unwrap_err().message.contains("built-in keys"));
+}
+
+#[tokio::test]
+async fn most_roles_and_many_groups_stay_within_the_step_budget() {
+    let sso = Fixture::new().await;
+    let (existing, document) = (sso.world.state().roles(account(), None).count(), trust(&sso.arn, "developers"));
+    for number in existing..limits::ROLES_PER_ACCOUNT {
+        let digits = std::array::from_fn(|at| u8::from((number >> at) & 1 == 1));
+        let role = new_role(UniqueId::new(IdentityKind::Role, digits), &format!("role-{number}"), &document);
+        sso.world.cluster.lock().commit(command(role)).unwrap();
+    }
+    let groups: Vec<_> = (0..499).map(|number| format!("{number:036}")).chain(["developers".to_owned()]).collect();
+    let callback = sso.callback(json!({"groups": groups})).await;
+    // The deadline depends on the machine's load, and the step budget does not.
+    let mut patient = anonymous();
+    patient.arrived += std::time::Duration::from_hours(1);
+    let grant = sso.world.pipeline.complete_sso(&patient, callback).await.unwrap();
+    assert_eq!(grant.roles.len(), limits::ROLES_PER_ACCOUNT - existing + 1);
+    sso.browser(&grant, &grant.roles.last().unwrap().arn).await.unwrap();
+}
+
 #[tokio::test]
 async fn one_sign_in_yields_one_session() {
     let sso = Fixture::new().await;
     let first = sso.callback(json!({})).await;
     let replay = || SsoCallback {
         ticket: copy(&first.ticket),
+        path: first.path.clone(),
         state: first.state.clone(),
         code: copy(&first.code),
         issuer: String::new(),
@@ -152,7 +198,7 @@ async fn invalid_start_is_refused_and_recorded() {
     let sso = Fixture::new().await;
     for (request, expected) in [
         (SsoRequest { provider: format!("{}.other", sso.arn), ..sso.request() }, ErrorCode::NoSuchEntity),
-        (SsoRequest { redirect_uri: "javascript:alert(1)".to_owned(), ..sso.request() }, ErrorCode::Validation),
+        (SsoRequest { callback_url: "javascript:alert(1)".to_owned(), ..sso.request() }, ErrorCode::Validation),
         (SsoRequest { context: "x".repeat(1_537), ..sso.request() }, ErrorCode::Validation),
         (SsoRequest { context: "\0".repeat(1_536), ..sso.request() }, ErrorCode::Validation),
     ] {

@@ -4,12 +4,13 @@ mod callback;
 mod device;
 mod provider;
 mod revocation;
+mod tenant;
 
 use std::sync::Arc;
 
 use serde_json::{Value, json};
 use state::{IdentityChange, NewRole};
-use types::{ApiError, ErrorCode, IamPath, IdentityKind, Plaintext, RoleName};
+use types::{ApiError, ErrorCode, IamPath, IdentityKind, Plaintext, RoleName, UniqueId};
 
 use self::provider::{CLIENT_ID, CLIENT_SECRET, Provider};
 use super::sign_in::{TIMES, code, people};
@@ -27,6 +28,7 @@ use crate::tests::support::principals::{People, id, put};
 use crate::tests::support::world::{Signed, World, bytes, caller, text};
 use crate::{SsoCallback, SsoGrant, SsoRequest};
 
+const CALLBACK_URL: &str = "https://console.example/sign-in/callback";
 const DEVELOPERS: &str = "arn:aws:iam::123456789012:role/developers";
 const OPERATORS: &str = "arn:aws:iam::123456789012:role/operators";
 
@@ -70,16 +72,24 @@ impl Fixture {
     }
 
     fn request(&self) -> SsoRequest {
-        let redirect_uri = "https://console.example/sign-in/callback".to_owned();
-        SsoRequest { provider: self.arn.clone(), redirect_uri, context: "/next".to_owned() }
+        let callback_url = CALLBACK_URL.to_owned();
+        SsoRequest { provider: self.arn.clone(), callback_url, context: "/next".to_owned() }
     }
 
     /// Starts a sign-in, and returns the callback for an ID token with these claims.
     async fn callback(&self, claims: Value) -> SsoCallback {
         let redirect = self.world.pipeline.begin_sso(&anonymous(), self.request()).await.unwrap();
-        let (state, code) = self.provider.authorize(&redirect.url, &claims);
+        let (redirect_uri, state, code) = self.provider.authorize(&redirect.url, &claims);
+        let path = redirect_uri.strip_prefix(CALLBACK_URL).unwrap().to_owned();
         let code = Plaintext::new(code.into_bytes());
-        SsoCallback { ticket: redirect.ticket, state, code, issuer: self.provider.url.clone(), error: String::new() }
+        SsoCallback {
+            ticket: redirect.ticket,
+            path,
+            state,
+            code,
+            issuer: self.provider.url.clone(),
+            error: String::new(),
+        }
     }
 
     async fn complete(&self, callback: SsoCallback) -> Result<SsoGrant, ApiError> {
@@ -116,29 +126,37 @@ impl Fixture {
     }
 }
 
-fn create_role(people: &People, provider: &str, name: &str) {
+/// Returns a trust policy for the members of a group.
+fn trust(provider: &str, group: &str) -> String {
     let trust = json!({"Version": "2012-10-17", "Statement": [
         {
             "Effect": "Allow", "Action": "sts:AssumeRoleWithWebIdentity", "Principal": {"Federated": provider},
             "Condition": {
                 "StringEquals": {"idp.example:aud": CLIENT_ID},
-                "ForAnyValue:StringEquals": {"idp.example:groups": name},
+                "ForAnyValue:StringEquals": {"idp.example:groups": group},
             },
         },
         {"Effect": "Allow", "Action": "sts:AssumeRole", "Principal": {"AWS": "123456789012"}},
     ]});
-    let role = id(IdentityKind::Role, name.as_bytes()[0]);
-    let new = NewRole {
-        id: role,
+    trust.to_string()
+}
+
+fn new_role(id: UniqueId, name: &str, trust: &str) -> IdentityChange {
+    IdentityChange::CreateRole(NewRole {
+        id,
         name: RoleName::parse(name).unwrap(),
         path: IamPath::root(),
-        trust: trust.to_string().into(),
+        trust: trust.into(),
         description: None,
         max_session_secs: 3_600,
         boundary: None,
         tags: Vec::new(),
-    };
-    people.change(IdentityChange::CreateRole(new)).unwrap();
+    })
+}
+
+fn create_role(people: &People, provider: &str, name: &str) {
+    let role = id(IdentityKind::Role, name.as_bytes()[0]);
+    people.change(new_role(role, name, &trust(provider, name))).unwrap();
     people.change(put(role, r#"{"Effect":"Allow","Action":"*","Resource":"*"}"#)).unwrap();
 }
 

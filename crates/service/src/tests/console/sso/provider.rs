@@ -52,18 +52,18 @@ impl Provider {
         provider
     }
 
-    /// Signs a person in at the authorization URL, and returns the state and the code. `claims` override those of a
-    /// valid ID token for Anna.
-    pub(super) fn authorize(&self, url: &str, claims: &Value) -> (String, String) {
+    /// Signs a person in at the authorization URL, and returns the redirect URI, the state and the code. `claims`
+    /// override those of a valid ID token for Anna.
+    pub(super) fn authorize(&self, url: &str, claims: &Value) -> (String, String, String) {
         let request = parse_form(url.strip_prefix(&format!("{}/authorize?", self.url)).unwrap());
         assert_eq!([&*request["response_type"], &*request["code_challenge_method"]], ["code", "S256"]);
         assert_eq!([&*request["client_id"], &*request["scope"]], [CLIENT_ID, "openid profile email"]);
         let mut all = json!({"nonce": request["nonce"]});
         all.as_object_mut().unwrap().extend(claims.as_object().unwrap().clone());
         let (state, mut codes) = (request["state"].clone(), self.codes.lock().unwrap());
-        let code = format!("code/{}", codes.len());
+        let (redirect_uri, code) = (request["redirect_uri"].clone(), format!("code/{}", codes.len()));
         codes.insert(code.clone(), (request, self.id_token(&all)));
-        (state, code)
+        (redirect_uri, state, code)
     }
 
     pub(super) fn id_token(&self, claims: &Value) -> String {
