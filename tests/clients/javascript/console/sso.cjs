@@ -36,6 +36,9 @@ const roleArn = (name) => `arn:aws:iam::${account}:role/${name}`;
 const providerName = () => new URL(provider.issuer).host;
 const events = (name) => conclaveJson("audit", "lookup", "--event", name).events;
 
+const exec = (program, words, env = process.env) =>
+  new Promise((resolve) => execFile(program, words, { env }, (error, stdout, stderr) => resolve({ code: error?.code ?? 0, stdout, stderr })));
+
 /** Polls until `check` returns a truthy value, and returns that value. */
 async function eventually(what, check) {
   for (const deadline = Date.now() + 30_000; Date.now() < deadline; await delay(200)) {
@@ -59,17 +62,19 @@ async function startBalancer() {
 
 async function setUp() {
   balancer = await startBalancer();
-  const redirectUris = [...consoles, balancer.origin].map((origin) => `${origin}/sign-in/callback`);
+  account = conclaveJson("whoami").Account;
+  const redirectPath = (issuer) => `/sign-in/callback/${account}/${new URL(issuer).host}`;
+  const redirectUris = (issuer) => [...consoles, balancer.origin].map((origin) => origin + redirectPath(issuer));
   provider = await startProvider({ dir, clientSecret: CLIENT_SECRET, redirectUris, people: PEOPLE });
   const created = conclaveJson("iam", "oidc-provider", "create", "--url", provider.issuer, "--client-id", "conclave", "--ca-file", provider.caFile);
   providerArn = created.OpenIDConnectProviderArn;
-  account = providerArn.split(":")[4];
+  const RedirectPath = redirectPath(provider.issuer);
 
   const settings = (...options) => conclaveJson("iam", "oidc-provider", "sign-in", providerArn, ...options);
-  assert.deepEqual(settings(), { Enabled: false });
+  assert.deepEqual(settings(), { Enabled: false, RedirectPath });
   fs.writeFileSync(`${dir}/client-secret`, `${CLIENT_SECRET}\n`);
   settings("--client-id", "conclave", "--client-secret-file", `${dir}/client-secret`, "--name-claim", "preferred_username");
-  assert.deepEqual(settings(), { Enabled: true, ClientId: "conclave", HasClientSecret: true, NameClaim: "preferred_username", Scopes: ["profile", "email"] });
+  assert.deepEqual(settings(), { Enabled: true, RedirectPath, ClientId: "conclave", HasClientSecret: true, NameClaim: "preferred_username", Scopes: ["profile", "email"] });
 
   const policy = (statement) => JSON.stringify({ Version: "2012-10-17", Statement: [{ Effect: "Allow", ...statement }] });
   for (const [role, Action] of [["developer", "secretsmanager:*"], ["auditor", "cloudtrail:LookupEvents"]]) {
@@ -119,14 +124,12 @@ function machine(name) {
   const endpoint = `https://${nodes()[1].client_addr}`;
   fs.mkdirSync(`${env.HOME}/.aws`, { recursive: true });
   const profile = [`credential_process = ${CONCLAVE_BIN} credential-process`, `endpoint_url = ${endpoint}`, `ca_bundle = ${CONCLAVE_CA}`, "region = us-east-1"];
-  const exec = (program, words) =>
-    new Promise((resolve) => execFile(program, words, { env }, (error, stdout, stderr) => resolve({ code: error?.code ?? 0, stdout, stderr })));
   return {
     home: env.HOME,
-    conclave: (...words) => exec(CONCLAVE_BIN, words),
+    conclave: (...words) => exec(CONCLAVE_BIN, words, env),
     aws: (...words) => {
       fs.writeFileSync(`${env.HOME}/.aws/config`, `[profile conclave]\n${profile.join("\n")}\n`);
-      return exec(path.join(path.dirname(PYTHON), "aws"), ["--profile", "conclave", "--endpoint-url", endpoint, ...words]);
+      return exec(path.join(path.dirname(PYTHON), "aws"), ["--profile", "conclave", "--endpoint-url", endpoint, ...words], env);
     },
     /** Starts `conclave login`, and returns its instructions and a promise of its result. */
     login: async (...options) => {
@@ -147,7 +150,12 @@ async function approve(page, code) {
 
 async function signInPageExplainsItself() {
   const page = await open();
-  for (const [reason, message] of [["expired", "Your session expired."], ["unsaved", "Your session expired. Nothing was saved."]]) {
+  const messages = {
+    expired: "Your session expired.",
+    unsaved: "Your session expired. Nothing was saved.",
+    changed: "Your credentials were changed, which ended your session. Sign in again.",
+  };
+  for (const [reason, message] of Object.entries(messages)) {
     await page.goto(`/sign-in?reason=${reason}`);
     assert.equal(await page.getByRole("status").innerText(), message);
   }
@@ -207,6 +215,13 @@ async function invalidCallbacksGiveNoSession() {
   await foreign.goto(callback);
   await assertRejected(foreign, /state belongs to a different sign-in/);
 
+  // The response arrives at the redirect URI of another provider, as in a mix-up attack.
+  const mixedUp = await atProvider();
+  const authorization = mixedUp.requests.map((request) => new URL(request.url())).find((url) => url.pathname === "/auth");
+  const response = new URLSearchParams({ code: "code", state: authorization.searchParams.get("state") });
+  await mixedUp.goto(`/sign-in/callback/${account}/other.example?${response}`);
+  await assertRejected(mixedUp, /not the identity provider that this sign-in was started with/);
+
   for (const [claims, reason] of [[{ nonce: "another" }, /nonce/i], [{ aud: "another" }, /audience/i]]) {
     provider.changeNextToken(claims);
     await assertRejected(await logIn(await atProvider(), "anna"), reason);
@@ -254,7 +269,14 @@ async function commandLineLogsInWithoutBrowser() {
 
 async function revocationAffectsOnePerson(annasMachine) {
   const [anna, bert] = [await signedInAs("anna"), await signedInAs("bert")];
-  conclave("iam", "revoke-sessions", "--provider", providerArn, "--subject", "id-anna");
+  const revoke = (subject) => exec(CONCLAVE_BIN, ["iam", "revoke-sessions", "--provider", providerArn, "--subject", subject]);
+  const byName = await revoke("bert");
+  assert.equal(byName.code, 1);
+  assert.match(byName.stderr, /"bert" is a person's name, not a subject.*"id-bert"/);
+  const unknown = await revoke("id-nobody");
+  assert.equal(unknown.code, 0);
+  assert.match(unknown.stderr, /warning: the audit trail shows no sign-in by the subject "id-nobody"/);
+  assert.deepEqual(await revoke("id-anna"), { code: 0, stdout: "", stderr: "" });
   const session = await cookieOf(anna, "__Host-conclave");
   for (const [index, node] of nodes().entries()) {
     const read = await annasMachine.conclave("secret", "get", "prod/db", "--cluster", "prod", "--endpoints", node.client_addr);
@@ -295,7 +317,7 @@ async function signInSurvivesNodeFailure() {
   process.kill(nodes()[0].pid, "SIGKILL");
   balancer.target = 2;
   const whoami = ["whoami", "--endpoints", nodes()[2].client_addr];
-  await eventually("a new leader", () => new Promise((resolve) => execFile(CONCLAVE_BIN, whoami, (error) => resolve(!error))));
+  await eventually("a new leader", async () => (await exec(CONCLAVE_BIN, whoami)).code === 0);
   await (await logIn(page, "bert")).heading("prod/db").waitFor();
   assert.equal(new URL(page.url()).origin, balancer.origin);
   return page;

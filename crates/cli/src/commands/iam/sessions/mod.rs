@@ -2,6 +2,7 @@
 
 pub(crate) mod args;
 mod sign_in;
+mod subject;
 
 use std::io::Write;
 
@@ -13,8 +14,7 @@ use client::sessions::{
     DeleteVirtualMfaDeviceRequest, EnableMfaDeviceRequest, GetAccessKeyInfoRequest, GetCallerIdentityRequest,
     GetOidcProviderRequest, GetSessionTokenRequest, ListMfaDevicesRequest, ListOidcProvidersRequest,
     RemoveClientIdFromOidcProviderRequest, ResyncMfaDeviceRequest, RevokeRoleSessionsRequest,
-    RevokeSubjectSessionsRequest, RevokeUserSessionsRequest, UpdateOidcProviderKeysRequest,
-    UpdateOidcProviderTokenReviewRequest,
+    RevokeUserSessionsRequest, UpdateOidcProviderKeysRequest, UpdateOidcProviderTokenReviewRequest,
 };
 use qrcodegen::{QrCode, QrCodeEcc};
 use serde_json::{Value, json};
@@ -97,11 +97,11 @@ async fn execute(command: StsCommand) -> anyhow::Result<Value> {
 
 pub(super) async fn revoke(args: RevokeArgs) -> anyhow::Result<Value> {
     let RevokeArgs { role_name, user_name, provider, subject, connection } = args;
-    let sessions = connect(&connection)?.sessions();
-    if let Some((open_id_connect_provider_arn, subject)) = provider.zip(subject) {
-        let request = RevokeSubjectSessionsRequest { open_id_connect_provider_arn, subject };
-        return Ok(sessions.revoke_subject_sessions(request).await?.json());
+    let client = connect(&connection)?;
+    if let Some((provider, subject)) = provider.zip(subject) {
+        return Box::pin(subject::revoke(&client, &provider, &subject)).await;
     }
+    let sessions = client.sessions();
     Ok(match (role_name, user_name) {
         (Some(role_name), _) => sessions.revoke_role_sessions(RevokeRoleSessionsRequest { role_name }).await?.json(),
         (None, user_name) => {
