@@ -14,6 +14,8 @@ use tonic::transport::Channel;
 
 /// Packages that are not served on the client port.
 const INTERNAL: [&str; 4] = ["raft", "rotator", "storage", "trail"];
+/// Methods that have no authenticated caller.
+const ANONYMOUS: [&str; 5] = ["Unseal", "SignIn", "AssumeRoleWithWebIdentity", "StartDeviceSignIn", "PollDeviceSignIn"];
 /// A string that is valid both as a name and as a password.
 const TEXT: &str = "Example-name-1234";
 
@@ -99,8 +101,10 @@ async fn denied_changes_record_resource_and_caller() {
 
     let found = json_of(&cluster, &["audit", "lookup", "--user", "powerless", "--max-items", "1000"]);
     let events = found["events"].as_array().unwrap();
-    // Unseal, SignIn and AssumeRoleWithWebIdentity have no authenticated caller.
-    assert!(events.len() >= methods.len() - 3, "{} events of {} methods", events.len(), methods.len());
+    assert!(events.len() >= methods.len() - ANONYMOUS.len(), "{} events of {} methods", events.len(), methods.len());
+    for name in ["UpdateOpenIDConnectProviderSignIn", "RevokeSubjectSessions"] {
+        assert!(events.iter().any(|event| event["eventName"] == name), "no record of {name}");
+    }
     // A key has no ARN until it has been created.
     let changes = events.iter().filter(|event| event["readOnly"] == false && event["eventName"] != "CreateKey");
     let unnamed: Vec<_> = changes.filter(|event| event["resources"][0]["ARN"].is_null()).collect();

@@ -76,6 +76,7 @@ const fn noun(kind: CredentialKind) -> &'static str {
         | CredentialKind::SsoSession
         | CredentialKind::ConsoleLink
         | CredentialKind::ConsoleSession
+        | CredentialKind::SteppedUpSession
         | CredentialKind::SwitchedRole => "session",
     }
 }

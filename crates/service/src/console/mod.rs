@@ -28,6 +28,13 @@ pub(crate) use sign_in::CreateConsoleLink;
 pub use sign_in::{ConsoleEndpoint, SessionTimeouts, SignIn, Visitor};
 pub use sso::{SsoCallback, SsoGrant, SsoProvider, SsoRedirect, SsoRequest, SsoRole};
 pub use user_search::UserSearch;
+#[cfg(test)]
+pub(crate) use {
+    secret_fields::{FieldsQuery, ListSecretFields},
+    secret_keys::DescribeSecretKeys,
+    step_up::Proof,
+    user_search::SearchUsers,
+};
 
 use crate::pipeline::RequestContext;
 use crate::pipeline::authorize::{Object, Target};

@@ -44,7 +44,7 @@ impl Service {
     }
 }
 
-pub(crate) struct FieldsQuery(GetSecretValueInput);
+pub(crate) struct FieldsQuery(pub(crate) GetSecretValueInput);
 
 impl RecordableInput for FieldsQuery {
     fn operation() -> &'static Operation {

@@ -24,7 +24,7 @@ use crate::service::Service;
 const NOT_A_USER: &str = "Only IAM users have MFA devices.";
 
 /// Evidence that the user holds an MFA device.
-enum Proof<'a> {
+pub(crate) enum Proof<'a> {
     Code(&'a Plaintext),
     /// The serial number of a device that the same request has just enabled with two codes.
     Enrolment(&'a str),
@@ -34,7 +34,8 @@ impl Service {
     /// Verifies an MFA code, and returns the cookie of a session that replaces the caller's.
     ///
     /// # Errors
-    /// MissingParameter if the code is wrong; InvalidRequest unless the caller is an IAM user; authentication errors.
+    /// MissingParameter without a code; InvalidAuthenticationCode if it is wrong; InvalidRequest unless the caller is an
+    /// IAM user; authentication errors.
     pub async fn step_up(&self, caller: &Caller, code: &Plaintext) -> Result<Plaintext, ApiError> {
         Box::pin(self.pipeline.step_up(caller, Proof::Code(code))).await
     }
@@ -58,7 +59,7 @@ impl Service {
 }
 
 impl<R: Replicated> Pipeline<R> {
-    async fn step_up(&self, caller: &Caller, proof: Proof<'_>) -> Result<Plaintext, ApiError> {
+    pub(crate) async fn step_up(&self, caller: &Caller, proof: Proof<'_>) -> Result<Plaintext, ApiError> {
         let mut record = self.open_record(Action::ConsoleLogin, caller);
         let result = self.step_up_recorded(caller, proof, &mut record).await;
         record.end(result).await

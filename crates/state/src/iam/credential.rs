@@ -66,6 +66,8 @@ listed_enum! {
         ConsoleLink,
         /// A console cookie.
         ConsoleSession,
+        /// The console cookie that replaces a user's first one when the user enters an MFA code later.
+        SteppedUpSession,
         /// A console cookie after a role switch.
         SwitchedRole,
     }
@@ -144,7 +146,9 @@ impl CredentialKind {
                 Self::SsoSession,
                 Self::ConsoleLink,
             ],
-            Self::SwitchedRole => &[Self::ConsoleSession, Self::SwitchedRole],
+            // The step-up revokes the first cookie, so the sources are those with which a user obtained that one.
+            Self::SteppedUpSession => &[Self::AccessKey, Self::Password, Self::PasswordSession, Self::ConsoleLink],
+            Self::SwitchedRole => &[Self::ConsoleSession, Self::SteppedUpSession, Self::SwitchedRole],
         }
     }
 
@@ -165,17 +169,18 @@ impl CredentialKind {
             Self::UserSession | Self::RoleSession | Self::WebIdentitySession => {
                 matches!(revocation, Revocation::UnbindCertificate | Revocation::RevokeSubjectSessions)
             }
-            // Signing in consumes the link, and a role switch signs out of the previous session.
+            // Signing in consumes the link, and each cookie is signed out separately.
             Self::PasswordSession
             | Self::SsoSession
             | Self::ConsoleLink
             | Self::ConsoleSession
+            | Self::SteppedUpSession
             | Self::SwitchedRole => !matches!(revocation, Revocation::SignOut),
         }
     }
 
     const fn is_console_ticket(self) -> bool {
-        matches!(self, Self::ConsoleLink | Self::ConsoleSession | Self::SwitchedRole)
+        matches!(self, Self::ConsoleLink | Self::ConsoleSession | Self::SteppedUpSession | Self::SwitchedRole)
     }
 }
 
@@ -187,7 +192,7 @@ impl Revocation {
             Self::DeactivateAccessKey | Self::DeleteAccessKey => &[Kind::AccessKey],
             Self::ChangePassword | Self::DeletePassword => &[Kind::Password],
             Self::UnbindCertificate => &[Kind::Certificate],
-            Self::DeactivateMfaDevice => &[Kind::MfaDevice],
+            Self::DeactivateMfaDevice => &[Kind::MfaDevice, Kind::SteppedUpSession],
             Self::RemoveClientId | Self::DeleteIdentityProvider => &[Kind::WebIdentityToken, Kind::SsoIdentity],
             Self::DisableSso => &[Kind::SsoIdentity],
             Self::RevokeSubjectSessions => &[Kind::WebIdentitySession, Kind::SsoSession],
@@ -198,9 +203,14 @@ impl Revocation {
             Self::RevokeRoleSessions | Self::DeleteRole => {
                 &[Kind::RoleSession, Kind::WebIdentitySession, Kind::SsoSession, Kind::SwitchedRole]
             }
-            Self::SignOut => {
-                &[Kind::PasswordSession, Kind::SsoSession, Kind::ConsoleLink, Kind::ConsoleSession, Kind::SwitchedRole]
-            }
+            Self::SignOut => &[
+                Kind::PasswordSession,
+                Kind::SsoSession,
+                Kind::ConsoleLink,
+                Kind::ConsoleSession,
+                Kind::SteppedUpSession,
+                Kind::SwitchedRole,
+            ],
             Self::CloseAccount => Kind::ALL,
         }
     }
@@ -306,6 +316,7 @@ impl State {
                 CredentialKind::PasswordSession
                 | CredentialKind::ConsoleLink
                 | CredentialKind::ConsoleSession
+                | CredentialKind::SteppedUpSession
                 | CredentialKind::SwitchedRole => {
                     if to == Level::FIRST {
                         self.drop_sign_out_list();

@@ -56,6 +56,7 @@ impl State {
             | CredentialKind::SsoSession
             | CredentialKind::ConsoleLink
             | CredentialKind::ConsoleSession
+            | CredentialKind::SteppedUpSession
             | CredentialKind::SwitchedRole => Vec::new(),
         };
         CredentialKind::ALL.iter().flat_map(revoke).collect()

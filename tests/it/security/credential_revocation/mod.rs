@@ -59,7 +59,9 @@ fn chains(kind: CredentialKind) -> Vec<Vec<CredentialKind>> {
     }
     let mut found = Vec::new();
     for source in kind.sources().iter().filter(|source| **source != kind) {
-        let of_source = chains(*source);
+        let mut of_source = chains(*source);
+        // A session that starts with an MFA code needs no step-up.
+        of_source.retain(|chain| kind != CredentialKind::SteppedUpSession || chain[0] != CredentialKind::MfaDevice);
         let shortest = of_source.iter().map(Vec::len).min().unwrap();
         found.extend(of_source.into_iter().filter(|chain| chain.len() == shortest).map(|c| [c, vec![kind]].concat()));
     }

@@ -72,6 +72,11 @@ impl Subject {
         }
         // A user session needs MFA to sign in to the console.
         if chain.contains(&Kind::MfaDevice) || chain.contains(&Kind::UserSession) {
+            let device = subject.create_device(node).await;
+            subject.enable_device(node, &device).await;
+            subject.device = Some(device);
+        } else if chain.contains(&Kind::SteppedUpSession) {
+            // The device is enabled after the sign-in, which would otherwise use up its only valid code.
             subject.device = Some(subject.create_device(node).await);
         }
         subject.stored = Some(subject.create_stored(cluster, node, chain[0]).await);
@@ -108,12 +113,12 @@ impl Subject {
     pub(super) async fn issue(&self, node: &Node, chain: &[Kind]) -> Credential {
         let mut credential = self.stored.clone().unwrap();
         for kind in chain {
-            credential = self.derive(node, *kind, credential).await;
+            credential = self.derive(node, *kind, credential, chain).await;
         }
         credential
     }
 
-    async fn derive(&self, node: &Node, kind: Kind, source: Credential) -> Credential {
+    async fn derive(&self, node: &Node, kind: Kind, source: Credential, chain: &[Kind]) -> Credential {
         match kind {
             Kind::AccessKey
             | Kind::Password
@@ -137,11 +142,12 @@ impl Subject {
                 Credential::Key(key_in(&node.assume_with_web_identity(&role, &token).await))
             }
             Kind::PasswordSession => {
+                let device = self.device.as_ref().filter(|_| !chain.contains(&Kind::SteppedUpSession));
                 let request = SignInRequest {
                     account: Some(self.account.clone()),
                     user_name: self.name.clone(),
                     password: PASSWORD.to_owned(),
-                    token_code: self.device.as_ref().map(Device::code),
+                    token_code: device.map(Device::code),
                     new_password: None,
                     duration_seconds: None,
                 };
@@ -160,6 +166,13 @@ impl Subject {
                 Credential::Link(link.unwrap().token.clone())
             }
             Kind::ConsoleSession => Credential::Cookie(node.sign_in(&source).unwrap()),
+            Kind::SteppedUpSession => {
+                let (first, device) = (node.sign_in(&source).unwrap(), self.device.as_ref().unwrap());
+                self.enable_device(node, device).await;
+                let (_, second) = node.request("POST /mfa", &first, &[("do", "verify"), ("code", &device.code())]);
+                assert!(!node.accepts(&Credential::Cookie(first)).await, "{chain:?} keeps its first cookie");
+                Credential::Cookie(second.unwrap())
+            }
             Kind::SwitchedRole => {
                 let Credential::Cookie(cookie) = source else { panic!("not a console session") };
                 Credential::Cookie(
@@ -246,14 +259,15 @@ impl Subject {
     async fn create_device(&self, node: &Node) -> Device {
         let created = self.iam(node, "CreateVirtualMFADevice", &[("VirtualMFADeviceName", &self.name)]).await;
         let seed = base64::engine::general_purpose::STANDARD.decode(created.element("Base32StringSeed").unwrap());
-        let device =
-            Device { serial: created.element("SerialNumber").unwrap().to_owned(), seed: base32(&seed.unwrap()) };
+        Device { serial: created.element("SerialNumber").unwrap().to_owned(), seed: base32(&seed.unwrap()) }
+    }
+
+    async fn enable_device(&self, node: &Node, device: &Device) {
         let step = Device::step();
         let [first, second] = [step - 1, step].map(|step| device.code_at(step));
         let parameters =
             [("SerialNumber", &*device.serial), ("AuthenticationCode1", &first), ("AuthenticationCode2", &second)];
         self.on_user(node, "EnableMFADevice", &parameters).await;
-        device
     }
 
     async fn create_certificate(&self, cluster: &Cluster, node: &Node) -> Credential {

@@ -6,19 +6,19 @@ use ::cloudwatch::{Pattern, Text};
 use api::Operation;
 use audit::{LocatedRecord, cloudtrail};
 use serde_json::{Value, json};
-use totp_rs::{Algorithm, Secret, TOTP};
 use types::{ErrorCode, Plaintext, Steps};
 
 use crate::SignIn;
-use crate::iam::messages::{AttachUserPolicyInput, CreateVirtualMFADeviceInput, EnableMFADeviceInput};
-use crate::iam::{AttachUserPolicy, CreateVirtualMFADevice, EnableMFADevice};
+use crate::iam::AttachUserPolicy;
+use crate::iam::messages::AttachUserPolicyInput;
 use crate::kms::messages::{DisableKeyInput, ScheduleKeyDeletionInput};
 use crate::kms::{DisableKey, ScheduleKeyDeletion};
 use crate::sts::messages::AssumeRoleInput;
 use crate::sts::operations::AssumeRole;
 use crate::tests::console::sign_in::{PASSWORD, TIMES, access_key, password, people, set_password, sign_in};
+use crate::tests::console::step_up::enable_mfa;
 use crate::tests::support::principals::{People, USER_SECRET};
-use crate::tests::support::world::{START, text};
+use crate::tests::support::world::text;
 
 const UNAUTHORIZED: &str = r#"{ ($.errorCode = "*UnauthorizedOperation") || ($.errorCode = "AccessDenied*")
     && ($.sourceIPAddress != "delivery.logs.amazonaws.com") && ($.eventName != "HeadBucket") }"#;
@@ -51,23 +51,6 @@ fn found(people: &People, filter: &str) -> Vec<Value> {
 fn found_names(people: &People, filter: &str) -> String {
     let events = found(people, filter);
     events.iter().map(|event| event["eventName"].as_str().unwrap()).collect::<Vec<_>>().join(" ")
-}
-
-/// Enables an MFA device for the user, and returns its next code.
-async fn enable_mfa(people: &People) -> String {
-    let input = CreateVirtualMFADeviceInput { virtual_mfa_device_name: text("phone"), ..Default::default() };
-    let device = people.write::<CreateVirtualMFADevice>(input).await.unwrap();
-    let seed = String::from_utf8(device.base32_string_seed.expose_secret().to_vec()).unwrap();
-    let codes = TOTP::new(Algorithm::SHA1, 6, 0, 30, Secret::Encoded(seed).to_bytes().unwrap()).unwrap();
-    let now = START.as_millis() / 1_000;
-    let input = EnableMFADeviceInput {
-        user_name: text("ann"),
-        serial_number: Some(device.serial_number),
-        authentication_code1: Some(Plaintext::new(codes.generate(now - 30).into_bytes())),
-        authentication_code2: Some(Plaintext::new(codes.generate(now).into_bytes())),
-    };
-    people.write::<EnableMFADevice>(input).await.unwrap();
-    codes.generate(now + 30)
 }
 
 fn with_code(code: &str) -> SignIn {

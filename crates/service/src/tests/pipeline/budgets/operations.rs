@@ -20,8 +20,8 @@ use std::time::{Duration, Instant};
 use api::{Input, OPERATIONS, Operation, RequestInput};
 use audit::MemoryTrail;
 use futures_util::future::LocalBoxFuture;
-use state::State;
-use types::{ApiError, ErrorCode, Steps, limits};
+use state::{IdentityChange, NewUser, State};
+use types::{ApiError, ErrorCode, IamPath, IdentityKind, Steps, UniqueId, UserName, limits};
 
 use super::inputs::{Dimension, Shape};
 use super::samples::Samples;
@@ -30,8 +30,11 @@ use crate::pipeline::authorize::Effect;
 use crate::pipeline::budget::RequestBudget;
 use crate::pipeline::caller::Caller;
 use crate::pipeline::{Call, DynRead, DynWrite, Read, UseCase, Write};
-use crate::tests::support::principals::People;
-use crate::tests::support::world::{World, home};
+use crate::secrets::PutSecretValue;
+use crate::secrets::messages::PutSecretValueInput;
+use crate::tests::console::queries::queries;
+use crate::tests::support::principals::{People, command, put};
+use crate::tests::support::world::{World, bytes, home, text, token};
 
 /// Steps that a request may take without yielding: about an eighth of a second.
 const LONGEST_TURN: u64 = 1 << 27;
@@ -242,6 +245,39 @@ fn every_operation_is_budgeted_or_limited() {
     for operation in OPERATIONS.iter().filter(|operation| !cases.0.contains_key(&operation.place)) {
         let has_limit = OUTSIDE_THE_TABLE.iter().any(|(name, _)| *name == operation.name);
         assert!(has_limit, "name the limit on the work of {} in OUTSIDE_THE_TABLE", operation.path);
+    }
+}
+
+#[tokio::test]
+async fn console_queries_stay_within_the_step_budget() {
+    let bench = Bench::new().await;
+    let fields: Vec<_> = (0..limits::SECRET_VALUE_BYTES / 10 - 1).map(|number| format!(r#""{number:05}":0"#)).collect();
+    let mut input = PutSecretValueInput { secret_id: text("secret"), ..Default::default() };
+    (input.client_request_token, input.secret_string) =
+        (text(&token("wide")), bytes(&format!("{{{}}}", fields.join(","))));
+    bench.world.write::<PutSecretValue>(input).await.unwrap();
+    // More than a page of users, each of whom takes several decisions against a slow policy.
+    let commit = |change| drop(bench.world.cluster.lock().commit(command(change)).unwrap());
+    for number in 0..120_u32 {
+        let id = UniqueId::new(IdentityKind::User, std::array::from_fn(|at| 2 + u8::from((number >> at) & 1 == 1)));
+        let name = UserName::parse(&format!("{number:a>64}")).unwrap();
+        commit(IdentityChange::CreateUser(NewUser {
+            id,
+            name,
+            path: IamPath::root(),
+            boundary: None,
+            tags: Vec::new(),
+        }));
+    }
+    let slow = r#""arn:aws:iam::*:user/*a*a*a*b","#.repeat(50);
+    let ann = bench.state.user_named(home().account, &UserName::parse("ann").unwrap()).unwrap().id;
+    commit(put(ann, &format!(r#"{{"Effect":"Allow","Action":"*","Resource":[{slow}"*"]}}"#)));
+
+    for query in queries() {
+        let operation = query.operation().unwrap();
+        let (_, result) =
+            bench.run(operation, &mut Prepared::Read(query), &bench.callers[0], limits::REQUEST_STEPS).await;
+        result.unwrap_or_else(|error| panic!("{}: {error}", operation.name));
     }
 }
 
