@@ -8,7 +8,7 @@ use std::sync::{Arc, OnceLock};
 
 use consensus::Published;
 use state::Owner;
-use types::{ApiError, ErrorCode, Namespace, Principal, Steps, limits};
+use types::{ApiError, ErrorCode, Namespace, Principal, SecretArn, Steps, limits};
 
 use crate::pipeline::authenticate::Authenticated;
 use crate::pipeline::authenticate::session::{Claims, Purpose, Session};
@@ -82,6 +82,29 @@ impl Permissions {
             Permission::NeedsMfa
         } else {
             Permission::Denied
+        }
+    }
+
+    /// Returns whether `arn` names a secret, KMS key, user, role, policy or alarm in the session's account and region.
+    /// Use it only to omit a link to a page that the user may open, which would reveal the same.
+    pub fn resource_exists(&self, arn: &str) -> bool {
+        let ["arn", "aws", service, region, account, resource] = arn.splitn(6, ':').collect::<Vec<_>>()[..] else {
+            return false;
+        };
+        let home = Namespace { account: self.session.account, region: self.caller.region.clone() };
+        if account != home.account.to_string() || !["", home.region.as_str()].contains(&region) {
+            return false;
+        }
+        let state = &self.published.state;
+        match (service, resource.split_once([':', '/'])) {
+            ("secretsmanager", Some(("secret", _))) => state.secret_by_arn(&SecretArn::from_stored(arn)).is_some(),
+            ("kms", Some(("key", id))) => {
+                id.parse().ok().and_then(|id| state.encryption_key(&id)).is_some_and(|key| key.account == home.account)
+            }
+            ("iam", Some(("user" | "role", _))) => state.id_of_arn(arn).is_some(),
+            ("iam", Some(("policy", _))) => state.policy_ref(arn).is_some(),
+            ("cloudwatch", Some(("alarm", name))) => state.monitoring().alarm(&home, name).is_some(),
+            _ => false,
         }
     }
 

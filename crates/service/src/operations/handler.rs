@@ -8,7 +8,7 @@ use types::{ApiError, ErrorCode};
 use crate::admin::use_case::Administration;
 use crate::iam::OnAbsent;
 use crate::pipeline::caller::{Caller, ServiceResponse};
-use crate::pipeline::policy_precondition::PolicyDigest;
+use crate::pipeline::precondition::Precondition;
 use crate::pipeline::{Call, Read, UseCase, Write};
 use crate::service::Service;
 
@@ -18,7 +18,7 @@ pub(super) trait Handler: Output {
     fn input(&mut self) -> &mut dyn Input;
 
     /// Makes a write conditional. Other operations cannot check the condition, and fail with InternalService.
-    fn expect_policy(&mut self, _: PolicyDigest) -> Result<(), ApiError> {
+    fn set_precondition(&mut self, _: Precondition) -> Result<(), ApiError> {
         Err(ErrorCode::InternalService.into())
     }
 
@@ -76,8 +76,8 @@ impl<U: Write<Input: RequestInput>> Handler for WriteHandler<U> {
         self.0.input.get_or_insert_default()
     }
 
-    fn expect_policy(&mut self, expected: PolicyDigest) -> Result<(), ApiError> {
-        self.0.expected_policy = Some(expected);
+    fn set_precondition(&mut self, precondition: Precondition) -> Result<(), ApiError> {
+        self.0.precondition = Some(precondition);
         Ok(())
     }
 

@@ -16,6 +16,7 @@ use crate::pipeline::authorize::Action;
 use crate::pipeline::caller::{Caller, ServiceResponse};
 use crate::pipeline::intake::Intake;
 use crate::pipeline::policy_precondition::PolicyDigest;
+use crate::pipeline::precondition::Precondition;
 use crate::service::Service;
 use handler::Handler;
 pub(crate) use table::action_of;
@@ -142,7 +143,16 @@ impl Request {
     /// # Errors
     /// InternalService if the operation is not a write.
     pub fn expect_policy(&mut self, expected: PolicyDigest) -> Result<(), ApiError> {
-        self.handler.expect_policy(expected)
+        self.handler.set_precondition(Precondition::Policy(expected))
+    }
+
+    /// Makes PutMetricAlarm or PutCompositeAlarm fail with PreconditionNotMet if the alarm exists. The check and the
+    /// write are atomic.
+    ///
+    /// # Errors
+    /// InternalService if the operation is not a write.
+    pub fn expect_new_alarm(&mut self) -> Result<(), ApiError> {
+        self.handler.set_precondition(Precondition::NewAlarm)
     }
 
     pub fn input(&mut self) -> &mut dyn Input {

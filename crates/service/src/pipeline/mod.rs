@@ -18,6 +18,7 @@ pub(crate) mod last_accessed;
 pub(crate) mod live;
 pub(crate) mod macros;
 pub(crate) mod policy_precondition;
+pub(crate) mod precondition;
 pub(crate) mod replicated;
 pub(crate) mod request_id;
 pub(crate) mod resource_id;

@@ -12,7 +12,7 @@ use super::audit::{OpenRecord, RecordableInput};
 use super::authorize::{Action, Authorized, Decision, Target, authorize};
 use super::caller::ServiceResponse;
 use super::encryption::cannot_encrypt;
-use super::policy_precondition::PolicyDigest;
+use super::precondition::Precondition;
 
 /// The types, action and input parser of a use case.
 pub(crate) trait UseCase: 'static {
@@ -93,13 +93,13 @@ pub(crate) struct Call<U: UseCase> {
     pub(crate) input: Option<U::Input>,
     request: Option<U::Request>,
     pub(crate) output: Option<U::Output>,
-    /// For a conditional write, the policy that it must replace.
-    pub(crate) expected_policy: Option<PolicyDigest>,
+    /// Makes a write conditional.
+    pub(crate) precondition: Option<Precondition>,
 }
 
 impl<U: UseCase> Call<U> {
     pub(crate) const fn new(input: U::Input) -> Self {
-        Self { input: Some(input), request: None, output: None, expected_policy: None }
+        Self { input: Some(input), request: None, output: None, precondition: None }
     }
 
     /// Returns the output of a call that has succeeded.
@@ -240,8 +240,8 @@ impl<U: Write> DynWrite for Call<U> {
                 Plan::Respond(())
             }
             Plan::Propose(command) => {
-                if let Some(expected) = self.expected_policy {
-                    expected.check(&command, ctx.state())?;
+                if let Some(precondition) = self.precondition {
+                    precondition.check(&command, ctx.state())?;
                 }
                 Plan::Propose(command)
             }

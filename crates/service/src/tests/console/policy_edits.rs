@@ -9,6 +9,7 @@ use types::{ApiError, ErrorCode, PolicyName};
 use crate::PolicyDigest;
 use crate::iam::{CreatePolicy, CreatePolicyVersion, PutUserPolicy, UpdateAssumeRolePolicy};
 use crate::kms::PutKeyPolicy;
+use crate::pipeline::precondition::Precondition;
 use crate::pipeline::{Call, Write};
 use crate::secrets::{DeleteResourcePolicy, PutResourcePolicy};
 use crate::tests::support::principals::{People, command};
@@ -28,7 +29,7 @@ fn document(sid: &str, fields: &str) -> String {
 
 async fn replace<U: Write>(people: &People, base: &str, input: U::Input) -> Result<(), ApiError> {
     let mut call = Call::<U>::new(input);
-    call.expected_policy = Some(PolicyDigest::of(base));
+    call.precondition = Some(Precondition::Policy(PolicyDigest::of(base)));
     people.world.pipeline.run_write(&people.world.caller, &mut call).await.map(drop)
 }
 
