@@ -83,7 +83,7 @@ async fn field_names_need_the_key_and_do_not_count_as_a_read() {
     people.allow("secretsmanager:GetSecretValue", "*");
     let [fields, ..] = queries();
     assert!(run(&people, fields).await.unwrap().ends_with("Fields=user Fields=port"));
-    assert_eq!(people.world.describe("secret").await.unwrap().secret.last_accessed_date, None);
+    assert_eq!(people.world.describe("secret").await.unwrap().last_accessed_date, None);
 
     let people = People::new();
     let (key, key_arn) = people.key(None).await;
