@@ -24,6 +24,8 @@ use crate::tests::support::world::START;
 pub(super) const CLIENT_ID: &str = "conclave";
 pub(super) const CLIENT_SECRET: &str = "canary: a+b";
 
+type Form = HashMap<String, String>;
+
 pub(super) struct Provider {
     pub(super) url: String,
     pub(super) ca: String,
@@ -31,7 +33,7 @@ pub(super) struct Provider {
     /// The only client authentication method that the provider supports.
     method: &'static str,
     /// The authorization request and the ID token of each code. Codes stay valid, so only Conclave can refuse a replay.
-    codes: Mutex<HashMap<String, (HashMap<String, String>, String)>>,
+    codes: Mutex<HashMap<String, (Form, String)>>,
 }
 
 impl Provider {
@@ -117,7 +119,7 @@ async fn token(State(provider): State<Arc<Provider>>, headers: HeaderMap, body: 
     }
 }
 
-fn parse_form(form: &str) -> HashMap<String, String> {
+fn parse_form(form: &str) -> Form {
     let pairs = form.split('&').map(|pair| pair.split_once('=').unwrap());
     pairs.map(|(name, value)| (name.to_owned(), percent_decode_str(value).decode_utf8().unwrap().into())).collect()
 }
