@@ -143,7 +143,9 @@
       }
       // An empty message selects the browser's own.
       const invalid = [name, this.field("description")].find((field) => !field.validity.valid);
-      return invalid && [invalid, ""];
+      if (invalid) return [invalid, ""];
+      const acceptance = this.field("accept_warnings");
+      return acceptance && !this.isChecked("accept_warnings") ? [acceptance, "Fix the policy's warnings, or accept them."] : undefined;
     }
 
     /** @returns {Problem | undefined} */
@@ -282,6 +284,7 @@
       }
       const problem = step < target && input.problem(step);
       if (!problem) return;
+      problem[0].closest("details")?.setAttribute("open", "");
       problem[0].setCustomValidity(problem[1]);
       problem[0].reportValidity();
     };

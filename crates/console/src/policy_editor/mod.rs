@@ -9,9 +9,11 @@ use std::any::Any;
 
 use api::{OPERATIONS, RequestInput};
 use askama::Template;
+use askama::filters::HtmlSafe;
 use service::{FindingKind, PolicyDigest, PolicyFinding, PolicyKind, Request, UseCases, policy_findings};
 use types::{ApiError, ErrorCode};
 
+use crate::permissions::Attempt;
 use crate::request::Visit;
 use crate::response_tree::Doc;
 use examples::Example;
@@ -36,10 +38,6 @@ impl Draft<'_> {
         Findings::new(self.visit, self.id, self.text)
     }
 
-    pub(crate) fn warnings(&self) -> Vec<String> {
-        service::policy_warnings(self.text, policy_kind(self.id))
-    }
-
     pub(crate) fn examples(&self) -> Vec<Example> {
         examples::for_editor(self.id, &self.visit.visitor.account.to_string(), self.visit.region.as_str())
     }
@@ -55,6 +53,9 @@ pub(crate) struct Findings {
     token: Option<String>,
     is_accepted: bool,
 }
+
+/// The template escapes every message.
+impl HtmlSafe for Findings {}
 
 impl Findings {
     pub(crate) fn new(visit: &Visit<'_>, editor: &str, text: &str) -> Self {
@@ -110,14 +111,6 @@ impl Visit<'_> {
         Ok(())
     }
 
-    /// Fails unless the submitted draft is based on the `stored` document.
-    pub(crate) fn ensure_based_on(&self, stored: &Doc) -> Result<(), ApiError> {
-        if digest(stored.text()) == self.form.get("base") {
-            return Ok(());
-        }
-        Err(ApiError::new(ErrorCode::PreconditionNotMet, "The policy was changed while you were editing it."))
-    }
-
     /// Checks the submitted draft, then calls the operation that stores it, as a conditional write.
     pub(crate) async fn save_policy<I: RequestInput>(&self, input: I) -> Result<Doc, ApiError> {
         self.check_draft(self.form.get("editor"))?;
@@ -126,8 +119,12 @@ impl Visit<'_> {
         let mut request = Request::new(&OPERATIONS[I::OPERATION]);
         *(request.input() as &mut dyn Any).downcast_mut().ok_or(ErrorCode::InternalService)? = input;
         request.expect_policy(base.map_or_else(|| PolicyDigest::of(""), PolicyDigest))?;
-        let response = Box::pin(self.service.call(&self.caller(), request)).await?;
-        Ok(Doc::from_output(response.output.as_ref()))
+        let attempt = Attempt::of(&OPERATIONS[I::OPERATION], &mut request);
+        let response = Box::pin(self.service.call(&self.caller(), request)).await;
+        if response.as_ref().is_err_and(|error| error.code == ErrorCode::AccessDenied) {
+            attempt.denied(self);
+        }
+        Ok(Doc::from_output(response?.output.as_ref()))
     }
 }
 

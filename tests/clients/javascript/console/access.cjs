@@ -2,9 +2,8 @@
 "use strict";
 
 const { execFile } = require("node:child_process");
-const { createHmac } = require("node:crypto");
 const { promisify } = require("node:util");
-const { CANARY, assert, conclaveJson, consoles, nodes, open, python, run, secretUrl, secrets, signIn, signedIn } = require("./kit.cjs");
+const { CANARY, assert, conclaveJson, consoles, nodes, open, python, run, secretUrl, secrets, signIn, signedIn, totp } = require("./kit.cjs");
 
 const PEOPLE = `
 import random
@@ -69,15 +68,6 @@ async function whoCanRead(page) {
   return counts;
 }
 
-/** Returns the TOTP code for the given 30-second time step. */
-function code(seed, steps) {
-  const bits = [...seed.replace(/=/g, "")].map((letter) => "ABCDEFGHIJKLMNOPQRSTUVWXYZ234567".indexOf(letter).toString(2).padStart(5, "0")).join("");
-  const counter = Buffer.alloc(8);
-  counter.writeBigUInt64BE(BigInt(steps));
-  const mac = createHmac("sha1", Buffer.from(bits.match(/.{8}/g).map((byte) => parseInt(byte, 2)))).update(counter).digest();
-  return `${(mac.readUInt32BE(mac[19] & 15) & 0x7fffffff) % 1e6}`.padStart(6, "0");
-}
-
 async function passwords(root) {
   await root.goto("/us-east-1/grant?name=prod/db");
   await root.getByLabel("User or role name").fill("anna");
@@ -129,14 +119,14 @@ async function passwords(root) {
     await root.send("Add device");
   }
   const [seed, step] = [await root.getByText(/^[A-Z2-7=]{26,}$/).textContent(), Math.floor(Date.now() / 30_000)];
-  await root.textbox("MFA code 1").fill(code(seed, step - 1));
-  await root.textbox("MFA code 2").fill(code(seed, step));
+  await root.textbox("MFA code 1").fill(totp(seed, step - 1));
+  await root.textbox("MFA code 2").fill(totp(seed, step));
   await root.send("Add device");
   await root.sees("Changes saved.");
   await page.goto(secretUrl("prod/db"));
   await signIn(page, "anna", `${CANARY}-own`);
   await page.sees("Enter the six-digit code");
-  await signIn(page, "anna", `${CANARY}-own`, { "MFA code (if enabled)": code(seed, step + 1) });
+  await signIn(page, "anna", `${CANARY}-own`, { "MFA code (if enabled)": totp(seed, step + 1) });
   await page.heading("prod/db").waitFor();
 
   const guesser = await open();

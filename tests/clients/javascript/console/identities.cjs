@@ -1,8 +1,7 @@
 // Tests the pages for users, groups, roles and accounts: lists, pickers, tabs, confirmations and limited permissions.
 
-const { CANARY, assert, conclaveJson, open, python, run, shots, signIn, signedIn } = require("./kit.cjs");
+const { PASSWORD, assert, conclaveJson, open, python, run, shots, signIn, signedIn } = require("./kit.cjs");
 
-const PASSWORD = `${CANARY}-password`;
 const SETUP = `
 document = lambda *statements: json.dumps({"Version": "2012-10-17", "Statement": statements})
 allow = lambda actions, resource="*": {"Effect": "Allow", "Action": actions, "Resource": resource}
@@ -44,13 +43,14 @@ async function createWithPickers(page) {
   await inspect(page, "group-users");
 
   await page.goto("/people?kind=user&create=1");
-  await page.textbox("Name").fill("not valid");
+  await page.textbox("Name").fill("helpdesk");
   await page.getByLabel("Console password").fill(PASSWORD);
   for (const name of ["developers", "read-app"]) await choose(page, name);
   await page.getByText("Set a permissions boundary").click();
   await page.getByRole("radio", { name: /^ReadOnlyAccess/ }).check();
   await page.button("Create user").click();
-  await page.getByRole("alert").waitFor();
+  await page.getByRole("alert").getByText("already exists").waitFor();
+  assert.equal(await page.getByLabel("Console password").inputValue(), PASSWORD);
   await inspect(page, "create-user");
   await page.textbox("Name").fill("anna");
   await page.send("Create user");
@@ -148,6 +148,13 @@ async function removalsAreConfirmed(page) {
   await choose(page, "read-app");
   await inspect(page, "attach");
   await page.send("Attach policies");
+  await page.send("Change boundary", "link");
+  assert(await page.getByRole("radio", { name: /^ReadOnlyAccess/ }).isChecked());
+  await page.getByRole("radio", { name: /^read-app/ }).check();
+  await page.send("Set boundary");
+  await page.sees("anna immediately loses all access that read-app does not also allow.");
+  await page.send("Set boundary");
+  await page.sees("Permissions boundary: read-app.");
   await page.send("Remove boundary");
   await page.send("Remove boundary");
   await page.sees("Not set.");

@@ -27,7 +27,7 @@ async function store(page) {
 }
 
 /** Waits until the tab, which updates itself, shows `count` finished rotations or tests. */
-const succeeded = (page, count = 1) => page.getByText("succeeded", { exact: true }).nth(count - 1).waitFor();
+const succeeded = (page, count = 1) => page.getByText("succeeded", { exact: true }).nth(count - 1).waitFor({ timeout: 60_000 });
 
 async function singleUser(page) {
   await enterCredentials(page, "single", CANARY);

@@ -2,7 +2,7 @@
 "use strict";
 
 const { execFileSync } = require("node:child_process");
-const { CANARY, assert, python, run, secretUrl, secrets, signedIn, valueOf, versionsOf } = require("./kit.cjs");
+const { CANARY, assert, python, run, secretUrl, secrets, shots, signedIn, valueOf, versionsOf } = require("./kit.cjs");
 
 async function withMouse() {
   const keyId = python(`key = kms.create_key()["KeyMetadata"]["KeyId"]; kms.create_alias(AliasName="alias/app", TargetKeyId=key); print(key)`);
@@ -53,11 +53,20 @@ async function withMouse() {
   await page.button("Next").click();
   await page.textbox("Secret name").fill("prod/../pasted");
   await page.textbox("Tags").fill("team=payments");
+  await page.getByText("Resource permissions").click();
+  const statement = { Effect: "Allow", Principal: { AWS: "123456789012" }, Action: "secretsmanager:GetSecretValu", Resource: "*" };
+  const policy = JSON.stringify({ Version: "2012-10-17", Statement: [statement] }, null, 2);
+  await page.textbox("Policy (JSON)").fill(policy);
+  await page.sees("There is no action secretsmanager:GetSecretValu.");
+  await page.button("Next").click();
+  await shots(page, "store-policy");
+  await page.checkbox("Save despite these warnings").check();
   await page.button("Next").click();
   await page.button("Next").click();
   await page.send("Store");
   await page.heading("prod/../pasted").waitFor();
   assert.equal(await valueOf("prod/../pasted"), '{"A":"1","B":"x=y","C":"a\\nb"}');
+  assert.equal((await secrets.getResourcePolicy({ SecretId: "prod/../pasted" })).ResourcePolicy, policy);
 }
 
 /** Enter, Back and Forward neither lose nor alter input. */
@@ -119,6 +128,7 @@ async function withKeyboard() {
   await secrets.putSecretValue({ SecretId: "by-keyboard", SecretString: "second" });
   await press(page.link("Versions"));
   await press(page.button("Roll back to 1"));
+  await press(page.button("Roll back"));
   await page.sees("Rolled back.");
   assert.equal(await valueOf("by-keyboard"), '{"token":"first"}');
 }
@@ -141,12 +151,18 @@ async function withoutScript() {
   const [before, everybody] = [keys(), '{"Version":"2012-10-17","Statement":{"Effect":"Allow","Principal":"*","Action":"*","Resource":"*"}}'];
   await page.getByRole("combobox", { name: "Encryption key" }).selectOption("Add new key");
   await page.getByText("Resource permissions").click();
-  for (const [name, alias, policy] of [["no-script", "fresh", everybody], ["no-script", "app", ""], ["MyTestSecret", "fresh", ""]]) {
+  const misspelled = everybody.replace('"*","Action":"*"', '{"AWS":"123456789012"},"Action":"secretsmanager:GetSecretValu"');
+  for (const [name, alias, policy, error] of [
+    ["no-script", "fresh", everybody, /public|broad/i],
+    ["no-script", "fresh", misspelled, "The policy has warnings"],
+    ["no-script", "app", "", "A key with this alias already exists."],
+    ["MyTestSecret", "fresh", "", "A secret with this name already exists."],
+  ]) {
     await page.textbox("Secret name").fill(name);
     await page.textbox("Alias").fill(alias);
     if (await page.textbox("Policy (JSON)").isVisible()) await page.textbox("Policy (JSON)").fill(policy);
     await page.send("Store");
-    await page.getByRole("alert").waitFor();
+    await page.getByRole("alert").getByText(error).waitFor();
     assert.equal(keys(), before);
     await assert.rejects(valueOf("no-script"), { name: "ResourceNotFoundException" });
   }
@@ -159,6 +175,7 @@ async function withoutScript() {
   await secrets.putSecretValue({ SecretId: "no-script", SecretString: "second" });
   await page.goto(secretUrl("no-script", "versions"));
   await page.send("Roll back to 1");
+  await page.send("Roll back");
   assert.deepEqual(JSON.parse(await valueOf("no-script")), stored);
 }
 

@@ -5,6 +5,7 @@ use api::login_profiles::CreateLoginProfileInput;
 use api::oidc_providers::ListOpenIDConnectProvidersInput;
 use askama::Template;
 use axum::response::Response;
+use http::StatusCode;
 use service::Action;
 use types::{ApiError, ErrorCode};
 
@@ -65,7 +66,12 @@ pub(super) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
         page.boundary = (kind != Kind::Group).then(|| policies.for_boundary(visit));
         page.policies = kind.action("Attach*Policy").is_some_and(|action| visit.can(action)).then_some(policies);
     }
-    visit.show(&page)
+    let mut response = visit.show(&page)?;
+    // After a conflict, the script replaces the form with this page, which never contains the password.
+    if kind == Kind::User && response.status() == StatusCode::CONFLICT {
+        *response.status_mut() = StatusCode::BAD_REQUEST;
+    }
+    Ok(response)
 }
 
 pub(super) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {

@@ -1,6 +1,7 @@
 //! The kinds of IAM identities, and links to their pages.
 
 use askama::Template;
+use askama::filters::HtmlSafe;
 use service::Action;
 
 use crate::form::query;
@@ -98,6 +99,9 @@ pub(super) struct Link {
     pub(super) text: String,
     pub(super) url: Option<String>,
 }
+
+/// The template escapes both fields.
+impl HtmlSafe for Link {}
 
 /// Runs `$body` with `$input` bound to the input of an operation's user, role or group variant.
 macro_rules! by_kind {

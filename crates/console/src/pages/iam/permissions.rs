@@ -101,6 +101,7 @@ pub(super) async fn show_picker(visit: &Visit<'_>, identity: Identity<'_>) -> Re
 
 pub(super) async fn show_boundary_picker(visit: &Visit<'_>, identity: Identity<'_>) -> Result<Response, ApiError> {
     let picker = Picker::of(visit, Kind::Policy, "policy_name").await?.for_boundary(visit);
+    let picker = picker.or_selected(identity.at("PermissionsBoundary").text());
     let help = "A boundary grants nothing. It sets the most that the other policies can grant.";
     visit.show(&PickPage {
         visit,

@@ -4,6 +4,7 @@
 
 use api::identity::{GetPolicyInput, ListGroupsInput, ListPoliciesInput, ListRolesInput, ListUsersInput};
 use askama::Template;
+use askama::filters::HtmlSafe;
 use types::{ApiError, ErrorCode};
 
 use super::kind::Kind;
@@ -28,6 +29,9 @@ pub(super) struct Picker {
     gap: Option<String>,
     is_single: bool,
 }
+
+/// The template escapes every field.
+impl HtmlSafe for Picker {}
 
 #[derive(Clone)]
 struct Choice {
@@ -62,6 +66,14 @@ impl Picker {
     pub(super) fn for_boundary(&self, visit: &Visit<'_>) -> Self {
         let empty = Self::empty(visit, "Permissions boundary", "boundary");
         Self { choices: self.choices.clone(), gap: self.gap.clone(), is_single: true, ..empty }
+    }
+
+    /// Selects `value`, unless the submitted form has a selection.
+    pub(super) fn or_selected(mut self, value: &str) -> Self {
+        if self.selected.is_empty() && !value.is_empty() {
+            self.selected.push(value.to_owned());
+        }
+        self
     }
 
     fn empty(visit: &Visit<'_>, legend: &'static str, field: &'static str) -> Self {

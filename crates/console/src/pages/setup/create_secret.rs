@@ -103,6 +103,7 @@ async fn validate(visit: &Visit<'_>) -> Result<NewSecret, Rejection> {
     let policy = Some(policy).filter(|policy| !policy.is_empty());
     if let Some(policy) = &policy {
         validate_policy(visit, policy).await.map_err(Step::Details.rejects())?;
+        visit.check_draft("resource").map_err(Step::Details.rejects())?;
     }
     let mut rotation = None;
     if form.has("rotates") {

@@ -8,7 +8,7 @@ use askama::Template;
 use axum::response::Response;
 use diff::Part;
 use http::StatusCode;
-use service::{Action, PolicyKind, policy_warnings};
+use service::Action;
 use types::ApiError;
 
 use super::choice::{Choice, choices};
@@ -105,7 +105,11 @@ pub(super) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
 }
 
 async fn render(visit: &Visit<'_>, rejection: Option<Rejection>) -> Result<Response, ApiError> {
-    let status = rejection.as_ref().map_or(StatusCode::OK, |rejection| status_of(&rejection.error));
+    let status = match rejection.as_ref().map_or(StatusCode::OK, |rejection| status_of(&rejection.error)) {
+        // The script would replace the form to show a concurrent change, but a new secret has none.
+        StatusCode::CONFLICT => StatusCode::BAD_REQUEST,
+        status => status,
+    };
     let (mut aliases, mut rotators) = (Doc::Absent, Doc::Absent);
     // Without a quorum, each picker would wait for its own timeout.
     if !status.is_server_error() {
@@ -128,10 +132,7 @@ async fn render(visit: &Visit<'_>, rejection: Option<Rejection>) -> Result<Respo
 /// Returns the page that shows the result, among those that the user may open.
 fn destination(visit: &Visit<'_>, name: &str) -> String {
     let (url, can_describe) = (visit.secret_url(name), visit.can_on_secret(Action::DescribeSecret, name));
-    let has_warnings = !policy_warnings(visit.form.get("policy"), PolicyKind::Resource).is_empty();
-    if can_describe && has_warnings && visit.can_on_secret(Action::GetResourcePolicy, name) {
-        format!("{url}&tab=access")
-    } else if can_describe && visit.form.has("rotates") {
+    if can_describe && visit.form.has("rotates") {
         format!("{url}&tab=rotation")
     } else if visit.can_open_secret(name) {
         url
