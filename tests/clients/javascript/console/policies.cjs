@@ -138,6 +138,9 @@ async function emptyEditorRemovesResourcePolicy(page) {
   await page.goto(secretUrl("db", "access"));
   await editorOf(page).fill("");
   await page.send("Save policy");
+  await page.sees("Principals immediately lose the access that only this policy grants");
+  assert((await secrets.getResourcePolicy({ SecretId: "db" })).ResourcePolicy);
+  await page.send("Remove policy");
   assert.equal((await secrets.getResourcePolicy({ SecretId: "db" })).ResourcePolicy, undefined);
 }
 

@@ -14,6 +14,7 @@ use types::ApiError;
 use super::denied;
 use super::kind::{Kind, Link};
 use crate::pages::secret::tabs::Head;
+use crate::pages::secrets::confirm::{AffectedSecret, Confirmation};
 use crate::request::{Visit, call_optional, input, unknown_action};
 use crate::response_tree::Doc;
 
@@ -112,6 +113,7 @@ pub(crate) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
         _ => return Err(unknown_action()),
     }
     match visit.form.lines("policy").trim_end() {
+        "" if !visit.is_confirmed() => return confirm_removal(visit).await,
         "" => visit.save_policy(input!(DeleteResourcePolicyInput { secret_id: visit.name() })).await,
         policy => {
             let input = input!(PutResourcePolicyInput {
@@ -123,4 +125,18 @@ pub(crate) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
         }
     }?;
     Ok(visit.redirect_back("saved"))
+}
+
+async fn confirm_removal(visit: &Visit<'_>) -> Result<Response, ApiError> {
+    let head = Head::load(visit, "access").await?;
+    let secret = match head.is_described() {
+        true => AffectedSecret::described(&head.secret),
+        false => AffectedSecret::unknown(visit.name()),
+    };
+    let effect = "Principals immediately lose the access that only this policy grants, including those in other \
+                  accounts. Its Deny statements also stop applying.";
+    Confirmation::new("Remove the resource policy?", effect, "Remove policy")
+        .secrets([secret])
+        .keep(visit, &["editor", "base"])
+        .show(visit)
 }
