@@ -184,7 +184,7 @@ async function limitedAdministrator() {
   assert.match(await row(page, "helpdesk").innerText(), /(hidden\s+){4}/);
   await page.send("service-01", "link");
   await page.sees("not authorized to perform: iam:ListUserPolicies");
-  const events = () => conclaveJson("audit", "search", "--user", "helpdesk").Events.map((event) => event.EventName).filter((name) => name !== "ConsoleLogin");
+  const events = () => conclaveJson("audit", "lookup", "--user", "helpdesk").events.map((event) => event.eventName).filter((name) => name !== "ConsoleLogin");
   for (let tries = 0; !events().includes("GetUser"); tries += 1) assert(tries < 50);
   assert.deepEqual(events().sort(), ["GetUser", "ListUsers"]);
 
@@ -211,12 +211,12 @@ async function accounts(root) {
   await page.send("Create account");
   await page.reload();
   await page.sees("no other account was created");
-  const [account, ...others] = conclaveJson("account", "list").Accounts;
+  const [account, ...others] = conclaveJson("account", "list").accounts;
   assert.deepEqual(others, []);
   await root.goto("/accounts");
   await root.send("Close");
   await root.sees("credentials stop working immediately");
-  await confirmByTyping(root, account.AccountId, "Close account");
+  await confirmByTyping(root, account.account_id, "Close account");
   await root.sees(/^closed$/);
   await inspect(root, "accounts");
   await root.send("Reopen");
