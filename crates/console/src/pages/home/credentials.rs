@@ -13,7 +13,7 @@ use types::{ApiError, Principal};
 
 use super::mfa::user_name;
 use super::role_switch::{switch_back, switch_role};
-use crate::pages::iam::grant_access::show_new_key;
+use crate::pages::iam::new_key::show_new_key;
 use crate::pages::secrets::confirm::Confirmation;
 use crate::request::{Visit, call, call_optional, form_error, partial_failure, unknown_action, with_cookie};
 use crate::response_tree::Doc;
@@ -64,7 +64,7 @@ pub(super) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
         keys: Vec::new(),
     };
     let Ok(user) = user_name(visit) else { return visit.show(&page) };
-    if page.can(Action::ListMFADevices) {
+    if visit.permissions.has_mfa_device() && page.can(Action::ListMFADevices) {
         page.devices = call_optional!(visit, ListMFADevicesInput { user_name: user })?;
     }
     if page.can(Action::ListAccessKeys) {

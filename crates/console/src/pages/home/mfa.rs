@@ -2,7 +2,7 @@
 
 use api::mfa_devices::{CreateVirtualMFADeviceInput, DeleteVirtualMFADeviceInput, EnableMFADeviceInput};
 use askama::Template;
-use axum::response::{IntoResponse, Redirect, Response};
+use axum::response::Response;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use http::StatusCode;
@@ -33,6 +33,14 @@ struct Enrolment<'a> {
     seed: Option<(&'a str, String)>,
 }
 
+impl Enrolment<'_> {
+    /// Returns the URL of the page that offers to add a device. The MFA prompt does so only for a first device.
+    fn restart_url(&self) -> String {
+        let is_own_further_device = self.visit.page() == "mfa" && self.visit.permissions.has_mfa_device();
+        if is_own_further_device { "/me".to_owned() } else { self.visit.url() }
+    }
+}
+
 /// Renders the page that asks for a code, or that offers enrolment to a user without a device.
 pub(in crate::pages) fn prompt(visit: &Visit<'_>, status: StatusCode, next: &str) -> Response {
     let asks_for_code = visit.permissions.has_mfa_device() && visit.action() != "new-mfa";
@@ -43,7 +51,7 @@ pub(in crate::pages) fn prompt(visit: &Visit<'_>, status: StatusCode, next: &str
 pub(super) fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
     user_name(visit)?;
     if visit.action() == "enable-mfa" {
-        return visit.show(&Enrolment { visit, serial: visit.form.get("serial"), seed: None });
+        return ask_for_codes(visit);
     }
     Ok(prompt(visit, visit.failure.as_ref().map_or(StatusCode::OK, status_of), next(visit)))
 }
@@ -55,26 +63,36 @@ pub(super) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
             let cookie = visit.service.step_up(&visit.caller(), &code(visit, "code")).await?;
             Ok(with_cookie(redirect_to(next(visit), "mfa-verified"), Some(&cookie)))
         }
-        "new-mfa" => {
-            let device = create_device(visit, user).await?;
-            let qr_code = STANDARD.encode(device["QRCodePNG"].bytes().unwrap_or_default());
-            let seed = Some((device["Base32StringSeed"].text(), qr_code));
-            visit.show(&Enrolment { visit, serial: device["SerialNumber"].text(), seed })
-        }
-        "enable-mfa" => {
-            let input = input!(EnableMFADeviceInput {
-                user_name: user,
-                serial_number: visit.form.get("serial"),
-                authentication_code1: code(visit, "first"),
-                authentication_code2: code(visit, "second"),
-            });
-            Ok(match visit.service.enrol_mfa_device(&visit.caller(), input).await? {
-                Some(cookie) => with_cookie(redirect_to(next(visit), "mfa-added"), Some(&cookie)),
-                None => Redirect::to(&format!("{}&done=mfa-added", mfa_url(next(visit)))).into_response(),
-            })
-        }
+        "new-mfa" => start_enrolment(visit, user).await,
+        "enable-mfa" => Ok(match visit.service.enrol_mfa_device(&visit.caller(), enable_input(visit, user)).await? {
+            Some(cookie) => with_cookie(redirect_to(next(visit), "mfa-added"), Some(&cookie)),
+            None => redirect_to(&mfa_url(next(visit)), "mfa-added"),
+        }),
         _ => Err(unknown_action()),
     }
+}
+
+/// Creates a device for `user`, and shows its QR code.
+pub(in crate::pages) async fn start_enrolment(visit: &Visit<'_>, user: &str) -> Result<Response, ApiError> {
+    let device = create_device(visit, user).await?;
+    let qr_code = STANDARD.encode(device["QRCodePNG"].bytes().unwrap_or_default());
+    let seed = Some((device["Base32StringSeed"].text(), qr_code));
+    visit.show(&Enrolment { visit, serial: device["SerialNumber"].text(), seed })
+}
+
+/// Renders the enrolment form again after its codes were rejected.
+pub(in crate::pages) fn ask_for_codes(visit: &Visit<'_>) -> Result<Response, ApiError> {
+    visit.show(&Enrolment { visit, serial: visit.form.get("serial"), seed: None })
+}
+
+/// Builds the request for a submitted enrolment form.
+pub(in crate::pages) fn enable_input(visit: &Visit<'_>, user: &str) -> EnableMFADeviceInput {
+    input!(EnableMFADeviceInput {
+        user_name: user,
+        serial_number: visit.form.get("serial"),
+        authentication_code1: code(visit, "first"),
+        authentication_code2: code(visit, "second"),
+    })
 }
 
 pub(super) fn user_name<'a>(visit: &'a Visit<'_>) -> Result<&'a str, ApiError> {
