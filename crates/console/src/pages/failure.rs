@@ -2,6 +2,9 @@
 //!
 //! If a form was submitted, the response holds its fields in hidden inputs and offers to send them again, so that
 //! neither an expired session nor a lost quorum loses the user's input.
+//!
+//! That response needs no session, and its fields may hold secret values. It is safe because `security` rejects a form
+//! from any other origin before its body is read, and forbids caching and framing. The page never submits itself.
 
 use askama::Template;
 use axum::body::Body;
@@ -13,6 +16,7 @@ use service::Service;
 use types::ApiError;
 
 use super::home;
+use crate::cookies::ORIGINAL_SESSION;
 use crate::fetch;
 use crate::form::{Fields, query};
 use crate::layout::{PlainPage, render_page, status_of};
@@ -54,7 +58,12 @@ fn is_form_navigation(head: &Parts) -> bool {
 
 /// Returns whether the form has input, and hidden fields would preserve it. HTML cannot represent a NUL.
 fn is_resendable(head: &Parts, form: &Fields) -> bool {
-    is_form_navigation(head) && form.has_input() && form.pairs().all(|(_, value)| !value.contains('\0'))
+    // Whoever finds an abandoned browser must not be able to read the user's own password or MFA code from the page.
+    let holds_credentials = matches!(head.uri.path(), "/me" | "/mfa");
+    is_form_navigation(head)
+        && !holds_credentials
+        && form.has_input()
+        && form.pairs().all(|(_, value)| !value.contains('\0'))
 }
 
 /// Reads the form of a request whose session could not be verified. Returns no fields if that fails.
@@ -67,9 +76,9 @@ pub(super) async fn salvage(service: &Service, head: &Parts, body: Body) -> Fiel
 
 /// Returns the response for a request whose session is invalid, or could not be verified.
 pub(super) fn without_session(head: &Parts, form: &Fields, error: &ApiError) -> Response {
-    match (is_signed_out(error), is_resendable(head, form)) {
+    let response = match (is_signed_out(error), is_resendable(head, form)) {
         (true, true) => {
-            let first = Some(("Sign in again", "/sign-in?reason=expired".to_owned()));
+            let first = Some(("Sign in again as the same user", "/sign-in?reason=expired".to_owned()));
             let (title, message) = ("Session expired", "Your session has expired.");
             render_page(StatusCode::UNAUTHORIZED, &Resend { title, message, outcome: NOT_SAVED, first, form })
         }
@@ -79,7 +88,10 @@ pub(super) fn without_session(head: &Parts, form: &Fields, error: &ApiError) -> 
             status_of(error),
             &PlainPage { title: "The console cannot handle the request", text: &error.message, reloads: false },
         ),
-    }
+    };
+    // A browser that appears signed out must not keep the session that the user switched from.
+    let has_original = is_signed_out(error) && ORIGINAL_SESSION.read(head).is_some();
+    if has_original { ORIGINAL_SESSION.write(response, None) } else { response }
 }
 
 fn redirect_to_sign_in(head: &Parts) -> Response {
@@ -92,11 +104,7 @@ fn redirect_to_sign_in(head: &Parts) -> Response {
         );
     }
     let target = head.uri.path_and_query().map_or("/", PathAndQuery::as_str);
-    let reason = match target {
-        "/sign-out" => None,
-        _ if is_post => Some("unsaved"),
-        _ => has_cookie.then_some("expired"),
-    };
+    let reason = if is_post { Some("unsaved") } else { has_cookie.then_some("expired") };
     let next = Some(target).filter(|target| !["/", "/sign-out"].contains(target));
     let fields = query(reason.map(|reason| ("reason", reason)).into_iter().chain(next.map(|next| ("next", next))));
     Redirect::to(format!("/sign-in?{fields}").trim_end_matches('?')).into_response()

@@ -55,6 +55,9 @@ pub(crate) async fn handle(console: &Console, request: Request) -> Response {
                 Err(error) => failure::without_session(&head, &Fields::default(), &error),
             }
         }
+        "/sign-out" if head.method == Method::POST => {
+            Box::pin(home::role_switch::sign_out(&console.settings, service, &head)).await
+        }
         _ => handle_signed_in(&console.settings, service, &head, body).await,
     }
 }

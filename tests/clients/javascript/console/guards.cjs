@@ -44,8 +44,8 @@ for user, text in json.loads(${JSON.stringify(JSON.stringify(users.map((user, in
     const query = encodeURIComponent(text);
     const others = [
       async () => visit(secretUrl(Name, "more")).then(async () => assert.equal(await page.textbox("Description").inputValue(), text)),
-      async () => visit(secretUrl(Name, "access")).then(async () => assert.equal(await page.getByRole("textbox").inputValue(), ResourcePolicy)),
-      () => visit(`/person?kind=user&name=${encodeURIComponent(users[index])}`),
+      async () => visit(secretUrl(Name, "access")).then(async () => assert.equal(await page.getByRole("textbox", { name: /^Policy/ }).inputValue(), ResourcePolicy)),
+      () => visit(`/person?kind=user&name=${encodeURIComponent(users[index])}&tab=inline&policy=p`),
       () => visit(`/us-east-1/secrets?q=${query}&tag=${query}&prefix=${query}&done=${query}`).then(() => visit(`/audit?user=${query}&secret=${query}`)),
       () => visit(secretUrl(text)).then(() => visit(`/sign-in?next=${query}&with=key`)),
     ];
@@ -97,6 +97,12 @@ async function crossOriginRequests() {
     const response = await ask("/people", { headers: { cookie: `${name}=${token}` } });
     assert.equal(response.headers.location, "/sign-in?reason=expired&next=%2Fpeople");
   }
+
+  // Only the console's own form is returned for sending again. `ask` also checks that the response is not cacheable.
+  const resend = (origin, site) => ask(action, { method: "POST", headers: { origin, "sec-fetch-site": site, "sec-fetch-mode": "navigate" } }, `${new URLSearchParams(fields)}`);
+  assert.equal((await resend(others[0], "same-site")).statusCode, 403);
+  assert.equal((await resend(others[1], "cross-site")).statusCode, 403);
+  assert.equal((await resend(consoles[0], "same-origin")).statusCode, 401);
   return { name, value };
 }
 

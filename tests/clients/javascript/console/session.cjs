@@ -13,9 +13,8 @@ async function accessKeys(page) {
   await page.send("Create access key");
   await page.sees("AWS_ACCESS_KEY_ID=AKIA");
   await page.reload();
-  await page.sees("no other key was created");
+  await page.heading("Security credentials").waitFor();
   assert.deepEqual(keysOf("ann"), ["Active"]);
-  await page.goto("/me");
   await shots(page, "me");
   await page.send("Deactivate");
   await page.sees("fail immediately");
@@ -29,11 +28,13 @@ async function accessKeys(page) {
 
 /** Creating a key needs no permission to list keys, and nothing else is offered. */
 async function singlePermission() {
-  const page = await signedInAs("bert");
+  const page = await signedInAs("bert", { javaScriptEnabled: false });
   await page.goto("/me");
   assert.deepEqual(await page.locator("main form button").allInnerTexts(), ["Switch role", "Create access key"]);
   await page.send("Create access key");
+  // Without JavaScript, a reload sends the form again.
   await page.reload();
+  await page.sees("no other key was created");
   assert.deepEqual(keysOf("bert"), ["Active"]);
 }
 
@@ -71,6 +72,19 @@ async function roles(page) {
   await page.send("Sign out");
   assert.deepEqual(await page.context().cookies(), []);
   assert.deepEqual(await validities(both), [false, false], "signing out revokes both sessions");
+
+  // The role's session can end first. Signing out still revokes the other, and any other request drops its cookie.
+  for (const isSignOut of [true, false]) {
+    await signIn(page, "ann", PASSWORD);
+    await switchRole(page, "first");
+    const held = await page.context().cookies();
+    conclave("iam", "revoke-sessions", "--role-name", "first");
+    assert.equal((await validities(held)).filter(Boolean).length, 1);
+    await page.locator("header").getByText("ann as first").click();
+    await (isSignOut ? page.send("Sign out") : page.send("Security credentials", "link"));
+    assert(!(await page.context().cookies()).some(({ name }) => name.endsWith("-original")));
+    if (isSignOut) assert.deepEqual(await validities(held), [false, false]);
+  }
 
   // The browser's next user does not inherit the session to switch back to.
   await signIn(page, "ann", PASSWORD);
@@ -123,6 +137,17 @@ async function expiredSession(page) {
   assert.equal(await descriptionOf("app"), DESCRIPTION);
 }
 
+/** A user's own password is never returned for sending again. */
+async function expiredPasswordChange(page) {
+  await page.goto("/me");
+  for (const label of ["Current password", "New password", "Confirm new password"]) await page.getByLabel(label, { exact: true }).fill(PASSWORD);
+  conclave("iam", "revoke-sessions", "--user-name", "carol");
+  await page.send("Change password");
+  await page.sees("Your session expired. Nothing was saved.");
+  assert(!(await page.content()).includes(CANARY));
+  await signIn(page, "carol", PASSWORD);
+}
+
 async function lostQuorum(page) {
   const save = await editDescription(page, "saved later");
   const signal = (name) => nodes().slice(1).map(({ pid }) => process.kill(pid, name));
@@ -146,7 +171,7 @@ run(async () => {
   createUsers({
     ann: [allow(["iam:*AccessKey*", "iam:ChangePassword", "iam:*MFADevice*"], [OWN_USER, "arn:aws:iam::*:mfa/*"]), allow("sts:AssumeRole")],
     bert: [allow("iam:CreateAccessKey", OWN_USER)],
-    carol: [allow("secretsmanager:*")],
+    carol: [allow(["secretsmanager:*", "iam:ChangePassword"])],
   });
   python(`
 for name in ["first", "second"]:
@@ -160,5 +185,6 @@ iam.put_role_policy(RoleName="first", PolicyName="chain", PolicyDocument=json.du
   await password(ann);
   const carol = await signedInAs("carol", { javaScriptEnabled: false });
   await expiredSession(carol);
+  await expiredPasswordChange(carol);
   await lostQuorum(carol);
 });

@@ -26,7 +26,6 @@ pub(super) async fn submit(visit: &Visit<'_>, route: Route<'_>) -> Option<Result
     Some(match route {
         (false, "me") => Box::pin(credentials::submit(visit)).await,
         (false, "mfa") => Box::pin(mfa::submit(visit)).await,
-        (false, "sign-out") => Ok(Box::pin(role_switch::sign_out(visit)).await),
         _ => return None,
     })
 }

@@ -5,12 +5,14 @@
 
 use api::sessions::AssumeRoleInput;
 use axum::response::{IntoResponse, Redirect, Response};
-use service::{Caller, Credential, SignIn, Visitor};
-use types::{ApiError, Plaintext, Principal};
+use http::request::Parts;
+use service::{Caller, Credential, Service, SignIn, UseCases, Visitor};
+use types::{ApiError, ErrorCode, Plaintext, Principal};
 
+use crate::Settings;
 use crate::cookies::{ORIGINAL_SESSION, SESSION};
 use crate::layout::{PlainPage, render_page, status_of};
-use crate::request::{Visit, call, form_error, is_signed_out};
+use crate::request::{Visit, call, caller, form_error, is_signed_out};
 
 fn original_caller(visit: &Visit<'_>) -> Option<Caller> {
     ORIGINAL_SESSION.read(visit.head).map(|cookie| Caller { credential: Credential::Console(cookie), ..visit.caller() })
@@ -78,12 +80,13 @@ pub(super) async fn switch_back(visit: &Visit<'_>) -> Result<Response, ApiError>
     Ok(ORIGINAL_SESSION.write(response, None))
 }
 
-/// Revokes the session, and the one that the user switched from.
-pub(super) async fn sign_out(visit: &Visit<'_>) -> Response {
+/// Revokes the session, and the one that the user switched from. Either can outlive the other, so this does not require
+/// a valid session.
+pub(in crate::pages) async fn sign_out(settings: &Settings, service: &Service, head: &Parts) -> Response {
     let mut failure = None;
-    for caller in [Some(visit.caller()), original_caller(visit)].into_iter().flatten() {
-        let result = visit.service.sign_out(&caller).await;
-        failure = failure.or(result.err().filter(|error| !is_signed_out(error)));
+    for cookie in [SESSION, ORIGINAL_SESSION].into_iter().filter_map(|cookie| cookie.read(head)) {
+        let result = revoke(settings, service, head, cookie).await;
+        failure = failure.or_else(|| result.err().filter(|error| !is_signed_out(error)));
     }
     let response = failure.map_or_else(
         || Redirect::to("/sign-in").into_response(),
@@ -97,4 +100,12 @@ pub(super) async fn sign_out(visit: &Visit<'_>) -> Response {
         },
     );
     ORIGINAL_SESSION.write(SESSION.write(response, None), None)
+}
+
+async fn revoke(settings: &Settings, service: &Service, head: &Parts, cookie: Plaintext) -> Result<(), ApiError> {
+    let region = service.regions().first().ok_or(ErrorCode::InternalService)?.clone();
+    let caller = Caller { credential: Credential::Console(cookie), ..caller(head, region) };
+    // Signing out of an expired session would be audited as a failed authentication.
+    service.visitor(&caller, settings.times).await?;
+    service.sign_out(&caller).await
 }
