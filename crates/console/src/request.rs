@@ -94,8 +94,18 @@ impl IntoField<String> for &str {
 
 impl Visit<'_> {
     pub(crate) async fn ask<I: RequestInput>(&self, input: I) -> Result<Doc, ApiError> {
+        self.ask_if(input, |_| Ok(())).await
+    }
+
+    /// Like [`Self::ask`], for a write on which `set_precondition` sets a condition.
+    pub(crate) async fn ask_if<I: RequestInput>(
+        &self,
+        input: I,
+        set_precondition: fn(&mut Request) -> Result<(), ApiError>,
+    ) -> Result<Doc, ApiError> {
         let mut request = Request::new(&OPERATIONS[I::OPERATION]);
         *(request.input() as &mut dyn Any).downcast_mut().ok_or(ErrorCode::InternalService)? = input;
+        set_precondition(&mut request)?;
         let attempt = Attempt::of(&OPERATIONS[I::OPERATION], &mut request);
         Box::pin(self.call(request, attempt)).await
     }

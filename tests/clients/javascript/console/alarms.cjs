@@ -2,7 +2,7 @@
 const { once } = require("node:events");
 const net = require("node:net");
 const { createInterface } = require("node:readline");
-const { CANARY, assert, conclave, conclaveJson, python, run, secrets, shots, signedIn, valueOf } = require("./kit.cjs");
+const { CANARY, assert, conclave, conclaveJson, python, run, secrets, shots, signedIn, valueOf: storedValue } = require("./kit.cjs");
 const { card, createUser, eventually, readAndBeDenied, signInWithKey, waitForCard } = require("./operations_kit.cjs");
 
 const describe = (name) => conclaveJson("alarm", "describe", name);
@@ -161,7 +161,7 @@ async function readOnlyUser() {
 
 async function firing(page, mail) {
   await page.goto("/overview");
-  // Request metrics have a resolution of one minute, so this takes up to 75 seconds from the requests.
+  // Request metrics have a resolution of one minute, so this takes up to 75 seconds from the first requests.
   await waitForCard(page, "Alarms", /2 alarms firing/, 120);
   assert.deepEqual(await card(page, "Alarms").getByRole("listitem").getByRole("link").allTextContents(), ["break-glass-read", "denied-reads"]);
   await shots(page, "overview-alarms");
@@ -170,7 +170,7 @@ async function firing(page, mail) {
   await page.sees(/to ALARM/);
   await shots(page, "alarm");
   await page.send("Find the events in the audit trail", "link");
-  await page.getByRole("row", { name: /mallory GetSecretValue break / }).waitFor();
+  await page.getByRole("row", { name: /mallory GetSecretValue break / }).first().waitFor();
 }
 
 async function listAndDelete(page) {
@@ -200,15 +200,17 @@ run(async () => {
   await deniedReads(page);
   await secretRead(page);
   // Neither a denied read nor a read of a secret with a longer name may trigger the alarm on "break".
-  await readAndBeDenied(mallory, "break");
-  await valueOf("break-glass");
+  const trigger = () => Promise.all([readAndBeDenied(mallory, "break"), storedValue("break-glass")]);
+  await trigger();
 
   // These run while the cluster evaluates the alarms.
   await existingAlarmIsKept(page);
   await customMetric(page);
   await subscriptions(page, mail);
   await readOnlyUser();
+  await everyPresetIsAccepted();
+  // An alarm returns to OK three minutes after its last event, which a slow machine may have used up.
+  await trigger();
   await firing(page, mail);
   await listAndDelete(page);
-  await everyPresetIsAccepted();
 });

@@ -6,7 +6,7 @@ use api::monitoring::{DimensionInput, ListMetricsInput, PutMetricAlarmInput};
 use api::secrets::DescribeSecretInput;
 use askama::Template;
 use axum::response::Response;
-use service::Action;
+use service::{Action, Request};
 use types::{ApiError, ErrorCode};
 
 use super::presets::{PRESETS, Preset, SECURITY, Source};
@@ -17,7 +17,7 @@ use crate::request::{Visit, call, call_optional, form_error, input, redirect_to}
 use crate::response_tree::Doc;
 
 const MAX_NAME_CHARS: usize = 255;
-/// Built-in metrics have one data point per minute, so shorter periods are not offered.
+/// Built-in metrics have one data point per minute, so an alarm with a shorter period would miss events.
 const PERIODS: [(&str, &str); 5] =
     [("60", "1 minute"), ("300", "5 minutes"), ("900", "15 minutes"), ("3600", "1 hour"), ("86400", "1 day")];
 const STATISTICS: [(&str, &str); 8] = [
@@ -132,6 +132,7 @@ pub(crate) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
 pub(crate) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
     let preset = selected_preset(visit).ok_or_else(|| form_error("Choose what the alarm watches."))?;
     let mut plan = Plan::parse(visit, preset)?;
+    // The write checks this again, but only after the topic and the filter have been created.
     if Alarm::find(visit, plan.name).await?.is_some() {
         let message = "An alarm with this name already exists. Choose another name. Nothing was changed.";
         return Err(form_error(message));
@@ -208,7 +209,7 @@ impl<'a> Plan<'a> {
             secret_filter::create(visit, self.name, pattern).await?;
             created.filter = Some(self.name.to_owned());
         }
-        visit.ask(self.alarm).await.map(drop)
+        visit.ask_if(self.alarm, Request::expect_new_alarm).await.map(drop)
     }
 }
 
@@ -226,9 +227,9 @@ fn condition(visit: &Visit<'_>, preset: &Preset, name: &str) -> Result<PutMetric
     };
     let default_description = matches!(preset.source, Source::Security { .. }).then(|| preset.description.to_owned());
     let threshold = field("threshold").parse::<f64>().ok().filter(|threshold| threshold.is_finite());
-    let whole = |text: &str, label: &str| {
-        text.parse::<i64>().map_err(|_| form_error(format!("The {label} must be a whole number.")))
-    };
+    let period = PERIODS.iter().find(|(seconds, _)| *seconds == field("period"));
+    let period = period.and_then(|(seconds, _)| seconds.parse::<i64>().ok());
+    let periods = periods.parse::<i64>().ok();
     let is_percentile = statistic.starts_with('p');
     Ok(input!(PutMetricAlarmInput {
         alarm_description: visit.form.non_empty("description").or(default_description),
@@ -239,8 +240,8 @@ fn condition(visit: &Visit<'_>, preset: &Preset, name: &str) -> Result<PutMetric
         extended_statistic: is_percentile.then(|| statistic.to_owned()),
         comparison_operator: comparison,
         threshold: threshold.ok_or_else(|| form_error("The threshold must be a number."))?,
-        period: whole(field("period"), "period")?,
-        evaluation_periods: whole(periods, "number of periods")?,
+        period: period.ok_or_else(|| form_error("Choose one of the periods."))?,
+        evaluation_periods: periods.ok_or_else(|| form_error("The number of periods must be a whole number."))?,
         treat_missing_data: missing_data,
     }))
 }

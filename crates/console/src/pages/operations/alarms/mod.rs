@@ -33,8 +33,7 @@ const MISSING_DATA: [(&str, &str); 4] = [
 /// Each state's API name and label.
 const STATES: [(&str, &str); 3] = [("ALARM", "In alarm"), ("OK", "OK"), ("INSUFFICIENT_DATA", "Insufficient data")];
 
-/// Returns whether the user may create alarms. `PutMetricAlarm` replaces an alarm of the same name, so the console
-/// must be able to look the name up first.
+/// Returns whether the user may create alarms. The console looks the name up first.
 pub(super) fn can_create(visit: &Visit<'_>) -> bool {
     visit.can(Action::PutMetricAlarm) && visit.can(Action::DescribeAlarms)
 }
