@@ -1,5 +1,5 @@
 // Searches the audit trail, follows its links and exports it.
-const { CANARY, assert, python, run, secrets, shots, signedIn, valueOf } = require("./kit.cjs");
+const { CANARY, assert, python, run, secrets, shots, signedIn, valueOf: storedValue } = require("./kit.cjs");
 const { createUser, download, eventually, readAndBeDenied, signInWithKey } = require("./operations_kit.cjs");
 
 const FORMULA = "=1+1";
@@ -125,7 +125,7 @@ async function exportsAndPages(page) {
 
 run(async () => {
   for (const Name of ["prod/db", "prod/db-replica"]) await secrets.createSecret({ Name, SecretString: CANARY });
-  await valueOf("prod/db");
+  await storedValue("prod/db");
   const anna = createUser("anna", ["sts:GetCallerIdentity"]);
   for (const name of ["prod/db", FORMULA]) await readAndBeDenied(anna, name);
   const page = await signedIn();

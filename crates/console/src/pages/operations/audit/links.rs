@@ -1,14 +1,13 @@
 //! Links from audit events to the pages of their callers and resources.
 //!
 //! The trail also names resources that were deleted or never existed. Asking the API about each one would add dozens
-//! of records to the trail for every search, so existence is checked in this node's state. It only ever suppresses a
-//! link, and only one to a page that the user may open.
+//! of records to the trail for every search, so existence comes from the session's permission snapshot. It only ever
+//! suppresses a link, and only one to a page that the user may open.
 
 use std::cell::RefCell;
 use std::collections::HashMap;
 
 use service::Action;
-use types::{Namespace, SecretArn};
 
 use super::event::{Event, short_name};
 use crate::form::query;
@@ -37,40 +36,21 @@ impl<'a> Links<'a> {
 
     fn resolve(&self, arn: &str) -> Option<String> {
         let visit = self.visit;
-        let ["arn", "aws", service, region, account, resource] = arn.splitn(6, ':').collect::<Vec<_>>()[..] else {
-            return None;
-        };
-        if account != visit.visitor.account.to_string() || !["", visit.region.as_str()].contains(&region) {
-            return None;
-        }
-        let (kind, name) = resource.split_once([':', '/'])?;
-        let published = visit.service.replica().local_state();
-        let state = &published.state;
+        let ["arn", "aws", service, _, _, resource] = arn.splitn(6, ':').collect::<Vec<_>>()[..] else { return None };
+        let (kind, name) = resource.split_once([':', '/']).filter(|_| visit.permissions.resource_exists(arn))?;
         let identity_url = |name| visit.page_url("person", &[("kind", kind), ("name", name)]);
         match (service, kind) {
-            ("secretsmanager", "secret") => {
-                state.secret_by_arn(&SecretArn::from_stored(arn))?;
-                visit.can_open_secret(arn).then(|| visit.secret_url(short_name(arn)))
-            }
+            ("secretsmanager", "secret") => visit.can_open_secret(arn).then(|| visit.secret_url(short_name(arn))),
             ("kms", "key") => {
-                state.encryption_key(&name.parse().ok()?)?;
                 let url = || format!("/{}/key?{}", visit.region, query([("name", name)]));
                 visit.can_on_key(Action::DescribeKey, arn).then(url)
             }
             ("iam", "user" | "role") => {
-                state.id_of_arn(arn)?;
                 let action = if kind == "user" { Action::GetUser } else { Action::GetRole };
                 visit.can_on_arn(action, arn).then(|| identity_url(name.rsplit('/').next().unwrap_or(name)))
             }
-            ("iam", "policy") => {
-                state.policy_ref(arn)?;
-                visit.can_on_arn(Action::GetPolicy, arn).then(|| identity_url(arn))
-            }
-            ("cloudwatch", "alarm") => {
-                let home = Namespace { account: visit.visitor.account, region: visit.region.clone() };
-                state.monitoring().alarm(&home, name)?;
-                visit.can_open("alarms").then(|| visit.page_url("alarm", &[("name", name)]))
-            }
+            ("iam", "policy") => visit.can_on_arn(Action::GetPolicy, arn).then(|| identity_url(arn)),
+            ("cloudwatch", "alarm") => visit.can_open("alarms").then(|| visit.page_url("alarm", &[("name", name)])),
             _ => None,
         }
     }
