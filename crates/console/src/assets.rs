@@ -45,6 +45,7 @@ pub(crate) fn serve(path: &str) -> Option<Response> {
 mod tests {
     use std::fs;
 
+    /// The script is served uncompressed and unminified, so its source size is what a first visit downloads.
     #[test]
     fn script_stays_small() {
         assert!(super::SCRIPT.len() <= 64 << 10);
