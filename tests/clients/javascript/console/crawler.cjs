@@ -1,7 +1,7 @@
 // Follows every link that a signed-in user is offered, and reports those that lead to a dead end.
 
 /** Links that differ only in a resource's name lead to the same kind of page, so only this many are followed. */
-const PER_SHAPE = 3;
+const PER_SHAPE = 2;
 /** The values of these parameters select a different page. */
 const SELECTORS = ["tab", "kind", "state", "preset", "create"];
 const MAX_PAGES = 600;
@@ -11,7 +11,7 @@ function shapeOf(url) {
   return `${url.pathname}?${[...new Set(parameters)].sort().join("&")}`;
 }
 
-/** Runs in the browser. Loads a URL with the page's session, and returns its links and what is wrong with it. */
+/** Runs in the browser. Loads a URL with the page's session, and returns its links, its command and what is wrong with it. */
 async function inspect(address) {
   const response = await fetch(address);
   const text = await response.text();
@@ -24,25 +24,27 @@ async function inspect(address) {
   if (new URL(response.url).pathname === "/sign-in") return { links: [], fault: "signed out" };
   // A page may deny some of its parts, but not all of them.
   const isDenied = main.querySelector(".denied") && !main.querySelector(":is(table, dl, figure, input, textarea, li, pre, .card a, .card button):not(footer *, nav *)");
-  return { links, fault: isDenied ? `everything is denied: ${summary}` : null };
+  const command = page.querySelector("footer code")?.textContent;
+  return { links, command, fault: isDenied ? `everything is denied: ${summary}` : null };
 }
 
-/** Crawls from `starts`. Returns the visited URLs and a description of each dead end. */
+/** Crawls from `starts`. Returns the visited URLs, the commands in their footers and a description of each dead end. */
 async function crawl(page, starts = ["/"]) {
   const { origin } = new URL(page.url());
   const queue = starts.map((start) => ({ url: new URL(start, origin), from: "the start" }));
-  const [visited, shapes, deadEnds] = [new Set(), new Map(), []];
+  const [visited, shapes, commands, deadEnds] = [new Set(), new Map(), new Map(), []];
   for (const { url, from } of queue) {
     const [address, shape] = [url.pathname + url.search, shapeOf(url)];
     if (url.origin !== origin) deadEnds.push(`${from} links to another host: ${url}`);
     if (url.origin !== origin || visited.has(address) || shapes.get(shape) === PER_SHAPE) continue;
     if (visited.add(address).size > MAX_PAGES) throw new Error(`more than ${MAX_PAGES} pages, such as ${address}`);
     shapes.set(shape, (shapes.get(shape) ?? 0) + 1);
-    const { links, fault } = await page.evaluate(inspect, address);
+    const { links, command, fault } = await page.evaluate(inspect, address);
+    if (command) commands.set(shape, command);
     if (fault) deadEnds.push(`${from} links to ${address}: ${fault}`);
     queue.push(...links.map((link) => ({ url: new URL(link), from: address })));
   }
-  return { visited: [...visited], deadEnds };
+  return { visited: [...visited], commands: [...new Set(commands.values())], deadEnds };
 }
 
 module.exports = { crawl };

@@ -1,8 +1,9 @@
 // Root, two developers, an auditor and a user who must enrol MFA each complete a task by following links. No link that
 // they are offered leads to a dead end, and following links adds no denials to the audit trail.
 
+const { execFileSync } = require("node:child_process");
 const { crawl } = require("./crawler.cjs");
-const { CANARY, PASSWORD, allow, assert, conclave, createUsers, open, python, run, secretUrl, secrets, shots, signIn, signedIn, signedInAs, totp, valueOf } = require("./kit.cjs");
+const { CANARY, PASSWORD, allow, assert, conclave, createUsers, open, python, run, secretUrl, secrets, shots, signIn, signedIn, signedInAs, totp, valueOf: storedValue } = require("./kit.cjs");
 
 const SECRET = "prod/checkout/db";
 const PREFIX = "arn:aws:secretsmanager:*:*:secret:prod/checkout/*";
@@ -42,10 +43,10 @@ boto3.client("cloudwatch").put_metric_alarm(AlarmName="load", Namespace="App", M
 }
 
 async function explore(page, who, starts) {
-  const { visited, deadEnds } = await crawl(page, starts);
+  const { visited, commands, deadEnds } = await crawl(page, starts);
   faults.push(...deadEnds.map((fault) => `${who}: ${fault}`));
   pages[who] = visited.length;
-  return visited;
+  return { visited, commands };
 }
 
 /** Returns the audit events of each user's denied requests. */
@@ -77,8 +78,11 @@ async function root() {
   await page.textbox("Secret name").fill("prod/checkout/api");
   for (let step = 2; step < 4; step += 1) await page.button("Next").click();
   await page.send("Store");
-  assert.deepEqual(JSON.parse(await valueOf("prod/checkout/api")), { token: CANARY });
-  const visited = await explore(page, "root");
+  assert.deepEqual(JSON.parse(await storedValue("prod/checkout/api")), { token: CANARY });
+  const { visited, commands } = await explore(page, "root");
+  // The CLI must accept the command in each page's footer.
+  assert(commands.length > 15, commands.join("\n"));
+  for (const command of commands) execFileSync("sh", ["-c", `conclave() { "$CONCLAVE_BIN" "$@"; }; ${command.replace(" < FILE", "").replace(/ -- |$/, " --help$&")}`]);
   for (const path of ["/overview", "/alarm", "/person", "/us-east-1/key", "/us-east-1/secret", "/accounts"]) {
     assert(visited.some((url) => url.split("?")[0] === path), path);
   }
