@@ -69,6 +69,16 @@ async function rotated(page) {
   await page.sees("does not change the password in the database");
 }
 
+async function cancelledConfirmation(page) {
+  const immediately = page.checkbox("Rotate immediately after saving");
+  await page.goto(secretUrl("rotated", "rotation"));
+  await page.getByText("Edit rotation").click();
+  await immediately.check();
+  await page.send("Save rotation");
+  await page.send("Cancel", "link");
+  assert(await immediately.isChecked());
+}
+
 async function expiredSession() {
   createUsers({ ann: [allow("secretsmanager:*")] });
   const page = await signedInAs("ann");
@@ -114,6 +124,7 @@ run(async () => {
   await rows(page);
   await exactText(page);
   await rotated(page);
+  await cancelledConfirmation(page);
   await expiredSession();
   await lostQuorum(page);
 });
