@@ -1,6 +1,7 @@
 // A user's own access keys and password, switching roles, and forms that outlive their session or the quorum.
 
 const { CANARY, PASSWORD, allow, assert, conclave, createUsers, nodes, open, python, run, secretUrl, secrets, shots, signIn, signedInAs } = require("./kit.cjs");
+const { eventually } = require("./operations_kit.cjs");
 
 const OWN_USER = "arn:aws:iam::*:user/$" + "{aws:username}";
 const DESCRIPTION = `"Quoted" <b>&amp; ünïcode`;
@@ -158,10 +159,13 @@ async function lostQuorum(page) {
   } finally {
     signal("SIGCONT");
   }
-  // The first attempt may come before a leader is elected.
-  for (let tries = 0; await page.button("Send again").count(); tries += 1) {
+  await eventually("the quorum returns", () => descriptionOf("app").then(() => true, () => false));
+  await page.send("Send again");
+  // A resumed node can still force an election. The page then offers the same input again.
+  const retry = page.button("Send again").or(page.button("Save description"));
+  for (let tries = 0; await page.getByRole("alert").count(); tries += 1) {
     assert(tries < 5);
-    await page.send("Send again");
+    await page.send(await retry.textContent());
   }
   await page.sees("Changes saved.");
   assert.equal(await descriptionOf("app"), "saved later");
