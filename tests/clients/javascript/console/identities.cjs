@@ -1,6 +1,6 @@
 // Tests the pages for users, groups, roles and accounts: lists, pickers, tabs, confirmations and limited permissions.
 
-const { PASSWORD, assert, conclaveJson, open, python, run, shots, signIn, signedIn } = require("./kit.cjs");
+const { PASSWORD, assert, axe, conclaveJson, open, python, run, shots, signIn, signedIn } = require("./kit.cjs");
 
 const SETUP = `
 document = lambda *statements: json.dumps({"Version": "2012-10-17", "Statement": statements})
@@ -21,10 +21,6 @@ const row = (page, name) => page.getByRole("row").filter({ has: page.getByText(n
 const choose = (page, name) => page.getByRole("checkbox", { name: new RegExp(`^${name}( |$)`) }).check();
 const query = (expression) => JSON.parse(python(`print(json.dumps(${expression}, default=str))`));
 
-async function inspect(page, name) {
-  await shots(page, `iam-${name}`);
-}
-
 async function confirmByTyping(page, text, button) {
   await page.textbox(`Type “${text}” to confirm`).fill(text);
   await page.send(button);
@@ -40,7 +36,7 @@ async function createWithPickers(page) {
   await page.send("Create group");
   await page.getByRole("navigation", { name: "Group details" }).getByRole("link", { name: "Users" }).click();
   await page.link("service-07").waitFor();
-  await inspect(page, "group-users");
+  await axe(page);
 
   await page.goto("/people?kind=user&create=1");
   await page.textbox("Name").fill("helpdesk");
@@ -51,12 +47,12 @@ async function createWithPickers(page) {
   await page.button("Create user").click();
   await page.getByRole("alert").getByText("already exists").waitFor();
   assert.equal(await page.getByLabel("Console password").inputValue(), PASSWORD);
-  await inspect(page, "create-user");
+  await shots(page, "iam-create-user");
   await page.textbox("Name").fill("anna");
   await page.send("Create user");
   await page.sees("Permissions boundary: ReadOnlyAccess.");
   await page.link("read-app").waitFor();
-  await inspect(page, "user");
+  await shots(page, "iam-user");
 }
 
 async function createRoles(page) {
@@ -76,7 +72,7 @@ async function createRoles(page) {
   await page.button("Create role").click();
   await page.sees("Enter the group or subject to trust.");
   await page.textbox("Group or subject").fill("platform");
-  await inspect(page, "create-role");
+  await shots(page, "iam-create-role");
   await page.send("Create role");
   const decide = (group) => {
     const provider = ["--principal", "arn:aws:iam::123456789012:oidc-provider/idp.invalid", "--context", `idp.invalid:groups=${group}`];
@@ -86,7 +82,7 @@ async function createRoles(page) {
   assert.deepEqual([decide("platform"), decide("sales")], ["allowed", "implicitDeny"]);
   await page.goto("/people?kind=role");
   assert.match(await row(page, "sso").innerText(), /idp\.invalid/);
-  await inspect(page, "roles");
+  await shots(page, "iam-roles");
 }
 
 async function searchAndPaging(page) {
@@ -94,7 +90,7 @@ async function searchAndPaging(page) {
   await page.sees("1–50 of 57");
   assert.match(await row(page, "anna").innerText(), /developers\s+enabled\s+not enabled\s+none/);
   assert.match(await row(page, "service-01").innerText(), /0 days/);
-  await inspect(page, "users");
+  await axe(page);
   await page.send("Next", "link");
   await page.sees("51–57 of 57");
   await page.getByLabel("Search users").fill("SERVICE-5");
@@ -102,7 +98,7 @@ async function searchAndPaging(page) {
   await page.sees("1–5 of 5");
   await page.goto("/people?kind=policy&q=read");
   assert.match(await row(page, "read-app").innerText(), /Customer managed\s+Permissions policy \(2\)/);
-  await inspect(page, "policies");
+  await axe(page);
   await page.send("read-app", "link");
   await page.send("Delete policy");
   await page.sees("The policy is in use, and nothing was deleted.");
@@ -121,7 +117,7 @@ async function accessKeys(page) {
   assert.deepEqual(statuses(), ["Active"]);
   await page.send("Deactivate key");
   await page.sees("Inactive");
-  await inspect(page, "keys");
+  await shots(page, "iam-keys");
   await page.send("Delete");
   await page.send("Delete key");
   await page.sees("No access keys.");
@@ -136,7 +132,7 @@ async function accessKeys(page) {
 
 async function removalsAreConfirmed(page) {
   await page.send("Password and MFA", "link");
-  await inspect(page, "sign-in");
+  await axe(page);
   await page.send("Permissions", "link");
   await page.send("Detach");
   await page.sees("anna immediately loses the access that only this policy grants.");
@@ -146,7 +142,7 @@ async function removalsAreConfirmed(page) {
   await page.sees("No policies are attached directly.");
   await page.send("Attach policies", "link");
   await choose(page, "read-app");
-  await inspect(page, "attach");
+  await axe(page);
   await page.send("Attach policies");
   await page.send("Change boundary", "link");
   assert(await page.getByRole("radio", { name: /^ReadOnlyAccess/ }).isChecked());
@@ -161,7 +157,7 @@ async function removalsAreConfirmed(page) {
 
   await page.send("Delete user");
   for (const item of [/Access key AKIA\w+: no recorded use/, "Console password", "Membership in developers", "policy read-app"]) await page.sees(item);
-  await inspect(page, "delete-user");
+  await axe(page);
   await confirmByTyping(page, "anna", "Delete user");
   for (const [kind, name] of [["group", "developers"], ["role", "sso"]]) {
     await page.goto(`/person?kind=${kind}&name=${name}`);
@@ -198,7 +194,7 @@ async function limitedAdministrator() {
   await page.textbox("Name").fill("bert");
   await page.textbox("Groups by name").fill("developers");
   await page.textbox("Policies by name").fill("read-app");
-  await inspect(page, "create-user-limited");
+  await axe(page);
   await page.send("Create user");
   const lists = `[iam.list_groups_for_user(UserName="bert")["Groups"][0]["GroupName"], iam.list_attached_user_policies(UserName="bert")["AttachedPolicies"][0]["PolicyName"]]`;
   assert.deepEqual(query(lists), ["developers", "read-app"]);
@@ -218,7 +214,7 @@ async function accounts(root) {
   await root.sees("credentials stop working immediately");
   await confirmByTyping(root, account.account_id, "Close account");
   await root.sees(/^closed$/);
-  await inspect(root, "accounts");
+  await shots(root, "iam-accounts");
   await root.send("Reopen");
   await root.sees(/^open$/);
 }

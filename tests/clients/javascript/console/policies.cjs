@@ -56,8 +56,7 @@ async function warningsNeedAcceptance(page, observer, { name, url, button, field
   assert.equal(await page.locator(".policy-lines > div").count(), misspelled.split("\n").length, name);
   assert.equal(await page.locator(".policy-lines > .flagged").textContent(), misspelled.split("\n")[3], name);
   assert.equal(await storedText(observer, url), policy("mine", fields), name);
-  await axe(page);
-  if (name === "inline" || name === "resource") await shots(page, `policy-${name}`);
+  await (name === "resource" ? shots(page, "policy-warnings") : axe(page));
   await page.checkbox("Save despite these warnings").check();
   await page.send(button);
   assert.equal(await storedText(observer, url), misspelled, name);
