@@ -4,15 +4,10 @@ use api::identity::{DeleteAccessKeyInput, GetAccessKeyLastUsedInput, ListAccessK
 use api::login_profiles::{
     CreateLoginProfileInput, DeleteLoginProfileInput, GetLoginProfileInput, UpdateLoginProfileInput,
 };
-use api::mfa_devices::{
-    CreateVirtualMFADeviceInput, DeactivateMFADeviceInput, DeleteVirtualMFADeviceInput, EnableMFADeviceInput,
-    ListMFADevicesInput,
-};
+use api::mfa_devices::{DeactivateMFADeviceInput, DeleteVirtualMFADeviceInput, ListMFADevicesInput};
 use api::sessions::{RevokeRoleSessionsInput, RevokeUserSessionsInput};
 use askama::Template;
 use axum::response::Response;
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
 use service::Action;
 use types::{ApiError, ErrorCode, limits};
 
@@ -20,6 +15,7 @@ use super::identity::{Identity, saved, tab_url};
 use super::kind::Kind;
 use super::new_key::{create_access_key, key_ids, show_new_key};
 use super::read_section;
+use crate::pages::home::mfa;
 use crate::pages::secrets::confirm::Confirmation;
 use crate::request::{Visit, call, inline_error, input, partial_failure, unknown_action};
 use crate::response_tree::Doc;
@@ -51,15 +47,6 @@ struct SignInPage<'a> {
     identity: Identity<'a>,
     password: Doc,
     devices: Doc,
-}
-
-#[derive(Template)]
-#[template(path = "person_mfa.html")]
-struct MfaPage<'a> {
-    visit: &'a Visit<'a>,
-    serial: &'a str,
-    /// The seed and its base64-encoded QR code. `None` when prompting for the codes again.
-    seed: Option<(&'a str, String)>,
 }
 
 pub(super) async fn list_keys(visit: &Visit<'_>, user: &Identity<'_>) -> Result<Doc, ApiError> {
@@ -102,7 +89,7 @@ pub(super) async fn show_keys(visit: &Visit<'_>, identity: Identity<'_>) -> Resu
 
 pub(super) async fn show_sign_in(visit: &Visit<'_>, identity: Identity<'_>) -> Result<Response, ApiError> {
     if visit.action() == "enable-mfa" {
-        return visit.show(&MfaPage { visit, serial: visit.form.get("serial"), seed: None });
+        return mfa::ask_for_codes(visit);
     }
     let (password, devices) = (login_profile(visit, &identity).await?, list_devices(visit, &identity).await?);
     visit.show(&SignInPage { visit, identity, password, devices })
@@ -193,23 +180,10 @@ async fn submit_password(visit: &Visit<'_>) -> Result<Response, ApiError> {
 }
 
 async fn submit_device(visit: &Visit<'_>) -> Result<Response, ApiError> {
-    let (form, name, serial) = (&visit.form, visit.name(), visit.form.get("serial"));
+    let (name, serial) = (visit.name(), visit.form.get("serial"));
     match visit.action() {
-        "new-mfa" => {
-            let created = create_device(visit).await?;
-            let qr_code = STANDARD.encode(created["QRCodePNG"].bytes().unwrap_or_default());
-            let seed = Some((created["Base32StringSeed"].text(), qr_code));
-            return visit.show(&MfaPage { visit, serial: created["SerialNumber"].text(), seed });
-        }
-        "enable-mfa" => call!(
-            visit,
-            EnableMFADeviceInput {
-                user_name: name,
-                serial_number: serial,
-                authentication_code1: form.secret("first"),
-                authentication_code2: form.secret("second"),
-            }
-        ),
+        "new-mfa" => return mfa::start_enrolment(visit, name).await,
+        "enable-mfa" => visit.ask(mfa::enable_input(visit, name)).await,
         _ if !visit.is_confirmed() => {
             let device = serial.rsplit('/').next().unwrap_or_default();
             let effect = "Its codes stop working, and sessions started with it are revoked.";
@@ -227,19 +201,4 @@ pub(super) async fn remove_device(visit: &Visit<'_>, user: &str, serial: &str) -
     call!(visit, DeactivateMFADeviceInput { user_name: user, serial_number: serial })?;
     let deleted = call!(visit, DeleteVirtualMFADeviceInput { serial_number: serial });
     deleted.map_err(|error| partial_failure("The device was deactivated, but not deleted", &error))
-}
-
-/// Creates a virtual MFA device. Device names must be unique in the account, so the user name is used as a prefix.
-async fn create_device(visit: &Visit<'_>) -> Result<Doc, ApiError> {
-    let name = format!("{}-{}", visit.name(), visit.form.get("device").trim());
-    let create = async || call!(visit, CreateVirtualMFADeviceInput { virtual_mfa_device_name: name.as_str() });
-    match create().await {
-        // Replace a device that was never activated. Deleting an active one fails.
-        Err(error) if error.code == ErrorCode::EntityAlreadyExists => {
-            let serial = format!("arn:aws:iam::{}:mfa/{name}", visit.visitor.account);
-            call!(visit, DeleteVirtualMFADeviceInput { serial_number: serial }).map_err(|_| error)?;
-            create().await
-        }
-        created => created,
-    }
 }

@@ -14,8 +14,7 @@ use sha2::{Digest, Sha256};
 use types::{ApiError, ErrorCode};
 
 use super::kind::Kind;
-pub(crate) use super::new_key::show_new_key;
-use super::new_key::{create_access_key, key_ids};
+use super::new_key::{create_access_key, key_ids, show_new_key};
 use super::read_section;
 use crate::request::{Visit, call, form_error, inline_error, input, partial_failure, redirect_to};
 use crate::response_tree::Doc;
