@@ -164,7 +164,7 @@ const EXAMPLES: &[(&str, &[&str])] = &[
     (
         "iam oidc-provider sign-in",
         &[
-            "conclave iam oidc-provider sign-in arn:aws:iam::123456789012:oidc-provider/id.example.com \\\n      --client-id conclave --client-secret-file client-secret.txt",
+            "conclave iam oidc-provider sign-in arn:aws:iam::123456789012:oidc-provider/id.example.com \\\n      --client-secret-file client-secret.txt --client-id conclave",
             "conclave iam oidc-provider sign-in arn:aws:iam::123456789012:oidc-provider/id.example.com --off",
         ],
     ),
