@@ -10,6 +10,7 @@ const PREFIX = "arn:aws:secretsmanager:*:*:secret:prod/checkout/*";
 const OWN_USER = "arn:aws:iam::*:user/$" + "{aws:username}";
 const ENROLMENT = ["iam:CreateVirtualMFADevice", "iam:EnableMFADevice", "iam:ListMFADevices"];
 
+const currentStep = () => Math.floor(Date.now() / 30_000);
 const faults = [];
 const pages = {};
 const section = (page, name) => page.getByRole("navigation", { name: "Main" }).getByRole("link", { name });
@@ -148,7 +149,7 @@ async function newcomer() {
   };
   await enrol(1, 2);
   await page.sees("Authentication code for device is not valid.");
-  const step = Math.floor(Date.now() / 30_000);
+  const step = currentStep();
   await enrol(step - 1, step);
   await page.heading("Secrets").waitFor();
   await page.send("Home", "link");
@@ -168,7 +169,7 @@ async function stepUp({ page, other, seed, step }) {
   await other.textbox("MFA code").fill(totp(seed, step));
   await other.send("Verify");
   await other.sees("The MFA code is incorrect or was already used.");
-  await other.textbox("MFA code").fill(totp(seed, step + 1));
+  await other.textbox("MFA code").fill(totp(seed, Math.max(step + 1, currentStep())));
   await other.send("Verify");
   await other.heading(SECRET).waitFor();
   await readsValue(other);
@@ -195,11 +196,11 @@ run(async () => {
   const page = await developer("developer", SECRET);
   await developer("reader", (await secrets.describeSecret({ SecretId: SECRET })).ARN);
   await auditor();
-  const enrolled = await newcomer();
   await root();
+  const enrolled = await newcomer();
   faults.push(...denials(["developer", "reader", "auditor", "newcomer"]).map((denial) => `denied while following links: ${denial}`));
-  await errorPages(page);
   await stepUp(enrolled);
+  await errorPages(page);
   assert.deepEqual(faults, []);
   return pages;
 });
