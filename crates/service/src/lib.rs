@@ -73,7 +73,7 @@ pub use consensus::Role;
 pub use console::UserSearch;
 pub use console::{ConsoleEndpoint, LoadSample, Permission, Permissions, SessionTimeouts, SignIn, Visitor};
 pub use console::{SsoCallback, SsoGrant, SsoProvider, SsoRedirect, SsoRequest, SsoRole};
-pub use iam::policy_lint::{FindingKind, PolicyFinding, policy_findings, policy_warnings};
+pub use iam::policy_lint::{FindingKind, PolicyFinding, policy_findings};
 pub use key_service::ProviderKind;
 pub use kms::shredding::{KeyLifecycle, KeyRemains, ShredStatus};
 pub use operations::{Request, UseCases};

@@ -55,12 +55,6 @@ pub fn policy_findings(text: &str, kind: Kind) -> Vec<PolicyFinding> {
     findings.collect()
 }
 
-/// Returns one sentence for each finding in a well-formed policy.
-pub fn policy_warnings(text: &str, kind: Kind) -> Vec<String> {
-    let findings = policy_findings(text, kind).into_iter().filter(|finding| finding.kind != FindingKind::Malformed);
-    findings.map(|finding| format!("Line {}: {}", finding.line, finding.message)).collect()
-}
-
 fn comparisons(statement: &Statement) -> usize {
     let (Actions::Are(patterns) | Actions::AreNot(patterns)) = &statement.actions;
     patterns.len().saturating_mul(patterns.len() + KNOWN_ACTIONS * (1 + statement.conditions.len()))
