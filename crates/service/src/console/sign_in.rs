@@ -2,7 +2,7 @@
 
 use std::fmt;
 use std::sync::{Arc, OnceLock};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use api::console::CreateConsoleLinkInput;
 use api::{Value, responses};
@@ -27,6 +27,8 @@ use crate::sts::validate::MfaCode;
 
 /// Lifetime of a sign-in link.
 const LINK_LIFETIME: Duration = Duration::from_secs(60);
+/// How long a page waits for a quorum before it identifies its user from this node's state.
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(2);
 /// Age after which a cookie is renewed on the next request.
 const RENEWAL: Duration = Duration::from_secs(5 * 60);
 const WRONG_PASSWORD: &str =
@@ -134,15 +136,19 @@ impl Service {
         Box::pin(self.pipeline.sign_out(caller)).await
     }
 
-    /// Identifies the user behind a cookie. Needs no quorum and grants no permissions: every operation authenticates
-    /// the cookie again.
+    /// Identifies the user behind a cookie. Grants no permissions: every operation authenticates the cookie again.
+    ///
+    /// Some pages call no operation, so this first catches up with the cluster in order to see recent revocations.
+    /// Without a quorum it uses this node's state, which keeps the health pages available.
     ///
     /// # Errors
     /// Authentication errors.
     pub async fn visitor(&self, caller: &Caller, times: SessionTimeouts) -> Result<Visitor, ApiError> {
         let pipeline = &self.pipeline;
         Box::pin(pipeline.preauthenticate(None, caller)).await?;
-        let (published, now) = (pipeline.replicated.local_state(), pipeline.clock.now());
+        let catch_up = pipeline.replicated.read_barrier(deadline(caller).min(Instant::now() + CATCH_UP_TIMEOUT));
+        let published = Box::pin(catch_up).await.unwrap_or_else(|_| pipeline.replicated.local_state());
+        let now = pipeline.clock.now();
         let Authenticated { principal, session } =
             pipeline.authenticator.authenticate(&caller.credential, &published.state, now)?;
         let found = session.as_ref().and_then(|session| Some((session, session.console?)));
