@@ -517,7 +517,7 @@ mod tests {
 
     #[test]
     fn kind_discriminants_are_stable() {
-        let numbers = [1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 23, 24, 25, 30, 31, 32, 33, 34, 40, 45, 60, 70];
+        let numbers = [1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 23, 24, 25, 30, 31, 32, 33, 34, 40, 41, 45, 60, 70];
         assert_eq!(KINDS.map(|kind| kind as u8), numbers);
     }
 
