@@ -33,6 +33,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
             "state",
             "key-service",
             "proto",
+            "diff",
             "net",
             "storage",
             "consensus",
