@@ -19,6 +19,7 @@ mod settings;
 mod signals;
 mod startup;
 mod stopped_node;
+mod systemd;
 mod tls;
 
 pub use crate::audit::trail::{AUDIT_DIR, anchors};

@@ -47,6 +47,7 @@ use crate::signals::Signals;
 use crate::startup::check::CheckReport;
 use crate::startup::validation::{Prepared, Services};
 use crate::startup::{ballast, bootstrap, check, diagnosis};
+use crate::systemd::{self, ServiceState};
 use crate::tls::Tls;
 use crate::tls::renewal::{self, CertificateRenewer};
 
@@ -302,6 +303,7 @@ async fn serve(
     certificates.count_clients(clients.stats());
     tracing::info!(node = %config.node.id, cluster = %config.cluster.id, client = %config.client.listen,
         peer = %config.peer.listen, version = VERSION, "the node listens for connections");
+    systemd::notify(ServiceState::Unsealed);
     if let Some(advice) = unjoined.advice() {
         tracing::warn!("{advice}");
     }
@@ -324,6 +326,8 @@ async fn serve(
     };
     if matches!(ended, Ok(ExitReason::Sealed)) {
         service.record_seal();
+    } else {
+        systemd::notify(ServiceState::Stopping);
     }
     // Order matters: resign first, so that the next leader serves the in-flight requests. Those requests need the
     // replica, and stopping the replica ends the peer streams.

@@ -50,6 +50,7 @@ use crate::listeners::client::{SEAL_SERVICE, is_grpc};
 use crate::listeners::unavailable::error_response;
 use crate::listeners::{Port, client_limits, serve_on, serve_peers_on, stop_serving};
 use crate::signals::Signals;
+use crate::systemd::{self, ServiceState};
 use crate::tls::Tls;
 
 /// The interval between automatic unseal attempts.
@@ -135,6 +136,7 @@ pub(crate) async fn wait(
     let peer = SealedPeer::new(VERSION, config.cluster.id, config.node.id, known, move || keyring::mark(&data_dir));
     let peer_app = peer.clone().into_routes().into_axum_router();
     let peers = serve_peers_on(ports.1.listener()?, tls.peer.clone(), peer_app, peer, &stop_peers);
+    systemd::notify(ServiceState::Sealed);
     let barrier = tokio::select! {
         barrier = unsealed.recv() => barrier,
         barrier = auto_unseal(&node, &tls.dialer) => Some(barrier),
