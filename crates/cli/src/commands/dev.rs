@@ -35,6 +35,12 @@ pub struct DevArgs {
     /// First port to use; each node uses two ports [default: any free ports].
     #[arg(long, value_name = "P", value_parser = clap::value_parser!(u16).range(1..))]
     pub base_port: Option<u16>,
+    /// Accept clients on all IPv4 interfaces instead of only on 127.0.0.1, as a container must.
+    #[arg(long)]
+    pub expose: bool,
+    /// Additional host name or IP address for the nodes' certificates (repeatable).
+    #[arg(long = "host", value_name = "H")]
+    pub hosts: Vec<String>,
     /// Route traffic between the nodes through proxies, and enable the `fault` commands.
     #[arg(long)]
     pub faults: bool,

@@ -1,6 +1,7 @@
 //! The lifecycle of a dev cluster: create or resume, start, monitor and stop.
 
 use std::collections::BTreeMap;
+use std::net::Ipv4Addr;
 use std::process::Child;
 use std::time::{Duration, Instant, SystemTime};
 
@@ -318,7 +319,7 @@ fn create_cluster(
     let made_nodes = unfinished.join("nodes");
     files::private_dir(&made_nodes)?;
     for (id, ports) in remembered.nodes() {
-        let options = node_options(layout, id, ports);
+        let options = node_options(layout, &remembered, id, ports);
         operator::issue_node(&made_operator, &made_nodes.join(id.to_string()), &options)?;
     }
     // Written before the files move into place, to mark them as belonging to an unfinished dev cluster.
@@ -330,12 +331,14 @@ fn create_cluster(
     Ok((remembered, created.credentials))
 }
 
-fn node_options(layout: &Layout, id: NodeId, ports: Ports) -> NodeOptions {
+fn node_options(layout: &Layout, saved: &SavedOptions, id: NodeId, ports: Ports) -> NodeOptions {
+    let loopback = ["127.0.0.1", "localhost", "::1"].map(str::to_owned);
+    let client_ip = if saved.expose { Ipv4Addr::UNSPECIFIED } else { Ipv4Addr::LOCALHOST };
     NodeOptions {
         id,
-        hosts: ["127.0.0.1", "localhost", "::1"].map(str::to_owned).to_vec(),
+        hosts: loopback.into_iter().chain(saved.hosts.iter().cloned()).collect(),
         addresses: NodeAddresses {
-            client_listen: ports.client_addr(),
+            client_listen: (client_ip, ports.client).into(),
             client_advertise: ports.client_addr().to_string(),
             peer_listen: ports.peer_addr(),
             peer_advertise: ports.peer_addr().to_string(),

@@ -24,6 +24,8 @@ pub(crate) struct DevOptions {
     account: Option<AccountId>,
     regions: Option<Vec<Region>>,
     base_port: Option<u16>,
+    expose: bool,
+    hosts: Vec<String>,
     credentials: Option<Credentials>,
 }
 
@@ -37,11 +39,14 @@ impl DevOptions {
             }),
             _ => None,
         };
+        net::pki::check_hosts(&args.hosts).map_err(|error| Usage(format!("--host: {error}")))?;
         Ok(Self {
             nodes: args.nodes,
             account: args.account_id.as_deref().map(operator::account).transpose()?,
             regions: if args.regions.is_empty() { None } else { Some(operator::regions(&args.regions)?) },
             base_port: args.base_port,
+            expose: args.expose,
+            hosts: args.hosts.clone(),
             credentials,
         })
     }
@@ -61,6 +66,8 @@ impl DevOptions {
             account_id: account.to_string(),
             regions: regions.iter().map(|region| region.as_str().to_owned()).collect(),
             ports,
+            expose: self.expose,
+            hosts: self.hosts,
             unfinished: true,
         };
         let credentials = self.credentials.unwrap_or_else(Credentials::generate);
@@ -83,6 +90,8 @@ impl DevOptions {
             (account, "--account-id"),
             (regions, "--region"),
             (port, "--base-port"),
+            (!self.expose || remembered.expose, "--expose"),
+            (self.hosts.is_empty() || self.hosts == remembered.hosts, "--host"),
             (key_id, "--access-key-id"),
             (key, "--secret-access-key"),
         ] {
@@ -138,6 +147,12 @@ pub(crate) struct SavedOptions {
     pub(crate) regions: Vec<String>,
     /// In node ID order, starting with node 1.
     pub(crate) ports: Vec<Ports>,
+    /// Whether the client ports listen on all interfaces.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) expose: bool,
+    /// The names in the certificates besides those of the loopback interface.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) hosts: Vec<String>,
     /// Whether the cluster has never been ready. Such a cluster holds no user data and is recreated.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) unfinished: bool,
@@ -212,6 +227,8 @@ mod tests {
             account: None,
             regions: None,
             base_port: Some(7_400),
+            expose: false,
+            hosts: Vec::new(),
             credentials,
         };
         let known = credentials("test1", "secret");
