@@ -28,7 +28,7 @@ pub use crate::commands::dev::{DEV_SECRET_ACCESS_KEY, DevArgs, DevCommand, Fault
 pub use crate::commands::restore::{EnteredCredential, RestoreArgs};
 pub use crate::commands::run::is_run_command;
 pub use crate::commands::server::ServerArgs;
-pub use crate::commands::{install, operator};
+pub use crate::commands::{install, operator, provision};
 
 /// Unseals a node's barrier key terms, given the path of its configuration file. Uses only providers that need no
 /// operator input. Also returns the node's audit retention in days.
@@ -47,6 +47,8 @@ pub struct Binary {
     pub init: fn(&install::InitArgs, Output) -> anyhow::Result<()>,
     /// `conclave join`.
     pub join: fn(&install::JoinArgs, Output) -> anyhow::Result<()>,
+    /// `conclave provision`.
+    pub provision: fn(&provision::ProvisionArgs, Output) -> anyhow::Result<()>,
     /// `conclave restore`.
     pub restore: fn(&RestoreArgs, Output) -> anyhow::Result<()>,
     /// `conclave cluster recover`.
@@ -82,6 +84,7 @@ pub fn run(binary: &Binary) -> ExitCode {
         Command::Operator(command) => operator::run(command, output),
         Command::Init(args) => (binary.init)(&args, output),
         Command::Join(args) => (binary.join)(&args, output),
+        Command::Provision(args) => (binary.provision)(&args, output),
         Command::Restore(args) => (binary.restore)(&args, output),
         Command::Cluster(command) => commands::cluster::run(command, output, binary.recover),
         Command::Backup(command) => commands::backup::run(command, output, binary.read_data_dir),

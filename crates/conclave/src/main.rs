@@ -1,10 +1,11 @@
 //! The `conclave` binary: it connects the command line (`cli`) to the node (`server`).
 //!
-//! `conclave dev`, `chaos`, `init`, `join` and `restore` live here because they need both crates.
+//! `conclave dev`, `chaos`, `init`, `join`, `provision` and `restore` live here because they need both crates.
 
 mod chaos;
 mod dev;
 mod install;
+mod provision;
 mod recover;
 mod restore;
 
@@ -26,6 +27,7 @@ fn main() -> ExitCode {
         chaos: chaos::run,
         init: install::init::run,
         join: install::join::run,
+        provision: provision::run,
         restore: restore::run,
         recover: |args, output| Box::pin(recover::run(args, output)),
         read_data_dir: recover::read_data_dir,

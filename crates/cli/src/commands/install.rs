@@ -178,7 +178,7 @@ impl NewCluster {
 }
 
 /// Generates twelve digits without a leading zero, which spreadsheets and YAML would drop.
-fn random_account_id() -> String {
+pub(super) fn random_account_id() -> String {
     const LOWEST: u64 = 100_000_000_000;
     (LOWEST + u64::from_le_bytes(key_service::random()) % (9 * LOWEST)).to_string()
 }
@@ -194,6 +194,9 @@ pub struct JoinArgs {
     /// The cluster's keyfile. It is copied to the node's directory.
     #[arg(long, value_name = "FILE")]
     pub keyfile: Option<PathBuf>,
+    /// Whether the keyfile stays outside the node's directory.
+    #[arg(skip)]
+    pub is_keyfile_external: bool,
     #[command(flatten)]
     attended: AttendedArgs,
     #[command(flatten)]
@@ -210,6 +213,19 @@ impl std::fmt::Debug for JoinArgs {
 }
 
 impl JoinArgs {
+    /// Returns the options of a join that prompts for nothing and does not copy `keyfile`.
+    pub fn with_external_keyfile(node: NodeArgs, keyfile: PathBuf) -> Self {
+        Self {
+            from: PathBuf::new(),
+            host: None,
+            keyfile: Some(keyfile),
+            is_keyfile_external: true,
+            attended: AttendedArgs::default(),
+            pkcs11: TokenArgs::default(),
+            node,
+        }
+    }
+
     /// Reads the token's text. On a terminal, prompts for it without echo.
     pub fn read_token(&self) -> anyhow::Result<Zeroizing<String>> {
         if self.from != Path::new("-") {

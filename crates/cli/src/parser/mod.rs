@@ -37,6 +37,7 @@ use crate::commands::key::args::KeyCommand;
 use crate::commands::login::args::LoginArgs;
 use crate::commands::operator::args::OperatorCommand;
 use crate::commands::policy::args::IamPolicyCommand;
+use crate::commands::provision::ProvisionArgs;
 use crate::commands::render::RenderArgs;
 use crate::commands::restore::RestoreArgs;
 use crate::commands::rotator::args::RotatorCommand;
@@ -84,6 +85,11 @@ pub(crate) enum Command {
     /// Besides the token, the machine needs the cluster's keyfile, passphrase, shares or PKCS#11 token. The data of a
     /// former node is moved aside. If the command is interrupted, run it again with the same token.
     Join(Box<JoinArgs>),
+    /// Prepare a container's volume: create or join a cluster, or replace a lost node.
+    ///
+    /// Run it before every start of the node, as the Helm chart and the Compose file do. It waits until it can act. It
+    /// creates a cluster only if both stores are empty and every peer confirms that it has no data.
+    Provision(Box<ProvisionArgs>),
     /// Restore a cluster from a backup.
     ///
     /// Creates the cluster's first node. Add the other nodes with `join`.

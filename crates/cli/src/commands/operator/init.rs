@@ -67,6 +67,8 @@ pub struct InitOptions {
 pub enum InitProvider {
     /// A keyfile that is copied to every node.
     Keyfile,
+    /// An existing keyfile that the deployment supplies to every node. It is not copied.
+    ExternalKeyfile(PathBuf),
     /// A passphrase and its key derivation cost.
     Passphrase(Zeroizing<Vec<u8>>, PassphraseCost),
     /// Shamir shares, of which `threshold` are required to unseal.
@@ -79,6 +81,7 @@ impl fmt::Debug for InitProvider {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::Keyfile => "Keyfile",
+            Self::ExternalKeyfile(_) => "ExternalKeyfile",
             Self::Passphrase(..) => "Passphrase",
             Self::Shamir { .. } => "Shamir",
             Self::Pkcs11 { .. } => "Pkcs11",
@@ -196,6 +199,7 @@ fn first_provider(dir: &OperatorDir, provider: InitProvider) -> anyhow::Result<F
     let without_shares = |provider| FirstProvider { provider, shares: Vec::new() };
     Ok(match provider {
         InitProvider::Keyfile => without_shares(Box::new(Keyfile::create(dir.keyfile())?)),
+        InitProvider::ExternalKeyfile(path) => without_shares(Box::new(Keyfile::open(path)?)),
         InitProvider::Passphrase(passphrase, cost) => {
             without_shares(Box::new(Passphrase::new(Passphrase::generate_id(), passphrase, cost)?))
         }

@@ -82,7 +82,7 @@ pub(crate) enum LiveCommand {
 
 /// Credentials that the operator enters at a prompt or passes on stdin, one per line: the passphrase, then the shares,
 /// then any new passphrase. Once enough shares have been entered, an empty line ends the list of shares.
-#[derive(Clone, Copy, Debug, Args)]
+#[derive(Clone, Copy, Debug, Default, Args)]
 pub(crate) struct AttendedArgs {
     /// Prompt for a passphrase; repeat the option to enter two passphrases.
     #[arg(long, action = ArgAction::Count)]
@@ -172,7 +172,7 @@ fn memory_mib(text: &str) -> Result<u32, String> {
 }
 
 /// Options for a PKCS#11 token that unwraps the root key.
-#[derive(Clone, Debug, Args)]
+#[derive(Clone, Debug, Default, Args)]
 pub(crate) struct TokenArgs {
     /// Path to the vendor's PKCS#11 library.
     #[arg(long, value_name = "FILE", requires = "pkcs11_token", requires = "pkcs11_pin_file")]

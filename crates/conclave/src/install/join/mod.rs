@@ -45,6 +45,15 @@ pub(crate) fn run(args: &JoinArgs, output: Output) -> anyhow::Result<()> {
     tokio::runtime::Runtime::new()?.block_on(Box::pin(joiner.join()))
 }
 
+/// Redeems `token` and writes its node, without starting it.
+pub(crate) async fn install_only(args: &JoinArgs, token: &JoinToken, output: Output) -> anyhow::Result<()> {
+    let joiner = Joiner { args, node: &args.node, token, cluster: Cluster::new(token), output };
+    let machine = Machine::inspect(&args.node, token.cluster, args.keyfile.as_deref().into_iter())?;
+    Box::pin(joiner.install(&machine)).await?;
+    machine.set_ownership()?;
+    Attempt::remove(&args.node.dir)
+}
+
 struct Joiner<'a> {
     args: &'a JoinArgs,
     node: &'a NodeArgs,
@@ -174,7 +183,7 @@ impl Joiner<'_> {
             server: &CertificateAndKey { certificate: grant.server_certificate, key: server_key.to_pem() },
             node_ca: &grant.node_ca,
             client_ca: &grant.client_ca,
-            keyfile: self.args.keyfile.as_deref(),
+            keyfile: self.args.keyfile.as_deref().filter(|_| !self.args.is_keyfile_external),
             token: None,
         };
         let pkcs11 = self.args.pkcs11()?;

@@ -1,0 +1,156 @@
+//! The arguments of `conclave provision`. The command itself is implemented in the binary crate.
+
+use std::net::IpAddr;
+use std::path::PathBuf;
+use std::str::FromStr;
+
+use clap::Args;
+use types::report::Usage;
+
+use super::install::{NodeArgs, random_account_id};
+use super::operator::{self, Credentials, InitOptions, InitProvider, NodeOptions, OperatorDir};
+
+/// The variable that tells a server where its keyfile is.
+pub const KEYFILE_VARIABLE: &str = "CONCLAVE_KEYS_KEYFILE";
+
+#[derive(Debug, Args)]
+pub struct ProvisionArgs {
+    /// Host name or IP address of this node (repeatable); the first is its advertised address and must be a --peer.
+    #[arg(long = "host", value_name = "H", required = true)]
+    pub hosts: Vec<String>,
+    /// Advertised hosts of all nodes, including this one (comma-separated). Only the first may create the cluster.
+    #[arg(long = "peer", value_name = "H", required = true, value_delimiter = ',')]
+    pub peers: Vec<String>,
+    /// Directory or Kubernetes Secret, shared by all nodes, for the cluster's ID, CA certificate and join credential.
+    #[arg(long, value_name = "DIR|secret:NAME")]
+    pub cluster_store: StoreLocation,
+    /// Directory or Kubernetes Secret that receives a new cluster's CA keys and root credentials. Without this option,
+    /// no cluster is created.
+    #[arg(long, value_name = "DIR|secret:NAME")]
+    pub operator_store: Option<StoreLocation>,
+    /// The cluster's keyfile, such as a mounted Secret. It is never copied to the volume.
+    #[arg(long, value_name = "FILE")]
+    pub keyfile: PathBuf,
+    /// Generate --keyfile for a new cluster if the file does not exist.
+    #[arg(long)]
+    pub generate_keyfile: bool,
+    /// Where to put the copy of the keyfile that the server reads; should be on a memory file system.
+    #[arg(long, env = KEYFILE_VARIABLE, value_name = "FILE")]
+    pub private_keyfile: PathBuf,
+    /// The node's persistent volume.
+    #[arg(long, value_name = "DIR", default_value = "/var/lib/conclave")]
+    pub volume: PathBuf,
+    /// ID of a new cluster's first account [default: 12 random digits].
+    #[arg(long, value_name = "ID")]
+    account_id: Option<String>,
+    /// Region that a new cluster serves (repeatable); the first is the default region.
+    #[arg(long = "region", value_name = "R", default_value = "us-east-1")]
+    regions: Vec<String>,
+    /// Client port of every node.
+    #[arg(long, value_name = "P", default_value_t = 7400, value_parser = clap::value_parser!(u16).range(1..))]
+    client_port: u16,
+    /// Peer port of every node.
+    #[arg(long, value_name = "P", default_value_t = 7401, value_parser = clap::value_parser!(u16).range(1..))]
+    peer_port: u16,
+    /// Address to listen on.
+    #[arg(long, value_name = "IP", default_value = "0.0.0.0")]
+    bind: IpAddr,
+    /// Directory with the `token`, `ca.crt` and `namespace` files for the Kubernetes API.
+    #[arg(long, value_name = "DIR", default_value = "/var/run/secrets/kubernetes.io/serviceaccount")]
+    pub service_account_dir: PathBuf,
+    /// Run the node afterward, in place of this process.
+    #[arg(long)]
+    pub run: bool,
+    /// Only copy the keyfile and wait for a signal, so that you can run other commands on the stopped node.
+    #[arg(long)]
+    pub pause: bool,
+}
+
+/// A place for files that must outlive the nodes' volumes.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum StoreLocation {
+    Directory(PathBuf),
+    /// The name of a Secret in the pod's namespace.
+    Secret(String),
+}
+
+impl FromStr for StoreLocation {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        let is_name_char = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || matches!(c, '-' | '.');
+        match text.strip_prefix("secret:") {
+            Some(name) if name.starts_with(char::is_alphanumeric) && name.chars().all(is_name_char) => {
+                Ok(Self::Secret(name.to_owned()))
+            }
+            Some(_) => Err("the name of a Secret consists of lowercase letters, digits, `-` and `.`"),
+            None if text.is_empty() => Err("expected a directory or `secret:NAME`"),
+            None => Ok(Self::Directory(text.into())),
+        }
+    }
+}
+
+impl ProvisionArgs {
+    /// Validates the options, and returns the node's directories and ports.
+    pub fn node(&self) -> anyhow::Result<NodeArgs> {
+        for (option, hosts) in [("--host", &self.hosts), ("--peer", &self.peers)] {
+            net::pki::check_hosts(hosts).map_err(|error| Usage(format!("{option}: {error}")))?;
+        }
+        let most_hosts = types::limits::JOIN_HOSTS;
+        if self.hosts.len() > most_hosts {
+            return Err(Usage(format!("--host: a node can have at most {most_hosts} hosts")).into());
+        }
+        if !self.peers.iter().any(|peer| peer == self.host()) {
+            return Err(Usage(format!("--peer must include this node's first host, {}", self.host())).into());
+        }
+        if self.operator_store.as_ref() == Some(&self.cluster_store) {
+            return Err(Usage("--operator-store and --cluster-store must differ".to_owned()).into());
+        }
+        self.init_options()?;
+        let node = NodeArgs {
+            dir: self.volume.join("config"),
+            data_dir: self.volume.join("data"),
+            client_port: self.client_port,
+            peer_port: self.peer_port,
+            bind: self.bind,
+            peer_unseal: false,
+            no_start: true,
+        };
+        node.resolve()
+    }
+
+    /// Returns this node's advertised host.
+    pub fn host(&self) -> &str {
+        self.hosts.first().map_or("", String::as_str)
+    }
+
+    /// Writes the operator directory of a new cluster, and its first node into the node's empty directories.
+    pub fn create_cluster(&self, operator: &OperatorDir, options: &NodeOptions) -> anyhow::Result<()> {
+        let created = operator::init(operator, self.init_options()?)?;
+        operator::install_first_node(operator, &NodeOptions { first: true, ..options.clone() }, None)?;
+        operator::env::write(operator, Some(&created.credentials))
+    }
+
+    fn init_options(&self) -> anyhow::Result<InitOptions> {
+        Ok(InitOptions {
+            account: operator::account(&self.account_id.clone().unwrap_or_else(random_account_id))?,
+            regions: operator::regions(&self.regions)?,
+            credentials: Credentials::generate(),
+            provider: InitProvider::ExternalKeyfile(self.private_keyfile.clone()),
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn store_is_a_directory_or_a_secret() {
+        assert_eq!("secret:a-1.b".parse(), Ok(StoreLocation::Secret("a-1.b".to_owned())));
+        assert_eq!("/etc/conclave".parse(), Ok(StoreLocation::Directory("/etc/conclave".into())));
+        for invalid in ["", "secret:", "secret:..", "secret:a/b", "secret:A", "secret:a?watch=1"] {
+            assert!(invalid.parse::<StoreLocation>().is_err(), "{invalid}");
+        }
+    }
+}
