@@ -74,9 +74,11 @@ impl Secret {
         Ok(Version { files, object })
     }
 
-    /// Adds `files` to the Secret, provided that it is still at `current`.
+    /// Adds `files` to the Secret, provided that it is still at `current`. Makes it immutable, so that a deployment tool
+    /// cannot reset it to the empty Secret in its manifest.
     pub(super) async fn update(&self, current: Version, files: &Files) -> anyhow::Result<()> {
         let mut object = current.object;
+        object.other_fields.insert("immutable".to_owned(), Value::Bool(true));
         object.data.extend(files.iter().map(|(name, content)| (name.clone(), STANDARD.encode(content.as_slice()))));
         Box::pin(self.request(Method::PUT, serde_json::to_vec(&object)?)).await.map(drop)
     }
