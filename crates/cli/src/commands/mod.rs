@@ -18,6 +18,7 @@ pub(crate) mod key;
 pub(crate) mod login;
 pub mod operator;
 pub(crate) mod policy;
+pub(crate) mod probe;
 pub mod provision;
 pub(crate) mod render;
 pub(crate) mod restore;

@@ -12,7 +12,7 @@ const GROUPS: [(&str, &[&str]); 5] = [
     ),
     ("Access control", &["iam", "policy", "sts", "credential-process", "audit", "alarm"]),
     ("Cluster administration", &["cluster", "operator", "backup", "restore", "account", "rotator", "usage"]),
-    ("Running nodes", &["init", "join", "provision", "dev", "server", "chaos"]),
+    ("Running nodes", &["init", "join", "provision", "probe", "dev", "server", "chaos"]),
     ("Other commands", &["completions"]),
 ];
 

@@ -37,6 +37,7 @@ use crate::commands::key::args::KeyCommand;
 use crate::commands::login::args::LoginArgs;
 use crate::commands::operator::args::OperatorCommand;
 use crate::commands::policy::args::IamPolicyCommand;
+use crate::commands::probe::ProbeArgs;
 use crate::commands::provision::ProvisionArgs;
 use crate::commands::render::RenderArgs;
 use crate::commands::restore::RestoreArgs;
@@ -90,6 +91,10 @@ pub(crate) enum Command {
     /// Run it before every start of the node, as the Helm chart and the Compose file do. It waits until it can act. It
     /// creates a cluster only if both stores are empty and every peer confirms that it has no data.
     Provision(Box<ProvisionArgs>),
+    /// Check whether a node is ready to serve requests. Exits 1 if it is not.
+    ///
+    /// Needs no credentials. Use it as a container's health check.
+    Probe(ProbeArgs),
     /// Restore a cluster from a backup.
     ///
     /// Creates the cluster's first node. Add the other nodes with `join`.

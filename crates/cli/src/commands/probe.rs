@@ -1,0 +1,42 @@
+//! `conclave probe`: a readiness check for containers, whose image has no HTTP client.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use anyhow::Context;
+use clap::Args;
+use net::{FetchRequest, Trust};
+
+use super::block_on;
+use crate::input::read_certificates;
+use crate::output::Output;
+
+const TIMEOUT: Duration = Duration::from_secs(3);
+const RESPONSE_BYTES: usize = 1_024;
+
+#[derive(Debug, Args)]
+pub(crate) struct ProbeArgs {
+    /// The node's client address. The host must be in the node's certificate.
+    #[arg(value_name = "HOST:PORT", default_value = "127.0.0.1:7400")]
+    address: String,
+    /// CA certificates for verifying the node (PEM).
+    #[arg(long, env = "CONCLAVE_CA", value_name = "FILE")]
+    ca: PathBuf,
+}
+
+pub(crate) fn run(args: &ProbeArgs, output: Output) -> anyhow::Result<()> {
+    let (address, ca) = (&args.address, read_certificates(&args.ca)?);
+    let url = format!("https://{address}/readyz");
+    let request = FetchRequest {
+        address: &url,
+        trust: Trust::Authorities(&ca),
+        bearer: None,
+        message: None,
+        most: RESPONSE_BYTES,
+        limit: TIMEOUT,
+    };
+    block_on(Box::pin(async {
+        net::fetch(&request, |_, _| true).await.with_context(|| format!("the node at {address} is not ready"))
+    }))?;
+    output.print(&serde_json::json!({ "address": address, "ready": true }), |out| writeln!(out, "ready"))
+}
