@@ -1,4 +1,4 @@
-//! Development and CI tasks: `cargo xtask test`, `ci`, `bench`, `prove`, `previous` and `dist`.
+//! Development and CI tasks: `cargo xtask test`, `ci`, `bench`, `prove`, `previous`, `dist` and `check-dist`.
 //!
 //! All output goes under `target/`; the source tree is never modified. Each step is printed before it runs. The first
 //! failure stops the run and is reported with the name of its step.
@@ -45,8 +45,10 @@ enum Task {
     Prove(prove::ProveArgs),
     /// Build the last release, or another revision, for the upgrade test
     Previous(previous_release::PreviousArgs),
-    /// Build the release binary and the Debian package in `target/dist`
+    /// Build the release binary, the packages, the container image and the air-gap bundle in `target/dist`
     Dist(dist::DistArgs),
+    /// Check the artifacts that `dist` has built
+    CheckDist(dist::check::CheckArgs),
 }
 
 fn main() -> ExitCode {
@@ -57,6 +59,7 @@ fn main() -> ExitCode {
         Task::Prove(args) => prove::run(&args),
         Task::Previous(args) => previous_release::run(&args),
         Task::Dist(args) => dist::run(&args),
+        Task::CheckDist(args) => dist::check::run(&args),
     };
     match result {
         Ok(()) => ExitCode::SUCCESS,

@@ -1,11 +1,11 @@
-//! Finds or installs the external dependencies of the tests.
+//! Finds or installs the external dependencies of the tests and of release builds.
 //!
 //! * Under `target/`, at pinned versions: a Python environment with boto3, the AWS CLI, Ansible and grpcio, and a
 //!   Node.js environment with the AWS SDK, grpc-js and pg.
-//! * Tools: AWS CLI v2, Go, strace, libfaketime, Chromium, OpenSSL, SoftHSM, Terraform and sops.
+//! * Tools: AWS CLI v2, Go, strace, libfaketime, Chromium, OpenSSL, SoftHSM, Terraform, sops, Helm, RPM and minisign.
 //! * Servers: PostgreSQL, PgBouncer, MariaDB, MySQL, MongoDB, SeaweedFS, Prometheus, Vault and the Kubernetes API
 //!   server.
-//! * A minimal Debian root file system.
+//! * Minimal Debian root file systems, and a C compiler that targets an older glibc.
 //!
 //! Missing Debian packages are installed only when running as root on Debian. This module also checks for the
 //! privileges to trace, mount and chroot.
@@ -53,6 +53,7 @@ const MONGODB: CondaPackage = CondaPackage { name: "mongodb=8", directory: "mong
 /// AWS CLI v2. PyPI only has v1.
 const AWS_CLI: CondaPackage = CondaPackage { name: "awscli=2", directory: "aws-cli", program: "aws" };
 const SOPS: CondaPackage = CondaPackage { name: "go-sops=3", directory: "sops", program: "sops" };
+const HELM: &str = "kubernetes-helm";
 /// Vault, a source for `conclave import`.
 const VAULT: CondaPackage = CondaPackage { name: "vault=2", directory: "vault", program: "vault" };
 /// The latest major version of MySQL.
@@ -109,6 +110,8 @@ const KUBERNETES_PACKAGES: [&str; 3] = ["kubernetes-server=1", "kubernetes-clien
 /// The binaries from these packages that tests run, each with an argument that makes it exit successfully.
 const KUBERNETES_PROGRAMS: [(&str, &str); 3] =
     [("kube-apiserver", "--version"), ("etcd", "--version"), ("kubectl", "help")];
+/// The C compiler for release builds.
+const GCC_VERSION: &str = "14.3.0";
 /// The minimum Node.js version for the AWS SDK.
 const MIN_NODE_VERSION: u32 = 20;
 
@@ -205,6 +208,31 @@ pub(crate) fn network_tools() -> Result<()> {
         return Ok(());
     }
     debian_packages(&["iproute2", "vde-switch", "vde-wirefilter"])
+}
+
+/// Installs a Debian package unless its `program` is already installed.
+pub(crate) fn debian_program(program: &str, package: &str) -> Result<()> {
+    // `/usr/sbin` may not be on the `PATH` of a non-root user.
+    let is_installed = on_path(program).is_ok() || Path::new("/usr/sbin").join(program).is_file();
+    if is_installed { Ok(()) } else { debian_packages(&[package]) }
+}
+
+/// Returns the path of a C compiler that links against the given glibc version, installing it if necessary.
+pub(crate) fn portable_compiler(target: &Path, glibc: &str) -> Result<PathBuf> {
+    let platform = if cfg!(target_arch = "aarch64") { "linux-aarch64" } else { "linux-64" };
+    let directory = target.join(format!("tools/gcc-{GCC_VERSION}-glibc-{glibc}"));
+    let compiler = directory.join(format!("bin/{}-conda-linux-gnu-gcc", env::consts::ARCH));
+    if !exists(&compiler, "--version") {
+        let packages = [format!("gcc_impl_{platform}={GCC_VERSION}"), format!("sysroot_{platform}={glibc}")];
+        conda_forge("the release compiler", &directory, &packages.each_ref().map(String::as_str))?;
+    }
+    // conda-forge's specs file adds the installation directory to the RPATH of every binary. Without the file, GCC
+    // uses its built-in specs.
+    let specs = PathBuf::from(Step::new("compiler", &compiler).args(["-print-file-name=specs"]).output()?);
+    if specs.is_absolute() {
+        fs::remove_file(specs)?;
+    }
+    Ok(compiler)
 }
 
 /// Installs Debian packages. Fails unless running as root on Debian.
@@ -494,14 +522,39 @@ pub(crate) fn kubernetes(target: &Path) -> Result<PathBuf> {
     Ok(programs)
 }
 
+/// Returns the path of Helm, installing it from conda-forge if necessary.
+pub(crate) fn helm(target: &Path) -> Result<PathBuf> {
+    let directory = target.join("helm");
+    let program = directory.join("bin/helm");
+    if !exists(&program, "version") {
+        conda_forge("helm", &directory, &[HELM])?;
+    }
+    Ok(program)
+}
+
+/// Ensures that the tools for building and signing packages are installed.
+pub(crate) fn packaging_tools() -> Result<()> {
+    debian_program("rpmbuild", "rpm")?;
+    debian_program("minisign", "minisign")
+}
+
 /// Returns a minimal Debian root file system under `target/`, bootstrapping it if necessary. It matches the host's
 /// release, so that locally built binaries run in it.
 ///
 /// # Errors
 /// Fails if this process is not allowed to chroot, or if debootstrap fails.
 pub(crate) fn debian(target: &Path) -> Result<PathBuf> {
+    bootstrap_debian(&target.join("debian"), &[])
+}
+
+/// Like [`debian`], but with systemd and a kernel for virtual machines.
+pub(crate) fn bootable_debian(target: &Path) -> Result<PathBuf> {
+    bootstrap_debian(&target.join("debian-bootable"), &["--include=systemd-sysv,linux-image-cloud-amd64"])
+}
+
+fn bootstrap_debian(directory: &Path, options: &[&str]) -> Result<PathBuf> {
     check_can_chroot()?;
-    let directory = target.join("debian");
+    let directory = directory.to_owned();
     if directory.is_dir() {
         return Ok(directory);
     }
@@ -512,13 +565,13 @@ pub(crate) fn debian(target: &Path) -> Result<PathBuf> {
     let release = system.lines().find_map(|line| line.strip_prefix("VERSION_CODENAME="));
     let release = release.context("/etc/os-release does not specify a Debian release")?;
     // Install under a temporary name, so that a directory with the final name is always complete.
-    let unfinished = target.join("debian.part");
+    let unfinished = directory.with_extension("part");
     if unfinished.exists() {
         fs::remove_dir_all(&unfinished).context("cannot remove an incomplete Debian installation")?;
     }
     // A private mount namespace cleans up debootstrap's mounts even if it is killed.
-    let debootstrap = ["--mount", "debootstrap", "--variant=minbase", release];
-    let (is_made, said) = Step::new("clean debian", "unshare").args(debootstrap).args([&unfinished]).capture()?;
+    let debootstrap = Step::new("clean debian", "unshare").args(["--mount", "debootstrap", "--variant=minbase"]);
+    let (is_made, said) = debootstrap.args(options).args([release]).args([&unfinished]).capture()?;
     ensure!(is_made, "debootstrap cannot install Debian {release}: {}", said.trim());
     fs::rename(&unfinished, &directory)?;
     Ok(directory)

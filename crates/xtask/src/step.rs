@@ -18,12 +18,15 @@ pub(crate) struct Step {
     name: &'static str,
     program: OsString,
     arguments: Vec<OsString>,
-    environment: Vec<(&'static str, OsString)>,
+    /// Variables to set, or to remove if they have no value.
+    environment: Vec<(&'static str, Option<OsString>)>,
+    directory: PathBuf,
 }
 
 impl Step {
     pub(crate) fn new(name: &'static str, program: impl AsRef<OsStr>) -> Self {
-        Self { name, program: program.as_ref().to_owned(), arguments: Vec::new(), environment: Vec::new() }
+        let program = program.as_ref().to_owned();
+        Self { name, program, arguments: Vec::new(), environment: Vec::new(), directory: root() }
     }
 
     /// Creates a step that runs the same Cargo that started this process.
@@ -37,15 +40,36 @@ impl Step {
     }
 
     pub(crate) fn env(mut self, name: &'static str, value: impl AsRef<OsStr>) -> Self {
-        self.environment.push((name, value.as_ref().to_owned()));
+        self.environment.push((name, Some(value.as_ref().to_owned())));
         self
     }
 
-    /// Runs the step in the workspace root, with inherited stdout and stderr.
+    pub(crate) fn env_remove(mut self, name: &'static str) -> Self {
+        self.environment.push((name, None));
+        self
+    }
+
+    /// Sets the working directory. The default is the workspace root.
+    pub(crate) fn in_directory(mut self, directory: &Path) -> Self {
+        directory.clone_into(&mut self.directory);
+        self
+    }
+
+    /// Runs the step with inherited stdout and stderr.
     pub(crate) fn run(&self) -> Result<()> {
+        self.run_with_stdin(Stdio::null())
+    }
+
+    /// Runs the step with inherited stdin too, so that it can prompt for a password.
+    pub(crate) fn run_interactively(&self) -> Result<()> {
+        self.run_with_stdin(Stdio::inherit())
+    }
+
+    fn run_with_stdin(&self, stdin: Stdio) -> Result<()> {
         print_status(format_args!("{}: {self}", self.name))?;
         let started = Instant::now();
-        let status = self.command().status().with_context(|| format!("{}: cannot start {self}", self.name))?;
+        let status =
+            self.command().stdin(stdin).status().with_context(|| format!("{}: cannot start {self}", self.name))?;
         if !status.success() {
             bail!("{}: `{self}` failed with {status}", self.name);
         }
@@ -83,9 +107,24 @@ impl Step {
         Ok((output.status.code(), output.stdout))
     }
 
+    /// Runs the step with inherited stderr, and returns its trimmed stdout. Fails if the command does.
+    pub(crate) fn output(&self) -> Result<String> {
+        let (code, stdout) = self.stdout()?;
+        if code != Some(0) {
+            bail!("{}: `{self}` failed", self.name);
+        }
+        Ok(String::from_utf8_lossy(&stdout).trim().to_owned())
+    }
+
     fn command(&self) -> Command {
         let mut command = Command::new(&self.program);
-        command.args(&self.arguments).current_dir(root()).stdin(Stdio::null()).envs(self.environment.iter().cloned());
+        command.args(&self.arguments).current_dir(&self.directory).stdin(Stdio::null());
+        for (name, value) in &self.environment {
+            match value {
+                Some(value) => command.env(name, value),
+                None => command.env_remove(name),
+            };
+        }
         // Keep Python from writing bytecode into the source tree.
         command.env("PYTHONDONTWRITEBYTECODE", "1");
         // Cargo sets these for this process. A nested Cargo would rebuild dependencies if it inherited them.

@@ -1,153 +1,82 @@
-//! Builds the Debian package with `dpkg-deb`, which every Debian system has.
-//!
-//! File owners, modes, order and timestamps do not depend on the build machine. The maintainer scripts in `deploy/deb/`
-//! run on installation and removal.
+//! Builds the Debian package with `dpkg-deb`. The maintainer scripts are in `deploy/deb/`.
 
-use std::fs::{self, Permissions};
-use std::os::unix::fs::PermissionsExt;
-use std::path::{Path, PathBuf};
+use std::fs;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::Result;
 
-use super::documentation;
-use crate::step::{Step, root};
+use super::binary::Requirements;
+use super::release::{ARCH, DATE_VARIABLE, Release, SUMMARY, VERSION, package_version};
+use super::staging::Staging;
+use super::{archive, package_files};
+use crate::step::Step;
 
-/// Repository files and their paths in the package.
-const FILES: [(&str, &str); 5] = [
-    ("deploy/deb/copyright", "usr/share/doc/conclave/copyright"),
-    ("deploy/conclave.service", "usr/lib/systemd/system/conclave.service"),
-    ("deploy/conclave.toml", "etc/conclave/conclave.toml"),
-    ("deploy/deb/postinst", "DEBIAN/postinst"),
-    ("deploy/deb/postrm", "DEBIAN/postrm"),
-];
+/// Files in `deploy/deb/` and their paths in the package.
+const FILES: [(&str, &str); 3] =
+    [("copyright", "usr/share/doc/conclave/copyright"), ("postinst", "DEBIAN/postinst"), ("postrm", "DEBIAN/postrm")];
 /// Files whose local modifications survive an upgrade.
 const CONFFILES: &str = "/etc/conclave/conclave.toml\n";
-/// Shells and the paths of their completion scripts.
-const COMPLETIONS: [(&str, &str); 3] = [
-    ("bash", "usr/share/bash-completion/completions/conclave"),
-    ("fish", "usr/share/fish/vendor_completions.d/conclave.fish"),
-    ("zsh", "usr/share/zsh/vendor-completions/_conclave"),
-];
-const DATA: &str = "var/lib/conclave";
-/// The directory of the audit file sink, which the node's group may read.
-const LOGS: &str = "var/log/conclave";
 const MAINTAINER: &str = "Conclave <conclave@example.invalid>";
-/// Directories that only the node's user may access.
-const PRIVATE: [&str; 2] = ["etc/conclave", DATA];
 
-/// Packages `program` into `out`. `date` is the source timestamp, in seconds since the Unix epoch.
-pub(super) fn build(program: &Path, date: &str, out: &Path) -> Result<()> {
-    let tree = out.join("tree");
-    stage_files(&tree, program)?;
-    changelog(&tree, date)?;
-    fs::write(staged_path(&tree, "DEBIAN/conffiles")?, CONFFILES)?;
-    fs::write(staged_path(&tree, "DEBIAN/control")?, control(program, date)?)?;
-
-    Step::new("modes", "chmod").args(["--recursive", "a-s,u=rwX,go=rX"]).args([&tree]).run()?;
-    documentation::archive(&tree.join("usr"), date, out)?;
-    for directory in PRIVATE {
-        fs::set_permissions(tree.join(directory), Permissions::from_mode(0o700))?;
-    }
-    fs::set_permissions(tree.join(LOGS), Permissions::from_mode(0o750))?;
-    Step::new("package", "dpkg-deb")
-        .args(["--root-owner-group", "--build"])
-        .args([tree.as_path(), out])
-        .env(super::DATE, date)
-        .run()?;
-    fs::remove_dir_all(&tree).context("cannot remove the staging directory")
-}
-
-fn stage_files(tree: &Path, program: &Path) -> Result<()> {
+pub(super) fn build(release: &Release) -> Result<()> {
+    let tree = Staging::new(release)?;
+    package_files::stage(release, &tree, "vendor-completions")?;
     for (file, packed) in FILES {
-        fs::copy(root().join(file), staged_path(tree, packed)?).with_context(|| format!("cannot copy {file}"))?;
+        tree.copy(format!("deploy/deb/{file}"), packed)?;
     }
-    fs::copy(program, staged_path(tree, "usr/bin/conclave")?)?;
-    fs::create_dir_all(tree.join(DATA))?;
-    fs::create_dir_all(tree.join(LOGS))?;
-    for (shell, packed) in COMPLETIONS {
-        let script = output(Step::new("completions", program).args(["completions", shell]))?;
-        fs::write(staged_path(tree, packed)?, script + "\n")?;
-    }
-    documentation::install(program, &tree.join("usr"))
+    write_changelog(release, &tree)?;
+    tree.write("DEBIAN/md5sums", checksums(&tree)?)?;
+    tree.write("DEBIAN/conffiles", CONFFILES)?;
+    tree.write("DEBIAN/control", control(release, &tree)?)?;
+    package_files::finish(&tree)?;
+    // Ubuntu's default is zstd, which older versions of dpkg cannot read.
+    Step::new("deb", "dpkg-deb")
+        .args([if release.compress { "-Zxz" } else { "-Znone" }, "--root-owner-group", "--build"])
+        .args([tree.root(), &release.out])
+        .env(DATE_VARIABLE, &release.version.epoch)
+        .run()
 }
 
 /// Writes the changelog that Debian policy requires, with one entry for this build.
-fn changelog(tree: &Path, date: &str) -> Result<()> {
-    let (version, release) = (version(date)?, env!("CARGO_PKG_VERSION"));
-    let day = output(Step::new("changelog", "date").args(["--utc", "--rfc-email", &format!("--date=@{date}")]))?;
-    let path = staged_path(tree, "usr/share/doc/conclave/changelog")?;
+fn write_changelog(release: &Release, tree: &Staging) -> Result<()> {
+    let (version, day) = (version(release), &release.version.rfc_5322);
+    let path = tree.path("usr/share/doc/conclave/changelog")?;
     let entry = format!(
-        "conclave ({version}) unstable; urgency=medium\n\n  * Build of Conclave {release}.\n\n -- {MAINTAINER}  {day}\n"
+        "conclave ({version}) unstable; urgency=medium\n\n  * Build of Conclave {VERSION}.\n\n -- {MAINTAINER}  {day}\n"
     );
     fs::write(&path, entry)?;
-    Step::new("changelog", "gzip").args(["--best", "--no-name"]).args([&path]).run()
+    archive::gzip(&path).map(drop)
 }
 
-/// Returns the path of `file` in the staging tree, creating its parent directory.
-fn staged_path(tree: &Path, file: &str) -> Result<PathBuf> {
-    let path = tree.join(file);
-    fs::create_dir_all(path.parent().unwrap_or(tree))?;
-    Ok(path)
+/// Returns the checksums that `dpkg --verify` uses.
+fn checksums(tree: &Staging) -> Result<String> {
+    let script = "find usr -type f -print0 | LC_ALL=C sort -z | xargs -0 md5sum";
+    Ok(Step::new("md5sums", "sh").args(["-c", script]).in_directory(tree.root()).output()? + "\n")
 }
 
-fn control(program: &Path, date: &str) -> Result<String> {
-    let version = version(date)?;
-    let architecture = output(Step::new("architecture", "dpkg").args(["--print-architecture"]))?;
-    let headers = output(Step::new("glibc", "objdump").args(["--private-headers"]).args([program]))?;
-    let glibc = newest_glibc(&headers)?;
-    let kibibytes = fs::metadata(program)?.len() / 1024;
+fn control(release: &Release, tree: &Staging) -> Result<String> {
+    let (version, glibc) = (version(release), Requirements::of(&release.program())?.glibc);
+    let mut kibibytes = 0;
+    for file in archive::files(tree.root())? {
+        kibibytes += fs::metadata(tree.root().join(file))?.len().div_ceil(1024);
+    }
     Ok(format!(
         "Package: conclave
 Version: {version}
-Architecture: {architecture}
+Architecture: {ARCH}
 Maintainer: {MAINTAINER}
 Installed-Size: {kibibytes}
 Depends: libc6 (>= {glibc}), libgcc-s1, passwd
 Recommends: ca-certificates
 Section: admin
 Priority: optional
-Description: replicated secrets store with the API of AWS Secrets Manager
- Three or five nodes keep secrets encrypted. Programs read them with any AWS
- SDK, or over gRPC. `conclave dev` starts a cluster on one machine.
+Description: {SUMMARY}
+ Conclave stores encrypted secrets on a Raft cluster of three or five nodes.
+ Applications read them with an AWS SDK or over gRPC. This package contains
+ the server and the command-line client.
 "
     ))
 }
 
-/// Returns the package version. It includes the source date, so that a later build counts as an upgrade.
-fn version(date: &str) -> Result<String> {
-    let at = format!("--date=@{date}");
-    let day = output(Step::new("version", "date").args(["--utc", &at, "+%Y%m%d.%H%M%S"]))?;
-    // In Debian versions, a tilde sorts before anything else, so a release candidate precedes its release.
-    Ok(format!("{}+{day}", env!("CARGO_PKG_VERSION").replace('-', "~")))
-}
-
-fn output(step: Step) -> Result<String> {
-    let (succeeded, printed) = step.capture()?;
-    ensure!(succeeded, "`{step}` failed: {printed}");
-    Ok(printed.trim().to_owned())
-}
-
-/// Returns the newest glibc version that a binary requires, from `objdump` output.
-fn newest_glibc(headers: &str) -> Result<&str> {
-    let mut newest = None;
-    for version in headers.split_whitespace().filter_map(|word| word.strip_prefix("GLIBC_")) {
-        let numbers = version.split('.').map(str::parse::<u32>).collect::<Result<Vec<_>, _>>();
-        let numbers = numbers.with_context(|| format!("GLIBC_{version} is not a valid glibc version"))?;
-        newest = newest.max(Some((numbers, version)));
-    }
-    newest.map(|(_, version)| version).context("the binary references no glibc version")
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn glibc_versions_compare_numerically() {
-        let headers = "required from libm.so.6:\n 0x06969189 0x00 11 GLIBC_2.29\nrequired from libc.so.6:\n \
-                       0x09691a75 0x00 03 GLIBC_2.2.5\n 0x069691b4 0x00 02 GLIBC_2.34\n 0x0d696919 0x00 17 GLIBC_2.9\n";
-        assert_eq!(newest_glibc(headers).unwrap(), "2.34");
-        assert!(newest_glibc("0x0 0x00 02 GLIBC_ABI_DT_RELR").is_err());
-        assert!(newest_glibc("not a dynamic executable").is_err());
-    }
+fn version(release: &Release) -> String {
+    format!("{}+{}", package_version(), release.version.build)
 }

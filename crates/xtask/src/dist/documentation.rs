@@ -1,44 +1,39 @@
-//! The manual and the man pages, for the Debian package and as an archive for other distributions.
+//! The manual and the man pages, for the packages and as an archive for other systems.
 
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use anyhow::{Context, Result};
+use anyhow::Result;
 
+use super::archive;
+use super::release::Release;
+use super::staging::Staging;
 use crate::markdown::{self, MANUAL};
 use crate::step::{Step, root};
 
-/// Installs the manual and the man pages of `program` under `prefix`, such as the package's `usr`.
-pub(super) fn install(program: &Path, prefix: &Path) -> Result<()> {
+/// Stages the manual, the third-party licenses and the man pages under `share`, such as a package's `usr/share`.
+pub(super) fn install(release: &Release, tree: &Staging, share: &str) -> Result<()> {
     // The repository's layout is kept, so that relative links work.
-    let doc = prefix.join("share/doc/conclave");
+    let doc = Path::new(share).join("doc/conclave");
     for file in manual_files()? {
-        let copy = doc.join(&file);
-        fs::create_dir_all(copy.parent().unwrap_or(&doc))?;
-        fs::copy(root().join(&file), copy)
-            .with_context(|| format!("cannot copy the linked file {}", file.display()))?;
+        tree.copy(&file, doc.join(&file))?;
     }
+    tree.copy(release.licenses(), doc.join("THIRD-PARTY-LICENSES.txt"))?;
 
-    let man = prefix.join("share/man/man1");
+    let man = tree.root().join(share).join("man/man1");
     fs::create_dir_all(&man)?;
-    Step::new("man pages", program).args(["man-pages"]).args([&man]).run()?;
+    Step::new("man pages", release.program()).args(["man-pages"]).args([&man]).run()?;
     Step::new("man pages", "gzip").args(["--best", "--no-name", "--recursive"]).args([&man]).run()
 }
 
-/// Writes `conclave-docs.tar.gz` into `out`. `date` is the timestamp of all entries, in seconds since the epoch.
-pub(super) fn archive(prefix: &Path, date: &str, out: &Path) -> Result<()> {
-    let tar = out.join("conclave-docs.tar");
-    Step::new("archive", "tar")
-        .args(["--create", "--format=gnu", "--sort=name", "--owner=0", "--group=0", "--numeric-owner"])
-        .args([format!("--mtime=@{date}")])
-        .args(["--file"])
-        .args([&tar])
-        .args(["--directory"])
-        .args([prefix])
-        .args(["share/doc", "share/man"])
-        .run()?;
-    Step::new("archive", "gzip").args(["--best", "--no-name"]).args([&tar]).run()
+/// Writes `conclave-docs.tar.gz`.
+pub(super) fn archive(release: &Release) -> Result<()> {
+    let (tree, tar) = (Staging::new(release)?, release.out.join("conclave-docs.tar"));
+    install(release, &tree, "share")?;
+    tree.normalize_modes()?;
+    archive::tar(release, &tar, tree.root(), 0).args(["--create", "share/doc", "share/man"]).run()?;
+    archive::gzip(&tar).map(drop)
 }
 
 /// Returns the README, the pages of the manual, and every file that they link to, directly or through other pages.

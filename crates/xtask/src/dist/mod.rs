@@ -1,72 +1,149 @@
-//! `cargo xtask dist`: builds the release binary and its Debian package.
+//! `cargo xtask dist`: builds the release binary, its packages and the air-gap bundle.
 //!
-//! The output is reproducible, given the same sources, tools and build directory.
+//! The output is reproducible, given the same sources and tool versions. [`check`] verifies it.
 
+mod archive;
+mod binary;
+mod bundle;
+mod chart;
+pub(crate) mod check;
 mod deb;
 mod documentation;
+mod image;
+mod inventory;
+mod licenses;
+mod package_files;
+mod release;
+mod rpm;
+mod sbom;
+mod staging;
 
-use std::env;
 use std::fs;
 use std::path::{Path, PathBuf, absolute};
 
 use anyhow::{Context, Result, ensure};
-use clap::Args;
+use clap::{Args, ValueEnum};
 
-use crate::step::{Step, print_status, target};
+use self::bundle::SigningKey;
+use self::inventory::Inventory;
+use self::release::{Release, Version};
+use crate::provision;
+use crate::step::{print_status, target};
 
-/// The standard variable for the source timestamp, in seconds since the Unix epoch. Other tools read it too.
-const DATE: &str = "SOURCE_DATE_EPOCH";
-
-#[derive(Debug, Args)]
+#[derive(Debug, Default, Args)]
 pub(crate) struct DistArgs {
-    /// Binary to package (default: a new build with the `dist` profile)
+    /// Sign the bundle with this minisign secret key
+    #[arg(long, value_name = "FILE", conflicts_with = "only")]
+    signing_key: Option<PathBuf>,
+    /// Package this binary, which must be built from the current sources (default: a new build for glibc 2.28)
     #[arg(long, value_name = "FILE")]
     binary: Option<PathBuf>,
     /// Output directory, which must not exist (default: `target/dist`, which is recreated)
     #[arg(long, value_name = "DIR")]
     out: Option<PathBuf>,
+    /// Build only these artifacts, and no bundle
+    #[arg(long, value_name = "ARTIFACTS", value_delimiter = ',')]
+    only: Vec<Artifact>,
+    /// Do not compress the packages and the image, which saves minutes in tests
+    #[arg(long)]
+    no_compression: bool,
 }
 
-/// Writes the stripped binary, its debug symbols, the package, the documentation archive and their checksums.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+enum Artifact {
+    Deb,
+    Rpm,
+    Image,
+    Chart,
+    Docs,
+}
+
+impl DistArgs {
+    fn wants(&self, artifact: Artifact) -> bool {
+        self.only.is_empty() || self.only.contains(&artifact)
+    }
+}
+
 pub(crate) fn run(args: &DistArgs) -> Result<()> {
-    let date = date()?;
+    // Cargo would otherwise build the `dist` profile in `target/dist`, which is the output directory.
+    build(args, &target()?.join("packaging"))
+}
+
+/// Writes the artifacts. Cargo builds the binary in `build_dir`.
+fn build(args: &DistArgs, build_dir: &Path) -> Result<()> {
+    // Find every problem with the input before the long build, and before the previous output is removed.
+    let version = Version::of_sources()?;
+    check_input(args)?;
+    install_tools(args)?;
+    let key = args.signing_key.as_deref().map(SigningKey::new).transpose()?;
+    let inventory = Inventory::collect()?;
     let binary = match &args.binary {
         Some(binary) => absolute(binary)?,
-        None => build()?,
+        None => binary::build(build_dir)?,
     };
-    let out = create_output_dir(args.out.as_deref())?;
-    let program = strip(&binary, &out)?;
-    deb::build(&program, &date, &out)?;
-    Step::new("checksums", "sh")
-        .args(["-c", "cd \"$0\" && sha256sum conclave* > SHA256SUMS"])
-        .args([&out])
-        .env("LC_ALL", "C")
-        .run()?;
-    print_status(format_args!("dist: wrote the artifacts to {}", out.display()))
-}
 
-fn date() -> Result<String> {
-    if let Ok(date) = env::var(DATE) {
-        return Ok(date);
+    let release = Release { version, out: create_output_dir(args.out.as_deref())?, compress: !args.no_compression };
+    binary::strip(&binary, &release)?;
+    licenses::write(&inventory, &release)?;
+    sbom::write_for_binary(&inventory, &release)?;
+    for artifact in Artifact::value_variants().iter().filter(|artifact| args.wants(**artifact)) {
+        match artifact {
+            Artifact::Deb => deb::build(&release)?,
+            Artifact::Rpm => rpm::build(&release)?,
+            Artifact::Image => image::build(&inventory, &release)?,
+            Artifact::Chart => chart::build(&release)?,
+            Artifact::Docs => documentation::archive(&release)?,
+        }
     }
-    let (is_known, date) = Step::new("date", "git").args(["log", "-1", "--format=%ct"]).capture()?;
-    ensure!(is_known, "cannot get the source date from git; set {DATE}: {}", date.trim());
-    Ok(date.trim().to_owned())
+    if args.only.is_empty() {
+        bundle::build(&release, key.as_ref())?;
+    } else {
+        bundle::write_checksums(&release)?;
+    }
+    print_status(format_args!("dist: wrote the artifacts to {}", release.out.display()))
 }
 
-fn build() -> Result<PathBuf> {
-    // Cargo would build this profile in `target/dist`, which is the output directory.
-    let dir = target()?.join("packaging");
-    let build = ["build", "--profile", "dist", "--locked", "--package", "conclave", "--bin", "conclave"];
-    Step::cargo("build").args(build).args(["--target-dir"]).args([&dir]).run()?;
-    Ok(dir.join("dist/conclave"))
+fn check_input(args: &DistArgs) -> Result<()> {
+    if let Some(out) = &args.out {
+        ensure!(!out.exists(), "{} already exists; remove it or choose another --out", out.display());
+        let has_parent = absolute(out)?.parent().is_some_and(Path::is_dir);
+        ensure!(has_parent, "cannot create {}: its parent directory does not exist", out.display());
+    }
+    for input in [&args.binary, &args.signing_key].into_iter().flatten() {
+        let path = fs::canonicalize(input).with_context(|| format!("cannot read {}", input.display()))?;
+        let is_removed =
+            args.out.is_none() && fs::canonicalize(default_output_dir()?).is_ok_and(|out| path.starts_with(out));
+        ensure!(!is_removed, "{} is in the output directory, which would be removed; move it", input.display());
+    }
+    if args.wants(Artifact::Chart) {
+        chart::check_version()?;
+    }
+    Ok(())
+}
+
+fn install_tools(args: &DistArgs) -> Result<()> {
+    provision::debian_program("objcopy", "binutils")?;
+    if let Some(binary) = &args.binary {
+        binary::Requirements::of(&absolute(binary)?)?;
+    }
+    if args.wants(Artifact::Rpm) {
+        provision::debian_program("rpmbuild", "rpm")?;
+    }
+    if args.wants(Artifact::Image) {
+        provision::debian_program("update-ca-certificates", "ca-certificates")?;
+    }
+    Ok(())
+}
+
+fn default_output_dir() -> Result<PathBuf> {
+    Ok(target()?.join("dist"))
 }
 
 fn create_output_dir(chosen: Option<&Path>) -> Result<PathBuf> {
     let dir = match chosen {
         Some(chosen) => absolute(chosen)?,
         None => {
-            let usual = target()?.join("dist");
+            let usual = default_output_dir()?;
             if usual.exists() {
                 fs::remove_dir_all(&usual).context("cannot remove the previous output directory")?;
             }
@@ -75,13 +152,4 @@ fn create_output_dir(chosen: Option<&Path>) -> Result<PathBuf> {
     };
     fs::create_dir(&dir).with_context(|| format!("cannot create the directory {}", dir.display()))?;
     Ok(dir)
-}
-
-/// Moves a binary's debug symbols into a separate file next to it, where backtraces can find them.
-fn strip(binary: &Path, out: &Path) -> Result<PathBuf> {
-    let (program, symbols) = (out.join("conclave"), out.join("conclave.debug"));
-    Step::new("symbols", "objcopy").args(["--only-keep-debug"]).args([binary, symbols.as_path()]).run()?;
-    let link = format!("--add-gnu-debuglink={}", symbols.display());
-    Step::new("program", "objcopy").args(["--strip-all", &link]).args([binary, program.as_path()]).run()?;
-    Ok(program)
 }
