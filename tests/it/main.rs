@@ -8,6 +8,7 @@ mod audit;
 mod aws;
 mod clients;
 mod consistency;
+mod deploy;
 mod docs;
 mod encryption;
 mod faults;

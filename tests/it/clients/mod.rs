@@ -12,7 +12,7 @@ mod failover;
 mod import;
 mod interop;
 mod kms_tools;
-mod kubernetes;
+pub(crate) mod kubernetes;
 mod login;
 mod run;
 mod terraform;

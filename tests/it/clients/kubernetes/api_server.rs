@@ -15,7 +15,7 @@ use testkit::{Program, WAIT_TIMEOUT, free_ports, until};
 /// The cluster administrator's bearer token.
 const TOKEN: &str = "the-token-of-the-administrator";
 
-pub(super) struct ApiServer {
+pub(crate) struct ApiServer {
     directory: TempDir,
     port: u16,
     ca: String,
@@ -34,7 +34,7 @@ impl Drop for ApiServer {
 
 impl ApiServer {
     /// Starts the server with kubeadm's token settings. Does not wait for it to become ready.
-    pub(super) fn start(programs: &Path) -> Self {
+    pub(crate) fn start(programs: &Path) -> Self {
         let (directory, first) = (TempDir::with_prefix("conclave-kubernetes-").unwrap(), free_ports(3).unwrap());
         let [client, peer, port] = [first, first + 1, first + 2];
         let now = SystemTime::now();
@@ -101,14 +101,14 @@ impl ApiServer {
 }
 
 /// kubectl, configured with a named context for each server. The first is the default.
-pub(super) struct Kubectl {
+pub(crate) struct Kubectl {
     program: PathBuf,
     home: TempDir,
 }
 
 impl Kubectl {
     /// Waits until the servers are ready.
-    pub(super) fn new(programs: &Path, servers: &[(&str, &ApiServer)]) -> Self {
+    pub(crate) fn new(programs: &Path, servers: &[(&str, &ApiServer)]) -> Self {
         let home = tempfile::tempdir().unwrap();
         let each = |entry: fn(&ApiServer) -> Value, kind: &str| -> Vec<Value> {
             servers.iter().map(|(name, server)| json!({"name": name, kind: entry(server)})).collect()
@@ -142,17 +142,17 @@ impl Kubectl {
     }
 
     /// Returns the path to use as `KUBECONFIG`.
-    pub(super) fn config(&self) -> PathBuf {
+    pub(crate) fn config(&self) -> PathBuf {
         self.home.path().join("config")
     }
 
-    pub(super) fn program(&self, arguments: &[&str]) -> Program {
+    pub(crate) fn program(&self, arguments: &[&str]) -> Program {
         Program::new(&self.program, self.home.path()).envs([("KUBECONFIG", self.config())]).args(arguments)
     }
 
     /// Runs a command, which must succeed.
     #[track_caller]
-    pub(super) fn run(&self, arguments: &[&str]) -> String {
+    pub(crate) fn run(&self, arguments: &[&str]) -> String {
         self.program(arguments).run().unwrap().success().unwrap().trim().to_owned()
     }
 }

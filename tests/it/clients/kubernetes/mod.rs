@@ -1,7 +1,7 @@
 //! Tests pod authentication with tokens from a real Kubernetes API server: the manual's steps verbatim, a second
 //! cluster with the same issuer, gRPC without a client certificate, and service account deletion.
 
-mod api_server;
+pub(crate) mod api_server;
 
 use std::collections::BTreeMap;
 use std::fs;

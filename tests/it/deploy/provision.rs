@@ -1,0 +1,182 @@
+//! Tests the commands that containers run. Each "container" is a process with its own loopback address and directory.
+
+use std::collections::BTreeSet;
+use std::fs::{self, File};
+use std::path::PathBuf;
+use std::process::{Child, Stdio};
+
+use rustix::process::Signal;
+use tempfile::TempDir;
+use testkit::process::signal;
+use testkit::{Program, Provision, WAIT_TIMEOUT, free_ports, until};
+
+const HOSTS: [&str; 3] = ["127.0.0.1", "127.0.0.2", "127.0.0.3"];
+
+struct Site {
+    containers: [Option<Child>; 3],
+    dir: TempDir,
+    binary: PathBuf,
+    /// The client port. The next one is the peer port.
+    port: u16,
+}
+
+impl Drop for Site {
+    fn drop(&mut self) {
+        (0..HOSTS.len()).for_each(|node| self.stop(node));
+    }
+}
+
+impl Site {
+    fn new() -> Self {
+        let binary = Provision::from_environment().unwrap().binary().to_owned();
+        Self { containers: [None, None, None], dir: TempDir::new().unwrap(), binary, port: free_ports(2).unwrap() }
+    }
+
+    fn path(&self, name: &str) -> PathBuf {
+        self.dir.path().join(name)
+    }
+
+    fn conclave(&self, line: &str) -> Program {
+        Program::new(&self.binary, self.dir.path()).in_directory(self.dir.path()).args(line.split_whitespace())
+    }
+
+    fn provision(&self, node: usize) -> Program {
+        let (host, peers, client, peer) = (HOSTS[node], HOSTS.join(","), self.port, self.port + 1);
+        let line = format!(
+            "provision --run --host {host} --bind {host} --peer {peers} --client-port {client} --peer-port {peer} \
+             --volume volume{node} --cluster-store cluster --operator-store operator --keyfile keyfile \
+             --generate-keyfile"
+        );
+        let keyfile = [("CONCLAVE_KEYS_KEYFILE", self.path(&format!("keyfile{node}")))];
+        self.conclave(&line).envs(keyfile).envs([("CONCLAVE_STORAGE_LOG_SEGMENT_BYTES", "4194304")])
+    }
+
+    fn spawn(&mut self, node: usize, program: &Program) {
+        let log = File::create(self.path(&format!("log{node}"))).unwrap();
+        let child = program.command().stdin(Stdio::null()).stdout(log.try_clone().unwrap()).stderr(log).spawn();
+        self.containers[node] = Some(child.unwrap());
+    }
+
+    fn start(&mut self, node: usize) {
+        let program = self.provision(node);
+        self.spawn(node, &program);
+    }
+
+    fn stop(&mut self, node: usize) {
+        if let Some(mut child) = self.containers[node].take() {
+            signal(child.id(), Signal::TERM);
+            child.wait().unwrap();
+        }
+    }
+
+    fn lose_volume(&mut self, node: usize) {
+        self.stop(node);
+        fs::remove_dir_all(self.path(&format!("volume{node}"))).unwrap();
+    }
+
+    fn log(&self, node: usize) -> String {
+        fs::read_to_string(self.path(&format!("log{node}"))).unwrap_or_default()
+    }
+
+    #[track_caller]
+    fn wait_for_log(&self, node: usize, text: &str) {
+        let logged = until(text, WAIT_TIMEOUT, || Ok(self.log(node).contains(text).then_some(())));
+        logged.unwrap_or_else(|error| panic!("{error:#}\n{}", self.log(node)));
+    }
+
+    /// Starts the first container, which must wait for `reason` and leave its volume empty.
+    #[track_caller]
+    fn assert_first_waits(&mut self, reason: &str) {
+        self.start(0);
+        self.wait_for_log(0, reason);
+        self.stop(0);
+        assert!(!self.path("volume0").exists());
+    }
+
+    fn as_root(&self, line: &str) -> Program {
+        let endpoints = HOSTS.map(|host| format!("{host}:{}", self.port)).join(",");
+        self.conclave(line).envs([
+            ("CONCLAVE_ENDPOINTS", endpoints.as_str()),
+            ("CONCLAVE_CA", "operator/client-ca.pem"),
+            ("CONCLAVE_CERT", "operator/root.pem"),
+            ("CONCLAVE_KEY", "operator/root.key"),
+        ])
+    }
+
+    /// Waits until the members are three voters that do not include `former`.
+    #[track_caller]
+    fn voters_without(&self, former: u64) -> BTreeSet<u64> {
+        let voters = until("three voters", WAIT_TIMEOUT, || {
+            let Ok(status) = self.as_root("cluster status --output json").run()?.json() else { return Ok(None) };
+            let nodes = status["nodes"].as_array().unwrap();
+            let ids: BTreeSet<u64> = nodes.iter().map(|node| node["id"].as_u64().unwrap()).collect();
+            let all_vote = nodes.iter().all(|node| node["role"] == "leader" || node["role"] == "follower");
+            Ok((all_vote && ids.len() == 3 && !ids.contains(&former)).then_some(ids))
+        });
+        voters.unwrap_or_else(|error| panic!("{error:#}\n{}", [0, 1, 2].map(|node| self.log(node)).join("\n")))
+    }
+}
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[test]
+fn lost_volume_rejoins_and_never_creates_a_second_cluster() {
+    let mut site = Site::new();
+    site.assert_first_waits("has not confirmed that its volume is empty");
+    (0..3).for_each(|node| site.start(node));
+    assert_eq!(site.voters_without(0), BTreeSet::from([1, 2, 3]));
+    site.as_root("secret create db").stdin("hunter2").run().unwrap().success().unwrap();
+    let probe = site.conclave(&format!("probe --ca cluster/client-ca.pem 127.0.0.1:{}", site.port));
+    probe.run().unwrap().success().unwrap();
+    for name in ["volume0/setup", "volume0/config/root.keyfile", "volume1/config/root.keyfile"] {
+        assert!(!site.path(name).exists(), "{name}");
+    }
+
+    site.lose_volume(0);
+    assert_eq!(probe.run().unwrap().code, Some(1));
+    // Each of the three guards suffices: a peer with data, the operator store, and the cluster store.
+    for store in ["cluster", "operator"] {
+        fs::rename(site.path(store), site.path(&format!("{store}.away"))).unwrap();
+    }
+    site.assert_first_waits("has not confirmed that its volume is empty");
+    fs::rename(site.path("operator.away"), site.path("operator")).unwrap();
+    site.assert_first_waits("holds the files of an earlier cluster");
+    fs::rename(site.path("cluster.away"), site.path("cluster")).unwrap();
+    site.start(0);
+    assert_eq!(site.voters_without(1), BTreeSet::from([2, 3, 4]));
+
+    site.stop(0);
+    site.as_root("cluster remove-node 4 --yes").run().unwrap().success().unwrap();
+    site.start(0);
+    assert_eq!(site.voters_without(4), BTreeSet::from([2, 3, 5]));
+    assert_eq!(site.as_root("secret get db").run().unwrap().success().unwrap().trim(), "hunter2");
+
+    let revoke = "iam delete-user-policy --user-name conclave-join --policy-name conclave-join";
+    site.as_root(revoke).run().unwrap().success().unwrap();
+    site.lose_volume(0);
+    site.assert_first_waits("conclave:DescribeCluster");
+}
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[test]
+fn invalid_input_changes_nothing() {
+    let site = Site::new();
+    for extra in [["--account-id", "12"], ["--host", "a b"], ["--region", "us-esat-1"]] {
+        assert_eq!(site.provision(0).args(extra).run().unwrap().code, Some(2), "{extra:?}");
+    }
+    fs::write(site.path("keyfile"), "not a key").unwrap();
+    let rejected = site.provision(0).run().unwrap();
+    assert!(rejected.code == Some(1) && !rejected.stderr.contains("not a key"), "{rejected:?}");
+    assert!(!site.path("volume0").exists() && !site.path("cluster").exists());
+}
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[test]
+fn exposed_dev_cluster_serves_other_addresses() {
+    let mut site = Site::new();
+    let port = site.port;
+    let dev = site.conclave(&format!("dev --nodes 1 --base-port {port} --expose --host 127.0.0.2 --data-dir dev"));
+    site.spawn(0, &dev);
+    site.wait_for_log(0, "ready");
+    let probe = site.conclave(&format!("probe --ca dev/operator/client-ca.pem 127.0.0.2:{port}"));
+    probe.run().unwrap().success().unwrap();
+}
