@@ -86,11 +86,7 @@ class Release:
         until("new pods", lambda: all(self.kubelet.pod(pod) not in old for pod in pods))
 
     def wait_for_log(self, pod: str, text: str) -> None:
-        def has_logged() -> bool:
-            container = self.kubelet.pod(pod).containers.get("provision")
-            return container is not None and text in container.log.read_text()
-
-        until(f"{pod} to log {text!r}", has_logged)
+        until(f"{pod} to start", lambda: self.kubelet.pod(pod).containers.get("provision")).wait_for_log(text)
 
     def write_until(self, stop: threading.Event) -> None:
         for number in itertools.count():
@@ -106,8 +102,8 @@ class Release:
         reads = f"for number in {' '.join(self.acknowledged)}; do conclave secret get load/$number; echo; done"
         assert self.acknowledged and self.as_root(reads).split() == self.acknowledged
 
-    def follow(self, heading: str, index: int = 0) -> str:
-        """Runs a block of the manual. `kubectl exec` needs a real kubelet, so it becomes `runc exec`."""
+    def commands(self, heading: str, index: int = 0) -> str:
+        """Returns a block of the manual. `kubectl exec` needs a real kubelet, so it becomes `runc exec`."""
         script = example(OPERATIONS, heading, "sh", index)
         prefix = "kubectl -n conclave exec conclave-0 -c provision --"
         if prefix in script:
@@ -216,9 +212,9 @@ def check_reinstall(release: Release) -> None:
 def check_recovery(release: Release) -> None:
     release.deploy("--set", "maintenance=true", "--no-hooks")
     release.kubectl("delete", "pvc", "--wait=false", "data-conclave-1", "data-conclave-2")
-    release.kubectl("delete", "pod", *PODS)
+    release.delete(*PODS)
     release.wait_for_log(PODS[0], "paused")
-    command = release.follow("Recover from quorum loss", 1).splitlines()[0]
+    command = release.commands("Recover from quorum loss", 1).strip()
     code = json.loads(release.shell(f"{command} --output json"))["code"]
     release.shell(f"{command} --apply {code}")
     release.deploy("--no-hooks")
@@ -236,7 +232,7 @@ def check_restore(release: Release) -> None:
     release.wait_for_log(PODS[0], "cannot be joined")
     assert not any((release.kubelet.pod(pod).volumes["data"] / "data").exists() for pod in PODS)
     report("with all volumes lost, no pod created a second cluster")
-    release.shell(release.follow("Restore from a backup"))
+    release.shell(release.commands("Restore from a backup"))
     voters = release.voters()
     release.assert_nothing_lost()
     report(f"restored a backup: {voters}")

@@ -126,7 +126,7 @@ def check_dev(sandbox: Sandbox) -> None:
     # The second start resumes the cluster, as `docker restart` does.
     for command, expected in [("printf %s one | conclave secret create dev", ""), ("conclave secret get dev", "one")]:
         dev = Container(sandbox, "dev", network, args, env, [bind(data, "/var/lib/conclave")])
-        until("the dev cluster", lambda log=dev.log: "ready" in log.read_text())
+        dev.wait_for_log("ready")
         ca = "/var/lib/conclave/dev/operator/client-ca.pem"
         dev.exec("conclave", "probe", "--ca", ca)
         shutil.copy(data / Path(ca).relative_to("/var/lib/conclave"), sandbox.dir)

@@ -65,7 +65,8 @@ class ControlPlane:
         common = ["--kubeconfig=config", "--leader-elect=false", "--secure-port=0"]
         controllers = f"--controllers={','.join(CONTROLLERS)}"
         self.start("kube-controller-manager", *common, controllers, "--root-ca-file=server.crt")
-        self.start("kube-scheduler", *common)
+        # The scheduler can miss that a claim was bound, and would then wait five minutes.
+        self.start("kube-scheduler", *common, "--pod-max-in-unschedulable-pods-duration=1s")
 
     def start(self, program: str, *arguments: str) -> None:
         with (self.dir / f"{program}.log").open("w") as log:

@@ -13,6 +13,7 @@ import re
 import ssl
 import threading
 import time
+from functools import partial
 from pathlib import Path
 
 from control_plane import PORT, ControlPlane
@@ -147,8 +148,8 @@ class Pod:
         return "Running" if process else "Pending"
 
     def start(self, container: Json) -> Container:
-        env = until("the container's variables", lambda: self.environment(container))
-        args = [*container.get("command", self.sandbox.config["Entrypoint"]), *container.get("args", [])]
+        env = until("the container's variables", partial(self.environment, container))
+        args = container.get("command", self.sandbox.config["Entrypoint"]) + container.get("args", [])
         args = [re.sub(r"\$\((\w+)\)", lambda match: env.get(match[1], match[0]), arg) for arg in args]
         mounts = [
             bind(self.volumes[mount["name"]], mount["mountPath"], mount.get("readOnly", False))
@@ -220,14 +221,15 @@ class Pod:
                 return {token["path"]: self.api.request("POST", path, {"spec": spec})["status"]["token"]}
             case {"downwardAPI": fields}:
                 return {item["path"]: self.field(item["fieldRef"]) for item in fields["items"]}
-        resource, reference = ("secrets", source["secret"]) if "secret" in source else ("configmaps", source["configMap"])
+        resource = "secrets" if "secret" in source else "configmaps"
+        reference = source.get("secret") or source["configMap"]
         name = reference.get("secretName") or reference["name"]
         paths = {item["key"]: item["path"] for item in reference.get("items", [])}
         paths = paths or {key: key for key in self.api.get(f"{self.namespace}/{resource}/{name}")["data"]}
         return dict(zip(paths.values(), self.data(resource, name, list(paths)), strict=True))
 
     def mount(self, volume: Json) -> Path:
-        path = self.dir / volume["name"]
+        path: Path = self.dir / volume["name"]
         if claim := volume.get("persistentVolumeClaim"):
             uid = self.api.get(f"{self.namespace}/persistentvolumeclaims/{claim['claimName']}")["metadata"]["uid"]
             path = self.sandbox.dir / "volumes" / uid
@@ -236,7 +238,7 @@ class Pod:
         else:
             (path / "..data").mkdir(parents=True)
             for source in volume.get("projected", {"sources": [volume]})["sources"]:
-                for name, text in until(volume["name"], lambda source=source: self.project(source)).items():
+                for name, text in until(volume["name"], partial(self.project, source)).items():
                     (path / "..data" / name).write_text(text)
                     os.symlink(f"..data/{name}", path / name)
             return path

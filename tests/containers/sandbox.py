@@ -197,6 +197,9 @@ class Container:
     def exec(self, *args: str) -> str:
         return run(*self.sandbox.runc("exec", self.id, *args))
 
+    def wait_for_log(self, text: str) -> None:
+        until(f"{self.id} to log {text!r}", lambda: text in self.log.read_text())
+
     def signal(self, name: str) -> None:
         # The container may have exited.
         with contextlib.suppress(RuntimeError):
