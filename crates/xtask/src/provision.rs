@@ -53,7 +53,6 @@ const MONGODB: CondaPackage = CondaPackage { name: "mongodb=8", directory: "mong
 /// AWS CLI v2. PyPI only has v1.
 const AWS_CLI: CondaPackage = CondaPackage { name: "awscli=2", directory: "aws-cli", program: "aws" };
 const SOPS: CondaPackage = CondaPackage { name: "go-sops=3", directory: "sops", program: "sops" };
-const HELM: &str = "kubernetes-helm";
 /// Vault, a source for `conclave import`.
 const VAULT: CondaPackage = CondaPackage { name: "vault=2", directory: "vault", program: "vault" };
 /// The latest major version of MySQL.
@@ -105,11 +104,11 @@ pub(crate) struct OlderDatabase {
 const SEAWEEDFS_PACKAGE: &str = "seaweedfs=4.18";
 /// The conda-forge packages for Terraform and its AWS provider.
 const TERRAFORM_PACKAGES: [&str; 2] = ["terraform=1", "terraform-provider-aws=6"];
-/// The conda-forge packages for the Kubernetes API server, kubectl and etcd.
-const KUBERNETES_PACKAGES: [&str; 3] = ["kubernetes-server=1", "kubernetes-client=1", "etcd=3"];
+/// The conda-forge packages for the Kubernetes API server, kubectl, Helm and etcd.
+const KUBERNETES_PACKAGES: [&str; 4] = ["kubernetes-server=1", "kubernetes-client=1", "kubernetes-helm", "etcd=3"];
 /// The binaries from these packages that tests run, each with an argument that makes it exit successfully.
-const KUBERNETES_PROGRAMS: [(&str, &str); 3] =
-    [("kube-apiserver", "--version"), ("etcd", "--version"), ("kubectl", "help")];
+const KUBERNETES_PROGRAMS: [(&str, &str); 4] =
+    [("kube-apiserver", "--version"), ("etcd", "--version"), ("kubectl", "help"), ("helm", "version")];
 /// The C compiler for release builds.
 const GCC_VERSION: &str = "14.3.0";
 /// The minimum Node.js version for the AWS SDK.
@@ -520,16 +519,6 @@ pub(crate) fn kubernetes(target: &Path) -> Result<PathBuf> {
         conda_forge("kubernetes", &directory, &KUBERNETES_PACKAGES)?;
     }
     Ok(programs)
-}
-
-/// Returns the path of Helm, installing it from conda-forge if necessary.
-pub(crate) fn helm(target: &Path) -> Result<PathBuf> {
-    let directory = target.join("helm");
-    let program = directory.join("bin/helm");
-    if !exists(&program, "version") {
-        conda_forge("helm", &directory, &[HELM])?;
-    }
-    Ok(program)
 }
 
 /// Ensures that the tools for building and signing packages are installed.

@@ -95,7 +95,6 @@ const SOPS_TESTS: &[&str] = &["clients::kms_tools::sops_"];
 const VAULT_TESTS: &[&str] = &["clients::import::vault::", "docs::migration::"];
 /// The tests that need the Kubernetes API server.
 const KUBERNETES_TESTS: &[&str] = &["clients::kubernetes::", "deploy::chart::"];
-const HELM_TESTS: &[&str] = &["deploy::chart::"];
 /// The tests of the packages.
 const DEBIAN_TESTS: &[&str] = &["operations::package::"];
 /// The tests that trace system calls.
@@ -170,7 +169,6 @@ struct TestDependencies {
     sops: Option<PathBuf>,
     vault: Option<PathBuf>,
     kubernetes: Option<PathBuf>,
-    helm: Option<PathBuf>,
     debian: Option<PathBuf>,
     /// Name prefixes of the skipped tests, with the reason.
     skipped: Vec<(&'static [&'static str], anyhow::Error)>,
@@ -286,10 +284,6 @@ impl TestDependencies {
             Ok(kubernetes) => provided.kubernetes = Some(kubernetes),
             Err(error) => provided.skipped.push((KUBERNETES_TESTS, error)),
         }
-        match provision::helm(target) {
-            Ok(helm) => provided.helm = Some(helm),
-            Err(error) => provided.skipped.push((HELM_TESTS, error)),
-        }
         // Building the previous release takes as long as everything else together, so it is opt-in.
         if std::env::var_os(PREVIOUS).is_none() {
             let reason = anyhow!("{PREVIOUS} is not set; build the previous release with `cargo xtask previous`");
@@ -334,7 +328,6 @@ impl TestDependencies {
             ("sops", &self.sops),
             ("vault", &self.vault),
             ("kubernetes", &self.kubernetes),
-            ("helm", &self.helm),
             ("debian", &self.debian),
         ];
         fs::create_dir_all(directory)?;

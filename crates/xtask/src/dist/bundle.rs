@@ -82,3 +82,14 @@ fn is_secret_key(file: &[u8]) -> bool {
     let key = file.split(|byte| *byte == b'\n').nth(1).unwrap_or_default().trim_ascii();
     key.starts_with(b"RW") && key.len() == 212
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn compose_file_uses_the_bundled_image() {
+        let compose = fs::read_to_string(root().join("deploy/compose.yaml")).unwrap();
+        assert!(compose.contains(&format!("conclave:{VERSION}")));
+    }
+}

@@ -36,3 +36,13 @@ pub(super) fn check_version() -> Result<()> {
     }
     Ok(())
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn chart_has_the_workspace_version() {
+        check_version().unwrap();
+    }
+}

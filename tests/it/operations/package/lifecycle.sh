@@ -3,6 +3,9 @@
 
 dpkg --install /first/conclave_*.deb > said
 grep 'conclave dev' said
+test "$(id -u conclave):$(id -g conclave)" = 740:740
+test -z "$(dpkg --verify conclave)"
+grep '^openraft@' /usr/share/doc/conclave/THIRD-PARTY-LICENSES.txt
 test "$(stat --format='%U %a' /etc/conclave /var/lib/conclave | uniq)" = 'conclave 700'
 test "$(stat --format='%U:%G %a' /var/log/conclave)" = 'conclave:conclave 750'
 zcat /usr/share/doc/conclave/changelog.gz | grep '^conclave ('
@@ -71,3 +74,11 @@ done
 test ! -e /usr/bin/conclave
 test "$(/second/conclave secret get db)" = hunter2
 ls /etc/conclave/root.keyfile /var/lib/conclave/data/keyring
+
+# If another user has the fixed ID, the package picks a free one and says so.
+kill $node
+wait $node
+userdel conclave
+useradd --system --uid 740 other
+dpkg --install /second/conclave_*.deb 2> said
+grep "UID 740 is taken, so conclave has UID $(id -u conclave)" said

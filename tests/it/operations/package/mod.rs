@@ -1,5 +1,5 @@
-//! Tests the Debian package: builds are reproducible, and a clean Debian system can install it, upgrade it under a
-//! running node, and remove it without losing the node's data.
+//! Tests the packages: builds are reproducible, the bundle verifies, and a clean system can install a package, upgrade
+//! it under a running node, and remove it without losing the node's data.
 
 use std::fs;
 use std::path::Path;
@@ -8,15 +8,36 @@ use testkit::{Program, Provision, free_ports, tool};
 
 /// The script that runs in the chroot.
 const LIFECYCLE_SCRIPT: &str = include_str!("lifecycle.sh");
+const RPM_SCRIPT: &str = include_str!("rpm.sh");
+/// A small binary that also succeeds when asked for completions and man pages.
+const SMALL_BINARY: &str = "/bin/true";
+/// Source timestamps, in seconds since the Unix epoch, for a package and its upgrade.
+const BUILDS: [(&str, &str); 2] = [("first", "1700000000"), ("second", "1700000001")];
 
-/// Packages a binary into a new directory. `date` is the source timestamp, in seconds since the Unix epoch.
-fn pack(program: &Path, date: &str, out: &Path) {
+fn xtask() -> Program {
     let xtask = Provision::from_environment().unwrap().sibling_binary("xtask").unwrap();
-    let dist =
-        Program::new(xtask, Path::new("/")).args(["dist", "--binary"]).args([program]).args(["--out"]).args([out]);
+    // xtask runs Cargo and rustc.
+    let inherited = std::env::vars().filter(|(name, _)| {
+        name == "PATH" || name == "HOME" || name.starts_with("CARGO") || name.starts_with("RUSTUP")
+    });
+    Program::new(xtask, Path::new("/")).envs(inherited)
+}
+
+/// Returns the command that packages a binary into a new directory.
+fn dist(program: &Path, date: &str, out: &Path) -> Program {
     // Skip compression, which takes a minute, since these packages are never shipped.
-    let dist = dist.envs([("SOURCE_DATE_EPOCH", date), ("DPKG_DEB_COMPRESSOR_TYPE", "none")]);
-    dist.run().unwrap().success().unwrap();
+    let dist = xtask().args(["dist", "--no-compression", "--binary"]).args([program]).args(["--out"]).args([out]);
+    dist.envs([("SOURCE_DATE_EPOCH", date)])
+}
+
+/// Copies the clean Debian system to `root` in a temporary directory.
+fn clean_system() -> tempfile::TempDir {
+    let debian = tool("debian").unwrap();
+    // Keep the copy on the same file system as the original, because that file system allows device nodes.
+    let dir = tempfile::tempdir_in(debian.parent().unwrap()).unwrap();
+    let root = dir.path().join("root");
+    Program::new("/bin/cp", dir.path()).args(["--archive"]).args([&debian, &root]).run().unwrap().success().unwrap();
+    dir
 }
 
 /// `.cargo/config.toml` asks rustc for partial RELRO and passes linker flags for the rest.
@@ -31,31 +52,39 @@ fn binary_has_full_relro() {
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[test]
-fn packages_are_reproducible() {
+fn signed_bundle_is_reproducible_and_verifies() {
     let dir = tempfile::tempdir().unwrap();
-    let sums = |name: &str| {
+    let (secret_key, public_key) = (dir.path().join("minisign.key"), dir.path().join("minisign.pub"));
+    let minisign = Program::new("/usr/bin/minisign", dir.path()).args(["-G", "-W", "-s"]).args([&secret_key]);
+    minisign.args(["-p"]).args([&public_key]).run().unwrap().success().unwrap();
+
+    let [first, second] = ["first", "second"].map(|name| {
         let out = dir.path().join(name);
-        // A small binary that also succeeds when asked for completions.
-        pack(Path::new("/bin/true"), "1700000000", &out);
-        fs::read_to_string(out.join("SHA256SUMS")).unwrap()
-    };
-    let first = sums("first");
-    assert!(first.lines().count() == 4 && first.contains("+20231114.221320_"), "{first}");
-    assert_eq!(first, sums("second"));
+        let build = dist(Path::new(SMALL_BINARY), "1700000000", &out).args(["--signing-key"]).args([&secret_key]);
+        build.run().unwrap().success().unwrap();
+        out
+    });
+    let diff = Program::new("/usr/bin/diff", dir.path()).args(["--recursive", "--brief"]).args([&first, &second]);
+    diff.run().unwrap().success().unwrap();
+    let sums = fs::read_to_string(first.join("SHA256SUMS")).unwrap();
+    for part in ["+20231114.221320_", ".rpm", "-image-", ".tgz", "compose.yaml", ".cdx.json", "THIRD-PARTY"] {
+        assert!(sums.contains(part), "{part} is missing from:\n{sums}");
+    }
+
+    let check = xtask().args(["check-dist", "bundle", "--dir"]).args([&first]).args(["--public-key"]);
+    check.args([&public_key]).run().unwrap().success().unwrap();
 }
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[test]
 fn package_installs_and_removal_keeps_data() {
-    let debian = tool("debian").unwrap();
-    // Keep the copy on the same file system as the original, because that file system allows device nodes.
-    let dir = tempfile::tempdir_in(debian.parent().unwrap()).unwrap();
+    let dir = clean_system();
     let root = dir.path().join("root");
-    Program::new("/bin/cp", dir.path()).args(["--archive"]).args([&debian, &root]).run().unwrap().success().unwrap();
     fs::write(root.join("life.sh"), LIFECYCLE_SCRIPT).unwrap();
     let provision = Provision::from_environment().unwrap();
-    for (name, date) in [("first", "1700000000"), ("second", "1700000001")] {
-        pack(provision.binary(), date, &root.join(name));
+    for (name, date) in BUILDS {
+        let build = dist(provision.binary(), date, &root.join(name)).args(["--only", "deb,docs"]);
+        build.run().unwrap().success().unwrap();
     }
 
     let port = free_ports(2).unwrap();
@@ -66,4 +95,16 @@ fn package_installs_and_removal_keeps_data() {
         .args(["/bin/sh", "-eux", "/life.sh", &port.to_string(), &(port + 1).to_string()])
         .envs([("PATH", "/usr/sbin:/usr/bin:/sbin:/bin")]);
     life.run().unwrap().success().unwrap();
+}
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[test]
+fn rpm_installs_and_removal_keeps_data() {
+    let dir = clean_system();
+    for (name, date) in BUILDS {
+        let build = dist(Path::new(SMALL_BINARY), date, &dir.path().join(name)).args(["--only", "rpm"]);
+        build.run().unwrap().success().unwrap();
+    }
+    let script = Program::new("/bin/sh", dir.path()).in_directory(dir.path()).args(["-euxc", RPM_SCRIPT]);
+    script.envs([("PATH", "/usr/sbin:/usr/bin:/sbin:/bin")]).run().unwrap().success().unwrap();
 }

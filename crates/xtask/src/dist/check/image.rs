@@ -19,7 +19,7 @@ pub(super) fn check(dir: &Path) -> Result<()> {
         let scratch = tempfile::tempdir_in(target()?)?;
         // Copying verifies every digest.
         Step::new("image", "skopeo")
-            .args(["--insecure-policy", "copy", "--quiet", "--dest-oci-accept-uncompressed-layers"])
+            .args(["--insecure-policy", "copy", "--quiet"])
             .args([format!("{format}:{}", dir.join(file_name()).display()), "oci:layout:image".to_owned()])
             .in_directory(scratch.path())
             .run()?;
