@@ -202,7 +202,8 @@ fn write_example_file(block: &Block, dir: &Path) {
             assert_eq!(fs::read_to_string(source_root().join(file)).unwrap(), *text, "the example differs from {file}");
         }
         "json" => drop(serde_json::from_str::<Value>(text).unwrap()),
-        "console" | "text" | "toml" | "yaml" => {}
+        // Unlike `console` blocks, `sh` blocks are not run: they need root, Docker or Kubernetes.
+        "console" | "sh" | "text" | "toml" | "yaml" => {}
         other => panic!("unsupported example language {other:?}"),
     }
 }

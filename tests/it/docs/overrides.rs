@@ -148,10 +148,17 @@ pub(super) const GUIDE: &[Page] = &[
                 commands: &["sudo apt install ./conclave_*.deb"],
             },
             Skipped {
+                heading: "Install on RHEL and its relatives",
+                why: "it needs root; `operations/package/mod.rs` installs the package in a separate system",
+                commands: &["sudo dnf install ./conclave-*.rpm"],
+            },
+            Skipped {
                 heading: "Install on other distributions",
                 why: "they need root and systemd; `operations/package/mod.rs` covers most of them",
                 commands: &[
-                    "useradd --system --home-dir /var/lib/conclave --shell /usr/sbin/nologin conclave",
+                    "groupadd --system --gid 740 conclave",
+                    "useradd --system --uid 740 --gid conclave --home-dir /var/lib/conclave \
+                     --shell /usr/sbin/nologin conclave",
                     "install -d -m 700 -o conclave -g conclave /etc/conclave /var/lib/conclave",
                     "install -m 755 conclave /usr/bin/conclave",
                     "install -m 644 conclave.service /etc/systemd/system/ && systemctl daemon-reload",
@@ -323,6 +330,11 @@ pub(super) const MIGRATION: &[Page] = &[Page::new("deploy/docs/guides/migration.
 
 /// The remaining pages that show commands, each with the reason why it is not in a list above.
 pub(super) const EXCLUDED: &[(&str, &str)] = &[
+    (
+        "deploy/docs/getting-started/air-gap.md",
+        "it needs a release build; `operations/package/mod.rs` verifies a bundle",
+    ),
+    ("deploy/docs/reference/release-builds.md", "it needs a release build"),
     ("deploy/docs/guides/alarms.md", "`aws/cloudwatch.rs` runs the alarms; the usage report is an illustration"),
     ("deploy/docs/guides/grpc.md", "it installs code generators; its example clients have their own test"),
     ("deploy/docs/guides/kubernetes.md", "`clients/kubernetes/mod.rs` runs it against Kubernetes"),
