@@ -2,15 +2,13 @@
 //! it under a running node, and remove it without losing the node's data.
 
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use testkit::{Program, Provision, free_ports, tool};
 
 /// The script that runs in the chroot.
 const LIFECYCLE_SCRIPT: &str = include_str!("lifecycle.sh");
 const RPM_SCRIPT: &str = include_str!("rpm.sh");
-/// A small binary that also succeeds when asked for completions and man pages.
-const SMALL_BINARY: &str = "/bin/true";
 /// Source timestamps, in seconds since the Unix epoch, for a package and its upgrade.
 const BUILDS: [(&str, &str); 2] = [("first", "1700000000"), ("second", "1700000001")];
 
@@ -28,6 +26,14 @@ fn dist(program: &Path, date: &str, out: &Path) -> Program {
     // Skip compression, which takes a minute, since these packages are never shipped.
     let dist = xtask().args(["dist", "--no-compression", "--binary"]).args([program]).args(["--out"]).args([out]);
     dist.envs([("SOURCE_DATE_EPOCH", date)])
+}
+
+/// Compiles a binary that takes no time to package.
+fn small_binary(dir: &Path) -> PathBuf {
+    let binary = dir.join("small");
+    let compile = Program::new("/usr/bin/cc", dir).args(["-x", "c", "-", "-o"]).args([&binary]);
+    compile.stdin(include_str!("small_binary.c")).run().unwrap().success().unwrap();
+    binary
 }
 
 /// Copies the clean Debian system to `root` in a temporary directory.
@@ -58,9 +64,10 @@ fn signed_bundle_is_reproducible_and_verifies() {
     let minisign = Program::new("/usr/bin/minisign", dir.path()).args(["-G", "-W", "-s"]).args([&secret_key]);
     minisign.args(["-p"]).args([&public_key]).run().unwrap().success().unwrap();
 
+    let binary = small_binary(dir.path());
     let [first, second] = ["first", "second"].map(|name| {
         let out = dir.path().join(name);
-        let build = dist(Path::new(SMALL_BINARY), "1700000000", &out).args(["--signing-key"]).args([&secret_key]);
+        let build = dist(&binary, "1700000000", &out).args(["--signing-key"]).args([&secret_key]);
         build.run().unwrap().success().unwrap();
         out
     });
@@ -101,8 +108,9 @@ fn package_installs_and_removal_keeps_data() {
 #[test]
 fn rpm_installs_and_removal_keeps_data() {
     let dir = clean_system();
+    let binary = small_binary(dir.path());
     for (name, date) in BUILDS {
-        let build = dist(Path::new(SMALL_BINARY), date, &dir.path().join(name)).args(["--only", "rpm"]);
+        let build = dist(&binary, date, &dir.path().join(name)).args(["--only", "rpm"]);
         build.run().unwrap().success().unwrap();
     }
     let script = Program::new("/bin/sh", dir.path()).in_directory(dir.path()).args(["-euxc", RPM_SCRIPT]);

@@ -1,0 +1,11 @@
+// Stands in for conclave in packaging tests that never run a node. Every command succeeds.
+#include <fcntl.h>
+#include <string.h>
+#include <unistd.h>
+
+int main(int argc, char **argv) {
+    if (argc == 3 && strcmp(argv[1], "man-pages") == 0) {
+        return chdir(argv[2]) != 0 || creat("conclave.1", 0644) < 0;
+    }
+    return 0;
+}
