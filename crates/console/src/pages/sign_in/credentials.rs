@@ -37,6 +37,8 @@ impl Page<'_> {
         match self.query.get("reason") {
             "expired" => Some("Your session expired."),
             "unsaved" => Some("Your session expired. Nothing was saved."),
+            "revoked" => Some("Your session was revoked or is no longer valid."),
+            "revoked-unsaved" => Some("Your session was revoked or is no longer valid. Nothing was saved."),
             "changed" => Some("Your credentials were changed, which ended your session. Sign in again."),
             _ => None,
         }
