@@ -29,7 +29,7 @@ fn secrets_are_written_once_and_outlive_the_release() {
     let kubectl = Kubectl::new(&programs, &[("test", &server)]);
     let home = tempfile::tempdir().unwrap();
     let helm = |line: &str| {
-        let helm = Program::new(tool("helm").unwrap(), home.path()).in_directory(&source_root());
+        let helm = Program::new(programs.join("helm"), home.path()).in_directory(&source_root());
         helm.envs([("KUBECONFIG", kubectl.config())]).args(line.split_whitespace()).run().unwrap()
     };
     let deploy = |values: &str| helm(&format!("upgrade --install conclave {CHART} --set {values}"));

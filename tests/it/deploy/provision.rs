@@ -8,9 +8,10 @@ use std::process::{Child, Stdio};
 use rustix::process::Signal;
 use tempfile::TempDir;
 use testkit::process::signal;
-use testkit::{Program, Provision, WAIT_TIMEOUT, free_ports, until};
+use testkit::{Canary, Program, Provision, WAIT_TIMEOUT, free_ports, until};
 
 const HOSTS: [&str; 3] = ["127.0.0.1", "127.0.0.2", "127.0.0.3"];
+const VALUE: &str = "canary-of-the-containers";
 
 struct Site {
     containers: [Option<Child>; 3],
@@ -103,6 +104,17 @@ impl Site {
         ])
     }
 
+    /// Scans the volumes and logs for the stored value, the keyfile and the credentials in the stores.
+    #[track_caller]
+    fn assert_no_plaintext(&self) {
+        let files = ["keyfile", "cluster/join-secret-access-key", "cluster/backup-secret-access-key"];
+        let needles = files.map(|name| (name, fs::read(self.path(name)).unwrap()));
+        let canary = Canary::new(needles.into_iter().chain([("value", VALUE.into())])).unwrap();
+        let roots = (0..HOSTS.len()).flat_map(|node| [format!("volume{node}"), format!("log{node}")]);
+        let scan = canary.scan(roots.map(|name| self.path(&name))).unwrap();
+        assert!(scan.bytes > 0 && scan.findings.is_empty(), "{scan:?}");
+    }
+
     /// Waits until the members are three voters that do not include `former`.
     #[track_caller]
     fn voters_without(&self, former: u64) -> BTreeSet<u64> {
@@ -124,7 +136,7 @@ fn lost_volume_rejoins_and_never_creates_a_second_cluster() {
     site.assert_first_waits("has not confirmed that its volume is empty");
     (0..3).for_each(|node| site.start(node));
     assert_eq!(site.voters_without(0), BTreeSet::from([1, 2, 3]));
-    site.as_root("secret create db").stdin("hunter2").run().unwrap().success().unwrap();
+    site.as_root("secret create db").stdin(VALUE).run().unwrap().success().unwrap();
     let probe = site.conclave(&format!("probe --ca cluster/client-ca.pem 127.0.0.1:{}", site.port));
     probe.run().unwrap().success().unwrap();
     for name in ["volume0/setup", "volume0/config/root.keyfile", "volume1/config/root.keyfile"] {
@@ -148,7 +160,8 @@ fn lost_volume_rejoins_and_never_creates_a_second_cluster() {
     site.as_root("cluster remove-node 4 --yes").run().unwrap().success().unwrap();
     site.start(0);
     assert_eq!(site.voters_without(4), BTreeSet::from([2, 3, 5]));
-    assert_eq!(site.as_root("secret get db").run().unwrap().success().unwrap().trim(), "hunter2");
+    assert_eq!(site.as_root("secret get db").run().unwrap().success().unwrap().trim(), VALUE);
+    site.assert_no_plaintext();
 
     let revoke = "iam delete-user-policy --user-name conclave-join --policy-name conclave-join";
     site.as_root(revoke).run().unwrap().success().unwrap();
