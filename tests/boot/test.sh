@@ -26,11 +26,16 @@ has_backup() {
 }
 
 has_secret() {
-    test "$(conclave secret get db)" = "$1"
+    test "$(conclave secret get prod/db)" = "$1"
 }
 
 first_boot() {
-    dpkg --install conclave.deb
+    echo node1 > /etc/hostname
+    printf '127.0.0.1 localhost\n127.0.1.1 node1.example.com node1\n' > /etc/hosts
+    hostname node1
+    # The commands in the README, as printed. The first one installs the package.
+    sed -n '/^apt install/,/^```/p' README.md | sed '$d' > readme.sh
+    head -n 1 readme.sh | sh -eux
     test "$(id -u conclave):$(id -g conclave)" = 740:740
     test "$(unit Type) $(unit ActiveState)" = 'notify inactive'
     test -z "$(systemd-analyze verify --man=no conclave.service 2>&1)"
@@ -41,20 +46,19 @@ first_boot() {
     printf '[Service]\nReadWritePaths=/mnt/backup\n' > /etc/systemd/system/conclave.service.d/backup.conf
     systemctl daemon-reload
 
-    conclave init --host 127.0.0.1 --out operator
-    is_in_state Unsealed
     # shellcheck source=/dev/null
-    . operator/env
-    printf %s hunter2 | conclave secret create db
+    . ./readme.sh
+    is_in_state Unsealed
+    has_secret 'correct horse'
     conclave cluster config set audit.file.path=/var/log/conclave/audit.json
     conclave backup schedule set --to /mnt/backup/first --every 1h
     eventually has_backup /mnt/backup/first
 
     # An upgrade and a reload leave the process running.
     pid=$(unit MainPID)
-    dpkg --install conclave.deb
+    dpkg --install conclave_test.deb
     systemctl reload conclave
-    has_secret hunter2
+    has_secret 'correct horse'
     test "$(unit MainPID)" = "$pid"
 }
 
@@ -62,10 +66,10 @@ second_boot() {
     is_in_state Unsealed
     # shellcheck source=/dev/null
     . operator/env
-    eventually has_secret hunter2
+    eventually has_secret 'correct horse'
     check_sandbox
 
-    printf %s correct-horse | conclave secret put db
+    printf %s hunter2 | conclave secret put prod/db
     eventually grep -q PutSecretValue /var/log/conclave/audit.json
     test "$(stat --format='%U:%G %a' /var/log/conclave/audit.json)" = 'conclave:conclave 640'
     conclave backup schedule set --to /mnt/backup/second --every 1h
@@ -95,7 +99,7 @@ check_sealing() {
     is_in_state Sealed
     conclave operator unseal
     eventually is_in_state Unsealed
-    eventually has_secret correct-horse
+    eventually has_secret hunter2
 }
 
 # `systemctl start` reports a node that exits at startup.

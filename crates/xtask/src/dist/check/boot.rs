@@ -39,7 +39,8 @@ fn create_disk(system: &Path, deb: &Path, scratch: &Path) -> Result<()> {
     let tree = scratch.join("root");
     // Hard links are safe, because only new files are written below.
     Step::new("disk", "cp").args(["--archive", "--link"]).args([system, &tree]).run()?;
-    fs::copy(deb, tree.join("root/conclave.deb"))?;
+    fs::copy(deb, tree.join("root/conclave_test.deb"))?;
+    fs::copy(root().join("README.md"), tree.join("root/README.md"))?;
     fs::copy(root().join("tests/boot/test.sh"), tree.join("root/test.sh"))?;
     let units = tree.join("etc/systemd/system");
     fs::copy(root().join("tests/boot/test.service"), units.join("test.service"))?;
