@@ -14,7 +14,6 @@ from control_plane import ControlPlane
 from kubelet import Kubelet
 from sandbox import SOURCE, Json, Sandbox, enter, example, forward, report, run, until
 
-CHART = str(SOURCE / "deploy/helm/conclave")
 PODS = ["conclave-0", "conclave-1", "conclave-2"]
 NAMESPACE = "/api/v1/namespaces/conclave"
 OPERATIONS = "operations/kubernetes.md"
@@ -38,16 +37,19 @@ class Release:
         self.sandbox, self.api = sandbox, ControlPlane(sandbox)
         self.kubelet = Kubelet(sandbox, self.api, machines=5)
         self.acknowledged: list[str] = []
+        shutil.copy(sandbox.deployment, sandbox.dir)
+        (sandbox.dir / "values.yaml").write_text(json.dumps(VALUES))
         for namespace in ["conclave", "shop"]:
             labels = {"pod-security.kubernetes.io/enforce": "restricted"}
             self.api.request("POST", "/api/v1/namespaces", {"metadata": {"name": namespace, "labels": labels}})
         self.api.request("POST", f"{NAMESPACE}/persistentvolumeclaims", BACKUPS)
 
     def helm(self, *arguments: str) -> str:
-        return run("helm", "--namespace", "conclave", *arguments, stdin=json.dumps(VALUES), env=self.api.env)
+        return run("helm", "--namespace", "conclave", *arguments, env=self.api.env, cwd=self.sandbox.dir)
 
     def deploy(self, *arguments: str) -> str:
-        return self.helm("upgrade", "--install", "conclave", CHART, "--values", "-", *arguments)
+        chart = self.sandbox.deployment.name
+        return self.helm("upgrade", "--install", "conclave", chart, "--values", "values.yaml", *arguments)
 
     def kubectl(self, *arguments: str) -> str:
         return self.api.kubectl("--namespace", "conclave", *arguments)
@@ -86,7 +88,11 @@ class Release:
         until("new pods", lambda: all(self.kubelet.pod(pod) not in old for pod in pods))
 
     def wait_for_log(self, pod: str, text: str) -> None:
-        until(f"{pod} to start", lambda: self.kubelet.pod(pod).containers.get("provision")).wait_for_log(text)
+        def has_logged() -> bool:
+            container = self.kubelet.pod(pod).containers.get("provision")
+            return container is not None and container.process.poll() is None and text in container.log.read_text()
+
+        until(f"{pod} to log {text!r}", has_logged)
 
     def write_until(self, stop: threading.Event) -> None:
         for number in itertools.count():
@@ -102,6 +108,23 @@ class Release:
         reads = f"for number in {' '.join(self.acknowledged)}; do conclave secret get load/$number; echo; done"
         assert self.acknowledged and self.as_root(reads).split() == self.acknowledged
 
+    def follow(self, script: str) -> None:
+        """Runs instructions for a first secret. `kubectl port-forward` needs a real kubelet, so a proxy replaces it."""
+        lines = script.splitlines()
+        index = next(index for index, line in enumerate(lines) if "port-forward" in line)
+        self.shell("\n".join(lines[:index]))
+        with forward(7400, self.kubelet.pod(PODS[1]).network.address):
+            self.shell("\n".join(lines[index + 1 :]))
+        assert self.as_root("conclave secret get prod/db").strip() == "correct horse"
+
+    def uninstall(self) -> None:
+        self.helm("uninstall", "conclave", "--wait")
+        until("the pods to stop", lambda: not self.api.get(f"{NAMESPACE}/pods")["items"])
+
+    def purge(self) -> None:
+        self.uninstall()
+        self.shell(self.commands("Uninstall"))
+
     def commands(self, heading: str, index: int = 0) -> str:
         """Returns a block of the manual. `kubectl exec` needs a real kubelet, so it becomes `runc exec`."""
         script = example(OPERATIONS, heading, "sh", index)
@@ -112,12 +135,17 @@ class Release:
         return script
 
 
+def check_readme(release: Release) -> None:
+    script = example(SOURCE / "README.md", "Install", "sh", 2)
+    release.follow("\n".join(line for line in script.splitlines() if not line.startswith("docker ")))
+    report(f"followed the README to a first secret, with the default values: {release.voters()}")
+    release.purge()
+    shutil.rmtree(release.sandbox.dir / "operator")
+
+
 def check_install(release: Release) -> None:
     notes = release.deploy("--wait")
-    commands = [line for line in notes.split("NOTES:")[1].splitlines() if line.startswith("  ")]
-    forward(7400, release.kubelet.pod(PODS[1]).network.address)
-    release.shell("\n".join(line for line in commands if "port-forward" not in line))
-    assert release.as_root("conclave secret get prod/db").strip() == "correct horse"
+    release.follow("\n".join(line for line in notes.split("NOTES:")[1].splitlines() if line.startswith("  ")))
     report(f"installed, and followed the notes to a first secret: {release.voters()}")
     assert len({release.kubelet.pod(pod).spec["nodeName"] for pod in PODS}) == 3
     keyfile = (release.sandbox.dir / "operator/root.keyfile").read_bytes()
@@ -195,14 +223,32 @@ def check_sidecar(release: Release) -> None:
     report("boto3 read a secret through the agent sidecar")
 
 
-def uninstall(release: Release) -> None:
-    release.helm("uninstall", "conclave", "--wait")
-    until("the pods to stop", lambda: not release.api.get(f"{NAMESPACE}/pods")["items"])
+def check_keyfile_replacement(release: Release) -> None:
+    def operator(command: str) -> str:
+        return release.as_root(f"yes 'a temporary passphrase' | conclave operator {command} || test $? = 141")
+
+    def only_provider() -> str:
+        (provider,) = json.loads(operator("provider list --output json"))["providers"]
+        return str(provider["id"])
+
+    before, old = release.voters(), only_provider()
+    operator("provider add passphrase --passphrase-memory-mib 64")
+    operator(f"provider remove {old} --with-passphrase")
+    passphrase = only_provider()
+    release.shell(release.commands("Replace the keyfile"))
+    for pod in PODS:
+        release.delete(pod)
+        until(f"{pod} to be unsealed", lambda: operator("unseal --with-passphrase"))
+        release.voters()
+    operator("provider add keyfile --with-passphrase")
+    operator(f"provider remove {passphrase}")
+    assert only_provider() != old and release.voters() == before
+    report("replaced the keyfile")
 
 
 def check_reinstall(release: Release) -> None:
     before = release.voters()
-    uninstall(release)
+    release.uninstall()
     release.deploy("--wait")
     assert release.voters() == before
     release.assert_nothing_lost()
@@ -210,15 +256,14 @@ def check_reinstall(release: Release) -> None:
 
 
 def check_recovery(release: Release) -> None:
-    release.deploy("--set", "maintenance=true", "--no-hooks")
-    release.kubectl("delete", "pvc", "--wait=false", "data-conclave-1", "data-conclave-2")
-    release.delete(*PODS)
+    release.delete(*PODS[1:], with_volume=True)
+    release.wait_for_log(PODS[1], "cannot be joined")
+    release.shell(release.commands("Recover from quorum loss"))
     release.wait_for_log(PODS[0], "paused")
     command = release.commands("Recover from quorum loss", 1).strip()
     code = json.loads(release.shell(f"{command} --output json"))["code"]
     release.shell(f"{command} --apply {code}")
-    release.deploy("--no-hooks")
-    release.delete(*PODS)
+    release.shell(release.commands("Restore from a backup", 2))
     voters = release.voters()
     release.assert_nothing_lost()
     report(f"recovered from the loss of two volumes: {voters}")
@@ -226,22 +271,28 @@ def check_recovery(release: Release) -> None:
 
 def check_restore(release: Release) -> None:
     release.as_root("conclave cluster resume --yes")
-    release.as_root("conclave backup create --to latest")
+    release.as_root("mkdir latest; conclave backup create --to latest")
     shutil.copytree(release.sandbox.dir / "latest", release.kubelet.pod(PODS[0]).volumes["backups"], dirs_exist_ok=True)
     release.delete(*PODS, with_volume=True)
     release.wait_for_log(PODS[0], "cannot be joined")
     assert not any((release.kubelet.pod(pod).volumes["data"] / "data").exists() for pod in PODS)
     report("with all volumes lost, no pod created a second cluster")
+
+    release.shell(example("getting-started/helm.md", "Prepare for production", "sh"))
+    release.purge()
     release.shell(release.commands("Restore from a backup"))
+    release.wait_for_log(PODS[0], "paused")
+    release.shell(release.commands("Restore from a backup", 1))
+    release.shell(release.commands("Restore from a backup", 2))
     voters = release.voters()
     release.assert_nothing_lost()
-    report(f"restored a backup: {voters}")
+    report(f"deleted the release with its volumes and Secrets, and restored a backup: {voters}")
 
 
 if __name__ == "__main__":
     with enter(__doc__) as entered:
         installed = Release(entered)
-        checks = [check_install, check_disruptions, check_scaling, check_sidecar, check_reinstall]
-        for check in [*checks, check_recovery, check_restore]:
+        checks = [check_readme, check_install, check_disruptions, check_scaling, check_sidecar]
+        for check in [*checks, check_keyfile_replacement, check_reinstall, check_recovery, check_restore]:
             check(installed)
-        uninstall(installed)
+        installed.uninstall()

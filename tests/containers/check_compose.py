@@ -10,7 +10,6 @@ import shutil
 from pathlib import Path
 
 from sandbox import (
-    SOURCE,
     Container,
     Json,
     Network,
@@ -41,7 +40,7 @@ def volume(sandbox: Sandbox, name: str, target: str) -> Path:
 
 class Project:
     def __init__(self, sandbox: Sandbox) -> None:
-        compose = ["docker-compose", "--file", str(SOURCE / "deploy/compose.yaml"), "--profile", "cli"]
+        compose = ["docker-compose", "--file", str(sandbox.deployment), "--profile", "cli"]
         self.services: dict[str, Json] = json.loads(run(*compose, "config", "--format", "json"))["services"]
         self.sandbox = sandbox
         self.networks = {name: Network() for name in self.services}
@@ -122,7 +121,6 @@ def check_dev(sandbox: Sandbox) -> None:
     env = dict(words[index + 1].split("=", 1) for index in range(image) if words[index] == "-e")
     data, network = volume(sandbox, "dev", "/var/lib/conclave"), Network()
     args = sandbox.config["Entrypoint"] + words[image + 1 :]
-    forward(7400, network.address)
     # The second start resumes the cluster, as `docker restart` does.
     for command, expected in [("printf %s one | conclave secret create dev", ""), ("conclave secret get dev", "one")]:
         dev = Container(sandbox, "dev", network, args, env, [bind(data, "/var/lib/conclave")])
@@ -131,8 +129,9 @@ def check_dev(sandbox: Sandbox) -> None:
         dev.exec("conclave", "probe", "--ca", ca)
         shutil.copy(data / Path(ca).relative_to("/var/lib/conclave"), sandbox.dir)
         exports = [line for line in example(page, heading, "sh", 1).splitlines() if line.startswith("export")]
-        output = run("bash", "-ec", "\n".join([*exports, command]), env=sandbox.host_env(), cwd=sandbox.dir)
-        assert expected in output
+        script = "\n".join([*exports, command])
+        with forward(7400, network.address):
+            assert expected in run("bash", "-ec", script, env=sandbox.host_env(), cwd=sandbox.dir)
         assert dev.stop() == 0
     report("the dev cluster served the host through its published port, and again after a restart")
 

@@ -22,6 +22,7 @@ Json = dict[str, Any]
 
 SOURCE = Path(__file__).resolve().parents[2]
 GATEWAY = "10.88.0.1"
+DIRECTORY_VARIABLE = "CONCLAVE_SANDBOX"
 STARTED = time.monotonic()
 
 
@@ -49,7 +50,7 @@ def until(what: str, check: Callable[[], T | None], timeout: float = 240) -> T:
     raise TimeoutError(f"timed out waiting for {what}") from error
 
 
-def example(page: str, heading: str, language: str, index: int = 0) -> str:
+def example(page: str | Path, heading: str, language: str, index: int = 0) -> str:
     """Returns a code block that follows a heading in the manual."""
     section = (SOURCE / "deploy/docs" / page).read_text().split(f"# {heading}\n")[1]
     return section.split(f"```{language}\n")[index + 1].split("```")[0]
@@ -80,7 +81,8 @@ def write_hosts(path: Path, entries: Sequence[tuple[str, str]]) -> None:
         file.write(text.ljust(8191) + "\n")
 
 
-def forward(port: int, address: str) -> socket.socket:
+@contextlib.contextmanager
+def forward(port: int, address: str) -> Iterator[None]:
     """Forwards a loopback port to the same port of `address`, as docker-proxy does."""
     listener = socket.create_server(("127.0.0.1", port))
 
@@ -99,7 +101,10 @@ def forward(port: int, address: str) -> socket.socket:
                     threading.Thread(target=copy, args=pair, daemon=True).start()
 
     threading.Thread(target=accept, daemon=True).start()
-    return listener
+    with listener:
+        yield
+        # Closing alone would not interrupt `accept`.
+        listener.shutdown(socket.SHUT_RDWR)
 
 
 def bind(source: Path, target: str, read_only: bool = False) -> Json:
@@ -112,10 +117,10 @@ def tmpfs(target: str, mode: str) -> Json:
 
 
 class Sandbox:
-    """A working directory and the unpacked image."""
+    """A working directory, the unpacked image, and the chart or Compose file that deploys it."""
 
-    def __init__(self, directory: Path, archive: Path) -> None:
-        self.dir, self.rootfs = directory, directory / "rootfs"
+    def __init__(self, directory: Path, archive: Path, deployment: Path) -> None:
+        self.dir, self.rootfs, self.deployment = directory, directory / "rootfs", deployment
         self.numbers = itertools.count(1)
         with tarfile.open(archive) as image:
 
@@ -179,11 +184,7 @@ class Container:
                 "noNewPrivileges": True,
             },
             "mounts": [*system, bind(hosts or sandbox.hosts, "/etc/hosts", True), *mounts],
-            "linux": {
-                "namespaces": [*namespaces, {"type": "network", "path": f"/run/netns/{network.name}"}],
-                # A new cgroup would otherwise escape the priority that the check was started with.
-                "resources": {"cpu": {"shares": round(1024 / 1.25 ** os.nice(0))}},
-            },
+            "linux": {"namespaces": [*namespaces, {"type": "network", "path": f"/run/netns/{network.name}"}]},
         }
         (bundle / "config.json").write_text(json.dumps(spec))
         self.log = bundle / "log"
@@ -220,22 +221,26 @@ class Container:
 def enter(description: str | None) -> Iterator[Sandbox]:
     """Parses the command line, and runs the script again inside new namespaces. Keeps the files after a failure."""
     parser = argparse.ArgumentParser(description=description)
-    parser.add_argument("--image", type=Path, required=True, help="the image archive from `cargo xtask dist`")
-    archive = parser.parse_args().image
+    parser.add_argument("image", type=Path, help="the image archive from `cargo xtask dist`")
+    parser.add_argument("deployment", type=Path, help="the chart archive or the Compose file")
+    args = parser.parse_args()
     if os.getpid() != 1:
         namespaces = ["--net", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc"]
-        os.execvp("unshare", ["unshare", *namespaces, sys.executable, "-B", *sys.argv])
+        directory = tempfile.mkdtemp(prefix="conclave-containers-")
+        command = ["unshare", *namespaces, sys.executable, "-B", *sys.argv]
+        if subprocess.run(command, env=os.environ | {DIRECTORY_VARIABLE: directory}).returncode != 0:
+            sys.exit(f"failed; the files and logs are in {directory}")
+        # Every process that could write to the directory has exited with the PID namespace.
+        shutil.rmtree(directory)
+        report("passed")
+        sys.exit()
     run("mount", "-t", "tmpfs", "tmpfs", "/run")
     run("ip", "-batch", "-", stdin=f"link set lo up\nlink add br0 up type bridge\naddr add {GATEWAY}/24 dev br0\n")
     run("ip", "link", "set", "br0", "address", "02:00:00:00:00:01")
-    sandbox = Sandbox(Path(tempfile.mkdtemp(prefix="conclave-containers-")), archive)
-    report(f"files are in {sandbox.dir}")
+    sandbox = Sandbox(Path(os.environ[DIRECTORY_VARIABLE]), args.image, args.deployment.resolve())
     try:
         yield sandbox
     finally:
         for container in run(*sandbox.runc("list", "--quiet")).split():
             with contextlib.suppress(RuntimeError):
                 run(*sandbox.runc("delete", "--force", container))
-    run("umount", "/etc/hosts")
-    shutil.rmtree(sandbox.dir)
-    report("passed")

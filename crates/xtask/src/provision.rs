@@ -55,6 +55,8 @@ const AWS_CLI: CondaPackage = CondaPackage { name: "awscli=2", directory: "aws-c
 const SOPS: CondaPackage = CondaPackage { name: "go-sops=3", directory: "sops", program: "sops" };
 /// Vault, a source for `conclave import`.
 const VAULT: CondaPackage = CondaPackage { name: "vault=2", directory: "vault", program: "vault" };
+const COMPOSE: CondaPackage =
+    CondaPackage { name: "docker-compose", directory: "docker-compose", program: "docker-compose" };
 /// The latest major version of MySQL.
 const MYSQL: CondaPackage = CondaPackage { name: "mysql-server=9", directory: "mysql-9", program: "mysqld" };
 
@@ -519,6 +521,11 @@ pub(crate) fn kubernetes(target: &Path) -> Result<PathBuf> {
         conda_forge("kubernetes", &directory, &KUBERNETES_PACKAGES)?;
     }
     Ok(programs)
+}
+
+/// Returns the directory of Docker Compose, installing it from conda-forge if necessary.
+pub(crate) fn docker_compose(target: &Path) -> Result<PathBuf> {
+    conda_package(target, &COMPOSE)
 }
 
 /// Ensures that the tools for building and signing packages are installed.

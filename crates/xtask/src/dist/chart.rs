@@ -12,6 +12,10 @@ use crate::step::root;
 
 const CHART: &str = "deploy/helm/conclave";
 
+pub(super) fn file_name() -> String {
+    format!("conclave-{VERSION}.tgz")
+}
+
 pub(super) fn build(release: &Release) -> Result<()> {
     let (tree, chart) = (Staging::new(release)?, root().join(CHART));
     for file in archive::files(&chart)? {
@@ -20,7 +24,7 @@ pub(super) fn build(release: &Release) -> Result<()> {
     tree.normalize_modes()?;
     let tar = release.out.join("chart.tar");
     archive::create(release, &tar, tree.root())?;
-    Ok(fs::rename(archive::gzip(&tar)?, release.out.join(format!("conclave-{VERSION}.tgz")))?)
+    Ok(fs::rename(archive::gzip(&tar)?, release.out.join(file_name()))?)
 }
 
 /// Fails unless the chart has the workspace's version. Its default image tag would not match the image otherwise.

@@ -2,6 +2,7 @@
 
 mod boot;
 mod bundle;
+mod containers;
 mod image;
 mod linked_crates;
 mod vendored_client;
@@ -44,6 +45,10 @@ enum Check {
     Bundle,
     /// The deb runs under systemd in a virtual machine, across a reboot
     Boot,
+    /// The Compose file and the `dev` container run under runc, and survive the loss of a node
+    Compose,
+    /// The Helm chart runs on a real Kubernetes control plane, from installation to restore
+    Chart,
     /// The `client` crate at `HEAD` builds offline from a vendored copy
     Client,
     /// A second build from scratch, in another directory, has the same checksums
@@ -70,6 +75,8 @@ pub(crate) fn run(args: &CheckArgs) -> Result<()> {
             Check::Image => image::check(&dir),
             Check::Bundle => bundle::check(&dir, &public_key()?),
             Check::Boot => boot::check(&deb(&dir)?),
+            Check::Compose => containers::check_compose(&dir),
+            Check::Chart => containers::check_chart(&dir),
             Check::Client => vendored_client::check(),
             Check::Rebuild => check_rebuild(&dir),
         }?;
