@@ -1,4 +1,4 @@
-//! Checks the image with skopeo, which reads archives with the same library as Podman, and with umoci.
+//! Checks the image archive with Podman, skopeo and umoci.
 
 use std::fs;
 use std::os::unix::fs::MetadataExt;
@@ -8,11 +8,13 @@ use anyhow::{Result, ensure};
 
 use crate::dist::archive;
 use crate::dist::image::{USER, file_name};
+use crate::dist::release::VERSION;
 use crate::provision;
 use crate::step::{Step, target};
 
 pub(super) fn check(dir: &Path) -> Result<()> {
     provision::check_can_chroot()?;
+    check_load(&dir.join(file_name()))?;
     provision::debian_program("skopeo", "skopeo")?;
     provision::debian_program("umoci", "umoci")?;
     for format in ["docker-archive", "oci-archive"] {
@@ -28,6 +30,22 @@ pub(super) fn check(dir: &Path) -> Result<()> {
         check_root(&scratch.path().join("container/rootfs"))?;
     }
     Ok(())
+}
+
+/// Loads the archive into a temporary Podman store, where it must get the name that the Compose file uses.
+fn check_load(archive: &Path) -> Result<()> {
+    provision::debian_program("runc", "runc")?;
+    provision::debian_program("podman", "podman")?;
+    // Podman limits the length of these paths, so they cannot be under `target/`.
+    let store = tempfile::tempdir()?;
+    let podman = Step::new("image", "podman")
+        .args(
+            ["--root", "--runroot", "--tmpdir"]
+                .map(|option| format!("{option}={}/{}", store.path().display(), &option[2..])),
+        )
+        .args(["--storage-driver=vfs", "--cgroup-manager=cgroupfs", "--events-backend=none"]);
+    podman.clone().args(["load", "--quiet", "--input"]).args([archive]).run()?;
+    podman.args(["image", "exists", &format!("conclave:{VERSION}")]).run()
 }
 
 fn check_root(root: &Path) -> Result<()> {

@@ -39,7 +39,7 @@ enum Check {
     Sbom,
     /// lintian reports no error for the deb
     Lintian,
-    /// The image is valid in both archive formats, has no shell, and runs as its user
+    /// Podman loads the image, which is valid in both archive formats, has no shell, and runs as its user
     Image,
     /// The bundle verifies without a network, and changed bytes are detected
     Bundle,
