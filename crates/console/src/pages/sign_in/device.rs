@@ -2,24 +2,29 @@
 //!
 //! The code is never part of a link, because a link from an attacker would then need only a click. Approving starts no
 //! console session.
+//!
+//! The cluster stores nothing about a waiting terminal, so a well-formed code may belong to none. Only the terminal can
+//! report that the login succeeded.
 
 use askama::Template;
-use axum::response::{IntoResponse, Redirect, Response};
+use axum::response::Response;
 use http::StatusCode;
 use service::{SsoGrant, SsoRole};
 use types::{ApiError, ErrorCode};
 
 use super::intent::{Intent, ProviderLink};
-use super::sso::{is_grant_usable_after, rejected, token_text};
+use super::sso::{intent_of, retry_or_reject, token_text};
 use super::{Attempt, failed, status};
 use crate::layout::render_page;
+use crate::request::redirect_to;
 
 #[derive(Template)]
 #[template(path = "sign_in_device.html")]
 struct StartPage {
     providers: Vec<ProviderLink>,
     has_quorum: bool,
-    is_approved: bool,
+    is_submitted: bool,
+    retry_url: String,
 }
 
 #[derive(Template)]
@@ -34,10 +39,12 @@ struct ApprovalPage<'a> {
 }
 
 pub(super) fn show(attempt: &Attempt<'_>) -> Response {
+    let intent = Intent::from_fields(&attempt.query).on_device();
     let page = StartPage {
-        providers: Intent::for_device(&attempt.query).provider_links(attempt.service),
+        providers: intent.provider_links(attempt.service),
         has_quorum: attempt.service.ready(),
-        is_approved: attempt.query.get("done") == "approved",
+        is_submitted: attempt.query.get("done") == "submitted",
+        retry_url: intent.start_url(),
     };
     render_page(StatusCode::OK, &page)
 }
@@ -63,11 +70,9 @@ pub(super) fn approval_page(attempt: &Attempt<'_>, grant: &SsoGrant, failure: Op
 
 pub(super) async fn approve(attempt: &Attempt<'_>) -> Result<Response, ApiError> {
     let (form, token, caller) = (&attempt.form, attempt.form.secret("grant"), attempt.caller()?);
-    let Err(error) = attempt.service.approve_device(&caller, &token, form.get("role"), form.get("code")).await else {
-        return Ok(Redirect::to("/sign-in/device?done=approved").into_response());
-    };
-    Ok(match attempt.service.sso_grant(&token) {
-        Ok(grant) if is_grant_usable_after(&error) => approval_page(attempt, &grant, Some(&error)),
-        _ => rejected(attempt, &error),
+    let intent = intent_of(attempt.service, &token).on_device();
+    Ok(match attempt.service.approve_device(&caller, &token, form.get("role"), form.get("code")).await {
+        Ok(()) => redirect_to(&intent.start_url(), "submitted"),
+        Err(error) => retry_or_reject(attempt, &token, &error, approval_page),
     })
 }

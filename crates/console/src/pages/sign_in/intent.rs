@@ -35,8 +35,9 @@ impl Intent {
         }
     }
 
-    pub(super) fn for_device(fields: &Fields) -> Self {
-        Self { is_device: true, next: String::new(), ..Self::from_fields(fields) }
+    /// Turns the intent into one for a command-line login.
+    pub(super) fn on_device(self) -> Self {
+        Self { is_device: true, next: String::new(), ..self }
     }
 
     pub(super) fn decode(encoded: &[u8]) -> Self {

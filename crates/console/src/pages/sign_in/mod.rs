@@ -88,10 +88,7 @@ fn status(failure: Option<&ApiError>) -> StatusCode {
 /// Returns the next step after an error that trying again does not fix.
 const fn advice(error: &ApiError) -> Option<&'static str> {
     Some(match error.code {
-        ErrorCode::AccessDenied => "Ask your administrator for a role that trusts you or one of your groups.",
-        ErrorCode::IdentityProviderUnreachable => {
-            "Passwords and access keys still work while the identity provider is down."
-        }
+        ErrorCode::IdentityProviderUnreachable => "You can still sign in with a password or an access key.",
         ErrorCode::InvalidIdentityToken | ErrorCode::ExpiredIdentityToken => {
             "If this happens again, send the message above to your administrator."
         }

@@ -11,7 +11,7 @@ use http::header::{COOKIE, HOST, SET_COOKIE};
 use http::request::Parts;
 use http::uri::Authority;
 use http::{HeaderValue, StatusCode};
-use service::{SsoCallback, SsoGrant, SsoRequest};
+use service::{Service, SsoCallback, SsoGrant, SsoRequest};
 use types::{ApiError, ErrorCode, Plaintext};
 
 use super::intent::Intent;
@@ -106,25 +106,35 @@ pub(super) async fn callback(attempt: &Attempt<'_>) -> Result<Response, ApiError
 /// Starts a console session in the chosen role.
 pub(super) async fn choose_role(attempt: &Attempt<'_>) -> Result<Response, ApiError> {
     let (service, token, caller) = (attempt.service, attempt.form.secret("grant"), attempt.caller()?);
-    // The service audits an invalid grant only when it is spent, so this error is not returned early.
-    let grant = service.sso_grant(&token);
+    let intent = intent_of(service, &token);
     let result = service.sign_in_with_sso(&caller, &token, attempt.form.get("role"), attempt.settings.times).await;
-    Ok(match (result, grant) {
-        (Ok(cookie), grant) => {
-            let intent = grant.map(|grant| Intent::decode(grant.context.as_bytes())).unwrap_or_default();
-            with_cookie(Redirect::to(intent.next()).into_response(), Some(&cookie))
-        }
-        (Err(error), Ok(grant)) if is_grant_usable_after(&error) => role_page(attempt, &grant, Some(&error)),
-        (Err(error), _) => rejected(attempt, &error),
+    Ok(match result {
+        Ok(cookie) => with_cookie(Redirect::to(intent.next()).into_response(), Some(&cookie)),
+        Err(error) => retry_or_reject(attempt, &token, &error, role_page),
     })
 }
 
-pub(super) fn is_grant_usable_after(error: &ApiError) -> bool {
-    error.code != ErrorCode::UnrecognizedClient
+/// Returns the intent of an unspent grant. An invalid grant is no error here, because the service audits it only on an
+/// attempt to spend it.
+pub(super) fn intent_of(service: &Service, token: &Plaintext) -> Intent {
+    service.sso_grant(token).map(|grant| Intent::decode(grant.context.as_bytes())).unwrap_or_default()
+}
+
+/// Renders `form` again with an error, unless the failed attempt has left the grant unusable.
+pub(super) fn retry_or_reject(
+    attempt: &Attempt<'_>,
+    token: &Plaintext,
+    error: &ApiError,
+    form: fn(&Attempt<'_>, &SsoGrant, Option<&ApiError>) -> Response,
+) -> Response {
+    match attempt.service.sso_grant(token) {
+        Ok(grant) if error.code != ErrorCode::UnrecognizedClient => form(attempt, &grant, Some(error)),
+        _ => rejected(attempt, error),
+    }
 }
 
 /// Renders an error for a sign-in whose ticket or grant cannot be used.
-pub(super) fn rejected(attempt: &Attempt<'_>, error: &ApiError) -> Response {
+fn rejected(attempt: &Attempt<'_>, error: &ApiError) -> Response {
     failed(error, &Intent::decode(named_cookie(attempt.head, RETRY_COOKIE)))
 }
 
