@@ -171,7 +171,7 @@ pub(crate) enum Command {
     /// Print the login session's credentials for the AWS CLI and SDKs.
     ///
     /// Set `credential_process = conclave credential-process --cluster NAME` in a profile in `~/.aws/config`. The output
-    /// is always JSON. Exits 2 if there is no session or it has expired.
+    /// is always JSON. Exits 2 if there is no session, or if it has expired or was revoked.
     CredentialProcess {
         #[command(flatten)]
         connection: Connection,

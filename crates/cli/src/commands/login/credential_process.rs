@@ -1,13 +1,20 @@
 //! `conclave credential-process`: hands the login session to the AWS CLI and SDKs.
 
 use std::io::Write;
+use std::time::Duration;
 
+use client::ErrorCode;
+use client::sessions::GetCallerIdentityRequest;
 use serde::Serialize;
 use types::report::Usage;
 
 use super::session::{Session, login_command};
+use crate::commands::{block_on, builder_for};
 use crate::connection::Connection;
-use crate::output::stdio;
+use crate::output::{stdio, warn};
+
+/// How long an unreachable cluster can delay the program that asked for credentials.
+const CHECK_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The format that AWS defines for `credential_process`.
 #[derive(Serialize)]
@@ -26,6 +33,7 @@ pub(crate) fn run(connection: &Connection) -> anyhow::Result<()> {
     let session = Session::of(connection)?.ok_or_else(|| {
         Usage(format!("no active session: run `{}`, with `--sso` for single sign-on", login_command(connection)))
     })?;
+    check_accepted(&session, connection)?;
     let credentials = Credentials {
         version: 1,
         access_key_id: &session.access_key_id,
@@ -37,4 +45,23 @@ pub(crate) fn run(connection: &Connection) -> anyhow::Result<()> {
     serde_json::to_writer_pretty(&mut out, &credentials)?;
     writeln!(out)?;
     Ok(out.flush()?)
+}
+
+/// Fails if the cluster rejects the session, because the AWS tools would only report an invalid security token. If the
+/// cluster does not respond, this only warns: the tools may use another endpoint, and they cache the credentials.
+fn check_accepted(session: &Session, connection: &Connection) -> anyhow::Result<()> {
+    let builder = builder_for(connection)?.deadline(CHECK_TIMEOUT);
+    let builder = builder.access_key(&session.access_key_id, &session.secret_access_key, Some(&session.session_token));
+    let result =
+        block_on(async { Ok(builder.connect()?.sessions().get_caller_identity(GetCallerIdentityRequest {}).await) })?;
+    let Err(error) = result else { return Ok(()) };
+    let reason = match error.code() {
+        Some(ErrorCode::UnrecognizedClient) => "was revoked",
+        Some(ErrorCode::ExpiredToken) => "has expired",
+        _ => {
+            warn(&stdio::escape(&format!("cannot check whether the session is still valid: {error}")));
+            return Ok(());
+        }
+    };
+    Err(Usage(format!("the login session {reason}: run `{}` to start a new one", login_command(connection))).into())
 }

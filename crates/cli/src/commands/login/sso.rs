@@ -24,7 +24,7 @@ use crate::output::{Output, note, stdio};
 /// Limits the wait if the cluster is unreachable. Otherwise the cluster reports the code's expiry first.
 const MAX_WAIT: Duration = Duration::from_secs(11 * 60);
 const MAX_INTERVAL_SECONDS: u32 = 30;
-const NOT_APPROVED: &str = "the login was not approved before its code expired: run the command again";
+const NOT_APPROVED: &str = "the code expired before it was entered correctly in the console: run the command again";
 
 pub(super) fn sign_in(
     account: SsoAccount,
