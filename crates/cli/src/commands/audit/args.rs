@@ -40,6 +40,12 @@ pub(crate) struct EventArgs {
     /// Caller: a user or session name, `root`, an ARN, or a name from the WHO column of the output.
     #[arg(long, value_name = "NAME")]
     pub(crate) user: Option<String>,
+    /// ARN of the OIDC provider that authenticated the subject.
+    #[arg(long, value_name = "ARN", requires = "subject")]
+    pub(crate) provider: Option<String>,
+    /// The `sub` claim of a person or workload. Unlike a session name, no other caller can choose it.
+    #[arg(long, value_name = "SUBJECT", requires = "provider")]
+    pub(crate) subject: Option<String>,
     /// Name or ARN of a resource, such as a secret.
     #[arg(long, value_name = "NAME")]
     pub(crate) resource: Option<String>,

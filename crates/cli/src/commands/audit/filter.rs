@@ -14,6 +14,30 @@ pub(super) struct Filter {
     pub(super) request: SearchEventsRequest,
     /// A qualified caller name, as opposed to a bare user or session name.
     caller: Option<String>,
+    subject: Option<Subject>,
+}
+
+/// A person or workload, as an identity provider identifies it.
+#[derive(Debug, PartialEq, Eq)]
+struct Subject {
+    /// The provider's ARN.
+    provider: String,
+    sub: String,
+}
+
+impl Subject {
+    /// Returns the subject who made a request, either with a token or with a session that was derived from one.
+    fn of(event: &Value) -> Option<Self> {
+        let identity = &event["userIdentity"];
+        let (provider, sub) = if identity["type"] == "WebIdentityUser" {
+            // During single sign-on, the user name is a claim that the person may be able to edit.
+            (&identity["identityProvider"], event["additionalEventData"].get("sub").unwrap_or(&identity["userName"]))
+        } else {
+            let federation = &identity["sessionContext"]["webIdFederationData"];
+            (&federation["federatedProvider"], &federation["attributes"]["sub"])
+        };
+        Some(Self { provider: provider.as_str()?.to_owned(), sub: sub.as_str()?.to_owned() })
+    }
 }
 
 impl Filter {
@@ -40,17 +64,31 @@ impl Filter {
             all_accounts: asked.all_accounts,
             ..SearchEventsRequest::default()
         };
-        Self { request, caller }
+        let subject =
+            asked.provider.clone().zip(asked.subject.clone()).map(|(provider, sub)| Subject { provider, sub });
+        Self { request, caller, subject }
     }
 
     /// Returns whether the server can evaluate the whole filter, so that no client-side filtering is needed.
     pub(super) const fn is_exact(&self) -> bool {
-        self.caller.is_none()
+        self.caller.is_none() && self.subject.is_none()
     }
 
     pub(super) fn matches(&self, event: &Event) -> bool {
-        self.caller.as_deref().is_none_or(|caller| names_caller(caller, &record_fields(event)))
+        self.is_exact() || self.matches_fields(&record_fields(event))
     }
+
+    fn matches_fields(&self, event: &Value) -> bool {
+        self.caller.as_deref().is_none_or(|caller| names_caller(caller, event))
+            && (self.subject.is_none() || self.subject == Subject::of(event))
+    }
+}
+
+/// Returns whether a search by name found the events of a federated subject together with someone else's.
+pub(super) fn mixes_subjects(asked: &EventArgs, events: &[Value]) -> bool {
+    let mut subjects = events.iter().map(Subject::of);
+    asked.user.as_deref().and_then(user_name).is_some()
+        && subjects.next().is_some_and(|first| subjects.any(|other| other != first))
 }
 
 fn event_source(service: &str) -> String {
@@ -88,7 +126,7 @@ fn names_caller(caller: &str, event: &Value) -> bool {
         || short == audit::caller_name(event)
         || short.strip_prefix("role/").is_some_and(|name| role["userName"] == name)
         || short.strip_prefix("user/").is_some_and(|name| identity["type"] == "IAMUser" && identity["userName"] == name)
-        || identity["type"] == "WebIdentityUser" && identity["userName"] == caller
+        || identity["type"] == "WebIdentityUser" && Subject::of(event).is_some_and(|subject| subject.sub == caller)
 }
 
 #[cfg(test)]
@@ -127,6 +165,38 @@ mod tests {
             assert_eq!((found, user_name(caller)), (vec![event], name), "{caller}");
         }
         assert!(!names_caller("999999999999:anna", &events[0]));
+    }
+
+    #[test]
+    fn subject_cannot_be_imitated_by_a_name() {
+        let session = |provider: &str, sub: &str| {
+            let federation = json!({"federatedProvider": provider, "attributes": {"sub": sub}});
+            json!({"userIdentity": {"type": "AssumedRole", "sessionContext": {"webIdFederationData": federation}}})
+        };
+        let token = |name: &str, details: Value| {
+            let identity = json!({"type": "WebIdentityUser", "identityProvider": "IDP", "userName": name});
+            json!({"userIdentity": identity, "additionalEventData": details})
+        };
+        let events = [
+            session("IDP", "id:anna"),
+            token("anna", json!({"sub": "id:anna"})),
+            token("id:anna", json!({})),
+            token("id:anna", json!({"sub": "id:eve"})),
+            session("IDP", "id:eve"),
+            session("OTHER", "id:anna"),
+            json!({"userIdentity": {"type": "AssumedRole", "arn": "arn:aws:sts::1:assumed-role/developer/anna"}}),
+        ];
+        let found = |asked: EventArgs| {
+            let filter = Filter::new(&asked, SystemTime::now());
+            (0..events.len()).filter(|at| filter.matches_fields(&events[*at])).collect::<Vec<_>>()
+        };
+        let [provider, subject, name] = ["IDP", "id:anna", "anna"].map(|text| Some(text.to_owned()));
+        assert_eq!(found(EventArgs { provider, subject: subject.clone(), ..EventArgs::default() }), [0, 1, 2]);
+        assert_eq!(found(EventArgs { user: subject, ..EventArgs::default() }), [1, 2]);
+
+        let by_name = EventArgs { user: name, ..EventArgs::default() };
+        assert!(mixes_subjects(&by_name, &events) && !mixes_subjects(&by_name, &events[..3]));
+        assert!(!mixes_subjects(&EventArgs::default(), &events));
     }
 
     #[test]

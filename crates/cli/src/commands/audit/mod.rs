@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 use types::Timestamp;
 
 use self::args::{AuditCommand, EventArgs};
-use self::filter::Filter;
+use self::filter::{Filter, mixes_subjects};
 use super::{block_on, connect};
 use crate::OpenBarrier;
 use crate::output::{Output, Table, stdio, warn};
@@ -49,6 +49,12 @@ pub(crate) fn run(command: AuditCommand, output: Output, open: OpenBarrier) -> a
                 warn_if_too_old(events.since);
                 let all_accounts = events.all_accounts;
                 let records: Vec<Value> = found.iter().map(record_fields).collect();
+                if mixes_subjects(&events, &records) {
+                    warn(
+                        "these events belong to more than one identity, because callers can choose their session \
+                         names. To select one person or workload, use --provider and --subject",
+                    );
+                }
                 output.print_table(
                     &json!({ "events": records, "truncated": truncated }),
                     || {

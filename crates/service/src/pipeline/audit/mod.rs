@@ -473,7 +473,11 @@ impl<'a> OpenRecord<'a> {
         record.actor = actor::actor(caller, self.principal.as_ref(), self.session.as_deref(), record.time);
         if let Some(federation) = &self.federation {
             record.actor = actor::web_identity_actor(record.actor, federation);
-            record.actor.name = self.person.take().or(record.actor.name.take());
+            if let Some(person) = self.person.take() {
+                record.actor.name = Some(person);
+                // The actor's ID joins the subject to the audience with a colon, which both may contain.
+                self.details.push(("sub".to_owned(), Value::Text(federation.subject.as_ref().to_owned())));
+            }
         }
         let RecordedResponse { members, arn, version_id, source_key, .. } = std::mem::take(&mut self.answered);
         let mut decision = self.decision.take();
