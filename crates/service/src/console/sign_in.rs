@@ -139,15 +139,17 @@ impl Service {
     /// Identifies the user behind a cookie. Grants no permissions: every operation authenticates the cookie again.
     ///
     /// Some pages call no operation, so this first catches up with the cluster in order to see recent revocations.
-    /// Without a quorum it uses this node's state, which keeps the health pages available.
+    /// Without a quorum it uses this node's state, which keeps the health pages available. It does not wait for a quorum
+    /// that is known to be lost: the node probes continuously, and notices within a round that the quorum is back.
     ///
     /// # Errors
     /// Authentication errors.
     pub async fn visitor(&self, caller: &Caller, times: SessionTimeouts) -> Result<Visitor, ApiError> {
         let pipeline = &self.pipeline;
         Box::pin(pipeline.preauthenticate(None, caller)).await?;
-        let catch_up = pipeline.replicated.read_barrier(deadline(caller).min(Instant::now() + CATCH_UP_TIMEOUT));
-        let published = Box::pin(catch_up).await.unwrap_or_else(|_| pipeline.replicated.local_state());
+        let (replica, until) = (self.replica(), deadline(caller).min(Instant::now() + CATCH_UP_TIMEOUT));
+        let current = if replica.has_quorum() { Box::pin(replica.read_barrier(until)).await.ok() } else { None };
+        let published = current.unwrap_or_else(|| replica.local_state());
         let now = pipeline.clock.now();
         let Authenticated { principal, session } =
             pipeline.authenticator.authenticate(&caller.credential, &published.state, now)?;
