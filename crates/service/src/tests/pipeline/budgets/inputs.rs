@@ -1,6 +1,7 @@
 //! Builds a request of any size for any operation, from its message descriptor.
 
 use std::collections::BTreeMap;
+use std::rc::Rc;
 
 use api::{Field, Input, Kind, Message, Presence, Slot};
 use types::{Plaintext, Timestamp, limits};
@@ -19,6 +20,9 @@ pub(crate) struct Shape(pub(crate) BTreeMap<String, Part>);
 #[derive(Clone, Debug)]
 pub(crate) struct Part {
     sample: String,
+    /// The sample's start, repeatable part and end, each split at the places of the list index. They are parsed once,
+    /// because the search builds millions of strings.
+    segments: Rc<[Vec<Vec<u8>>; 3]>,
     is_list: bool,
     is_number: bool,
     pub(crate) is_present: bool,
@@ -76,8 +80,12 @@ impl Shape {
                 && field.number != 0
                 && field.kind != Kind::Bool
                 && (!field.is_list || !prefix.is_empty());
+            let (start, rest) = sample.split_once('«').unwrap_or((sample, "»"));
+            let (repeated, end) = rest.split_once('»').unwrap();
+            let split = |text: &str| text.split('%').map(|segment| samples.resolve(segment)).collect();
             let part = Part {
                 sample: sample.to_owned(),
+                segments: Rc::new([start, repeated, end].map(split)),
                 is_list: field.is_list || field.wrapped().is_some(),
                 is_number: matches!(field.kind, Kind::Integer | Kind::Integer32),
                 is_present: sample != ABSENT && (is_required || own.contains_key(&path)),
@@ -92,15 +100,14 @@ impl Shape {
     }
 
     /// Fills an input. Returns `false` if the request would exceed the APIs' limits on bytes or entries.
-    pub(crate) fn fill(&self, message: &Message, input: &mut dyn Input, samples: &Samples) -> bool {
-        let mut filler = Filler { shape: self, samples, bytes: 0, entries: 0, most_entries: message.max_entries() };
+    pub(crate) fn fill(&self, message: &Message, input: &mut dyn Input) -> bool {
+        let mut filler = Filler { shape: self, bytes: 0, entries: 0, most_entries: message.max_entries() };
         filler.structure(message, "", 0, input).is_some()
     }
 }
 
 struct Filler<'a> {
     shape: &'a Shape,
-    samples: &'a Samples,
     bytes: usize,
     entries: usize,
     most_entries: usize,
@@ -162,11 +169,18 @@ impl Filler<'_> {
     }
 
     fn bytes(&mut self, part: &Part, index: usize) -> Option<Vec<u8>> {
-        let sample = part.sample.replace('%', &index.to_string());
-        let (start, rest) = sample.split_once('«').unwrap_or((&sample, "»"));
-        let (repeated, end) = rest.split_once('»').unwrap();
-        let [start, repeated, end] = [start, repeated, end].map(|text| self.samples.resolve(text));
-        self.bytes += start.len() + repeated.len() * part.growth + end.len();
-        (self.bytes <= limits::REQUEST_BODY_BYTES).then(|| [start, repeated.repeat(part.growth), end].concat())
+        let (index, [start, repeated, end]) = (index.to_string(), &*part.segments);
+        let join = |segments: &[Vec<u8>]| match segments {
+            [only] => only.clone(),
+            _ => segments.join(index.as_bytes()),
+        };
+        let (mut bytes, repeated, end) = (join(start), join(repeated), join(end));
+        self.bytes += bytes.len() + repeated.len() * part.growth + end.len();
+        if self.bytes > limits::REQUEST_BODY_BYTES {
+            return None;
+        }
+        bytes.extend_from_slice(&repeated.repeat(part.growth));
+        bytes.extend_from_slice(&end);
+        Some(bytes)
     }
 }

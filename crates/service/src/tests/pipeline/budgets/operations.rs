@@ -146,7 +146,7 @@ impl Bench {
     fn prepare(&self, operation: &Operation, shape: &Shape) -> Option<Prepared> {
         let case = &self.cases.0[&operation.place];
         let mut input = (case.input)();
-        shape.fill(operation.request, input.as_mut(), &self.samples).then(|| (case.prepare)(input))
+        shape.fill(operation.request, input.as_mut()).then(|| (case.prepare)(input))
     }
 
     /// Runs a request, and checks its use of the budget.
