@@ -27,6 +27,7 @@ use super::{change, note, tags};
 use crate::pipeline::authorize::{Action, Authorized, may_tag};
 use crate::pipeline::macros::{changes, use_case};
 use crate::pipeline::{Plan, Read, RequestContext, UseCase, Write};
+use crate::sts::web_identity::IdentityProviders;
 
 use_case! {
     CreateOpenIDConnectProvider(CreateOpenIDConnectProviderInput => IdentityRequest<NewProviderParams>)
@@ -95,8 +96,11 @@ changes! {
     /// Enables, changes or disables single sign-on through an identity provider.
     UpdateOpenIDConnectProviderSignIn(UpdateOpenIDConnectProviderSignInInput => IdentityRequest<Option<SsoParams>>)
         -> () = update_open_id_connect_provider_sign_in, change = |request, ctx| {
-            let provider = provider(&request.entity, ctx)?.facts.arn.clone();
-            let params: &Option<SsoParams> = request;
+            let known = provider(&request.entity, ctx)?;
+            let (provider, params): (_, &Option<SsoParams>) = (known.facts.arn.clone(), request);
+            if params.is_some() {
+                check_issuer_allowed(known, ctx)?;
+            }
             let client = params.as_ref().map(|params| sso_client(ctx.barrier, &provider, params));
             Ok(IdentityChange::ConfigureSso { provider, client })
         };
@@ -124,6 +128,13 @@ pub(super) fn provider<'v>(entity: &Entity, ctx: &'v RequestContext<'_>) -> Resu
 
 fn seal_credential(barrier: &Barrier, arn: &str, credential: &Plaintext) -> Arc<[u8]> {
     barrier.seal(SealedKind::ReviewCredential, arn.as_bytes(), credential.expose_secret()).into()
+}
+
+/// Single sign-on always calls the issuer, even if the provider has static keys.
+fn check_issuer_allowed(provider: &OidcProvider, ctx: &RequestContext<'_>) -> Result<(), ApiError> {
+    let allow_loopback = ctx.state().is_first_account(provider.account);
+    let checked = ctx.extension::<IdentityProviders>().check_url(provider.facts.token_issuer(), allow_loopback);
+    checked.map_err(|error| ApiError::new(ErrorCode::InvalidInput, error.message))
 }
 
 fn sso_client(barrier: &Barrier, arn: &str, params: &SsoParams) -> SsoClient {

@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use consensus::Member;
 use futures_util::future::join_all;
+use http::Uri;
 use ipnet::IpNet;
 use rotators::{AllowedAddresses, RotatorEgress};
 use tokio::net::lookup_host;
@@ -146,17 +147,36 @@ impl EgressPolicy {
         Nodes { addresses: addresses.concat(), ports }
     }
 
-    /// Returns whether the node may connect to `address`, which `host` resolved to. `may_be_here` permits loopback
+    /// Returns whether the node may connect to `address`, which `host` resolved to. `allow_loopback` permits loopback
     /// addresses.
-    pub(crate) fn allows(&self, host: &str, address: SocketAddr, nodes: &Nodes, may_be_here: bool) -> bool {
+    pub(crate) fn allows(&self, host: &str, address: SocketAddr, nodes: &Nodes, allow_loopback: bool) -> bool {
         #[cfg(test)]
-        let may_be_here = may_be_here || self.is_loopback_remote;
+        let allow_loopback = allow_loopback || self.is_loopback_remote;
         let ip = canonical_destination(address.ip());
         let is_node = (ip.is_loopback() || nodes.addresses.contains(&ip)) && nodes.ports.contains(&address.port());
         !is_forbidden_destination(ip)
             && !is_node
-            && (may_be_here || !ip.is_loopback())
+            && (allow_loopback || !ip.is_loopback())
             && self.destinations.has(host, ip)
+    }
+
+    /// Explains why the node will never connect to `url`, if that is evident without resolving its host. The result
+    /// therefore reveals nothing about the node's network. `None` does not mean that [`Self::allows`] will accept it.
+    pub(crate) fn why_blocked(&self, url: &str, allow_loopback: bool) -> Option<&'static str> {
+        #[cfg(test)]
+        let allow_loopback = allow_loopback || self.is_loopback_remote;
+        let host = url.parse::<Uri>().ok()?.host()?.trim_matches(['[', ']', '.']).to_ascii_lowercase();
+        let ip = host.parse().ok().map(canonical_destination);
+        let is_localhost = host.rsplit('.').next() == Some("localhost");
+        if !allow_loopback && (is_localhost || ip.is_some_and(|ip| ip.is_loopback())) {
+            Some("is a loopback address, which only the cluster's first account may use")
+        } else if ip.is_some_and(is_forbidden_destination) {
+            Some("is a link-local, multicast or metadata address, to which nodes never connect")
+        } else if !ip.map_or_else(|| self.destinations.may_allow_host(&host), |ip| self.destinations.has(&host, ip)) {
+            Some("is not in the node's allow lists")
+        } else {
+            None
+        }
     }
 }
 
@@ -196,7 +216,7 @@ mod tests {
     /// respectively.
     fn allowed(reach: &EgressPolicy, host: &str, address: &str) -> [bool; 2] {
         let nodes = Nodes { addresses: vec!["10.0.0.1".parse().unwrap()], ports: vec![7400, 7401] };
-        [false, true].map(|may_be_here| reach.allows(host, address.parse().unwrap(), &nodes, may_be_here))
+        [false, true].map(|allow_loopback| reach.allows(host, address.parse().unwrap(), &nodes, allow_loopback))
     }
 
     #[test]
@@ -257,6 +277,27 @@ mod tests {
 
         let nothing = EgressPolicy { destinations: destinations(&[], &[]).unwrap(), ..EgressPolicy::default() };
         assert_eq!(allowed(&nothing, "login.example.com", "192.0.2.8:443"), [false; 2]);
+    }
+
+    #[test]
+    fn blocked_urls_are_recognized_without_a_lookup() {
+        let open = EgressPolicy::default();
+        for host in ["127.8.8.8:8443", "[::1]", "[::ffff:127.0.0.1]:1", "LocalHost.", "idp.localhost"] {
+            let url = format!("https://{host}/realm");
+            assert!(open.why_blocked(&url, false).unwrap().contains("loopback"), "{host}");
+            assert_eq!(open.why_blocked(&url, true), None, "{host}");
+        }
+        assert_eq!(open.why_blocked("https://localhost.example", false), None);
+        assert!(open.why_blocked("https://224.0.0.1", true).unwrap().contains("multicast"));
+
+        let by_name = EgressPolicy::to(destinations(&[], &["login.example.com"]).unwrap());
+        let by_network = EgressPolicy::to(destinations(&["10.1.0.0/16"], &[]).unwrap());
+        for (host, expected) in
+            [("login.example.com", [false, false]), ("other.example", [true, false]), ("10.2.0.1", [true, true])]
+        {
+            let is_blocked = |policy: &EgressPolicy| policy.why_blocked(&format!("https://{host}"), true).is_some();
+            assert_eq!([&by_name, &by_network].map(is_blocked), expected, "{host}");
+        }
     }
 
     #[test]

@@ -66,7 +66,7 @@ impl Flow {
             redirect_uri: format!("{}{}", self.callback_url, callback_path(provider)),
             seed: &self.seed,
             // Only operators may reach services on a node's own machine.
-            may_be_here: state.is_first_account(provider.account),
+            allow_loopback: state.is_first_account(provider.account),
         })
     }
 }

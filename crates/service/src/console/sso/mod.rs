@@ -152,7 +152,7 @@ impl Service {
         Box::pin(self.pipeline.sign_in_with_sso(caller, grant, role_arn, times)).await
     }
 
-    /// Spends a grant on the command line that shows `user_code`.
+    /// Spends a grant on the command line that shows `user_code`. Success does not prove that there is one.
     ///
     /// # Errors
     /// Validation if the code is mistyped or was already approved, in which case the grant is not spent. See also

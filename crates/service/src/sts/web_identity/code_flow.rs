@@ -32,8 +32,8 @@ const SUBJECT_BYTES: usize = 255;
 /// Everything except the unreserved characters of RFC 3986.
 const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
 
-const UNREACHABLE: &str = "The identity provider is unavailable, and the node's log has the reason. Try again later, or \
-                           sign in with a password or an access key.";
+const UNREACHABLE: &str = "The identity provider is unavailable, or the node is not allowed to connect to it. If trying \
+                           again does not help, an operator can find the reason in the node's log.";
 
 /// The parameters of one sign-in, which the authorization request and the token request share.
 pub(crate) struct CodeFlow<'a> {
@@ -43,7 +43,7 @@ pub(crate) struct CodeFlow<'a> {
     /// The random secret from which the state, the nonce and the PKCE verifier are derived.
     pub(crate) seed: &'a [u8; 32],
     /// Whether the provider may be on this machine.
-    pub(crate) may_be_here: bool,
+    pub(crate) allow_loopback: bool,
 }
 
 impl CodeFlow<'_> {
@@ -56,7 +56,10 @@ impl CodeFlow<'_> {
     /// # Errors
     /// IdentityProviderUnreachable.
     pub(crate) async fn authorization_url(&self, providers: &IdentityProviders) -> Result<String, ApiError> {
+        providers.check_url(self.provider.facts.token_issuer(), self.allow_loopback)?;
         let endpoints = self.endpoints(providers, &WaiterSlot::new()).await?;
+        // The person would otherwise learn this only after signing in at the provider.
+        providers.check_url(&endpoints.token, self.allow_loopback)?;
         let scopes: Vec<&str> = ["openid"].into_iter().chain(self.client.scopes.iter().map(|scope| &**scope)).collect();
         let verifier = Zeroizing::new(derive(self.seed, "verifier"));
         let query = encode_form(&[
@@ -87,7 +90,7 @@ impl CodeFlow<'_> {
         let request = self.token_request(providers, &endpoints, code)?;
         let (entry, egress) = (providers.provider_entry(self.provider.uid), providers.egress_policy());
         let _permit = providers.wait(&entry, self.provider.account, slot).await.ok_or_else(unreachable)?;
-        let client = ProviderClient::new(&egress, self.may_be_here).await;
+        let client = ProviderClient::new(&egress, self.allow_loopback).await;
         let response = client.post(&endpoints.token, trust(&self.provider.facts), request).await;
         let (status, body) = response.map_err(|error| self.failed(providers, &describe_fetch_error(&error)))?;
         match (status, serde_json::from_slice(&Zeroizing::new(body))) {
@@ -114,7 +117,7 @@ impl CodeFlow<'_> {
         if token.issuer() != self.provider.facts.token_issuer() {
             return Err(invalid("The ID token's issuer is not the identity provider."));
         }
-        let keys = providers.keys(self.provider, token.key(), self.may_be_here, slot).await?;
+        let keys = providers.keys(self.provider, token.key(), self.allow_loopback, slot).await?;
         let identity = token.verify(&keys, std::slice::from_ref(&self.client.client_id), now)?;
         let claims: IdTokenClaims =
             serde_json::from_slice(token.payload()).map_err(|_| invalid("The ID token has a malformed claim."))?;
@@ -174,7 +177,7 @@ impl CodeFlow<'_> {
             return cached;
         }
         let egress = providers.egress_policy();
-        let discovery = ProviderClient::new(&egress, self.may_be_here).await.discover(&self.provider.facts).await;
+        let discovery = ProviderClient::new(&egress, self.allow_loopback).await.discover(&self.provider.facts).await;
         let endpoints = discovery.and_then(Endpoints::new).map(Arc::new);
         let endpoints = endpoints.map_err(|error| self.failed(providers, &error));
         entry.discovery.store(self.provider, endpoints.clone());

@@ -93,7 +93,7 @@ impl IdentityProviders {
         self.reach.store(reach);
     }
 
-    /// Returns a provider's keys, fetching them if they are stale or do not include the key ID `key`. `may_be_here`
+    /// Returns a provider's keys, fetching them if they are stale or do not include the key ID `key`. `allow_loopback`
     /// allows the provider to be on this machine.
     ///
     /// # Errors
@@ -102,9 +102,10 @@ impl IdentityProviders {
         &self,
         provider: &OidcProvider,
         key: Option<&str>,
-        may_be_here: bool,
+        allow_loopback: bool,
         seat: &WaiterSlot,
     ) -> Result<Arc<Keys>, ApiError> {
+        let unavailable = || self.check_url(key_source(provider), allow_loopback).err().unwrap_or_else(unreachable);
         let place = self.provider_entry(provider.uid);
         // Subscribe first, so that no completed fetch is missed.
         let answered = place.answered.notified();
@@ -127,7 +128,7 @@ impl IdentityProviders {
                 (known.asked, known.is_answered) = (Some(Instant::now()), false);
             }
             if !asks && (has_key || !known.is_fetch_in_flight()) {
-                return known.keys.clone().ok_or_else(unreachable);
+                return known.keys.clone().ok_or_else(unavailable);
             }
             asks
         };
@@ -135,17 +136,27 @@ impl IdentityProviders {
             let (place, provider, barrier) = (place.clone(), provider.clone(), self.barrier.clone());
             let reach = self.egress_policy();
             tasks::spawn(async move {
-                let calls = ProviderClient::new(&reach, may_be_here).await;
+                let calls = ProviderClient::new(&reach, allow_loopback).await;
                 place.refresh_keys(&provider, &barrier, &calls).await;
             });
         }
         if let Some(keys) = place.known().keys.clone().filter(|keys| keys.has(key)) {
             return Ok(keys);
         }
-        let _waits = self.wait(&place, provider.account, seat).await.ok_or_else(unreachable)?;
+        let _waits = self.wait(&place, provider.account, seat).await.ok_or_else(unavailable)?;
         // On timeout, fall back to the cached keys.
         _ = timeout(MAX_FETCH_TIME, answered).await;
-        place.known().keys.clone().ok_or_else(unreachable)
+        place.known().keys.clone().ok_or_else(unavailable)
+    }
+
+    /// Rejects a provider's URL if the egress policy evidently blocks it, in which case retrying cannot help.
+    ///
+    /// # Errors
+    /// IdentityProviderUnreachable.
+    pub(crate) fn check_url(&self, url: &str, allow_loopback: bool) -> Result<(), ApiError> {
+        let Some(reason) = self.egress_policy().why_blocked(url, allow_loopback) else { return Ok(()) };
+        let text = format!("The node cannot connect to the identity provider, because its host {reason}.");
+        Err(ApiError::new(ErrorCode::IdentityProviderUnreachable, text))
     }
 
     pub(super) fn egress_policy(&self) -> Arc<EgressPolicy> {
@@ -237,18 +248,18 @@ pub(super) struct ProviderClient<'a> {
     reach: &'a EgressPolicy,
     nodes: Nodes,
     /// Whether the servers may be on this machine.
-    may_be_here: bool,
+    allow_loopback: bool,
 }
 
 impl<'a> ProviderClient<'a> {
-    pub(super) async fn new(reach: &'a EgressPolicy, may_be_here: bool) -> Self {
-        Self { reach, nodes: reach.nodes().await, may_be_here }
+    pub(super) async fn new(reach: &'a EgressPolicy, allow_loopback: bool) -> Self {
+        Self { reach, nodes: reach.nodes().await, allow_loopback }
     }
 
     /// Sends a request, subject to the egress policy.
     pub(super) async fn send(&self, asked: FetchRequest<'_>) -> Result<Vec<u8>, FetchError> {
         let may_reach =
-            |host: &str, address: SocketAddr| self.reach.allows(host, address, &self.nodes, self.may_be_here);
+            |host: &str, address: SocketAddr| self.reach.allows(host, address, &self.nodes, self.allow_loopback);
         net::fetch(&asked, may_reach).await
     }
 
@@ -260,7 +271,7 @@ impl<'a> ProviderClient<'a> {
         request: PostRequest,
     ) -> Result<(StatusCode, Vec<u8>), FetchError> {
         let may_reach =
-            |host: &str, address: SocketAddr| self.reach.allows(host, address, &self.nodes, self.may_be_here);
+            |host: &str, address: SocketAddr| self.reach.allows(host, address, &self.nodes, self.allow_loopback);
         let (max_bytes, limit) = (limits::SSO_TOKEN_RESPONSE_BYTES, limits::IDENTITY_PROVIDER_TIMEOUT);
         net::post_and_read(address, trust, request, max_bytes, limit, may_reach).await
     }
@@ -298,6 +309,12 @@ pub(super) fn get_request<'a>(address: &'a str, trust: Trust<'a>) -> FetchReques
 pub(super) fn describe_fetch_error(error: &FetchError) -> String {
     let cause = std::error::Error::source(error);
     cause.map_or_else(|| error.to_string(), |cause| format!("{error}: {cause}"))
+}
+
+/// Returns the URL that [`fetch`] connects to first.
+fn key_source(provider: &OidcProvider) -> &str {
+    let api_server = provider.review.as_ref().map(|review| &*review.server);
+    provider.facts.keys_url.as_deref().or(api_server).unwrap_or_else(|| provider.facts.token_issuer())
 }
 
 async fn fetch(provider: &OidcProvider, barrier: &Barrier, calls: &ProviderClient<'_>) -> Result<Keys, String> {

@@ -48,8 +48,7 @@ use crate::service::Service;
 
 pub(crate) use claim_keys::Claim;
 pub(crate) use jwks::Keys;
-pub(crate) use jwks_cache::IdentityProviders;
-pub(crate) use jwks_cache::WaiterSlot;
+pub(crate) use jwks_cache::{IdentityProviders, WaiterSlot};
 use jwt::{Token, TokenClaims, VerifiedIdentity, invalid, no_provider};
 
 /// Steps charged per byte of a verified token, for parsing and flattening its claims.
@@ -155,10 +154,10 @@ impl<R: Replicated> Pipeline<R> {
         seat: &WaiterSlot,
     ) -> Result<(Arc<OidcProvider>, VerifiedIdentity), ApiError> {
         // Only operators may reach services on a node's own machine.
-        let may_be_here = state.is_first_account(provider.account);
-        let keys = self.extension::<IdentityProviders>().keys(&provider, token.key(), may_be_here, seat).await?;
+        let allow_loopback = state.is_first_account(provider.account);
+        let keys = self.extension::<IdentityProviders>().keys(&provider, token.key(), allow_loopback, seat).await?;
         let vouched = token.verify(&keys, &provider.facts.client_ids, self.clock.now())?;
-        self.extension::<IdentityProviders>().review(&provider, &request.token, &vouched, may_be_here, seat).await?;
+        self.extension::<IdentityProviders>().review(&provider, &request.token, &vouched, allow_loopback, seat).await?;
         Ok((provider, vouched))
     }
 

@@ -65,17 +65,17 @@ impl IdentityProviders {
         provider: &OidcProvider,
         token: &Plaintext,
         vouched: &VerifiedIdentity,
-        may_be_here: bool,
+        allow_loopback: bool,
         seat: &WaiterSlot,
     ) -> Result<(), ApiError> {
-        if provider.review.is_none() {
-            return Ok(());
-        }
+        let Some(review) = &provider.review else { return Ok(()) };
         let name = review_cache_key(provider, token);
         let response = match self.reviews.cached_result(&name) {
             Some(response) => response,
             None => {
-                let response = self.request_review(provider, token, vouched, may_be_here, seat).await?;
+                let response = self.request_review(provider, token, vouched, allow_loopback, seat).await;
+                let response =
+                    response.map_err(|error| self.check_url(&review.server, allow_loopback).err().unwrap_or(error))?;
                 self.reviews.store_result(name, response);
                 response
             }
@@ -88,7 +88,7 @@ impl IdentityProviders {
         provider: &OidcProvider,
         token: &Plaintext,
         vouched: &VerifiedIdentity,
-        may_be_here: bool,
+        allow_loopback: bool,
         seat: &WaiterSlot,
     ) -> Result<bool, ApiError> {
         let no_answer = || ApiError::new(ErrorCode::IdentityProviderUnreachable, API_SERVER_UNAVAILABLE);
@@ -96,7 +96,7 @@ impl IdentityProviders {
         let _waits = self.wait(&place, provider.account, seat).await.ok_or_else(no_answer)?;
         let reach = self.egress_policy();
         let response = match ApiServer::open(provider, &self.barrier) {
-            Ok(server) => server.accepts(token, vouched, &ProviderClient::new(&reach, may_be_here).await).await,
+            Ok(server) => server.accepts(token, vouched, &ProviderClient::new(&reach, allow_loopback).await).await,
             Err(error) => Err(error),
         };
         response.map_err(|error| {

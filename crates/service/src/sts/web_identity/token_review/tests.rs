@@ -88,10 +88,10 @@ async fn review_must_confirm_subject_and_audience() {
     let providers = IdentityProviders::new(barrier);
     let token = Plaintext::new(b"a.b.c\n".to_vec());
     let vouched = || VerifiedIdentity { subject: SUBJECT.to_owned(), audience: AUDIENCE.to_owned() };
-    let review = async |changed_at, may_be_here| {
+    let review = async |changed_at, allow_loopback| {
         let provider = OidcProvider { changed_at, ..provider.clone() };
         providers
-            .review(&provider, &token, &vouched(), may_be_here, &WaiterSlot::new())
+            .review(&provider, &token, &vouched(), allow_loopback, &WaiterSlot::new())
             .await
             .err()
             .map(|error| error.code)

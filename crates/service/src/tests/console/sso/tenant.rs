@@ -13,7 +13,7 @@ use crate::iam::RevokeSubjectSessions;
 use crate::iam::messages::RevokeSubjectSessionsInput;
 use crate::pipeline::caller::Caller;
 use crate::pipeline::egress::EgressPolicy;
-use crate::sts::web_identity::IdentityProviders;
+use crate::sts::web_identity::{IdentityProviders, WaiterSlot};
 use crate::tests::console::sign_in::code;
 use crate::tests::support::principals::id;
 use crate::tests::support::world::{caller, signed, text};
@@ -42,6 +42,7 @@ impl Fixture {
         }
         let mut other = OtherAccount(caller(root, "us-east-1"), arn);
         sso.switch_to(&mut other);
+        sso.set_egress_policy(EgressPolicy::with_remote_loopback());
         sso.configure(Some(CLIENT_ID), Some(CLIENT_SECRET)).await.unwrap();
         (sso, other)
     }
@@ -51,22 +52,35 @@ impl Fixture {
         std::mem::swap(&mut self.arn, &mut other.1);
     }
 
-    fn make_provider_remote(&self) {
-        self.world.pipeline.extension::<IdentityProviders>().set_egress_policy(EgressPolicy::with_remote_loopback());
+    fn set_egress_policy(&self, policy: EgressPolicy) {
+        self.world.pipeline.extension::<IdentityProviders>().set_egress_policy(policy);
     }
 }
 
 #[tokio::test]
 async fn tenant_cannot_use_a_provider_on_loopback() {
     let (sso, _) = Fixture::for_tenant().await;
-    let result = sso.world.pipeline.begin_sso(&anonymous(), sso.request()).await;
-    assert_eq!(code(result), Some(ErrorCode::IdentityProviderUnreachable));
+    sso.set_egress_policy(EgressPolicy::default());
+    let provider = sso.world.state().oidc_provider(&sso.arn).cloned().unwrap();
+    let providers = sso.world.pipeline.extension::<IdentityProviders>();
+    for (error, expected) in [
+        (sso.configure(Some(CLIENT_ID), None).await.err(), ErrorCode::InvalidInput),
+        (sso.world.pipeline.begin_sso(&anonymous(), sso.request()).await.err(), ErrorCode::IdentityProviderUnreachable),
+        (
+            providers.keys(&provider, None, false, &WaiterSlot::new()).await.err(),
+            ErrorCode::IdentityProviderUnreachable,
+        ),
+    ] {
+        let error = error.unwrap();
+        assert!(error.code == expected && error.message.contains("is a loopback address"), "{error}");
+    }
+    assert_eq!(sso.world.state().oidc_provider(&sso.arn), Some(&provider));
+    sso.configure(None, None).await.unwrap();
 }
 
 #[tokio::test]
 async fn sign_in_and_revocation_stay_within_the_account() {
     let (mut sso, mut other) = Fixture::for_tenant().await;
-    sso.make_provider_remote();
     let grant = sso.grant(json!({})).await.unwrap();
     assert_eq!(sso.last_record().account.unwrap().to_string(), TENANT);
     assert_eq!(grant.roles.iter().map(|role| role.arn.as_str()).collect::<Vec<_>>(), [TENANT_ROLE]);
@@ -89,7 +103,6 @@ async fn sign_in_and_revocation_stay_within_the_account() {
 #[tokio::test]
 async fn tenant_approves_only_its_own_devices_until_it_is_closed() {
     let (mut sso, mut other) = Fixture::for_tenant().await;
-    sso.make_provider_remote();
     let mut sessions = Vec::new();
     for account in ["123456789012", "payments"] {
         let input = StartDeviceSignInInput { account: text(account), ..Default::default() };
