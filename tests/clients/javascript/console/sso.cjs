@@ -153,6 +153,8 @@ async function signInPageExplainsItself() {
   const messages = {
     expired: "Your session expired.",
     unsaved: "Your session expired. Nothing was saved.",
+    revoked: "Your session was revoked or is no longer valid.",
+    "revoked-unsaved": "Your session was revoked or is no longer valid. Nothing was saved.",
     changed: "Your credentials were changed, which ended your session. Sign in again.",
   };
   for (const [reason, message] of Object.entries(messages)) {
@@ -188,6 +190,15 @@ async function groupsDecideRoles() {
   await carol.getByRole("radio", { name: "developer" }).check();
   await carol.send("Continue");
   await carol.heading("prod/db").waitFor();
+
+  // A denied attempt spends the grant, so offering the other role would be a dead end.
+  const deny = JSON.stringify({ Statement: { Effect: "Deny", Action: "signin:ConsoleLogin", Resource: "*" } });
+  conclave("iam", "put-role-policy", "auditor", "deny", "--policy-document", deny);
+  const denied = await logIn(await atProvider(), "carol");
+  await denied.getByRole("radio", { name: "auditor" }).check();
+  await denied.send("Continue");
+  await denied.heading("Sign-in failed").waitFor();
+  conclave("iam", "delete-role-policy", "auditor", "deny");
 
   await assertRejected(await logIn(await atProvider(), "erik"), /No role trusts erik/);
   provider.changeNextToken({ groups: undefined, _claim_names: { groups: "src1" }, _claim_sources: { src1: { endpoint: `${provider.issuer}/groups` } } });
@@ -247,9 +258,17 @@ async function commandLineLogsInWithoutBrowser() {
   await page.sees("The code is mistyped");
   assert.equal(await page.textbox("Code from your terminal").inputValue(), login.UserCode.slice(1));
   await shots(page, "sso-approve");
+
+  // This code has a valid check character, but no terminal shows it.
+  await approve(page, "AAAA-AAAA-AAAA");
+  await page.heading("Check your terminal").waitFor();
+  assert.doesNotMatch(await page.locator("main").innerText(), /approved/i);
+  await shots(page, "sso-submitted");
+  await page.send("Sign in again", "link");
+  assert.equal(new URL(page.url()).searchParams.get("role"), roleArn("developer"));
+  await page.link(`Sign in with ${providerName()}`).click();
   await approve(page, login.UserCode.toLowerCase());
-  await page.heading("Login approved").waitFor();
-  await shots(page, "sso-approved");
+  await page.heading("Check your terminal").waitFor();
   assert.equal(await cookieOf(page, "__Host-conclave"), undefined);
   const arn = `arn:aws:sts::${account}:assumed-role/developer/anna`;
   assert.equal((await login.result()).Arn, arn);
@@ -267,6 +286,23 @@ async function commandLineLogsInWithoutBrowser() {
   return anna;
 }
 
+/** Bert changes his name at the provider to Anna's. */
+async function trailDistinguishesSubjects() {
+  provider.changeNextToken({ preferred_username: "anna" });
+  await signedInAs("bert");
+  const lookUp = async (...options) => {
+    const { stdout, stderr } = await exec(CONCLAVE_BIN, ["audit", "lookup", "--max-items", "1000", "--output", "json", ...options]);
+    return { found: JSON.parse(stdout).events, stderr };
+  };
+  const subjectOf = (event) => event.additionalEventData?.sub ?? event.userIdentity.sessionContext.webIdFederationData.attributes.sub;
+  const byName = await lookUp("--user", "anna");
+  assert.deepEqual(new Set(byName.found.map(subjectOf)), new Set(["id-anna", "id-bert"]));
+  assert.match(byName.stderr, /more than one identity/);
+  const { found, stderr } = await lookUp("--provider", providerArn, "--subject", "id-anna");
+  assert.deepEqual([new Set(found.map(subjectOf)), stderr], [new Set(["id-anna"]), ""]);
+  for (const name of ["SsoCallback", "ApproveDeviceSignIn", "ConsoleLogin", "GetSecretValue"]) assert(found.some((event) => event.eventName === name), name);
+}
+
 async function revocationAffectsOnePerson(annasMachine) {
   const [anna, bert] = [await signedInAs("anna"), await signedInAs("bert")];
   const revoke = (subject) => exec(CONCLAVE_BIN, ["iam", "revoke-sessions", "--provider", providerArn, "--subject", subject]);
@@ -277,6 +313,9 @@ async function revocationAffectsOnePerson(annasMachine) {
   assert.equal(unknown.code, 0);
   assert.match(unknown.stderr, /warning: the audit trail shows no sign-in by the subject "id-nobody"/);
   assert.deepEqual(await revoke("id-anna"), { code: 0, stdout: "", stderr: "" });
+  const printed = await annasMachine.conclave("credential-process");
+  assert.deepEqual([printed.code, printed.stdout], [2, ""]);
+  assert.match(printed.stderr, /the login session was revoked: run `conclave login --cluster prod`/);
   const session = await cookieOf(anna, "__Host-conclave");
   for (const [index, node] of nodes().entries()) {
     const read = await annasMachine.conclave("secret", "get", "prod/db", "--cluster", "prod", "--endpoints", node.client_addr);
@@ -336,6 +375,7 @@ async function passwordsWorkWithoutProvider(signedIn) {
   await signedIn.reload();
   await signedIn.heading("Sign in").waitFor();
   assert.equal(await signedIn.getByRole("link", { name: "Sign in with" }).count(), 0);
+  return page;
 }
 
 /** Searches the nodes' files and the decrypted audit trail for the client secret, codes and tokens. */
@@ -348,7 +388,7 @@ function assertNothingLeaked(trail) {
   for (const entry of files) search(entry.name, fs.readFileSync(path.join(entry.parentPath, entry.name)));
 }
 
-async function signInPageReportsLostQuorum() {
+async function pagesReportLostQuorum(signedIn) {
   process.kill(nodes()[1].pid, "SIGKILL");
   const page = await open({ baseURL: consoles[2] });
   await eventually("the notice", async () => {
@@ -357,6 +397,15 @@ async function signInPageReportsLostQuorum() {
   });
   await page.sees("conclave cluster status");
   await shots(page, "sso-no-quorum");
+
+  // A read barrier takes at least a second to fail, so three pages in a row cannot have waited for one.
+  const { name, value } = await cookieOf(signedIn, "__Host-conclave");
+  const home = () => signedIn.request.get(`${consoles[2]}/home`, { headers: { cookie: `${name}=${value}` }, maxRedirects: 0 });
+  await eventually("pages that do not wait for the quorum", async () => {
+    const start = Date.now();
+    for (let count = 0; count < 3; count++) assert.equal((await home()).status(), 200);
+    return Date.now() - start < 1500;
+  });
 }
 
 run(async () => {
@@ -366,12 +415,12 @@ run(async () => {
     await groupsDecideRoles();
     await invalidCallbacksGiveNoSession();
     const annasMachine = await commandLineLogsInWithoutBrowser();
+    await trailDistinguishesSubjects();
     await revocationAffectsOnePerson(annasMachine);
     await savedClusterRepeatsSingleSignOn(annasMachine);
     createUsers({ fallback: [{ Effect: "Allow", Action: "secretsmanager:*", Resource: "*" }] });
     const trail = conclave("audit", "lookup", "--max-items", "400", "--output", "json");
-    await passwordsWorkWithoutProvider(await signInSurvivesNodeFailure());
-    await signInPageReportsLostQuorum();
+    await pagesReportLostQuorum(await passwordsWorkWithoutProvider(await signInSurvivesNodeFailure()));
     process.kill(nodes()[2].pid, "SIGKILL");
     assertNothingLeaked(trail);
     return { tokens: provider.issued.length };
