@@ -3,6 +3,9 @@
 //!
 //! The cases are generated from the credential model in `state`. `subject` matches exhaustively on credential kinds and
 //! revocations, so adding a new variant breaks the build until the test can exercise it.
+//!
+//! Most of the time goes to password hashes and Raft rounds. Cases therefore share their identities where they can, and
+//! run concurrently so that their requests share rounds.
 
 mod node;
 mod provider;
@@ -12,6 +15,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
+use futures_util::future::join_all;
+use futures_util::{StreamExt, stream};
 use net::pki::{CertificateAuthority, PrivateKeyPem};
 use state::{CredentialKind, Level, Revocation};
 use tempfile::TempDir;
@@ -31,12 +36,20 @@ use crate::support::restored_node::Restored;
 /// The test fails authentication thousands of times from one address.
 const NO_THROTTLING: [(&str, &str); 2] =
     [("CONCLAVE_LIMITS_FAILURES_PER_SECOND", "100000"), ("CONCLAVE_LIMITS_FAILURE_BURST", "100000")];
+/// Each subject may be waiting for a password hash, and all of those must finish within the request deadline.
+const CONCURRENT_SUBJECTS: usize = 6;
+const CONCURRENT_CHECKS: usize = 24;
+
+/// Cases that share one subject, to which the revocation is applied once.
+struct Group {
+    revocation: Option<Revocation>,
+    chains: Vec<Vec<CredentialKind>>,
+}
 
 /// A credential, and the revocation that was applied to its subject. Control cases have none.
 struct Case {
     revocation: Option<Revocation>,
     chain: Vec<CredentialKind>,
-    subject: Subject,
     credential: Credential,
 }
 
@@ -45,10 +58,12 @@ impl Case {
         self.revocation.is_some_and(|revocation| revocation.revokes(&self.chain))
     }
 
-    async fn check(&self, node: &Node, expected: bool, phase: &str) {
-        let Self { revocation, chain, credential, .. } = self;
-        let is_accepted = node.accepts(credential).await;
-        assert_eq!(is_accepted, expected, "{phase}: {chain:?} after {revocation:?} on {}", node.address);
+    async fn check(&self, nodes: &[Node], expected: bool, phase: &str) {
+        let Self { revocation, chain, credential } = self;
+        for node in nodes {
+            let is_accepted = node.accepts(credential).await;
+            assert_eq!(is_accepted, expected, "{phase}: {chain:?} after {revocation:?} on {}", node.address);
+        }
     }
 }
 
@@ -86,16 +101,49 @@ fn matrix() -> Vec<(Option<Revocation>, Vec<CredentialKind>)> {
     matrix
 }
 
-/// Checks the cases for which `expected` returns a verdict. Valid single-use credentials are already used up.
-async fn check_all(cases: &[Case], nodes: &[Node], phase: &str, expected: impl Fn(&Case) -> Option<bool>) {
-    for case in cases {
-        let Some(expected) = expected(case).filter(|valid| !(*valid && case.credential.is_single_use())) else {
+/// Returns the prefix that chains must have in common to share a subject. A device has only one valid code, so the prefix
+/// extends to the step that enters it.
+fn shared_prefix(revocation: Option<Revocation>, chain: &[CredentialKind]) -> &[CredentialKind] {
+    // Signing out also revokes derived sessions, which would hide a failure to revoke them individually.
+    if revocation == Some(Revocation::SignOut) {
+        return chain;
+    }
+    let enters_code = |at: &usize| {
+        matches!(chain[*at], CredentialKind::UserSession | CredentialKind::SteppedUpSession)
+            || chain[at - 1] == CredentialKind::MfaDevice
+    };
+    &chain[..=(1..chain.len()).find(enters_code).unwrap_or(0)]
+}
+
+/// Returns one half of the matrix: the cases that block a downgrade, or the others.
+fn groups(blocking: bool) -> Vec<Group> {
+    let mut groups: Vec<Group> = Vec::new();
+    for (revocation, chain) in matrix() {
+        // Tenants cannot reach a provider on loopback.
+        let is_tenant_sso = revocation == Some(Revocation::CloseAccount) && chain[0] == CredentialKind::SsoIdentity;
+        if blocks_downgrade(revocation, &chain) != blocking || is_tenant_sso {
             continue;
+        }
+        let prefix = shared_prefix(revocation, &chain);
+        let fits = |group: &&mut Group| {
+            group.revocation == revocation && shared_prefix(revocation, &group.chains[0]) == prefix
         };
-        for node in nodes {
-            case.check(node, expected, phase).await;
+        match groups.iter_mut().find(fits) {
+            Some(group) => group.chains.push(chain),
+            None => groups.push(Group { revocation, chains: vec![chain] }),
         }
     }
+    groups
+}
+
+/// Checks the cases for which `expected` returns a verdict. Valid single-use credentials are already used up.
+async fn check_all(cases: &[Case], nodes: &[Node], phase: &str, expected: impl Fn(&Case) -> Option<bool>) {
+    let check = async |case: &Case| {
+        if let Some(expected) = expected(case).filter(|valid| !(*valid && case.credential.is_single_use())) {
+            case.check(nodes, expected, phase).await;
+        }
+    };
+    stream::iter(cases).for_each_concurrent(CONCURRENT_CHECKS, check).await;
 }
 
 fn run(cluster: &Cluster, line: &str) -> String {
@@ -107,35 +155,43 @@ fn blocks_downgrade(revocation: Option<Revocation>, chain: &[CredentialKind]) ->
     chain[0] == CredentialKind::SsoIdentity || revocation == Some(Revocation::RevokeSubjectSessions)
 }
 
-/// Runs one half of the matrix, and checks each case on all nodes. Takes one backup before the credentials are issued
-/// and one after they are revoked, and returns the path of the first.
-async fn issue_and_revoke(cluster: &Cluster, nodes: &[Node], backups: &Path, blocking: bool) -> (Vec<Case>, PathBuf) {
-    let (provider, mut subjects) = (Provider::start().await, Vec::new());
-    for (number, (revocation, chain)) in matrix().into_iter().enumerate() {
-        let is_tenant = revocation == Some(Revocation::CloseAccount);
-        // Tenants cannot reach a provider on loopback.
-        if blocks_downgrade(revocation, &chain) == blocking && !(is_tenant && chain[0] == CredentialKind::SsoIdentity) {
-            let subject = Subject::create(cluster, &nodes[0], provider.clone(), number, &chain, is_tenant).await;
-            subjects.push((revocation, subject, chain));
-        }
+/// Issues a group's credentials, applies its revocation, and checks each case on all nodes.
+async fn run_group(nodes: &[Node], Group { revocation, chains }: Group, subject: &Subject) -> Vec<Case> {
+    let credentials = subject.issue(&nodes[1], &chains).await;
+    if let Some(revocation) = revocation {
+        subject.revoke(&nodes[2], revocation, &credentials[0]).await;
     }
+    let cases: Vec<_> =
+        chains.into_iter().zip(credentials).map(|(chain, credential)| Case { revocation, chain, credential }).collect();
+    let check = async |case: &Case| {
+        let is_valid = !case.is_revoked();
+        let nodes = if is_valid && case.credential.is_single_use() { &nodes[..1] } else { nodes };
+        case.check(nodes, is_valid, "running").await;
+    };
+    join_all(cases.iter().map(check)).await;
+    cases
+}
+
+/// Runs one half of the matrix. Takes one backup before the credentials are issued and one after they are revoked, and
+/// returns the path of the first.
+async fn issue_and_revoke(
+    cluster: &Cluster,
+    nodes: &[Node],
+    backups: &Path,
+    blocking: bool,
+) -> (Vec<Subject>, Vec<Case>, PathBuf) {
+    let (provider, groups) = (Provider::start().await, groups(blocking));
+    let subjects = groups.iter().enumerate().map(|(number, group)| {
+        let is_tenant = group.revocation == Some(Revocation::CloseAccount);
+        Subject::create(cluster, &nodes[0], provider.clone(), number, &group.chains, is_tenant)
+    });
+    let subjects: Vec<_> = stream::iter(subjects).buffered(CONCURRENT_SUBJECTS).collect().await;
     let first = backup(cluster, backups);
 
-    let mut cases = Vec::new();
-    for (revocation, subject, chain) in subjects {
-        let credential = subject.issue(&nodes[1], &chain).await;
-        if let Some(revocation) = revocation {
-            subject.revoke(&nodes[2], revocation, &credential).await;
-        }
-        let case = Case { revocation, chain, subject, credential };
-        let is_valid = !case.is_revoked();
-        for node in nodes.iter().take(if is_valid && case.credential.is_single_use() { 1 } else { nodes.len() }) {
-            case.check(node, is_valid, "running").await;
-        }
-        cases.push(case);
-    }
+    let runs = groups.into_iter().zip(&subjects).map(|(group, subject)| run_group(nodes, group, subject));
+    let cases = stream::iter(runs).buffer_unordered(CONCURRENT_SUBJECTS).concat().await;
     backup(cluster, backups);
-    (cases, first)
+    (subjects, cases, first)
 }
 
 /// Restores the first backup, with and without the newer one.
@@ -166,13 +222,11 @@ async fn check_restores(mut cluster: Cluster, cases: &[Case], first: &Path) {
 async fn revoked_credentials_stay_rejected_everywhere() {
     let cluster = Cluster::start_with(3, &NO_THROTTLING).unwrap();
     let (nodes, backups) = (Node::all(&cluster), TempDir::with_prefix("conclave-backups-").unwrap());
-    let (cases, first) = issue_and_revoke(&cluster, &nodes, backups.path(), false).await;
+    let (subjects, cases, first) = issue_and_revoke(&cluster, &nodes, backups.path(), false).await;
 
     run(&cluster, "cluster upgrade revert");
     check_all(&cases, &nodes, "after a downgrade", |case| Some(!case.is_revoked())).await;
-    for case in &cases {
-        case.subject.allow_first_level(&nodes[0]).await;
-    }
+    stream::iter(&subjects).for_each_concurrent(CONCURRENT_SUBJECTS, |it| it.allow_first_level(&nodes[0])).await;
     for _ in Level::FIRST.0..Level::NEWEST.0 - 1 {
         run(&cluster, "cluster upgrade revert");
     }
@@ -188,7 +242,7 @@ async fn revoked_credentials_stay_rejected_everywhere() {
 async fn revoked_sso_credentials_stay_rejected_everywhere() {
     let cluster = Cluster::start_with(3, &NO_THROTTLING).unwrap();
     let (nodes, backups) = (Node::all(&cluster), TempDir::with_prefix("conclave-backups-").unwrap());
-    let (cases, first) = issue_and_revoke(&cluster, &nodes, backups.path(), true).await;
+    let (_, cases, first) = issue_and_revoke(&cluster, &nodes, backups.path(), true).await;
 
     let refusal = cluster.conclave(["cluster", "upgrade", "revert"]).run().unwrap().success().unwrap_err();
     assert!(format!("{refusal:#}").contains("single sign-on through"), "{refusal:#}");

@@ -1,14 +1,15 @@
 //! Presents credentials to one node, over the AWS API, gRPC or the console.
 
 use std::fs;
-use std::io::{Read, Write};
-use std::net::TcpStream;
 
 use client::Client;
 use client::sessions::GetCallerIdentityRequest;
 use serde_json::Value;
 use testkit::signed_client::AwsResponse;
 use testkit::{Cluster, SignedClient, WAIT_TIMEOUT};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpStream;
+use tokio::time::timeout;
 use types::ErrorCode;
 
 use crate::support::mfa::Device;
@@ -82,10 +83,10 @@ impl Node {
                 return result.inspect_err(|error| assert!(is_rejected(error), "{error}")).is_ok();
             }
             Credential::Password { .. } | Credential::SsoLogin { .. } | Credential::Link(_) => {
-                return self.sign_in(credential).is_some();
+                return self.sign_in(credential).await.is_some();
             }
             Credential::Cookie(cookie) => {
-                let (status, _) = self.request("GET /me", cookie, &[]);
+                let (status, _) = self.request("GET /me", cookie, &[]).await;
                 assert!([200, 303].contains(&status), "status {status}");
                 return status == 200;
             }
@@ -134,21 +135,21 @@ impl Node {
     }
 
     /// Signs in to the console. Returns the cookie, or `None` if the credential is rejected.
-    pub(super) fn sign_in(&self, credential: &Credential) -> Option<String> {
-        let post = |fields: &[(&str, &str)]| self.request("POST /sign-in", "", fields);
-        let with_key = |key: &Key, code: &str| {
+    pub(super) async fn sign_in(&self, credential: &Credential) -> Option<String> {
+        let post = async |fields: &[(&str, &str)]| self.request("POST /sign-in", "", fields).await;
+        let with_key = async |key: &Key, code: &str| {
             let token = key.token.as_deref().unwrap_or_default();
-            post(&[("do", "key"), ("id", &key.id), ("secret", &key.secret), ("token", token), ("code", code)])
+            post(&[("do", "key"), ("id", &key.id), ("secret", &key.secret), ("token", token), ("code", code)]).await
         };
         let (status, cookie) = match credential {
-            Credential::Key(key) => with_key(key, ""),
-            Credential::Code(key, device) => with_key(key, &device.code()),
+            Credential::Key(key) => with_key(key, "").await,
+            Credential::Code(key, device) => with_key(key, &device.code()).await,
             Credential::Password { account, user, password } => {
-                post(&[("do", "password"), ("account", account), ("user", user), ("password", password)])
+                post(&[("do", "password"), ("account", account), ("user", user), ("password", password)]).await
             }
-            Credential::Link(token) => post(&[("do", "link"), ("token", token)]),
+            Credential::Link(token) => post(&[("do", "link"), ("token", token)]).await,
             Credential::SsoLogin { provider } => {
-                let response = self.visit_provider(&[("provider", provider)])?;
+                let response = self.visit_provider(&[("provider", provider)]).await?;
                 assert_eq!(status(&response), 200, "{response}");
                 return session_cookie(&response);
             }
@@ -159,43 +160,42 @@ impl Node {
     }
 
     /// Signs in at the provider and enters a command line's code.
-    pub(super) fn approve_device(&self, provider: &str, role: &str, user_code: &str) {
-        let page = self.visit_provider(&[("provider", provider), ("device", "1")]).unwrap();
+    pub(super) async fn approve_device(&self, provider: &str, role: &str, user_code: &str) {
+        let page = self.visit_provider(&[("provider", provider), ("device", "1")]).await.unwrap();
         let grant = between(&page, r#"name="grant" value=""#, '"');
         let fields = [("grant", grant), ("role", role), ("code", user_code)];
-        let response = self.exchange("POST /sign-in/device", "", &fields);
+        let response = self.exchange("POST /sign-in/device", "", &fields).await;
         assert_eq!(status(&response), 303, "{response}");
     }
 
     /// Starts single sign-on and returns the response to its callback, or `None` if the provider does not offer it.
-    fn visit_provider(&self, query: &[(&str, &str)]) -> Option<String> {
-        let redirect = self.exchange(&format!("GET /sign-in/sso?{}", encode(query)), "", &[]);
+    async fn visit_provider(&self, query: &[(&str, &str)]) -> Option<String> {
+        let redirect = self.exchange(&format!("GET /sign-in/sso?{}", encode(query)), "", &[]).await;
         if status(&redirect) == 404 {
             return None;
         }
         let callback = [("state", between(&redirect, "&state=", '&')), ("code", between(&redirect, "&nonce=", '&'))];
         let cookie = format!("{SSO_COOKIE}={}", between(&redirect, &format!("{SSO_COOKIE}="), ';'));
         let path = between(&redirect, "%2Fsign-in", '&').replace("%2F", "/");
-        Some(self.exchange(&format!("GET /sign-in{path}?{}", encode(&callback)), &cookie, &[]))
+        Some(self.exchange(&format!("GET /sign-in{path}?{}", encode(&callback)), &cookie, &[]).await)
     }
 
     /// Sends `METHOD /path` to the console. Returns the status and the new cookie.
-    pub(super) fn request(&self, line: &str, cookie: &str, fields: &[(&str, &str)]) -> (u16, Option<String>) {
-        let response = self.exchange(line, cookie, fields);
+    pub(super) async fn request(&self, line: &str, cookie: &str, fields: &[(&str, &str)]) -> (u16, Option<String>) {
+        let response = self.exchange(line, cookie, fields).await;
         (status(&response), session_cookie(&response))
     }
 
-    fn exchange(&self, line: &str, cookie: &str, fields: &[(&str, &str)]) -> String {
+    async fn exchange(&self, line: &str, cookie: &str, fields: &[(&str, &str)]) -> String {
         let (host, body) = (&self.console, encode(fields));
         let request = format!(
             "{line} HTTP/1.1\r\nHost: {host}\r\nOrigin: http://{host}\r\nSec-Fetch-Site: same-origin\r\n\
              Cookie: {cookie}\r\nConnection: close\r\nContent-Length: {}\r\n\r\n{body}",
             body.len()
         );
-        let (mut stream, mut response) = (TcpStream::connect(host).unwrap(), String::new());
-        stream.set_read_timeout(Some(WAIT_TIMEOUT)).unwrap();
-        stream.write_all(request.as_bytes()).unwrap();
-        stream.read_to_string(&mut response).unwrap();
+        let (mut stream, mut response) = (TcpStream::connect(host).await.unwrap(), String::new());
+        stream.write_all(request.as_bytes()).await.unwrap();
+        timeout(WAIT_TIMEOUT, stream.read_to_string(&mut response)).await.unwrap().unwrap();
         response
     }
 }

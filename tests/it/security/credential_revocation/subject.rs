@@ -1,4 +1,4 @@
-//! The identities of one test case. Issues each kind of credential, and applies each revocation.
+//! The identities that a group of test cases shares. Issues each kind of credential, and applies each revocation.
 
 use std::fs;
 use std::sync::Arc;
@@ -27,7 +27,7 @@ use crate::support::mfa::{Device, base32};
 const FIRST_ACCOUNT: &str = "123456789012";
 const PASSWORD: &str = "correct horse";
 
-/// A user, a role and an identity provider that share one name. Only those that the case needs are created.
+/// A user, a role and an identity provider that share one name. Only those that the cases need are created.
 pub(super) struct Subject {
     name: String,
     account: String,
@@ -39,24 +39,25 @@ pub(super) struct Subject {
     device: Option<Device>,
     has_password: bool,
     provider: Arc<Provider>,
-    /// The stored credential that the chain starts with.
+    /// The stored credential that the chains start with.
     stored: Option<Credential>,
 }
 
 impl Subject {
-    /// Creates everything that `chain` needs in the replicated state.
+    /// Creates everything that `chains` need in the replicated state. They must start with the same kind.
     pub(super) async fn create(
         cluster: &Cluster,
         node: &Node,
         provider: Arc<Provider>,
         number: usize,
-        chain: &[Kind],
+        chains: &[Vec<Kind>],
         is_tenant: bool,
     ) -> Self {
+        let kinds = chains.concat();
         let [id, secret] = ["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"].map(|name| cluster.variable(name).unwrap());
         let operator = Key { id: id.to_owned(), secret: secret.to_owned(), token: None };
         let (name, account, root) = (format!("case{number}"), FIRST_ACCOUNT.to_owned(), operator.clone());
-        let has_password = chain.contains(&Kind::Password) || chain.contains(&Kind::PasswordSession);
+        let has_password = kinds.contains(&Kind::Password) || kinds.contains(&Kind::PasswordSession);
         let mut subject =
             Self { name, account, root, operator, key: None, device: None, has_password, provider, stored: None };
         if is_tenant {
@@ -71,17 +72,17 @@ impl Subject {
             subject.on_user(node, "CreateLoginProfile", &[("Password", PASSWORD)]).await;
         }
         // A user session needs MFA to sign in to the console.
-        if chain.contains(&Kind::MfaDevice) || chain.contains(&Kind::UserSession) {
+        if kinds.contains(&Kind::MfaDevice) || kinds.contains(&Kind::UserSession) {
             let device = subject.create_device(node).await;
             subject.enable_device(node, &device).await;
             subject.device = Some(device);
-        } else if chain.contains(&Kind::SteppedUpSession) {
+        } else if kinds.contains(&Kind::SteppedUpSession) {
             // The device is enabled after the sign-in, which would otherwise use up its only valid code.
             subject.device = Some(subject.create_device(node).await);
         }
-        subject.stored = Some(subject.create_stored(cluster, node, chain[0]).await);
-        let is_federated = matches!(chain[0], Kind::WebIdentityToken | Kind::SsoIdentity);
-        if is_federated || chain.iter().any(|kind| Revocation::DeleteRole.targets().contains(kind)) {
+        subject.stored = Some(subject.create_stored(cluster, node, kinds[0]).await);
+        let is_federated = matches!(kinds[0], Kind::WebIdentityToken | Kind::SsoIdentity);
+        if is_federated || kinds.iter().any(|kind| Revocation::DeleteRole.targets().contains(kind)) {
             subject.create_role(node, is_federated).await;
         }
         subject
@@ -109,13 +110,24 @@ impl Subject {
         }
     }
 
-    /// Derives the last credential of `chain`.
-    pub(super) async fn issue(&self, node: &Node, chain: &[Kind]) -> Credential {
-        let mut credential = self.stored.clone().unwrap();
-        for kind in chain {
-            credential = self.derive(node, *kind, credential, chain).await;
+    /// Derives the last credential of each chain. Chains share the credentials of a common prefix, except single-use ones.
+    pub(super) async fn issue(&self, node: &Node, chains: &[Vec<Kind>]) -> Vec<Credential> {
+        let (mut derived, mut issued) = (Vec::<(&[Kind], Credential)>::new(), Vec::new());
+        for chain in chains {
+            let known = derived.iter().filter(|(prefix, _)| chain.starts_with(prefix));
+            let (start, mut credential) = match known.max_by_key(|(prefix, _)| prefix.len()) {
+                Some((prefix, credential)) => (prefix.len(), credential.clone()),
+                None => (0, self.stored.clone().unwrap()),
+            };
+            for (at, kind) in chain.iter().enumerate().skip(start) {
+                credential = self.derive(node, *kind, credential, chain).await;
+                if !credential.is_single_use() {
+                    derived.push((&chain[..=at], credential.clone()));
+                }
+            }
+            issued.push(credential);
         }
-        credential
+        issued
     }
 
     async fn derive(&self, node: &Node, kind: Kind, source: Credential, chain: &[Kind]) -> Credential {
@@ -157,7 +169,7 @@ impl Subject {
                 let client = node.anonymous();
                 let started =
                     client.sessions().start_device_sign_in(StartDeviceSignInRequest::default()).await.unwrap();
-                node.approve_device(&self.provider_arn(), &self.arn("role"), &started.user_code);
+                node.approve_device(&self.provider_arn(), &self.arn("role"), &started.user_code).await;
                 let request = PollDeviceSignInRequest { device_code: started.device_code.clone() };
                 temporary(client.sessions().poll_device_sign_in(request).await.unwrap().credentials)
             }
@@ -165,19 +177,19 @@ impl Subject {
                 let link = node.client(&source).console().create_console_link(CreateConsoleLinkRequest {}).await;
                 Credential::Link(link.unwrap().token.clone())
             }
-            Kind::ConsoleSession => Credential::Cookie(node.sign_in(&source).unwrap()),
+            Kind::ConsoleSession => Credential::Cookie(node.sign_in(&source).await.unwrap()),
             Kind::SteppedUpSession => {
-                let (first, device) = (node.sign_in(&source).unwrap(), self.device.as_ref().unwrap());
+                let (first, device) = (node.sign_in(&source).await.unwrap(), self.device.as_ref().unwrap());
                 self.enable_device(node, device).await;
-                let (_, second) = node.request("POST /mfa", &first, &[("do", "verify"), ("code", &device.code())]);
+                let (_, second) =
+                    node.request("POST /mfa", &first, &[("do", "verify"), ("code", &device.code())]).await;
                 assert!(!node.accepts(&Credential::Cookie(first)).await, "{chain:?} keeps its first cookie");
                 Credential::Cookie(second.unwrap())
             }
             Kind::SwitchedRole => {
                 let Credential::Cookie(cookie) = source else { panic!("not a console session") };
-                Credential::Cookie(
-                    node.request("POST /me", &cookie, &[("do", "role"), ("role", &self.name)]).1.unwrap(),
-                )
+                let (_, switched) = node.request("POST /me", &cookie, &[("do", "role"), ("role", &self.name)]).await;
+                Credential::Cookie(switched.unwrap())
             }
         }
     }
@@ -227,11 +239,11 @@ impl Subject {
             }
             Revocation::DeleteRole => drop(self.iam(node, "DeleteRole", &[("RoleName", &name)]).await),
             Revocation::SignOut => match credential {
-                Credential::Cookie(cookie) => assert_eq!(node.request("POST /sign-out", cookie, &[]).0, 303),
+                Credential::Cookie(cookie) => assert_eq!(node.request("POST /sign-out", cookie, &[]).await.0, 303),
                 Credential::Key(_) => {
                     node.client(credential).sessions().sign_out(SignOutRequest {}).await.unwrap();
                 }
-                link => assert!(node.sign_in(link).is_some()),
+                link => assert!(node.sign_in(link).await.is_some()),
             },
             Revocation::CloseAccount => self.close_account(node).await,
         }
