@@ -19,12 +19,12 @@ function onRender(hook) {
   hook();
 }
 
-let saying;
+let announcementTimer;
 /** Shows a status message. A `quiet` message is announced only to screen readers. */
-function say(text, quiet = false) {
-  Object.assign(one("#said"), { textContent: text, className: quiet ? "unseen" : "" });
-  clearTimeout(saying);
-  saying = setTimeout(() => (one("#said").textContent = ""), 6000);
+function announce(text, quiet = false) {
+  Object.assign(one("#status-message"), { textContent: text, className: quiet ? "unseen" : "" });
+  clearTimeout(announcementTimer);
+  announcementTimer = setTimeout(() => (one("#status-message").textContent = ""), 6000);
 }
 
 class SessionExpired extends Error {}
@@ -33,7 +33,7 @@ class SessionExpired extends Error {}
 const redirectTarget = (response) => response.headers.get("conclave-location");
 
 /** Sends a request to the console. If the session has expired, goes to the sign-in page unless that would lose input. */
-async function ask(address, options = {}) {
+async function sendRequest(address, options = {}) {
   const response = await fetch(address, { redirect: "manual", headers: { "conclave-fetch": "1" }, ...options });
   const isRedirectedToSignIn = response.type === "opaqueredirect" || /^\/sign-in($|\?)/.test(redirectTarget(response));
   if (response.status !== 401 && !isRedirectedToSignIn) return response;
@@ -42,14 +42,14 @@ async function ask(address, options = {}) {
 }
 
 /** Builds an `Error` from the message in an error response. */
-async function refusal(response) {
+async function responseError(response) {
   return new Error(errorMessage(parsed(await response.text())));
 }
 
 const errorMessage = (page) => (one("[role=alert], .empty p, .alone .card p", page) ?? page.body).textContent.trim();
 
 /** Returns a debounced function that sends a GET request. Each call aborts the request in flight. */
-function latest(address, use) {
+function debouncedGet(address, use) {
   let timer, running;
   return () => {
     clearTimeout(timer);
@@ -57,12 +57,12 @@ function latest(address, use) {
     timer = setTimeout(async () => {
       running = new AbortController();
       try {
-        const asked = address();
-        const response = await ask(asked, { signal: running.signal });
-        if (!response.ok) throw await refusal(response);
-        use(parsed(await response.text()), asked);
+        const url = address();
+        const response = await sendRequest(url, { signal: running.signal });
+        if (!response.ok) throw await responseError(response);
+        use(parsed(await response.text()), url);
       } catch (error) {
-        if (error.name !== "AbortError") say(error.message);
+        if (error.name !== "AbortError") announce(error.message);
       }
     }, 80);
   };
@@ -70,48 +70,48 @@ function latest(address, use) {
 
 // Secret values. They are in the DOM only while they are displayed.
 
-let veiled, hiding;
-let hidings = 0;
+let maskedSection, hideTimer;
+let hideCount = 0;
 
 function hideValues() {
-  hidings += 1;
-  clearTimeout(hiding);
-  if (veiled) {
+  hideCount += 1;
+  clearTimeout(hideTimer);
+  if (maskedSection) {
     const hadFocus = one("#value").contains(document.activeElement);
-    one("#value").replaceWith(veiled);
-    if (hadFocus) one("button", veiled).focus();
+    one("#value").replaceWith(maskedSection);
+    if (hadFocus) one("button", maskedSection).focus();
   }
-  veiled = null;
+  maskedSection = null;
   for (const button of all(".unmask")) mask(button, true);
 }
 
 async function showValue(body) {
-  const before = hidings;
-  const response = await ask(location.href, { method: "POST", body });
-  if (!response.ok) throw await refusal(response);
+  const before = hideCount;
+  const response = await sendRequest(location.href, { method: "POST", body });
+  if (!response.ok) throw await responseError(response);
   const shown = one("#value", parsed(await response.text()));
   // Values were hidden (by a tab switch, for example) while the request was in flight.
-  if (before !== hidings) return;
-  veiled ??= one("#value");
+  if (before !== hideCount) return;
+  maskedSection ??= one("#value");
   one("#value").replaceWith(shown);
   one("#hide", shown).focus();
-  clearTimeout(hiding);
-  hiding = setTimeout(hideValues, SHOWN_MS);
-  say("Value shown for 30 seconds.", true);
+  clearTimeout(hideTimer);
+  hideTimer = setTimeout(hideValues, SHOWN_MS);
+  announce("Value shown for 30 seconds.", true);
 }
 
-let clearing;
+let clipboardTimer;
 async function copyValue(body) {
-  const text = ask(location.href, { method: "POST", body }).then(async (response) => {
-    if (!response.ok) throw await refusal(response);
+  const text = sendRequest(location.href, { method: "POST", body }).then(async (response) => {
+    if (!response.ok) throw await responseError(response);
     return new Blob([await response.arrayBuffer()], { type: "text/plain" });
   });
   // Browsers allow clipboard writes only during the click, so pass a promise instead of awaiting the response.
   await Promise.all([text, navigator.clipboard.write([new ClipboardItem({ "text/plain": text })])]);
-  say("Value copied to the clipboard.");
+  announce("Value copied to the clipboard.");
   one("#clear-clipboard").hidden = false;
-  clearTimeout(clearing);
-  clearing = setTimeout(() => (one("#clear-clipboard").hidden = true), CLIPBOARD_MS);
+  clearTimeout(clipboardTimer);
+  clipboardTimer = setTimeout(() => (one("#clear-clipboard").hidden = true), CLIPBOARD_MS);
 }
 
 document.addEventListener("visibilitychange", () => document.hidden && hideValues());
@@ -121,7 +121,7 @@ window.addEventListener("pagehide", hideValues);
 function submitValueAction(form, submitter) {
   const actions = { show: showValue, "reveal-comparison": showValue, copy: copyValue };
   if (!form.closest("#value") || !Object.hasOwn(actions, submitter?.value)) return false;
-  actions[submitter.value](new URLSearchParams(new FormData(form, submitter))).catch((error) => say(error.message));
+  actions[submitter.value](new URLSearchParams(new FormData(form, submitter))).catch((error) => announce(error.message));
   return true;
 }
 
@@ -208,9 +208,9 @@ function formBody(form, submitter) {
 /** Submits a form that has `data-fetch`. Whatever goes wrong, the form stays as it is. */
 async function submitWithFetch(form, submitter) {
   const address = submitter?.getAttribute("formaction") ?? form.getAttribute("action") ?? location.href;
-  const response = await ask(address, { method: "POST", body: formBody(form, submitter) });
+  const response = await sendRequest(address, { method: "POST", body: formBody(form, submitter) });
   if (redirectTarget(response)) return navigate(redirectTarget(response));
-  if (response.status >= 500) throw await refusal(response);
+  if (response.status >= 500) throw await responseError(response);
   const page = parsed(await response.text());
   // A conflict page shows the concurrent change next to the user's input.
   const isConflict = response.status === 409 && one("main form", page);
@@ -224,7 +224,7 @@ async function submitWithFetch(form, submitter) {
 let checkedForm;
 /** Submits any other form that holds input, once the node has confirmed that the session is still valid. */
 async function submitAfterCheck(form, submitter) {
-  const response = await ask("/", { method: "HEAD" });
+  const response = await sendRequest("/", { method: "HEAD" });
   if (response.status >= 500) throw new Error("The node is sealed or unavailable.");
   checkedForm = form;
   form.requestSubmit(submitter);
@@ -363,14 +363,14 @@ function addRow(key = "", value = "") {
 
 /** Converts a pasted .env file into rows. The server parses it, so the result matches the command line's. */
 async function pasteVariables(text, row) {
-  const response = await ask("paste", { method: "POST", body: new URLSearchParams({ text }) });
+  const response = await sendRequest("paste", { method: "POST", body: new URLSearchParams({ text }) });
   if (response.status === 422) throw new Error(await response.text());
-  if (!response.ok) throw await refusal(response);
+  if (!response.ok) throw await responseError(response);
   const pairs = await response.json();
   for (const [key, value] of pairs) addRow(key, value);
   if (all("[name=key], [name=value]", row).every((field) => !field.value)) row.remove();
   one("#add-row").focus();
-  say(`Rows added: ${pairs.length}.`);
+  announce(`Rows added: ${pairs.length}.`);
 }
 
 document.addEventListener("paste", (event) => {
@@ -379,10 +379,10 @@ document.addEventListener("paste", (event) => {
   // Anything else is an ordinary key. Other text must not end up in that field, which is not masked.
   if (field.matches("#rows [name=key]") && /[=\n]/.test(text.trim())) {
     event.preventDefault();
-    pasteVariables(text, field.closest(".entry")).catch((error) => say(error.message));
+    pasteVariables(text, field.closest(".entry")).catch((error) => announce(error.message));
   } else if (field.matches("[data-value]") && /\r(?!\n)|\0|\p{Surrogate}/u.test(text)) {
     event.preventDefault();
-    say("Nothing was pasted: a text field cannot preserve a lone carriage return, a NUL or an incomplete character.");
+    announce("Nothing was pasted: a text field cannot preserve a lone carriage return, a NUL or an incomplete character.");
   } else if (field.matches("[data-value]") && text.includes("\r\n")) {
     convertedFields.add(field);
   }
@@ -403,13 +403,13 @@ const CLICKS = {
   "#clear-clipboard": async (button) => {
     await navigator.clipboard.writeText("");
     button.hidden = true;
-    say("Clipboard cleared. The value may still be in your system's clipboard history.");
+    announce("Clipboard cleared. The value may still be in your system's clipboard history.");
   },
-  ".copy": (button) => navigator.clipboard.writeText(button.previousElementSibling.textContent).then(() => say("Copied.")),
+  ".copy": (button) => navigator.clipboard.writeText(button.previousElementSibling.textContent).then(() => announce("Copied.")),
   ".unmask": (button) => mask(button, button.textContent === "Hide"),
   ".generate": (button) => {
     changeValue(button, password);
-    say("Generated a 32-character password.");
+    announce("Generated a 32-character password.");
   },
   ".trim": (button) => changeValue(button, (value) => value.trim()).focus(),
   ".remove": (button) => {
@@ -433,7 +433,7 @@ document.addEventListener("click", async (event) => {
   try {
     await act(event.target);
   } catch (error) {
-    say(error.message);
+    announce(error.message);
   }
 });
 

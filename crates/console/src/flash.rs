@@ -4,7 +4,7 @@ use crate::request::Visit;
 
 const FLASH_MESSAGES: &[(&str, &str)] = &[
     ("saved", "Changes saved."),
-    ("made", "Created."),
+    ("created", "Created."),
     ("deleted", "Deleted."),
     ("started", "Started. Refresh the page to see the progress."),
     // The user's own credentials
@@ -25,8 +25,6 @@ const FLASH_MESSAGES: &[(&str, &str)] = &[
     ("rotation-off", "Rotation turned off."),
     ("rotator-created", "Rotator created."),
     ("rotator-deleted", "Rotator deleted."),
-    // Identities and policies
-
     // Operations
     ("leader-changed", "Leadership transferred."),
     ("test-queued", "Test notification queued. Check that it arrives."),

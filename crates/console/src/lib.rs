@@ -1,4 +1,4 @@
-//! The web console: server-rendered HTML with one stylesheet and one small script. Every page works without JavaScript.
+//! The web console: server-rendered HTML with one stylesheet and one script. Every page works without JavaScript.
 //!
 //! Pages call the service's operations with the session cookie as the credential, so they are authorized, throttled and
 //! audited like any other request. The console makes no authorization decisions itself.
@@ -16,6 +16,7 @@
 
 mod assets;
 mod chart;
+mod confirmation;
 mod cookies;
 mod fetch;
 mod flash;

@@ -47,7 +47,7 @@ pub(crate) struct Visit<'a> {
 /// Calls an operation: `call!(visit, DescribeSecretInput { secret_id: name })`.
 macro_rules! call {
     ($visit:expr, $($input:tt)+) => {
-        $visit.ask($crate::request::input!($($input)+)).await
+        $visit.call($crate::request::input!($($input)+)).await
     };
 }
 
@@ -93,24 +93,24 @@ impl IntoField<String> for &str {
 }
 
 impl Visit<'_> {
-    pub(crate) async fn ask<I: RequestInput>(&self, input: I) -> Result<Doc, ApiError> {
-        self.ask_if(input, |_| Ok(())).await
+    pub(crate) async fn call<I: RequestInput>(&self, input: I) -> Result<Doc, ApiError> {
+        self.call_if(input, |_| Ok(())).await
     }
 
-    /// Like [`Self::ask`], for a write on which `set_precondition` sets a condition.
-    pub(crate) async fn ask_if<I: RequestInput>(
+    /// Like [`Self::call`], for a write on which `set_precondition` sets a condition.
+    pub(crate) async fn call_if<I: RequestInput>(
         &self,
         input: I,
-        set_precondition: fn(&mut Request) -> Result<(), ApiError>,
+        set_precondition: impl FnOnce(&mut Request) -> Result<(), ApiError>,
     ) -> Result<Doc, ApiError> {
         let mut request = Request::new(&OPERATIONS[I::OPERATION]);
         *(request.input() as &mut dyn Any).downcast_mut().ok_or(ErrorCode::InternalService)? = input;
         set_precondition(&mut request)?;
         let attempt = Attempt::of(&OPERATIONS[I::OPERATION], &mut request);
-        Box::pin(self.call(request, attempt)).await
+        Box::pin(self.send(request, attempt)).await
     }
 
-    async fn call(&self, request: Request, attempt: Attempt) -> Result<Doc, ApiError> {
+    async fn send(&self, request: Request, attempt: Attempt) -> Result<Doc, ApiError> {
         let response = self.service.call(&self.caller(), request).await;
         if response.as_ref().is_err_and(|error| error.code == ErrorCode::AccessDenied) {
             attempt.denied(self);
@@ -221,12 +221,12 @@ pub(crate) fn with_cookie(response: Response, cookie: Option<&Plaintext>) -> Res
     cookies::SESSION.write(response, cookie)
 }
 
-/// Reads a form of at most `most` bytes, charging the node's request memory budget as the data arrives.
+/// Reads a form of at most `limit` bytes, charging the node's request memory budget as the data arrives.
 pub(crate) async fn read_form(
     service: &Service,
     head: &Parts,
     mut body: Body,
-    most: usize,
+    limit: usize,
 ) -> Result<Fields, ApiError> {
     let held = service.intake().begin(peer(head), 0)?;
     let too_large = || ApiError::new(ErrorCode::RequestTooLarge, "The form is too large or its upload timed out.");
@@ -236,7 +236,7 @@ pub(crate) async fn read_form(
         while let Some(frame) = body.frame().await {
             let part = frame.map_err(|_| too_large())?.into_data().unwrap_or_default();
             length += part.len();
-            if length > most {
+            if length > limit {
                 return Err(too_large());
             }
             held.grow(part.len())?;

@@ -19,14 +19,14 @@ pub(crate) enum Doc {
     Number(f64),
     Timestamp(Timestamp),
     List(Vec<Self>),
-    Members(Vec<(String, Self)>),
+    Object(Vec<(String, Self)>),
     /// An error message, such as an access denial, shown in place of one section of a page.
     Failed(String),
 }
 
-struct Members(Vec<(String, Doc)>);
+struct FieldWriter(Vec<(String, Doc)>);
 
-impl Writer for Members {
+impl Writer for FieldWriter {
     fn is_aws(&self) -> bool {
         false
     }
@@ -38,9 +38,9 @@ impl Writer for Members {
 
 impl Doc {
     pub(crate) fn from_output(output: &dyn Output) -> Self {
-        let mut members = Members(Vec::new());
+        let mut members = FieldWriter(Vec::new());
         output.members(&mut members);
-        Self::Members(members.0)
+        Self::Object(members.0)
     }
 
     fn from_value(value: Value<'_>) -> Self {
@@ -64,7 +64,7 @@ impl Doc {
             Value::Map(pairs) => {
                 let mut members = Vec::new();
                 pairs.each(&mut |name, value| members.push((name.to_owned(), Self::from_value(value))));
-                Self::Members(members)
+                Self::Object(members)
             }
         }
     }
@@ -76,7 +76,7 @@ impl Doc {
 
     /// Returns whether there is anything to show. Absent values, errors, `false`, empty strings and empty lists do not
     /// count.
-    pub(crate) fn is_there(&self) -> bool {
+    pub(crate) fn is_present(&self) -> bool {
         match self {
             Self::Absent | Self::Failed(_) | Self::Bool(false) => false,
             Self::Text(text) => !text.is_empty(),
@@ -85,7 +85,7 @@ impl Doc {
         }
     }
 
-    pub(crate) fn refusal(&self) -> Option<&str> {
+    pub(crate) fn error(&self) -> Option<&str> {
         if let Self::Failed(message) = self { Some(message) } else { None }
     }
 
@@ -106,7 +106,7 @@ impl Doc {
         self.list().iter().any(|entry| entry.text() == text)
     }
 
-    pub(crate) const fn whole(&self) -> u64 {
+    pub(crate) const fn integer(&self) -> u64 {
         if let Self::Integer(number) = self { *number } else { 0 }
     }
 
@@ -120,7 +120,7 @@ impl Doc {
 
     /// Formats an integer with thousands separators: `1,204,551`.
     pub(crate) fn count(&self) -> String {
-        let digits = self.whole().to_string();
+        let digits = self.integer().to_string();
         let groups = digits.as_bytes().rchunks(3).rev().map(String::from_utf8_lossy);
         groups.collect::<Vec<_>>().join(",")
     }
@@ -157,13 +157,18 @@ pub(crate) fn format_timestamp(moment: Timestamp, form: &str) -> String {
     moment.map(|moment| moment.strftime(form).to_string()).unwrap_or_default()
 }
 
+/// Returns the text after the last slash: the name in an IAM ARN, or the ID in a key ARN.
+pub(crate) fn last_segment(arn: &str) -> &str {
+    arn.rsplit('/').next().unwrap_or(arn)
+}
+
 impl Index<&str> for Doc {
     type Output = Self;
 
     /// Looks up a field case-insensitively. A missing field yields an absent value.
     fn index(&self, name: &str) -> &Self {
         static ABSENT: Doc = Doc::Absent;
-        let Self::Members(members) = self else { return &ABSENT };
+        let Self::Object(members) = self else { return &ABSENT };
         members.iter().find(|(known, _)| known.eq_ignore_ascii_case(name)).map_or(&ABSENT, |(_, member)| member)
     }
 }
@@ -177,7 +182,7 @@ impl fmt::Display for Doc {
             Self::Number(number) => write!(f, "{number:.1}"),
             Self::Timestamp(moment) => f.write_str(&format_timestamp(*moment, "%Y-%m-%d %H:%M UTC")),
             Self::List(entries) => f.write_str(&entries.iter().map(Self::to_string).collect::<Vec<_>>().join(", ")),
-            Self::Absent | Self::Bytes(_) | Self::Members(_) | Self::Failed(_) => Ok(()),
+            Self::Absent | Self::Bytes(_) | Self::Object(_) | Self::Failed(_) => Ok(()),
         }
     }
 }

@@ -3,13 +3,13 @@
 use service::UseCases;
 use types::Timestamp;
 
-use crate::pages::relative_day;
 use crate::request::Visit;
 use crate::response_tree::{Doc, format_timestamp};
 
 const MINUTE: u64 = 60;
 const HOUR: u64 = 60 * MINUTE;
 const DAY: u64 = 24 * HOUR;
+pub(crate) const MILLIS_PER_DAY: u64 = DAY * 1_000;
 /// Beyond this distance, a date is easier to read than a number of days.
 const MAX_RELATIVE: u64 = 100 * DAY;
 
@@ -30,6 +30,20 @@ impl Visit<'_> {
     }
 }
 
+/// Returns the number of UTC calendar days from `day` to `now`.
+pub(crate) fn days_since(day: Timestamp, now: Timestamp) -> u64 {
+    (now.as_millis() / MILLIS_PER_DAY).saturating_sub(day.as_millis() / MILLIS_PER_DAY)
+}
+
+/// Formats an access date relative to `now`. The cluster records only the day of a read, so hours would be misleading.
+pub(crate) fn relative_day(day: Timestamp, now: Timestamp) -> String {
+    match days_since(day, now) {
+        0 => "today".to_owned(),
+        1 => "yesterday".to_owned(),
+        days => format!("{days} days ago"),
+    }
+}
+
 fn relative(moment: Timestamp, now: Timestamp) -> String {
     let seconds = now.as_millis().abs_diff(moment.as_millis()) / 1_000;
     let distance = match seconds {
@@ -45,6 +59,16 @@ fn relative(moment: Timestamp, now: Timestamp) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn relative_day_counts_calendar_days() {
+        let day = Timestamp::from_millis(10 * MILLIS_PER_DAY);
+        let after = |millis| relative_day(day, Timestamp::from_millis(day.as_millis() + millis));
+        assert_eq!(after(MILLIS_PER_DAY - 1), "today");
+        assert_eq!(after(MILLIS_PER_DAY), "yesterday");
+        assert_eq!(after(9 * MILLIS_PER_DAY), "9 days ago");
+        assert_eq!(relative_day(day, Timestamp::from_millis(0)), "today");
+    }
 
     #[test]
     fn times_use_the_largest_fitting_unit() {

@@ -4,11 +4,11 @@ if (document.querySelector("#search")) {
   /**
    * Functions from console.js, which the type checker does not see.
    * @type {{
-   *   latest(address: () => string, use: (page: Document, url: string) => void): () => void,
-   *   say(text: string, quiet: boolean): void,
+   *   debouncedGet(address: () => string, use: (page: Document, url: string) => void): () => void,
+   *   announce(text: string, quiet: boolean): void,
    * }}
    */
-  const { latest, say } = /** @type {never} */ (globalThis);
+  const { debouncedGet, announce } = /** @type {never} */ (globalThis);
   const form = /** @type {HTMLFormElement} */ (document.querySelector("#search"));
 
   const address = () => {
@@ -23,9 +23,9 @@ if (document.querySelector("#search")) {
   const showResults = (page, url) => {
     for (const part of ["#found", ".command"]) document.querySelector(part)?.replaceWith(page.querySelector(part) ?? "");
     history.replaceState(null, "", url);
-    say(document.querySelector("#count")?.textContent ?? "", true);
+    announce(document.querySelector("#count")?.textContent ?? "", true);
   };
-  form.addEventListener("input", latest(address, showResults));
+  form.addEventListener("input", debouncedGet(address, showResults));
 
   const countSelected = () => {
     const label = document.querySelector("#selected");

@@ -7,11 +7,11 @@
    * Functions from console.js, which the type checker does not see.
    * @type {{
    *   invisibleCharacters(field: Field): string[],
-   *   latest(address: () => string, use: (page: Document) => void): () => void,
+   *   debouncedGet(address: () => string, use: (page: Document) => void): () => void,
    *   onRender(hook: () => void): void,
    * }}
    */
-  const { invisibleCharacters, latest, onRender } = /** @type {never} */ (globalThis);
+  const { invisibleCharacters, debouncedGet, onRender } = /** @type {never} */ (globalThis);
 
   const MAX_VALUE_BYTES = 65_536;
   const SCHEDULE_FIELDS = ["frequency", "days", "hours", "weekday", "day", "hour", "schedule", "window"];
@@ -36,7 +36,7 @@
   function previewSchedule(form) {
     const preview = byId("schedule-check");
     const address = () => `schedule-check?${new URLSearchParams(SCHEDULE_FIELDS.map((name) => [name, fieldOf(name, form).value]))}`;
-    const request = latest(address, (page) => {
+    const request = debouncedGet(address, (page) => {
       fillFromPage(preview)(page);
       form.dispatchEvent(new Event("preview"));
     });
@@ -308,13 +308,13 @@
       if (current !== last) go(current + 1);
     });
 
-    const checkName = latest(() => `name-check?${new URLSearchParams({ name: input.text("name") })}`, fillFromPage(byId("name-check")));
+    const checkName = debouncedGet(() => `name-check?${new URLSearchParams({ name: input.text("name") })}`, fillFromPage(byId("name-check")));
     input.field("name").addEventListener("input", () => {
       byId("name-check").replaceChildren();
       checkName();
     });
     const suggestions = document.getElementById("secret-names");
-    const suggest = latest(() => `name-suggestions?${new URLSearchParams({ q: input.text("master") })}`, fillFromPage(suggestions));
+    const suggest = debouncedGet(() => `name-suggestions?${new URLSearchParams({ q: input.text("master") })}`, fillFromPage(suggestions));
     for (const type of suggestions ? ["focus", "input"] : []) input.field("master").addEventListener(type, suggest);
     show(rejectedStep(document));
   }

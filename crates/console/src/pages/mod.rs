@@ -28,8 +28,6 @@ use crate::layout::{PlainPage, render_page};
 use crate::request::{Visit, caller, is_signed_out, read_form, unknown_action};
 use crate::{Console, Settings, assets};
 
-pub(crate) use secrets::confirm::relative_day;
-
 /// Maximum form size. Large enough for a secret value and a policy, even if percent-encoding triples every byte.
 const MAX_FORM_BYTES: usize = 512 << 10;
 const SEALED: &str = "The node is sealed or still starting. Run `conclave operator seal-status` to see why, and `conclave operator \

@@ -5,15 +5,12 @@
 
 mod examples;
 
-use std::any::Any;
-
-use api::{OPERATIONS, RequestInput};
+use api::RequestInput;
 use askama::Template;
 use askama::filters::HtmlSafe;
-use service::{FindingKind, PolicyDigest, PolicyFinding, PolicyKind, Request, UseCases, policy_findings};
+use service::{FindingKind, PolicyDigest, PolicyFinding, PolicyKind, policy_findings};
 use types::{ApiError, ErrorCode};
 
-use crate::permissions::Attempt;
 use crate::request::Visit;
 use crate::response_tree::Doc;
 use examples::Example;
@@ -116,15 +113,8 @@ impl Visit<'_> {
         self.check_draft(self.form.get("editor"))?;
         // A form without a valid base can create a policy, but never replace one.
         let base = hex::decode(self.form.get("base")).ok().and_then(|bytes| bytes.try_into().ok());
-        let mut request = Request::new(&OPERATIONS[I::OPERATION]);
-        *(request.input() as &mut dyn Any).downcast_mut().ok_or(ErrorCode::InternalService)? = input;
-        request.expect_policy(base.map_or_else(|| PolicyDigest::of(""), PolicyDigest))?;
-        let attempt = Attempt::of(&OPERATIONS[I::OPERATION], &mut request);
-        let response = Box::pin(self.service.call(&self.caller(), request)).await;
-        if response.as_ref().is_err_and(|error| error.code == ErrorCode::AccessDenied) {
-            attempt.denied(self);
-        }
-        Ok(Doc::from_output(response?.output.as_ref()))
+        let base = base.map_or_else(|| PolicyDigest::of(""), PolicyDigest);
+        self.call_if(input, move |request| request.expect_policy(base)).await
     }
 }
 

@@ -13,10 +13,10 @@ use types::{ApiError, Principal};
 
 use super::mfa::user_name;
 use super::role_switch::{switch_back, switch_role};
+use crate::confirmation::Confirmation;
 use crate::pages::iam::new_key::show_new_key;
-use crate::pages::secrets::confirm::Confirmation;
 use crate::request::{Visit, call, call_optional, form_error, partial_failure, unknown_action, with_cookie};
-use crate::response_tree::Doc;
+use crate::response_tree::{Doc, last_segment};
 
 #[derive(Template)]
 #[template(path = "me.html")]
@@ -115,7 +115,7 @@ fn finish(visit: &Visit<'_>, done: &str) -> Response {
 async fn remove_device(visit: &Visit<'_>) -> Result<Response, ApiError> {
     let (user, serial) = (user_name(visit)?, visit.form.get("serial"));
     if !visit.is_confirmed() {
-        let name = serial.rsplit('/').next().unwrap_or_default();
+        let name = last_segment(serial);
         let effect = "Its codes stop working immediately, and console sessions that used it are signed out.";
         return Confirmation::new(format!("Remove MFA device {name}?"), effect, "Remove device")
             .note("Permissions that require MFA are denied until you use another device.")
@@ -151,7 +151,7 @@ async fn change_key(visit: &Visit<'_>) -> Result<Response, ApiError> {
             _ => ("Delete", "This cannot be undone."),
         };
         let used = last_use(visit, key).await?;
-        let usage = match (used.refusal(), used["LastUsedDate"].timestamp()) {
+        let usage = match (used.error(), used["LastUsedDate"].timestamp()) {
             (Some(_), _) => "Its last use is unknown.".to_owned(),
             (None, Some(moment)) => format!("Last used: {}.", visit.ago(moment)),
             (None, None) => "No use of it has been recorded.".to_owned(),

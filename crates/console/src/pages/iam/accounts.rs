@@ -7,7 +7,7 @@ use sha2::{Digest, Sha256};
 use types::{ApiError, ErrorCode};
 
 use super::new_key::show_new_key;
-use crate::pages::secrets::confirm::Confirmation;
+use crate::confirmation::Confirmation;
 use crate::request::{Visit, call, form_error, unknown_action};
 use crate::response_tree::Doc;
 

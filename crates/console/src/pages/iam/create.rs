@@ -112,7 +112,7 @@ pub(super) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
         )
     })?;
     let url = kind.link(visit, created[kind.title()]["Arn"].text()).url;
-    Ok(redirect_to(&url.unwrap_or_else(|| kind.list_or_start_url(visit)), "made"))
+    Ok(redirect_to(&url.unwrap_or_else(|| kind.list_or_start_url(visit)), "created"))
 }
 
 /// The password comes last, so that nobody can sign in as a user whose restrictions are missing.

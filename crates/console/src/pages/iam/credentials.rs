@@ -15,10 +15,10 @@ use super::identity::{Identity, saved, tab_url};
 use super::kind::Kind;
 use super::new_key::{create_access_key, key_ids, show_new_key};
 use super::read_section;
+use crate::confirmation::Confirmation;
 use crate::pages::home::mfa;
-use crate::pages::secrets::confirm::Confirmation;
 use crate::request::{Visit, call, inline_error, input, partial_failure, unknown_action};
-use crate::response_tree::Doc;
+use crate::response_tree::{Doc, last_segment};
 
 #[derive(Template)]
 #[template(path = "person_keys.html")]
@@ -68,12 +68,12 @@ pub(super) async fn login_profile(visit: &Visit<'_>, user: &Identity<'_>) -> Res
     }
 }
 
-/// Says when an access key was last used, as a phrase that follows its ID.
+/// Describes when an access key was last used, as a phrase that follows its ID.
 pub(super) async fn describe_last_use(visit: &Visit<'_>, key: &str) -> Result<String, ApiError> {
     let used = read_section(visit, None, input!(GetAccessKeyLastUsedInput { access_key_id: key })).await?;
     Ok(match used["LastUsedDate"].timestamp() {
         Some(time) => format!("last used {} for {}", visit.ago(time), used["ServiceName"]),
-        None if used.refusal().is_some() => "last use unknown".to_owned(),
+        None if used.error().is_some() => "last use unknown".to_owned(),
         None => "no recorded use".to_owned(),
     })
 }
@@ -183,9 +183,9 @@ async fn submit_device(visit: &Visit<'_>) -> Result<Response, ApiError> {
     let (name, serial) = (visit.name(), visit.form.get("serial"));
     match visit.action() {
         "new-mfa" => return mfa::start_enrolment(visit, name).await,
-        "enable-mfa" => visit.ask(mfa::enable_input(visit, name)).await,
+        "enable-mfa" => visit.call(mfa::enable_input(visit, name)).await,
         _ if !visit.is_confirmed() => {
-            let device = serial.rsplit('/').next().unwrap_or_default();
+            let device = last_segment(serial);
             let effect = "Its codes stop working, and sessions started with it are revoked.";
             return Confirmation::new(format!("Remove the MFA device {device}?"), effect, "Remove device")
                 .note(format!("Without another device, {name} is denied everything that requires MFA."))

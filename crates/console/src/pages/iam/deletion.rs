@@ -13,9 +13,9 @@ use types::{ApiError, ErrorCode, Principal};
 use super::identity::Identity;
 use super::kind::{Kind, by_kind};
 use super::{credentials, memberships, permissions, read_section};
-use crate::pages::secrets::confirm::Confirmation;
+use crate::confirmation::Confirmation;
 use crate::request::{Visit, call, form_error, input, partial_failure, redirect_to};
-use crate::response_tree::Doc;
+use crate::response_tree::{Doc, last_segment};
 
 const MAX_CERTIFICATES: i64 = 1_000;
 
@@ -72,10 +72,6 @@ impl Dependency {
     }
 }
 
-fn last_segment(arn: &str) -> &str {
-    arn.rsplit('/').next().unwrap_or_default()
-}
-
 /// An identity's dependencies. Credentials come before policies, so that no credential outlives a Deny statement.
 #[derive(Default)]
 struct Inventory {
@@ -119,7 +115,7 @@ impl Inventory {
         });
         let profile = credentials::login_profile(visit, user).await?;
         self.note_gap(&profile);
-        self.dependencies.extend(profile.is_there().then_some(Dependency::Password));
+        self.dependencies.extend(profile.is_present().then_some(Dependency::Password));
         self.add(&credentials::list_devices(visit, user).await?, "MFADevices", |device| {
             Some(Dependency::MfaDevice(device["SerialNumber"].to_string()))
         });
@@ -135,14 +131,14 @@ impl Inventory {
     }
 
     fn note_gap(&mut self, response: &Doc) {
-        if let Some(reason) = response.refusal() {
+        if let Some(reason) = response.error() {
             self.gap = Some(reason.to_owned());
-        } else if response["Marker"].is_there() {
+        } else if response["Marker"].is_present() {
             self.gap = Some("There are too many to remove at once.".to_owned());
         }
     }
 
-    /// Fails unless all dependencies can be removed. If none is known, the service has the last word.
+    /// Fails unless all dependencies can be removed. If none is known, the service decides.
     fn check_removable(&self, visit: &Visit<'_>, identity: &Identity<'_>) -> Result<(), ApiError> {
         let kind = identity.kind;
         if self.dependencies.is_empty() {
@@ -197,7 +193,7 @@ pub(super) async fn submit(visit: &Visit<'_>, kind: Kind) -> Result<Response, Ap
     for (done, dependency) in inventory.dependencies.iter().enumerate() {
         dependency.remove(visit, kind, name).await.map_err(|error| stopped(done, error))?;
     }
-    by_kind!(kind, name, DeleteUserInput | DeleteRoleInput | DeleteGroupInput {}, |input| visit.ask(input).await)
+    by_kind!(kind, name, DeleteUserInput | DeleteRoleInput | DeleteGroupInput {}, |input| visit.call(input).await)
         .map_err(|error| stopped(total, error))?;
     Ok(redirect_to(&kind.list_or_start_url(visit), "deleted"))
 }

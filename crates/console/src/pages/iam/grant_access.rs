@@ -109,10 +109,10 @@ async fn known_keys(visit: &Visit<'_>, kind: Kind, name: &str) -> Result<String,
 /// Adds the policy to a user, creating the user if necessary.
 async fn grant_to_user(visit: &Visit<'_>, name: &str, policy_name: &str, policy: &str) -> Result<Doc, ApiError> {
     let input = || input!(PutUserPolicyInput { user_name: name, policy_name: policy_name, policy_document: policy });
-    match visit.ask(input()).await {
+    match visit.call(input()).await {
         Err(error) if error.code == ErrorCode::NoSuchEntity => {
             call!(visit, CreateUserInput { user_name: name })?;
-            let added = visit.ask(input()).await;
+            let added = visit.call(input()).await;
             added.map_err(|error| partial_failure("The user was created, but adding the policy failed", &error))
         }
         added => added,

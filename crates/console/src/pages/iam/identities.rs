@@ -10,6 +10,7 @@ use super::kind::{Kind, Link};
 use super::trust;
 use crate::request::{Visit, call, form_error};
 use crate::response_tree::Doc;
+use crate::time::MILLIS_PER_DAY;
 
 const PAGE_SIZE: usize = 50;
 const MAX_SEARCH_CHARS: usize = 256;
@@ -19,7 +20,6 @@ const BATCH_SIZE: i64 = 1_000;
 const MAX_BATCHES: usize = 64;
 /// An access key of this age is due for rotation, according to the CIS AWS Foundations Benchmark.
 const OLD_KEY_DAYS: u64 = 90;
-const MILLIS_PER_DAY: u64 = 86_400_000;
 
 const TABS: [Tab; 5] = [
     Tab { kind: "user", label: "Users", action: Action::ListUsers, command: "list-users" },
@@ -115,7 +115,7 @@ pub(super) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
     let (rows, total) = if tab.kind == "user" {
         let (caller, search) = (visit.caller(), UserSearch { text, offset, limit: PAGE_SIZE });
         let found = Doc::from_output(Box::pin(visit.service.search_users(&caller, search)).await?.as_ref());
-        (found["Users"].list().to_vec(), usize::try_from(found["TotalCount"].whole()).unwrap_or(usize::MAX))
+        (found["Users"].list().to_vec(), usize::try_from(found["TotalCount"].integer()).unwrap_or(usize::MAX))
     } else {
         let mut found = list_all(visit, tab).await?;
         let fields = ["GroupName", "RoleName", "PolicyName", "CertificateUri", "PrincipalArn"];
@@ -136,7 +136,7 @@ async fn list_all(visit: &Visit<'_>, tab: Tab) -> Result<Vec<Doc>, ApiError> {
             _ => (call!(visit, ListCertificateBindingsInput { marker: marker, max_items: BATCH_SIZE })?, "Bindings"),
         };
         rows.extend_from_slice(batch[field].list());
-        if !batch["Marker"].is_there() {
+        if !batch["Marker"].is_present() {
             return Ok(rows);
         }
         marker = Some(batch["Marker"].to_string());

@@ -62,7 +62,7 @@ impl<'a> Identity<'a> {
 
     pub(super) fn boundary(&self) -> Option<Link> {
         let boundary = self.at("PermissionsBoundary");
-        boundary.is_there().then(|| Kind::Policy.link(self.visit, boundary.text()))
+        boundary.is_present().then(|| Kind::Policy.link(self.visit, boundary.text()))
     }
 
     pub(super) fn url(&self, tab: &str) -> String {

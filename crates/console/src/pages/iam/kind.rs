@@ -6,6 +6,7 @@ use service::Action;
 
 use crate::form::query;
 use crate::request::Visit;
+use crate::response_tree::last_segment;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Kind {
@@ -83,7 +84,7 @@ impl Kind {
     }
 
     pub(super) fn link(self, visit: &Visit<'_>, arn: &str) -> Link {
-        let name = arn.rsplit('/').next().unwrap_or_default();
+        let name = last_segment(arn);
         let url = self.can(visit, "Get*", arn).then(|| self.url(if self == Self::Policy { arn } else { name }));
         Link { text: name.to_owned(), url }
     }

@@ -12,7 +12,7 @@ use types::{ApiError, ErrorCode, IdentityKind, UniqueId, limits};
 use super::identity::{Identity, saved};
 use super::kind::{Kind, Link};
 use super::read_section;
-use crate::pages::secrets::confirm::Confirmation;
+use crate::confirmation::Confirmation;
 use crate::request::{Visit, call, form_error, input, redirect_to};
 use crate::response_tree::Doc;
 
@@ -48,13 +48,13 @@ impl EntitiesPage<'_> {
 
 /// Returns the number of identities that have the policy attached or use it as their boundary.
 fn usage_count(policy: &Identity<'_>) -> u64 {
-    policy.at("AttachmentCount").whole() + policy.at("PermissionsBoundaryUsageCount").whole()
+    policy.at("AttachmentCount").integer() + policy.at("PermissionsBoundaryUsageCount").integer()
 }
 
 /// Returns the IDs of the non-default versions, oldest first.
 async fn old_versions(visit: &Visit<'_>) -> Result<Vec<String>, ApiError> {
     let listed = call!(visit, ListPolicyVersionsInput { policy_arn: visit.name() })?;
-    let old = listed["Versions"].list().iter().filter(|version| !version["IsDefaultVersion"].is_there());
+    let old = listed["Versions"].list().iter().filter(|version| !version["IsDefaultVersion"].is_present());
     let mut ids: Vec<String> = old.map(|version| version["VersionId"].to_string()).collect();
     ids.sort_by_key(|id| id.trim_start_matches('v').parse::<u64>().ok());
     Ok(ids)

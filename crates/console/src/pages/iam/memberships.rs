@@ -10,7 +10,7 @@ use super::identity::{Identity, PickPage, saved};
 use super::kind::{Kind, Link};
 use super::picker::{Picker, picked};
 use super::read_section;
-use crate::pages::secrets::confirm::Confirmation;
+use crate::confirmation::Confirmation;
 use crate::request::{Visit, call, form_error, input, partial_failure};
 use crate::response_tree::Doc;
 

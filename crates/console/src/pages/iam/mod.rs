@@ -59,7 +59,7 @@ pub(super) async fn submit(visit: &Visit<'_>, route: Route<'_>) -> Option<Result
 async fn read_section<I: RequestInput>(visit: &Visit<'_>, arn: Option<&str>, input: I) -> Result<Doc, ApiError> {
     let action = Request::new(&OPERATIONS[I::OPERATION]).action();
     if arn.map_or_else(|| visit.can(action), |arn| visit.can_on_arn(action, arn)) {
-        inline_error(visit.ask(input).await)
+        inline_error(visit.call(input).await)
     } else {
         Ok(denied(action))
     }

@@ -28,7 +28,7 @@ struct Page<'a> {
 /// Returns the `known_keys` field for a ListAccessKeys response. It is empty if the keys could not be listed.
 pub(crate) fn key_ids(listed: &Doc) -> String {
     let ids = listed["AccessKeyMetadata"].list().iter().map(|key| key["AccessKeyId"].text());
-    if listed.refusal().is_some() { String::new() } else { format!("[{}]", ids.collect::<Vec<_>>().join(",")) }
+    if listed.error().is_some() { String::new() } else { format!("[{}]", ids.collect::<Vec<_>>().join(",")) }
 }
 
 /// Creates an access key, unless the submitted form has already created one.
@@ -56,7 +56,7 @@ pub(crate) fn show_new_key(
     sample: Option<&str>,
     back: &str,
 ) -> Result<Response, ApiError> {
-    let id = if created["AccessKey"].is_there() { &created["AccessKey"] } else { created }["AccessKeyId"].text();
+    let id = if created["AccessKey"].is_present() { &created["AccessKey"] } else { created }["AccessKeyId"].text();
     let (secret, account) = (created["SecretAccessKey"].text(), created["AccountId"].text());
     visit.show(&Page { visit, id, secret, account, sample, back })
 }

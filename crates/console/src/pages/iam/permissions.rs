@@ -12,10 +12,10 @@ use super::identity::{Identity, PickPage, saved};
 use super::kind::{Kind, Link, by_kind};
 use super::picker::{BUILT_IN_PREFIX, Picker, picked_policies};
 use super::read_section;
+use crate::confirmation::Confirmation;
 use crate::form::query;
-use crate::pages::secrets::confirm::Confirmation;
 use crate::request::{Visit, call, form_error, input, partial_failure, unknown_action};
-use crate::response_tree::Doc;
+use crate::response_tree::{Doc, last_segment};
 
 const MAX_INLINE_POLICIES: i64 = 1_000;
 
@@ -127,7 +127,7 @@ pub(super) async fn show_inline(visit: &Visit<'_>, identity: Identity<'_>) -> Re
         identity.kind,
         identity.name(),
         GetUserPolicyInput | GetRolePolicyInput | GetGroupPolicyInput { policy_name: name },
-        |input| visit.ask(input).await
+        |input| visit.call(input).await
     );
     let stored = match stored {
         // Someone else has deleted the policy. The editor keeps the draft and says so.
@@ -164,7 +164,7 @@ pub(super) async fn submit(visit: &Visit<'_>, kind: Kind) -> Result<Response, Ap
 }
 
 fn confirm_removal(visit: &Visit<'_>, kind: Kind, policy: &str) -> Result<Response, ApiError> {
-    let (name, policy) = (visit.name(), policy.rsplit('/').next().unwrap_or_default());
+    let (name, policy) = (visit.name(), last_segment(policy));
     let affected = match kind {
         Kind::Group => format!("Every member of {name}"),
         Kind::Role => format!("Every session of {name}"),
@@ -188,7 +188,7 @@ pub(super) async fn attach(visit: &Visit<'_>, kind: Kind, name: &str, arns: &[St
             kind,
             name,
             AttachUserPolicyInput | AttachRolePolicyInput | AttachGroupPolicyInput { policy_arn: arn.as_str() },
-            |input| visit.ask(input).await
+            |input| visit.call(input).await
         );
         attached.map_err(|error| match done {
             0 => error,
@@ -203,7 +203,7 @@ pub(super) async fn detach(visit: &Visit<'_>, kind: Kind, name: &str, arn: &str)
         kind,
         name,
         DetachUserPolicyInput | DetachRolePolicyInput | DetachGroupPolicyInput { policy_arn: arn },
-        |input| visit.ask(input).await.map(drop)
+        |input| visit.call(input).await.map(drop)
     )
 }
 
@@ -212,7 +212,7 @@ pub(super) async fn delete_inline(visit: &Visit<'_>, kind: Kind, name: &str, pol
         kind,
         name,
         DeleteUserPolicyInput | DeleteRolePolicyInput | DeleteGroupPolicyInput { policy_name: policy },
-        |input| visit.ask(input).await.map(drop)
+        |input| visit.call(input).await.map(drop)
     )
 }
 
@@ -250,7 +250,7 @@ async fn change_boundary(visit: &Visit<'_>, kind: Kind) -> Result<Response, ApiE
     if !visit.is_confirmed() {
         let confirmation = match boundary {
             Some(arn) => {
-                let policy = arn.rsplit('/').next().unwrap_or_default();
+                let policy = last_segment(&arn);
                 let effect = format!("{name} immediately loses all access that {policy} does not also allow.");
                 Confirmation::new(format!("Set the permissions boundary of {name}?"), effect, "Set boundary")
                     .field("boundary", arn)

@@ -88,9 +88,9 @@ impl Picker {
             Kind::Role => read_section(visit, None, input!(ListRolesInput { max_items: MAX_CHOICES })).await,
             Kind::Policy => read_section(visit, None, input!(ListPoliciesInput { max_items: MAX_CHOICES })).await,
         }?;
-        if let Some(reason) = listed.refusal() {
+        if let Some(reason) = listed.error() {
             self.gap = Some(reason.to_owned());
-        } else if listed["Marker"].is_there() {
+        } else if listed["Marker"].is_present() {
             self.gap = Some(format!("Only the first {} are listed.", kind.plural().to_lowercase()));
         }
         self.choices.extend(listed[kind.plural()].list().iter().map(|entry| {

@@ -13,8 +13,8 @@ use types::ApiError;
 
 use super::denied;
 use super::kind::{Kind, Link};
+use crate::confirmation::Confirmation;
 use crate::pages::secret::tabs::Head;
-use crate::pages::secrets::confirm::{AffectedSecret, Confirmation};
 use crate::request::{Visit, call_optional, input, unknown_action};
 use crate::response_tree::Doc;
 
@@ -88,8 +88,7 @@ async fn validate_draft(visit: &Visit<'_>, action: &str, now: &Doc) -> Result<Va
         )?,
     };
     let then = allowed(visit, action, Some(draft)).await?;
-    let changes =
-        now.refusal().or(then.refusal()).map_or_else(|| Ok(changes(now, &then)), |reason| Err(reason.to_owned()));
+    let changes = now.error().or(then.error()).map_or_else(|| Ok(changes(now, &then)), |reason| Err(reason.to_owned()));
     Ok(ValidationResult { lint, changes })
 }
 
@@ -129,14 +128,10 @@ pub(crate) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
 
 async fn confirm_removal(visit: &Visit<'_>) -> Result<Response, ApiError> {
     let head = Head::load(visit, "access").await?;
-    let secret = match head.is_described() {
-        true => AffectedSecret::described(&head.secret),
-        false => AffectedSecret::unknown(visit.name()),
-    };
     let effect = "Principals immediately lose the access that only this policy grants, including those in other \
                   accounts. Its Deny statements also stop applying.";
     Confirmation::new("Remove the resource policy?", effect, "Remove policy")
-        .secrets([secret])
+        .secrets([head.affected()])
         .keep(visit, &["editor", "base"])
         .show(visit)
 }

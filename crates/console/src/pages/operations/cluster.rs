@@ -8,7 +8,7 @@ use service::Action;
 use types::ApiError;
 
 use crate::chart::Chart;
-use crate::pages::secrets::confirm::Confirmation;
+use crate::confirmation::Confirmation;
 use crate::request::{Visit, call, call_optional, unknown_action};
 use crate::response_tree::Doc;
 
@@ -38,11 +38,11 @@ fn serving(status: &Doc) -> impl Iterator<Item = &Doc> {
         .list()
         .iter()
         .map(|node| &node["Facts"])
-        .filter(|facts| facts.is_there() && !facts["Sealed"].is_there())
+        .filter(|facts| facts.is_present() && !facts["Sealed"].is_present())
 }
 
 fn has_quorum(status: &Doc) -> bool {
-    serving(status).any(|facts| facts["Quorum"].is_there())
+    serving(status).any(|facts| facts["Quorum"].is_present())
 }
 
 impl Page<'_> {
@@ -64,10 +64,10 @@ impl Page<'_> {
 
     fn behind(&self, facts: &Doc) -> u64 {
         serving(&self.status)
-            .map(|facts| facts["Applied"].whole())
+            .map(|facts| facts["Applied"].integer())
             .max()
             .unwrap_or(0)
-            .saturating_sub(facts["Applied"].whole())
+            .saturating_sub(facts["Applied"].integer())
     }
 }
 

@@ -8,11 +8,12 @@ use types::ApiError;
 
 use crate::request::{Visit, inline_error, input};
 use crate::response_tree::Doc;
+use crate::time::MILLIS_PER_DAY;
 
 const MAX_EVENTS: i64 = 100;
 const MAX_READERS: usize = 5;
 /// The search ends this long before the day of the last read, so that it never scans the whole trail.
-const WINDOW_MILLIS: u64 = 7 * 86_400_000;
+const WINDOW_MILLIS: u64 = 7 * MILLIS_PER_DAY;
 /// A slow search must not keep the user from the value.
 const TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -42,7 +43,7 @@ impl Readers {
         let filters = [("EventName", "GetSecretValue"), ("ResourceName", secret["ARN"].text())];
         let filters =
             filters.map(|(key, value)| input!(LookupAttributeInput { attribute_key: key, attribute_value: value }));
-        let search = visit.ask(input!(SearchEventsInput {
+        let search = visit.call(input!(SearchEventsInput {
             lookup_attributes: Vec::from(filters),
             start_time: types::Timestamp::from_millis(last_read.as_millis().saturating_sub(WINDOW_MILLIS)),
             max_results: MAX_EVENTS,
@@ -51,7 +52,7 @@ impl Readers {
             return unavailable("The audit trail did not respond in time.");
         };
         let found = inline_error(found)?;
-        match (found.refusal(), distinct_readers(found["Events"].list())) {
+        match (found.error(), distinct_readers(found["Events"].list())) {
             (Some(error), _) => unavailable(error),
             (None, list) if list.is_empty() => unavailable("A short search of the audit trail found no reads."),
             (None, list) => Ok(Self { list, obstacle: None }),

@@ -13,7 +13,7 @@ use service::Action;
 use types::ApiError;
 
 use super::tabs::Head;
-use crate::pages::secrets::confirm::{AffectedSecret, Confirmation};
+use crate::confirmation::{AffectedSecret, Confirmation};
 use crate::request::{Visit, call, call_optional, form_error, input, new_token, unknown_action};
 use crate::response_tree::Doc;
 

@@ -7,9 +7,9 @@ use service::{Action, Permission, Resource};
 use types::{ApiError, ErrorCode};
 
 use super::{editor, settings, upload, value, versions};
+use crate::confirmation::AffectedSecret;
 use crate::form::query;
 use crate::pages::iam::secret_access;
-use crate::pages::secrets::confirm::AffectedSecret;
 use crate::pages::setup::rotation;
 use crate::request::{Visit, call, call_optional, caller};
 use crate::response_tree::Doc;
@@ -62,7 +62,7 @@ impl Head {
     pub(crate) async fn load(visit: &Visit<'_>, tab: &'static str) -> Result<Self, ApiError> {
         let secret = describe(visit, tab).await?;
         let can = |action| visit.can_on_secret(action, visit.name());
-        let history = match secret["RotationEnabled"].is_there() && can(Action::ListSecretVersionIds) {
+        let history = match secret["RotationEnabled"].is_present() && can(Action::ListSecretVersionIds) {
             true => call_optional!(visit, DescribeSecretHistoryInput { secret_id: visit.name() })?,
             false => Doc::Absent,
         };
@@ -104,7 +104,7 @@ impl Head {
     }
 
     pub(crate) fn is_described(&self) -> bool {
-        self.secret["ARN"].is_there()
+        self.secret["ARN"].is_present()
     }
 
     /// Returns the primary region if this secret is a replica.
@@ -124,17 +124,17 @@ impl Head {
 
     /// Returns whether the secret accepts changes, which a replica or a secret pending deletion does not.
     pub(super) fn is_writable(&self, visit: &Visit<'_>) -> bool {
-        self.primary(visit).is_none() && !self.secret["DeletedDate"].is_there()
+        self.primary(visit).is_none() && !self.secret["DeletedDate"].is_present()
     }
 
     /// Returns the ID of the current version, or an empty string if there is none or it is unknown.
     pub(super) fn current_version(&self) -> &str {
-        let Doc::Members(versions) = &self.secret["VersionIdsToStages"] else { return "" };
+        let Doc::Object(versions) = &self.secret["VersionIdsToStages"] else { return "" };
         versions.iter().find(|(_, stages)| stages.has(CURRENT)).map_or("", |(id, _)| id)
     }
 
     /// Returns the secret's row for a confirmation page.
-    pub(super) fn affected(&self) -> AffectedSecret {
+    pub(crate) fn affected(&self) -> AffectedSecret {
         match self.is_described() {
             true => AffectedSecret::described(&self.secret),
             false => AffectedSecret::unknown(self.secret["Name"].text()),
@@ -160,7 +160,7 @@ async fn describe(visit: &Visit<'_>, tab: &str) -> Result<Doc, ApiError> {
     let actions = TABS.iter().filter(|(known, ..)| *known == tab).flat_map(|(.., actions)| actions.iter().copied());
     let others: Vec<Action> = actions.filter(|action| *action != Action::DescribeSecret).collect();
     let is_optional = is_plain && can_use(visit, &others);
-    let name_only = || Doc::Members(vec![("Name".to_owned(), Doc::Text(name.to_owned().into()))]);
+    let name_only = || Doc::Object(vec![("Name".to_owned(), Doc::Text(name.to_owned().into()))]);
     if is_optional && !visit.can_on_secret(Action::DescribeSecret, name) {
         return Ok(name_only());
     }

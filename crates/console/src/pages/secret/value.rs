@@ -111,12 +111,14 @@ fn selected_version(visit: &Visit<'_>) -> Option<String> {
 pub(super) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
     let head = Head::load(visit, "value").await?;
     let listed = match head.denial("GetSecretValue") {
-        "" if head.secret["DeletedDate"].is_there() => Doc::Failed("Restore the secret to read its value.".to_owned()),
+        "" if head.secret["DeletedDate"].is_present() => {
+            Doc::Failed("Restore the secret to read its value.".to_owned())
+        }
         "" => list_fields(visit, &head).await?,
         denial => Doc::Failed(denial.to_owned()),
     };
     let rows = listed["Fields"].list().iter().map(|key| Row { key: key.to_string(), value: None }).collect();
-    let (is_binary, obstacle) = (listed["IsBinary"].is_there(), listed.refusal().map(str::to_owned));
+    let (is_binary, obstacle) = (listed["IsBinary"].is_present(), listed.error().map(str::to_owned));
     let readers = Readers::load(visit, &head.secret).await?;
     visit.show(&Page { visit, head, rows, is_binary, whole: None, obstacle, readers })
 }

@@ -10,7 +10,7 @@ use types::ApiError;
 
 use super::tabs::{CURRENT, Head, denial};
 use super::value::Value;
-use crate::pages::secrets::confirm::Confirmation;
+use crate::confirmation::Confirmation;
 use crate::request::{Visit, call, call_optional, form_error};
 use crate::response_tree::Doc;
 
@@ -28,7 +28,7 @@ impl Page<'_> {
     }
 
     fn can_read(&self) -> bool {
-        self.head.denial("GetSecretValue").is_empty() && !self.head.secret["DeletedDate"].is_there()
+        self.head.denial("GetSecretValue").is_empty() && !self.head.secret["DeletedDate"].is_present()
     }
 }
 
@@ -49,7 +49,7 @@ pub(super) fn current(history: &Doc) -> Option<&Doc> {
 
 fn number(history: &Doc, id: &str) -> Result<u64, ApiError> {
     let version = history["Versions"].list().iter().find(|version| version["VersionId"].text() == id);
-    version.map(|version| version["Number"].whole()).ok_or_else(|| form_error("The secret has no such version."))
+    version.map(|version| version["Number"].integer()).ok_or_else(|| form_error("The secret has no such version."))
 }
 
 pub(super) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
@@ -91,7 +91,7 @@ async fn confirm_rollback(visit: &Visit<'_>) -> Result<Response, ApiError> {
     let head = Head::load(visit, "versions").await?;
     let history = call!(visit, DescribeSecretHistoryInput { secret_id: visit.name() })?;
     let target = number(&history, visit.form.get("to"))?;
-    let rotation = if head.secret["RotationEnabled"].is_there() {
+    let rotation = if head.secret["RotationEnabled"].is_present() {
         " Rotation is enabled for this secret, and the database keeps its current password, so their logins may fail."
     } else if head.is_described() {
         ""

@@ -10,10 +10,10 @@ use http::StatusCode;
 use service::Action;
 use types::{ApiError, ErrorCode};
 
-use super::confirm::{AffectedSecret, Confirmation};
 use super::filters::Filters;
 use super::list::count_secrets;
 use super::receipt::{BulkAction, MAX_SELECTED, Receipt, TaggedName, decode_names, form_fields};
+use crate::confirmation::{AffectedSecret, Confirmation};
 use crate::layout::{render_page, status_of};
 use crate::request::{Visit, call, form_error, input, is_signed_out, redirect_to, unknown_action};
 use crate::response_tree::Doc;
@@ -175,20 +175,20 @@ impl Step {
     /// restart its recovery window.
     fn is_needed(&self, action: BulkAction) -> bool {
         match action {
-            _ if !self.secret.is_there() => true,
-            BulkAction::Delete => !self.secret["DeletionDate"].is_there(),
-            BulkAction::Restore => self.secret["DeletionDate"].is_there(),
+            _ if !self.secret.is_present() => true,
+            BulkAction::Delete => !self.secret["DeletionDate"].is_present(),
+            BulkAction::Restore => self.secret["DeletionDate"].is_present(),
             BulkAction::Tag | BulkAction::Untag | BulkAction::RevertTag => self.old_tag != self.new_tag,
         }
     }
 
     fn describe(&self, visit: &Visit<'_>, action: BulkAction) -> AffectedSecret {
-        if !self.secret.is_there() {
+        if !self.secret.is_present() {
             return AffectedSecret::unknown(&self.name).remark(MISSING);
         }
         let tag =
             |value: &Option<String>| value.as_ref().map_or_else(|| "no tag".to_owned(), |value| format!("“{value}”"));
-        let remark = if self.secret["PrimaryRegion"].is_there() {
+        let remark = if self.secret["PrimaryRegion"].is_present() {
             format!("This is a replica. Change it in {}.", self.secret["PrimaryRegion"])
         } else if action.changes_tag() {
             format!("{} → {}", tag(&self.old_tag), tag(&self.new_tag))
@@ -202,7 +202,7 @@ impl Step {
 
     async fn run(&self, visit: &Visit<'_>, action: BulkAction, tag_key: &str) -> Result<Doc, ApiError> {
         // The operations also accept an ARN, which the confirmation page would have reported as a missing secret.
-        if !self.secret.is_there() {
+        if !self.secret.is_present() {
             return Err(ApiError::new(ErrorCode::ResourceNotFound, MISSING));
         }
         let name = self.name.as_str();

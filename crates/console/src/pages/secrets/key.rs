@@ -14,11 +14,11 @@ use axum::response::Response;
 use service::Action;
 use types::{ApiError, KeyId};
 
-use super::confirm::{AffectedSecret, Confirmation};
 use super::list::count_secrets;
+use crate::confirmation::{AffectedSecret, Confirmation};
 use crate::form::query;
 use crate::request::{Visit, call, call_optional, form_error, input, redirect_to, unknown_action};
-use crate::response_tree::Doc;
+use crate::response_tree::{Doc, last_segment};
 
 /// A user who has any of these actions on a key has a use for its page.
 const PAGE_ACTIONS: [Action; 11] = [
@@ -84,10 +84,6 @@ fn is_alias(name: &str) -> bool {
     name.starts_with("alias/") || name.contains(":alias/")
 }
 
-fn key_id(reference: &str) -> &str {
-    reference.rsplit('/').next().unwrap_or(reference)
-}
-
 fn key_url(visit: &Visit<'_>, reference: &str) -> String {
     format!("/{}/key?{}", visit.region, query([("name", reference)]))
 }
@@ -109,7 +105,7 @@ pub(super) async fn find_alias(visit: &Visit<'_>, name: &str) -> Result<Option<S
         if let Some(alias) = page["Aliases"].list().iter().find(is_named) {
             return Ok(Some(alias["TargetKeyId"].to_string()));
         }
-        if !page["NextMarker"].is_there() {
+        if !page["NextMarker"].is_present() {
             break;
         }
         marker = Some(page["NextMarker"].to_string());
@@ -127,8 +123,8 @@ pub(super) fn alias_names(listed: &Doc, id: &str) -> String {
 async fn title(visit: &Visit<'_>, reference: &str) -> Result<String, ApiError> {
     let listed =
         section!(visit.can(Action::ListAliases), "kms:ListAliases", visit, ListAliasesInput { key_id: reference });
-    let names = alias_names(&listed, key_id(reference));
-    Ok(if names.is_empty() { key_id(reference).to_owned() } else { names })
+    let names = alias_names(&listed, last_segment(reference));
+    Ok(if names.is_empty() { last_segment(reference).to_owned() } else { names })
 }
 
 /// Searches for the secrets that use a key, most recently read first.
@@ -137,7 +133,7 @@ async fn dependent_secrets(visit: &Visit<'_>, reference: &str, count: i64) -> Re
         visit.can(Action::ListSecrets),
         "secretsmanager:ListSecrets",
         visit,
-        SearchSecretsInput { kms_key_id: key_id(reference), sort_by: "read", max_results: count }
+        SearchSecretsInput { kms_key_id: last_segment(reference), sort_by: "read", max_results: count }
     ))
 }
 
@@ -155,7 +151,7 @@ struct Page<'a> {
 
 impl Page<'_> {
     fn id(&self) -> &str {
-        key_id(&self.key.reference)
+        last_segment(&self.key.reference)
     }
 
     fn url(&self) -> String {
@@ -167,14 +163,14 @@ impl Page<'_> {
     }
 
     fn secret_count(&self) -> String {
-        count_secrets(self.secrets["TotalCount"].whole())
+        count_secrets(self.secrets["TotalCount"].integer())
     }
 
     /// Returns whether to offer `action`: the user may perform it, and the key's state, if known, admits it.
     fn offers(&self, action: Action) -> bool {
         let is_in = |states: &[&str]| self.state().is_empty() || states.contains(&self.state());
         let rotates =
-            |is_on: bool| !self.rotation.is_there() || self.rotation["KeyRotationEnabled"].is_there() == is_on;
+            |is_on: bool| !self.rotation.is_present() || self.rotation["KeyRotationEnabled"].is_present() == is_on;
         let is_possible = match action {
             Action::EnableKey => is_in(&["Disabled"]),
             Action::CancelKeyDeletion => is_in(&["PendingDeletion"]),
@@ -289,8 +285,8 @@ async fn confirm_deletion(visit: &Visit<'_>, key: &str) -> Result<Response, ApiE
 /// Adds the secrets that use `key` to a confirmation. A failed search must not look like an unused key.
 async fn list_secrets(visit: &Visit<'_>, key: &str, confirmation: Confirmation) -> Result<Confirmation, ApiError> {
     let found = dependent_secrets(visit, key, LISTED_SECRETS).await?;
-    let (listed, total) = (found["Secrets"].list(), found["TotalCount"].whole());
-    let summary = match found.refusal() {
+    let (listed, total) = (found["Secrets"].list(), found["TotalCount"].integer());
+    let summary = match found.error() {
         Some(reason) => format!("The secrets that use this key cannot be listed. {reason}"),
         None => format!(
             "This key encrypts {} of this account in {}. Other uses, such as direct KMS calls, are not listed.",

@@ -39,7 +39,7 @@ pub(super) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
     } else {
         call!(visit, ListKeysInput { limit: PAGE_SIZE, marker: visit.query.non_empty("after") })?
     };
-    let aliases = if !listed["Keys"].is_there() {
+    let aliases = if !listed["Keys"].is_present() {
         Doc::Absent
     } else if visit.can(Action::ListAliases) {
         call_optional!(visit, ListAliasesInput { limit: 100 })?
@@ -50,12 +50,12 @@ pub(super) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
     for key in listed["Keys"].list() {
         rows.push(load_row(visit, key["KeyId"].text(), &aliases).await?);
     }
-    visit.show(&Page { visit, listed, rows, alias_error: aliases.refusal().map(str::to_owned) })
+    visit.show(&Page { visit, listed, rows, alias_error: aliases.error().map(str::to_owned) })
 }
 
 /// `aliases` is the first page of the region's aliases. Usually it is the only one, which saves a call for each key.
 async fn load_row(visit: &Visit<'_>, id: &str, aliases: &Doc) -> Result<Row, ApiError> {
-    let names = match aliases["NextMarker"].is_there() {
+    let names = match aliases["NextMarker"].is_present() {
         true => alias_names(&call_optional!(visit, ListAliasesInput { key_id: id })?, id),
         false => alias_names(aliases, id),
     };
@@ -63,7 +63,7 @@ async fn load_row(visit: &Visit<'_>, id: &str, aliases: &Doc) -> Result<Row, Api
         true => call_optional!(visit, DescribeKeyInput { key_id: id })?,
         false => Doc::Failed("Requires kms:DescribeKey".to_owned()),
     };
-    let metadata = if metadata.is_there() { metadata["KeyMetadata"].clone() } else { metadata };
+    let metadata = if metadata.is_present() { metadata["KeyMetadata"].clone() } else { metadata };
     let title = if names.is_empty() { id.to_owned() } else { names };
     Ok(Row { id: id.to_owned(), title, metadata, can_open: can_open(visit, id) })
 }
@@ -75,7 +75,7 @@ pub(super) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
     let alias = alias(visit.form.get("alias").trim())?;
     let id = create(visit, &alias, visit.form.non_empty("description")).await?;
     let page = if visit.can(Action::DescribeKey) { format!("key?name={id}") } else { "keys".to_owned() };
-    Ok(redirect_to(&format!("/{}/{page}", visit.region), "made"))
+    Ok(redirect_to(&format!("/{}/{page}", visit.region), "created"))
 }
 
 /// Validates an alias name, adding the `alias/` prefix if it is missing.
@@ -105,7 +105,7 @@ pub(crate) async fn create(visit: &Visit<'_>, alias: &str, description: Option<S
     Ok(id)
 }
 
-/// Returns whether `alias` exists, as far as the user's permissions can show. `CreateAlias` has the final say.
+/// Returns whether `alias` exists, as far as the user's permissions can show. `CreateAlias` checks it again.
 async fn is_known_alias(visit: &Visit<'_>, alias: &str) -> Result<bool, ApiError> {
     if visit.can(Action::DescribeKey) {
         match call!(visit, DescribeKeyInput { key_id: alias }) {

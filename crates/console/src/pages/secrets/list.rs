@@ -39,7 +39,7 @@ struct Folder {
 pub(super) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
     let view = Filters::parse(&visit.query);
     let found = match view.search() {
-        Ok(search) => visit.ask(search).await,
+        Ok(search) => visit.call(search).await,
         Err(error) => Err(error),
     };
     match found {
@@ -68,12 +68,12 @@ impl Page<'_> {
     }
 
     fn total(&self) -> String {
-        count_secrets(self.found["TotalCount"].whole())
+        count_secrets(self.found["TotalCount"].integer())
     }
 
     /// Returns the position of this page: `51–100 of 200`.
     fn range(&self) -> String {
-        let offset = self.found["Offset"].whole();
+        let offset = self.found["Offset"].integer();
         let [first, last] = [offset + 1, offset + self.secrets().len() as u64].map(|n| Doc::Integer(n).count());
         format!("{first}–{last} of {}", self.found["TotalCount"].count())
     }
@@ -83,7 +83,7 @@ impl Page<'_> {
             let path = folder["Name"].text();
             let label = path.strip_prefix(self.view.get("prefix")).unwrap_or(path).to_owned();
             let count = &folder["SecretCount"];
-            let size = if count.is_there() { count_secrets(count.whole()) } else { String::new() };
+            let size = if count.is_present() { count_secrets(count.integer()) } else { String::new() };
             Folder { link: Link { label, url: self.view.with("prefix", path) }, size }
         })
     }
@@ -137,7 +137,7 @@ impl Page<'_> {
     }
 
     fn can_restore(&self, secret: &Doc) -> bool {
-        secret["DeletionDate"].is_there() && self.visit.can_on_secret(Action::RestoreSecret, secret["Name"].text())
+        secret["DeletionDate"].is_present() && self.visit.can_on_secret(Action::RestoreSecret, secret["Name"].text())
     }
 
     fn can_restore_any(&self) -> bool {
@@ -145,7 +145,7 @@ impl Page<'_> {
     }
 
     fn can_delete_any(&self) -> bool {
-        self.visit.can(Action::DeleteSecret) && self.secrets().iter().any(|secret| !secret["DeletionDate"].is_there())
+        self.visit.can(Action::DeleteSecret) && self.secrets().iter().any(|secret| !secret["DeletionDate"].is_present())
     }
 
     fn has_bulk_actions(&self) -> bool {

@@ -1,7 +1,6 @@
 //! The lists of secrets and keys, and bulk actions.
 
 mod bulk;
-pub(super) mod confirm;
 mod filters;
 mod key;
 pub(super) mod keys;

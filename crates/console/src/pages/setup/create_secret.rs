@@ -148,7 +148,7 @@ async fn ensure_name_is_free(visit: &Visit<'_>, name: &str, token: &str) -> Resu
         return Ok(());
     }
     match call!(visit, DescribeSecretInput { secret_id: name }) {
-        Ok(found) if found["Secret"]["VersionIdsToStages"][token].is_there() => Ok(()),
+        Ok(found) if found["Secret"]["VersionIdsToStages"][token].is_present() => Ok(()),
         Ok(_) => Err(name_taken()),
         Err(error) if matches!(error.code, ErrorCode::ResourceNotFound | ErrorCode::AccessDenied) => Ok(()),
         Err(error) => Err(error),
@@ -183,7 +183,7 @@ async fn validate_policy(visit: &Visit<'_>, policy: &str) -> Result<(), ApiError
         return Ok(());
     }
     match call!(visit, ValidateResourcePolicyInput { resource_policy: policy }) {
-        Ok(checked) if !checked["PolicyValidationPassed"].is_there() => {
+        Ok(checked) if !checked["PolicyValidationPassed"].is_present() => {
             let findings = checked["ValidationErrors"].list().iter().map(|finding| finding["ErrorMessage"].text());
             Err(ApiError::new(ErrorCode::MalformedPolicyDocument, findings.collect::<Vec<_>>().join(" ")))
         }

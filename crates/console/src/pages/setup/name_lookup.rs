@@ -31,7 +31,7 @@ pub(super) async fn check(visit: &Visit<'_>) -> Result<Response, ApiError> {
         Err(error) => (error.to_string(), false),
         Ok(_) if !visit.can_on_secret(Action::DescribeSecret, name) => (String::new(), false),
         Ok(_) => match call!(visit, DescribeSecretInput { secret_id: name }) {
-            Ok(found) if found["Secret"]["DeletedDate"].is_there() => {
+            Ok(found) if found["Secret"]["DeletedDate"].is_present() => {
                 ("A secret with this name is pending deletion.".to_owned(), true)
             }
             Ok(_) => (NAME_TAKEN.to_owned(), true),

@@ -11,8 +11,8 @@ use types::{ApiError, ErrorCode};
 use super::progress::Progress;
 use super::rotation_form::{RotationForm, RotationPlan, list_rotators};
 use super::schedule::Schedule;
+use crate::confirmation::{AffectedSecret, Confirmation};
 use crate::pages::secret::tabs::Head;
-use crate::pages::secrets::confirm::{AffectedSecret, Confirmation};
 use crate::request::{Visit, call, call_optional, form_error, new_token, unknown_action};
 use crate::response_tree::Doc;
 
@@ -70,7 +70,11 @@ struct Step {
 
 /// Returns whether a rotation has failed or is being retried after a failure.
 pub(crate) fn has_failed(rotation: &Doc) -> bool {
-    if rotation["Ended"].is_there() { rotation["Result"].text() == "failed" } else { rotation["Failures"].whole() > 0 }
+    if rotation["Ended"].is_present() {
+        rotation["Result"].text() == "failed"
+    } else {
+        rotation["Failures"].integer() > 0
+    }
 }
 
 impl Page<'_> {
@@ -99,7 +103,7 @@ impl Page<'_> {
             let (state, text) = match (done, failure) {
                 (Some(done), _) => ("done", done["At"].second()),
                 (None, Some(failure)) => ("failed", failure["Reason"].to_string()),
-                (None, None) if rotation["Step"].text() == name && !rotation["Ended"].is_there() => {
+                (None, None) if rotation["Step"].text() == name && !rotation["Ended"].is_present() => {
                     ("running", String::new())
                 }
                 (None, None) => ("waiting", String::new()),
@@ -119,7 +123,7 @@ impl Page<'_> {
         };
         if self.head.primary(self.visit).is_some() {
             "A replica is rotated with its primary secret.".to_owned()
-        } else if self.head.secret["DeletedDate"].is_there() {
+        } else if self.head.secret["DeletedDate"].is_present() {
             "The secret is pending deletion.".to_owned()
         } else if self.visit.can_on_secret(action, self.visit.name()) {
             String::new()
@@ -130,20 +134,20 @@ impl Page<'_> {
 
     fn schedule(&self) -> String {
         let rules = &self.head.secret["RotationRules"];
-        if rules.is_there() { Schedule::from_rules(rules).summary() } else { "On demand only".to_owned() }
+        if rules.is_present() { Schedule::from_rules(rules).summary() } else { "On demand only".to_owned() }
     }
 
     /// Returns whether the secret's rotator is registered, or `None` if the rotators could not be listed.
     fn has_rotator(&self) -> Option<bool> {
         let arn = self.head.secret["RotationLambdaARN"].text();
         let is_listed = self.rotators["Rotators"].list().iter().any(|listed| listed["Arn"].text() == arn);
-        self.rotators.is_there().then_some(is_listed)
+        self.rotators.is_present().then_some(is_listed)
     }
 
     /// Returns whether the latest rotation is expected to finish within seconds.
     fn is_running(&self) -> bool {
         let latest = self.history["Rotations"].list().first();
-        latest.is_some_and(|rotation| !rotation["Ended"].is_there() && !has_failed(rotation))
+        latest.is_some_and(|rotation| !rotation["Ended"].is_present() && !has_failed(rotation))
     }
 }
 
@@ -238,7 +242,7 @@ async fn test_connection(visit: &Visit<'_>) -> Result<Response, ApiError> {
         return Err(form_error("Choose a rotation function to test."));
     }
     let tested = call!(visit, TestRotatorInput { name: rotator, secret_id: visit.name() })?;
-    if tested["Failure"].is_there() {
+    if tested["Failure"].is_present() {
         return Err(form_error(format!("The connection test failed: {}", tested["Failure"])));
     }
     let typed = visit.form.has("settings").then(|| RotationForm::from_form(&visit.form));

@@ -40,7 +40,9 @@ impl RotationForm {
     pub(super) fn for_secret(visit: &Visit<'_>, secret: &Doc, rotators: &Doc) -> Self {
         let rotator = secret["RotationLambdaARN"].to_string();
         Self {
-            creates_rotator: rotator.is_empty() && !rotators["Rotators"].is_there() && visit.can(Action::CreateRotator),
+            creates_rotator: rotator.is_empty()
+                && !rotators["Rotators"].is_present()
+                && visit.can(Action::CreateRotator),
             rotator,
             schedule: Schedule::from_rules(&secret["RotationRules"]),
             ..Self::default()

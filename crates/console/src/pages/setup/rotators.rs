@@ -10,8 +10,8 @@ use service::Action;
 use types::{ApiError, ErrorCode};
 
 use super::rotator_form::{self, KINDS, RotatorForm};
+use crate::confirmation::{AffectedSecret, Confirmation};
 use crate::form::query;
-use crate::pages::secrets::confirm::{AffectedSecret, Confirmation};
 use crate::request::{Visit, call, call_optional, redirect_to, unknown_action};
 use crate::response_tree::Doc;
 
@@ -107,16 +107,16 @@ impl Usage {
             return partial(Vec::new(), "Finding them requires the secretsmanager:ListSecrets permission.");
         }
         let uses_rotator = |secret: &&Doc| {
-            secret["RotationEnabled"].is_there() && secret["RotationLambdaARN"].last_part() == visit.name()
+            secret["RotationEnabled"].is_present() && secret["RotationLambdaARN"].last_part() == visit.name()
         };
         let (mut secrets, mut token) = (Vec::new(), None::<String>);
         for _ in 0..MAX_PAGES {
             let page = call_optional!(visit, ListSecretsInput { max_results: SECRETS_PER_PAGE, next_token: token })?;
-            if let Some(reason) = page.refusal() {
+            if let Some(reason) = page.error() {
                 return partial(secrets, reason);
             }
             secrets.extend(page["SecretList"].list().iter().filter(uses_rotator).cloned());
-            if !page["NextToken"].is_there() {
+            if !page["NextToken"].is_present() {
                 return Ok(Self { secrets, incomplete: None });
             }
             token = Some(page["NextToken"].to_string());
@@ -148,7 +148,7 @@ fn url(visit: &Visit<'_>, parameter: &str, value: &str) -> String {
 /// Returns the display name of a rotator's type.
 fn kind(rotator: &Doc) -> &'static str {
     let kind = match rotator["BuiltIn"]["Database"].text() {
-        "" if rotator["GrpcUrl"].is_there() => "grpc",
+        "" if rotator["GrpcUrl"].is_present() => "grpc",
         "" => "lambda",
         database => database,
     };

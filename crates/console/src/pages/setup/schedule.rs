@@ -79,8 +79,8 @@ impl Schedule {
     /// Loads a secret's `RotationRules`, or the defaults if it has none.
     pub(super) fn from_rules(rules: &Doc) -> Self {
         let expression = match &rules["ScheduleExpression"] {
-            expression if expression.is_there() => expression.to_string(),
-            _ if rules.is_there() => rate(rules["AutomaticallyAfterDays"].whole(), "day"),
+            expression if expression.is_present() => expression.to_string(),
+            _ if rules.is_present() => rate(rules["AutomaticallyAfterDays"].integer(), "day"),
             _ => return Self::default(),
         };
         Self { window: rules["Duration"].to_string(), ..Self::from_expression(&expression) }

@@ -60,7 +60,7 @@ impl FormPage<'_> {
             "secret" => self.visit.query.get("secret"),
             "namespace" => SECURITY,
             "threshold" | "periods" => "1",
-            "topic" if !self.topics["Topics"].is_there() && self.visit.can(Action::CreateTopic) => NEW_TOPIC,
+            "topic" if !self.topics["Topics"].is_present() && self.visit.can(Action::CreateTopic) => NEW_TOPIC,
             "topic_name" => "alarms",
             _ => "",
         }
@@ -143,7 +143,7 @@ pub(crate) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
     let url = visit.page_url("alarm", &[("name", plan.name)]);
     let mut created = Created::default();
     match Box::pin(plan.execute(visit, &mut created)).await {
-        Ok(()) => Ok(redirect_to(&url, "made")),
+        Ok(()) => Ok(redirect_to(&url, "created")),
         Err(error) => Err(created.undo(visit, error).await),
     }
 }
@@ -209,7 +209,7 @@ impl<'a> Plan<'a> {
             secret_filter::create(visit, self.name, pattern).await?;
             created.filter = Some(self.name.to_owned());
         }
-        visit.ask_if(self.alarm, Request::expect_new_alarm).await.map(drop)
+        visit.call_if(self.alarm, Request::expect_new_alarm).await.map(drop)
     }
 }
 

@@ -12,8 +12,8 @@ use types::{ApiError, ErrorCode};
 
 use super::presets::SECURITY;
 use super::{Alarm, secret_filter};
+use crate::confirmation::Confirmation;
 use crate::layout::status_of;
-use crate::pages::secrets::confirm::Confirmation;
 use crate::request::{Visit, call, call_optional, partial_failure, redirect_to, unknown_action};
 use crate::response_tree::Doc;
 

@@ -88,7 +88,7 @@ impl Alarm {
     }
 
     pub(super) fn has_actions_enabled(&self) -> bool {
-        self.0["ActionsEnabled"].is_there()
+        self.0["ActionsEnabled"].is_present()
     }
 
     fn at(&self, field: &str) -> &Doc {
@@ -120,11 +120,11 @@ impl Alarm {
     /// Describes when the alarm fires, such as `Sum of AccessDenied ≥ 1 in 1 minute`.
     fn condition(&self) -> String {
         let alarm = &self.0;
-        if alarm["AlarmRule"].is_there() {
+        if alarm["AlarmRule"].is_present() {
             return alarm["AlarmRule"].to_string();
         }
-        let (period, periods) = (duration(alarm["Period"].whole()), alarm["EvaluationPeriods"].whole());
-        let window = match (periods, alarm["DatapointsToAlarm"].whole()) {
+        let (period, periods) = (duration(alarm["Period"].integer()), alarm["EvaluationPeriods"].integer());
+        let window = match (periods, alarm["DatapointsToAlarm"].integer()) {
             (1, _) => period,
             (_, 0) => format!("{periods} consecutive periods of {period}"),
             (_, needed) => format!("{needed} of {periods} periods of {period}"),

@@ -9,7 +9,7 @@ use service::Action;
 use types::ApiError;
 
 use super::undo::Created;
-use crate::pages::secrets::confirm::Confirmation;
+use crate::confirmation::Confirmation;
 use crate::request::{Visit, call, call_optional, form_error, unknown_action};
 use crate::response_tree::Doc;
 
@@ -37,7 +37,7 @@ pub(crate) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
             let mut created = Created::default();
             topic.ensure_exists(visit, &mut created).await?;
             match topic.subscribe(visit, &endpoint, &mut created).await {
-                Ok(()) => Ok(visit.redirect_back("made")),
+                Ok(()) => Ok(visit.redirect_back("created")),
                 Err(error) => Err(created.undo(visit, error).await),
             }
         }
@@ -88,7 +88,7 @@ impl Topic {
     pub(super) async fn ensure_exists(&self, visit: &Visit<'_>, created: &mut Created) -> Result<(), ApiError> {
         let listed = list_topics(visit).await?;
         let is_known = listed["Topics"].list().iter().any(|topic| topic["TopicArn"].text() == self.arn);
-        let is_missing = listed.is_there() && !is_known;
+        let is_missing = listed.is_present() && !is_known;
         // CreateTopic is idempotent, so it is also safe if the topics cannot be listed.
         if is_missing || !is_known && visit.can_on_arn(Action::CreateTopic, &self.arn) {
             call!(visit, CreateTopicInput { name: self.name.as_str() })?;

@@ -57,7 +57,7 @@ pub(crate) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
     let found = call!(visit, SearchEventsInput { lookup_attributes: vec![id] })?;
     let event = match found["Events"].list().first() {
         Some(event) => Event::parse(event)?,
-        None if found["NextToken"].is_there() => {
+        None if found["NextToken"].is_present() => {
             return Err(ApiError::new(ErrorCode::ServiceUnavailable, "The search timed out. Reload to try again."));
         }
         None => return Err(ApiError::new(ErrorCode::NotFound, "No event of the last 90 days has this ID.")),

@@ -12,6 +12,7 @@ use service::Action;
 use super::event::{Event, short_name};
 use crate::form::query;
 use crate::request::Visit;
+use crate::response_tree::last_segment;
 
 pub(super) struct Links<'a> {
     visit: &'a Visit<'a>,
@@ -47,7 +48,7 @@ impl<'a> Links<'a> {
             }
             ("iam", "user" | "role") => {
                 let action = if kind == "user" { Action::GetUser } else { Action::GetRole };
-                visit.can_on_arn(action, arn).then(|| identity_url(name.rsplit('/').next().unwrap_or(name)))
+                visit.can_on_arn(action, arn).then(|| identity_url(last_segment(name)))
             }
             ("iam", "policy") => visit.can_on_arn(Action::GetPolicy, arn).then(|| identity_url(arn)),
             ("cloudwatch", "alarm") => visit.can_open("alarms").then(|| visit.page_url("alarm", &[("name", name)])),

@@ -41,8 +41,8 @@ impl<'a> Search<'a> {
     /// Fetches up to `size` further events and returns those that match.
     pub(super) async fn advance(&mut self, size: usize) -> Result<Vec<Event>, ApiError> {
         let (next_token, max_results) = (self.token.take(), i64::try_from(size).ok());
-        let response = self.visit.ask(SearchEventsInput { next_token, max_results, ..self.filter.request() }).await?;
-        self.token = response["NextToken"].is_there().then(|| response["NextToken"].to_string());
+        let response = self.visit.call(SearchEventsInput { next_token, max_results, ..self.filter.request() }).await?;
+        self.token = response["NextToken"].is_present().then(|| response["NextToken"].to_string());
         let mut events = Vec::new();
         for chunk in response["Events"].list().chunks(PAGE_SIZE) {
             self.examined += chunk.len() as u64;

@@ -12,7 +12,7 @@ use crate::response_tree::Doc;
 
 pub(super) async fn alarms(visit: &Visit<'_>) -> Result<Summary, ApiError> {
     let mut page = AlarmPage::load(visit, None, None, None).await?;
-    let has_all = !page.next.is_there();
+    let has_all = !page.next.is_present();
     if !has_all {
         page = AlarmPage::load(visit, Some("ALARM".to_owned()), None, None).await?;
     }
@@ -21,7 +21,7 @@ pub(super) async fn alarms(visit: &Visit<'_>) -> Result<Summary, ApiError> {
         ..Row::new(Status::Problem, alarm.name(), format!("In alarm since {}", alarm.0["StateTransitionedTimestamp"]))
     };
     let rows: Vec<Row> = page.alarms.iter().filter(|alarm| alarm.state() == "ALARM").map(row).collect();
-    let (region, at_least) = (&visit.region, if page.next.is_there() { "At least " } else { "" });
+    let (region, at_least) = (&visit.region, if page.next.is_present() { "At least " } else { "" });
     let summary = match rows.len() as u64 {
         0 if has_all && page.alarms.is_empty() => {
             Summary::new(Status::Warning, format!("No alarms exist in {region}."))
@@ -61,7 +61,7 @@ pub(super) async fn rotations(visit: &Visit<'_>) -> Result<Summary, ApiError> {
         };
         found["Secrets"].list().iter().map(|secret| row(secret["Name"].text())).collect()
     };
-    let (region, failures, delays) = (&visit.region, failed["TotalCount"].whole(), late["TotalCount"].whole());
+    let (region, failures, delays) = (&visit.region, failed["TotalCount"].integer(), late["TotalCount"].integer());
     let headline = match (failures, delays) {
         (0, 0) => format!("No rotation has failed or is overdue in {region}."),
         (0, _) => format!("{} in {region}.", count(delays, "overdue rotation")),

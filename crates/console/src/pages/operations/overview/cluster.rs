@@ -44,22 +44,22 @@ fn findings(health: &Doc, checks: &[&str]) -> Vec<Row> {
 
 pub(super) async fn backups(visit: &Visit<'_>, health: &Result<Doc, ApiError>) -> Result<Summary, ApiError> {
     let backups = call!(visit, DescribeBackupsInput {})?;
-    if !backups["Schedule"].is_there() {
+    if !backups["Schedule"].is_present() {
         return Ok(Summary::new(Status::Warning, "No backups are scheduled.")
             .detail("Backups that are created manually do not appear here.")
             .command(SCHEDULE_COMMAND));
     }
     let (status, destination) = (&backups["Status"], &backups["Schedule"]["Place"]);
     let last = &status["Last"];
-    let summary = if last.is_there() {
-        let age = visit.ago(Timestamp::from_millis(last["AtMs"].whole()));
+    let summary = if last.is_present() {
+        let age = visit.ago(Timestamp::from_millis(last["AtMs"].integer()));
         Summary::new(Status::Ok, format!("Last backup: {age}."))
-            .detail(format!("{} in {destination}.", count(last["Secrets"].whole(), "secret")))
+            .detail(format!("{} in {destination}.", count(last["Secrets"].integer(), "secret")))
     } else {
         Summary::new(Status::Warning, "There is no backup yet.").detail(format!("Backups will go to {destination}."))
     };
-    let failure = status["Failure"].is_there().then(|| ("The last attempt failed", status["Failure"].text()));
-    let overdue = status["Overdue"].is_there().then_some(("Two scheduled backups were missed", ""));
+    let failure = status["Failure"].is_present().then(|| ("The last attempt failed", status["Failure"].text()));
+    let overdue = status["Overdue"].is_present().then_some(("Two scheduled backups were missed", ""));
     let problems = failure.into_iter().chain(overdue).map(|(text, detail)| Row::new(Status::Problem, text, detail));
     let faults = health.iter().flat_map(|health| findings(health, &["backup-destination"]));
     Ok(summary.rows(problems.chain(faults)))
@@ -69,7 +69,7 @@ pub(super) async fn certificates(visit: &Visit<'_>, health: &Result<Doc, ApiErro
     // Only the health checks cover the CAs and root's client certificate.
     let health = health.as_ref().map_err(ApiError::clone)?;
     let listed = call!(visit, ListCertificatesInput {})?;
-    let expiry = |certificate: &Doc| Timestamp::from_millis(certificate["EndsMs"].whole());
+    let expiry = |certificate: &Doc| Timestamp::from_millis(certificate["EndsMs"].integer());
     let now = visit.service.now();
     let expires = |time: Timestamp| format!("{} {}", if time <= now { "Expired" } else { "Expires" }, visit.ago(time));
 
@@ -80,9 +80,9 @@ pub(super) async fn certificates(visit: &Visit<'_>, health: &Result<Doc, ApiErro
     rows.extend(listed["Clients"].list().iter().map(client_row));
     // A node that does not respond has no findings, so use the dates that it last reported.
     let silent = health["Findings"].list().iter().filter(|it| SILENT_NODE_CHECKS.contains(&it["Check"].text()));
-    let silent: Vec<u64> = silent.map(|finding| finding["Node"].whole()).collect();
+    let silent: Vec<u64> = silent.map(|finding| finding["Node"].integer()).collect();
     let nodes = listed["Certificates"].list();
-    for certificate in nodes.iter().filter(|certificate| silent.contains(&certificate["Node"].whole())) {
+    for certificate in nodes.iter().filter(|certificate| silent.contains(&certificate["Node"].integer())) {
         let time = expiry(certificate);
         if time.since(now) <= EXPIRY_WARNING_PERIOD {
             let text = format!("The {} certificate of node {}", certificate["Kind"], certificate["Node"]);
@@ -97,7 +97,8 @@ pub(super) async fn certificates(visit: &Visit<'_>, health: &Result<Doc, ApiErro
         (number, _) => Summary::new(Status::Warning, format!("{} to renew or repair.", count(number, "certificate"))),
     };
     if let Some(next) = next {
-        let renewal = if next["RenewsMs"].is_there() { "is renewed automatically" } else { "must be renewed manually" };
+        let renewal =
+            if next["RenewsMs"].is_present() { "is renewed automatically" } else { "must be renewed manually" };
         let when = expires(expiry(next)).to_lowercase();
         summary = summary.detail(format!("The earliest node certificate {when} and {renewal}."));
     }

@@ -50,7 +50,7 @@ pub(super) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
         false => Err(missing_permission(Action::DescribeCluster)),
     };
     // Without a quorum, every other call would wait for its timeout.
-    let has_quorum = health.as_ref().map_or(true, |health| health["Quorum"].is_there());
+    let has_quorum = health.as_ref().map_or(true, |health| health["Quorum"].is_present());
     let check = |action| match (visit.can(action), has_quorum) {
         (false, _) => Err(missing_permission(action)),
         (true, false) => Err(ApiError::new(ErrorCode::ServiceUnavailable, "The cluster has no quorum.")),

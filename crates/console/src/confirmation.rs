@@ -13,12 +13,12 @@ use types::{ApiError, Timestamp};
 use crate::layout::render_page;
 use crate::request::Visit;
 use crate::response_tree::Doc;
+use crate::time::{days_since, relative_day};
 
 /// The value of the `confirm` field if the user does not have to type anything.
 const CONFIRMED: &str = "yes";
 /// A secret that was read within this many days is probably still in use.
 const RECENT_DAYS: u64 = 7;
-const MILLIS_PER_DAY: u64 = 86_400_000;
 
 impl Visit<'_> {
     /// Returns whether the form was submitted from a confirmation page that has no text to type.
@@ -153,20 +153,6 @@ enum LastRead {
     On(Timestamp),
 }
 
-/// Returns the number of UTC calendar days from `day` to `now`.
-fn days_since(day: Timestamp, now: Timestamp) -> u64 {
-    (now.as_millis() / MILLIS_PER_DAY).saturating_sub(day.as_millis() / MILLIS_PER_DAY)
-}
-
-/// Formats an access date relative to `now`. The cluster records only the day of a read, so hours would be misleading.
-pub(crate) fn relative_day(day: Timestamp, now: Timestamp) -> String {
-    match days_since(day, now) {
-        0 => "today".to_owned(),
-        1 => "yesterday".to_owned(),
-        days => format!("{days} days ago"),
-    }
-}
-
 #[derive(Template)]
 #[template(path = "confirm.html")]
 struct Page<'a> {
@@ -207,20 +193,5 @@ impl Page<'_> {
     fn cancel_url(&self) -> String {
         let current = || format!("{}{}", self.visit.head.uri.path(), self.visit.query.with("done", ""));
         self.confirmation.cancel_url.clone().unwrap_or_else(current)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn relative_day_counts_calendar_days() {
-        let day = Timestamp::from_millis(10 * MILLIS_PER_DAY);
-        let after = |millis| relative_day(day, Timestamp::from_millis(day.as_millis() + millis));
-        assert_eq!(after(MILLIS_PER_DAY - 1), "today");
-        assert_eq!(after(MILLIS_PER_DAY), "yesterday");
-        assert_eq!(after(9 * MILLIS_PER_DAY), "9 days ago");
-        assert_eq!(relative_day(day, Timestamp::from_millis(0)), "today");
     }
 }
