@@ -18,6 +18,18 @@
     });
   };
 
+  /**
+   * Splits a line of JSON into text, and elements for its strings.
+   * @param {string} line
+   */
+  const highlight = (line) =>
+    line.split(/("(?:[^"\\]|\\.)*"?)/).map((textContent, index, parts) => {
+      if (index % 2 === 0) return textContent;
+      const valueClass = textContent === '"Deny"' ? "json-deny" : "json-string";
+      const className = parts[index + 1].trimStart().startsWith(":") ? "json-key" : valueClass;
+      return Object.assign(document.createElement("span"), { textContent, className });
+    });
+
   class PolicyEditor extends HTMLElement {
     #lines = Object.assign(document.createElement("div"), { className: "policy-lines", ariaHidden: "true" });
     #pending = new AbortController();
@@ -33,13 +45,13 @@
     connectedCallback() {
       if (this.contains(this.#lines)) return;
       this.#text.before(this.#lines);
-      this.#numberLines();
+      this.#renderLines();
       this.#text.addEventListener("input", () => {
-        this.#numberLines();
+        this.#renderLines();
         this.#scheduleCheck();
       });
       // The browser restores a field's text after Back without an input event.
-      window.addEventListener("pageshow", () => this.#numberLines());
+      window.addEventListener("pageshow", () => this.#renderLines());
       this.querySelector(".policy-format")?.addEventListener("click", () => this.#format());
       for (const button of this.querySelectorAll(".policy-use")) {
         button.addEventListener("click", () => {
@@ -49,11 +61,13 @@
       }
     }
 
-    #numberLines() {
+    #renderLines() {
       const flagged = new Set([...this.#findings.querySelectorAll("li")].map((finding) => Number(finding.dataset.line)));
       const lines = document.createDocumentFragment();
-      for (const [index, textContent] of this.#text.value.split("\n").entries()) {
-        lines.append(Object.assign(document.createElement("div"), { textContent, className: flagged.has(index + 1) ? "flagged" : "" }));
+      for (const [index, text] of this.#text.value.split("\n").entries()) {
+        const line = Object.assign(document.createElement("div"), { className: flagged.has(index + 1) ? "flagged" : "" });
+        line.append(...highlight(text));
+        lines.append(line);
       }
       this.#lines.replaceChildren(lines);
     }
@@ -94,7 +108,7 @@
       // Replacing identical findings would clear the "Save despite these warnings" box.
       if (result.textContent?.trim() === this.#findings.textContent?.trim()) return;
       this.#findings.replaceChildren(...result.childNodes);
-      this.#numberLines();
+      this.#renderLines();
     }
   }
 

@@ -30,6 +30,12 @@ struct Page<'a> {
 }
 
 impl Page<'_> {
+    fn total_calls(&self) -> Doc {
+        Doc::Integer(
+            self.report["Lines"].list().iter().map(|line| line["Calls"].integer()).fold(0, u64::saturating_add),
+        )
+    }
+
     fn command(&self) -> String {
         format!("conclave usage report --month {} --by {}", self.report["Month"], quoted(self.report["GroupBy"].text()))
     }
@@ -58,7 +64,7 @@ fn as_csv(report: &Doc) -> String {
     let row = |line: &Doc| {
         let cells = [&report["Month"], &line["Group"]]
             .into_iter()
-            .chain(COLUMNS.map(|(member, _)| &line[member]))
+            .chain(COLUMNS.map(|(field, _)| &line[field]))
             .chain([&report["Currency"]]);
         csv::row(cells.map(Doc::to_string))
     };
