@@ -155,8 +155,8 @@ struct Plan<'a> {
     topic: Option<Topic>,
     is_topic_new: bool,
     endpoint: Option<Endpoint<'a>>,
-    /// The pattern of the metric filter to create.
-    filter: Option<String>,
+    /// The metric and pattern of the filter to create.
+    filter: Option<(String, String)>,
 }
 
 impl<'a> Plan<'a> {
@@ -181,7 +181,7 @@ impl<'a> Plan<'a> {
             alarm_name: Some(name.to_owned()),
             ok_actions: form.has("notify_ok").then(|| actions.clone()),
             alarm_actions: Some(actions),
-            ..condition(visit, preset, name)?
+            ..condition(visit, preset)?
         };
         Ok(Self { name, alarm, topic, is_topic_new, endpoint, filter: None })
     }
@@ -191,7 +191,9 @@ impl<'a> Plan<'a> {
         let described = call!(visit, DescribeSecretInput { secret_id: secret })?;
         let secret = &described["Secret"];
         let pattern = secret_filter::pattern(secret["ARN"].text());
-        self.filter = (!secret_filter::exists(visit, self.name, &pattern).await?).then_some(pattern);
+        let metric = secret_filter::metric_name(self.name, secret["ARN"].text());
+        self.alarm.metric_name = Some(metric.clone());
+        self.filter = (!secret_filter::exists(visit, &metric, &pattern).await?).then_some((metric, pattern));
         self.alarm.alarm_description.get_or_insert_with(|| format!("The secret {} was read.", secret["Name"]));
         Ok(())
     }
@@ -205,20 +207,21 @@ impl<'a> Plan<'a> {
                 topic.subscribe(visit, endpoint, created).await?;
             }
         }
-        if let Some(pattern) = &self.filter {
-            secret_filter::create(visit, self.name, pattern).await?;
-            created.filter = Some(self.name.to_owned());
+        if let Some((metric, pattern)) = &self.filter {
+            secret_filter::create(visit, metric, pattern).await?;
+            created.filter = Some(metric.clone());
         }
         visit.call_if(self.alarm, Request::expect_new_alarm).await.map(drop)
     }
 }
 
 /// Builds the part of the request that says when the alarm fires.
-fn condition(visit: &Visit<'_>, preset: &Preset, name: &str) -> Result<PutMetricAlarmInput, ApiError> {
+fn condition(visit: &Visit<'_>, preset: &Preset) -> Result<PutMetricAlarmInput, ApiError> {
     let field = |name| visit.form.get(name).trim();
     let (namespace, metric, dimensions, statistic) = match preset.source {
         Source::Security { metric, dimensions, statistic } => (SECURITY, metric, dimensions, statistic),
-        Source::SecretReads => (secret_filter::NAMESPACE, name, "", "Sum"),
+        // The metric depends on the secret, which is looked up later.
+        Source::SecretReads => (secret_filter::NAMESPACE, "", "", "Sum"),
         Source::Custom => (field("namespace"), field("metric"), field("dimensions"), field("statistic")),
     };
     let (comparison, periods, missing_data) = match preset.source {

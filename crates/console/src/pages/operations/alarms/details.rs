@@ -102,7 +102,7 @@ async fn existing(visit: &Visit<'_>) -> Result<Alarm, ApiError> {
 }
 
 async fn delete(visit: &Visit<'_>, alarm: &Alarm) -> Result<Response, ApiError> {
-    let deletes_filter = secret_filter::is_removable_with(visit, alarm).await?;
+    let metric = secret_filter::removable_with(visit, alarm).await?;
     if !visit.is_confirmed() {
         let effect = "The alarm stops watching and notifying immediately. This cannot be undone.";
         let mut confirmation = Confirmation::new(format!("Delete the alarm {}?", alarm.name()), effect, "Delete alarm")
@@ -112,14 +112,16 @@ async fn delete(visit: &Visit<'_>, alarm: &Alarm) -> Result<Response, ApiError> 
                 "Topics that it no longer notifies",
                 alarm.topics().iter().map(|(arn, _)| arn.last_part().to_owned()),
             );
-        if deletes_filter {
+        if metric.is_some() {
             confirmation = confirmation.note("The metric filter that counts the secret's reads is deleted too.");
         }
         return confirmation.show(visit);
     }
     call!(visit, DeleteAlarmsInput { alarm_names: vec![alarm.name().to_owned()] })?;
     let list = visit.page_url("alarms", &[]);
-    if deletes_filter && let Err(error) = secret_filter::delete(visit, alarm.name()).await {
+    if let Some(metric) = metric
+        && let Err(error) = secret_filter::delete(visit, metric).await
+    {
         // The alarm's page no longer exists, so it cannot show the error.
         let error = partial_failure("The alarm was deleted, but its metric filter was not", &error);
         let status = status_of(&error);

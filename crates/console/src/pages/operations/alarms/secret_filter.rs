@@ -1,11 +1,13 @@
 //! The metric filter behind an alarm on the reads of one secret.
 //!
 //! No built-in metric counts reads per secret, so each such alarm has a filter on the audit trail. The filter and its
-//! metric are named after the alarm.
+//! metric are named after the alarm and the secret. Writing a filter replaces any other with its name, so this keeps two
+//! concurrent requests for the same alarm name from changing the secret that the successful one watches.
 
 use api::logs::{DeleteMetricFilterInput, DescribeMetricFiltersInput, MetricTransformationInput, PutMetricFilterInput};
 use api::monitoring::DescribeAlarmsForMetricInput;
 use service::Action;
+use sha2::{Digest, Sha256};
 use types::{ApiError, ErrorCode};
 
 use super::Alarm;
@@ -13,6 +15,8 @@ use crate::request::{Visit, call, form_error, input};
 
 pub(super) const NAMESPACE: &str = "SecretReads";
 const LOG_GROUP: &str = "conclave/cloudtrail";
+/// Leaves room for the suffix in a metric name of 255 characters.
+const MAX_PREFIX_CHARS: usize = 246;
 
 pub(super) fn can_create(visit: &Visit<'_>) -> bool {
     [Action::DescribeSecret, Action::DescribeMetricFilters, Action::PutMetricFilter]
@@ -20,8 +24,18 @@ pub(super) fn can_create(visit: &Visit<'_>) -> bool {
         .all(|action| visit.can(action))
 }
 
-fn filter_name(alarm: &str) -> String {
-    format!("secret-reads/{alarm}")
+/// Returns the name of the metric that counts a secret's reads for an alarm.
+pub(super) fn metric_name(alarm: &str, secret_arn: &str) -> String {
+    let digest = Sha256::digest(format!("{secret_arn} {alarm}"));
+    format!("{}-{}", metric_prefix(alarm), hex::encode(&digest[..4]))
+}
+
+fn metric_prefix(alarm: &str) -> String {
+    alarm.chars().take(MAX_PREFIX_CHARS).collect()
+}
+
+fn filter_name(metric: &str) -> String {
+    format!("secret-reads/{metric}")
 }
 
 /// Returns the pattern that matches successful reads of a secret. A secret's ARN contains no quotes or wildcards.
@@ -29,9 +43,9 @@ pub(super) fn pattern(secret_arn: &str) -> String {
     format!(r#"{{ $.eventName = "GetSecretValue" && $.errorCode NOT EXISTS && $.resources[0].ARN = "{secret_arn}" }}"#)
 }
 
-/// Returns whether the alarm's filter already exists with this pattern. Fails if it exists with another one.
-pub(super) async fn exists(visit: &Visit<'_>, alarm: &str, pattern: &str) -> Result<bool, ApiError> {
-    let name = filter_name(alarm);
+/// Returns whether the metric's filter already exists with this pattern. Fails if it exists with another one.
+pub(super) async fn exists(visit: &Visit<'_>, metric: &str, pattern: &str) -> Result<bool, ApiError> {
+    let name = filter_name(metric);
     // Filters are sorted by name, so an exact match comes first.
     let found = call!(
         visit,
@@ -45,34 +59,37 @@ pub(super) async fn exists(visit: &Visit<'_>, alarm: &str, pattern: &str) -> Res
     }
 }
 
-pub(super) async fn create(visit: &Visit<'_>, alarm: &str, pattern: &str) -> Result<(), ApiError> {
-    let metric =
-        input!(MetricTransformationInput { metric_namespace: NAMESPACE, metric_name: alarm, metric_value: "1" });
+pub(super) async fn create(visit: &Visit<'_>, metric: &str, pattern: &str) -> Result<(), ApiError> {
+    let transformation =
+        input!(MetricTransformationInput { metric_namespace: NAMESPACE, metric_name: metric, metric_value: "1" });
     call!(
         visit,
         PutMetricFilterInput {
             log_group_name: LOG_GROUP,
-            filter_name: filter_name(alarm),
+            filter_name: filter_name(metric),
             filter_pattern: pattern,
-            metric_transformations: vec![metric],
+            metric_transformations: vec![transformation],
         }
     )
     .map(drop)
 }
 
-pub(super) async fn delete(visit: &Visit<'_>, alarm: &str) -> Result<(), ApiError> {
-    match call!(visit, DeleteMetricFilterInput { log_group_name: LOG_GROUP, filter_name: filter_name(alarm) }) {
+pub(super) async fn delete(visit: &Visit<'_>, metric: &str) -> Result<(), ApiError> {
+    match call!(visit, DeleteMetricFilterInput { log_group_name: LOG_GROUP, filter_name: filter_name(metric) }) {
         Err(error) if error.code != ErrorCode::ResourceNotFound => Err(error),
         _ => Ok(()),
     }
 }
 
-/// Returns whether the alarm has a filter of its own that the user may delete, and that no other alarm depends on.
-pub(super) async fn is_removable_with(visit: &Visit<'_>, alarm: &Alarm) -> Result<bool, ApiError> {
-    let has_filter = alarm.at("Namespace").text() == NAMESPACE && alarm.at("MetricName").text() == alarm.name();
+/// Returns the metric of the alarm's own filter, if the user may delete that filter and no other alarm depends on it.
+pub(super) async fn removable_with<'a>(visit: &Visit<'_>, alarm: &'a Alarm) -> Result<Option<&'a str>, ApiError> {
+    let metric = alarm.at("MetricName").text();
+    let is_own = metric.rsplit_once('-').is_some_and(|(prefix, _)| prefix == metric_prefix(alarm.name()));
+    let has_filter = is_own && alarm.at("Namespace").text() == NAMESPACE;
     if !(has_filter && visit.can(Action::DeleteMetricFilter) && visit.can(Action::DescribeAlarmsForMetric)) {
-        return Ok(false);
+        return Ok(None);
     }
-    let found = call!(visit, DescribeAlarmsForMetricInput { namespace: NAMESPACE, metric_name: alarm.name() })?;
-    Ok(found["MetricAlarms"].list().iter().all(|other| other["AlarmName"].text() == alarm.name()))
+    let found = call!(visit, DescribeAlarmsForMetricInput { namespace: NAMESPACE, metric_name: metric })?;
+    let is_unshared = found["MetricAlarms"].list().iter().all(|other| other["AlarmName"].text() == alarm.name());
+    Ok(is_unshared.then_some(metric))
 }

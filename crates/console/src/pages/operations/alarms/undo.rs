@@ -12,7 +12,7 @@ pub(super) struct Created {
     /// The ARN of a topic that is known not to have existed before.
     pub(super) topic: Option<String>,
     pub(super) has_subscription: bool,
-    /// The name of the alarm whose metric filter was created.
+    /// The metric whose filter was created.
     pub(super) filter: Option<String>,
 }
 
@@ -23,8 +23,8 @@ impl Created {
         // an alarm of the same name that another request has just created.
         let is_rejected = error.code.http_status() < 500 && error.code != ErrorCode::PreconditionNotMet;
         let mut remaining = Vec::new();
-        if let Some(alarm) = &self.filter
-            && !(is_rejected && secret_filter::delete(visit, alarm).await.is_ok())
+        if let Some(metric) = &self.filter
+            && !(is_rejected && secret_filter::delete(visit, metric).await.is_ok())
         {
             remaining.push("metric filter");
         }
