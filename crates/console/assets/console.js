@@ -38,7 +38,7 @@ async function sendRequest(address, options = {}) {
   const isRedirectedToSignIn = response.type === "opaqueredirect" || /^\/sign-in($|\?)/.test(redirectTarget(response));
   if (response.status !== 401 && !isRedirectedToSignIn) return response;
   if (!hasUnsavedInput()) navigate(location.href);
-  throw new SessionExpired("Your session has expired. Sign in again.");
+  throw new SessionExpired("Your session has expired or was revoked. Sign in again.");
 }
 
 /** Builds an `Error` from the message in an error response. */
@@ -191,7 +191,7 @@ function showFormError(form, ...content) {
 function showInterruption(form, error, wasSent) {
   if (error instanceof SessionExpired) {
     const link = createElement("a", { href: "/sign-in", target: "_blank", textContent: "Sign in again in a new tab" });
-    return showFormError(form, "Your session has expired. Nothing was saved. ", link, ", then submit this form again.");
+    return showFormError(form, "Your session has expired or was revoked. Nothing was saved. ", link, ", then submit this form again.");
   }
   const reason = error instanceof TypeError ? "The console did not respond." : error.message;
   const outcome = wasSent ? "The change was not confirmed." : "Nothing was saved.";
@@ -254,6 +254,9 @@ document.addEventListener("submit", async (event) => {
   }
   const oversized = all("input[type=file]", form).find((field) => field.files[0]?.size > VALUE_BYTES);
   if (oversized) return showFormError(form, `The file is ${oversized.files[0].size} bytes long, but the limit is ${VALUE_BYTES}.`);
+  // The response replaces the whole page, and the browser warns only about the navigations that it starts itself.
+  const losesInput = usesFetch && unsavedForms(views[viewIndex]).some((other) => other !== form);
+  if (losesInput && !confirm("Discard your unsaved changes in the other form on this page?")) return;
   form.setAttribute("aria-busy", "true");
   try {
     await (usesFetch ? submitWithFetch : submitAfterCheck)(form, submitter);
@@ -283,7 +286,7 @@ window.addEventListener("popstate", (event) => {
 
 // Cancelling a confirmation returns to the form that led to it, which still holds its input.
 document.addEventListener("click", (event) => {
-  if (viewIndex === 0 || !event.target.matches(".confirmation a.button")) return;
+  if (viewIndex === 0 || !event.target.matches(".confirmation .cancel")) return;
   event.preventDefault();
   history.back();
 });

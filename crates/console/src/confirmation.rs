@@ -30,6 +30,11 @@ impl Visit<'_> {
     pub(crate) fn has_typed(&self, text: &str) -> bool {
         !text.is_empty() && self.form.get("confirm").trim() == text
     }
+
+    /// Returns whether the user cancelled a confirmation that [returns to its form](Confirmation::return_to_form).
+    pub(crate) fn is_returning_to_form(&self) -> bool {
+        self.form.has("revise")
+    }
 }
 
 /// Describes an action and asks the user to confirm it.
@@ -48,6 +53,7 @@ pub(crate) struct Confirmation {
     typed: Option<String>,
     button: String,
     cancel_url: Option<String>,
+    returns_to_form: bool,
 }
 
 impl Confirmation {
@@ -104,6 +110,12 @@ impl Confirmation {
     /// Sets the target of the Cancel link. The default is the page that the form was posted to.
     pub(crate) fn cancel_to(mut self, url: impl Into<String>) -> Self {
         self.cancel_url = Some(url.into());
+        self
+    }
+
+    /// Makes Cancel render the form again with the kept fields. Without JavaScript, a link would lose them.
+    pub(crate) const fn return_to_form(mut self) -> Self {
+        self.returns_to_form = true;
         self
     }
 

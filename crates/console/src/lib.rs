@@ -32,6 +32,7 @@ mod request;
 mod response_tree;
 mod security;
 mod time;
+mod validation;
 
 use std::sync::{Arc, OnceLock};
 

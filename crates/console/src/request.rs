@@ -20,7 +20,7 @@ use zeroize::Zeroizing;
 use crate::form::{Fields, query};
 use crate::permissions::Attempt;
 use crate::response_tree::Doc;
-use crate::{Settings, cookies, multipart};
+use crate::{Settings, cookies, multipart, validation};
 
 /// Timeout for reading a form body.
 const FORM_TIMEOUT: Duration = Duration::from_secs(30);
@@ -115,7 +115,7 @@ impl Visit<'_> {
         if response.as_ref().is_err_and(|error| error.code == ErrorCode::AccessDenied) {
             attempt.denied(self);
         }
-        Ok(Doc::from_output(response?.output.as_ref()))
+        Ok(Doc::from_output(response.map_err(validation::reword)?.output.as_ref()))
     }
 
     pub(crate) fn caller(&self) -> Caller {

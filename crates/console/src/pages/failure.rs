@@ -13,7 +13,7 @@ use http::request::Parts;
 use http::uri::PathAndQuery;
 use http::{Method, StatusCode};
 use service::Service;
-use types::ApiError;
+use types::{ApiError, ErrorCode};
 
 use super::home;
 use crate::cookies::ORIGINAL_SESSION;
@@ -76,13 +76,18 @@ pub(super) async fn salvage(service: &Service, head: &Parts, body: Body) -> Fiel
 
 /// Returns the response for a request whose session is invalid, or could not be verified.
 pub(super) fn without_session(head: &Parts, form: &Fields, error: &ApiError) -> Response {
+    // Without a cookie, nothing suggests a revocation.
+    let has_expired = error.code == ErrorCode::ExpiredToken || cookie(head).is_none();
     let response = match (is_signed_out(error), is_resendable(head, form)) {
         (true, true) => {
-            let first = Some(("Sign in again as the same user", "/sign-in?reason=expired".to_owned()));
-            let (title, message) = ("Session expired", "Your session has expired.");
+            let (title, message, reason) = match has_expired {
+                true => ("Session expired", "Your session has expired.", "expired"),
+                false => ("Session ended", "Your session was revoked or is no longer valid.", "revoked"),
+            };
+            let first = Some(("Sign in again as the same user", format!("/sign-in?reason={reason}")));
             render_page(StatusCode::UNAUTHORIZED, &Resend { title, message, outcome: NOT_SAVED, first, form })
         }
-        (true, false) => redirect_to_sign_in(head),
+        (true, false) => redirect_to_sign_in(head, has_expired),
         (false, true) => resend(form, error, None),
         (false, false) => render_page(
             status_of(error),
@@ -94,7 +99,7 @@ pub(super) fn without_session(head: &Parts, form: &Fields, error: &ApiError) -> 
     if has_original { ORIGINAL_SESSION.write(response, None) } else { response }
 }
 
-fn redirect_to_sign_in(head: &Parts) -> Response {
+fn redirect_to_sign_in(head: &Parts, has_expired: bool) -> Response {
     let (is_post, has_cookie) = (head.method == Method::POST, cookie(head).is_some());
     // Browsers omit the `SameSite=Strict` cookie on a cross-site navigation, but send it when this page reloads itself.
     if !is_post && !has_cookie && head.headers.get("sec-fetch-site").is_some_and(|site| site == "cross-site") {
@@ -104,7 +109,12 @@ fn redirect_to_sign_in(head: &Parts) -> Response {
         );
     }
     let target = head.uri.path_and_query().map_or("/", PathAndQuery::as_str);
-    let reason = if is_post { Some("unsaved") } else { has_cookie.then_some("expired") };
+    let reason = match (is_post, has_expired) {
+        (true, true) => Some("unsaved"),
+        (true, false) => Some("revoked-unsaved"),
+        (false, true) => has_cookie.then_some("expired"),
+        (false, false) => Some("revoked"),
+    };
     let next = Some(target).filter(|target| !["/", "/sign-out"].contains(target));
     let fields = query(reason.map(|reason| ("reason", reason)).into_iter().chain(next.map(|next| ("next", next))));
     Redirect::to(format!("/sign-in?{fields}").trim_end_matches('?')).into_response()

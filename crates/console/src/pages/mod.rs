@@ -26,7 +26,7 @@ use crate::cookies::{ORIGINAL_SESSION, SESSION};
 use crate::form::Fields;
 use crate::layout::{PlainPage, render_page};
 use crate::request::{Visit, caller, is_signed_out, read_form, unknown_action};
-use crate::{Console, Settings, assets};
+use crate::{Console, Settings, assets, validation};
 
 /// Maximum form size. Large enough for a secret value and a policy, even if percent-encoding triples every byte.
 const MAX_FORM_BYTES: usize = 512 << 10;
@@ -74,7 +74,7 @@ async fn handle_signed_in(settings: &Settings, service: &Service, head: &Parts, 
     let response = match dispatch(&mut visit).await {
         Ok(response) => response,
         Err(error) if is_signed_out(&error) => return failure::without_session(head, &visit.form, &error),
-        Err(error) => failure::error_page(&visit, &error),
+        Err(error) => failure::error_page(&visit, &validation::reword(error)),
     };
     home::role_switch::renew_cookies(&visit, response)
 }
@@ -117,9 +117,9 @@ async fn dispatch(visit: &mut Visit<'_>) -> Result<Response, ApiError> {
         (Some(region), page) if region == visit.region.as_str() => (true, page),
         (Some(_), _) => (false, "unknown"),
     };
-    if visit.is_post() {
+    if visit.is_post() && !visit.is_returning_to_form() {
         match submit(visit, route).await {
-            Err(error) if !is_signed_out(&error) => visit.failure = Some(error),
+            Err(error) if !is_signed_out(&error) => visit.failure = Some(validation::reword(error)),
             result => return result,
         }
     }

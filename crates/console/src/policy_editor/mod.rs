@@ -1,9 +1,11 @@
 //! The policy editor, which every kind of policy shares.
 //!
 //! The form carries the digest of the document that editing started from, and the service saves the draft only if that
-//! document is still the stored one. Lint warnings stop a save until the user has accepted them.
+//! document is still the stored one. Lint warnings stop a save until the user has accepted them, and an edit that
+//! can remove access until the user has confirmed it.
 
 mod examples;
+pub(crate) mod restrictions;
 
 use api::RequestInput;
 use askama::Template;
@@ -11,9 +13,11 @@ use askama::filters::HtmlSafe;
 use service::{FindingKind, PolicyDigest, PolicyFinding, PolicyKind, policy_findings};
 use types::{ApiError, ErrorCode};
 
+use crate::confirmation::Confirmation;
 use crate::request::Visit;
 use crate::response_tree::Doc;
 use examples::Example;
+use restrictions::restrictions;
 
 const HAS_WARNINGS: &str =
     "The policy has warnings, and nothing was saved. Fix them, or select “Save despite these warnings”.";
@@ -69,6 +73,17 @@ impl Findings {
         self.findings.is_empty()
     }
 
+    fn is_valid(&self) -> bool {
+        !self.is_blank && self.findings.iter().all(|finding| finding.kind != FindingKind::Malformed)
+    }
+
+    fn check(&self) -> Result<(), ApiError> {
+        if self.token.is_some() && !self.is_accepted {
+            return Err(ApiError::new(ErrorCode::PreconditionNotMet, HAS_WARNINGS));
+        }
+        Ok(())
+    }
+
     /// Returns each finding with its badge's class and label.
     fn rows(&self) -> impl Iterator<Item = (&PolicyFinding, &'static str, &'static str)> {
         self.findings.iter().map(|finding| match finding.kind {
@@ -101,20 +116,45 @@ impl Visit<'_> {
 
     /// Fails if the draft in editor `id` has warnings that the user has not accepted.
     pub(crate) fn check_draft(&self, id: &str) -> Result<(), ApiError> {
-        let findings = Findings::new(self, id, self.form.get("policy"));
-        if findings.token.is_some() && !findings.is_accepted {
-            return Err(ApiError::new(ErrorCode::PreconditionNotMet, HAS_WARNINGS));
-        }
-        Ok(())
+        Findings::new(self, id, self.form.get("policy")).check()
     }
 
-    /// Checks the submitted draft, then calls the operation that stores it, as a conditional write.
+    /// Checks the submitted draft. If it can remove access, returns `confirmation` with the changes, to show first.
+    ///
+    /// `stored` loads the document that the draft replaces, and is awaited only if it is needed.
+    pub(crate) async fn review_draft(
+        &self,
+        stored: impl Future<Output = Result<Doc, ApiError>>,
+        confirmation: Confirmation,
+    ) -> Result<Option<Confirmation>, ApiError> {
+        let (draft, base) = (self.form.get("policy"), self.base_digest());
+        let findings = Findings::new(self, self.form.get("editor"), draft);
+        findings.check()?;
+        if self.is_confirmed() || !findings.is_valid() {
+            return Ok(None);
+        }
+        let stored = if base == PolicyDigest::of("") { Doc::Absent } else { Box::pin(stored).await? };
+        // The write fails if someone else has changed the policy, and the editor then shows their version.
+        if PolicyDigest::of(stored.text()) != base {
+            return Ok(None);
+        }
+        let changes = restrictions(stored.text(), draft);
+        Ok((!changes.is_empty()).then(|| {
+            let fields = ["editor", "base", "policy", "policy_name", "accept_warnings"];
+            confirmation.items("Changes that can remove access", changes).keep(self, &fields).return_to_form()
+        }))
+    }
+
+    /// Calls the operation that stores a [reviewed](Self::review_draft) draft, as a conditional write.
     pub(crate) async fn save_policy<I: RequestInput>(&self, input: I) -> Result<Doc, ApiError> {
-        self.check_draft(self.form.get("editor"))?;
-        // A form without a valid base can create a policy, but never replace one.
-        let base = hex::decode(self.form.get("base")).ok().and_then(|bytes| bytes.try_into().ok());
-        let base = base.map_or_else(|| PolicyDigest::of(""), PolicyDigest);
+        let base = self.base_digest();
         self.call_if(input, move |request| request.expect_policy(base)).await
+    }
+
+    /// A form without a valid base can create a policy, but never replace one.
+    fn base_digest(&self) -> PolicyDigest {
+        let bytes = hex::decode(self.form.get("base")).ok().and_then(|bytes| bytes.try_into().ok());
+        bytes.map_or_else(|| PolicyDigest::of(""), PolicyDigest)
     }
 }
 

@@ -73,7 +73,7 @@ pub(super) async fn switch_role(visit: &Visit<'_>) -> Result<Response, ApiError>
 
 pub(super) async fn switch_back(visit: &Visit<'_>) -> Result<Response, ApiError> {
     let (Some(original), Some(cookie)) = (&visit.original, ORIGINAL_SESSION.read(visit.head)) else {
-        return Err(form_error("Your original session has expired. Sign out, then sign in again."));
+        return Err(form_error("Your original session has expired or was revoked. Sign out, then sign in again."));
     };
     visit.service.sign_out(&visit.caller()).await?;
     let response = SESSION.write(Redirect::to("/").into_response(), Some(original.renewed.as_ref().unwrap_or(&cookie)));

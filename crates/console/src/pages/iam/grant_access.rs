@@ -18,6 +18,7 @@ use super::new_key::{create_access_key, key_ids, show_new_key};
 use super::read_section;
 use crate::request::{Visit, call, form_error, inline_error, input, partial_failure, redirect_to};
 use crate::response_tree::Doc;
+use crate::validation;
 
 const MAX_SECRETS: usize = 10;
 const MAX_SUGGESTIONS: i64 = 1_000;
@@ -50,7 +51,7 @@ impl Visit<'_> {
     /// Returns a secret's `ARN` and the `KeyArns` of the customer managed keys that encrypt it. Unlike the `KmsKeyId` of
     /// DescribeSecret, these stay correct when an alias moves.
     pub(crate) async fn secret_keys(&self, name: &str) -> Result<Doc, ApiError> {
-        let output = Box::pin(self.service.secret_keys(&self.caller(), name)).await?;
+        let output = Box::pin(self.service.secret_keys(&self.caller(), name)).await.map_err(validation::reword)?;
         Ok(Doc::from_output(output.as_ref()))
     }
 }

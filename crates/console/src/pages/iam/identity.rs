@@ -151,7 +151,7 @@ pub(super) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
 pub(super) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
     let kind = requested_kind(visit)?;
     match (kind, visit.action()) {
-        (Kind::Policy, "version") => managed_policy::save(visit).await,
+        (Kind::Policy, "version") => Box::pin(managed_policy::save(visit)).await,
         (Kind::Policy, "delete") => managed_policy::delete(visit).await,
         (Kind::Policy, _) => Err(unknown_action()),
         (_, "delete") => Box::pin(deletion::submit(visit, kind)).await,

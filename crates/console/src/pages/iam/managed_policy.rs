@@ -2,7 +2,7 @@
 //! prevent saving or deleting the policy.
 
 use api::identity::{
-    CreatePolicyVersionInput, DeletePolicyInput, DeletePolicyVersionInput, GetPolicyVersionInput,
+    CreatePolicyVersionInput, DeletePolicyInput, DeletePolicyVersionInput, GetPolicyInput, GetPolicyVersionInput,
     ListEntitiesForPolicyInput, ListPolicyVersionsInput,
 };
 use askama::Template;
@@ -14,7 +14,7 @@ use super::kind::{Kind, Link};
 use super::read_section;
 use crate::confirmation::Confirmation;
 use crate::request::{Visit, call, form_error, input, redirect_to};
-use crate::response_tree::Doc;
+use crate::response_tree::{Doc, last_segment};
 
 #[derive(Template)]
 #[template(path = "policy.html")]
@@ -60,6 +60,12 @@ async fn old_versions(visit: &Visit<'_>) -> Result<Vec<String>, ApiError> {
     Ok(ids)
 }
 
+/// Returns the text of a policy's default version.
+pub(super) async fn document(visit: &Visit<'_>, arn: &str) -> Result<Doc, ApiError> {
+    let id = call!(visit, GetPolicyInput { policy_arn: arn })?["Policy"]["DefaultVersionId"].to_string();
+    Ok(call!(visit, GetPolicyVersionInput { policy_arn: arn, version_id: id })?["PolicyVersion"]["Document"].clone())
+}
+
 pub(super) async fn show(visit: &Visit<'_>, identity: Identity<'_>) -> Result<Response, ApiError> {
     let input =
         input!(GetPolicyVersionInput { policy_arn: visit.name(), version_id: identity.at("DefaultVersionId").text() });
@@ -75,6 +81,13 @@ pub(super) async fn show_entities(visit: &Visit<'_>, identity: Identity<'_>) -> 
 
 /// Saves the draft as the new default version. At the version limit, deletes the oldest version first.
 pub(super) async fn save(visit: &Visit<'_>) -> Result<Response, ApiError> {
+    let title = format!("Save a new version of {}?", last_segment(visit.name()));
+    let effect =
+        "Every user, group and role that has this policy, or uses it as a boundary, can lose access immediately.";
+    let confirmation = Confirmation::new(title, effect, "Save as a new version");
+    if let Some(confirmation) = visit.review_draft(document(visit, visit.name()), confirmation).await? {
+        return confirmation.show(visit);
+    }
     let document = visit.form.lines("policy");
     let input = || {
         input!(CreatePolicyVersionInput {

@@ -65,7 +65,7 @@ pub(super) async fn show_picker(visit: &Visit<'_>, identity: Identity<'_>) -> Re
     };
     let present = list(visit, &identity).await?;
     let picker = Picker::of(visit, other, other.name()).await?.without(&present[other.plural()], name_field);
-    let help = "A group's policies apply to its users immediately.";
+    let help = "A group's policies apply to its users immediately. Their Deny statements override any existing access.";
     visit.show(&PickPage { visit, identity, title, help, picker, action: "join", parent })
 }
 

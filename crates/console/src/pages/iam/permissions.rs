@@ -11,9 +11,10 @@ use types::{ApiError, ErrorCode};
 use super::identity::{Identity, PickPage, saved};
 use super::kind::{Kind, Link, by_kind};
 use super::picker::{BUILT_IN_PREFIX, Picker, picked_policies};
-use super::read_section;
+use super::{managed_policy, read_section};
 use crate::confirmation::Confirmation;
 use crate::form::query;
+use crate::policy_editor::restrictions::restrictions;
 use crate::request::{Visit, call, form_error, input, partial_failure, unknown_action};
 use crate::response_tree::{Doc, last_segment};
 
@@ -87,7 +88,7 @@ pub(super) async fn show_picker(visit: &Visit<'_>, identity: Identity<'_>) -> Re
     let attached = list_attached(visit, &identity).await?;
     let picker =
         Picker::of(visit, Kind::Policy, "policy_name").await?.without(&attached["AttachedPolicies"], "PolicyArn");
-    let help = "The policies take effect immediately.";
+    let help = "The policies take effect immediately. Their Deny statements override any existing access.";
     visit.show(&PickPage {
         visit,
         identity,
@@ -123,18 +124,22 @@ pub(super) async fn show_inline(visit: &Visit<'_>, identity: Identity<'_>) -> Re
     if name.is_empty() {
         return visit.show(&InlinePage { visit, identity, name, stored: Doc::Absent });
     }
+    let stored = inline_document(visit, identity.kind, name).await?;
+    visit.show(&InlinePage { visit, identity, name, stored })
+}
+
+async fn inline_document(visit: &Visit<'_>, kind: Kind, policy: &str) -> Result<Doc, ApiError> {
     let stored = by_kind!(
-        identity.kind,
-        identity.name(),
-        GetUserPolicyInput | GetRolePolicyInput | GetGroupPolicyInput { policy_name: name },
+        kind,
+        visit.name(),
+        GetUserPolicyInput | GetRolePolicyInput | GetGroupPolicyInput { policy_name: policy },
         |input| visit.call(input).await
     );
-    let stored = match stored {
+    match stored {
         // Someone else has deleted the policy. The editor keeps the draft and says so.
-        Err(error) if error.code == ErrorCode::NoSuchEntity && visit.action() == "put" => Doc::Absent,
-        stored => stored?,
-    };
-    visit.show(&InlinePage { visit, identity, name, stored })
+        Err(error) if error.code == ErrorCode::NoSuchEntity && visit.action() == "put" => Ok(Doc::Absent),
+        stored => Ok(stored?["PolicyDocument"].clone()),
+    }
 }
 
 pub(super) async fn submit(visit: &Visit<'_>, kind: Kind) -> Result<Response, ApiError> {
@@ -148,28 +153,50 @@ pub(super) async fn submit(visit: &Visit<'_>, kind: Kind) -> Result<Response, Ap
             if arns.is_empty() {
                 return Err(form_error("Select at least one policy."));
             }
+            if let Some(confirmation) = Box::pin(review_attachment(visit, kind, &arns)).await? {
+                return confirmation.show(visit);
+            }
             attach(visit, kind, name, &arns).await?;
         }
-        "add" | "put" => save_inline(visit, kind, policy).await?,
-        "trust" if kind == Kind::Role => {
-            let document = visit.form.lines("policy");
-            let input = input!(UpdateAssumeRolePolicyInput { role_name: name, policy_document: document.as_str() });
-            visit.save_policy(input).await?;
-            return Ok(saved(visit, kind, "trust"));
-        }
+        "add" | "put" => return Box::pin(save_inline(visit, kind, policy)).await,
+        "trust" if kind == Kind::Role => return Box::pin(save_trust(visit)).await,
         "boundary" | "no-boundary" if kind != Kind::Group => return change_boundary(visit, kind).await,
         _ => return Err(unknown_action()),
     }
     Ok(saved(visit, kind, "permissions"))
 }
 
-fn confirm_removal(visit: &Visit<'_>, kind: Kind, policy: &str) -> Result<Response, ApiError> {
-    let (name, policy) = (visit.name(), last_segment(policy));
-    let affected = match kind {
+/// Names those whom an identity's policies apply to.
+fn affected(kind: Kind, name: &str) -> String {
+    match kind {
         Kind::Group => format!("Every member of {name}"),
         Kind::Role => format!("Every session of {name}"),
         _ => name.to_owned(),
-    };
+    }
+}
+
+/// Returns the page to show first if a policy that the user may read has Deny statements.
+async fn review_attachment(visit: &Visit<'_>, kind: Kind, arns: &[String]) -> Result<Option<Confirmation>, ApiError> {
+    if visit.is_confirmed() {
+        return Ok(None);
+    }
+    let is_readable = |arn: &&String| ["Get*", "Get*Version"].iter().all(|action| Kind::Policy.can(visit, action, arn));
+    let mut denials = Vec::new();
+    for arn in arns.iter().filter(is_readable) {
+        let found = restrictions("", managed_policy::document(visit, arn).await?.text());
+        denials.extend(found.iter().map(|denial| format!("{denial} (in {})", last_segment(arn))));
+    }
+    let name = visit.name();
+    let effect = format!("{} immediately loses the access that these policies deny.", affected(kind, name));
+    let confirmation = Confirmation::new(format!("Attach Deny statements to {name}?"), effect, "Attach policies");
+    Ok((!denials.is_empty()).then(|| {
+        confirmation.items("Changes that can remove access", denials).keep(visit, &["policy_name"]).return_to_form()
+    }))
+}
+
+fn confirm_removal(visit: &Visit<'_>, kind: Kind, policy: &str) -> Result<Response, ApiError> {
+    let (name, policy) = (visit.name(), last_segment(policy));
+    let affected = affected(kind, name);
     let effect = format!(
         "{affected} immediately loses the access that only this policy grants. Its Deny statements also stop applying."
     );
@@ -216,9 +243,12 @@ pub(super) async fn delete_inline(visit: &Visit<'_>, kind: Kind, name: &str, pol
     )
 }
 
-async fn save_inline(visit: &Visit<'_>, kind: Kind, policy: &str) -> Result<(), ApiError> {
-    // Warnings have the same error code as a conflict, which is reworded below.
-    visit.check_draft("inline")?;
+async fn save_inline(visit: &Visit<'_>, kind: Kind, policy: &str) -> Result<Response, ApiError> {
+    let effect = format!("{} can lose access immediately.", affected(kind, visit.name()));
+    let confirmation = Confirmation::new(format!("Save the inline policy {policy}?"), effect, "Save policy");
+    if let Some(confirmation) = visit.review_draft(inline_document(visit, kind, policy), confirmation).await? {
+        return confirmation.show(visit);
+    }
     let document = visit.form.lines("policy");
     let result = by_kind!(
         kind,
@@ -232,8 +262,23 @@ async fn save_inline(visit: &Visit<'_>, kind: Kind, policy: &str) -> Result<(), 
         Err(error) if error.code == ErrorCode::PreconditionNotMet && visit.action() == "add" => {
             Err(form_error("A policy with this name already exists."))
         }
-        result => result.map(drop),
+        result => result.map(|_| saved(visit, kind, "permissions")),
     }
+}
+
+async fn save_trust(visit: &Visit<'_>) -> Result<Response, ApiError> {
+    let name = visit.name();
+    let stored = async { Ok(Identity::load(visit, Kind::Role).await?.at("AssumeRolePolicyDocument").clone()) };
+    let effect = "Principals that are no longer trusted cannot assume the role from now on. Their applications fail when \
+                  their sessions expire.";
+    let confirmation = Confirmation::new(format!("Save the trust policy of {name}?"), effect, "Save trust policy");
+    if let Some(confirmation) = visit.review_draft(stored, confirmation).await? {
+        return confirmation.show(visit);
+    }
+    let document = visit.form.lines("policy");
+    let input = input!(UpdateAssumeRolePolicyInput { role_name: name, policy_document: document.as_str() });
+    visit.save_policy(input).await?;
+    Ok(saved(visit, Kind::Role, "trust"))
 }
 
 /// Returns the ARN of the policy in the boundary picker.

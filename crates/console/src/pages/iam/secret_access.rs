@@ -15,7 +15,7 @@ use super::denied;
 use super::kind::{Kind, Link};
 use crate::confirmation::Confirmation;
 use crate::pages::secret::tabs::Head;
-use crate::request::{Visit, call_optional, input, unknown_action};
+use crate::request::{Visit, call, call_optional, input, unknown_action};
 use crate::response_tree::Doc;
 
 const ACTIONS: [&str; 6] =
@@ -115,6 +115,9 @@ pub(crate) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
         "" if !visit.is_confirmed() => return confirm_removal(visit).await,
         "" => visit.save_policy(input!(DeleteResourcePolicyInput { secret_id: visit.name() })).await,
         policy => {
+            if let Some(confirmation) = Box::pin(review(visit)).await? {
+                return confirmation.secrets([Head::load(visit, "access").await?.affected()]).show(visit);
+            }
             let input = input!(PutResourcePolicyInput {
                 secret_id: visit.name(),
                 resource_policy: policy,
@@ -124,6 +127,13 @@ pub(crate) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
         }
     }?;
     Ok(visit.redirect_back("saved"))
+}
+
+async fn review(visit: &Visit<'_>) -> Result<Option<Confirmation>, ApiError> {
+    let stored =
+        async { Ok(call!(visit, GetResourcePolicyInput { secret_id: visit.name() })?["ResourcePolicy"].clone()) };
+    let effect = "Principals can lose access to this secret immediately, including those in other accounts.";
+    visit.review_draft(stored, Confirmation::new("Save the resource policy?", effect, "Save policy")).await
 }
 
 async fn confirm_removal(visit: &Visit<'_>) -> Result<Response, ApiError> {

@@ -5,6 +5,7 @@ use types::{AccountId, ApiError};
 
 use super::kind::Kind;
 use super::picker::picked;
+use crate::policy_editor::restrictions::as_list;
 use crate::request::{Visit, form_error};
 
 /// The number of principals that a summary names.
@@ -72,16 +73,13 @@ pub(super) fn issuer(provider: &str) -> &str {
 
 /// Names the principals in a trust policy's Allow statements.
 pub(super) fn summary(policy: &str) -> String {
-    fn each(value: &Value) -> &[Value] {
-        value.as_array().map_or(std::slice::from_ref(value), Vec::as_slice)
-    }
     let document: Value = serde_json::from_str(policy).unwrap_or_default();
-    let allows = each(&document["Statement"]).iter().filter(|statement| statement["Effect"] == "Allow");
+    let allows = as_list(&document["Statement"]).iter().filter(|statement| statement["Effect"] == "Allow");
     let lists = allows.map(|statement| &statement["Principal"]).flat_map(|principal| match principal.as_object() {
         Some(by_type) => by_type.values().collect(),
         None => vec![principal],
     });
-    let names: Vec<_> = lists.flat_map(each).filter_map(Value::as_str).map(short_name).collect();
+    let names: Vec<_> = lists.flat_map(as_list).filter_map(Value::as_str).map(short_name).collect();
     match names.split_at_checked(SUMMARY_PRINCIPALS) {
         Some((shown, rest)) if !rest.is_empty() => format!("{} and {} more", shown.join(", "), rest.len()),
         _ => names.join(", "),

@@ -166,6 +166,11 @@ async fn describe(visit: &Visit<'_>, tab: &str) -> Result<Doc, ApiError> {
     }
     match call!(visit, DescribeSecretInput { secret_id: name }) {
         Err(error) if is_optional && error.code == ErrorCode::AccessDenied => Ok(name_only()),
+        // DescribeSecret alone would open the page, but not allow the task that the user came for.
+        Err(error) if error.code == ErrorCode::AccessDenied && !others.is_empty() && !can_use(visit, &others) => {
+            let action = if visit.query.get("tab") == "upload" { Action::PutSecretValue } else { others[0] };
+            Err(ApiError::new(error.code, denial(visit, action)))
+        }
         result => Ok(result?["Secret"].clone()),
     }
 }

@@ -239,6 +239,9 @@ pub(super) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
         "rotate-never" => call!(visit, DisableKeyRotationInput { key_id: key }),
         "rotate" => call!(visit, RotateKeyOnDemandInput { key_id: key }),
         "policy" => {
+            if let Some(confirmation) = Box::pin(review_policy(visit, key)).await? {
+                return list_secrets(visit, key, confirmation).await?.show(visit);
+            }
             let policy = visit.form.lines("policy");
             visit.save_policy(input!(PutKeyPolicyInput { key_id: key, policy: policy.as_str() })).await
         }
@@ -255,6 +258,12 @@ pub(super) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
         _ => Err(unknown_action()),
     }?;
     Ok(redirect_to(&key_url(visit, key), flash))
+}
+
+async fn review_policy(visit: &Visit<'_>, key: &str) -> Result<Option<Confirmation>, ApiError> {
+    let stored = async { Ok(call!(visit, GetKeyPolicyInput { key_id: key })?["Policy"].clone()) };
+    let effect = "Principals can lose access to this key immediately, and with it to every secret that it encrypts.";
+    visit.review_draft(stored, Confirmation::new("Save the key policy?", effect, "Save policy")).await
 }
 
 fn waiting_period(visit: &Visit<'_>) -> Result<i64, ApiError> {

@@ -85,7 +85,7 @@ pub(crate) fn alias(typed: &str) -> Result<String, ApiError> {
     if is_own {
         Ok(name)
     } else {
-        Err(form_error("An alias may contain only letters, digits and / _ -, and must not start with aws/."))
+        Err(form_error("An alias must have 1 to 250 letters, digits or any of / _ -, and must not start with aws/."))
     }
 }
 

@@ -11,7 +11,7 @@ use api::secrets::{
 use diff::Part;
 use service::Action;
 use sha2::{Digest, Sha256};
-use types::{ApiError, ErrorCode, KeyId, Plaintext, SecretName, limits};
+use types::{ApiError, ErrorCode, KeyId, Plaintext, limits};
 
 use super::name_lookup::NAME_TAKEN;
 use super::progress::Progress;
@@ -21,6 +21,7 @@ use crate::form::Fields;
 use crate::key_value_editor;
 use crate::pages::secrets::keys;
 use crate::request::{Visit, call, form_error, input, new_token};
+use crate::validation::check_secret_name;
 
 /// The key picker's option for creating a key.
 pub(super) const NEW_KEY: &str = "new";
@@ -119,7 +120,7 @@ async fn validate(visit: &Visit<'_>) -> Result<NewSecret, Rejection> {
 
 fn name(visit: &Visit<'_>) -> Result<String, ApiError> {
     let name = visit.form.get("name").trim();
-    SecretName::parse(name).map_err(|error| form_error(format!("Secret name: {error}")))?;
+    check_secret_name(name)?;
     if name.ends_with('/') && name == visit.name() {
         return Err(form_error("Enter a secret name after the folder."));
     }

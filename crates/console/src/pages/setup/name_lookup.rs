@@ -6,11 +6,12 @@ use askama::Template;
 use axum::response::Response;
 use http::StatusCode;
 use service::Action;
-use types::{ApiError, ErrorCode, SecretName};
+use types::{ApiError, ErrorCode};
 
 use crate::layout::render_page;
 use crate::request::{Visit, call, is_signed_out};
 use crate::response_tree::Doc;
+use crate::validation::check_secret_name;
 
 pub(super) const NAME_TAKEN: &str = "A secret with this name already exists.";
 const MAX_SUGGESTIONS: i64 = 20;
@@ -26,11 +27,11 @@ struct NameCheck {
 /// Reports whether a name is valid and available for a new secret.
 pub(super) async fn check(visit: &Visit<'_>) -> Result<Response, ApiError> {
     let name = visit.name().trim();
-    let (text, is_taken) = match SecretName::parse(name) {
+    let (text, is_taken) = match check_secret_name(name) {
         Err(_) if name.is_empty() => (String::new(), false),
-        Err(error) => (error.to_string(), false),
-        Ok(_) if !visit.can_on_secret(Action::DescribeSecret, name) => (String::new(), false),
-        Ok(_) => match call!(visit, DescribeSecretInput { secret_id: name }) {
+        Err(error) => (error.message.into_owned(), false),
+        Ok(()) if !visit.can_on_secret(Action::DescribeSecret, name) => (String::new(), false),
+        Ok(()) => match call!(visit, DescribeSecretInput { secret_id: name }) {
             Ok(found) if found["Secret"]["DeletedDate"].is_present() => {
                 ("A secret with this name is pending deletion.".to_owned(), true)
             }

@@ -228,7 +228,7 @@ async fn configure(visit: &Visit<'_>) -> Result<Response, ApiError> {
     let mut plan = RotationForm::from_form(&visit.form).validate(visit, name, None).await?;
     if plan.immediately && !visit.is_confirmed() {
         let page = Confirmation::new(format!("Save and rotate {name} now?"), ROTATION_EFFECT, "Save and rotate");
-        return confirm(visit, page.keep(visit, &SETTINGS)).await;
+        return confirm(visit, page.keep(visit, &SETTINGS).return_to_form()).await;
     }
     let mut progress = Progress::new([plan.new_rotator(), Some(RotationPlan::SCHEDULE.to_owned())]);
     plan.create_rotator(visit, &mut progress).await?;

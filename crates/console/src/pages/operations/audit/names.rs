@@ -6,9 +6,13 @@ use service::Action;
 use types::ErrorCode;
 
 /// Events that are not named after an action.
-const SERVICE_EVENTS: [&str; 9] = [
+const SERVICE_EVENTS: [&str; 13] = [
     "CheckMfa",
     "SwitchRole",
+    "SsoRedirect",
+    "SsoCallback",
+    "ApproveDeviceSignIn",
+    "ListSecretFields",
     "RotationStarted",
     "RotationSucceeded",
     "RotationFailed",
