@@ -2,8 +2,8 @@
 const { once } = require("node:events");
 const net = require("node:net");
 const { createInterface } = require("node:readline");
-const { CANARY, assert, conclave, conclaveJson, python, run, secrets, shots, signedIn, valueOf: storedValue } = require("./kit.cjs");
-const { card, createUser, eventually, readAndBeDenied, signInWithKey, waitForCard } = require("./operations_kit.cjs");
+const { CANARY, assert, conclave, conclaveJson, eventually, python, run, secrets, shots, signedIn, valueOf: storedValue } = require("./kit.cjs");
+const { card, createUser, readAndBeDenied, signInWithKey } = require("./operations_kit.cjs");
 
 const describe = (name) => conclaveJson("alarm", "describe", name);
 const listed = (service, operation, list, field) =>
@@ -80,6 +80,25 @@ async function existingAlarmIsKept(page) {
   await page.sees("An alarm with this name already exists.");
   await shots(page, "alarm-create");
   assert.equal(describe("denied-reads").MetricName, before.MetricName);
+}
+
+/** Of concurrent requests for one name, only the successful one determines which secret the alarm watches. */
+async function concurrentCreation(page) {
+  const names = Array.from({ length: 6 }, (_, index) => `raced/${index}`);
+  const arns = await Promise.all(names.map(async (Name) => (await secrets.createSecret({ Name, SecretString: "x" })).ARN));
+  await startAlarm(page, "Tell me when a secret is read");
+  const create = (secret) => new URLSearchParams({ alarm_name: "raced", secret, topic: "(none)", threshold: "1", period: "60" }).toString();
+  const post = (bodies) => Promise.all(bodies.map(async (body) => (await fetch(location.href, { method: "POST", body })).redirected));
+  const succeeded = await page.evaluate(post, names.map(create));
+  const patterns = python(`
+logs = boto3.client("logs")
+for found in logs.describe_metric_filters(logGroupName="conclave/cloudtrail", filterNamePrefix="secret-reads/raced")["metricFilters"]:
+    if found["metricTransformations"][0]["metricName"] == "${describe("raced").MetricName}":
+        print(found["filterPattern"])
+    logs.delete_metric_filter(logGroupName="conclave/cloudtrail", filterName=found["filterName"])`);
+  assert.equal(succeeded.filter(Boolean).length, 1);
+  assert.deepEqual(arns.map((arn) => patterns.includes(arn)), succeeded);
+  conclave("alarm", "delete", "raced");
 }
 
 async function everyPresetIsAccepted() {
@@ -160,9 +179,11 @@ async function readOnlyUser() {
 }
 
 async function firing(page, mail) {
-  await page.goto("/overview");
   // Request metrics have a resolution of one minute, so this takes up to 75 seconds from the first requests.
-  await waitForCard(page, "Alarms", /2 alarms firing/, 120);
+  const count = () => python(`print(len(cloudwatch.describe_alarms(StateValue="ALARM")["MetricAlarms"]))`);
+  await eventually("two alarms fire", () => count() === "2", 120);
+  await page.goto("/overview");
+  assert.match(await card(page, "Alarms").innerText(), /2 alarms firing/);
   assert.deepEqual(await card(page, "Alarms").getByRole("listitem").getByRole("link").allTextContents(), ["break-glass-read", "denied-reads"]);
   await shots(page, "overview-alarms");
   await eventually("the notification arrives", () => mail.includes("RCPT TO:<security@example.com>"));
@@ -174,7 +195,7 @@ async function firing(page, mail) {
 }
 
 async function listAndDelete(page) {
-  python(`boto3.client("cloudwatch").put_composite_alarm(AlarmName="any", AlarmRule='ALARM("denied-reads")')`);
+  python(`cloudwatch.put_composite_alarm(AlarmName="any", AlarmRule='ALARM("denied-reads")')`);
   await page.goto("/alarms");
   await page.sees('ALARM("denied-reads")');
   await shots(page, "alarms");
@@ -189,7 +210,7 @@ async function listAndDelete(page) {
   await page.send("Delete alarm");
   await page.heading("Alarms").waitFor();
   assert.equal(await page.link("break-glass-read").count(), 0);
-  assert.deepEqual(filters(), ["secret-reads/break-read"]);
+  assert.match(filters().join(), /^secret-reads\/break-read-\w{8}$/);
 }
 
 run(async () => {
@@ -205,6 +226,7 @@ run(async () => {
 
   // These run while the cluster evaluates the alarms.
   await existingAlarmIsKept(page);
+  await concurrentCreation(page);
   await customMetric(page);
   await subscriptions(page, mail);
   await readOnlyUser();

@@ -1,6 +1,6 @@
 // Searches the audit trail, follows its links and exports it.
-const { CANARY, assert, python, run, secrets, shots, signedIn, valueOf: storedValue } = require("./kit.cjs");
-const { createUser, download, eventually, readAndBeDenied, signInWithKey } = require("./operations_kit.cjs");
+const { CANARY, assert, eventually, python, run, secrets, shots, signedIn, valueOf: storedValue } = require("./kit.cjs");
+const { createUser, download, readAndBeDenied, signInWithKey } = require("./operations_kit.cjs");
 
 const FORMULA = "=1+1";
 const [USER, EVENT, RESOURCE, OUTCOME] = [1, 2, 3, 5];

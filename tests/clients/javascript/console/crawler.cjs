@@ -4,11 +4,14 @@
 const PER_SHAPE = 2;
 /** The values of these parameters select a different page. */
 const SELECTORS = ["tab", "kind", "state", "preset", "create"];
+/** The test's resources are in us-east-1, so the pages of all other regions are alike. */
+const OTHER_REGION = /^\/(?!us-east-1\/)[a-z]+-[a-z]+-\d\//;
 const MAX_PAGES = 600;
 
 function shapeOf(url) {
   const parameters = [...url.searchParams].map(([name, value]) => (SELECTORS.includes(name) ? `${name}=${value}` : name));
-  return `${url.pathname}?${[...new Set(parameters)].sort().join("&")}`;
+  const path = url.pathname.replace(OTHER_REGION, "/other-region/");
+  return `${path}?${[...new Set(parameters)].sort().join("&")}`;
 }
 
 /** Runs in the browser. Loads a URL with the page's session, and returns its links, its command and what is wrong with it. */
@@ -18,7 +21,8 @@ async function inspect(address) {
   if (!response.headers.get("content-type")?.startsWith("text/html")) return { links: [], fault: response.ok ? null : `status ${response.status}` };
   const page = new DOMParser().parseFromString(text, "text/html");
   const main = page.querySelector("main");
-  const links = [...page.querySelectorAll("a[href]")].map((link) => new URL(link.getAttribute("href"), response.url).href);
+  const targets = new Set([...page.querySelectorAll("a[href]")].map((link) => link.getAttribute("href")));
+  const links = [...targets].map((target) => new URL(target, response.url).href);
   const summary = main.textContent.replace(/\s+/g, " ").slice(0, 200);
   if (!response.ok || main.querySelector("[role=alert]:not([hidden], :empty)")) return { links: [], fault: `status ${response.status}: ${summary}` };
   if (new URL(response.url).pathname === "/sign-in") return { links: [], fault: "signed out" };

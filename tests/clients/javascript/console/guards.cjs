@@ -17,6 +17,19 @@ const CORES = [
 const TEXTS = ["", '">', "'>", "</textarea>", "</title></pre>"].flatMap((start) => CORES.map((core) => start + core));
 const legal = (text, others) => text.replace(others, "").slice(0, 50);
 
+/** Runs in the browser. Describes the response to a request or, without one, the current page. */
+async function inspect({ url, form } = {}) {
+  const response = url && (await fetch(url, form && { method: "POST", body: new URLSearchParams(form) }));
+  const page = response ? new DOMParser().parseFromString(await response.text(), "text/html") : document;
+  const all = (selector) => [...page.querySelectorAll(selector)];
+  const injected = [
+    ...all("main :is(script, img, link, meta, #link), [hx-post], [onerror], a[href^=javascript]"),
+    ...all("[href='/injected'], [src='/injected'], [action='/injected'], [content*='/injected'], script:not([src])"),
+  ];
+  const description = page.querySelector("[name=description]")?.value;
+  return { injected: injected.map((element) => element.outerHTML), cells: all("td").map((cell) => cell.textContent), description };
+}
+
 async function texts() {
   const page = await signedIn();
   const users = TEXTS.map((text, index) => `${legal(text, /[^\w+=,.@-]/g)}${index}`);
@@ -27,7 +40,13 @@ for user, text in json.loads(${JSON.stringify(JSON.stringify(users.map((user, in
     iam.put_user_policy(UserName=user, PolicyName="p", PolicyDocument=json.dumps({"Version": "2012-10-17", "Statement": [statement]}))`);
   const visit = async (url) => {
     await page.goto(url);
-    assert.equal(await page.locator("main :is(script, img, link, meta, [hx-post], #link), a[href^=javascript]").count(), 0, url);
+    assert.deepEqual((await page.evaluate(inspect)).injected, [], url);
+  };
+  // Parsing a response is much faster than rendering it, and suffices where no script handles the text.
+  const parse = async (url, form) => {
+    const found = await page.evaluate(inspect, { url, form });
+    assert.deepEqual(found.injected, [], url);
+    return found;
   };
   for (const [index, text] of TEXTS.entries()) {
     const [Name, tag] = [`${legal(text, /[^\w/+=.@-]/g)}/../${index}`, legal(text, /[^\p{L}\p{N} _.:/=+@-]/gu)];
@@ -36,21 +55,26 @@ for user, text in json.loads(${JSON.stringify(JSON.stringify(users.map((user, in
     const Statement = [{ Effect: "Allow", Principal: { AWS: "123456789012" }, Action: "secretsmanager:DescribeSecret", Resource: "*", Condition }];
     const ResourcePolicy = JSON.stringify({ Version: "2012-10-17", Statement });
     await secrets.putResourcePolicy({ SecretId: Name, ResourcePolicy });
-    await visit(secretUrl(Name));
-    await page.button("Show").click();
-    await page.link("Hide").waitFor();
-    assert.deepEqual((await page.getByRole("cell").allTextContents()).slice(0, 2), [text, text]);
+    await parse(secretUrl(Name));
+    assert.deepEqual((await parse(secretUrl(Name), "do=show")).cells.slice(0, 2), [text, text]);
     // The other pages share the same escaping, so each is tested with every fifth input.
     const query = encodeURIComponent(text);
     const others = [
-      async () => visit(secretUrl(Name, "more")).then(async () => assert.equal(await page.textbox("Description").inputValue(), text)),
+      async () => assert.equal((await parse(secretUrl(Name, "more"))).description, text),
       async () => visit(secretUrl(Name, "access")).then(async () => assert.equal(await page.getByRole("textbox", { name: /^Policy/ }).inputValue(), ResourcePolicy)),
       () => visit(`/person?kind=user&name=${encodeURIComponent(users[index])}&tab=inline&policy=p`),
-      () => visit(`/us-east-1/secrets?q=${query}&tag=${query}&prefix=${query}&done=${query}`).then(() => visit(`/audit?user=${query}&secret=${query}`)),
-      () => visit(secretUrl(text)).then(() => visit(`/sign-in?next=${query}&with=key`)),
+      () => parse(`/us-east-1/secrets?q=${query}&tag=${query}&prefix=${query}&done=${query}`).then(() => parse(`/audit?user=${query}&secret=${query}`)),
+      () => parse(secretUrl(text)).then(() => parse(`/sign-in?next=${query}&with=key`)),
     ];
     await others[(index + Math.floor(index / CORES.length)) % others.length]();
   }
+  // The script inserts revealed values into the page.
+  await secrets.createSecret({ Name: "all", SecretString: JSON.stringify(Object.fromEntries(TEXTS.map((text) => [text, text]))) });
+  await visit(secretUrl("all"));
+  await page.button("Show").click();
+  await page.link("Hide").waitFor();
+  const { injected, cells } = await page.evaluate(inspect);
+  assert.deepEqual([injected, cells.filter((cell) => TEXTS.includes(cell))], [[], TEXTS.flatMap((text) => [text, text])]);
   for (const url of ["/us-east-1/secrets", "/people", "/audit", "/usage?by=principal", "/nowhere", "/mars-1/secrets", "/assets/x"]) await visit(url);
   assert.deepEqual(page.requests.filter((request) => new URL(request.url()).pathname === "/injected"), []);
 }
@@ -95,7 +119,7 @@ async function crossOriginRequests() {
   const link = new URL(conclave("console", "--print")).searchParams.get("token");
   for (const token of [python(`print(sts.get_session_token()["Credentials"]["SessionToken"])`), link, value.slice(0, -4), "x"]) {
     const response = await ask("/people", { headers: { cookie: `${name}=${token}` } });
-    assert.equal(response.headers.location, "/sign-in?reason=expired&next=%2Fpeople");
+    assert.equal(response.headers.location, "/sign-in?reason=revoked&next=%2Fpeople");
   }
 
   // Only the console's own form is returned for sending again. `ask` also checks that the response is not cacheable.

@@ -4,15 +4,18 @@
 
 const assert = require("node:assert/strict");
 const { execFileSync } = require("node:child_process");
-const { createHmac } = require("node:crypto");
+const { createHmac, randomUUID } = require("node:crypto");
+const { readFileSync } = require("node:fs");
+const { setTimeout: delay } = require("node:timers/promises");
 const { SecretsManager } = require("@aws-sdk/client-secrets-manager");
-const { source: axeSource } = require("axe-core");
 const { chromium } = require("playwright-core");
+const { python } = require("./python.cjs");
 
-const { CONCLAVE_BIN, PYTHON, CHROMIUM, CLUSTER_DIR, CANARY } = process.env;
+const { CONCLAVE_BIN, CHROMIUM, CLUSTER_DIR, CANARY, SCREENS } = process.env;
 const nodes = () => require(`${CLUSTER_DIR}/nodes.json`);
 const consoles = nodes().map((node) => `http://${node.console_addr}`);
 const secrets = new SecretsManager({ maxAttempts: 10 });
+const axeSource = readFileSync(require.resolve("axe-core/axe.min.js"), "utf8");
 const HEADERS = {
   "content-security-policy":
     "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' data:; connect-src 'self'; form-action 'self'; base-uri 'none'; frame-ancestors 'none'",
@@ -23,9 +26,9 @@ const HEADERS = {
 
 const conclave = (...words) => execFileSync(CONCLAVE_BIN, words, { encoding: "utf8" }).trim();
 const conclaveJson = (...words) => JSON.parse(conclave(...words, "--output", "json"));
-/** Runs Python with the clients `iam`, `kms` and `sts`, and returns what it prints. */
-const python = (text) =>
-  execFileSync(PYTHON, ["-c", `import boto3, json\niam, kms, sts = map(boto3.client, ["iam", "kms", "sts"])\n${text}`], { encoding: "utf8" }).trim();
+
+/** The main element of a console page, a plain-text response or a test's own page. */
+const CONTENT = ":is(main, body > pre, body > form)";
 
 let browser;
 const violations = [];
@@ -52,7 +55,7 @@ async function open({ others = [], ...options } = {}) {
   page.leaveWarnings = 0;
   page.staysOnWarning = false;
   page.on("dialog", (dialog) => {
-    if (dialog.type() === "beforeunload" || dialog.message().startsWith("Leave this form?")) {
+    if (dialog.type() === "beforeunload" || /^(Leave this form|Discard your unsaved changes)/.test(dialog.message())) {
       page.leaveWarnings += 1;
       return page.staysOnWarning ? dialog.dismiss() : dialog.accept();
     }
@@ -67,14 +70,13 @@ async function open({ others = [], ...options } = {}) {
   page.sees = (text) => page.getByText(text).filter({ visible: true }).first().waitFor();
   /** Presses a button or follows a link, and waits for the next page, or for the script to replace `<main>`. */
   page.send = async (name, role = "button") => {
-    const content = page.locator("main, body > pre, body > form").first();
-    const before = await content.elementHandle();
-    await page[role](name).first().click();
-    // The handle becomes invalid when the browser loads another document.
-    await before.waitForElementState("hidden").catch((error) => {
-      if (error.name === "TimeoutError") throw error;
-    });
-    await content.waitFor();
+    const target = page[role](name).first();
+    await target.waitFor();
+    // An element handle would do too, but makes Playwright inject its large script into each page a second time.
+    const mark = randomUUID();
+    await page.evaluate(([content, value]) => document.querySelector(content).setAttribute("data-left", value), [CONTENT, mark]);
+    await target.click();
+    await page.locator(`${CONTENT}:not([data-left="${mark}"])`).first().waitFor();
     await page.waitForLoadState();
   };
   return page;
@@ -130,21 +132,37 @@ function totp(seed, step) {
 /** Checks the page with axe-core, which needs JavaScript. A violation fails the test when it ends. */
 async function axe(page, name = page.url(), options = {}) {
   if (!(await page.evaluate(() => "axe" in window))) await page.evaluate(axeSource);
-  const found = await page.evaluate((given) => window.axe.run(given), { preload: false, ...options });
-  violations.push(...found.violations.map(({ id, nodes }) => `${name}: ${id} at ${nodes[0].html} (${nodes[0].failureSummary})`));
+  const found = await page.evaluate(async (given) => (await window.axe.run(given)).violations, { preload: false, resultTypes: ["violations"], ...options });
+  violations.push(...found.map(({ id, nodes }) => `${name}: ${id} at ${nodes[0].html} (${nodes[0].failureSummary})`));
 }
 
-/** Saves dark, narrow and light screenshots. Checks both themes with axe-core, and that the page fits a phone. */
+/** Saves a screenshot if `SCREENS` names a directory. */
+async function screenshot(page, name) {
+  if (SCREENS) await page.screenshot({ path: `${SCREENS}/${name}.png`, fullPage: true, caret: "initial" });
+}
+
+/** Checks both themes with axe-core, and that the page fits a phone. Takes a screenshot of each. */
 async function shots(page, name) {
   for (const [form, colorScheme, width] of [["dark", "dark", 1280], ["narrow", "light", 390], ["light", "light", 1280]]) {
     await page.emulateMedia({ colorScheme });
     await page.setViewportSize({ width, height: 800 });
-    await page.screenshot({ path: `${process.env.SCREENS}/${name}-${form}.png`, fullPage: true, caret: "initial" });
+    await screenshot(page, `${name}-${form}`);
     if (await page.evaluate(() => document.documentElement.scrollWidth > innerWidth)) violations.push(`${name}, ${form}: wider than the window`);
     // The dark theme differs only in its colours.
     if (form === "dark") await axe(page, `${name}, dark`, { runOnly: ["color-contrast", "link-in-text-block"] });
   }
   await axe(page, name);
+}
+
+/** Polls until `condition` holds. Alarms, backups, rotations and elections run on the cluster's timers. */
+async function eventually(what, condition, seconds = 60) {
+  for (const deadline = Date.now() + seconds * 1000; !(await condition()); await delay(500)) assert(Date.now() < deadline, `timed out: ${what}`);
+}
+
+/** Reloads the page once the server's response contains `text`. Polling with `fetch` renders nothing meanwhile. */
+async function reloadWhen(page, text, seconds) {
+  await eventually(text, () => page.evaluate(async (wanted) => (await (await fetch(location.href)).text()).includes(wanted), text), seconds);
+  await page.reload();
 }
 
 const secretUrl = (name, tab = "value") => `/us-east-1/secret?${new URLSearchParams({ name, tab })}`;
@@ -174,6 +192,6 @@ function run(test) {
 }
 
 module.exports = {
-  CANARY, PASSWORD, allow, assert, axe, checkHeaders, conclave, conclaveJson, consoles, createUsers, nodes, open, python, run, secretUrl, secrets,
-  shots, signIn, signedIn, signedInAs, totp, valueOf, versionsOf,
+  CANARY, PASSWORD, allow, assert, axe, checkHeaders, conclave, conclaveJson, consoles, createUsers, eventually, nodes, open, python, reloadWhen, run,
+  screenshot, secretUrl, secrets, shots, signIn, signedIn, signedInAs, totp, valueOf, versionsOf,
 };

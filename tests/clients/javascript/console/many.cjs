@@ -2,7 +2,7 @@
 // The argument is the secret count.
 "use strict";
 
-const { assert, run, signedIn } = require("./kit.cjs");
+const { assert, run, screenshot, signedIn } = require("./kit.cjs");
 
 const ROUNDS = 20;
 const p95 = (times) => Math.round(times.toSorted((a, b) => a - b)[Math.ceil(times.length * 0.95) - 1]);
@@ -10,7 +10,7 @@ const p95 = (times) => Math.round(times.toSorted((a, b) => a - b)[Math.ceil(time
 run(async () => {
   const [count, page] = [Number(process.argv[2]), await signedIn()];
   await page.sees(`${count.toLocaleString("en")} secrets`);
-  await page.screenshot({ path: `${process.env.SCREENS}/many-${count}.png` });
+  await screenshot(page, `many-${count}`);
   const measurements = { secrets: count, bytes: 0 };
   for (const [name, url] of Object.entries({ first_page_p95_ms: "/us-east-1/secrets", rare_word_p95_ms: "/us-east-1/secrets?q=zebra" })) {
     const times = [];

@@ -1,8 +1,7 @@
 // Fixtures for the tests of the overview, alarms and the audit trail.
 const { readFileSync } = require("node:fs");
-const { setTimeout: delay } = require("node:timers/promises");
 const { SecretsManager } = require("@aws-sdk/client-secrets-manager");
-const { assert, open, python } = require("./kit.cjs");
+const { assert, eventually, open, python } = require("./kit.cjs");
 
 /** Creates a user who is allowed `actions` on every resource, plus `statements`. Returns the user's access key. */
 function createUser(name, actions, statements = []) {
@@ -28,11 +27,6 @@ async function readAndBeDenied(credentials, SecretId) {
   await assert.rejects(new SecretsManager({ credentials }).getSecretValue({ SecretId }), { name: "AccessDeniedException" });
 }
 
-/** Polls until `condition` holds. Alarms, backups and rotations run on the cluster's timers. */
-async function eventually(what, condition, seconds = 60) {
-  for (const deadline = Date.now() + seconds * 1000; !(await condition()); await delay(500)) assert(Date.now() < deadline, `timed out: ${what}`);
-}
-
 const card = (page, name) => page.getByRole("region", { name, exact: true });
 
 /** Reloads the overview until a card's text matches. */
@@ -46,4 +40,4 @@ async function download(page, link) {
   return { name: file.suggestedFilename(), path, text: readFileSync(path, "utf8") };
 }
 
-module.exports = { card, createUser, download, eventually, readAndBeDenied, signInWithKey, waitForCard };
+module.exports = { card, createUser, download, readAndBeDenied, signInWithKey, waitForCard };

@@ -2,8 +2,8 @@
 const { mkdtempSync, rmSync } = require("node:fs");
 const { tmpdir } = require("node:os");
 const { join } = require("node:path");
-const { assert, conclave, conclaveJson, nodes, open, python, run, secrets, shots, signedIn } = require("./kit.cjs");
-const { card, createUser, download, eventually, signInWithKey, waitForCard } = require("./operations_kit.cjs");
+const { assert, conclave, conclaveJson, eventually, nodes, open, python, run, secrets, shots, signedIn } = require("./kit.cjs");
+const { card, createUser, download, signInWithKey, waitForCard } = require("./operations_kit.cjs");
 
 /** Returns each card's status by its title. */
 const statuses = (page) =>

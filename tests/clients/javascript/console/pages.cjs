@@ -3,7 +3,7 @@
 
 const { once } = require("node:events");
 const http = require("node:http");
-const { assert, conclave, open, run, secretUrl, secrets, shots, signedIn, valueOf } = require("./kit.cjs");
+const { assert, conclave, open, reloadWhen, run, secretUrl, secrets, shots, signedIn, valueOf } = require("./kit.cjs");
 
 async function fill() {
   const all = [
@@ -25,14 +25,6 @@ async function fill() {
   const lambda = http.createServer((request, response) => request.resume().on("end", () => response.end("null"))).listen(0, "127.0.0.1").unref();
   await once(lambda, "listening");
   conclave("rotator", "create", "payments", "--lambda-url", `http://127.0.0.1:${lambda.address().port}`);
-}
-
-/** Reloads the page until `locator` finds something that the cluster produces on a timer. */
-async function reloadUntil(page, locator) {
-  for (const deadline = Date.now() + 90_000; !(await locator.count()); await page.reload()) {
-    assert(Date.now() < deadline, `timed out: ${locator}`);
-    await page.waitForTimeout(250);
-  }
 }
 
 async function signInPage() {
@@ -77,7 +69,7 @@ async function secretPages(page, at) {
     await secrets.rotateSecret({ SecretId, RotationLambdaARN, RotationRules: { AutomaticallyAfterDays: 30 }, RotateImmediately: false });
   }
   await page.goto(secretUrl("stage/payments/db", "rotation"));
-  await reloadUntil(page, page.getByText("Failed attempts"));
+  await reloadWhen(page, "Failed attempts", 90);
   await shots(page, "secret-rotation");
   await at("/us-east-1/secrets", "secrets");
   await page.goto(secretUrl("stage/payments/db"));
@@ -128,7 +120,7 @@ run(async () => {
   await grant(page, at);
   await at("/usage", "usage");
   await page.goto("/cluster");
-  await reloadUntil(page, page.getByRole("figure"));
+  await reloadWhen(page, "<figure", 90);
   await shots(page, "cluster");
   await at("/health", "health");
 });

@@ -40,7 +40,7 @@ iam.attach_user_policy(UserName="auditor", PolicyArn="arn:aws:iam::aws:policy/Co
 iam.create_group(GroupName="checkout")
 iam.add_user_to_group(GroupName="checkout", UserName="developer")
 iam.create_role(RoleName="deploy", AssumeRolePolicyDocument=json.dumps({"Version": "2012-10-17", "Statement": [{"Effect": "Allow", "Principal": {"AWS": "123456789012"}, "Action": "sts:AssumeRole"}]}))
-boto3.client("cloudwatch").put_metric_alarm(AlarmName="load", Namespace="App", MetricName="Load", Statistic="Sum", Period=60, EvaluationPeriods=1, Threshold=1, ComparisonOperator="GreaterThanThreshold")`);
+cloudwatch.put_metric_alarm(AlarmName="load", Namespace="App", MetricName="Load", Statistic="Sum", Period=60, EvaluationPeriods=1, Threshold=1, ComparisonOperator="GreaterThanThreshold")`);
 }
 
 async function explore(page, who, starts) {
@@ -105,6 +105,7 @@ async function errorPages(page) {
   await page.send("Home", "link");
   await openByName(page, "prod/billing/db");
   await page.heading("Access denied").waitFor();
+  await page.sees("not authorized to perform: secretsmanager:GetSecretValue");
   await shots(page, "denied");
   await openByName(page, "prod/checkout/typo");
   await page.heading("Not found").waitFor();

@@ -26,10 +26,9 @@ print(kms.create_key()["KeyMetadata"]["KeyId"])`);
   ];
 }
 
-async function storedText(page, url) {
-  await page.goto(url);
-  return editorOf(page).inputValue();
-}
+/** Returns the text that a fresh editor would show. */
+const storedText = (page, url) =>
+  page.evaluate(async (address) => new DOMParser().parseFromString(await (await fetch(address)).text(), "text/html").querySelector("[name=policy]").value, url);
 
 async function secondEditorSeesBothTexts(first, second, { name, url, button, fields }) {
   for (const page of [first, second]) await page.goto(url);
@@ -62,6 +61,61 @@ async function warningsNeedAcceptance(page, observer, { name, url, button, field
   assert.equal(await storedText(observer, url), misspelled, name);
 }
 
+/** The earlier edits removed no access, and were saved at once. */
+async function removalIsConfirmed(page, observer, { name, url, button, fields }) {
+  const before = await storedText(observer, url);
+  await page.goto(url);
+  await editorOf(page).fill(policy("narrowed", fields));
+  await page.send(button);
+  await page.sees("Allow removed or narrowed: sts:AssumeRol");
+  assert.equal(await storedText(observer, url), before, name);
+  if (name === "key") {
+    await shots(page, "policy-confirmation");
+    await page.send("Cancel");
+    await page.send(button);
+  }
+  await page.send(button);
+  await page.sees("Changes saved.");
+  assert.equal(await storedText(observer, url), policy("narrowed", fields), name);
+}
+
+/** Without JavaScript, cancelling keeps the draft too. */
+async function denialIsConfirmed(page) {
+  const denial = policy("no", { ...OWN, Effect: "Deny" });
+  await page.goto("/person?kind=user&name=ann&tab=inline");
+  await page.textbox("Policy name").fill("denies");
+  await editorOf(page).fill(denial.replace('"no"', '"“no”"'));
+  await page.send("Create policy");
+  assert.match(await page.getByRole("alert").textContent(), /^The policy document may contain only Latin-1 characters/);
+  await editorOf(page).fill(denial);
+  await page.send("Create policy");
+  await page.sees("Deny added or widened: kms:ListKeys on *");
+  await page.send("Cancel");
+  assert.deepEqual([await page.textbox("Policy name").inputValue(), await editorOf(page).inputValue()], ["denies", denial]);
+
+  python(`iam.create_policy(PolicyName="denies", PolicyDocument='''${denial}''')`);
+  const attached = () => python(`print(len(iam.list_attached_user_policies(UserName="ann")["AttachedPolicies"]))`);
+  await page.goto("/person?kind=user&name=ann&tab=attach");
+  await page.getByRole("checkbox", { name: /^denies/ }).check();
+  await page.send("Attach policies");
+  await page.sees("ann immediately loses the access that these policies deny.");
+  assert.equal(attached(), "0");
+  await page.send("Attach policies");
+  assert.equal(attached(), "1");
+}
+
+async function otherFormKeepsItsInput(page, { url, button }) {
+  const days = page.getByLabel("Waiting period (days)");
+  await page.goto(url);
+  await days.fill("9");
+  page.staysOnWarning = true;
+  await Promise.all([page.waitForEvent("dialog"), page.button(button).click()]);
+  assert.equal(await days.inputValue(), "9");
+  page.staysOnWarning = false;
+  await page.send(button);
+  await page.sees("Changes saved.");
+}
+
 async function templatesAndFormatting(page) {
   await page.goto("/person?kind=user&name=ann&tab=inline");
   const compact = '{"Version":"2012-10-17","Statement":[{"Sid":"a, {b}: \\"c\\""},1.10,[]]}';
@@ -82,8 +136,7 @@ async function templatesAndFormatting(page) {
   assert.match(await editorOf(page).inputValue(), /us-east-1:123456789012:secret:my-app\/\*/);
 }
 
-async function worksWithoutScripts() {
-  const page = await signedIn({ javaScriptEnabled: false });
+async function worksWithoutScripts(page) {
   await page.goto("/people?kind=policy&create=1");
   await page.textbox("Name").fill("plain");
   await editorOf(page).fill(policy("a", { Action: "kms:ListKey", Resource: "*" }));
@@ -100,7 +153,7 @@ async function worksWithoutScripts() {
 
 async function oldVersionsMakeRoom(page) {
   await page.goto(`/person?kind=policy&name=${MANAGED}`);
-  for (const version of [5, 6]) {
+  for (const version of [6, 7]) {
     await editorOf(page).fill(policy(`v${version}`, OWN));
     await page.send("Save as a new version");
     await page.sees(`Version v${version}`);
@@ -112,15 +165,18 @@ async function oldVersionsMakeRoom(page) {
 }
 
 /** The secret stays under the key that its alias pointed to when it was stored. */
-async function grantFollowsTheRealKey() {
+async function grantFollowsTheRealKey(page) {
   python(`
 old, new = (kms.create_key()["KeyMetadata"]["KeyId"] for _ in range(2))
 kms.create_alias(AliasName="alias/moved", TargetKeyId=old)
 boto3.client("secretsmanager").create_secret(Name="aliased", SecretString="${CANARY}", KmsKeyId="alias/moved")
 kms.update_alias(AliasName="alias/moved", TargetKeyId=new)`);
-  const page = await signedIn({ javaScriptEnabled: false });
   await page.goto(secretUrl("aliased", "access"));
   await page.send("Grant read access", "link");
+  await page.getByLabel("User or role name").fill("my program");
+  await page.send("Review policy");
+  await page.send("Grant access");
+  await page.sees("The user name may contain only letters, digits and + = , . @ _ -");
   await page.getByLabel("User or role name").fill("program");
   await page.send("Review policy");
   await page.send("Grant access");
@@ -149,10 +205,12 @@ run(async () => {
   for (const editor of editors) {
     await secondEditorSeesBothTexts(first, second, editor);
     await warningsNeedAcceptance(second, first, editor);
+    await removalIsConfirmed(second, first, editor);
   }
+  await otherFormKeepsItsInput(first, editors.at(-1));
   await templatesAndFormatting(first);
   await oldVersionsMakeRoom(first);
   await emptyEditorRemovesResourcePolicy(first);
-  await worksWithoutScripts();
-  await grantFollowsTheRealKey();
+  const plain = await signedIn({ javaScriptEnabled: false });
+  for (const task of [worksWithoutScripts, denialIsConfirmed, grantFollowsTheRealKey]) await task(plain);
 });

@@ -75,7 +75,7 @@ async function cancelledConfirmation(page) {
   await page.getByText("Edit rotation").click();
   await immediately.check();
   await page.send("Save rotation");
-  await page.send("Cancel", "link");
+  await page.send("Cancel");
   assert(await immediately.isChecked());
 }
 
@@ -87,7 +87,7 @@ async function expiredSession() {
   await page.send("Review changes");
   conclave("iam", "revoke-sessions", "--user-name", "ann");
   await page.button("Save").click();
-  await page.sees("Your session has expired. Nothing was saved.");
+  await page.sees("Your session has expired or was revoked. Nothing was saved.");
   assert.equal(await read("expired"), "old");
   assert(!(await page.evaluate(() => JSON.stringify([localStorage, sessionStorage, history.state]))).includes(CANARY));
 

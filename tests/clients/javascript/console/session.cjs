@@ -1,7 +1,6 @@
 // A user's own access keys and password, switching roles, and forms that outlive their session or the quorum.
 
-const { CANARY, PASSWORD, allow, assert, conclave, createUsers, nodes, open, python, run, secretUrl, secrets, shots, signIn, signedInAs } = require("./kit.cjs");
-const { eventually } = require("./operations_kit.cjs");
+const { CANARY, PASSWORD, allow, assert, conclave, consoles, createUsers, eventually, nodes, python, run, screenshot, secretUrl, secrets, shots, signIn, signedInAs } = require("./kit.cjs");
 
 const OWN_USER = "arn:aws:iam::*:user/$" + "{aws:username}";
 const DESCRIPTION = `"Quoted" <b>&amp; ünïcode`;
@@ -46,18 +45,15 @@ async function switchRole(page, role) {
   await page.locator("header").getByText(`ann as ${role}`).waitFor();
 }
 
-/** Returns whether a browser that holds only this cookie as its session is signed in. */
-async function isValid({ value }, [session]) {
-  const page = await open();
-  await page.context().addCookies([{ ...session, name: "__Host-conclave", value }]);
-  await page.goto("/home");
-  const isSignedIn = new URL(page.url()).pathname === "/home";
-  await page.context().close();
-  return isSignedIn;
+/** Returns whether this cookie alone is a valid session. */
+async function isValid({ value }) {
+  const response = await fetch(`${consoles[0]}/home`, { headers: { cookie: `__Host-conclave=${value}` } });
+  return response.ok && new URL(response.url).pathname === "/home";
 }
 
+const validities = (cookies) => Promise.all(cookies.map(isValid));
+
 async function roles(page) {
-  const validities = async (cookies) => Promise.all(cookies.map((cookie) => isValid(cookie, cookies)));
   await switchRole(page, "first");
   await shots(page, "switched");
   await switchRole(page, "second");
@@ -117,18 +113,18 @@ async function editDescription(page, text) {
   return page.locator("form", { has: page.textbox("Description") }).getByRole("button").first();
 }
 
-async function expiredSession(page) {
+async function revokedSession(page) {
   const save = await editDescription(page, DESCRIPTION);
   conclave("iam", "revoke-sessions", "--user-name", "carol");
   await save.click();
-  await page.heading("Session expired").waitFor();
-  await page.screenshot({ path: `${process.env.SCREENS}/resend-light.png` });
+  await page.heading("Session ended").waitFor();
+  await screenshot(page, "resend-light");
   assert(!(await page.locator("body").innerText()).includes("Quoted"));
   assert.equal(await descriptionOf("app"), undefined);
 
   const tab = await page.context().newPage();
   await tab.goto("/me");
-  assert.equal(new URL(tab.url()).search, "?reason=expired&next=%2Fme");
+  assert.equal(new URL(tab.url()).search, "?reason=revoked&next=%2Fme");
   await tab.getByLabel("User name").fill("carol");
   await tab.getByLabel("Password", { exact: true }).fill(PASSWORD);
   await tab.getByRole("button", { name: "Sign in", exact: true }).click();
@@ -139,12 +135,12 @@ async function expiredSession(page) {
 }
 
 /** A user's own password is never returned for sending again. */
-async function expiredPasswordChange(page) {
+async function revokedPasswordChange(page) {
   await page.goto("/me");
   for (const label of ["Current password", "New password", "Confirm new password"]) await page.getByLabel(label, { exact: true }).fill(PASSWORD);
   conclave("iam", "revoke-sessions", "--user-name", "carol");
   await page.send("Change password");
-  await page.sees("Your session expired. Nothing was saved.");
+  await page.sees("Your session was revoked or is no longer valid. Nothing was saved.");
   assert(!(await page.content()).includes(CANARY));
   await signIn(page, "carol", PASSWORD);
 }
@@ -188,7 +184,7 @@ iam.put_role_policy(RoleName="first", PolicyName="chain", PolicyDocument=json.du
   await roles(ann);
   await password(ann);
   const carol = await signedInAs("carol", { javaScriptEnabled: false });
-  await expiredSession(carol);
-  await expiredPasswordChange(carol);
+  await revokedSession(carol);
+  await revokedPasswordChange(carol);
   await lostQuorum(carol);
 });

@@ -16,6 +16,8 @@ async function withMouse() {
   await page.textbox("Value").fill(CANARY);
   await page.getByRole("combobox", { name: "Encryption key" }).selectOption("app");
   await page.button("Next").click();
+  await page.textbox("Secret name").fill("a".repeat(513));
+  await page.sees("The secret name has 513 characters, but the limit is 512.");
   await page.textbox("Secret name").fill("MyTestSecret");
   await page.sees("The name is available.");
   await page.button("Next").click();

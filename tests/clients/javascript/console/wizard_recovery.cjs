@@ -37,7 +37,7 @@ async function afterSessionExpiry(page) {
   await review(page, "expired");
   conclave("iam", "revoke-sessions", "--user-name", USER);
   await page.button("Store").click();
-  await page.sees("Your session has expired. Nothing was saved.");
+  await page.sees("Your session has expired or was revoked. Nothing was saved.");
   const other = await page.context().newPage();
   await other.goto("/sign-in");
   await other.getByLabel("User name", { exact: true }).fill(USER);

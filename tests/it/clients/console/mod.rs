@@ -10,7 +10,7 @@ mod browser_secrets;
 mod browser_setup;
 mod browser_sso;
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use client::{CreateSecret, PutSecretValue, SecretValue, UpdateSecret};
 use serde_json::{Value, json};
@@ -27,10 +27,16 @@ const MANY: usize = 1_020;
 /// Every Nth random principal has its access compared with `policy explain`. The stride is divided by the test scale.
 const SAMPLE_STRIDE: usize = 3;
 
+/// Screenshots check nothing and are slow, so they are saved only if `CONCLAVE_TEST_SCREENSHOTS` is set.
+fn screenshot_directory() -> Option<PathBuf> {
+    std::env::var_os("CONCLAVE_TEST_SCREENSHOTS")?;
+    let directory = Path::new(env!("CARGO_TARGET_TMPDIR")).join("console");
+    std::fs::create_dir_all(&directory).unwrap();
+    Some(directory)
+}
+
 /// Runs a browser script, then scans the nodes' data and logs for the canary.
 fn in_browser(mut cluster: Cluster, script: &str, arguments: &[&str]) -> Value {
-    let screens = Path::new(env!("CARGO_TARGET_TMPDIR")).join("console");
-    std::fs::create_dir_all(&screens).unwrap();
     let chromium = tool("chromium").unwrap();
     let script = source_root().join("tests/clients/javascript/console").join(script).display().to_string();
     let provision = cluster.provision();
@@ -39,10 +45,14 @@ fn in_browser(mut cluster: Cluster, script: &str, arguments: &[&str]) -> Value {
         ("PYTHON", provision.python().unwrap()),
         ("CHROMIUM", Path::new(&chromium)),
         ("CLUSTER_DIR", cluster.dir()),
-        ("SCREENS", &screens),
         ("CANARY", Path::new(CANARY)),
     ];
-    let program = cluster.javascript(&[&script]).unwrap().args(arguments).envs(variables);
+    let program = cluster
+        .javascript(&[&script])
+        .unwrap()
+        .args(arguments)
+        .envs(variables)
+        .envs(screenshot_directory().map(|directory| ("SCREENS", directory)));
     // A browser run can exceed the timeout of `run`.
     let done = program.command().output().unwrap();
     assert!(done.status.success(), "{}", String::from_utf8_lossy(&done.stderr));
