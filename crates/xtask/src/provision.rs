@@ -543,9 +543,12 @@ pub(crate) fn debian(target: &Path) -> Result<PathBuf> {
     bootstrap_debian(&target.join("debian"), &[])
 }
 
-/// Like [`debian`], but with systemd and a kernel for virtual machines.
+/// Like [`debian`], but with systemd, CA certificates and a kernel for virtual machines.
 pub(crate) fn bootable_debian(target: &Path) -> Result<PathBuf> {
-    bootstrap_debian(&target.join("debian-bootable"), &["--include=systemd-sysv,linux-image-cloud-amd64"])
+    bootstrap_debian(
+        &target.join("debian-bootable"),
+        &["--include=systemd-sysv,linux-image-cloud-amd64,ca-certificates"],
+    )
 }
 
 fn bootstrap_debian(directory: &Path, options: &[&str]) -> Result<PathBuf> {
