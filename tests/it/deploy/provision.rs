@@ -163,10 +163,13 @@ fn lost_volume_rejoins_and_never_creates_a_second_cluster() {
     assert_eq!(site.as_root("secret get db").run().unwrap().success().unwrap().trim(), VALUE);
     site.assert_no_plaintext();
 
+    let policy = site.as_root("iam get-user-policy --user-name conclave-backup --policy-name conclave-backup");
+    let policy = policy.run().unwrap().success().unwrap();
+    assert!(policy.contains("secret:conclave/backup/") && !policy.contains("*:secret:"), "{policy}");
     let revoke = "iam delete-user-policy --user-name conclave-join --policy-name conclave-join";
     site.as_root(revoke).run().unwrap().success().unwrap();
     site.lose_volume(0);
-    site.assert_first_waits("conclave:DescribeCluster");
+    site.assert_first_waits("check the policy of the IAM user conclave-join");
 }
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]

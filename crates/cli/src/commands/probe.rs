@@ -36,7 +36,8 @@ pub(crate) fn run(args: &ProbeArgs, output: Output) -> anyhow::Result<()> {
         limit: TIMEOUT,
     };
     block_on(Box::pin(async {
-        net::fetch(&request, |_, _| true).await.with_context(|| format!("the node at {address} is not ready"))
+        let response = net::fetch(&request, |_, _| true).await;
+        response.with_context(|| format!("the node at {address} is down, is sealed or has no quorum"))
     }))?;
     output.print(&serde_json::json!({ "address": address, "ready": true }), |out| writeln!(out, "ready"))
 }

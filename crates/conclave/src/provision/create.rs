@@ -19,7 +19,7 @@ use types::NodeId;
 use types::bootstrap::AUTHORITIES_FILE;
 use zeroize::Zeroizing;
 
-use super::record::{CA_FILE, JOIN_KEY, access_key_files};
+use super::record::{CA_FILE, ClusterFile, JOIN_KEY, access_key_files};
 use super::store::{CLUSTER_FILE, Files, Store, read_dir, write_dir};
 use super::volume::{Setup, Volume};
 use crate::install::directories;
@@ -69,7 +69,7 @@ async fn create_users(args: &ProvisionArgs, volume: &Volume, operator: &Operator
     Box::pin(wait_for_bootstrap(&mut server, &volume.node.dir, &client)).await?;
 
     let mut keys = Files::new();
-    for (purpose, statements) in users() {
+    for (purpose, statements) in users(&ClusterFile::parse(&files::read_text(&operator.cluster())?)?.account_id) {
         let key = Box::pin(create_user(&client, &format!("conclave-{purpose}"), statements)).await?;
         keys.extend(access_key_files(purpose).into_iter().zip(key.map(|part| Zeroizing::new(part.into_bytes()))));
     }
@@ -82,7 +82,7 @@ async fn create_users(args: &ProvisionArgs, volume: &Volume, operator: &Operator
 }
 
 /// Returns the purpose and the policy statements of each user.
-fn users() -> [(&'static str, Value); 2] {
+fn users(account: &str) -> [(&'static str, Value); 2] {
     let join = json!([{
         "Effect": "Allow",
         "Action": ["conclave:AddNode", "conclave:RemoveNode", "conclave:DescribeCluster"],
@@ -93,7 +93,7 @@ fn users() -> [(&'static str, Value); 2] {
         {
             "Effect": "Allow",
             "Action": "secretsmanager:GetSecretValue",
-            "Resource": "arn:aws:secretsmanager:*:*:secret:conclave/backup/*",
+            "Resource": format!("arn:aws:secretsmanager:*:{account}:secret:conclave/backup/*"),
         },
     ]);
     [(JOIN_KEY, join), ("backup", backup)]

@@ -28,6 +28,7 @@ use cli::install::report_progress;
 use cli::operator::{ConfiguredNode, bracketed};
 use cli::output::Output;
 use cli::provision::{KEYFILE_VARIABLE, ProvisionArgs};
+use client::ErrorCode;
 use net::join::{Challenge, fetch_challenge, serve_challenge};
 use serde_json::json;
 use tokio::net::TcpListener;
@@ -196,8 +197,26 @@ impl Provisioner<'_> {
         volume::copy_keyfile(self.args)?;
         Ok(match Box::pin(self.enrollment.join(record)).await {
             Ok(()) => Step::Progressed,
-            Err(error) => Step::retry(&error.context(format!("{reason}, and cluster {} cannot be joined", record.id))),
+            Err(error) => {
+                let advice = self.advice(&error).map(|advice| format!("\nhint: {advice}")).unwrap_or_default();
+                Step::Waiting(format!("{reason}, and cluster {} cannot be joined: {error:#}{advice}", record.id))
+            }
         })
+    }
+
+    /// Says what an operator can do about a failed join.
+    fn advice(&self, error: &anyhow::Error) -> Option<String> {
+        match error.downcast_ref::<client::Error>()?.code() {
+            Some(ErrorCode::AccessDenied | ErrorCode::InvalidSignature | ErrorCode::UnrecognizedClient) => Some(
+                format!("check the policy of the IAM user conclave-join, and its access key in {}", self.cluster_store),
+            ),
+            Some(ErrorCode::ServiceUnavailable) | None => Some(
+                "start the other nodes. If most volumes are lost, run `conclave cluster recover` on a remaining one; \
+                 if all are, restore a backup"
+                    .to_owned(),
+            ),
+            Some(_) => None,
+        }
     }
 
     async fn create(&self) -> anyhow::Result<Step> {

@@ -21,9 +21,16 @@ pub(super) struct ClusterRecord {
 
 /// The relevant part of an operator directory's `cluster.json`.
 #[derive(Deserialize)]
-struct ClusterFile {
+pub(super) struct ClusterFile {
     cluster_id: String,
+    pub(super) account_id: String,
     regions: Vec<String>,
+}
+
+impl ClusterFile {
+    pub(super) fn parse(text: &str) -> anyhow::Result<Self> {
+        serde_json::from_str(text).context(CLUSTER_FILE)
+    }
 }
 
 impl ClusterRecord {
@@ -32,7 +39,7 @@ impl ClusterRecord {
         if files.is_empty() {
             return Ok(None);
         }
-        let cluster: ClusterFile = serde_json::from_str(text(files, CLUSTER_FILE)?).context(CLUSTER_FILE)?;
+        let cluster = ClusterFile::parse(text(files, CLUSTER_FILE)?)?;
         let [id_file, secret_file] = access_key_files(JOIN_KEY);
         Ok(Some(Self {
             id: cluster.cluster_id.parse()?,
