@@ -117,6 +117,17 @@ class Release:
             self.shell("\n".join(lines[index + 1 :]))
         assert self.as_root("conclave secret get prod/db").strip() == "correct horse"
 
+    def restart(self, script: str) -> None:
+        """Runs commands that delete all pods, and waits for the new ones."""
+        self.shell(script)
+
+        def are_replaced() -> bool:
+            pods = [pod["metadata"] for pod in self.api.get(f"{NAMESPACE}/pods")["items"]]
+            new = [pod for pod in pods if "deletionTimestamp" not in pod and pod["uid"] in self.kubelet.pods]
+            return sorted(pod["name"] for pod in new) == PODS
+
+        until("new pods", are_replaced)
+
     def uninstall(self) -> None:
         self.helm("uninstall", "conclave", "--wait")
         until("the pods to stop", lambda: not self.api.get(f"{NAMESPACE}/pods")["items"])
@@ -257,13 +268,13 @@ def check_reinstall(release: Release) -> None:
 
 def check_recovery(release: Release) -> None:
     release.delete(*PODS[1:], with_volume=True)
-    release.wait_for_log(PODS[1], "cannot be joined")
-    release.shell(release.commands("Recover from quorum loss"))
+    release.wait_for_log(PODS[1], "conclave cluster recover")
+    release.restart(release.commands("Recover from quorum loss"))
     release.wait_for_log(PODS[0], "paused")
     command = release.commands("Recover from quorum loss", 1).strip()
     code = json.loads(release.shell(f"{command} --output json"))["code"]
     release.shell(f"{command} --apply {code}")
-    release.shell(release.commands("Restore from a backup", 2))
+    release.restart(release.commands("Restore from a backup", 2))
     voters = release.voters()
     release.assert_nothing_lost()
     report(f"recovered from the loss of two volumes: {voters}")
@@ -280,10 +291,10 @@ def check_restore(release: Release) -> None:
 
     release.shell(example("getting-started/helm.md", "Prepare for production", "sh"))
     release.purge()
-    release.shell(release.commands("Restore from a backup"))
+    release.restart(release.commands("Restore from a backup"))
     release.wait_for_log(PODS[0], "paused")
     release.shell(release.commands("Restore from a backup", 1))
-    release.shell(release.commands("Restore from a backup", 2))
+    release.restart(release.commands("Restore from a backup", 2))
     voters = release.voters()
     release.assert_nothing_lost()
     report(f"deleted the release with its volumes and Secrets, and restored a backup: {voters}")
