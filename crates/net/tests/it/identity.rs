@@ -7,6 +7,7 @@ use http::{Request, StatusCode};
 use http_body_util::{BodyExt, Empty};
 use hyper::client::conn::http1;
 use hyper_util::rt::TokioIo;
+use net::connect;
 use net::identity::ClientIdentity;
 use net::pki::{CertificateAndKey, CertificateAuthority};
 use net::tls::Pins;

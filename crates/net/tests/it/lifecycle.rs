@@ -7,6 +7,7 @@ use std::time::Duration;
 use axum::Router;
 use axum::routing::post;
 use http::Request;
+use net::connect;
 use net::{ListenerLimits, serve};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Notify;
@@ -15,7 +16,7 @@ use tokio_util::sync::CancellationToken;
 use tower::ServiceExt;
 use types::NodeId;
 
-use crate::support::{EVENT_TIMEOUT, Pki, call, causes, dial, eventually, http1, send, send_once, start};
+use crate::support::{EVENT_TIMEOUT, Pki, call, causes, dial, eventually, http1, send, send_once, start, who};
 
 #[tokio::test]
 async fn retired_node_refuses_standard_grpc_clients() {

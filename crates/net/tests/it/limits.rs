@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use http::{Request, StatusCode, Version};
 use http_body_util::Empty;
 use net::ListenerLimits;
+use net::connect;
 use rustls::ClientConfig;
 use rustls::pki_types::ServerName;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};

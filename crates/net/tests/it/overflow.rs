@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use http::Request;
 use http_body_util::{BodyExt, Empty};
+use net::connect;
 use net::{ListenerLimits, Overflow};
 use rustls::ClientConfig;
 use tokio::time::timeout;

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use axum::routing::post;
 use axum::{Extension, Router};
+use net::connect;
 use net::identity::PeerIdentity;
 use net::peer_handshake::{
     ClientExchange, EXCHANGE_MESSAGE_BYTES, ExchangeFuture, PeerAuthentication, PeerLink, ServerExchange,

@@ -11,6 +11,7 @@ use http::{Request, StatusCode, Version};
 use http_body_util::{BodyExt, Empty};
 use hyper::client::conn::http1;
 use hyper_util::rt::TokioIo;
+use net::connect;
 use net::identity::PeerIdentity;
 use net::pki::{CertificateAndKey, CertificateAuthority};
 use net::tls::{PeerDialer, ServerTls};
