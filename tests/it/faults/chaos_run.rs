@@ -59,10 +59,11 @@ fn failing_command_fails_a_run_whose_guarantees_held() {
 #[test]
 fn run_that_is_too_short_is_inconclusive() {
     let home = tempfile::tempdir().unwrap();
-    let run = chaos_run(&home, &["--duration", "1s", "--seed", "5"]).run().unwrap();
+    let run = chaos_run(&home, &["--duration", "1s", "--seed", "5", "--cooldown", "1m"]).run().unwrap();
     assert_eq!(run.code, Some(6), "{}{}", run.stderr, run.stdout);
     assert!(run.stdout.contains("untested:   kill, kill-all, stop,"), "{}", run.stdout);
-    for expected in ["no fault was injected", "inconclusive", "conclave chaos run --nodes 3 --duration 1s --seed 5"] {
+    let replay = "conclave chaos run --nodes 3 --duration 1s --seed 5 --cooldown 60s";
+    for expected in ["no fault was injected", "inconclusive", replay] {
         assert!(run.stdout.contains(expected), "{}", run.stdout);
     }
     assert_nothing_is_left(home.path());

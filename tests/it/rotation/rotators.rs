@@ -33,7 +33,10 @@ pub(crate) async fn wait_for_rotation(client: &Client, secret: &str, version: &s
         let Ok(report) = client.describe_rotation(secret).await else { return Ok(None) };
         Ok(report.progress.filter(|progress| progress.version_id == version && progress.ended.is_some()))
     });
-    let progress = progress.await.unwrap();
+    let progress = match progress.await {
+        Ok(progress) => progress,
+        Err(error) => panic!("{secret}: {error}: {:?}", client.describe_rotation(secret).await),
+    };
     assert_eq!(progress.ended.as_ref().unwrap().1, "succeeded", "{secret}: {progress:?}");
 }
 

@@ -36,6 +36,7 @@ pub struct Plan {
     nodes: usize,
     duration: Duration,
     kinds: Vec<FaultKind>,
+    cooldown: Duration,
 }
 
 impl Plan {
@@ -43,7 +44,13 @@ impl Plan {
     /// with fewer than three nodes, the plan has no faults.
     pub fn new(seed: u64, nodes: usize, duration: Duration, kinds: &[FaultKind]) -> Self {
         let kinds = FaultKind::ALL.into_iter().filter(|kind| nodes >= 3 && kinds.contains(kind)).collect();
-        Self { seed, nodes, duration, kinds }
+        Self { seed, nodes, duration, kinds, cooldown: Duration::ZERO }
+    }
+
+    /// Leaves the cluster alone for `cooldown` after each round, in which every kind occurs once.
+    #[must_use]
+    pub fn with_cooldown(self, cooldown: Duration) -> Self {
+        Self { cooldown, ..self }
     }
 
     pub fn duration(&self) -> Duration {
@@ -53,13 +60,16 @@ impl Plan {
     /// Returns the endless sequence of steps. Every kind occurs once before any kind is repeated.
     pub(super) fn steps(&self) -> impl Iterator<Item = Step> + Send + '_ {
         let mut generator = Generator { random: Rng::with_seed(self.seed), nodes: self.nodes, kinds: &self.kinds };
-        let mut round = Vec::new();
+        let (mut round, mut cooldown) = (Vec::new(), Duration::ZERO);
         std::iter::from_fn(move || {
             if round.is_empty() {
                 round.clone_from(&self.kinds);
                 generator.random.shuffle(&mut round);
             }
-            round.pop().map(|kind| generator.step(kind))
+            let mut step = generator.step(round.pop()?);
+            step.quiet += cooldown;
+            cooldown = if round.is_empty() { self.cooldown } else { Duration::ZERO };
+            Some(step)
         })
     }
 }
@@ -223,6 +233,17 @@ mod tests {
                 assert_eq!(round.iter().map(|step| step.fault.kind()).collect::<BTreeSet<_>>(), FaultKind::ALL.into());
             }
         }
+    }
+
+    #[test]
+    fn cooldown_separates_rounds_and_changes_no_fault() {
+        let (kinds, cooldown) = ([FaultKind::Kill, FaultKind::Pause], Duration::from_secs(15));
+        let mut expected = steps(1, 3, &kinds, 6);
+        for first_of_round in [2, 4] {
+            expected[first_of_round].quiet += cooldown;
+        }
+        let plan = Plan::new(1, 3, Duration::MAX, &kinds).with_cooldown(cooldown);
+        assert_eq!(plan.steps().take(6).collect::<Vec<_>>(), expected);
     }
 
     #[test]

@@ -36,6 +36,8 @@ pub struct Options {
     pub duration: Duration,
     pub seed: u64,
     pub faults: Vec<FaultKind>,
+    /// The time without faults after each round.
+    pub cooldown: Duration,
     /// Requests per second.
     pub rate: NonZeroU32,
     pub command: Option<UserCommand>,
@@ -137,7 +139,7 @@ async fn inject_faults(
 ) -> (nemesis::Outcome, Option<CommandStatus>) {
     let longest = MAX_DURATION.min(Duration::from_secs(MAX_REQUESTS) / options.rate.get());
     let duration = if command.is_some() { longest } else { options.duration };
-    let plan = Plan::new(options.seed, options.nodes, duration, &options.faults);
+    let plan = Plan::new(options.seed, options.nodes, duration, &options.faults).with_cooldown(options.cooldown);
     let cancel = CancellationToken::new();
     let observe = |event: Event<'_>| match event {
         Event::Started(fault) => progress.note(format!("fault: {}", fault.description)),

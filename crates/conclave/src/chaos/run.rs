@@ -43,6 +43,7 @@ fn options(args: &RunArgs, output: Output) -> anyhow::Result<Options> {
         duration: args.duration.unwrap_or(default_duration),
         seed: args.seed.unwrap_or_else(random_seed),
         faults: if faults.is_empty() { FaultKind::ALL.into() } else { faults },
+        cooldown: args.cooldown.unwrap_or_default(),
         rate: args.rate.and_then(NonZeroU32::new).unwrap_or(DEFAULT_RATE),
         command,
         report: args.report.clone(),
@@ -52,12 +53,13 @@ fn options(args: &RunArgs, output: Output) -> anyhow::Result<Options> {
     Ok(Options { replay: replay(&options), ..options })
 }
 
-fn replay(Options { nodes, duration, seed, faults, rate, command, .. }: &Options) -> String {
+fn replay(Options { nodes, duration, seed, faults, cooldown, rate, command, .. }: &Options) -> String {
     let mut words =
         vec![format!("conclave chaos run --nodes {nodes} --duration {}s --seed {seed}", duration.as_secs())];
     if *faults != FaultKind::ALL {
         words.push(format!("--faults {}", faults.iter().map(|kind| kind.name()).collect::<Vec<_>>().join(",")));
     }
+    words.extend((!cooldown.is_zero()).then(|| format!("--cooldown {}s", cooldown.as_secs())));
     words.extend((*rate != DEFAULT_RATE).then(|| format!("--rate {rate}")));
     words.extend(command.as_ref().map(|command| format!("-- {}", command.display)));
     words.join(" ")

@@ -25,6 +25,9 @@ pub struct RunArgs {
     /// snapshot, replace [default: all].
     #[arg(long, value_name = "LIST", value_delimiter = ',')]
     pub faults: Vec<String>,
+    /// Time without faults after each round, in which every selected fault occurs once [default: 0s].
+    #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
+    pub cooldown: Option<Duration>,
     /// Maximum number of requests per second [default: 200].
     #[arg(long, value_name = "N", value_parser = value_parser!(u32).range(1..=10_000))]
     pub rate: Option<u32>,
