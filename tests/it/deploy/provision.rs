@@ -195,4 +195,9 @@ fn exposed_dev_cluster_serves_other_addresses() {
     site.wait_for_log(0, "ready");
     let probe = site.conclave(&format!("probe --ca dev/operator/client-ca.pem 127.0.0.2:{port}"));
     probe.run().unwrap().success().unwrap();
+
+    // The node listens on this address too, but its certificate does not include it.
+    let rejected = site.conclave(&format!("probe --ca dev/operator/client-ca.pem 127.0.0.3:{port}")).run().unwrap();
+    assert_eq!(rejected.code, Some(1));
+    assert!(rejected.stderr.contains("certificate") && !rejected.stderr.contains("sealed"), "{rejected:?}");
 }

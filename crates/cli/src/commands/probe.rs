@@ -3,9 +3,8 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use anyhow::Context;
 use clap::Args;
-use net::{FetchRequest, Trust};
+use net::{FetchError, FetchRequest, Trust};
 
 use super::block_on;
 use crate::input::read_certificates;
@@ -36,8 +35,15 @@ pub(crate) fn run(args: &ProbeArgs, output: Output) -> anyhow::Result<()> {
         limit: TIMEOUT,
     };
     block_on(Box::pin(async {
-        let response = net::fetch(&request, |_, _| true).await;
-        response.with_context(|| format!("the node at {address} is down, is sealed or has no quorum"))
+        net::fetch(&request, |_, _| true).await.map_err(|error| {
+            let problem = match &error {
+                FetchError::Status(status) if status.is_server_error() => {
+                    format!("the node at {address} is not ready; it may be sealed or have no quorum")
+                }
+                _ => format!("cannot check the node at {address}"),
+            };
+            anyhow::Error::new(error).context(problem)
+        })
     }))?;
     output.print(&serde_json::json!({ "address": address, "ready": true }), |out| writeln!(out, "ready"))
 }
