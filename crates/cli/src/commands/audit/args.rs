@@ -2,11 +2,12 @@
 
 use std::time::Duration;
 
+use clap::builder::NonEmptyStringValueParser;
 use clap::{Args, Subcommand};
 
 use super::verify::TrailCommand;
 use crate::connection::Connection;
-use crate::parser::values::parse_duration;
+use crate::parser::values::{parse_duration, parse_provider_arn};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum AuditCommand {
@@ -41,10 +42,10 @@ pub(crate) struct EventArgs {
     #[arg(long, value_name = "NAME")]
     pub(crate) user: Option<String>,
     /// ARN of the OIDC provider that authenticated the subject.
-    #[arg(long, value_name = "ARN", requires = "subject")]
+    #[arg(long, value_name = "ARN", requires = "subject", value_parser = parse_provider_arn)]
     pub(crate) provider: Option<String>,
     /// The `sub` claim of a person or workload. Unlike a session name, no other caller can choose it.
-    #[arg(long, value_name = "SUBJECT", requires = "provider")]
+    #[arg(long, value_name = "SUBJECT", requires = "provider", value_parser = NonEmptyStringValueParser::new())]
     pub(crate) subject: Option<String>,
     /// Name or ARN of a resource, such as a secret.
     #[arg(long, value_name = "NAME")]

@@ -2,9 +2,11 @@
 
 use std::path::PathBuf;
 
+use clap::builder::NonEmptyStringValueParser;
 use clap::{Args, Subcommand};
 
 use crate::connection::Connection;
+use crate::parser::values::parse_provider_arn;
 
 /// STS commands, named as in the AWS CLI.
 #[derive(Debug, Subcommand)]
@@ -104,9 +106,11 @@ pub(crate) struct RevokeArgs {
     pub(crate) user_name: Option<String>,
     /// ARN of the OIDC provider that authenticated the subject.
     #[arg(long, value_name = "ARN", requires = "subject", conflicts_with_all = ["role_name", "user_name"])]
+    #[arg(value_parser = parse_provider_arn)]
     pub(crate) provider: Option<String>,
     /// The `sub` claim of the person's tokens, not their name. They can sign in again unless the provider blocks them.
     #[arg(long, value_name = "SUBJECT", requires = "provider", conflicts_with_all = ["role_name", "user_name"])]
+    #[arg(value_parser = NonEmptyStringValueParser::new())]
     pub(crate) subject: Option<String>,
     #[command(flatten)]
     pub(crate) connection: Connection,
