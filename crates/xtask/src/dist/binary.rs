@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, ensure};
 
-use super::release::{RUST_TARGET, Release};
+use super::release::{DATE_VARIABLE, RUST_TARGET, Release};
 use crate::provision;
 use crate::step::{Step, root, target};
 
@@ -16,7 +16,8 @@ pub(super) const GLIBC: &str = "2.28";
 pub(super) fn build(dir: &Path) -> Result<PathBuf> {
     let compiler = provision::portable_compiler(&target()?, GLIBC)?;
     // Keep this machine's paths out of the binary. The last matching prefix applies.
-    let prefixes = [(root(), "/conclave"), (cargo_home()?, "/cargo"), (dir.to_owned(), "/build")];
+    let prefixes =
+        [(root(), "/conclave"), (cargo_home()?, "/cargo"), (target()?, "/target"), (dir.to_owned(), "/build")];
     let remap = |flag: &str| prefixes.each_ref().map(|(from, to)| format!("{flag}={}={to}", from.display()));
     let mut rustflags = remap("--remap-path-prefix").to_vec();
     // Debuggers find the symbols by this ID, which is a hash of the contents.
@@ -31,6 +32,11 @@ pub(super) fn build(dir: &Path) -> Result<PathBuf> {
         .args(["--config", &format!("target.{RUST_TARGET}.linker={}", toml::Value::from(&*compiler.to_string_lossy()))])
         .env("CC", &compiler)
         .env("CFLAGS", remap("-ffile-prefix-map").join(" "))
+        // mimalloc embeds `__DATE__` and `__TIME__`. The commit's date would not do, because Cargo reuses the object
+        // file when this variable changes.
+        .env(DATE_VARIABLE, "0")
+        // The MongoDB driver's macros generate identifiers from this seed, which is otherwise random.
+        .env("CONST_RANDOM_SEED", "conclave")
         .run()?;
     let binary = dir.join("dist/conclave");
     Requirements::of(&binary)?.ensure_portable()?;
