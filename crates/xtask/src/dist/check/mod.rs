@@ -10,7 +10,7 @@ mod vendored_client;
 use std::fs;
 use std::path::{Path, PathBuf, absolute};
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, bail, ensure};
 use clap::{Args, ValueEnum};
 
 use super::binary::{GLIBC, Requirements};
@@ -116,6 +116,9 @@ fn check_rebuild(dir: &Path) -> Result<()> {
     super::build(&DistArgs { out: Some(out.clone()), ..DistArgs::default() }, &scratch.path().join("build"))?;
     let [first, second] = [dir, &out].map(|dir| fs::read_to_string(dir.join(CHECKSUMS)));
     let (first, second) = (first?, second?);
-    ensure!(first == second, "the builds differ\nfirst:\n{first}second:\n{second}");
+    if first != second {
+        let kept = scratch.keep();
+        bail!("the builds differ; the second is in {}\nfirst:\n{first}second:\n{second}", kept.display());
+    }
     Ok(())
 }
