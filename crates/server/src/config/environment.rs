@@ -21,11 +21,15 @@ pub(super) fn utf8_variables(
         let Ok(name) = name.into_string() else { continue };
         match value.into_string() {
             Ok(value) => texts.push((name, value)),
-            Err(_) if override_target(&name).is_some() => return Err(Usage(format!("{name} is not UTF-8")).into()),
+            Err(_) if is_override(&name) => return Err(Usage(format!("{name} is not UTF-8")).into()),
             Err(_) => {}
         }
     }
     Ok(texts)
+}
+
+pub(super) fn is_override(name: &str) -> bool {
+    override_target(name).is_some()
 }
 
 /// Returns the section and key that a variable overrides, or `None` for other variables such as `CONCLAVE_ENDPOINTS`.

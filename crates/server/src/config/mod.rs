@@ -28,7 +28,7 @@ use types::report::Usage;
 use types::rotation::ROTATOR_HELPER;
 use types::{ClusterId, NodeId, Region, Timestamp};
 
-use self::environment::{apply_override, utf8_variables};
+use self::environment::{apply_override, is_override, utf8_variables};
 pub(crate) use self::material::Material;
 
 /// The longest allowed election timeout.
@@ -667,8 +667,25 @@ impl Config {
         }
         let text = files::read_text(path).map_err(|error| Usage(format!("{error:#}")))?;
         let environment = utf8_variables(std::env::vars_os())?;
-        Self::parse(&text, environment.into_iter())
-            .map_err(|error| Usage(format!("{}: {error:#}", path.display())).into())
+        Self::parse_file(path, &text, &environment).map_err(Into::into)
+    }
+
+    /// Parses the text of the file at `path`. An error names the file, and the variables that contribute to it.
+    fn parse_file(path: &Path, text: &str, environment: &[(String, String)]) -> Result<Self, Usage> {
+        let parse_without = |omitted: Option<&str>| {
+            let variables = environment.iter().filter(|(name, _)| Some(name.as_str()) != omitted);
+            Self::parse(text, variables.cloned()).map_err(|error| format!("{error:#}"))
+        };
+        parse_without(None).map_err(|error| {
+            let overrides = environment.iter().map(|(name, _)| name.as_str()).filter(|name| is_override(name));
+            let causes: Vec<_> =
+                overrides.filter(|name| parse_without(Some(name)).err().as_ref() != Some(&error)).collect();
+            if causes.is_empty() {
+                Usage(format!("{}: {error}", path.display()))
+            } else {
+                Usage(format!("{}, as overridden by {}: {error}", path.display(), causes.join(" and ")))
+            }
+        })
     }
 
     fn parse(text: &str, environment: impl Iterator<Item = (String, String)>) -> anyhow::Result<Self> {

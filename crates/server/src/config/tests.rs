@@ -212,6 +212,20 @@ fn malformed_override_is_rejected() {
 }
 
 #[test]
+fn error_names_the_override_that_causes_it() {
+    let error = |text: &str, (name, value): (&str, &str)| {
+        let variables = [("CONCLAVE_LOG_FILTER", "debug"), (name, value)].map(|(n, v)| (n.to_owned(), v.to_owned()));
+        Config::parse_file(Path::new("conclave.toml"), text, &variables).unwrap_err().0
+    };
+    for variable in [("CONCLAVE_AUDIT_DAYZ", "30"), ("CONCLAVE_AUDIT_DAYS", "0"), ("CONCLAVE_NODE_ID", "one")] {
+        let error = error(EXAMPLE, variable);
+        assert!(error.starts_with(&format!("conclave.toml, as overridden by {}: ", variable.0)), "{error}");
+    }
+    let in_file = error(&EXAMPLE.replacen("id = 1", "id = 0", 1), ("CONCLAVE_AUDIT_DAYS", "30"));
+    assert!(in_file.starts_with("conclave.toml: "), "{in_file}");
+}
+
+#[test]
 fn dial_overrides_require_unique_node_ids() {
     let text = format!("{EXAMPLE}\n[peer.dial]\n2 = \"127.0.0.1:1234\"\n");
     assert_eq!(parse(&text, &[]).unwrap().peer.dial[&NodeId(2)], "127.0.0.1:1234");
