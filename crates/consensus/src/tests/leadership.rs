@@ -16,7 +16,8 @@ use super::harness::{Cluster, LIMIT, create, has, soon, wait};
 use super::membership::until;
 use super::peer_auth::{client, code};
 use crate::membership::eviction::EvictionReason;
-use crate::raft::wire;
+use crate::raft::type_config::Vote;
+use crate::raft::{log_store, wire};
 use crate::replica::Tuning;
 use crate::{Replica, Role, Timing};
 
@@ -36,6 +37,12 @@ async fn stable_cluster() -> Cluster {
 
 async fn read_fails(node: &Replica) -> bool {
     node.read_barrier(Instant::now() + Duration::from_millis(300)).await.is_err()
+}
+
+/// Returns the node's vote. `confirming_vote` would return `None` on a new leader, which has no epoch lease until a
+/// follower responds to its first heartbeat.
+fn vote_of(node: &Replica) -> Vote {
+    log_store::latest_vote(&*node.inner.log).unwrap()
 }
 
 /// Returns once `leader` has been confirmed by votes.
@@ -95,7 +102,7 @@ async fn leader_is_confirmed_by_either_follower_after_restarts() {
 async fn deposed_leader_serves_no_stale_read() {
     let cluster = stable_cluster().await;
     let old = cluster.node(1);
-    let (leadership, old_vote) = (old.inner.leadership().await.unwrap(), old.inner.confirming_vote().unwrap());
+    let (leadership, old_vote) = (old.inner.leadership().await.unwrap(), vote_of(&old));
     confirm_by_votes(&old).await;
 
     // Elect a successor behind the leader's back.
@@ -183,7 +190,7 @@ async fn fenced_node_confirms_nothing() {
 async fn open_stream_rejects_removed_node() {
     let cluster = stable_cluster().await;
     let leader = cluster.node(1);
-    let vote = leader.inner.confirming_vote().as_ref().map(wire::vote_to);
+    let vote = Some(wire::vote_to(&vote_of(&leader)));
     let (requests, mut outgoing) = mpsc::channel(1);
     let outgoing = stream::poll_fn(move |context| outgoing.poll_recv(context));
     let mut responses = client(&cluster, 3, 1).read_indexes(outgoing).await.unwrap().into_inner();
