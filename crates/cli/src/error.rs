@@ -35,19 +35,22 @@ const UNKNOWN_CREDENTIAL: &str = "The security token included in the request is 
 static CREDENTIAL: Mutex<Credential> = Mutex::new(Credential::Certificate);
 
 /// The kind of credential that a command authenticates with.
-#[derive(Clone, Copy, Debug)]
+#[derive(Debug)]
 pub(crate) enum Credential {
     Certificate,
     AccessKey,
     /// Temporary credentials from the environment or an AWS profile.
     SessionToken,
-    LoginSession,
+    /// A saved session. `advice` names the commands that replace or discard it.
+    LoginSession {
+        advice: String,
+    },
 }
 
 impl Credential {
     /// Returns the hint to show when the cluster does not recognize this credential.
-    const fn hint(self) -> &'static str {
-        match self {
+    fn hint(&self) -> String {
+        let hint = match self {
             Self::Certificate => {
                 "the client certificate (CONCLAVE_CERT) is not bound to a principal that the cluster recognizes"
             }
@@ -57,11 +60,9 @@ impl Credential {
             Self::SessionToken => {
                 "the temporary credentials (AWS_SESSION_TOKEN, or the profile) were revoked or belong to another cluster"
             }
-            Self::LoginSession => {
-                "the login session was revoked: run `conclave login` to start a new one, or `conclave logout` to \
-                 discard it"
-            }
-        }
+            Self::LoginSession { advice } => &format!("the login session was revoked: {advice}"),
+        };
+        hint.to_owned()
     }
 }
 
@@ -98,7 +99,7 @@ fn is_closed_output(error: &anyhow::Error) -> bool {
 /// Returns a hint for a TLS or server error, since those messages cannot refer to the CLI's settings or commands.
 ///
 /// The node may run an older release, so the fragments must match both the old and the current wording.
-fn hint(text: &str, credential: Credential) -> Option<&'static str> {
+fn hint(text: &str, credential: &Credential) -> Option<String> {
     const OTHER_CA: &str = "the CA in CONCLAVE_CA (--ca) does not belong to this cluster: source the cluster's `env` file again, or \
          run `conclave login --cluster NAME` for a saved cluster";
     const OTHER_CERTIFICATE: &str = "the certificate in CONCLAVE_CERT (--cert) is not trusted by this cluster: source the cluster's `env` file \
@@ -144,7 +145,7 @@ fn hint(text: &str, credential: Credential) -> Option<&'static str> {
     if text.contains(UNKNOWN_CREDENTIAL) {
         return Some(credential.hint());
     }
-    HINTS.iter().find(|(fragment, _)| text.contains(fragment)).map(|(_, hint)| *hint)
+    HINTS.iter().find(|(fragment, _)| text.contains(fragment)).map(|(_, hint)| (*hint).to_owned())
 }
 
 /// Makes the command exit 3 without printing an error, as when two values differ.
@@ -173,8 +174,7 @@ impl ErrorReport {
         let own = error.downcast_ref::<Hint>().map(ToString::to_string);
         let causes = error.chain().map(ToString::to_string).filter(|cause| own.as_ref() != Some(cause));
         let text = causes.collect::<Vec<_>>().join(": ");
-        let credential = *CREDENTIAL.lock().unwrap_or_else(PoisonError::into_inner);
-        let hint = own.or_else(|| hint(&text, credential).map(str::to_owned));
+        let hint = own.or_else(|| hint(&text, &CREDENTIAL.lock().unwrap_or_else(PoisonError::into_inner)));
         let client = error.chain().find_map(|cause| cause.downcast_ref::<client::Error>());
         let refusal = match client {
             Some(client::Error::Refused(refusal)) => Some(refusal.clone()),
@@ -259,7 +259,7 @@ mod tests {
 
     #[test]
     fn tls_errors_get_hints() {
-        let hint = |text| hint(text, Credential::Certificate);
+        let hint = |text| hint(text, &Credential::Certificate);
         assert!(hint("n:1: invalid peer certificate: BadSignature").unwrap().contains("CONCLAVE_CA"));
         assert!(hint("n:1: received fatal alert: DecryptError").unwrap().contains("CONCLAVE_CERT"));
         assert!(hint("n:1: invalid peer certificate: UnknownIssuer").unwrap().contains("7400"));
@@ -269,10 +269,11 @@ mod tests {
     #[test]
     fn server_errors_suggest_commands() {
         let sealed = ApiError::new(ErrorCode::ServiceUnavailable, NODE_IS_SEALED);
-        assert!(hint(&sealed.to_string(), Credential::Certificate).unwrap().contains("conclave operator unseal"));
+        assert!(hint(&sealed.to_string(), &Credential::Certificate).unwrap().contains("conclave operator unseal"));
         let revoked = ApiError::from(ErrorCode::UnrecognizedClient);
-        assert!(hint(&revoked.to_string(), Credential::LoginSession).unwrap().contains("conclave login"));
-        let of_key = hint(&revoked.to_string(), Credential::AccessKey).unwrap();
+        let session = Credential::LoginSession { advice: "run `conclave login`".to_owned() };
+        assert!(hint(&revoked.to_string(), &session).unwrap().contains("conclave login"));
+        let of_key = hint(&revoked.to_string(), &Credential::AccessKey).unwrap();
         assert!(of_key.contains("was deleted") && !of_key.contains("login"), "{of_key}");
     }
 
@@ -284,7 +285,7 @@ mod tests {
             ("No quota has that name.", "conclave cluster quotas"),
             ("There is no quota of that name.", "conclave cluster quotas"),
         ] {
-            assert!(hint(message, Credential::Certificate).is_some_and(|hint| hint.contains(command)), "{message}");
+            assert!(hint(message, &Credential::Certificate).is_some_and(|hint| hint.contains(command)), "{message}");
         }
     }
 

@@ -89,15 +89,16 @@ fn connect_in(
 ) -> anyhow::Result<Client> {
     let mut builder = builder_for(connection)?;
     let wrong = |error| Usage(format!("{:#}", anyhow::Error::from(error)));
+    let login_session = || Credential::LoginSession { advice: session::recovery_advice(connection) };
     // A password or single sign-on session does not depend on a certificate or an access key.
     if let Some(of) = session.filter(|session| session.is_standalone()) {
-        error::set_credential(Credential::LoginSession);
+        error::set_credential(login_session());
         builder = builder.access_key(&of.access_key_id, &of.secret_access_key, Some(&of.session_token));
         return Ok(adjust(builder).connect().map_err(wrong)?);
     }
     let caller = connection.caller()?;
     error::set_credential(match (session, caller) {
-        (Some(_), _) => Credential::LoginSession,
+        (Some(_), _) => login_session(),
         (None, Caller::Certificate { .. }) => Credential::Certificate,
         (None, Caller::AccessKey(key)) if key.session_token.is_some() => Credential::SessionToken,
         (None, Caller::AccessKey(_)) => Credential::AccessKey,

@@ -319,7 +319,7 @@ async function revocationAffectsOnePerson(annasMachine) {
   const session = await cookieOf(anna, "__Host-conclave");
   for (const [index, node] of nodes().entries()) {
     const read = await annasMachine.conclave("secret", "get", "prod/db", "--cluster", "prod", "--endpoints", node.client_addr);
-    assert.match(read.stderr, /the login session was revoked/);
+    assert.match(read.stderr, /the login session was revoked: run `conclave login --cluster prod`.*`conclave logout --cluster prod`/);
     // A node may delete a revoked cookie, and every node has to see it.
     await anna.context().addCookies([session]);
     await anna.goto(consoles[index] + SECRET_PAGE);

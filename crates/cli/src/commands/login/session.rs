@@ -78,11 +78,7 @@ impl Session {
     pub(crate) fn of(connection: &Connection) -> anyhow::Result<Option<Self>> {
         let Some(session) = Self::load(connection)? else { return Ok(None) };
         if session.expiration.parse::<jiff::Timestamp>().is_ok_and(|end| end <= jiff::Timestamp::now()) {
-            let text = format!(
-                "the session expired at {}: run `{}` to start a new one, or `conclave logout` to discard it",
-                session.expiration,
-                login_command(connection)
-            );
+            let text = format!("the session expired at {}: {}", session.expiration, recovery_advice(connection));
             return Err(Usage(text).into());
         }
         Ok(Some(session))
@@ -90,7 +86,7 @@ impl Session {
 
     /// Loads the saved session, even if it has expired.
     pub(crate) fn load(connection: &Connection) -> anyhow::Result<Option<Self>> {
-        session_path(connection).map(|path| read(&path)).transpose().map(Option::flatten)
+        session_path(connection).map(|path| read(&path, connection)).transpose().map(Option::flatten)
     }
 
     pub(crate) fn save(&self, connection: &Connection) -> anyhow::Result<()> {
@@ -118,13 +114,25 @@ pub(super) fn login_command(connection: &Connection) -> String {
     cluster.map_or_else(|| "conclave login".to_owned(), |name| format!("conclave login --cluster {name}"))
 }
 
+/// Returns what to do about this connection's expired or revoked session.
+pub(crate) fn recovery_advice(connection: &Connection) -> String {
+    format!("run `{}` to start a new one, or {}", login_command(connection), logout_advice(connection))
+}
+
+fn logout_advice(connection: &Connection) -> String {
+    match &connection.details.cluster {
+        Some(name) => format!("`conclave logout --cluster {name}` to remove the saved cluster and its session"),
+        None => "`conclave logout` to discard it".to_owned(),
+    }
+}
+
 /// Returns the error for a cluster that was saved with an access key ID and has no session.
 pub(crate) fn no_session_error(connection: &Connection) -> Usage {
     let name = connection.details.cluster.as_deref().unwrap_or("NAME");
     Usage(format!("no active session: set the access key in the environment and run `conclave login --cluster {name}`"))
 }
 
-fn read(path: &Path) -> anyhow::Result<Option<Session>> {
+fn read(path: &Path, connection: &Connection) -> anyhow::Result<Option<Session>> {
     let text = match fs::read(path) {
         Ok(text) => Zeroizing::new(text),
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
@@ -134,7 +142,7 @@ fn read(path: &Path) -> anyhow::Result<Option<Session>> {
     let session = serde_json::from_slice(&text);
     session
         .map(Some)
-        .with_context(|| format!("{} is not a valid session file: run `conclave logout` to remove it", path.display()))
+        .with_context(|| format!("{} is not a valid session file: run {}", path.display(), logout_advice(connection)))
 }
 
 /// Returns the session file for this caller and cluster, or `None` if there is no configuration directory or no CA.
