@@ -1,5 +1,6 @@
 //! The arguments of `conclave provision`. The command itself is implemented in the binary crate.
 
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::path::PathBuf;
 use std::str::FromStr;
@@ -103,6 +104,11 @@ impl ProvisionArgs {
         if !self.peers.iter().any(|peer| peer == self.host()) {
             return Err(Usage(format!("--peer must include this node's first host, {}", self.host())).into());
         }
+        // A repeated name usually stands in for a missing peer, whose volume would not be checked for a cluster.
+        let mut seen = BTreeSet::new();
+        if let Some(peer) = self.peers.iter().find(|peer| !seen.insert(peer.to_ascii_lowercase())) {
+            return Err(Usage(format!("--peer lists {peer} more than once")).into());
+        }
         if self.operator_store.as_ref() == Some(&self.cluster_store) {
             return Err(Usage("--operator-store and --cluster-store must differ".to_owned()).into());
         }
@@ -143,7 +149,26 @@ impl ProvisionArgs {
 
 #[cfg(test)]
 mod tests {
+    use clap::Parser;
+
     use super::*;
+
+    #[derive(Parser)]
+    struct Command {
+        #[command(flatten)]
+        args: ProvisionArgs,
+    }
+
+    #[test]
+    fn duplicate_peer_is_rejected() {
+        let validate = |peers: &str| {
+            let line = format!("provision --host a --cluster-store s --keyfile k --private-keyfile p --peer {peers}");
+            Command::parse_from(line.split(' ')).args.node().map(drop).map_err(|error| error.to_string())
+        };
+        assert_eq!(validate("a,b,c"), Ok(()));
+        assert_eq!(validate("a,b,b"), Err("--peer lists b more than once".to_owned()));
+        assert_eq!(validate("a,b --peer A"), Err("--peer lists A more than once".to_owned()));
+    }
 
     #[test]
     fn store_is_a_directory_or_a_secret() {
