@@ -27,6 +27,7 @@ use types::{
 };
 
 use super::intercepted_log::AlteredLog;
+use super::membership::until;
 use crate::raft::type_config::Config;
 use crate::replica::{Stores, Tuning};
 use crate::{
@@ -384,6 +385,14 @@ impl Cluster {
         replica.stop().await;
         stop.cancel();
         serving.stopped().await.unwrap();
+    }
+
+    /// Stops a node and waits for its background tasks, which can still write to the data directory after
+    /// [`Self::stop_node`] has returned. The caller must not hold a handle to the node.
+    pub(super) async fn stop_and_release(&mut self, id: u64) {
+        let core = Arc::downgrade(&self.node(id).inner);
+        Box::pin(self.stop_node(id)).await;
+        until("the node's tasks have exited", || core.strong_count() == 0).await;
     }
 
     pub(super) fn set_days_ahead(&self, id: u64, days: u64) {

@@ -301,7 +301,7 @@ async fn wiped_node_is_rejected_under_old_id() {
     let (leader, followers) = cluster.leader_and_followers().await;
     let lost = followers[0];
     cluster.write(leader, "before").await;
-    Box::pin(cluster.stop_node(lost)).await;
+    cluster.stop_and_release(lost).await;
     std::fs::remove_dir_all(cluster.data_dir(lost)).unwrap();
     Box::pin(cluster.start_node(lost)).await;
     let empty = cluster.node(lost);
@@ -358,7 +358,7 @@ async fn node_is_ready_only_after_catching_up() {
 async fn node_without_log_does_not_start() {
     let mut cluster = Cluster::start().await;
     let (_, followers) = cluster.leader_and_followers().await;
-    Box::pin(cluster.stop_node(followers[0])).await;
+    cluster.stop_and_release(followers[0]).await;
     std::fs::remove_dir_all(cluster.data_dir(followers[0]).join("log")).unwrap();
     let started = cluster.try_start(followers[0]).await;
     assert!(matches!(started, Err(StartError::DataDir(_))), "{started:?}");

@@ -70,12 +70,12 @@ async fn copy_from_before_last_start_is_rejected() {
     let (id, saved) = (followers[0], scratch::directory());
     cluster.write(leader, "in-the-copy").await;
     cluster.wait_registered(id).await;
-    Box::pin(cluster.stop_node(id)).await;
+    cluster.stop_and_release(id).await;
     copy(&cluster.data_dir(id), saved.path());
     Box::pin(cluster.start_node(id)).await;
     let boot = cluster.wait_registered(id).await;
     cluster.write(leader, "after-the-copy").await;
-    Box::pin(cluster.stop_node(id)).await;
+    cluster.stop_and_release(id).await;
 
     restore_copy(saved.path(), &cluster.data_dir(id));
     let term = cluster.node(leader).status().term;
@@ -85,7 +85,7 @@ async fn copy_from_before_last_start_is_rejected() {
     let reason = tokio::time::timeout_at(soon().into(), back.tombstoned()).await.unwrap().to_string();
     assert!(reason.contains("stale copy") && reason.contains("server --rejoin"), "{reason}");
     drop(back);
-    Box::pin(cluster.stop_node(id)).await;
+    cluster.stop_and_release(id).await;
 
     // The tombstone persists, and the other nodes are healthy.
     let again = cluster.try_start(id).await;
@@ -134,7 +134,7 @@ async fn truncated_log_is_rejected_without_harming_leader() {
     let follower = cluster.node(id);
     until("it has acknowledged", || follower.status().last_log >= last).await;
     drop(follower);
-    Box::pin(cluster.stop_node(id)).await;
+    cluster.stop_and_release(id).await;
     restore_copy(saved.path(), &cluster.data_dir(id));
     let term = cluster.node(leader).status().term;
     Box::pin(cluster.start_node(id)).await;
@@ -148,7 +148,7 @@ async fn truncated_log_is_rejected_without_harming_leader() {
     drop(state);
 
     // Later leaders reject it too.
-    Box::pin(cluster.stop_node(id)).await;
+    cluster.stop_and_release(id).await;
     restore_copy(saved.path(), &cluster.data_dir(id));
     cluster.node(leader).transfer_leader(Some(NodeId(followers[1]))).await.unwrap();
     Box::pin(cluster.start_node(id)).await;
@@ -165,7 +165,7 @@ async fn older_copy_and_lagging_node_elect_no_leader() {
     let (leader, followers) = cluster.leader_and_followers().await;
     let (id, lags, saved) = (followers[0], followers[1], scratch::directory());
     cluster.wait_registered(id).await;
-    Box::pin(cluster.stop_node(id)).await;
+    cluster.stop_and_release(id).await;
     copy(&cluster.data_dir(id), saved.path());
     Box::pin(cluster.start_node(id)).await;
     cluster.wait_registered(id).await;
@@ -175,7 +175,7 @@ async fn older_copy_and_lagging_node_elect_no_leader() {
     Box::pin(cluster.stop_node(lags)).await;
     cluster.write(leader, "acknowledged").await;
     Box::pin(cluster.stop_node(leader)).await;
-    Box::pin(cluster.stop_node(id)).await;
+    cluster.stop_and_release(id).await;
 
     restore_copy(saved.path(), &cluster.data_dir(id));
     Box::pin(cluster.start_node(lags)).await;
@@ -232,7 +232,7 @@ async fn node_survives_leader_that_lost_acked_writes() {
     for number in 0..20 {
         cluster.write(leader, &format!("acknowledged-{number}")).await;
     }
-    Box::pin(cluster.stop_node(id)).await;
+    cluster.stop_and_release(id).await;
     Box::pin(cluster.stop_node(leader)).await;
 
     restore_copy(saved.path(), &cluster.data_dir(id));
