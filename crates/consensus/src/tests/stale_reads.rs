@@ -144,6 +144,8 @@ async fn stale_read_waits_for_policy_changes() {
 async fn restart_sets_access_index_to_checkpoint() {
     let mut cluster = Cluster::start().await;
     let (leader, followers) = cluster.leader_and_followers().await;
+    // The access index advances per batch, so the follower must not apply the bootstrap and the write together.
+    cluster.node(followers[0]).read_barrier(soon()).await.unwrap();
     let written = cluster.write(leader, "before").await.index;
     assert!(cluster.sees(followers[0], "before").await);
     let running = cluster.node(followers[0]).local_state();
