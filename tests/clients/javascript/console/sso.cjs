@@ -286,15 +286,25 @@ async function commandLineLogsInWithoutBrowser() {
   return anna;
 }
 
+const subjectOf = (event) => event.additionalEventData?.sub ?? event.userIdentity.sessionContext.webIdFederationData.attributes.sub;
+
+/** Waits until every node has the record of a sign-in. A search can reach any node, and records are copied periodically. */
+async function signInIsReplicated(name, subject) {
+  for (const node of nodes()) {
+    const signIns = () => conclaveJson("audit", "lookup", "--event", "ConsoleLogin", "--user", name, "--endpoints", node.client_addr).events;
+    await eventually(`the sign-in of ${subject} on ${node.client_addr}`, () => signIns().some((event) => subjectOf(event) === subject));
+  }
+}
+
 /** Bert changes his name at the provider to Anna's. */
 async function trailDistinguishesSubjects() {
   provider.changeNextToken({ preferred_username: "anna" });
   await signedInAs("bert");
+  await signInIsReplicated("anna", "id-bert");
   const lookUp = async (...options) => {
     const { stdout, stderr } = await exec(CONCLAVE_BIN, ["audit", "lookup", "--max-items", "1000", "--output", "json", ...options]);
     return { found: JSON.parse(stdout).events, stderr };
   };
-  const subjectOf = (event) => event.additionalEventData?.sub ?? event.userIdentity.sessionContext.webIdFederationData.attributes.sub;
   const byName = await lookUp("--user", "anna");
   assert.deepEqual(new Set(byName.found.map(subjectOf)), new Set(["id-anna", "id-bert"]));
   assert.match(byName.stderr, /more than one identity/);
@@ -305,6 +315,7 @@ async function trailDistinguishesSubjects() {
 
 async function revocationAffectsOnePerson(annasMachine) {
   const [anna, bert] = [await signedInAs("anna"), await signedInAs("bert")];
+  await signInIsReplicated("bert", "id-bert");
   const revoke = (subject) => exec(CONCLAVE_BIN, ["iam", "revoke-sessions", "--provider", providerArn, "--subject", subject]);
   const byName = await revoke("bert");
   assert.equal(byName.code, 1);
