@@ -309,8 +309,8 @@ async fn trail_recovers_after_disk_loss() {
     let home = TrailFixture::new();
     let trail = home.open();
     add(&trail, [read(1)]).await;
-    // Make creation of the next segment fail.
-    fs::remove_dir_all(home.audit()).unwrap();
+    // Make creation of the next segment fail. Deleting the directory would race with the log's background writes.
+    fs::rename(home.audit(), home.audit().with_extension("lost")).unwrap();
     fs::write(home.audit(), "").unwrap();
     let reason =
         until("the log still accepts writes without its directory", async || trail.add(read(2)).durable().await.err())
