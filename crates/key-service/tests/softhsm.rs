@@ -112,7 +112,7 @@ fn kill(pid: u32) {
 }
 
 #[test]
-#[cfg_attr(not(feature = "softhsm"), ignore = "needs SoftHSM; see cargo xtask test")]
+#[ignore = "needs `cargo xtask test --all`"]
 fn token_unwraps_root_key_after_restart() {
     let hsm = SoftHsm::new();
     let provider = hsm.with_key("root");
@@ -125,7 +125,7 @@ fn token_unwraps_root_key_after_restart() {
 }
 
 #[test]
-#[cfg_attr(not(feature = "softhsm"), ignore = "needs SoftHSM; see cargo xtask test")]
+#[ignore = "needs `cargo xtask test --all`"]
 fn unwrap_requires_matching_key_and_aad() {
     let hsm = SoftHsm::new();
     let (one, other) = (hsm.with_key("one"), hsm.with_key("other"));
@@ -144,7 +144,7 @@ fn unwrap_requires_matching_key_and_aad() {
 }
 
 #[test]
-#[cfg_attr(not(feature = "softhsm"), ignore = "needs SoftHSM; see cargo xtask test")]
+#[ignore = "needs `cargo xtask test --all`"]
 fn key_must_exist_and_is_created_once() {
     let hsm = SoftHsm::new();
     let missing = hsm.provider("root").health().unwrap_err().to_string();
@@ -156,7 +156,7 @@ fn key_must_exist_and_is_created_once() {
 }
 
 #[test]
-#[cfg_attr(not(feature = "softhsm"), ignore = "needs SoftHSM; see cargo xtask test")]
+#[ignore = "needs `cargo xtask test --all`"]
 fn helper_crash_fails_at_most_one_request() {
     let hsm = SoftHsm::new();
     let provider = hsm.with_key("root");
@@ -172,7 +172,7 @@ fn helper_crash_fails_at_most_one_request() {
 }
 
 #[test]
-#[cfg_attr(not(feature = "softhsm"), ignore = "needs SoftHSM; see cargo xtask test")]
+#[ignore = "needs `cargo xtask test --all`"]
 fn wrong_pin_is_tried_once() {
     let hsm = SoftHsm::new();
     hsm.with_key("root");
@@ -187,7 +187,7 @@ fn wrong_pin_is_tried_once() {
 }
 
 #[test]
-#[cfg_attr(not(feature = "softhsm"), ignore = "needs SoftHSM; see cargo xtask test")]
+#[ignore = "needs `cargo xtask test --all`"]
 fn missing_token_falls_back_to_other_provider() {
     let hsm = SoftHsm::new();
     let provider = hsm.with_key("root");
@@ -219,7 +219,7 @@ fn missing_token_falls_back_to_other_provider() {
 
 /// The PIN and keys must not be visible to other users of the machine.
 #[test]
-#[cfg_attr(not(feature = "softhsm"), ignore = "needs SoftHSM; see cargo xtask test")]
+#[ignore = "needs `cargo xtask test --all`"]
 fn pin_is_not_in_arguments_or_environment() {
     let hsm = SoftHsm::new();
     let provider = hsm.with_key("root");

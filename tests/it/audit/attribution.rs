@@ -81,7 +81,7 @@ async fn call(channel: &mut Channel, method: &MethodDescriptor) {
 
 /// A test in `service` checks the declarations of all operations. This test checks that every path through the request
 /// pipeline passes the operation's input to the audit record.
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn denied_changes_record_resource_and_caller() {
     let (cluster, uri) = (Cluster::start(1).unwrap(), "spiffe://example/powerless");
@@ -114,7 +114,7 @@ async fn denied_changes_record_resource_and_caller() {
     assert_eq!(removal["resources"][0]["ARN"], "arn:aws:conclave:::node/7");
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn commands_show_session_role_and_truncation() {
     let cluster = Cluster::start(1).unwrap();
@@ -155,7 +155,7 @@ async fn commands_show_session_role_and_truncation() {
     }
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[test]
 fn secret_access_counts_replica_reads() {
     let cluster = Cluster::start(1).unwrap();
@@ -170,7 +170,7 @@ fn secret_access_counts_replica_reads() {
     }
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[test]
 fn rejected_url_password_never_leaks() {
     let cluster = Cluster::start(1).unwrap();

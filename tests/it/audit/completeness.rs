@@ -140,7 +140,7 @@ impl Senders {
     }
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_request_outcome_is_recorded() {
     let requests = scaled(REQUESTS);
@@ -175,7 +175,7 @@ async fn every_request_outcome_is_recorded() {
     assert!(equal.is_ok(), "{equal:?}: {sent:?} were sent, and {found:?} are recorded");
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_value_served_is_recorded_despite_crashes() {
     let cluster = Cluster::start(3).unwrap();
@@ -214,7 +214,7 @@ async fn every_value_served_is_recorded_despite_crashes() {
     cluster.settled().await.unwrap();
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn two_machine_records_survive_node_crash() {
     let cluster = Cluster::start_with(3, &[("CONCLAVE_AUDIT_DURABLE", "two-machines")]).unwrap();
@@ -324,7 +324,7 @@ fn copy_files(from: &Path, to: &Path) -> Result<()> {
     Ok(())
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn full_audit_disk_rejects_reads() {
     let cluster = Cluster::start_with(3, &SHORT_LOG).unwrap();
@@ -366,7 +366,7 @@ async fn full_audit_disk_rejects_reads() {
     .unwrap();
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn record_is_synced_before_response() {
     // Use a single node, so that it writes no audit records for peers.

@@ -30,7 +30,7 @@ fn lookup_events(cli: &AwsCli, attribute: &str) -> (Vec<String>, Vec<Value>) {
     (ids, records.collect())
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[test]
 fn unmodified_clients_find_secret_readers() {
     let cluster = Cluster::start(1).unwrap();
@@ -74,7 +74,7 @@ fn unmodified_clients_find_secret_readers() {
     assert_eq!(run_json(cluster.conclave(["secret", "unused", "--output", "json"])), json!({"secrets": []}));
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[test]
 fn aws_cli_2_finds_secret_readers() {
     let cluster = Cluster::start(1).unwrap();
@@ -94,7 +94,7 @@ fn aws_cli_2_finds_secret_readers() {
     assert!(records["events"][0]["userAgent"].as_str().unwrap().contains("aws-cli/2."), "{records}");
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[test]
 fn tail_streams_each_event_once() {
     let cluster = Cluster::start(1).unwrap();
@@ -113,7 +113,7 @@ fn tail_streams_each_event_once() {
     tail.wait().unwrap();
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[test]
 fn no_secret_appears_in_audit_events() {
     let cluster = Cluster::start(1).unwrap();

@@ -55,7 +55,7 @@ fn known_gaps(node: &Restored<'_>) -> Option<Vec<Vec<Value>>> {
     Some(report["nodes"].as_array().unwrap().iter().map(gaps).collect())
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn restore_keeps_trail_and_reports_exact_gap() {
     let (cluster, place) = (Cluster::start(3).unwrap(), TempDir::new().unwrap());
@@ -106,7 +106,7 @@ async fn restore_keeps_trail_and_reports_exact_gap() {
     .unwrap();
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn trail_restores_from_bucket_or_reports_loss() {
     let (mut cluster, store) = (Cluster::start(1).unwrap(), StoreServer::start().await.unwrap());

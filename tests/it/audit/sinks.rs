@@ -119,7 +119,7 @@ fn until_all_arrived(home: &Path, newest: &str) {
     .unwrap();
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn rsyslog_receives_every_record_across_restarts() {
     let (directory, port) = (tempfile::tempdir().unwrap(), free_port().unwrap());

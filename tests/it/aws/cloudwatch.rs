@@ -96,7 +96,7 @@ fn commands_under(heading: &str) -> String {
     section.split_once("```sh\n").unwrap().1.split_once("```").unwrap().0.to_owned()
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[test]
 fn clients_drive_metrics_alarms_topics_and_logs() {
     let receivers = Receivers::start();
@@ -150,7 +150,7 @@ fn clients_drive_metrics_alarms_topics_and_logs() {
     cluster.terminate().unwrap();
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[test]
 fn documented_commands_deliver_notifications() {
     let receivers = Receivers::start();
@@ -190,7 +190,7 @@ fn documented_commands_deliver_notifications() {
     assert!(report("table").success().unwrap().ends_with("so far: 0.000025 USD\n"));
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[test]
 fn disallowed_receiver_is_never_contacted() {
     let receivers = Receivers::start();
@@ -212,7 +212,7 @@ fn disallowed_receiver_is_never_contacted() {
     assert_eq!(receivers.received("connection"), [] as [Value; 0]);
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn notification_ids_survive_leader_crashes() {
     let receivers = Receivers::start();

@@ -22,7 +22,7 @@ fn aws_error(cli: &AwsCli, arguments: &[&str]) -> String {
     done.stderr
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[test]
 fn aws_cli_manages_users_and_policies() {
     let cluster = Cluster::start(3).unwrap();
@@ -90,7 +90,7 @@ fn text(value: &Value) -> String {
     value.as_str().unwrap().to_owned()
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[test]
 fn boto3_manages_every_identity_kind() {
     let cluster = Cluster::start(1).unwrap();
@@ -99,7 +99,7 @@ fn boto3_manages_every_identity_kind() {
     assert_eq!(printed.lines().last(), Some("done"), "{printed}");
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[test]
 fn conclave_cli_manages_identities() {
     let cluster = Cluster::start(1).unwrap();
@@ -138,7 +138,7 @@ fn conclave_cli_manages_identities() {
 }
 
 /// Covers the lifecycle of a service's client certificate, from issuance to revocation.
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[test]
 fn certificate_gets_only_its_bound_role() {
     const TRUST: &str = r#"{"Version":"2012-10-17","Statement":{"Effect":"Allow","Principal":{"AWS":"*"},
@@ -207,7 +207,7 @@ fn administrator_log_lines(log: &Path) -> Vec<String> {
     text.lines().filter(|line| line.contains("administration operation=")).map(str::to_owned).collect()
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[test]
 fn only_administrator_changes_are_logged() {
     const ADMIN: &str = "arn:aws:iam::aws:policy/AdministratorAccess";

@@ -39,7 +39,7 @@ async fn expect_error(client: &SignedClient, operation: &str, body: Value) -> (S
     (response.error_code(), message.to_owned())
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[test]
 fn boto3_and_the_aws_cli_use_keys_unchanged() {
     let cluster = Cluster::start(3).unwrap();
@@ -137,7 +137,7 @@ fn assert_reads_between(reads: &[Read], from: Instant, until: Instant, must: Opt
     within.len()
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn disabling_a_key_takes_effect_everywhere_immediately() {
     const SECRET: &str = "keyed";
@@ -178,7 +178,7 @@ async fn disabling_a_key_takes_effect_everywhere_immediately() {
     }
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn shared_endpoint_rejects_cross_service_signatures() {
     let cluster = Cluster::start(1).unwrap();
@@ -216,7 +216,7 @@ async fn shared_endpoint_rejects_cross_service_signatures() {
     assert_eq!(response.error_code(), "SerializationException");
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn grant_dry_runs_change_nothing() {
     let cluster = Cluster::start(1).unwrap();
@@ -244,7 +244,7 @@ async fn grant_dry_runs_change_nothing() {
     assert_eq!(expect_error(&kms, "RetireGrant", missing).await.0, "NotFoundException");
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn rust_client_and_cli_use_keys() {
     let cluster = Cluster::start(3).unwrap();

@@ -10,7 +10,7 @@ use testkit::signed_client::AwsResponse;
 
 const MINUTE: Duration = Duration::from_secs(60);
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn bad_signatures_get_aws_error_codes() {
     let cluster = Cluster::start(3).unwrap();

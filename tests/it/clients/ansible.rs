@@ -3,7 +3,7 @@
 use testkit::Cluster;
 use testkit::provision::source_root;
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[test]
 fn modules_manage_roles_users_keys_and_secrets() {
     let cluster = Cluster::start(1).unwrap();

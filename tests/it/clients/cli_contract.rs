@@ -14,7 +14,7 @@ const OK: Option<i32> = Some(0);
 const USAGE: Option<i32> = Some(2);
 const NOT_FOUND: Option<i32> = Some(4);
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn dev_keeps_its_contract() {
     let dir = tempfile::tempdir().unwrap();
@@ -41,7 +41,7 @@ async fn dev_keeps_its_contract() {
     assert_eq!(get(&cluster, "kept").stdout.trim_end(), "over a restart of everything");
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[test]
 fn dev_accepts_emulator_style_options() {
     let dir = tempfile::tempdir().unwrap();
@@ -69,7 +69,7 @@ fn dev_accepts_emulator_style_options() {
     assert!(arn.starts_with("arn:aws:secretsmanager:eu-west-1:000000000042:secret:here-"), "{arn}");
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[test]
 fn commands_use_documented_exit_codes() {
     let cluster = Cluster::start(1).unwrap();

@@ -35,7 +35,7 @@ fn user(cluster: &Cluster, name: &str) -> [String; 2] {
     ["AccessKeyId", "SecretAccessKey"].map(|member| key["AccessKey"][member].as_str().unwrap().to_owned())
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[test]
 fn login_saves_access_key_without_its_secret() {
     let cluster = Cluster::start(3).unwrap();
@@ -71,7 +71,7 @@ fn login_saves_access_key_without_its_secret() {
     assert_eq!(run(&cluster, &["whoami"], &nothing).code, USAGE);
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[test]
 fn errors_have_suggestions_and_distinct_codes() {
     let cluster = Cluster::start(1).unwrap();

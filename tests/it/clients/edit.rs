@@ -24,7 +24,7 @@ fn draft(cluster: &Cluster) -> PathBuf {
     fs::read_to_string(cluster.dir().join("draft")).unwrap().into()
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[test]
 fn edit_overwrites_nothing_and_loses_nothing() {
     let cluster = Cluster::start(1).unwrap();
@@ -69,7 +69,7 @@ fn edit_overwrites_nothing_and_loses_nothing() {
     }
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[test]
 fn vim_leaves_no_plaintext() {
     let (cluster, home) = (Cluster::start(1).unwrap(), tempfile::tempdir().unwrap());
@@ -91,7 +91,7 @@ fn vim_leaves_no_plaintext() {
     }
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[test]
 fn set_and_copy_keep_values_exact() {
     let (cluster, other) = (Cluster::start(1).unwrap(), Cluster::start(1).unwrap());
@@ -132,7 +132,7 @@ fn set_and_copy_keep_values_exact() {
     assert_eq!(stdout(&other, "secret get db"), stdout(&cluster, "secret get db"));
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[test]
 fn stage_accepts_a_label_as_long_as_an_id() {
     let cluster = Cluster::start(1).unwrap();
@@ -143,7 +143,7 @@ fn stage_accepts_a_label_as_long_as_an_id() {
     assert_eq!(stdout(&cluster, "secret get db --version blue"), "one");
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn rollback_and_diff_reach_all_of_a_hundred_versions() {
     let cluster = Cluster::start(1).unwrap();

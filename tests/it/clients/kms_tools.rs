@@ -7,7 +7,7 @@ use testkit::databases::{DatabaseKind, DatabaseServer, MASTER, MASTER_PASSWORD};
 use testkit::provision::source_root;
 use testkit::{Cluster, tool};
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[test]
 fn sops_survives_rotation_and_honors_disabled_keys() {
     const PLAINTEXT: &str = "password: correct horse\n";
@@ -34,7 +34,7 @@ fn sops_survives_rotation_and_honors_disabled_keys() {
     assert!(rejected.code != Some(0) && rejected.stderr.contains("DisabledException"), "{}", rejected.stderr);
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn mongodb_encrypts_fields_and_rewraps_keys() {
     let cluster = Cluster::start(1).unwrap();

@@ -44,7 +44,7 @@ async fn enable_mfa(cluster: &Cluster) -> Device {
     device
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[test]
 fn password_is_managed_and_used_without_being_stored() {
     let (cluster, home) = (Cluster::start(1).unwrap(), tempfile::tempdir().unwrap());
@@ -103,7 +103,7 @@ fn password_is_managed_and_used_without_being_stored() {
     write(&cluster, "iam delete-user anna", "");
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn mfa_code_is_required_works_once_and_carries_over_to_a_role() {
     let cluster = Cluster::start(1).unwrap();

@@ -89,7 +89,7 @@ impl Drop for Background {
     }
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[test]
 fn run_becomes_the_program_or_starts_nothing() {
     let cluster = Cluster::start(1).unwrap();
@@ -147,7 +147,7 @@ fn run_becomes_the_program_or_starts_nothing() {
     }
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[test]
 fn on_change_follows_secrets_through_an_outage() {
     let cluster = Cluster::start(1).unwrap();
@@ -181,7 +181,7 @@ fn on_change_follows_secrets_through_an_outage() {
     signal(polled[1], Signal::KILL);
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn on_change_survives_the_loss_of_its_node() {
     let cluster = Cluster::start(3).unwrap();
@@ -236,7 +236,7 @@ fn wait_for_warning(service: &Background) {
     until("a warning about the outage", WAIT_TIMEOUT, is_warned).unwrap();
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[test]
 fn render_and_export_write_everything_or_nothing() {
     const AWKWARD: &str = "it's \"$(touch ran)\"\n`touch ran`\\";

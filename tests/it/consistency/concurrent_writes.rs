@@ -196,7 +196,7 @@ fn race_duration() -> Duration {
     Duration::from_secs(scaled(RACE_SECONDS))
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn racing_writes_are_totally_ordered() {
     let cluster = Cluster::start(3).unwrap();
@@ -325,7 +325,7 @@ fn replay(created: &pb::CreateSecretResponse, root: &str, written: &[Acknowledge
     states
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn racing_on_one_token_creates_one_version() {
     let cluster = Cluster::start(3).unwrap();

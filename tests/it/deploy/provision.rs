@@ -129,7 +129,7 @@ impl Site {
     }
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[test]
 fn lost_volume_rejoins_and_never_creates_a_second_cluster() {
     let mut site = Site::new();
@@ -172,7 +172,7 @@ fn lost_volume_rejoins_and_never_creates_a_second_cluster() {
     site.assert_first_waits("check the policy of the IAM user conclave-join");
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[test]
 fn invalid_input_changes_nothing() {
     let site = Site::new();
@@ -185,7 +185,7 @@ fn invalid_input_changes_nothing() {
     assert!(!site.path("volume0").exists() && !site.path("cluster").exists());
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[test]
 fn exposed_dev_cluster_serves_other_addresses() {
     let mut site = Site::new();

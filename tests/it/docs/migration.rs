@@ -7,7 +7,7 @@ use testkit::{Cluster, VaultServer, tool};
 use super::overrides::MIGRATION;
 use super::run_pages;
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[tokio::test]
 async fn guide_examples_run() {
     let (cluster, aws) = (Cluster::start(1).unwrap(), Cluster::start(1).unwrap());

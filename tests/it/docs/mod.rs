@@ -25,7 +25,7 @@ use crate::support::languages::Languages;
 /// The number of characters of command output to show on failure.
 const SHOWN_CHARS: usize = 1_500;
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[test]
 fn readme_examples_run() {
     let cluster = Cluster::start_with_faults(3).unwrap();
@@ -39,7 +39,7 @@ fn readme_examples_run() {
     });
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[test]
 fn operator_guide_examples_run() {
     run_pages(GUIDE, str::to_owned);
@@ -73,7 +73,7 @@ fn every_page_with_commands_is_run_or_excluded() {
 /// The languages of the gRPC examples, with their file extensions.
 const LANGUAGES: [(&str, &str); 3] = [("python", "py"), ("javascript", "js"), ("go", "go")];
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[test]
 fn programs_fail_over_to_another_node() {
     let cluster = Cluster::start(3).unwrap();

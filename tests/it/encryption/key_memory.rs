@@ -140,7 +140,7 @@ fn data_keys(state: &State, materials: &[KeyMaterial]) -> Vec<[u8; 32]> {
     keys
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn sealing_erases_keys_from_memory() {
     let cluster = Cluster::start(3).unwrap();
@@ -198,7 +198,7 @@ fn may_read(pid: u32) -> bool {
     as_nobody("sh", &["-c", &read]).stdout(Stdio::null()).stderr(Stdio::null()).status().unwrap().success()
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[test]
 fn node_memory_is_unreadable_by_its_user() {
     if !rustix::process::geteuid().is_root() {

@@ -126,13 +126,13 @@ async fn crash_leader_at_each_step(command: &'static str) {
     .unwrap();
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn barrier_rotation_survives_crash_at_each_step() {
     crash_leader_at_each_step("rotate-barrier").await;
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn root_rotation_survives_crash_at_each_step() {
     crash_leader_at_each_step("rotate-root").await;

@@ -103,7 +103,7 @@ fn seal_reason(cluster: &Cluster, id: u64) -> String {
     seal_statuses(cluster)[&id]["why"].as_str().unwrap_or_default().to_owned()
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[test]
 fn token_auto_unseals_without_retrying_bad_pin() {
     let hsm = SoftHsm::new();
@@ -167,7 +167,7 @@ fn cluster_mentions(cluster: &ManualCluster, text: &str) -> usize {
     cluster.logged(3).matches(text).count()
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn missing_token_falls_back_to_second_provider() {
     let hsm = SoftHsm::new();
@@ -233,7 +233,7 @@ async fn missing_token_falls_back_to_second_provider() {
     }
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[test]
 fn node_joins_with_the_token() {
     let hsm = SoftHsm::new();

@@ -16,7 +16,7 @@ fn canary(kind: &str) -> String {
     format!("canary-{kind}-{}", Uuid::new_v4().simple())
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_plaintext_on_disk_or_in_logs() {
     let cluster = Cluster::start(3).unwrap();
@@ -46,7 +46,7 @@ async fn no_plaintext_on_disk_or_in_logs() {
     expect_clean(&cluster, &scanner, "after a restart");
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[test]
 fn agent_leaks_no_names_values_or_credentials() {
     let (cluster, rendered) = (Cluster::start(1).unwrap(), tempfile::tempdir().unwrap());

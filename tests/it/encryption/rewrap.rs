@@ -113,7 +113,7 @@ fn state_on_disk(cluster: &Cluster, node: &Node) -> Result<State> {
     Ok(loaded.context("there is no checkpoint")?.state)
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn rewrap_survives_leader_crashes_transparently() {
     let count = scaled(SECRETS);

@@ -36,7 +36,7 @@ fn shred_status(cluster: &Cluster, key: &str, more: &[&str]) -> Value {
     conclave(cluster, &[&["key", "shred-status", key], more].concat())
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn compaction_erases_old_ciphertext() {
     let cluster = Cluster::start(3).unwrap();
@@ -96,7 +96,7 @@ fn terms(cluster: &Cluster) -> Vec<Vec<u32>> {
     nodes.map(|node| Keyring::load(&node.data_dir.join("keyring")).unwrap().terms().collect()).collect()
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn barrier_term_retires_only_when_unused() {
     let at_once = [("CONCLAVE_KEYS_RETIRE_BARRIER_TERMS", "true"), ("CONCLAVE_KEYS_BARRIER_TERM_GRACE_HOURS", "0")];

@@ -25,7 +25,7 @@ fn assert_nothing_is_left(home: &Path) {
     assert_eq!(pids.filter(|pid| belongs_to(*pid, &temporary)).count(), 0);
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[test]
 fn failing_command_fails_a_run_whose_guarantees_held() {
     let script = r#"
@@ -55,7 +55,7 @@ fn failing_command_fails_a_run_whose_guarantees_held() {
     assert_nothing_is_left(home.path());
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[test]
 fn run_that_is_too_short_is_inconclusive() {
     let home = tempfile::tempdir().unwrap();
@@ -69,7 +69,7 @@ fn run_that_is_too_short_is_inconclusive() {
     assert_nothing_is_left(home.path());
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[test]
 fn interrupt_stops_the_cluster_and_the_command() {
     let home = tempfile::tempdir().unwrap();
@@ -83,7 +83,7 @@ fn interrupt_stops_the_cluster_and_the_command() {
     assert_nothing_is_left(home.path());
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[test]
 fn invalid_options_are_usage_errors() {
     let home = tempfile::tempdir().unwrap();

@@ -56,7 +56,7 @@ fn names_with_verdict<'a>(report: &'a Value, verdict: &str) -> Vec<&'a str> {
     guarantees.filter(|it| it["verdict"] == verdict).map(|it| it["name"].as_str().unwrap()).collect()
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[tokio::test]
 async fn reports_an_outage_and_leaves_other_data_alone() {
     let cluster = Cluster::start(3).unwrap();
@@ -79,7 +79,7 @@ async fn reports_an_outage_and_leaves_other_data_alone() {
     assert!(!keys.is_empty() && keys.iter().all(|key| key.contains("PendingDeletion")), "{keys:?}");
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[test]
 fn cleans_up_after_a_signal() {
     let cluster = Cluster::start(1).unwrap();
@@ -95,7 +95,7 @@ fn cleans_up_after_a_signal() {
     assert_eq!(test_keys(&cluster), [""; 0]);
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[tokio::test]
 async fn checks_without_permission_are_inconclusive() {
     let cluster = Cluster::start(1).unwrap();

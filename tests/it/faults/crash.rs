@@ -51,7 +51,7 @@ struct Tally {
     hit: [u32; Crash::ALL.len()],
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn acked_writes_survive_checkpoint_and_snapshot_crashes() {
     let (crashes, seed) = (scaled(CRASHES), seed());

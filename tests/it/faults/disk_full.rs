@@ -20,7 +20,7 @@ const DISK_BYTES: u64 = 160 << 20;
 const LARGE: usize = 60;
 const NO_SPACE: &str = "No space left on device";
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn full_log_disk_stops_node_without_loss() {
     let cluster = Cluster::start_with(3, &SHORT_LOG).unwrap();
@@ -56,7 +56,7 @@ async fn full_log_disk_stops_node_without_loss() {
     println!("{:?}", assert_no_lost_writes(&cluster, load).await);
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn checkpoint_on_full_disk_purges_nothing() {
     // Use a log segment large enough for the whole test, so that it is the checkpoint that runs out of space.
@@ -90,7 +90,7 @@ async fn checkpoint_on_full_disk_purges_nothing() {
     println!("{:?}", assert_no_lost_writes(&cluster, load).await);
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn snapshot_is_retried_until_space_is_freed() {
     let cluster = Cluster::start_with(3, &SHORT_LOG).unwrap();

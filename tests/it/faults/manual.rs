@@ -28,7 +28,7 @@ fn wait_for_leader(cluster: &Cluster, accept: impl Fn(&Value) -> bool) {
         .unwrap();
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn faults_take_effect_and_heal_removes_them() {
     let (mut cluster, _) = Cluster::with_links(3).await.unwrap();
@@ -67,7 +67,7 @@ async fn faults_take_effect_and_heal_removes_them() {
     assert_fails(&cluster, "heal", 1, "--faults");
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[test]
 fn directory_can_switch_modes_after_dev_is_killed() {
     let parent = tempfile::tempdir().unwrap();
@@ -90,7 +90,7 @@ fn directory_can_switch_modes_after_dev_is_killed() {
     assert_fails(&third, "status", 1, "--faults");
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[test]
 fn reused_pid_is_not_signalled() {
     let dir = tempfile::tempdir().unwrap();

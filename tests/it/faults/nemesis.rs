@@ -13,7 +13,7 @@ async fn start() -> LocalCluster {
     LocalCluster::start(Provision::from_environment().unwrap().binary(), 3).await.unwrap()
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn cancelled_replacement_is_completed() {
     let cluster = start().await;
@@ -37,7 +37,7 @@ async fn cancelled_replacement_is_completed() {
     assert_eq!(cluster.crashes().unwrap(), []);
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn unexpected_exit_is_reported_and_nothing_is_left_behind() {
     let cluster = start().await;

@@ -38,7 +38,7 @@ pub(crate) async fn sign_in(cluster: &Cluster) -> String {
     cookie.split(';').next().unwrap().to_owned()
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[tokio::test]
 async fn idle_connections_cannot_block_the_console() {
     let cluster = Cluster::start(1).unwrap();

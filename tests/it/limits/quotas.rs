@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use testkit::Cluster;
 use uuid::Uuid;
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn quotas_apply_everywhere_and_survive_restarts() {
     let cluster = Cluster::start(3).unwrap();

@@ -129,7 +129,7 @@ async fn interrupt_backup(cluster: &Cluster, place: &Path, victim: Option<u64>, 
     Ok(())
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn backups_are_complete_despite_crashes() {
     let kills = scaled(KILLS);
@@ -186,7 +186,7 @@ fn wait_for_scheduled_backup(cluster: &Cluster, has_failed: bool) -> Result<Valu
     })
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn schedule_writes_backups_to_a_directory() {
     let cluster = Cluster::start(3).unwrap();
@@ -217,7 +217,7 @@ async fn schedule_writes_backups_to_a_directory() {
     assert_eq!(check_all(&cluster, elsewhere.path()).unwrap(), 1);
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn stores_receive_manual_and_scheduled_backups() {
     let (cluster, store) = (Cluster::start(3).unwrap(), StoreServer::start().await.unwrap());
@@ -273,7 +273,7 @@ async fn proxy_to(store: &StoreServer) -> Result<(String, Arc<AtomicUsize>)> {
     Ok((url, tunnels))
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn proxied_versioned_bucket_lists_deleted_backups() {
     let store = StoreServer::start().await.unwrap();

@@ -83,7 +83,7 @@ async fn until_metric(cluster: &Cluster, id: u64, line: &str) {
     until_async(line, WAIT_TIMEOUT, look).await.unwrap();
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn stopped_and_sealed_nodes() {
     let cluster = Cluster::start_with(3, &[("CONCLAVE_KEYS_PEER_UNSEAL", "false")]).unwrap();
@@ -131,7 +131,7 @@ async fn stopped_and_sealed_nodes() {
     until_healthy(&all);
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn paused_and_partitioned_nodes() {
     let (cluster, links) = Cluster::with_links(3).await.unwrap();
@@ -159,7 +159,7 @@ async fn paused_and_partitioned_nodes() {
     until_healthy(&all);
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn audit_trail_and_sink() {
     let home = tempfile::tempdir().unwrap();
@@ -188,7 +188,7 @@ async fn audit_trail_and_sink() {
     restart.wait().unwrap();
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn backups_and_restore() {
     let (cluster, home) = (Cluster::start(1).unwrap(), tempfile::tempdir().unwrap());
@@ -228,7 +228,7 @@ async fn backups_and_restore() {
     until_healthy(&all);
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn expiring_certificates() {
     let cluster = Cluster::start(1).unwrap();
@@ -274,7 +274,7 @@ async fn expiring_certificates() {
     until_healthy(&all);
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn undelivered_alarm() {
     let webhook = Webhook::start().await.unwrap();
@@ -312,7 +312,7 @@ async fn undelivered_alarm() {
     assert!(denied.stdout.is_empty() && denied.stderr.contains("AccessDenied"), "{}", denied.stderr);
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn skewed_clock() {
     let cluster = Cluster::start(3).unwrap();
@@ -328,7 +328,7 @@ async fn skewed_clock() {
     until_healthy(&health(&cluster));
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn filling_disk() {
     let cluster = Cluster::start(1).unwrap();
@@ -342,7 +342,7 @@ async fn filling_disk() {
     until_healthy(&health(&cluster));
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn hanging_follower() {
     let cluster = Cluster::start(3).unwrap();
@@ -358,7 +358,7 @@ async fn hanging_follower() {
     until_healthy(&health(&cluster));
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn unauthorized_callers_learn_nothing() {
     let cluster = Cluster::start(2).unwrap();
@@ -386,7 +386,7 @@ async fn unauthorized_callers_learn_nothing() {
     }
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[test]
 fn new_cluster_and_lost_disk() {
     let mut cluster = JoinedCluster::start(3);

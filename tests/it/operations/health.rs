@@ -31,7 +31,7 @@ async fn grpc_health(cluster: &Cluster, address: &str) -> ServingStatus {
     HealthClient::new(channel).check(HealthCheckRequest::default()).await.unwrap().get_ref().status()
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn metrics_default_to_the_client_port() {
     let cluster = Cluster::start(1).unwrap();
@@ -66,7 +66,7 @@ async fn metrics_default_to_the_client_port() {
     .unwrap();
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn missing_audit_trail_fails_readiness() {
     let cluster = Cluster::start(1).unwrap();
@@ -86,7 +86,7 @@ async fn missing_audit_trail_fails_readiness() {
     assert!(restart.wait().unwrap().success());
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn hanging_disk_makes_a_node_unready() {
     let cluster = Cluster::start(1).unwrap();

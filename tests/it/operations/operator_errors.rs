@@ -23,7 +23,7 @@ const OK: Option<i32> = Some(0);
 const REFUSED: Option<i32> = Some(1);
 const USAGE: Option<i32> = Some(2);
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[test]
 fn add_node_verifies_the_peer_identity() {
     let cluster = Cluster::start(1).unwrap();
@@ -73,7 +73,7 @@ fn add_node_verifies_the_peer_identity() {
     assert!(elsewhere.stderr.contains(&format!("--peer-addr {peer_addr} ")), "{}", elsewhere.stderr);
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[test]
 fn node_id_is_issued_only_once() {
     let cluster = Cluster::start(1).unwrap();
@@ -115,7 +115,7 @@ fn names_in(dir: &Path) -> BTreeSet<String> {
     fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().file_name().into_string().unwrap()).collect()
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn one_endpoint_unseals_every_node() {
     let cluster = Cluster::start(3).unwrap();
@@ -163,7 +163,7 @@ async fn one_endpoint_unseals_every_node() {
     }
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[test]
 fn status_ignores_a_removed_endpoint() {
     let cluster = Cluster::start(3).unwrap();
@@ -188,7 +188,7 @@ fn status_ignores_a_removed_endpoint() {
     .unwrap();
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[test]
 fn unseal_shares_are_never_echoed() {
     let cluster = Cluster::start_with(1, &[("CONCLAVE_KEYS_PEER_UNSEAL", "false")]).unwrap();
@@ -236,7 +236,7 @@ fn unseal_shares_are_never_echoed() {
     assert!(interrupted.echoes(), "terminal echo was not restored");
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[test]
 fn sealing_the_cluster_requires_confirmation() {
     let cluster = Cluster::start(1).unwrap();
@@ -252,7 +252,7 @@ fn sealing_the_cluster_requires_confirmation() {
     seal::until_sealed(&cluster, &[1]);
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[test]
 fn init_and_issue_node_output_works() {
     let own = TempDir::with_prefix("conclave operator ").unwrap();
@@ -273,7 +273,7 @@ fn init_and_issue_node_output_works() {
     until("the first node to serve", WAIT_TIMEOUT, || Ok((sourced.run()?.code == OK).then_some(()))).unwrap();
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[test]
 fn process_list_hides_root_access_key() {
     const SECRET: &str = "canary-of-the-root-access-key";
@@ -287,7 +287,7 @@ fn process_list_hides_root_access_key() {
     }
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[test]
 fn check_and_start_reject_readable_keys() {
     let cluster = Cluster::start(1).unwrap();
@@ -308,7 +308,7 @@ fn check_and_start_reject_readable_keys() {
     assert_eq!(server(&["--check"]).code, REFUSED);
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[test]
 fn corrupt_store_error_explains_recovery() {
     let mut cluster = Cluster::start(1).unwrap();
@@ -336,7 +336,7 @@ fn corrupt_store_error_explains_recovery() {
     }
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[test]
 fn dev_reports_exit_of_restarted_node() {
     let cluster = Cluster::start(3).unwrap();
@@ -356,7 +356,7 @@ fn dev_reports_exit_of_restarted_node() {
     deaths(2);
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[test]
 fn dev_accepts_new_options_after_failed_start() {
     let dir = TempDir::new().unwrap();
@@ -383,7 +383,7 @@ fn dev_accepts_new_options_after_failed_start() {
     assert_eq!(cluster.conclave(["secret", "get", "s"]).run().unwrap().stdout.trim_end(), "value");
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[test]
 fn closed_stdout_is_not_an_error() {
     let cluster = Cluster::start(1).unwrap();
@@ -418,7 +418,7 @@ impl Drop for Server {
     }
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[test]
 fn foreign_node_error_names_both_cas() {
     let cluster = Cluster::start(1).unwrap();
@@ -445,7 +445,7 @@ fn foreign_node_error_names_both_cas() {
     }
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[test]
 fn commands_report_a_missing_quorum() {
     let cluster = Cluster::start(3).unwrap();

@@ -136,7 +136,7 @@ fn write_through(cluster: &Cluster, id: u64, stop: &watch::Sender<bool>) -> Join
     })
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn one_plan_and_one_apply_recover_a_survivor() {
     let cluster = Cluster::start(3).unwrap();
@@ -178,7 +178,7 @@ async fn one_plan_and_one_apply_recover_a_survivor() {
     assert!(Canary::new([("value", VALUE)]).unwrap().scan([&data_dir]).unwrap().findings.is_empty());
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn returning_majority_loses_no_acknowledged_write() {
     let mut random = random();
@@ -231,7 +231,7 @@ async fn returning_majority_loses_no_acknowledged_write() {
     }
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn killed_apply_is_completed_by_the_same_command() {
     let (cluster, mut random) = (Cluster::start(3).unwrap(), random());
@@ -272,7 +272,7 @@ async fn killed_apply_is_completed_by_the_same_command() {
     }
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn survivor_with_the_longer_log_is_taken() {
     let mut random = random();
@@ -304,7 +304,7 @@ async fn survivor_with_the_longer_log_is_taken() {
     }
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn surviving_leader_keeps_every_acknowledged_write() {
     let cluster = Cluster::start(3).unwrap();
@@ -346,7 +346,7 @@ fn join_at(cluster: &Cluster, survivor: u64, old: u64) -> Running {
     Running::start(&server.args([dir.join("conclave.toml")]), &dir)
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn fenced_disk_is_rescued_into_a_backup() {
     let cluster = Cluster::start(3).unwrap();
@@ -407,7 +407,7 @@ async fn fenced_disk_is_rescued_into_a_backup() {
     assert_eq!(restored.conclave(["secret", "get", "lost"]).run().unwrap().success().unwrap().trim_end(), VALUE);
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[test]
 fn sealed_nodes_block_the_plan_and_hold_back_old_nodes() {
     const PASSPHRASE: &str = "correct horse battery staple";
@@ -463,7 +463,7 @@ fn sealed_nodes_block_the_plan_and_hold_back_old_nodes() {
     cluster.assert_readable(3, "before", VALUE);
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[tokio::test(flavor = "multi_thread")]
 async fn new_epoch_is_backed_up_at_once() {
     let (cluster, destination) = (Cluster::start(2).unwrap(), TempDir::new().unwrap());

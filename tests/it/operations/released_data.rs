@@ -16,13 +16,13 @@ use crate::support::restored_node::Restored;
 /// The placeholder for the directory path in an archive's text files.
 const DIRECTORY: &str = "@DIR@";
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[tokio::test]
 async fn release_0_1_data_loads_intact() {
     check_release_data(&Release::new("07e8c15")).await;
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[tokio::test]
 async fn release_0_2_data_loads_intact() {
     check_release_data(&Release::new("02a9ccf")).await;

@@ -92,7 +92,7 @@ fn status(node: &Restored<'_>) -> Value {
     node.conclave(["cluster", "status", "--output", "json"]).run().unwrap().json().unwrap()
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn restore_keeps_credentials_revoked() {
     let mut cluster = Cluster::start(3).unwrap();
@@ -208,7 +208,7 @@ fn old_nodes_are_fenced(cluster: &Cluster, node: &Restored<'_>) {
     assert_eq!(after["nodes"][0]["term"], before["nodes"][0]["term"], "a node of the old cluster has voted");
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn incremental_backup_restores_later_writes() {
     let mut cluster = Cluster::start(1).unwrap();
@@ -258,7 +258,7 @@ async fn incremental_backup_restores_later_writes() {
     assert_eq!(node.conclave(["secret", "get", "restore/gone"]).run().unwrap().code, Some(4));
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn clone_and_recover_leave_the_cluster_intact() {
     let cluster = Cluster::start(1).unwrap();
@@ -304,7 +304,7 @@ async fn clone_and_recover_leave_the_cluster_intact() {
     assert!(!rejected.status.is_success(), "an access key works in the clone");
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn new_provider_triggers_a_decryptable_backup() {
     let cluster = Cluster::start(1).unwrap();
@@ -329,7 +329,7 @@ async fn new_provider_triggers_a_decryptable_backup() {
     assert!(listed.contains("emptied.backup") && listed.contains("unreadable: "), "{listed}");
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn restore_from_object_finds_newer_backups() {
     let (cluster, store) = (Cluster::start(1).unwrap(), StoreServer::start().await.unwrap());

@@ -8,7 +8,7 @@ use testkit::{Cluster, WAIT_TIMEOUT, until};
 use crate::operations::backup::files;
 use crate::security::builtin_policies::User;
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[test]
 fn recovered_secret_keeps_policy_and_is_audited() {
     let cluster = Cluster::start(1).unwrap();

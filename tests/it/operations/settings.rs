@@ -56,7 +56,7 @@ fn file_sink(path: &Path) -> String {
     format!("audit.file.path={}", path.display())
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[test]
 fn file_settings_are_compared_imported_and_inherited() {
     let ((mut cluster, _), logs) = (ManualCluster::init(&[], ""), TempDir::new().unwrap());
@@ -97,7 +97,7 @@ fn file_settings_are_compared_imported_and_inherited() {
     fail(&cluster.at(&[1], SET).args([file_sink(&own_file)]), "data or configuration directory");
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[test]
 fn replacement_node_inherits_settings() {
     let ((mut cluster, _), logs) = (ManualCluster::init(&[], ""), TempDir::new().unwrap());
@@ -117,7 +117,7 @@ fn replacement_node_inherits_settings() {
     fail(&cluster.at(&[2], SET).args(["cluster.regions=['us-east-1']"]), "eu-west-1 cannot be removed");
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn secret_settings_apply_live_survive_restore_and_never_leak() {
     const TOKEN: &str = "canary-token-of-the-collector";
@@ -172,7 +172,7 @@ async fn secret_settings_apply_live_survive_restore_and_never_leak() {
     assert!(scan.bytes > 0 && scan.findings.is_empty(), "{scan:?}");
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn webhook_allowlist_changes_without_restart() {
     let (receiver, cluster) = (Webhook::start().await.unwrap(), Cluster::start(1).unwrap());
@@ -190,7 +190,7 @@ async fn webhook_allowlist_changes_without_restart() {
     assert!(client.subscribe("after", &url, &[]).await.is_err());
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[test]
 fn regions_are_recorded_after_upgrade_and_allow_downgrade() {
     let regions = ("CONCLAVE_CLUSTER_REGIONS", "['eu-west-1', 'us-east-1']");

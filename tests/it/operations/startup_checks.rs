@@ -63,7 +63,7 @@ fn cluster_with_a_secret() -> ManualCluster {
     cluster
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[test]
 fn stale_keyring_is_reported_and_replaceable() {
     let mut cluster = cluster_with_a_secret();
@@ -137,7 +137,7 @@ fn as_user(cluster: &ManualCluster, user: u32) -> ProcessOutput {
     ProcessOutput { command: "conclave server".to_owned(), code: output.status.code(), stdout, stderr }
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[test]
 fn root_recovers_a_node_of_another_user() {
     if !rustix::process::geteuid().is_root() {
@@ -157,7 +157,7 @@ fn root_recovers_a_node_of_another_user() {
     as_user(&cluster, NOBODY).success().unwrap();
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[test]
 fn startup_checks_file_ownership() {
     let mut cluster = cluster_with_a_secret();
@@ -185,7 +185,7 @@ fn startup_checks_file_ownership() {
     cluster.assert_readable(2, NAME, VALUE);
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[test]
 fn check_detects_startup_errors() {
     let (mut cluster, _) = ManualCluster::init(&["--provider", "keyfile"], "");
@@ -220,7 +220,7 @@ fn check_detects_startup_errors() {
     }
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[test]
 fn unusable_setting_fails_check_but_not_startup() {
     let (mut cluster, _) = ManualCluster::init(&["--provider", "keyfile"], "");
@@ -234,7 +234,7 @@ fn unusable_setting_fails_check_but_not_startup() {
     assert!(cluster.logged(1).contains(cause), "{}", cluster.logged(1));
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[tokio::test]
 async fn unjoined_node_suggests_add_node() {
     let (mut cluster, _) = ManualCluster::init(&["--provider", "keyfile"], "");

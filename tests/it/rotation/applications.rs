@@ -135,7 +135,7 @@ async fn start_fixture(cluster: &Cluster, dir: &Path) -> Fixture {
     Fixture { client, server, rotator, services: Vec::new() }
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn services_survive_rotation_failover_and_renewal() {
     let cluster = Cluster::start_with(3, &[RETRIES]).unwrap();
@@ -184,7 +184,7 @@ async fn services_survive_rotation_failover_and_renewal() {
     stage.services.into_iter().for_each(Service::stop);
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn refused_rollback_keeps_the_password_working() {
     let (cluster, dir) = (Cluster::start_with(1, &[RETRIES]).unwrap(), TempDir::new().unwrap());

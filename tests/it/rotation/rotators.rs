@@ -191,7 +191,7 @@ async fn begin(client: &Client, all: &[Rotated]) -> Vec<(String, Value)> {
 }
 
 /// One cluster covers all databases, because each new leader waits ten seconds before resuming its predecessor's work.
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn databases_rotate_passwords_despite_leader_crashes() {
     let cluster = Cluster::start_with(3, &[RETRIES, ("CONCLAVE_ROTATION_PER_SECOND", "100")]).unwrap();
@@ -236,7 +236,7 @@ fn rotator_processes(cluster: &Cluster) -> Vec<u32> {
     processes.filter(is_one).collect()
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn postgres_driver_is_isolated_and_retried() {
     let cluster = Cluster::start_with(1, &[RETRIES]).unwrap();
@@ -319,7 +319,7 @@ fn function_policy(arn: &str) -> String {
     .to_string()
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn python_lambda_functions_rotate_with_own_credentials() {
     let cluster = Cluster::start_with(3, &[RETRIES]).unwrap();
@@ -368,7 +368,7 @@ async fn python_lambda_functions_rotate_with_own_credentials() {
     assert_eq!(denied.error_code(), "AccessDeniedException", "{denied:?}");
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn python_and_rust_example_rotators_work() {
     let cluster = Cluster::start_with(3, &[RETRIES]).unwrap();

@@ -146,7 +146,7 @@ async fn rotate<'a>(
 
 /// Some secrets rotate during a storm of leader changes. For each of the others, the leader crashes at a different
 /// point in the rotation. The last leader resumes all rotations after a ten-second delay.
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn rotations_complete_once_across_leader_changes() {
     // An interrupted step may count as a function failure, because the storm also affects the function's own calls.
@@ -210,7 +210,7 @@ async fn rotations_complete_once_across_leader_changes() {
     expect_clean(&cluster, &scanner, "after a checkpoint");
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn cli_registers_rotators_and_shows_rotations() {
     let cluster = Cluster::start(1).unwrap();
@@ -277,7 +277,7 @@ async fn p99_read_latency(clients: &[Client], goes_on: impl Fn() -> bool + Clone
 }
 
 /// The product promises 10,000 simultaneous rotations (a scale of 667), with reads at most 50% slower.
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn mass_rotation_completes_under_read_load() {
     let count: u32 = scaled(15);

@@ -126,7 +126,7 @@ fn start_supervised(program: &Program, log: &Path) -> Logged {
     service
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn services_follow_rotations_under_faults() {
     let (provision, home) = (Provision::from_environment().unwrap(), tempfile::tempdir().unwrap());

@@ -16,7 +16,7 @@ async fn expect_error(node: &SignedClient, operation: &str, body: Value) -> (Str
     (response.error_code(), format!("{member}: {}", json[member].as_str().unwrap()))
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn unknown_function_is_rejected_without_side_effects() {
     let cluster = Cluster::start(3).unwrap();

@@ -53,7 +53,7 @@ async fn shared(owner: &SignedClient, from: &str, to: &str) -> String {
     arn
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn accounts_are_isolated_except_by_policy() {
     let tenants = Tenants::start();

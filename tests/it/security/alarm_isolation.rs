@@ -52,7 +52,7 @@ async fn publish(client: &SignedClient, topic: &str, message: &str) {
     client.sns("Publish", &[("TopicArn", topic), ("Message", message)]).await.unwrap().success().unwrap();
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn unresponsive_receivers_do_not_delay_other_accounts() {
     let fixture = Fixture::start().await;
@@ -75,7 +75,7 @@ async fn unresponsive_receivers_do_not_delay_other_accounts() {
     assert!(fixture.webhook.received(UNRESPONSIVE).len() < 100);
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn raw_message_cannot_impersonate_another_account() {
     let fixture = Fixture::start().await;
@@ -98,7 +98,7 @@ async fn raw_message_cannot_impersonate_another_account() {
     }
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn filter_policy_over_budget_delivers_and_is_reported() {
     let fixture = Fixture::start().await;
@@ -119,7 +119,7 @@ async fn filter_policy_over_budget_delivers_and_is_reported() {
     reported.await.unwrap();
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn round_robin_evaluation_reaches_every_alarm() {
     let fixture = Fixture::start().await;
@@ -162,7 +162,7 @@ async fn reported_failure(client: &SignedClient, metric: &str) -> String {
     reported.await.unwrap()
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn rejected_message_is_reported_and_blocks_nothing() {
     let fixture = Fixture::start().await;
@@ -175,7 +175,7 @@ async fn rejected_message_is_reported_and_blocks_nothing() {
     assert!(summary.starts_with("Failed to execute action") && summary.ends_with("400 Bad Request"), "{summary}");
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn leader_without_notify_settings_reports_the_failure() {
     let Fixture { mut cluster, webhook, first, .. } = Fixture::start().await;
@@ -188,7 +188,7 @@ async fn leader_without_notify_settings_reports_the_failure() {
     assert!(summary.starts_with("Failed to execute action") && summary.contains("[notify]"), "{summary}");
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn url_password_reaches_only_the_receiver() {
     const PASSWORD: &str = "canary-of-webhooks";

@@ -35,7 +35,7 @@ impl<'a> User<'a> {
     }
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[test]
 fn built_in_policies_prevent_privilege_escalation() {
     let cluster = Cluster::start(1).unwrap();

@@ -21,7 +21,7 @@ use tonic::transport::Channel;
 use tonic::{Code, Status};
 use types::{ClusterId, NodeId};
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn certificate_is_bound_to_port_and_identity() {
     let cluster = Cluster::start(3).unwrap();
@@ -92,7 +92,7 @@ async fn certificate_is_bound_to_port_and_identity() {
     assert!(list(&files, &root, first).await.is_ok());
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn node_rejects_foreign_certificate_at_startup() {
     let cluster = Cluster::start(3).unwrap();

@@ -142,7 +142,7 @@ fn spellings(name: &str) -> Vec<String> {
     ]
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn name_variants_cannot_bypass_deny() {
     let cluster = Cluster::start(1).unwrap();

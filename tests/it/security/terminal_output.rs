@@ -10,7 +10,7 @@ use crate::support::manual_cluster::ManualCluster;
 
 const HOSTILE: &str = "ok\x1b[2K\rforged\u{9b}\u{202e}\nforged line";
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[tokio::test]
 async fn user_text_is_escaped_except_values() {
     let cluster = Cluster::start(1).unwrap();
@@ -50,7 +50,7 @@ async fn user_text_is_escaped_except_values() {
     assert_eq!(get().args(["--output", "json"]).run().unwrap().json().unwrap()["SecretString"], HOSTILE);
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[test]
 fn errors_never_quote_key_material() {
     let (mut cluster, _) = ManualCluster::init(&["--provider", "keyfile"], "");

@@ -35,19 +35,19 @@ async fn quotes_hostile_names(software: DatabaseKind) {
     assert!(served.accepts_login(&victim.current().1).await);
 }
 
-#[cfg_attr(not(feature = "real-postgres"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test --all`"]
 #[tokio::test]
 async fn postgres_quotes_hostile_names() {
     quotes_hostile_names(DatabaseKind::Postgres).await;
 }
 
-#[cfg_attr(not(feature = "real-mariadb"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test --all`"]
 #[tokio::test]
 async fn mariadb_quotes_hostile_names() {
     quotes_hostile_names(DatabaseKind::MariaDb).await;
 }
 
-#[cfg_attr(not(feature = "real-mongodb"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test --all`"]
 #[tokio::test]
 async fn mongodb_quotes_hostile_names() {
     quotes_hostile_names(DatabaseKind::MongoDb).await;
@@ -95,19 +95,19 @@ async fn cannot_change_other_users(software: DatabaseKind) {
     }
 }
 
-#[cfg_attr(not(feature = "real-postgres"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test --all`"]
 #[tokio::test]
 async fn postgres_pending_value_cannot_change_other_users() {
     cannot_change_other_users(DatabaseKind::Postgres).await;
 }
 
-#[cfg_attr(not(feature = "real-mariadb"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test --all`"]
 #[tokio::test]
 async fn mariadb_pending_value_cannot_change_other_users() {
     cannot_change_other_users(DatabaseKind::MariaDb).await;
 }
 
-#[cfg_attr(not(feature = "real-mongodb"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test --all`"]
 #[tokio::test]
 async fn mongodb_pending_value_cannot_change_other_users() {
     cannot_change_other_users(DatabaseKind::MongoDb).await;
@@ -137,19 +137,19 @@ async fn certificates_are_checked(software: DatabaseKind) {
     secret.rotation(9).step(&*system, STEPS[2]).await.unwrap_err();
 }
 
-#[cfg_attr(not(feature = "real-postgres"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test --all`"]
 #[tokio::test]
 async fn postgres_certificate_is_verified() {
     certificates_are_checked(DatabaseKind::Postgres).await;
 }
 
-#[cfg_attr(not(feature = "real-mariadb"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test --all`"]
 #[tokio::test]
 async fn mariadb_certificate_is_verified() {
     certificates_are_checked(DatabaseKind::MariaDb).await;
 }
 
-#[cfg_attr(not(feature = "real-mongodb"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test --all`"]
 #[tokio::test]
 async fn mongodb_certificate_is_verified() {
     certificates_are_checked(DatabaseKind::MongoDb).await;

@@ -18,7 +18,7 @@ use crate::rotations::rotations;
 
 /// Otherwise anyone who can write the pending value could make the master user change a user with the same name in
 /// another database.
-#[cfg_attr(not(feature = "real-mongodb"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test --all`"]
 #[tokio::test]
 async fn users_are_scoped_to_their_database() {
     let served = TestDatabase::start(DatabaseKind::MongoDb).await;
@@ -33,7 +33,7 @@ async fn users_are_scoped_to_their_database() {
     assert!(served.accepts_login(&twin.current().1).await);
 }
 
-#[cfg_attr(not(feature = "real-mongodb"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test --all`"]
 #[tokio::test]
 async fn wrong_password_differs_from_unreachable_server() {
     let served = TestDatabase::start(DatabaseKind::MongoDb).await;
@@ -64,7 +64,7 @@ async fn rights(served: &TestDatabase, user: &str) -> (Bson, Bson) {
     (user["roles"].clone(), user["authenticationRestrictions"].clone())
 }
 
-#[cfg_attr(not(feature = "real-mongodb"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test --all`"]
 #[tokio::test]
 async fn alternate_tracks_roles_and_restrictions() {
     let served = TestDatabase::start(DatabaseKind::MongoDb).await;
@@ -149,7 +149,7 @@ fn secret_at(hosts: &str) -> Secret {
     Secret::new(own, value(MASTER, MASTER_PASSWORD))
 }
 
-#[cfg_attr(not(feature = "real-mongodb"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test --all`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn rotation_and_application_survive_failover() {
     let (mut members, authorities) = replica_set().await;
@@ -172,7 +172,7 @@ async fn rotation_and_application_survive_failover() {
     assert!(rejected.contains("no primary"), "{rejected}");
 }
 
-#[cfg_attr(not(feature = "real-mongodb"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test --all`"]
 #[tokio::test]
 async fn referral_to_primary_is_followed_if_allowed() {
     let (members, authorities) = replica_set().await;

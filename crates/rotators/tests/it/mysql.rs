@@ -61,13 +61,13 @@ async fn alternate_copies_settings(software: DatabaseKind) {
     assert_eq!((served.accounts("app").await, served.accounts("app_clone").await), (1, 1));
 }
 
-#[cfg_attr(not(feature = "real-mysql"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test --all`"]
 #[tokio::test]
 async fn mysql_alternate_copies_settings() {
     alternate_copies_settings(DatabaseKind::MySql).await;
 }
 
-#[cfg_attr(not(feature = "real-mariadb"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test --all`"]
 #[tokio::test]
 async fn mariadb_alternate_copies_settings() {
     alternate_copies_settings(DatabaseKind::MariaDb).await;
@@ -111,20 +111,20 @@ async fn failure_explains_and_cleans_up(software: DatabaseKind) {
     }
 }
 
-#[cfg_attr(not(feature = "real-mysql"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test --all`"]
 #[tokio::test]
 async fn mysql_failure_explains_and_cleans_up() {
     failure_explains_and_cleans_up(DatabaseKind::MySql).await;
 }
 
-#[cfg_attr(not(feature = "real-mariadb"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test --all`"]
 #[tokio::test]
 async fn mariadb_failure_explains_and_cleans_up() {
     failure_explains_and_cleans_up(DatabaseKind::MariaDb).await;
 }
 
 /// MariaDB lets a user with an expired password log in to change it. MySQL does not.
-#[cfg_attr(not(feature = "real-mariadb"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test --all`"]
 #[tokio::test]
 async fn mariadb_rotates_expired_password() {
     let served = TestDatabase::start(DatabaseKind::MariaDb).await;
@@ -156,20 +156,20 @@ async fn unlocks_blocked_alternate(software: DatabaseKind) {
     connect_to_mysql(&secret.current().1).await.unwrap();
 }
 
-#[cfg_attr(not(feature = "real-mysql"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test --all`"]
 #[tokio::test]
 async fn mysql_unlocks_blocked_alternate() {
     unlocks_blocked_alternate(DatabaseKind::MySql).await;
 }
 
-#[cfg_attr(not(feature = "real-mariadb"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test --all`"]
 #[tokio::test]
 async fn mariadb_unlocks_blocked_alternate() {
     unlocks_blocked_alternate(DatabaseKind::MariaDb).await;
 }
 
 /// For about half of all unknown user names, MySQL 8.4 responds as if it lacked their authentication plugin.
-#[cfg_attr(not(feature = "real-mysql"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test --all`"]
 #[tokio::test]
 async fn mysql_creates_missing_alternate() {
     let served = TestDatabase::start(DatabaseKind::MySql).await;
@@ -181,7 +181,7 @@ async fn mysql_creates_missing_alternate() {
     }
 }
 
-#[cfg_attr(not(feature = "real-mysql"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test --all`"]
 #[tokio::test]
 async fn mysql_supports_require_current_password() {
     let served = TestDatabase::start(DatabaseKind::MySql).await;
@@ -194,7 +194,7 @@ async fn mysql_supports_require_current_password() {
     }
 }
 
-#[cfg_attr(not(feature = "real-mysql"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test --all`"]
 #[tokio::test]
 async fn mysql_generated_certificate_matches_no_host() {
     let served = TestDatabase::start(DatabaseKind::MySql).await;

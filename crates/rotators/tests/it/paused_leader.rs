@@ -36,25 +36,25 @@ async fn fences_paused_leader(software: DatabaseKind) {
     }
 }
 
-#[cfg_attr(not(feature = "real-postgres"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test --all`"]
 #[tokio::test]
 async fn postgres_fences_paused_leader() {
     fences_paused_leader(DatabaseKind::Postgres).await;
 }
 
-#[cfg_attr(not(feature = "real-mariadb"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test --all`"]
 #[tokio::test]
 async fn mariadb_fences_paused_leader() {
     fences_paused_leader(DatabaseKind::MariaDb).await;
 }
 
-#[cfg_attr(not(feature = "real-mysql"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test --all`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn mysql_fences_paused_leader() {
     fences_paused_leader(DatabaseKind::MySql).await;
 }
 
-#[cfg_attr(not(feature = "real-mongodb"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test --all`"]
 #[tokio::test]
 async fn mongodb_fences_paused_leader() {
     fences_paused_leader(DatabaseKind::MongoDb).await;

@@ -8,7 +8,7 @@ use crate::application::Application;
 use crate::fixture::TestDatabase;
 use crate::rotations::rotations;
 
-#[cfg_attr(not(feature = "real-pgbouncer"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test --all`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn rotates_behind_pooler_under_load() {
     let served = TestDatabase::start(DatabaseKind::Postgres).await;

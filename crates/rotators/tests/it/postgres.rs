@@ -37,7 +37,7 @@ async fn managed(served: &TestDatabase) -> Secret {
     Secret::new(value, served.server.secret("manager", "of the manager"))
 }
 
-#[cfg_attr(not(feature = "real-postgres"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test --all`"]
 #[tokio::test]
 async fn alternate_copies_settings_and_attributes() {
     let served = TestDatabase::start(DatabaseKind::Postgres).await;
@@ -70,7 +70,7 @@ async fn alternate_copies_settings_and_attributes() {
     assert_eq!(traits(&served, "app_clone").await, alike);
 }
 
-#[cfg_attr(not(feature = "real-postgres"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test --all`"]
 #[tokio::test]
 async fn superuser_only_setting_is_reported() {
     let served = TestDatabase::start(DatabaseKind::Postgres).await;
@@ -90,7 +90,7 @@ async fn superuser_only_setting_is_reported() {
 }
 
 /// Otherwise a user who can create functions in a schema on the search path could act as the master user.
-#[cfg_attr(not(feature = "real-postgres"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test --all`"]
 #[tokio::test]
 async fn master_never_calls_user_defined_functions() {
     let served = TestDatabase::start(DatabaseKind::Postgres).await;
@@ -108,7 +108,7 @@ async fn master_never_calls_user_defined_functions() {
     secret.rotate(&*served.rotator()).await;
 }
 
-#[cfg_attr(not(feature = "real-postgres"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test --all`"]
 #[tokio::test]
 async fn hba_rejection_is_not_blamed_on_password() {
     let served = TestDatabase::start(DatabaseKind::Postgres).await;
@@ -129,7 +129,7 @@ async fn hba_rejection_is_not_blamed_on_password() {
     assert!(rejected.contains("pg_hba.conf") && rejected.contains("--tls-mode require"), "{rejected}");
 }
 
-#[cfg_attr(not(feature = "real-postgres"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test --all`"]
 #[tokio::test]
 async fn verifier_uses_server_scram_iterations() {
     let served = TestDatabase::start(DatabaseKind::Postgres).await;

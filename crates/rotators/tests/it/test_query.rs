@@ -34,20 +34,20 @@ async fn detects_missing_privilege(software: DatabaseKind, query: &str) {
     secret.rotation(version + 2).step(&*rotator, Step::TestSecret).await.unwrap();
 }
 
-#[cfg_attr(not(feature = "real-postgres"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test --all`"]
 #[tokio::test]
 async fn postgres_detects_missing_privilege() {
     detects_missing_privilege(DatabaseKind::Postgres, "SELECT name FROM pg_ls_waldir(), generate_series(1, 9999999);")
         .await;
 }
 
-#[cfg_attr(not(feature = "real-mariadb"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test --all`"]
 #[tokio::test]
 async fn mariadb_detects_missing_privilege() {
     detects_missing_privilege(DatabaseKind::MariaDb, "SELECT User FROM mysql.global_priv").await;
 }
 
-#[cfg_attr(not(feature = "real-mongodb"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test --all`"]
 #[tokio::test]
 async fn mongodb_detects_missing_privilege() {
     detects_missing_privilege(DatabaseKind::MongoDb, "app.orders").await;

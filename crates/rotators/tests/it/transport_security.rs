@@ -312,19 +312,19 @@ async fn rotates_without_leaks(software: DatabaseKind) {
     assert!(!wire.has(MASTER_PASSWORD) && !wire.has("the first"));
 }
 
-#[cfg_attr(not(feature = "real-postgres"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test --all`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn postgres_rotates_without_tls_or_leaks() {
     rotates_without_leaks(DatabaseKind::Postgres).await;
 }
 
-#[cfg_attr(not(feature = "real-mariadb"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test --all`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn mariadb_rotates_without_tls_or_leaks() {
     rotates_without_leaks(DatabaseKind::MariaDb).await;
 }
 
-#[cfg_attr(not(feature = "real-mongodb"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test --all`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn mongodb_rotates_without_tls_or_leaks() {
     rotates_without_leaks(DatabaseKind::MongoDb).await;
@@ -359,19 +359,19 @@ async fn enforces_tls_modes(software: DatabaseKind) {
     }
 }
 
-#[cfg_attr(not(feature = "real-postgres"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test --all`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn postgres_enforces_tls_modes() {
     enforces_tls_modes(DatabaseKind::Postgres).await;
 }
 
-#[cfg_attr(not(feature = "real-mariadb"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test --all`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn mariadb_enforces_tls_modes() {
     enforces_tls_modes(DatabaseKind::MariaDb).await;
 }
 
-#[cfg_attr(not(feature = "real-mongodb"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test --all`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn mongodb_enforces_tls_modes() {
     enforces_tls_modes(DatabaseKind::MongoDb).await;

@@ -16,35 +16,35 @@ const NOT_FOUND: &str = "Secrets Manager can't find the specified secret.";
 const HOME: &str = "us-east-1";
 const ELSEWHERE: &str = "us-west-2";
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[test]
 fn boto3_drives_the_whole_api() {
     let cluster = Cluster::start(3).unwrap();
     run_scenario(&mut Boto3::start(&cluster).unwrap());
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[test]
 fn aws_cli_drives_the_whole_api() {
     let cluster = Cluster::start(1).unwrap();
     run_scenario(&mut AwsCli::start(&cluster).unwrap());
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[test]
 fn javascript_drives_the_whole_api() {
     let cluster = Cluster::start(1).unwrap();
     run_scenario(&mut JavaScript::start(&cluster).unwrap());
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[test]
 fn rust_sdk_drives_the_whole_api() {
     let cluster = Cluster::start(1).unwrap();
     run_scenario(&mut RustSdk::start(&cluster).unwrap());
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[test]
 fn caching_library_caches_and_refreshes() {
     let cluster = Cluster::start(1).unwrap();

@@ -14,7 +14,7 @@ fn wait_for_content(path: &Path, expected: &str) {
     until(&format!("{} to be {expected:?}", path.display()), WAIT_TIMEOUT, has_content).unwrap();
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[test]
 fn files_follow_changes_after_a_start_without_the_cluster() {
     let (cluster, dir) = (Cluster::start(1).unwrap(), tempfile::tempdir().unwrap());

@@ -17,7 +17,7 @@ fn call(sdk: &mut JsonLinesProcess, operation: &str, input: &Value) -> Value {
     response
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[test]
 fn sdks_need_only_three_variables() {
     let cluster = Cluster::start(1).unwrap();
@@ -69,7 +69,7 @@ fn sdks_need_only_three_variables() {
     described.unwrap();
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[test]
 fn boto3_threads_share_one_request() {
     const THREADS: u64 = 500;

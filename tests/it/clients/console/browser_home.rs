@@ -4,13 +4,13 @@ use testkit::Cluster;
 
 use super::in_browser;
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[test]
 fn browser_personas_finish_their_tasks_without_dead_ends() {
     in_browser(Cluster::start(1).unwrap(), "personas.cjs", &[]);
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[test]
 fn browser_manages_own_credentials_and_resends_failed_forms() {
     in_browser(Cluster::start(3).unwrap(), "session.cjs", &[]);

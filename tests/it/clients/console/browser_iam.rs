@@ -4,13 +4,13 @@ use testkit::Cluster;
 
 use super::in_browser;
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[test]
 fn browser_manages_identities_and_confirms_removals() {
     in_browser(Cluster::start(1).unwrap(), "identities.cjs", &[]);
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[test]
 fn browser_lints_policies_and_keeps_concurrent_edits() {
     in_browser(Cluster::start(1).unwrap(), "policies.cjs", &[]);

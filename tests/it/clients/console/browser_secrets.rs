@@ -4,13 +4,13 @@ use testkit::Cluster;
 
 use super::in_browser;
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[test]
 fn browser_list_combines_filters_and_undoes_bulk_actions() {
     in_browser(Cluster::start(1).unwrap(), "list.cjs", &[]);
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[test]
 fn browser_confirms_key_changes_with_least_privilege() {
     in_browser(Cluster::start(1).unwrap(), "keys.cjs", &[]);

@@ -2,7 +2,7 @@
 
 use testkit::Cluster;
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[test]
 fn browser_and_command_line_use_single_sign_on() {
     super::in_browser(Cluster::start(3).unwrap(), "sso.cjs", &[]);

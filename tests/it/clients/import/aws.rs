@@ -61,7 +61,7 @@ async fn seed(source: &Cluster) -> String {
     root
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[tokio::test]
 async fn labels_metadata_and_policies_are_kept() {
     let (cluster, source) = (Cluster::start(1).unwrap(), Cluster::start(1).unwrap());

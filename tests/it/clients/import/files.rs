@@ -18,7 +18,7 @@ fn saved_forms(text: &str) -> [Vec<u8>; 6] {
     [text.into(), text.trim_end().into(), text.replace('\n', "\r").into(), windows.into(), little, big]
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[test]
 fn files_give_the_right_values_or_an_error() {
     let cluster = Cluster::start(1).unwrap();
@@ -57,7 +57,7 @@ fn files_give_the_right_values_or_an_error() {
     assert_eq!(get(&cluster, "copy/app"), STORED);
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[test]
 fn terminal_shows_the_plan_and_asks_first() {
     let cluster = Cluster::start(1).unwrap();

@@ -65,7 +65,7 @@ impl Site<'_> {
     }
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn pods_authenticate_until_service_account_is_deleted() {
     let programs = tool("kubernetes").unwrap();

@@ -116,7 +116,7 @@ fn in_memory(pid: u32, patterns: &[&[u8]]) -> Option<Vec<bool>> {
     Some(found)
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn sealed_cluster_serves_nothing_until_unsealed() {
     let cluster = Cluster::start(3).unwrap();
@@ -226,7 +226,7 @@ async fn sealed_cluster_serves_nothing_until_unsealed() {
     }
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn core_dumps_are_disabled() {
     let cluster = Cluster::start(1).unwrap();
@@ -276,7 +276,7 @@ impl Reader {
     }
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn key_rotation_survives_leader_crashes() {
     let cluster = Cluster::start_with(3, &bulk::SHORT_LOG).unwrap();

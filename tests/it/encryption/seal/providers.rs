@@ -55,7 +55,7 @@ fn texts(list: &Value) -> Vec<String> {
     list.as_array().unwrap().iter().map(|text| text.as_str().unwrap().to_owned()).collect()
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[test]
 fn keyfile_auto_unseals_only_while_private() {
     let (mut cluster, _) = ManualCluster::init(&["--provider", "keyfile"], "");
@@ -79,7 +79,7 @@ fn keyfile_auto_unseals_only_while_private() {
     assert_serves(&cluster);
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[test]
 fn passphrase_unseals_and_can_be_replaced() {
     let arguments = [&["--provider", "passphrase"][..], &MEMORY].concat();
@@ -162,7 +162,7 @@ fn mistyped(share: &str) -> String {
     text
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[test]
 fn shares_unseal_and_bad_ones_are_identified() {
     let arguments = ["--provider", "shamir", "--shares", "5", "--threshold", "3"];
@@ -235,7 +235,7 @@ fn rekey(
     (ProcessOutput { command: "rekey".to_owned(), code: ended.status.code(), stdout, stderr }, shares)
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[test]
 fn confirmed_shares_replace_a_passphrase() {
     let arguments = [&["--provider", "passphrase"][..], &MEMORY].concat();
@@ -271,7 +271,7 @@ fn confirmed_shares_replace_a_passphrase() {
 }
 
 /// A migration adds the new provider and removes the old one, without downtime.
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn live_cluster_migrates_between_providers() {
     let cluster = Cluster::start_with(3, &[("CONCLAVE_KEYS_PEER_UNSEAL", "false")]).unwrap();

@@ -35,7 +35,7 @@ fn retire(cluster: &mut JoinedCluster, id: u64) -> Machine {
     cluster.take_machine(id)
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[test]
 fn killed_join_can_be_repeated() {
     let (mut cluster, mut random) = (JoinedCluster::start(3), random());
@@ -66,7 +66,7 @@ fn killed_join_can_be_repeated() {
     }
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[test]
 fn join_survives_leader_crashes() {
     let (mut cluster, mut random) = (JoinedCluster::start(3), random());

@@ -5,7 +5,7 @@ use testkit::{WAIT_TIMEOUT, until};
 use super::{assert_refused, assert_refused_without_changes};
 use crate::support::joined_cluster::{HOST, JoinedCluster};
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[test]
 fn upgraded_cluster_joins_and_replaces_once_finalized() {
     let (mut cluster, _) = JoinedCluster::init(&[], "");
@@ -41,7 +41,7 @@ fn upgraded_cluster_joins_and_replaces_once_finalized() {
     cluster.assert_readable(replacement.0, "db", "correct horse");
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[test]
 fn former_machine_joins_a_restored_cluster() {
     let mut cluster = JoinedCluster::start(2);
@@ -67,7 +67,7 @@ fn former_machine_joins_a_restored_cluster() {
     cluster.assert_readable(102, "db", "correct horse");
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[test]
 fn node_joins_after_cas_and_keys_were_rotated() {
     let mut cluster = JoinedCluster::start(1);
@@ -88,7 +88,7 @@ fn node_joins_after_cas_and_keys_were_rotated() {
     cluster.assert_readable(token.0, "db", "correct horse");
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[test]
 fn nodes_join_a_recovered_cluster() {
     let mut cluster = JoinedCluster::start(3);

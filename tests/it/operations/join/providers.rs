@@ -25,7 +25,7 @@ fn join_attended(mut cluster: JoinedCluster, option: &str, credentials: &str, wr
     cluster.wait_for_voters(&[1, id]);
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[test]
 fn node_joins_with_a_passphrase() {
     let passphrase = "correct horse battery staple\n";
@@ -33,7 +33,7 @@ fn node_joins_with_a_passphrase() {
     join_attended(cluster, "--with-passphrase", passphrase, "another passphrase\n");
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[test]
 fn node_joins_with_shares() {
     let (cluster, created) = JoinedCluster::init(&["--provider", "shamir", "--shares", "3", "--threshold", "2"], "");

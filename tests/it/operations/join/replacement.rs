@@ -9,7 +9,7 @@ use super::crashes::{pause_within, random};
 use super::{asides, assert_refused, assert_refused_without_changes};
 use crate::support::joined_cluster::{HOST, JoinedCluster};
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[test]
 fn dead_node_is_replaced_on_its_own_machine() {
     let mut cluster = JoinedCluster::start(3);
@@ -53,7 +53,7 @@ fn dead_node_is_replaced_on_its_own_machine() {
     until("the former audit trail to be merged", WAIT_TIMEOUT, merged).unwrap();
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[test]
 fn sole_voter_is_replaced() {
     let mut cluster = JoinedCluster::start(1);
@@ -65,7 +65,7 @@ fn sole_voter_is_replaced() {
     cluster.assert_readable(2, "db", "correct horse");
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[test]
 fn replacement_keeps_three_voters_through_leader_crashes() {
     let (mut cluster, mut random) = (JoinedCluster::start(3), random());

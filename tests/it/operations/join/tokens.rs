@@ -41,7 +41,7 @@ fn redirected(token: &str, to: &TcpListener) -> String {
     encode(&pb::JoinToken { addresses: vec![to.local_addr().unwrap().to_string()], ..decode(token) })
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[test]
 fn unusable_token_changes_nothing() {
     let cluster = JoinedCluster::start(1);
@@ -91,7 +91,7 @@ fn unusable_token_changes_nothing() {
     assert!(events.contains("already used") && events.contains("was revoked"), "{events}");
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[test]
 fn token_alone_yields_no_certificate_and_no_membership() {
     let cluster = JoinedCluster::start(3);
@@ -142,7 +142,7 @@ fn token_alone_yields_no_certificate_and_no_membership() {
     cluster.wait_for_join(id, "joined");
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[test]
 fn server_with_another_ca_receives_nothing() {
     let cluster = JoinedCluster::start(1);
@@ -181,7 +181,7 @@ fn server_with_another_ca_receives_nothing() {
     assert_eq!(plaintexts.recv().unwrap() + plaintexts.try_iter().sum::<usize>(), 0);
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[test]
 fn unreachable_peer_port_is_named() {
     let cluster = JoinedCluster::start(1);
@@ -192,7 +192,7 @@ fn unreachable_peer_port_is_named() {
     assert_refused_without_changes(&machine, &cluster.join(&machine, &redirected(&token, &silent)), &expected);
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[test]
 fn lost_response_does_not_lose_the_token() {
     let mut cluster = JoinedCluster::start(1);

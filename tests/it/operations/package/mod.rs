@@ -47,7 +47,7 @@ fn clean_system() -> tempfile::TempDir {
 }
 
 /// `.cargo/config.toml` asks rustc for partial RELRO and passes linker flags for the rest.
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[test]
 fn binary_has_full_relro() {
     let provision = Provision::from_environment().unwrap();
@@ -56,7 +56,7 @@ fn binary_has_full_relro() {
     assert!(headers.contains("GNU_RELRO") && headers.contains("BIND_NOW"), "{headers}");
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[test]
 fn signed_bundle_is_reproducible_and_verifies() {
     let dir = tempfile::tempdir().unwrap();
@@ -82,7 +82,7 @@ fn signed_bundle_is_reproducible_and_verifies() {
     check.args([&public_key]).run().unwrap().success().unwrap();
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[test]
 fn package_installs_and_removal_keeps_data() {
     let dir = clean_system();
@@ -104,7 +104,7 @@ fn package_installs_and_removal_keeps_data() {
     life.run().unwrap().success().unwrap();
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[test]
 fn rpm_installs_and_removal_keeps_data() {
     let dir = clean_system();

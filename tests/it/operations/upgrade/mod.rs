@@ -161,13 +161,13 @@ async fn revert_to(cluster: &Cluster, new: Release<'_>, level: u32) {
     }
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn upgrade_and_rollback_from_first_level() {
     upgrade_and_roll_back(Level::FIRST.0).await;
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn upgrade_and_rollback_from_previous_level() {
     upgrade_and_roll_back(Level::NEWEST.0 - 1).await;
@@ -228,7 +228,7 @@ async fn upgrade_and_roll_back(level: u32) {
     clients.finish(&cluster).await;
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn previous_release_upgrades_and_rolls_back() {
     let previous = PathBuf::from(std::env::var_os(PREVIOUS).unwrap());

@@ -217,7 +217,7 @@ async fn check_restores(mut cluster: Cluster, cases: &[Case], first: &Path) {
     }
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn revoked_credentials_stay_rejected_everywhere() {
     let cluster = Cluster::start_with(3, &NO_THROTTLING).unwrap();
@@ -237,7 +237,7 @@ async fn revoked_credentials_stay_rejected_everywhere() {
     check_restores(cluster, &cases, &first).await;
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn revoked_sso_credentials_stay_rejected_everywhere() {
     let cluster = Cluster::start_with(3, &NO_THROTTLING).unwrap();
@@ -264,7 +264,7 @@ async fn trusts(bundle: &str, authority: &CertificateAuthority) -> bool {
     tokio::join!(TlsConnector::from(client).connect("localhost".try_into().unwrap(), stream), accepted).0.is_ok()
 }
 
-#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[ignore = "needs `cargo xtask test`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn dropped_server_ca_is_not_trusted() {
     // Nodes check their certificates more often when the lifetime is short.
