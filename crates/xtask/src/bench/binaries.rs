@@ -1,4 +1,4 @@
-//! Builds the server and the benchmark programs, unless prebuilt ones were given.
+//! Builds the server and the `bench` binary, unless prebuilt ones were given.
 
 use std::fs;
 use std::path::PathBuf;
@@ -10,11 +10,11 @@ use crate::step::{Step, target};
 
 const WITHOUT_AUDIT: &str = "service/unsafe-without-audit";
 
-/// Returns the path of the benchmark program `name`.
-pub(super) fn program(options: &Options, name: &str) -> Result<PathBuf> {
+/// Returns the path of the `bench` binary.
+pub(super) fn bench(options: &Options) -> Result<PathBuf> {
     match &options.prebuilt {
-        Some(directory) => existing(directory.join(name)),
-        None => build(options, &["--package", "bench", "--bin", name], name),
+        Some(directory) => existing(directory.join("bench")),
+        None => build(options, &["--package", "bench", "--bin", "bench"], "bench"),
     }
 }
 

@@ -1,4 +1,4 @@
-//! `cargo xtask bench`: builds and runs the programs in `crates/bench`. No result fails a run, and no test asserts a
+//! `cargo xtask bench`: builds and runs the benchmarks in `crates/bench`. No result fails a run, and no test asserts a
 //! duration.
 
 mod binaries;
@@ -19,7 +19,7 @@ use options::Options;
 const SERVER: &str = "CONCLAVE_BIN";
 const HELP: [&str; 3] = ["--help", "-h", "help"];
 const BUILD_HELP: &str = "every benchmark also accepts --profile NAME (default: release), --debug (the dev profile), \
-    --conclave BINARY (a prebuilt server) and --prebuilt DIRECTORY (prebuilt benchmark programs)";
+    --conclave BINARY (a prebuilt server) and --prebuilt DIRECTORY (the directory of a prebuilt bench binary)";
 
 #[derive(Debug, Args)]
 #[command(disable_help_flag = true)]
@@ -43,7 +43,7 @@ pub(crate) struct BenchArgs {
     /// policies) and `crypto` (with a customer managed key, plus raw encryption speed).
     ///
     /// `--profile NAME` selects the Cargo profile, and `--debug` is short for `--profile dev`. `--conclave BINARY` uses
-    /// a prebuilt server, and `--prebuilt DIRECTORY` uses prebuilt benchmark programs.
+    /// a prebuilt server, and `--prebuilt DIRECTORY` uses the `bench` binary in that directory.
     #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
     options: Vec<OsString>,
 }
@@ -52,10 +52,12 @@ pub(crate) struct BenchArgs {
 pub(crate) fn run(args: &BenchArgs) -> Result<()> {
     let options = Options::parse(&args.options)?;
     let name = options.rest.first().and_then(|name| name.to_str()).unwrap_or_default();
-    let (program, leading) = program_of(name);
+    let (subcommand, leading) = subcommand_of(name);
     let arguments = &options.rest[usize::from(leading.is_some())..];
-    let step =
-        Step::new("bench", binaries::program(&options, program)?).args(leading.unwrap_or_default()).args(arguments);
+    let step = Step::new("bench", binaries::bench(&options)?)
+        .args([subcommand])
+        .args(leading.unwrap_or_default())
+        .args(arguments);
     if options.has(&HELP) {
         step.run()?;
         return print_status(BUILD_HELP);
@@ -63,12 +65,11 @@ pub(crate) fn run(args: &BenchArgs) -> Result<()> {
     prepare(name, step, &options)?.run()
 }
 
-/// Returns the program that runs the benchmark `name`, and the arguments that replace the name. `None` means that the
-/// load generator interprets the first argument itself.
-fn program_of(name: &str) -> (&str, Option<&'static [&'static str]>) {
+/// Returns the subcommand that runs the benchmark `name`, and the arguments that replace the name. `None` means that
+/// the load generator interprets the first argument itself.
+fn subcommand_of(name: &str) -> (&str, Option<&'static [&'static str]>) {
     match name {
-        "backup" | "budget" | "failover" | "growth" | "network" | "stored" | "watch" => (name, Some(&[])),
-        "audit" => ("audit_lookup", Some(&[])),
+        "audit" | "backup" | "budget" | "failover" | "growth" | "network" | "stored" | "watch" => (name, Some(&[])),
         "audit-cost" => ("load", Some(&[rivals::WITHOUT_ETCD, rivals::WITHOUT_VAULT])),
         "crypto" => ("reads", Some(&["--of", "keys"])),
         "policies" => ("reads", Some(&["--of", "policies"])),

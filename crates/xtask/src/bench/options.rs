@@ -18,7 +18,7 @@ pub(super) struct Options {
     pub(super) profile: String,
     /// A server binary to use instead of building one.
     pub(super) conclave: Option<PathBuf>,
-    /// A directory with benchmark programs to use instead of building them.
+    /// A directory with a `bench` binary to use instead of building one.
     pub(super) prebuilt: Option<PathBuf>,
     /// The arguments for the benchmark, with `--name=value` split into two.
     pub(super) rest: Vec<OsString>,

@@ -1,0 +1,66 @@
+//! Requests to etcd's KV service. The messages declare only the fields that the benchmark uses.
+
+use anyhow::{Result, bail, ensure};
+use prost::Message;
+
+use super::grpc::GrpcPool;
+use super::{NO_LOOKUP, Operation, verify_value};
+use crate::load::dataset::{Dataset, name};
+
+const PUT: &str = "/etcdserverpb.KV/Put";
+const RANGE: &str = "/etcdserverpb.KV/Range";
+
+pub(super) async fn send(pool: &mut GrpcPool, operation: Operation, secret: usize, dataset: &Dataset) -> Result<()> {
+    let key = name(secret);
+    match operation {
+        Operation::Create | Operation::Put => {
+            let response: PutResponse = pool.call(PUT, &PutRequest { key, value: dataset.value(secret) }).await?;
+            ensure!(response.header.is_some_and(|header| header.revision > 0), "the response has no revision");
+            Ok(())
+        }
+        Operation::Get => {
+            let response: RangeResponse = pool.call(RANGE, &RangeRequest { key }).await?;
+            verify_value(response.kvs.first().map(|pair| pair.value.as_slice()), secret, dataset)
+        }
+        Operation::GetByArn | Operation::ListByPrefix => bail!(NO_LOOKUP),
+    }
+}
+
+#[derive(Message)]
+struct PutRequest {
+    #[prost(string, tag = "1")]
+    key: String,
+    #[prost(string, tag = "2")]
+    value: String,
+}
+
+#[derive(Message)]
+struct PutResponse {
+    #[prost(message, optional, tag = "1")]
+    header: Option<ResponseHeader>,
+}
+
+#[derive(Message)]
+struct ResponseHeader {
+    #[prost(int64, tag = "3")]
+    revision: i64,
+}
+
+/// Reads one key. The read is linearizable by default.
+#[derive(Message)]
+struct RangeRequest {
+    #[prost(string, tag = "1")]
+    key: String,
+}
+
+#[derive(Message)]
+struct RangeResponse {
+    #[prost(message, repeated, tag = "2")]
+    kvs: Vec<KeyValue>,
+}
+
+#[derive(Message)]
+struct KeyValue {
+    #[prost(bytes = "vec", tag = "5")]
+    value: Vec<u8>,
+}

@@ -1,0 +1,164 @@
+//! Thin clients for the systems under test.
+//!
+//! The generator shares its cores with the servers, so its own cost lowers every result and pulls the ratios towards
+//! one. These clients therefore use the HTTP libraries directly, without retries, load balancing or middleware. All
+//! systems share the same two transports, and every response is decoded and verified.
+
+mod aws;
+mod conclave;
+mod etcd;
+mod grpc;
+mod https;
+mod vault;
+
+use std::sync::Arc;
+
+use anyhow::{Context, Result, ensure};
+use http::HeaderValue;
+use tokio::net::TcpStream;
+use tokio_rustls::TlsConnector;
+use tokio_rustls::client::TlsStream;
+use tokio_rustls::rustls::ClientConfig;
+use tokio_rustls::rustls::pki_types::ServerName;
+use uuid::Uuid;
+
+pub(crate) use aws::Credentials;
+pub(crate) use https::HttpsConnection;
+pub(crate) use vault::{KV_MOUNT, TOKEN_HEADER};
+
+use crate::load::dataset::Dataset;
+use grpc::{GrpcConnection, GrpcPool};
+
+const NO_LOOKUP: &str = "lookups are measured over Conclave's gRPC API only";
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Operation {
+    Create,
+    Put,
+    Get,
+    GetByArn,
+    /// ListSecrets, filtered to the few secrets that share the secret's name prefix.
+    ListByPrefix,
+}
+
+/// One API of one cluster.
+#[derive(Clone, Debug)]
+pub(crate) struct Target {
+    /// The `host:port` of each node that receives requests.
+    pub(crate) addresses: Vec<String>,
+    pub(crate) tls: Arc<ClientConfig>,
+    pub(crate) protocol: Protocol,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) enum Protocol {
+    /// Conclave's gRPC API.
+    Conclave,
+    Etcd,
+    /// Conclave's Secrets Manager API.
+    Aws(Credentials),
+    /// Vault's KV API, with a token.
+    Vault(HeaderValue),
+}
+
+impl Target {
+    /// Restricts the target to one of its nodes.
+    pub(crate) fn node(&self, number: usize) -> Self {
+        Self { addresses: self.addresses.get(number).cloned().into_iter().collect(), ..self.clone() }
+    }
+
+    /// Connects `clients` clients, spread evenly over the nodes.
+    ///
+    /// gRPC clients share about `connections` connections. An HTTP/1.1 connection carries one request at a time, so
+    /// each of those clients has its own.
+    pub(crate) async fn connect(&self, clients: usize, connections: usize) -> Result<Vec<Client>> {
+        Ok(match &self.protocol {
+            Protocol::Conclave => self.pools(clients, connections).await?.map(Client::Conclave).collect(),
+            Protocol::Etcd => self.pools(clients, connections).await?.map(Client::Etcd).collect(),
+            Protocol::Aws(credentials) => {
+                let connections = self.https(clients).await?.into_iter();
+                let clients = connections.map(|connection| aws::AwsClient::new(connection, credentials));
+                clients.map(|client| Ok(Client::Aws(Box::new(client?)))).collect::<Result<_>>()?
+            }
+            Protocol::Vault(token) => {
+                let connections = self.https(clients).await?.into_iter();
+                connections.map(|connection| Client::Vault(vault::VaultClient::new(connection, token))).collect()
+            }
+        })
+    }
+
+    /// Opens at least one connection per node and returns a pool of all of them for each client.
+    async fn pools(&self, clients: usize, connections: usize) -> Result<impl Iterator<Item = GrpcPool>> {
+        let mut opened = Vec::new();
+        for address in self.addresses.iter().cycle().take(connections.min(clients).max(self.addresses.len())) {
+            opened.push(GrpcConnection::open(address, self.tls.clone()).await?);
+        }
+        ensure!(!opened.is_empty(), "the target has no nodes");
+        Ok((0..clients).map(move |client| GrpcPool::new(opened.clone(), client)))
+    }
+
+    async fn https(&self, clients: usize) -> Result<Vec<HttpsConnection>> {
+        let mut opened = Vec::new();
+        for address in self.addresses.iter().cycle().take(clients) {
+            opened.push(HttpsConnection::open(address, &self.tls).await?);
+        }
+        Ok(opened)
+    }
+}
+
+/// A client with at most one request in flight.
+#[derive(Debug)]
+pub(crate) enum Client {
+    Conclave(GrpcPool),
+    Etcd(GrpcPool),
+    Aws(Box<aws::AwsClient>),
+    Vault(vault::VaultClient),
+}
+
+impl Client {
+    /// Sends a request and fails unless the response is the expected one.
+    pub(crate) async fn send(&mut self, operation: Operation, secret: usize, dataset: &Dataset) -> Result<()> {
+        match self {
+            Self::Conclave(pool) => conclave::send(pool, operation, secret, dataset).await,
+            Self::Etcd(pool) => etcd::send(pool, operation, secret, dataset).await,
+            Self::Aws(client) => client.send(operation, secret, dataset).await,
+            Self::Vault(client) => client.send(operation, secret, dataset).await,
+        }
+    }
+}
+
+async fn connect_tls(address: &str, tls: Arc<ClientConfig>) -> Result<TlsStream<TcpStream>> {
+    let (host, _) = address.rsplit_once(':').context("the address has no port")?;
+    let socket = TcpStream::connect(address).await.with_context(|| format!("cannot connect to {address}"))?;
+    socket.set_nodelay(true)?;
+    Ok(TlsConnector::from(tls).connect(ServerName::try_from(host.to_owned())?, socket).await?)
+}
+
+fn verify_value(found: Option<&[u8]>, secret: usize, dataset: &Dataset) -> Result<()> {
+    ensure!(found == Some(dataset.value(secret).as_bytes()), "the response has the wrong value");
+    Ok(())
+}
+
+/// Verifies that a put created the version that its ClientRequestToken names.
+fn verify_version(found: &str, token: &str) -> Result<()> {
+    ensure!(found == token, "the response has the wrong version ID");
+    Ok(())
+}
+
+/// Generates a ClientRequestToken, as the SDKs do.
+fn token() -> String {
+    Uuid::new_v4().to_string()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn missing_or_foreign_value_is_an_error() {
+        let dataset = Dataset::new(20, 16);
+        assert!(verify_value(Some(dataset.value(1).as_bytes()), 1, &dataset).is_ok());
+        assert!(verify_value(Some(dataset.value(11).as_bytes()), 1, &dataset).is_err());
+        assert!(verify_value(None, 1, &dataset).is_err());
+    }
+}

@@ -1,0 +1,103 @@
+//! The load generator behind `cargo xtask bench`. It compares Conclave with etcd over gRPC, with Vault over HTTPS, and
+//! with other builds of Conclave.
+//!
+//! Each cluster is started and filled once, and then measured in alternating rounds. The generator shares the machine
+//! with the servers, so only the ratios carry over to other hardware.
+//!
+//! A put is PutSecretValue with a fresh ClientRequestToken, and a get is a linearizable GetSecretValue. The etcd
+//! equivalents are Put and a linearizable single-key Range, and Vault's are a write and a read of a KV secret.
+
+mod args;
+mod clients;
+mod comparison;
+mod dataset;
+mod driver;
+mod monitoring;
+mod report;
+mod resource_usage;
+mod restart;
+mod rounds;
+mod scale;
+mod sessions;
+mod sync_calls;
+mod systems;
+
+use std::fmt::Display;
+use std::io::Write;
+
+use anyhow::{Result, bail};
+use clap::Subcommand;
+use tokio::runtime::{Builder, Runtime};
+use tokio::signal::unix::{SignalKind, signal};
+
+use comparison::ComparisonArgs;
+use monitoring::MonitoringArgs;
+use scale::ScaleArgs;
+use sessions::SessionArgs;
+
+/// The generator uses one thread for this many CPUs, and leaves the rest to the servers.
+const CPUS_PER_THREAD: usize = 4;
+
+/// Compare Conclave with etcd and Vault.
+///
+/// By default, measures restarts, first reads, gets and puts with 100,000 secrets, at 1 and 64 clients and over HTTPS,
+/// in five rounds of two seconds.
+#[derive(Debug, clap::Args)]
+#[command(args_conflicts_with_subcommands = true)]
+pub(crate) struct Args {
+    #[command(subcommand)]
+    task: Option<Task>,
+    #[command(flatten)]
+    comparison: ComparisonArgs,
+}
+
+#[derive(Debug, Subcommand)]
+enum Task {
+    /// Compare clusters with different numbers of secrets.
+    ///
+    /// By default, measures one restart, and gets at 64 clients in five rounds of two seconds.
+    Scale(ScaleArgs),
+    /// Compare reads using session credentials with reads using a long-term key, over HTTPS.
+    Sessions(SessionArgs),
+    /// Compare reads with and without request counting and alarm evaluation.
+    Monitoring(MonitoringArgs),
+}
+
+pub(crate) fn run(args: &Args) -> Result<()> {
+    runtime()?.block_on(async {
+        // Install the handlers before any server starts, so that a signal always stops the servers too.
+        let (mut interrupt, mut terminate) = (signal(SignalKind::interrupt())?, signal(SignalKind::terminate())?);
+        tokio::select! {
+            done = run_task(args) => done,
+            _ = interrupt.recv() => bail!("interrupted"),
+            _ = terminate.recv() => bail!("terminated"),
+        }
+    })
+}
+
+async fn run_task(args: &Args) -> Result<()> {
+    match &args.task {
+        Some(Task::Scale(args)) => Box::pin(scale::run(args)).await,
+        Some(Task::Sessions(args)) => Box::pin(sessions::run(args)).await,
+        Some(Task::Monitoring(args)) => Box::pin(monitoring::run(args)).await,
+        None => Box::pin(comparison::run(&args.comparison)).await,
+    }
+}
+
+/// On a small machine the generator runs on one thread, which avoids the cost of waking other threads.
+fn runtime() -> std::io::Result<Runtime> {
+    match resource_usage::cpus() / CPUS_PER_THREAD {
+        0 | 1 => Builder::new_current_thread().enable_all().build(),
+        threads => Builder::new_multi_thread().worker_threads(threads).enable_all().build(),
+    }
+}
+
+/// Prints results to stdout.
+fn print(text: impl Display) -> Result<()> {
+    Ok(writeln!(std::io::stdout().lock(), "{text}")?)
+}
+
+/// Prints progress to stderr.
+fn progress(line: impl Display) -> Result<()> {
+    Ok(writeln!(std::io::stderr().lock(), "{line}")?)
+}

@@ -1,0 +1,138 @@
+//! A Conclave cluster, run by `conclave dev` with production settings.
+
+use std::collections::HashMap;
+use std::fs;
+use std::num::NonZeroUsize;
+use std::path::Path;
+use std::sync::Arc;
+
+use anyhow::{Context, Result};
+use net::pki::PrivateKeyPem;
+use proto::secrets::v1::ListSecretsRequest;
+use testkit::Cluster;
+use tokio::task::JoinSet;
+
+use super::NODES;
+use crate::load::clients::{Credentials, Protocol, Target};
+use crate::load::dataset::{self, MAX_SECRETS};
+
+/// The production log segment size. `conclave dev` uses short segments by default.
+const SEGMENT_BYTES: (&str, &str) = ("CONCLAVE_STORAGE_LOG_SEGMENT_BYTES", "67108864");
+const THREADS_VARIABLE: &str = "CONCLAVE_NODE_WORKER_THREADS";
+const THREADS_KEY: &str = "worker_threads";
+/// The highest value of the `versions-per-secret` quota.
+const MAX_VERSIONS: u64 = 1_000;
+
+#[derive(Debug)]
+pub(crate) struct Conclave {
+    pub(crate) cluster: Cluster,
+}
+
+impl Conclave {
+    /// Starts an empty cluster with additional `settings`. Without `threads`, the nodes use the binary's default.
+    pub(crate) async fn start(binary: &Path, threads: Option<NonZeroUsize>, settings: &[(&str, &str)]) -> Result<Self> {
+        let count = threads.map(|threads| threads.to_string());
+        let mut settings = [&[SEGMENT_BYTES], settings].concat();
+        settings.extend(count.as_deref().map(|count| (THREADS_VARIABLE, count)));
+        let conclave = Self { cluster: Cluster::start_build(binary, NODES, &settings)? };
+        if threads.is_none() {
+            conclave.restart_with_default_threads()?;
+        }
+        conclave.cluster.settled().await?;
+        // Large data sets exceed the first quota, and many puts to a small one exceed the second.
+        let client = conclave.cluster.client()?;
+        client.set_quota("secrets-per-region", MAX_SECRETS as u64).await?;
+        client.set_quota("versions-per-secret", MAX_VERSIONS).await?;
+        Ok(conclave)
+    }
+
+    /// `conclave dev` configures one thread per node. Only removing that setting yields the default, which can differ
+    /// between releases.
+    fn restart_with_default_threads(&self) -> Result<()> {
+        let ids = self.cluster.ids()?;
+        self.cluster.kill_9(&ids)?;
+        for id in &ids {
+            let path = self.cluster.dir().join(format!("nodes/{id}/conclave.toml"));
+            let config = fs::read_to_string(&path).with_context(|| format!("cannot read {}", path.display()))?;
+            let kept = config.split_inclusive('\n').filter(|line| !line.starts_with(THREADS_KEY));
+            fs::write(&path, kept.collect::<String>())?;
+        }
+        self.cluster.restart_all(&ids)
+    }
+
+    /// Returns the gRPC API, authenticated with root's client certificate.
+    pub(crate) fn grpc(&self) -> Result<Target> {
+        let (certificate, key) = (self.file("CONCLAVE_CERT")?, PrivateKeyPem::new(self.file("CONCLAVE_KEY")?));
+        let tls = net::tls::client_config(&self.file("CONCLAVE_CA")?, Some((&certificate, &key)))?;
+        Ok(Target { addresses: self.addresses()?, tls, protocol: Protocol::Conclave })
+    }
+
+    /// Returns the AWS API, authenticated with root's access key.
+    pub(crate) fn https(&self) -> Result<Target> {
+        let variable = |name| self.cluster.variable(name);
+        self.aws(variable("AWS_ACCESS_KEY_ID")?, variable("AWS_SECRET_ACCESS_KEY")?, None)
+    }
+
+    /// Returns the AWS API, authenticated with new session credentials for root.
+    pub(crate) async fn https_in_session(&self) -> Result<Target> {
+        let session = self.cluster.signed(self.cluster.ids()?[0])?.sts("GetSessionToken", &[]).await?.success()?;
+        let element = |name| session.element(name);
+        self.aws(element("AccessKeyId")?, element("SecretAccessKey")?, Some(element("SessionToken")?))
+    }
+
+    pub(crate) fn pids(&self) -> Result<Vec<u32>> {
+        Ok(self.cluster.nodes()?.iter().map(|node| node.pid).collect())
+    }
+
+    /// Returns the ARNs of the first `secrets` secrets, indexed by number. Fails if one is missing.
+    pub(crate) async fn arns(&self, secrets: usize) -> Result<Arc<[String]>> {
+        let mut client = self.cluster.secrets(self.cluster.ids()?[0])?;
+        let mut by_name = HashMap::new();
+        let mut request = ListSecretsRequest::default();
+        loop {
+            let page = client.list_secrets(request.clone()).await?.into_inner();
+            by_name.extend(page.secret_list.into_iter().map(|secret| (secret.name, secret.arn)));
+            request.next_token = page.next_token;
+            if request.next_token.is_none() {
+                break;
+            }
+        }
+        let arns = (0..secrets).map(|secret| by_name.remove(&dataset::name(secret))).collect::<Option<Vec<_>>>();
+        Ok(arns.context("a secret is missing from the listing")?.into())
+    }
+
+    pub(super) fn kill(&self, count: usize) -> Result<()> {
+        self.cluster.kill_9(&self.cluster.ids()?[..count])
+    }
+
+    /// Starts nodes concurrently. Each launcher exits once its node is listening.
+    pub(super) fn respawn(&self, count: usize) -> Result<JoinSet<Result<()>>> {
+        let mut launchers = JoinSet::new();
+        for id in self.cluster.ids()?.into_iter().take(count) {
+            let command = self.cluster.restart_command(id);
+            launchers.spawn_blocking(move || command.run()?.success().map(drop));
+        }
+        Ok(launchers)
+    }
+
+    fn aws(&self, key_id: &str, secret: &str, session_token: Option<&str>) -> Result<Target> {
+        let credentials = Credentials {
+            access_key_id: key_id.to_owned(),
+            secret_access_key: secret.to_owned(),
+            session_token: session_token.map(str::to_owned),
+            region: self.cluster.variable("AWS_REGION")?.to_owned(),
+        };
+        let tls = net::tls::client_config(&self.file("CONCLAVE_CA")?, None)?;
+        Ok(Target { addresses: self.addresses()?, tls, protocol: Protocol::Aws(credentials) })
+    }
+
+    fn addresses(&self) -> Result<Vec<String>> {
+        Ok(self.cluster.nodes()?.into_iter().map(|node| node.client_addr).collect())
+    }
+
+    /// Reads the file that one of the cluster's environment variables names.
+    fn file(&self, variable: &str) -> Result<String> {
+        let path = self.cluster.variable(variable)?;
+        fs::read_to_string(path).with_context(|| format!("cannot read {path}"))
+    }
+}
