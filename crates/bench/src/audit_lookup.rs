@@ -3,7 +3,6 @@
 //! The trail runs standalone, without a node. Its log is the same size as in production, because the log is searched
 //! without an index.
 
-use std::io::Write;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
@@ -15,6 +14,8 @@ use audit::{
 use key_service::Barrier;
 use types::{AccountId, ClusterId, NodeId, Timestamp, TlsDetails};
 use uuid::Uuid;
+
+use crate::output::{print_line, verdict};
 
 const REGION: &str = "us-east-1";
 const USERS: u64 = 200;
@@ -66,14 +67,6 @@ pub(crate) async fn run(args: Args) -> Result<()> {
     let any = |lookup: u64| secret(lookup % USERS, lookup % SECRETS_EACH);
     measure(&trail, &args, "by secret", |lookup| Attribute::ResourceName(any(lookup))).await?;
     measure(&trail, &args, "by a principal with one record", |lookup| Attribute::Username(once(lookup))).await
-}
-
-fn print_line(line: std::fmt::Arguments<'_>) -> Result<()> {
-    Ok(writeln!(std::io::stdout().lock(), "{line}")?)
-}
-
-const fn verdict(is_good: bool) -> &'static str {
-    if is_good { "" } else { "  MISSED TARGET" }
 }
 
 fn now() -> Timestamp {

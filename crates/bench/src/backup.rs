@@ -3,20 +3,22 @@
 //! Clients create secrets continuously, first to establish a baseline and then during each backup. Memory overhead is
 //! the largest increase in any node's memory use since the backup command started.
 
-use std::io::{Read, Write};
+use std::io::Read;
 use std::path::Path;
 use std::process::Stdio;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result, ensure};
 use serde_json::json;
 use testkit::bulk_calls::{Call, Caller, fill};
 use testkit::process::resident;
 use testkit::{Cluster, SignedClient};
 use tokio::task::JoinSet;
 use uuid::Uuid;
+
+use crate::output::{print_line, verdict};
 
 const NODES: usize = 3;
 /// The secrets-per-region quota, raised because a million secrets exceed the default.
@@ -53,23 +55,7 @@ pub(crate) struct Args {
     pipe: Option<u16>,
 }
 
-#[tokio::main]
-pub(crate) async fn execute(args: Args) -> Result<()> {
-    tokio::select! {
-        done = Box::pin(run(&args)) => done,
-        _ = tokio::signal::ctrl_c() => bail!("interrupted"),
-    }
-}
-
-fn print_line(line: std::fmt::Arguments<'_>) -> Result<()> {
-    Ok(writeln!(std::io::stdout().lock(), "{line}")?)
-}
-
-const fn verdict(is_good: bool) -> &'static str {
-    if is_good { "" } else { "  MISSED TARGET" }
-}
-
-async fn run(args: &Args) -> Result<()> {
+pub(crate) async fn run(args: &Args) -> Result<()> {
     let cluster = Cluster::start(NODES)?;
     cluster.client()?.set_quota("secrets-per-region", SECRETS_PER_REGION).await?;
     let root = cluster.signed(cluster.leader(None).await?)?;

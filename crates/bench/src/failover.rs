@@ -4,16 +4,18 @@
 //! immediately starts a put and a linearizable get, and the latency of each is recorded. The killed node is then
 //! restarted and polled until it serves a linearizable get itself.
 
-use std::io::Write;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result};
 use clap::ValueEnum;
 use client::{Client, CreateSecret, PutSecretValue, SecretValue};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 use testkit::process::signal;
 use testkit::{Cluster, WAIT_TIMEOUT, until_async};
+
+use crate::output::print_line;
+use crate::statistics::ms;
 
 const NODES: usize = 3;
 /// The secret that is read. Its version never changes, so no measured get has to write a last-accessed date.
@@ -49,15 +51,7 @@ struct Failover {
 /// restart.
 const METRICS: [&str; 4] = ["put_ms", "get_ms", "listens_ms", "serves_ms"];
 
-#[tokio::main]
-pub(crate) async fn execute(args: Args) -> Result<()> {
-    tokio::select! {
-        done = Box::pin(run(&args)) => done,
-        _ = tokio::signal::ctrl_c() => bail!("interrupted"),
-    }
-}
-
-async fn run(args: &Args) -> Result<()> {
+pub(crate) async fn run(args: &Args) -> Result<()> {
     let cluster = Cluster::start(NODES)?;
     let client = cluster.client()?;
     for name in [READ, WRITTEN] {
@@ -67,7 +61,7 @@ async fn run(args: &Args) -> Result<()> {
 
     let mut failovers = Vec::new();
     if args.output == Output::Text {
-        show(format_args!(
+        print_line(format_args!(
             "{:>6}  {:>6}  {:>8}  {:>8}  {:>10}  {:>9}",
             "kill", "leader", "put", "get", "listens", "serves"
         ))?;
@@ -75,20 +69,20 @@ async fn run(args: &Args) -> Result<()> {
     for kill in 1..=args.kills {
         let failover = measure(&cluster, &client).await.with_context(|| format!("kill {kill}"))?;
         if args.output == Output::Text {
-            show(line(&kill.to_string(), &failover.leader.to_string(), failover.times.map(ms)))?;
+            print_line(line(&kill.to_string(), &failover.leader.to_string(), failover.times.map(ms)))?;
         }
         failovers.push(failover);
     }
     match args.output {
         Output::Text => {
-            show(line("median", "", summary(&failovers, median)))?;
-            show(line("most", "", summary(&failovers, maximum)))?;
-            show(
+            print_line(line("median", "", summary(&failovers, median)))?;
+            print_line(line("most", "", summary(&failovers, maximum)))?;
+            print_line(
                 "times in ms; `put` and `get` are measured from when the leader is killed, `listens` and `serves` \
                  from its restart",
             )
         }
-        Output::Json => show(format_args!("{:#}", report(&failovers))),
+        Output::Json => print_line(format_args!("{:#}", report(&failovers))),
     }
 }
 
@@ -139,10 +133,6 @@ async fn get_from_node(cluster: &Cluster, id: u64) -> Result<()> {
     get(&node).await
 }
 
-fn show(line: impl std::fmt::Display) -> Result<()> {
-    Ok(writeln!(std::io::stdout().lock(), "{line}")?)
-}
-
 fn line(kill: &str, leader: &str, [put, get, listens, serves]: [f64; METRICS.len()]) -> String {
     format!("{kill:>6}  {leader:>6}  {put:>8.0}  {get:>8.0}  {listens:>10.0}  {serves:>9.0}")
 }
@@ -171,10 +161,6 @@ fn median(mut values: Vec<f64>) -> f64 {
 
 fn maximum(values: Vec<f64>) -> f64 {
     values.into_iter().fold(0.0, f64::max)
-}
-
-fn ms(time: Duration) -> f64 {
-    time.as_secs_f64() * 1e3
 }
 
 #[cfg(test)]

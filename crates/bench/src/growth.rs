@@ -8,7 +8,6 @@
 //! reads have their own row.
 
 use std::fs;
-use std::io::Write;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
@@ -17,6 +16,9 @@ use testkit::bulk_calls::{Call, Caller, fill};
 use testkit::{Cluster, SignedClient, expensive_requests};
 use types::limits;
 use uuid::Uuid;
+
+use crate::output::print_line;
+use crate::statistics::upper_median;
 
 /// The data set sizes to compare, as multiples of `--size`.
 const SCALES: [usize; 2] = [1, 10];
@@ -47,15 +49,7 @@ pub(crate) struct Args {
     calls: u16,
 }
 
-#[tokio::main]
-pub(crate) async fn execute(args: Args) -> Result<()> {
-    tokio::select! {
-        done = Box::pin(run(&args)) => done,
-        _ = tokio::signal::ctrl_c() => bail!("interrupted"),
-    }
-}
-
-async fn run(args: &Args) -> Result<()> {
+pub(crate) async fn run(args: &Args) -> Result<()> {
     let first_reads = (usize::from(args.rounds) + 1) * usize::from(args.calls);
     ensure!(
         first_reads + limits::BATCH_SECRETS <= usize::from(args.size) * SECRETS_PER_USER,
@@ -72,10 +66,6 @@ async fn run(args: &Args) -> Result<()> {
         measure(&mut subjects, number, args).await?;
     }
     Ok(())
-}
-
-fn print_line(line: std::fmt::Arguments<'_>) -> Result<()> {
-    Ok(writeln!(std::io::stdout().lock(), "{line}")?)
 }
 
 struct Operation {
@@ -316,18 +306,13 @@ async fn measure(subjects: &mut [Subject], number: usize, args: &Args) -> Result
             times.push(subject.cpu_per_call(number, args.calls).await?.as_secs_f64() * 1_000.0);
         }
     }
-    let medians: Vec<f64> = times.into_iter().map(median).collect();
+    let medians: Vec<f64> = times.into_iter().map(upper_median).collect();
     let [small, large] = medians[..] else { bail!("expected two clusters") };
     let operation = subjects.first().and_then(|subject| subject.operations.get(number));
     let Operation { what, needed, .. } = operation.context("no such operation")?;
     let ratio = large / small;
     let verdict = if ratio <= needed * TOLERANCE { "" } else { "  GROWS TOO FAST" };
     print_line(format_args!("{what:<54} {small:>9.2} {large:>9.2} {ratio:>6.2} {needed:>7}{verdict}"))
-}
-
-fn median(mut values: Vec<f64>) -> f64 {
-    values.sort_unstable_by(f64::total_cmp);
-    values.get(values.len() / 2).copied().unwrap_or_default()
 }
 
 /// Returns the total CPU time of a process's threads, with nanosecond resolution.

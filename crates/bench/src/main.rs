@@ -9,12 +9,15 @@ mod failover;
 mod growth;
 mod load;
 mod network;
+mod output;
 mod reads;
+mod statistics;
 mod stored;
 mod watch;
 
-use anyhow::Result;
+use anyhow::{Result, bail};
 use clap::Parser;
+use tokio::runtime::Runtime;
 
 /// Run a Conclave benchmark.
 #[derive(Debug, Parser)]
@@ -36,16 +39,27 @@ enum Benchmark {
 fn main() -> Result<()> {
     match Benchmark::parse() {
         Benchmark::Audit(args) => audit_lookup::run(args),
-        Benchmark::Backup(args) => backup::execute(args),
-        Benchmark::Budget(args) => budget::execute(args),
-        Benchmark::Failover(args) => failover::execute(args),
-        Benchmark::Growth(args) => growth::execute(args),
+        Benchmark::Backup(args) => run_until_interrupted(backup::run(&args)),
+        Benchmark::Budget(args) => run_until_interrupted(budget::run(&args)),
+        Benchmark::Failover(args) => run_until_interrupted(failover::run(&args)),
+        Benchmark::Growth(args) => run_until_interrupted(growth::run(&args)),
         Benchmark::Load(args) => load::run(&args),
         Benchmark::Network(args) => network::run(args),
-        Benchmark::Reads(args) => reads::execute(args),
-        Benchmark::Stored(args) => stored::execute(args),
-        Benchmark::Watch(args) => watch::execute(args),
+        Benchmark::Reads(args) => run_until_interrupted(reads::run(&args)),
+        Benchmark::Stored(args) => run_until_interrupted(stored::run(&args)),
+        Benchmark::Watch(args) => run_until_interrupted(watch::run(&args)),
     }
+}
+
+/// Runs `benchmark` on a multi-threaded runtime. Ctrl-C drops the future, which stops its clusters.
+fn run_until_interrupted(benchmark: impl Future<Output = Result<()>>) -> Result<()> {
+    let benchmark = Box::pin(benchmark);
+    Runtime::new()?.block_on(async {
+        tokio::select! {
+            done = benchmark => done,
+            _ = tokio::signal::ctrl_c() => bail!("interrupted"),
+        }
+    })
 }
 
 #[cfg(test)]

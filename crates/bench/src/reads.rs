@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result, ensure};
 use clap::ValueEnum;
 use client::identity::{
     AttachUserPolicyRequest, BindCertificateRequest, CreatePolicyRequest, CreateUserRequest, Identity,
@@ -20,6 +20,8 @@ use testkit::{Cluster, requests};
 use tokio::task::JoinSet;
 use tonic::transport::Channel;
 use uuid::Uuid;
+
+use crate::statistics::upper_median;
 
 const NODES: usize = 3;
 /// Number of concurrent requests while creating the secrets.
@@ -76,15 +78,7 @@ struct Pair {
     bar: f64,
 }
 
-#[tokio::main]
-pub(crate) async fn execute(args: Args) -> Result<()> {
-    tokio::select! {
-        done = Box::pin(run(&args)) => done,
-        _ = tokio::signal::ctrl_c() => bail!("interrupted"),
-    }
-}
-
-async fn run(args: &Args) -> Result<()> {
+pub(crate) async fn run(args: &Args) -> Result<()> {
     let cluster = Cluster::start(NODES)?;
     let pair = match args.of {
         Subject::Keys => keys(&cluster, args).await?,
@@ -110,7 +104,7 @@ async fn run(args: &Args) -> Result<()> {
         other.push(two);
         ratios.push(two / one);
     }
-    let (ratio, bar) = (median(ratios), pair.bar);
+    let (ratio, bar) = (upper_median(ratios), pair.bar);
     let verdict = if ratio >= bar { "" } else { "  MISSED TARGET" };
     let mut out = std::io::stdout().lock();
     writeln!(
@@ -118,8 +112,13 @@ async fn run(args: &Args) -> Result<()> {
         "GetSecretValue of {} bytes, {} clients, {NODES} nodes, median of {} pairs of {} s",
         args.value_bytes, args.clients, args.pairs, args.seconds
     )?;
-    writeln!(out, "{:<32} {:>8.0} /s", pair.usual.what, median(usual))?;
-    writeln!(out, "{:<32} {:>8.0} /s, {ratio:.3} of baseline (target {bar}){verdict}", pair.other.what, median(other))?;
+    writeln!(out, "{:<32} {:>8.0} /s", pair.usual.what, upper_median(usual))?;
+    writeln!(
+        out,
+        "{:<32} {:>8.0} /s, {ratio:.3} of baseline (target {bar}){verdict}",
+        pair.other.what,
+        upper_median(other)
+    )?;
     Ok(())
 }
 
@@ -230,9 +229,4 @@ async fn read_throughput(way: &Scenario, args: &Args) -> Result<f64> {
         ended??;
     }
     Ok(f64::from(u32::try_from(reads.load(Ordering::Relaxed))?) / began.elapsed().as_secs_f64())
-}
-
-fn median(mut metrics: Vec<f64>) -> f64 {
-    metrics.sort_unstable_by(f64::total_cmp);
-    metrics.get(metrics.len() / 2).copied().unwrap_or_default()
 }

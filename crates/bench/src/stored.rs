@@ -5,11 +5,11 @@
 //! files shrink or a timeout expires, and compares their size with the state files of an empty cluster.
 
 use std::fs;
-use std::io::{self, Write};
+use std::io;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use anyhow::{Result, bail};
+use anyhow::Result;
 use clap::ValueEnum;
 use serde_json::json;
 use testkit::Cluster;
@@ -17,6 +17,8 @@ use testkit::bulk_calls::{Call, Caller, fill};
 use testkit::process::resident;
 use types::limits;
 use uuid::Uuid;
+
+use crate::output::print_line;
 
 /// Maximum memory or disk use, as a multiple of the data size. Higher results are flagged.
 const MAX_OVERHEAD: f64 = 2.0;
@@ -50,15 +52,7 @@ enum Benchmark {
     Disk,
 }
 
-#[tokio::main]
-pub(crate) async fn execute(args: Args) -> Result<()> {
-    tokio::select! {
-        done = Box::pin(run(&args)) => done,
-        _ = tokio::signal::ctrl_c() => bail!("interrupted"),
-    }
-}
-
-async fn run(args: &Args) -> Result<()> {
+pub(crate) async fn run(args: &Args) -> Result<()> {
     if args.what != Some(Benchmark::Disk) {
         memory(args).await?;
     }
@@ -66,10 +60,6 @@ async fn run(args: &Args) -> Result<()> {
         disk(args).await?;
     }
     Ok(())
-}
-
-fn print_line(line: std::fmt::Arguments<'_>) -> Result<()> {
-    Ok(writeln!(io::stdout().lock(), "{line}")?)
 }
 
 fn verdict(figure: usize, allowed: f64) -> &'static str {

@@ -7,12 +7,11 @@
 mod tenants;
 mod workloads;
 
-use std::io::Write;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant, SystemTime};
 
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result, ensure};
 use bytes::Bytes;
 use clap::ValueEnum;
 use http::{HeaderValue, Request};
@@ -24,6 +23,7 @@ use testkit::{Cluster, SignedClient, expensive_requests, requests};
 use tokio::task::{JoinHandle, JoinSet};
 use types::limits;
 
+use crate::output::print_line;
 use workloads::Workload;
 
 const NODES: usize = 3;
@@ -75,15 +75,7 @@ enum Benchmark {
     Tenants,
 }
 
-#[tokio::main]
-pub(crate) async fn execute(args: Args) -> Result<()> {
-    tokio::select! {
-        done = Box::pin(run(&args)) => done,
-        _ = tokio::signal::ctrl_c() => bail!("interrupted"),
-    }
-}
-
-async fn run(args: &Args) -> Result<()> {
+pub(crate) async fn run(args: &Args) -> Result<()> {
     let is_selected = |what| args.what.is_none_or(|selected| selected == what);
     if is_selected(Benchmark::Work) {
         work(args).await?;
@@ -95,10 +87,6 @@ async fn run(args: &Args) -> Result<()> {
         tenants::run(args).await?;
     }
     Ok(())
-}
-
-fn print_line(line: std::fmt::Arguments<'_>) -> Result<()> {
-    Ok(writeln!(std::io::stdout().lock(), "{line}")?)
 }
 
 /// One kind of expensive request.

@@ -14,7 +14,8 @@ use tokio::task::JoinSet;
 use tokio::time::sleep;
 
 use super::workloads::{Tenant, Workload};
-use super::{Args, HEALTH_TARGET, HealthPoller, NODES, leadership, print_line};
+use super::{Args, HEALTH_TARGET, HealthPoller, NODES, leadership};
+use crate::output::print_line;
 
 /// Maximum acceptable delay from changing an alarm's rule to receiving its notification.
 const ALARM_TARGET: Duration = Duration::from_secs(5);

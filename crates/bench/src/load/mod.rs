@@ -92,11 +92,6 @@ fn runtime() -> std::io::Result<Runtime> {
     }
 }
 
-/// Prints results to stdout.
-fn print(text: impl Display) -> Result<()> {
-    Ok(writeln!(std::io::stdout().lock(), "{text}")?)
-}
-
 /// Prints progress to stderr.
 fn progress(line: impl Display) -> Result<()> {
     Ok(writeln!(std::io::stderr().lock(), "{line}")?)

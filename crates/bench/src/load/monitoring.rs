@@ -17,7 +17,8 @@ use super::clients::Operation;
 use super::dataset::{Dataset, Sequence};
 use super::driver::{Driver, StopCondition};
 use super::systems::Conclave;
-use super::{print, progress, report};
+use super::{progress, report};
+use crate::output::print_line;
 
 const COUNT_EVERY: Duration = Duration::from_secs(10);
 const WITHOUT_COUNTING: (&str, &str) = ("CONCLAVE_USAGE_COUNT_REQUESTS", "false");
@@ -73,7 +74,7 @@ pub(crate) async fn run(args: &MonitoringArgs) -> Result<()> {
 
     let median =
         |of: fn(&[(f64, f64); 2]) -> f64| report::median(pairs.iter().map(of)).context("no pairs were measured");
-    print(format_args!(
+    print_line(format_args!(
         "get throughput with metrics and {} alarms, relative to baseline: {:.3} (median of pairs)\nmedian server \
          CPU per get: {:.1} us without monitoring, {:.1} us with monitoring",
         args.alarms,

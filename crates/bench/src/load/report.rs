@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 use super::args::Output;
 use super::driver::Run;
 use super::systems::Api;
+use crate::output::print_line;
 
 /// A measured quantity. The variants are in display order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -145,8 +146,8 @@ impl Report {
 
     pub(crate) fn print(&self, output: Output) -> Result<()> {
         match output {
-            Output::Markdown => super::print(self.markdown()),
-            Output::Json => super::print(format_args!("{:#}", self.json())),
+            Output::Markdown => print_line(self.markdown()),
+            Output::Json => print_line(format_args!("{:#}", self.json())),
         }
     }
 

@@ -10,7 +10,8 @@ use super::clients::Operation;
 use super::dataset::{Dataset, Sequence};
 use super::driver::{Driver, StopCondition};
 use super::systems::Conclave;
-use super::{print, progress, report};
+use super::{progress, report};
+use crate::output::print_line;
 
 const WARM_UP: Duration = Duration::from_secs(1);
 const VALUE_BYTES: usize = 256;
@@ -69,7 +70,7 @@ pub(crate) async fn run(args: &SessionArgs) -> Result<()> {
     }
     let median = |metrics: Vec<f64>| report::median(metrics.into_iter()).context("no pairs were measured");
     let [long_term, session] = cpu;
-    print(format_args!(
+    print_line(format_args!(
         "get throughput with a session, relative to a long-term key: {:.1} % (median of pairs)\nmedian server CPU \
          per get: {:.1} us with a long-term key, {:.1} us with a session",
         median(ratios)? * 100.0,

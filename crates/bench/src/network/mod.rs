@@ -12,7 +12,7 @@ mod namespaces;
 
 use std::collections::BTreeMap;
 use std::fs;
-use std::io::{BufRead, BufReader, Write};
+use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::thread::JoinHandle;
@@ -24,6 +24,7 @@ use client::{Client, CreateSecret, SecretValue};
 use tokio::task::JoinSet;
 use tonic::transport::Channel;
 
+use crate::output::print_line;
 use namespaces::Lab;
 
 const NODES: u64 = 5;
@@ -116,7 +117,7 @@ fn minority(lab: &Lab, cut: Duration) -> Result<()> {
     let healed = now_ms()?;
     lab.heal(&[leader, companion])?;
 
-    show(format_args!("leader {leader} and node {companion} were partitioned for {} s", cut.as_secs()))?;
+    print_line(format_args!("leader {leader} and node {companion} were partitioned for {} s", cut.as_secs()))?;
     for (id, looked) in looks {
         let since = |at: u64| match at {
             at if at < began => "before".to_owned(),
@@ -124,7 +125,7 @@ fn minority(lab: &Lab, cut: Duration) -> Result<()> {
             at => format!("{:.1} s after healing", seconds(at - healed)),
         };
         let changes = looked.lines()?.into_iter().map(|(at, answer)| format!("{answer} ({})", since(at)));
-        show(format_args!("node {id}: {}", changes.collect::<Vec<_>>().join(", ")))?;
+        print_line(format_args!("node {id}: {}", changes.collect::<Vec<_>>().join(", ")))?;
     }
     Ok(())
 }
@@ -151,15 +152,18 @@ fn slow_leader(lab: &Lab, round_trip: Duration, part: Duration) -> Result<()> {
         }
     }
     let normal = normal / part.as_secs();
-    show(format_args!("leader {leader} has a round-trip time of {} ms, starting at second 0", round_trip.as_millis()))?;
-    show(format_args!("writes/s before the delay: {normal}"))?;
+    print_line(format_args!(
+        "leader {leader} has a round-trip time of {} ms, starting at second 0",
+        round_trip.as_millis()
+    ))?;
+    print_line(format_args!("writes/s before the delay: {normal}"))?;
     let counts: Vec<String> = later.values().map(u64::to_string).collect();
-    show(format_args!("writes in each second with the delay: {}", counts.join(" ")))?;
+    print_line(format_args!("writes in each second with the delay: {}", counts.join(" ")))?;
     match later.iter().find(|(_, count)| **count * 2 >= normal) {
-        Some((second, _)) => show(format_args!("throughput reached half of the baseline in second {second}"))?,
-        None => show("throughput never reached half of the baseline")?,
+        Some((second, _)) => print_line(format_args!("throughput reached half of the baseline in second {second}"))?,
+        None => print_line("throughput never reached half of the baseline")?,
     }
-    show(format_args!("the leader is now node {}", lab.leader()?))
+    print_line(format_args!("the leader is now node {}", lab.leader()?))
 }
 
 /// Creates secrets with [`WRITERS`] clients per endpoint, each pinned to that node.
@@ -177,7 +181,7 @@ async fn write(time: Duration) -> Result<()> {
                 for number in 0..MAX_WRITES {
                     let new = CreateSecret::new(format!("{name}/{number}")).value(SecretValue::string("1"));
                     if client.create_secret(new).await.is_ok() {
-                        show(format_args!("{} {name}", now_ms()?))?;
+                        print_line(format_args!("{} {name}", now_ms()?))?;
                     }
                 }
                 anyhow::Ok(())
@@ -206,7 +210,7 @@ async fn show_changes(channel: Channel) -> Result<()> {
             Ok(Err(_)) | Err(_) => "no response".to_owned(),
         };
         if before.as_ref() != Some(&response) {
-            show(format_args!("{} {response}", now_ms()?))?;
+            print_line(format_args!("{} {response}", now_ms()?))?;
             before = Some(response);
         }
         tokio::time::sleep(PROBE_INTERVAL).await;
@@ -245,8 +249,4 @@ fn now_ms() -> Result<u64> {
 
 fn seconds(ms: u64) -> f64 {
     Duration::from_millis(ms).as_secs_f64()
-}
-
-fn show(line: impl std::fmt::Display) -> Result<()> {
-    Ok(writeln!(std::io::stdout().lock(), "{line}")?)
 }

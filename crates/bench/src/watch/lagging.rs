@@ -1,7 +1,6 @@
 //! Benchmarks watchers that have fallen far behind: `cargo xtask bench watch behind`.
 
 use std::collections::BTreeSet;
-use std::io::Write;
 use std::ops::Range;
 use std::time::Duration;
 
@@ -17,6 +16,7 @@ use types::limits;
 use uuid::Uuid;
 
 use super::{NODES, name, next};
+use crate::output::print_line;
 
 const SECRETS: u32 = 10_000;
 /// Number of secrets that change while the watcher is disconnected.
@@ -151,8 +151,4 @@ fn describe(description: &str) -> Call {
         "UpdateSecret",
         &json!({"SecretId": name(0), "ClientRequestToken": token, "Description": description}),
     )
-}
-
-fn print_line(line: std::fmt::Arguments<'_>) -> Result<()> {
-    Ok(writeln!(std::io::stdout().lock(), "{line}")?)
 }

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result, ensure};
 use clap::Subcommand;
 use proto::secrets::v1::secrets_client::SecretsClient;
 use proto::secrets::v1::watch_secrets_response::Event;
@@ -25,6 +25,8 @@ use tokio::time::{sleep, timeout};
 use tonic::Streaming;
 use tonic::transport::Channel;
 use uuid::Uuid;
+
+use crate::statistics::ms;
 
 const NODES: usize = 3;
 /// The versions-per-secret quota, raised because the runs exceed the default daily limit.
@@ -64,15 +66,7 @@ enum Other {
     Behind,
 }
 
-#[tokio::main]
-pub(crate) async fn execute(args: Args) -> Result<()> {
-    tokio::select! {
-        done = Box::pin(run(&args)) => done,
-        _ = tokio::signal::ctrl_c() => bail!("interrupted"),
-    }
-}
-
-async fn run(args: &Args) -> Result<()> {
+pub(crate) async fn run(args: &Args) -> Result<()> {
     if let Some(Other::Behind) = args.other {
         return Box::pin(lagging::run()).await;
     }
@@ -234,10 +228,6 @@ async fn follow(mut stream: Streaming<WatchSecretsResponse>, tell: UnboundedSend
 
 async fn next(stream: &mut Streaming<WatchSecretsResponse>) -> Result<Event> {
     stream.message().await?.and_then(|message| message.event).context("the watch stream closed")
-}
-
-fn ms(time: Duration) -> f64 {
-    time.as_secs_f64() * 1e3
 }
 
 /// Returns the percentile given by `hundredths`, using the nearest-rank method.
