@@ -1,6 +1,6 @@
 //! A wrapper around sled that uses it only as an ordered map with atomic single-key writes.
 //!
-//! It works around four problems:
+//! It works around five problems:
 //!
 //! * sled's `flush()` ultimately calls `sync_file_range`, which is not durable, so [`Engine::make_durable`] syncs the
 //!   files itself.
@@ -10,8 +10,11 @@
 //! * sled keeps what it reads and writes in memory, far beyond its cache limit: each of its 256 cache shards evicts
 //!   only after 64 accesses. Only closing it frees that memory, so [`Engine::trim`] and [`Engine::release`] close it,
 //!   and the next access reopens it.
+//! * sled writes a snapshot of its page table when it opens. If a full disk or a power failure interrupts that write,
+//!   sled later mistakes the partial file for its newest snapshot. [`remove_unfinished_snapshots`] deletes it first.
 
 use std::fs::{self, File};
+use std::io;
 use std::ops::Bound;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
@@ -198,6 +201,7 @@ impl Drop for Engine {
 }
 
 fn open_sled(directory: &Path) -> Result<sled::Db, StateStoreError> {
+    remove_unfinished_snapshots(directory)?;
     let config = sled::Config::new()
         .path(directory)
         .cache_capacity(CACHE_BYTES)
@@ -215,6 +219,26 @@ fn open_sled(directory: &Path) -> Result<sled::Db, StateStoreError> {
             opened => return opened,
         }
     }
+}
+
+/// Deletes sled's `snap.*.generating` files.
+///
+/// This loses nothing, because sled keeps the previous snapshot and its log until it has renamed the new file. It only
+/// writes snapshots while opening, so an instance that is still closing cannot be using one of these files.
+fn remove_unfinished_snapshots(directory: &Path) -> Result<(), StateStoreError> {
+    let entries = match fs::read_dir(directory) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
+        entries => entries.map_err(StateStoreError::io("list", directory))?,
+    };
+    for entry in entries {
+        let entry = entry.map_err(StateStoreError::io("list", directory))?;
+        if entry.file_name().to_str().is_some_and(|name| name.starts_with("snap.") && name.ends_with(".generating")) {
+            let path = entry.path();
+            fs::remove_file(&path).map_err(StateStoreError::io("delete", &path))?;
+            tracing::info!(path = %path.display(), "deleted an unfinished snapshot of the storage engine");
+        }
+    }
+    Ok(())
 }
 
 fn is_lock_held(error: &StateStoreError) -> bool {

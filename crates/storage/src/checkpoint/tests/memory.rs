@@ -43,6 +43,40 @@ fn engine_does_not_retain_a_large_checkpoint() {
     assert!(place.open().unwrap().1.unwrap().state == history.state);
 }
 
+/// The file that sled leaves behind if it is interrupted while opening. It sorts after every finished snapshot.
+const UNFINISHED_SNAPSHOT: &str = "sled/snap.7FFFFFFFFFFFFFFF.generating";
+/// An empty file, and a partial one that fails sled's checksum.
+const UNFINISHED_CONTENTS: [&[u8]; 2] = [&[], &[1; 40]];
+
+#[test]
+fn unfinished_snapshot_is_discarded_at_open() {
+    let history = history();
+    for contents in UNFINISHED_CONTENTS {
+        let place = SledFixture::with_checkpoint(&history);
+        let unfinished = place.path().join(UNFINISHED_SNAPSHOT);
+        fs::write(&unfinished, contents).unwrap();
+        assert!(place.open().unwrap().1.unwrap().state == history.state);
+        assert!(!unfinished.exists());
+    }
+}
+
+#[test]
+fn unfinished_snapshot_is_discarded_at_reopen() {
+    for contents in UNFINISHED_CONTENTS {
+        let (place, mut history) = (EagerlyClosed(SledFixture::new()), history());
+        let (store, _) = place.open().unwrap();
+        store.set_spare_bytes(u64::MAX);
+        store.checkpoint(None, &history.state, history.head()).unwrap();
+        assert!(!store.is_engine_open());
+        fs::write(place.0.path().join(UNFINISHED_SNAPSHOT), contents).unwrap();
+        let previous = history.state.clone();
+        store.checkpoint(Some(&previous), &history.run(5), history.head()).unwrap();
+        assert_eq!(engines(&place.0.path()), ["sled"], "the files were replaced as if they were damaged");
+        drop(store);
+        assert!(place.open().unwrap().1.unwrap().state == history.state);
+    }
+}
+
 #[test]
 fn files_damaged_while_closed_are_replaced() {
     let damages: [fn(&Path); 3] = [
