@@ -1,6 +1,7 @@
 //! A node that starts from the summary of its audit log loses nothing, and a downgrade deletes the summary.
 
 use proto::secrets::v1::BatchGetSecretValueRequest;
+use state::Level;
 use testkit::{Cluster, WAIT_TIMEOUT, requests, until_async};
 use uuid::Uuid;
 
@@ -37,7 +38,10 @@ async fn summary_survives_a_crash_but_not_a_downgrade() {
     let chains = verified["nodes"][0]["chains"].as_array().unwrap();
     assert!(chains.len() == 1 && chains[0]["fault"].is_null(), "{verified}");
 
-    assert!(summary.exists());
-    cluster.conclave(["cluster", "upgrade", "revert"]).run().unwrap().success().unwrap();
+    // Only the last step, to cluster version 2, deletes the summary.
+    for _ in 2..Level::NEWEST.0 {
+        assert!(summary.exists());
+        cluster.conclave(["cluster", "upgrade", "revert"]).run().unwrap().success().unwrap();
+    }
     assert!(!summary.exists());
 }

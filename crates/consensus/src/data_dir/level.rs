@@ -110,7 +110,7 @@ pub struct LevelReport {
 impl LevelReport {
     pub(crate) fn write(self, to: &mut pb::LocalStatusResponse) {
         let Self { known, state, in_files, steady } = self;
-        (to.oldest_level, to.newest_level) = (known.oldest.0, known.newest.0);
+        (to.oldest_level, to.newest_level) = (Level::FIRST.0, known.newest.0);
         (to.level, to.level_in_files) = (state.0, in_files.0);
         to.steady_ms = u64::try_from(steady.as_millis()).unwrap_or(u64::MAX);
     }
@@ -119,7 +119,7 @@ impl LevelReport {
     pub(crate) fn read(from: &pb::LocalStatusResponse) -> Self {
         let level = |number: u32| Level(number.max(Level::FIRST.0));
         Self {
-            known: Levels { oldest: level(from.oldest_level), newest: level(from.newest_level) },
+            known: Levels { newest: level(from.newest_level) },
             state: level(from.level),
             in_files: level(from.level_in_files),
             steady: Duration::from_millis(from.steady_ms),
@@ -162,13 +162,14 @@ mod tests {
     #[test]
     fn report_round_trips_and_defaults_to_first_level() {
         let report = LevelReport {
-            known: Levels { oldest: Level(2), newest: Level(4) },
+            known: Levels { newest: Level(4) },
             state: Level(3),
             in_files: Level(4),
             steady: Duration::from_secs(90),
         };
         let mut message = pb::LocalStatusResponse::default();
         report.write(&mut message);
+        assert_eq!(message.oldest_level, 1, "releases up to 0.3.0 read this field");
         assert_eq!(LevelReport::read(&message), report);
         let silent = LevelReport::read(&pb::LocalStatusResponse::default());
         assert_eq!((silent.known, silent.state, silent.steady), (Levels::LEGACY, Level::FIRST, Duration::ZERO));

@@ -406,9 +406,9 @@ impl ReplicaCore {
 mod tests {
     use super::*;
 
-    fn node(oldest: u32, newest: u32, hours: u64) -> Result<NodeLevels, String> {
+    fn node(newest: u32, hours: u64) -> Result<NodeLevels, String> {
         let report = LevelReport {
-            known: Levels { oldest: Level(oldest), newest: Level(newest) },
+            known: Levels { newest: Level(newest) },
             state: Level(2),
             in_files: Level(2),
             steady: Duration::from_hours(hours),
@@ -424,7 +424,7 @@ mod tests {
     #[test]
     fn error_names_outdated_or_unreachable_member() {
         let refused = |status: &UpgradeStatus| status.ensure_all_support(Level(3)).unwrap_err().to_string();
-        let mixed = status([node(1, 3, 30), node(1, 2, 30)]);
+        let mixed = status([node(3, 30), node(2, 30)]);
         assert_eq!((mixed.newest(), mixed.rises_in()), (Level(3), None));
         let said = refused(&mixed);
         assert!(
@@ -433,25 +433,25 @@ mod tests {
             ),
             "{said}"
         );
-        let silent = status([node(1, 3, 30), Err("node 2 is not responding".to_owned())]);
+        let silent = status([node(3, 30), Err("node 2 is not responding".to_owned())]);
         let said = refused(&silent);
         assert!(said.starts_with("node 2 is not responding") && said.contains("remove-node 2"), "{said}");
         assert_eq!(silent.rises_in(), None);
-        assert_eq!(status([node(1, 3, 1), node(2, 3, 1)]).ensure_all_support(Level(3)), Ok(()));
+        assert_eq!(status([node(3, 1), node(3, 1)]).ensure_all_support(Level(3)), Ok(()));
     }
 
     #[test]
     fn level_rises_one_day_after_last_start() {
-        let upgraded = status([node(1, 3, 30), node(1, 3, 20)]);
+        let upgraded = status([node(3, 30), node(3, 20)]);
         assert_eq!(upgraded.rises_in(), Some(Duration::from_hours(4)));
         assert_eq!(UpgradeStatus { held: true, ..upgraded }.rises_in(), None);
-        assert_eq!(status([node(1, 3, 30)]).rises_in(), Some(Duration::ZERO));
+        assert_eq!(status([node(3, 30)]).rises_in(), Some(Duration::ZERO));
     }
 
     #[test]
     fn unreachable_member_counts_by_last_report() {
         let report = |known, hours| LastLevelReport { known, steady: Duration::from_hours(hours), at: Instant::now() };
-        let new = Levels { oldest: Level(1), newest: Level(3) };
+        let new = Levels { newest: Level(3) };
         assert!(report(new, 24).is_ready_for(Level(3), MIN_UPTIME));
         assert!(!report(new, 23).is_ready_for(Level(3), MIN_UPTIME));
         assert!(!report(Levels::LEGACY, 99).is_ready_for(Level(2), MIN_UPTIME));

@@ -55,10 +55,8 @@ async fn upgrade_and_downgrade_restore_old_binary() {
     cluster.write(3, "through-the-old-one").await;
     run_upgrade_check(&cluster).await;
     let said = refused(cluster.node(1).finalize_upgrade().await);
-    assert!(
-        said.contains("node 3 runs conclave test, which does not support cluster version 3 (it supports level 1)"),
-        "{said}"
-    );
+    let unsupported = format!("does not support cluster version {} (it supports level 1)", Level::NEWEST);
+    assert!(said.contains(&format!("node 3 runs conclave test, which {unsupported}")), "{said}");
     assert!(refused(cluster.node(1).hold_upgrade().await).contains("cluster version 1 does not support holds"));
     until_all_have(&cluster, Level::FIRST).await;
 
@@ -71,7 +69,9 @@ async fn upgrade_and_downgrade_restore_old_binary() {
     // Finalizing releases a hold even when there is no higher level.
     assert!(cluster.node(2).hold_upgrade().await.unwrap().held);
     assert!(!cluster.node(2).finalize_upgrade().await.unwrap().held);
-    assert_eq!(cluster.node(2).revert_upgrade(Level::NEWEST).await.unwrap().level, SECOND);
+    for lower in (SECOND.0..Level::NEWEST.0).rev().map(Level) {
+        assert_eq!(cluster.node(2).revert_upgrade(lower.next()).await.unwrap().level, lower);
+    }
 
     // The old binary checks the level before doing anything else, and a node running that binary cannot be added.
     Box::pin(cluster.stop_node(3)).await;

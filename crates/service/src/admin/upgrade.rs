@@ -40,7 +40,7 @@ pub struct NodeLevels {
 pub struct KnownLevels {
     /// The release that the node runs.
     pub version: String,
-    /// The oldest cluster version that the release supports.
+    /// The oldest cluster version that the release supports, which is always the first.
     pub oldest: u32,
     /// The newest cluster version that the release supports.
     pub newest: u32,
@@ -55,7 +55,7 @@ impl From<UpgradeStatus> for UpgradeOutput {
             id,
             result: node.map(|consensus::NodeLevels { version, report }| KnownLevels {
                 version,
-                oldest: report.known.oldest.0,
+                oldest: Level::FIRST.0,
                 newest: report.known.newest.0,
                 in_files: report.in_files.0,
             }),

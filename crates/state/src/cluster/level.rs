@@ -3,7 +3,7 @@
 //!
 //! During a rolling upgrade, adjacent releases run in one cluster and read the same log, so a new command, record or
 //! field may only be written once every member can read it. Each release introduces one level, and supports that level
-//! and the two before it. The cluster stays at the old release's level during the upgrade, and the new release writes
+//! and every earlier one. The cluster stays at the old release's level during the upgrade, and the new release writes
 //! only the old format, so a node can be downgraded to the old binary at any time. The level is raised once all members
 //! support the next one.
 //!
@@ -20,8 +20,6 @@ use crate::state::State;
 use crate::store::record::{RecordKey, RecordKind};
 use crate::store::table::{Check, Stored, Table, ensure};
 
-/// The number of later releases that still support a level.
-const LATER_RELEASES: u32 = 2;
 /// The maximum number of records that a downgrade error lists.
 const MAX_LISTED_RECORDS: usize = 10;
 
@@ -33,7 +31,7 @@ impl Level {
     /// The level of a state without a level record.
     pub const FIRST: Self = Self(1);
     /// The level that this release introduces.
-    pub const NEWEST: Self = Self(3);
+    pub const NEWEST: Self = Self(4);
 
     #[must_use]
     pub const fn next(self) -> Self {
@@ -52,28 +50,27 @@ impl fmt::Display for Level {
     }
 }
 
-/// The contiguous range of levels that a binary supports.
+/// The levels that a binary supports: every level from the first to `newest`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Levels {
-    pub oldest: Level,
     /// The level introduced by this binary's release.
     pub newest: Level,
 }
 
 impl Levels {
     /// The levels that this binary supports.
-    pub const SUPPORTED: Self = Self { oldest: Level::FIRST, newest: Level::NEWEST };
+    pub const SUPPORTED: Self = Self { newest: Level::NEWEST };
     /// The levels assumed for a binary that does not report any.
-    pub const LEGACY: Self = Self { oldest: Level::FIRST, newest: Level::FIRST };
+    pub const LEGACY: Self = Self { newest: Level::FIRST };
 
     /// Returns this binary's levels, capped at `newest`.
     #[must_use]
     pub fn up_to(newest: Level) -> Self {
-        Self { newest: newest.min(Self::SUPPORTED.newest), ..Self::SUPPORTED }
+        Self { newest: newest.min(Self::SUPPORTED.newest) }
     }
 
     pub const fn contains(self, level: Level) -> bool {
-        self.oldest.0 <= level.0 && level.0 <= self.newest.0
+        Level::FIRST.0 <= level.0 && level.0 <= self.newest.0
     }
 
     /// Checks that the binary supports data at `level`. The error is worded for operators.
@@ -85,8 +82,8 @@ impl Levels {
 impl fmt::Display for Levels {
     /// Writes `levels 1-3`, or `level 1`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { oldest, newest } = self;
-        if oldest == newest { write!(f, "level {newest}") } else { write!(f, "levels {oldest}-{newest}") }
+        let (first, newest) = (Level::FIRST, self.newest);
+        if first == newest { write!(f, "level {newest}") } else { write!(f, "levels {first}-{newest}") }
     }
 }
 
@@ -111,18 +108,10 @@ impl UnknownLevel {
     /// Formats the message for a binary of release `own`, whose newest level is [`Level::NEWEST`].
     fn message(self, own: &Release) -> String {
         let Self { level, known } = self;
-        let (first, last) = (own.introducing(level), own.introducing(Level(level.0.saturating_add(LATER_RELEASES))));
-        let this = own.introducing(known.newest);
-        let rejection = format!(
-            "this data has level {level}: conclave {first} to {last} can read that cluster version, but this \
-             binary is {this}. Nothing was changed"
-        );
-        if level > known.newest {
-            return rejection;
-        }
+        let (first, this) = (own.introducing(level), own.introducing(known.newest));
         format!(
-            "{rejection}. Reinstall conclave {last} and raise the level with `conclave cluster upgrade finalize` \
-             before upgrading"
+            "this data has level {level}: conclave {first} or later can read that cluster version, but this binary is \
+             {this}. Nothing was changed"
         )
     }
 }
@@ -334,8 +323,8 @@ mod tests {
 
     const OWN: Release = Release { major: 0, minor: 9 };
 
-    fn refused(level: u32, oldest: u32, newest: u32) -> String {
-        let known = Levels { oldest: Level(oldest), newest: Level(newest) };
+    fn refused(level: u32, newest: u32) -> String {
+        let known = Levels { newest: Level(newest) };
         known.check_supported(Level(level)).unwrap_err().message(&OWN)
     }
 
@@ -344,24 +333,23 @@ mod tests {
         let newest = Level::NEWEST.0;
         let next = newest + 1;
         assert_eq!(
-            refused(next, 1, newest),
+            refused(next, newest),
             format!(
-                "this data has level {next}: conclave 0.10 to 0.12 can read that cluster version, but this binary is \
+                "this data has level {next}: conclave 0.10 or later can read that cluster version, but this binary is \
                  0.9. Nothing was changed"
             )
         );
-        assert!(refused(next, 1, newest - 1).contains("this binary is 0.8."));
-        let old = refused(newest, next, next + 2);
-        assert!(
-            old.contains("conclave 0.9 to 0.11 can read that cluster version, but this binary is 0.12.")
-                && old.contains("upgrade finalize"),
-            "{old}"
-        );
+        assert!(refused(next, newest - 1).contains("this binary is 0.8."));
+    }
+
+    #[test]
+    fn every_earlier_level_is_supported() {
+        assert!((Level::FIRST.0..=Level::NEWEST.0).all(|level| Levels::SUPPORTED.contains(Level(level))));
     }
 
     #[test]
     fn levels_display_as_range() {
-        assert_eq!(Levels { oldest: Level(2), newest: Level(4) }.to_string(), "levels 2-4");
+        assert_eq!(Levels { newest: Level(4) }.to_string(), "levels 1-4");
         assert_eq!(Levels::LEGACY.to_string(), "level 1");
     }
 

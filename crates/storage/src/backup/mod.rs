@@ -58,8 +58,6 @@ const MAX_HEADER_BYTES: usize = 2 << 20;
 const MAX_PROOF_BYTES: usize = 256;
 /// Size of the trailer: a zero length, the byte count and the hash.
 pub const BACKUP_TRAILER_BYTES: usize = 4 + 8 + 32;
-/// The cluster versions that a backup can have. No backup is ever too old to read.
-const READABLE_LEVELS: Levels = Levels { oldest: Level::FIRST, newest: Level::NEWEST };
 
 /// The plaintext header of a backup.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -132,7 +130,7 @@ impl BackupHeader {
         // Check the cluster version first: a newer header may have fields that this release does not recognize.
         if let Ok(header) = pb::BackupHeader::decode(bytes.clone()) {
             let level = Level::from_schema(header.level, "BackupHeader.level").map_err(BackupError::Header)?;
-            READABLE_LEVELS.check_supported(level).map_err(BackupError::Level)?;
+            Levels::SUPPORTED.check_supported(level).map_err(BackupError::Level)?;
         }
         let header = decode_versioned(bytes).map_err(BackupError::Header)?;
         let header = Self::from_schema(header)?;

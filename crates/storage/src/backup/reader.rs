@@ -6,13 +6,12 @@ use std::ops::ControlFlow;
 use std::sync::Arc;
 
 use key_service::{Barrier, Keyring};
-use state::{Record, RecordKey, StateBuilder};
+use state::{Levels, Record, RecordKey, StateBuilder};
 use types::limits;
 
 use super::incremental::{Changes, Merge};
 use super::{
-    BackupChecksum, BackupError, BackupHeader, MAGIC, MAX_HEADER_BYTES, MAX_PROOF_BYTES, READABLE_LEVELS,
-    RunningChecksum, VERSION,
+    BackupChecksum, BackupError, BackupHeader, MAGIC, MAX_HEADER_BYTES, MAX_PROOF_BYTES, RunningChecksum, VERSION,
 };
 use crate::snapshot::{ReceivedSnapshot, SnapshotCheck, SnapshotError, VerifiedSnapshot};
 
@@ -170,7 +169,7 @@ impl<R: Read> BackupReader<R> {
         mut each: impl FnMut(RecordKey, Option<Record>) -> ControlFlow<()>,
     ) -> Result<Option<CheckedBackup>, BackupError> {
         let snapshot = self.header.verify_proof(barrier, &self.proof)?;
-        let mut check = SnapshotCheck::new(barrier.clone(), READABLE_LEVELS, snapshot);
+        let mut check = SnapshotCheck::new(barrier.clone(), Levels::SUPPORTED, snapshot);
         while let Some(chunk) = self.next_chunk()? {
             if check.push(&chunk, &mut each)?.is_break() {
                 return Ok(None);

@@ -1,5 +1,6 @@
 //! Joining works after an upgrade, a restore, a recovery, and the rotation of CAs and keys.
 
+use state::Level;
 use testkit::{WAIT_TIMEOUT, until};
 
 use super::{assert_refused, assert_refused_without_changes};
@@ -20,11 +21,14 @@ fn upgraded_cluster_joins_and_replaces_once_finalized() {
         assert_refused(&cluster.conclave(["cluster"]).args(command).args(["--host", HOST]), "upgrade finalize");
     }
 
-    // A join in progress blocks a downgrade until it is revoked. An unused token does not survive one.
+    // A join in progress blocks a downgrade to level 2 until it is revoked. An unused token does not survive one.
     cluster.json(&["cluster", "upgrade", "finalize"]);
     let ((id, redeemed), (_, unused)) = (cluster.create_token(), cluster.create_token());
     let machine = cluster.new_machine();
     cluster.join(&machine, &redeemed).run().unwrap().success().unwrap();
+    for _ in 3..Level::NEWEST.0 {
+        cluster.json(&["cluster", "upgrade", "revert"]);
+    }
     assert_refused(&cluster.conclave(["cluster", "upgrade", "revert"]), &format!("join-token revoke {id}"));
     cluster.json(&["cluster", "join-token", "revoke", &id.to_string()]);
     cluster.wait_for_join(id, "revoked");

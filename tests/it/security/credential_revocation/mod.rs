@@ -224,15 +224,13 @@ async fn revoked_credentials_stay_rejected_everywhere() {
     let (nodes, backups) = (Node::all(&cluster), TempDir::with_prefix("conclave-backups-").unwrap());
     let (subjects, cases, first) = issue_and_revoke(&cluster, &nodes, backups.path(), false).await;
 
-    run(&cluster, "cluster upgrade revert");
-    check_all(&cases, &nodes, "after a downgrade", |case| Some(!case.is_revoked())).await;
-    stream::iter(&subjects).for_each_concurrent(CONCURRENT_SUBJECTS, |it| it.allow_first_level(&nodes[0])).await;
-    for _ in Level::FIRST.0..Level::NEWEST.0 - 1 {
+    for _ in 2..Level::NEWEST.0 {
         run(&cluster, "cluster upgrade revert");
     }
-    for _ in Level::FIRST.0..Level::NEWEST.0 {
-        run(&cluster, "cluster upgrade finalize");
-    }
+    check_all(&cases, &nodes, "after a downgrade", |case| Some(!case.is_revoked())).await;
+    stream::iter(&subjects).for_each_concurrent(CONCURRENT_SUBJECTS, |it| it.allow_first_level(&nodes[0])).await;
+    run(&cluster, "cluster upgrade revert");
+    run(&cluster, "cluster upgrade finalize");
     check_all(&cases, &nodes, "after level 1", |case| case.is_revoked().then_some(false)).await;
     check_restores(cluster, &cases, &first).await;
 }
@@ -244,6 +242,10 @@ async fn revoked_sso_credentials_stay_rejected_everywhere() {
     let (nodes, backups) = (Node::all(&cluster), TempDir::with_prefix("conclave-backups-").unwrap());
     let (_, cases, first) = issue_and_revoke(&cluster, &nodes, backups.path(), true).await;
 
+    for _ in 3..Level::NEWEST.0 {
+        run(&cluster, "cluster upgrade revert");
+    }
+    check_all(&cases, &nodes, "after a downgrade", |case| case.is_revoked().then_some(false)).await;
     let refusal = cluster.conclave(["cluster", "upgrade", "revert"]).run().unwrap().success().unwrap_err();
     assert!(format!("{refusal:#}").contains("single sign-on through"), "{refusal:#}");
     check_restores(cluster, &cases, &first).await;

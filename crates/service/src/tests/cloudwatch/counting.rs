@@ -7,7 +7,7 @@ use ::cloudwatch::{FilterBudgets, Tally, float};
 use api::logs::{MetricTransformationInput, PutMetricFilterInput};
 use api::monitoring::{MetricDatumInput, PutMetricDataInput};
 use audit::{Kind, LocatedRecord, Record, RecordPosition, Trail};
-use state::{Command, Level, SetLevel};
+use state::{Command, Level};
 use types::{Month, NodeId, Timestamp, limits};
 
 use crate::cloudwatch::{PutMetricData, PutMetricFilter, count};
@@ -94,7 +94,7 @@ async fn put_metric_data_leaves_series_for_filters() {
 #[tokio::test]
 async fn level_2_has_no_reserve_and_reports_dropped_points() {
     let world = World::new();
-    world.cluster.lock().commit(Command::SetLevel(SetLevel { from: Level(3), to: Level(2), held: true })).unwrap();
+    world.set_level(Level(2)).unwrap();
     exhaust_series(&world).await;
     put_filter(&world, "describes", DESCRIBES, None).await;
     world.describe("x").await.unwrap_err();

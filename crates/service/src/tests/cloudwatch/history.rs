@@ -2,8 +2,8 @@
 
 use api::monitoring::{PutCompositeAlarmInput, SetAlarmStateInput};
 use state::{
-    AlarmEventKind, Command, Delivery, Level, NoteDeliveries, NoticeText, Publish, PutTopic, SetLevel, Subscription,
-    Topic, TopicTerms,
+    AlarmEventKind, Command, Delivery, Level, NoteDeliveries, NoticeText, Publish, PutTopic, Subscription, Topic,
+    TopicTerms,
 };
 use types::limits;
 
@@ -112,7 +112,7 @@ async fn evicted_message_is_a_failure_and_is_counted() {
 #[tokio::test]
 async fn level_2_stores_no_failures() {
     let world = World::new();
-    world.cluster.lock().commit(Command::SetLevel(SetLevel { from: Level(3), to: Level(2), held: true })).unwrap();
+    world.set_level(Level(2)).unwrap();
     put_topic(&world, &["a"]);
     fire(&world, "alarm").await;
     assert!(report(&world, 0, "a", Some("down"), true).for_level(Level(2)).deliveries.is_empty());

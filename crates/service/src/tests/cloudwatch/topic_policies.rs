@@ -6,7 +6,7 @@ use api::monitoring::{PutCompositeAlarmInput, SetAlarmStateInput};
 use api::topics::{CreateTopicInput, GetTopicAttributesInput, PublishInput, SetTopicAttributesInput};
 use api::{Output, Value, Writer};
 use serde_json::{Value as Json, json};
-use state::{AlarmEventKind, Command, Level, SetLevel, Subscription, TopicTerms};
+use state::{AlarmEventKind, Command, Level, Subscription, TopicTerms};
 use types::{ApiError, ErrorCode};
 
 use crate::cloudwatch::{
@@ -252,8 +252,7 @@ async fn unenforceable_policies_are_rejected_with_the_cause() {
 #[tokio::test]
 async fn policy_needs_level_3() {
     let world = people_with_topic().await.world;
-    let downgrade =
-        || world.cluster.lock().commit(Command::SetLevel(SetLevel { from: Level(3), to: Level(2), held: true }));
+    let downgrade = || world.set_level(Level(2));
     let (default, custom) = (policy(&world).await, document(&[alarms_may_publish()]));
     set_policy(&world, &custom).await.unwrap();
     downgrade().unwrap_err();

@@ -3,7 +3,7 @@
 use api::logs::{MetricTransformationInput, PutMetricFilterInput};
 use api::monitoring::{PutCompositeAlarmInput, PutMetricAlarmInput};
 use api::topics::SetSubscriptionAttributesInput;
-use state::{Command, Level, SetLevel, Topic};
+use state::{Level, Topic};
 
 use super::history::put_topic;
 use crate::cloudwatch::{PutCompositeAlarm, PutMetricAlarm, PutMetricFilter, SetSubscriptionAttributes};
@@ -95,7 +95,6 @@ fn webhook_password_blocks_a_downgrade() {
     for (endpoint, is_allowed) in [("https://ann:password@example.com/", false), ("https://example.com/a@b", true)] {
         let world = World::new();
         put_topic(&world, &[endpoint]);
-        let downgrade = Command::SetLevel(SetLevel { from: Level(3), to: Level(2), held: true });
-        assert_eq!(world.cluster.lock().commit(downgrade).is_ok(), is_allowed);
+        assert_eq!(world.set_level(Level(2)).is_ok(), is_allowed);
     }
 }

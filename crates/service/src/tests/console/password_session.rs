@@ -9,7 +9,7 @@ use api::login_profiles::{GetLoginProfileInput, UpdateLoginProfileInput};
 use api::sessions::{SignInInput, SignOutInput};
 use base64::Engine as _;
 use key_service::SealedKind;
-use state::{Command, Level, SetLevel};
+use state::Level;
 use types::{ApiError, ErrorCode};
 
 use super::sign_in::{PASSWORD, TIMES, code, is_served, link, password, people, set_password, sign_in};
@@ -123,15 +123,14 @@ async fn audit_events_are_those_of_the_console_and_hold_no_secret() {
 }
 
 #[tokio::test]
-async fn previous_release_never_accepts_a_session() {
+async fn release_0_2_never_accepts_a_session() {
     let people = with_password().await;
     let token = credentials(&people, input("ann", PASSWORD)).await.unwrap().session_token;
     let encoded = token.expose_secret().strip_prefix(b"v1.").unwrap();
     let sealed = base64::engine::general_purpose::URL_SAFE_NO_PAD.decode(encoded).unwrap();
     assert!(people.world.barrier.open(SealedKind::SessionToken, b"", &sealed).is_err());
 
-    let downgrade = SetLevel { from: people.world.state().level(), to: Level(2), held: false };
-    people.world.cluster.lock().commit(Command::SetLevel(downgrade)).unwrap();
+    people.world.set_level(Level(2)).unwrap();
     let refused = log_in(&people, input("ann", PASSWORD)).await.unwrap_err();
     assert!(refused.message.contains("upgrade finalize"), "{refused}");
 }

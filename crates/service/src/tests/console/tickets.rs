@@ -5,7 +5,7 @@
 use api::console::CreateConsoleLinkInput;
 use base64::Engine as _;
 use key_service::SealedKind;
-use state::{Command, Holder, IdentityChange, Level, SetLevel};
+use state::{Holder, IdentityChange, Level};
 use types::{AccessKeyId, ErrorCode};
 
 use super::sign_in::{PASSWORD, TIMES, access_key, code, is_served, link, password, people, set_password, sign_in};
@@ -22,8 +22,7 @@ const ALLOW_ALL: &str = r#"{"Effect":"Allow","Action":"*","Resource":"*"}"#;
 /// Steps the cluster through these cluster versions.
 fn set_levels(people: &People, levels: &[u32]) {
     for to in levels {
-        let command = SetLevel { from: people.world.state().level(), to: Level(*to), held: false };
-        people.world.cluster.lock().commit(Command::SetLevel(command)).unwrap();
+        people.world.set_level(Level(*to)).unwrap();
     }
 }
 
@@ -103,7 +102,7 @@ async fn downgrade_revives_no_session_or_link() {
 }
 
 #[tokio::test]
-async fn previous_release_reads_only_level_2_tickets() {
+async fn release_0_2_reads_only_level_2_tickets() {
     let people = people();
     for (level, is_readable) in [(3, false), (2, true)] {
         set_levels(&people, &[level]);

@@ -11,7 +11,8 @@ use audit::MemoryTrail;
 use consensus::{Clock, NoQuorum, Proposal, ProposeError, Published, Receipt, StaleState};
 use key_service::{Barrier, IdempotencyKey, KeyMaterial, SealedKind};
 use state::{
-    Bootstrap, Command, Envelope, Level, Lineage, Outcome, Record, RecordKey, RestoreParams, State, StateBuilder,
+    Bootstrap, Command, Envelope, Level, Lineage, Outcome, Record, RecordKey, RestoreParams, SetLevel, State,
+    StateBuilder,
 };
 use types::{
     AccessKeyId, AccountId, ApiError, ClusterId, ErrorCode, IamPath, IdentityKind, KeyId, Namespace, Plaintext,
@@ -419,6 +420,16 @@ impl World {
 
     pub(crate) fn state(&self) -> State {
         self.cluster.lock().committed.state.clone()
+    }
+
+    /// Moves the cluster to `level` one step at a time, and stops at the first step that is rejected.
+    pub(crate) fn set_level(&self, level: Level) -> Result<(), state::Refusal> {
+        while self.state().level() != level {
+            let from = self.state().level();
+            let to = if from < level { from.next() } else { from.previous().unwrap() };
+            self.cluster.lock().commit(Command::SetLevel(SetLevel { from, to, held: true }))?;
+        }
+        Ok(())
     }
 
     pub(crate) fn seen(&self) -> Vec<CapturedRecord> {

@@ -115,8 +115,18 @@ fn table_is_bounded_and_old_records_are_dropped() {
 }
 
 #[test]
+fn downgrade_to_level_3_keeps_joins() {
+    let node = &mut Node::at_level(Level(4));
+    create(node, 2, None).unwrap();
+    create(node, 3, None).unwrap();
+    redeem(node, 2, 1, 10).unwrap();
+    node.run(Command::SetLevel(SetLevel { from: Level(4), to: Level(3), held: true })).unwrap();
+    assert_eq!(node.state.joins().count(), 2);
+}
+
+#[test]
 fn only_a_join_in_progress_blocks_a_downgrade() {
-    let node = &mut Node::at_newest_level();
+    let node = &mut Node::at_level(Level(3));
     let downgrade = || Command::SetLevel(SetLevel { from: Level(3), to: Level(2), held: true });
     create(node, 2, None).unwrap();
     create(node, 3, None).unwrap();

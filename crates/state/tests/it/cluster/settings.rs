@@ -47,7 +47,7 @@ fn concurrent_change_conflicts() {
 
 #[test]
 fn only_settings_from_an_operator_block_a_downgrade() {
-    let mut node = Node::at_newest_level();
+    let mut node = Node::at_level(Level(3));
     record(&mut node, "a b").unwrap();
     for (keys, names) in [(&["usage.currency"][..], ""), (&[], "a")] {
         set(&mut node, keys, names).unwrap();

@@ -96,8 +96,13 @@ impl Node {
 
     /// Returns a bootstrapped node at the newest level.
     pub(crate) fn at_newest_level() -> Self {
+        Self::at_level(Level::NEWEST)
+    }
+
+    /// Returns a bootstrapped node at `level`.
+    pub(crate) fn at_level(level: Level) -> Self {
         let mut node = Self::new();
-        for from in (Level::FIRST.0..Level::NEWEST.0).map(Level) {
+        for from in (Level::FIRST.0..level.0).map(Level) {
             node.run(Command::SetLevel(SetLevel { from, to: from.next(), held: false })).unwrap();
         }
         node

@@ -2,7 +2,7 @@
 
 use api::sessions::StartDeviceSignInInput;
 use serde_json::json;
-use state::{Command, IdentityChange, Level, RevokeSubject, SetLevel};
+use state::{Command, IdentityChange, Level, RevokeSubject};
 use types::{ErrorCode, Timestamp, limits};
 
 use super::provider::{CLIENT_ID, CLIENT_SECRET};
@@ -125,8 +125,7 @@ async fn downgrade_waits_until_revoked_sessions_have_expired() {
     let blockers = || check().unwrap_err().message;
     assert!(blockers().contains("single sign-on through") && blockers().contains("expire in 13 h"), "{}", blockers());
     sso.configure(None, None).await.unwrap();
-    let command = Command::SetLevel(SetLevel { from: Level(3), to: Level(2), held: true });
-    let downgrade = || sso.world.cluster.lock().commit(command.clone());
+    let downgrade = || sso.world.set_level(Level(2));
     sso.world.pass_hours(12);
     downgrade().unwrap_err();
     sso.world.pass_hours(2);
