@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, Result};
 use client::{CreateSecret, PutSecretValue, SecretValue};
 use serde_json::Value;
+use state::Level;
 use testkit::provision::source_root;
 use testkit::{Cluster, Program};
 
@@ -28,17 +29,24 @@ async fn release_0_2_data_loads_intact() {
     check_release_data(&Release::new("02a9ccf")).await;
 }
 
+#[ignore = "needs `cargo xtask test`"]
+#[tokio::test]
+async fn release_0_3_data_loads_intact() {
+    check_release_data(&Release::new("a267556")).await;
+}
+
 /// A directory under `golden/released`. It holds a `conclave dev` cluster as written by the build of one commit.
 struct Release {
     directory: PathBuf,
     has_level_2: bool,
+    has_level_3: bool,
 }
 
 impl Release {
     fn new(commit: &str) -> Self {
         let directory = source_root().join("tests/golden/released").join(commit);
         let expected: Value = serde_json::from_slice(&fs::read(directory.join("expected.json")).unwrap()).unwrap();
-        Self { directory, has_level_2: expected.get("level2").is_some() }
+        Self { directory, has_level_2: expected.get("level2").is_some(), has_level_3: expected.get("level3").is_some() }
     }
 
     /// Checks that the cluster, or a node restored from it, serves everything in `expected.json`.
@@ -48,7 +56,10 @@ impl Release {
         let nodes: Value = serde_json::from_slice(&fs::read(cluster.dir().join("nodes.json")).unwrap()).unwrap();
         let console = restored.is_none().then(|| nodes[0]["console_addr"].as_str().unwrap());
         let level_2 = self.has_level_2.then(|| python("read_released_level2.py").args(console));
-        for program in level_2.into_iter().chain([python("read_released.py")]) {
+        let level_3 = self.has_level_3.then(|| {
+            python("read_released_level3.py").args([cluster.provision().binary()]).args(restored.map(|_| "--restored"))
+        });
+        for program in level_2.into_iter().chain(level_3).chain([python("read_released.py")]) {
             let program = match restored {
                 Some(node) => node.redirect(program),
                 None => program,
@@ -83,12 +94,20 @@ async fn check_release_data(release: &Release) {
     let keyfile = Restored::new(&cluster).keyfile();
     let mut backups = vec![(backup(&cluster, before.path()), keyfile.clone())];
     cluster.conclave(["cluster", "upgrade", "finalize"]).run().unwrap().success().unwrap();
+    assert_eq!(cluster.client().unwrap().upgrade_status().await.unwrap().level, Level::NEWEST.0);
+    release.verify(&cluster, None);
     backups.push((backup(&cluster, after.path()), keyfile));
     if release.has_level_2 {
-        release.verify(&cluster, None);
         cluster.conclave(["audit", "verify"]).run().unwrap().success().unwrap();
         unpack(&release.directory.join("backups.tar.xz"), released.path()).unwrap();
         backups.push((released.path().to_owned(), released.path().join("root.keyfile")));
+    }
+    if release.has_level_3 {
+        // A downgrade keeps everything that its target level can store.
+        for _ in 3..Level::NEWEST.0 {
+            cluster.conclave(["cluster", "upgrade", "revert"]).run().unwrap().success().unwrap();
+        }
+        release.verify(&cluster, None);
     }
     assert_eq!(cluster.terminate().unwrap(), Some(0));
     for (backup, keyfile) in backups {
