@@ -1,4 +1,4 @@
-//! Tests the PKCS#11 provider against SoftHSM, a software token that `cargo xtask test` provides.
+//! Tests the PKCS#11 provider against SoftHSM, a software token that `cargo xtask test --all` provides.
 //!
 //! `CONCLAVE_TEST_TOOLS` specifies where to find the SoftHSM library. Each test creates its own token.
 
@@ -68,7 +68,7 @@ impl SoftHsm {
     }
 
     fn config(&self, key: &str) -> Pkcs11Config {
-        let tools = std::env::var_os("CONCLAVE_TEST_TOOLS").expect("run the tests with `cargo xtask test`");
+        let tools = std::env::var_os("CONCLAVE_TEST_TOOLS").expect("run the tests with `cargo xtask test --all`");
         let module = fs::canonicalize(Path::new(&tools).join("softhsm")).expect("SoftHSM is installed");
         let configuration = self.configuration().to_str().unwrap().to_owned();
         Pkcs11Config {

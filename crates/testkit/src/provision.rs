@@ -7,23 +7,30 @@ use anyhow::{Context, Result};
 
 /// The `conclave` binary under test.
 pub const BINARY_VARIABLE: &str = "CONCLAVE_BIN";
-/// A directory with one symbolic link per installed tool. `tests/README.md` lists the names.
+/// A directory with a symbolic link `NAME` for each installed tool, and a file `NAME.tests` that lists the tests that
+/// may use it.
 pub const TOOLS_VARIABLE: &str = "CONCLAVE_TEST_TOOLS";
 
 /// Returns the path of an installed tool: a program, a library or a directory.
 ///
 /// # Errors
-/// If [`TOOLS_VARIABLE`] has no link with this name, or the link is dangling.
+/// If the tool is not installed, or the running test is not listed as needing it.
 pub fn tool(name: &str) -> Result<PathBuf> {
-    let directory = env::var_os(TOOLS_VARIABLE).map(PathBuf::from);
+    let link = env::var_os(TOOLS_VARIABLE).map(|directory| Path::new(&directory).join(name));
     // Follow exactly one symlink. The Python and Node.js executables are themselves symlinks, and their packages are
     // located relative to those symlinks.
-    let path = directory.and_then(|directory| Some(directory.join(fs::read_link(directory.join(name)).ok()?)));
+    let path = link.filter(|link| is_listed(link)).and_then(|link| fs::read_link(link).ok());
     path.filter(|path| path.exists()).with_context(|| missing(name))
 }
 
+/// Without this check, an unlisted test would pass in a full run and fail when it is selected alone.
+fn is_listed(link: &Path) -> bool {
+    let users = fs::read_to_string(link.with_extension("tests")).unwrap_or_default();
+    env::var("NEXTEST_TEST_NAME").is_ok_and(|test| users.lines().any(|user| user == test))
+}
+
 fn missing(tool: &str) -> String {
-    format!("{TOOLS_VARIABLE} does not provide `{tool}`: run the tests with `cargo xtask test`")
+    format!("this test needs `{tool}`: list it in crates/xtask/src/test/tools.rs and run `cargo xtask test --all`")
 }
 
 /// Paths of the external binaries that tests run.

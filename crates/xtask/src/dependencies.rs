@@ -4,9 +4,9 @@
 
 use std::collections::BTreeSet;
 
-use cargo_metadata::{DependencyKind, Metadata, MetadataCommand, Package};
+use cargo_metadata::{DependencyKind, Package};
 
-use crate::step::root;
+use crate::step::metadata;
 
 /// The crates that each crate may depend on. Every crate may use `types` and `tasks`, and the crates in
 /// [`UNRESTRICTED`] may use anything.
@@ -114,10 +114,6 @@ const CONFINED: &[(&str, &[&str])] = &[
     ("prost-types", &["proto", "grpc", "consensus", "storage"]),
 ];
 
-fn metadata() -> Metadata {
-    MetadataCommand::new().current_dir(root()).no_deps().exec().unwrap()
-}
-
 /// Returns the names of a package's dependencies, excluding dev-dependencies.
 fn dependency_names(package: &Package) -> impl Iterator<Item = &str> {
     let built = package.dependencies.iter().filter(|dependency| dependency.kind != DependencyKind::Development);
@@ -126,7 +122,7 @@ fn dependency_names(package: &Package) -> impl Iterator<Item = &str> {
 
 #[test]
 fn crate_dependencies_are_allowed() {
-    let metadata = metadata();
+    let metadata = metadata().unwrap();
     let ours: BTreeSet<&str> = metadata.packages.iter().map(|package| package.name.as_str()).collect();
     let mut wrong = Vec::new();
     for package in &metadata.packages {
@@ -150,7 +146,7 @@ fn crate_dependencies_are_allowed() {
 #[test]
 fn confined_libraries_stay_in_their_crates() {
     let mut wrong = Vec::new();
-    for package in &metadata().packages {
+    for package in &metadata().unwrap().packages {
         for (library, may_name) in CONFINED {
             let name = package.name.as_str();
             if dependency_names(package).any(|other| other == *library) && !may_name.contains(&name) {
@@ -163,7 +159,7 @@ fn confined_libraries_stay_in_their_crates() {
 
 #[test]
 fn crate_names_match_directories() {
-    for package in &metadata().packages {
+    for package in &metadata().unwrap().packages {
         let dir = package.manifest_path.parent().unwrap().file_name().unwrap();
         assert_eq!(package.name.as_str(), dir, "{}", package.manifest_path);
     }

@@ -1,44 +1,26 @@
 //! Source tree checks that the compiler cannot perform.
 
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
+use crate::source_tree::source_files;
 use crate::step::root;
-
-/// Entries that are not part of the source tree. In a worktree, `.git` is a file.
-const IGNORED_ENTRIES: &[&str] = &[".git", "target"];
-
-fn files(directory: &Path, found: &mut Vec<PathBuf>) {
-    for entry in fs::read_dir(directory).unwrap() {
-        let entry = entry.unwrap();
-        let name = entry.file_name();
-        if IGNORED_ENTRIES.iter().any(|dir| name == *dir) {
-            continue;
-        }
-        let kind = entry.file_type().unwrap();
-        if kind.is_dir() {
-            files(&entry.path(), found);
-        } else if kind.is_file() {
-            found.push(entry.path());
-        }
-    }
-}
 
 /// Tests enable the `all-clients` feature of `proto` for all crates. Without this check, only a release build would
 /// notice that product code uses a test-only client.
 #[test]
 fn product_uses_no_test_only_clients() {
     let packages = "keys|identity|rotations|audit|monitoring|topics|logs|console";
-    let mut found = Vec::new();
-    files(&root().join("crates"), &mut found);
-    let is_product = |file: &PathBuf| {
-        let path = file.strip_prefix(root()).unwrap();
-        !path.starts_with("crates/bench") && !path.to_string_lossy().contains("test")
+    let mut found = source_files().unwrap();
+    let is_product = |path: &PathBuf| {
+        path.starts_with("crates") && !path.starts_with("crates/bench") && !path.to_string_lossy().contains("test")
     };
     let names_client = |line: &str| {
         line.contains("_client") && packages.split('|').any(|package| line.contains(&format!("{package}::v1::")))
     };
-    found.retain(|file| is_product(file) && fs::read_to_string(file).is_ok_and(|text| text.lines().any(names_client)));
+    found.retain(|file| {
+        is_product(file) && fs::read_to_string(root().join(file)).is_ok_and(|text| text.lines().any(names_client))
+    });
     assert!(found.is_empty(), "{found:#?}");
 }
 

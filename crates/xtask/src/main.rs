@@ -1,16 +1,22 @@
-//! Development and CI tasks: `cargo xtask test`, `ci`, `bench`, `prove`, `previous`, `dist` and `check-dist`.
+//! Development and CI tasks. `cargo xtask --help` lists them.
 //!
-//! All output goes under `target/`; the source tree is never modified. Each step is printed before it runs. The first
+//! All output goes under `target/`; tracked files are never modified. Each step is printed before it runs. The first
 //! failure stops the run and is reported with the name of its step.
 
 mod bench;
+mod check;
 mod ci;
+mod debug_build;
+mod dev;
 mod dist;
+mod fuzz;
 mod markdown;
 mod previous_release;
 mod prove;
 mod provision;
+mod release_check;
 mod script_lints;
+mod source_tree;
 mod step;
 mod test;
 
@@ -35,10 +41,16 @@ struct Cli {
 
 #[derive(Debug, Subcommand)]
 enum Task {
-    /// Install the test dependencies and run the tests
+    /// Run the in-process tests and the cluster tests that need no external tool
     Test(test::TestArgs),
-    /// Run the tests and all CI checks
-    Ci,
+    /// Start a development cluster from the debug build
+    Dev(dev::DevArgs),
+    /// Run the formatter, the linters and the in-process tests
+    Check(check::CheckArgs),
+    /// Run the formatter, the linters and all tests
+    Ci(check::CheckArgs),
+    /// Run the checks that CI leaves out: the upgrade test, `prove` and the fuzz targets
+    ReleaseCheck(release_check::ReleaseCheckArgs),
     /// Benchmark a local cluster and compare it with etcd
     Bench(bench::BenchArgs),
     /// Check that `conclave chaos run` detects deliberately broken guarantees
@@ -53,8 +65,11 @@ enum Task {
 
 fn main() -> ExitCode {
     let result = match Cli::parse().task {
-        Task::Test(args) => test::build(args, test::Compiler::Rustc).and_then(|tests| tests.run()),
-        Task::Ci => ci::run(),
+        Task::Test(args) => test::Plan::new(args).and_then(|plan| plan.run()),
+        Task::Dev(args) => dev::run(&args),
+        Task::Check(args) => check::run(&args),
+        Task::Ci(args) => ci::run(&args),
+        Task::ReleaseCheck(args) => release_check::run(&args),
         Task::Bench(args) => bench::run(&args),
         Task::Prove(args) => prove::run(&args),
         Task::Previous(args) => previous_release::run(&args),

@@ -4,7 +4,7 @@
 //! releases are built only once.
 
 use std::io::Write;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use anyhow::{Result, ensure};
 use clap::Args;
@@ -13,8 +13,8 @@ use crate::step::{Step, target};
 
 /// The step name in messages.
 const NAME: &str = "previous release";
-/// The commit of release 0.2.0.
-const LAST_RELEASE: &str = "02a9ccf3";
+/// The commit of release 0.3.0.
+pub(crate) const LAST_RELEASE: &str = "a267556f";
 
 #[derive(Debug, Args)]
 pub(crate) struct PreviousArgs {
@@ -25,11 +25,17 @@ pub(crate) struct PreviousArgs {
 
 /// Builds a revision and prints the path of its binary, for use as `CONCLAVE_PREVIOUS`.
 pub(crate) fn run(args: &PreviousArgs) -> Result<()> {
+    let binary = build(&args.revision)?;
+    Ok(writeln!(std::io::stdout().lock(), "{}", binary.display())?)
+}
+
+/// Builds a revision and returns the path of its binary.
+pub(crate) fn build(revision: &str) -> Result<PathBuf> {
     let target = target()?;
     let directory = target.join("previous");
     let (tree, binary) = (directory.join("tree"), directory.join("conclave"));
     std::fs::create_dir_all(&directory)?;
-    check_out(&args.revision, &tree)?;
+    check_out(revision, &tree)?;
     // Link to a separate path, so that a concurrent test run does not pick up this binary.
     Step::cargo(NAME)
         .args(["rustc", "--package", "conclave", "--bin", "conclave", "--locked", "--manifest-path"])
@@ -37,9 +43,10 @@ pub(crate) fn run(args: &PreviousArgs) -> Result<()> {
         .args(["--target-dir"])
         .args([target])
         .args(["--".to_owned(), format!("--emit=link={}", binary.display())])
+        .without_debug_info()
         .run()?;
     ensure!(binary.is_file(), "{NAME}: the build did not produce {}", binary.display());
-    Ok(writeln!(std::io::stdout().lock(), "{}", binary.display())?)
+    Ok(binary)
 }
 
 /// Checks out `revision` in the worktree, creating the worktree if necessary.

@@ -5,33 +5,40 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Result;
 
-use crate::provision;
-use crate::step::{Step, root};
+use crate::provision::{ensure_none_missing, sources};
+use crate::source_tree::source_files;
+use crate::step::{Step, print_status, root};
 
 /// The list of exempt scripts, one path per line.
 const EXEMPT: &str = ".config/unlinted-scripts.txt";
-/// Directories that contain no first-party source.
-const IGNORED: [&str; 3] = [".git", "target", "node_modules"];
 
 /// Lints every script that is not exempt.
-pub(crate) fn lint(target: &Path) -> Result<()> {
+pub(crate) fn lint(target: &Path, skip_missing: bool) -> Result<()> {
+    let interpreters = [("python", sources::PYTHON), ("node", sources::NODE)].into_iter();
+    let missing = interpreters.filter_map(|(name, source)| Some((name, source.missing_prerequisite(target)?)));
+    let missing: Vec<_> = missing.collect();
+    if skip_missing && let Some((name, prerequisite)) = missing.first() {
+        return print_status(format_args!("left out the script linters, which need {name}: {}", prerequisite.remedy()));
+    }
+    ensure_none_missing(&missing)?;
+
     let exempt = fs::read_to_string(root().join(EXEMPT))?;
-    let mut files = Vec::new();
-    collect(Path::new(""), &mut files)?;
+    let mut files = source_files()?;
     files.retain(|file| !exempt.lines().any(|line| file == Path::new(line)));
     let with_extension = |extensions: &[&str]| -> Vec<&PathBuf> {
         files.iter().filter(|file| extensions.iter().any(|wanted| file.extension() == Some(wanted.as_ref()))).collect()
     };
     let (python, javascript) = (with_extension(&["py"]), with_extension(&["js", "cjs", "mjs"]));
 
-    let interpreter = provision::python(target)?;
+    let interpreter = sources::PYTHON.install(target)?;
     let module = |name| Step::new(name, &interpreter).args(["-m", name]);
     check(module("ruff").args(["check", "--no-cache", "--config", ".config/ruff.toml"]), &python)?;
     let mypy = module("mypy").args(["--strict", "--ignore-missing-imports", "--cache-dir"]).args([target.join("mypy")]);
     check(mypy, &product(&python))?;
 
-    let packages = provision::javascript(target)?.with_file_name("node_modules");
-    let program = |name| Step::new(name, packages.join(".bin").join(name));
+    let node = sources::NODE.install(target)?;
+    let packages = node.with_file_name("node_modules");
+    let program = |name| Step::new(name, &node).args([packages.join(".bin").join(name)]);
     check(program("biome").args(["lint", "--error-on-warnings"]), &javascript)?;
     let tsc = program("tsc").args(["--noEmit", "--allowJs", "--checkJs", "--strict", "--types", "node", "--typeRoots"]);
     check(tsc.args([packages.join("@types")]), &product(&javascript))
@@ -43,19 +50,5 @@ fn product<'a>(files: &[&'a PathBuf]) -> Vec<&'a PathBuf> {
 
 fn check(linter: Step, files: &[&PathBuf]) -> Result<()> {
     // Without arguments, a linter would search the whole tree.
-    if files.is_empty() { Ok(()) } else { linter.args(files).run_in_background() }
-}
-
-/// Collects the files under `directory`, as paths relative to the workspace root.
-fn collect(directory: &Path, files: &mut Vec<PathBuf>) -> Result<()> {
-    for entry in fs::read_dir(root().join(directory))? {
-        let entry = entry?;
-        let path = directory.join(entry.file_name());
-        if !entry.file_type()?.is_dir() {
-            files.push(path);
-        } else if !IGNORED.iter().any(|ignored| entry.file_name() == *ignored) {
-            collect(&path, files)?;
-        }
-    }
-    Ok(())
+    if files.is_empty() { Ok(()) } else { linter.args(files).run_quietly() }
 }

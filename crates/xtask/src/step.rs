@@ -12,6 +12,9 @@ use std::time::Instant;
 
 use anyhow::{Context, Result, bail};
 
+/// The length in bytes above which an argument, such as a list of test names, is not printed.
+const MAX_PRINTED_ARGUMENT: usize = 200;
+
 /// A command, with a name for reporting failures.
 #[derive(Clone, Debug)]
 pub(crate) struct Step {
@@ -49,6 +52,18 @@ impl Step {
         self
     }
 
+    /// Puts `directories` before the inherited `PATH`.
+    pub(crate) fn prepend_path(self, directories: &[&Path]) -> Result<Self> {
+        let inherited = env::var_os("PATH").unwrap_or_default();
+        let directories = directories.iter().map(PathBuf::from).chain(env::split_paths(&inherited));
+        Ok(self.env("PATH", env::join_paths(directories)?))
+    }
+
+    /// Speeds up a Cargo step whose output nobody will debug.
+    pub(crate) fn without_debug_info(self) -> Self {
+        self.env("CARGO_PROFILE_DEV_DEBUG", "false")
+    }
+
     /// Sets the working directory. The default is the workspace root.
     pub(crate) fn in_directory(mut self, directory: &Path) -> Self {
         directory.clone_into(&mut self.directory);
@@ -76,15 +91,10 @@ impl Step {
         print_status(format_args!("{}: ok, {} s", self.name, started.elapsed().as_secs()))
     }
 
-    /// Runs the step at idle CPU priority, and shows its output only on failure.
-    pub(crate) fn run_in_background(&self) -> Result<()> {
-        let mut step = self.clone();
-        if exists("chrt", "--version") {
-            let program = std::mem::replace(&mut step.program, "chrt".into());
-            step.arguments.splice(..0, ["--idle".into(), "0".into(), program]);
-        }
+    /// Runs the step, and shows its output only on failure.
+    pub(crate) fn run_quietly(&self) -> Result<()> {
         let started = Instant::now();
-        let (has_succeeded, printed) = step.capture()?;
+        let (has_succeeded, printed) = self.capture()?;
         if !has_succeeded {
             bail!("{}: `{self}` failed:\n{printed}", self.name);
         }
@@ -116,6 +126,12 @@ impl Step {
         Ok(String::from_utf8_lossy(&stdout).trim().to_owned())
     }
 
+    /// Runs the step silently, and returns its stdout if it succeeds.
+    pub(crate) fn probe(&self) -> Option<String> {
+        let output = self.command().output().ok().filter(|output| output.status.success())?;
+        Some(String::from_utf8_lossy(&output.stdout).into_owned())
+    }
+
     fn command(&self) -> Command {
         let mut command = Command::new(&self.program);
         command.args(&self.arguments).current_dir(&self.directory).stdin(Stdio::null());
@@ -141,7 +157,10 @@ impl fmt::Display for Step {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let program = Path::new(&self.program).file_name().unwrap_or(&self.program);
         write!(f, "{}", program.to_string_lossy())?;
-        self.arguments.iter().try_for_each(|argument| write!(f, " {}", argument.to_string_lossy()))
+        self.arguments.iter().try_for_each(|argument| match argument.len() {
+            0..=MAX_PRINTED_ARGUMENT => write!(f, " {}", argument.to_string_lossy()),
+            _ => write!(f, " ..."),
+        })
     }
 }
 
@@ -166,13 +185,15 @@ pub(crate) fn root() -> PathBuf {
 
 /// Returns Cargo's target directory.
 pub(crate) fn target() -> Result<PathBuf> {
-    let metadata = cargo_metadata::MetadataCommand::new().current_dir(root()).no_deps().exec()?;
-    Ok(metadata.target_directory.into_std_path_buf())
+    Ok(metadata()?.target_directory.into_std_path_buf())
+}
+
+/// Describes the workspace's own packages.
+pub(crate) fn metadata() -> Result<cargo_metadata::Metadata> {
+    Ok(cargo_metadata::MetadataCommand::new().current_dir(root()).no_deps().exec()?)
 }
 
 /// Returns whether `program` runs successfully with `argument`.
 pub(crate) fn exists(program: impl AsRef<OsStr>, argument: &str) -> bool {
-    let mut command = Command::new(program);
-    command.arg(argument).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
-    command.status().is_ok_and(|status| status.success())
+    Step::new("probe", program).args([argument]).probe().is_some()
 }

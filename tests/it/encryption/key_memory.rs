@@ -201,10 +201,6 @@ fn may_read(pid: u32) -> bool {
 #[ignore = "needs `cargo xtask test`"]
 #[test]
 fn node_memory_is_unreadable_by_its_user() {
-    if !rustix::process::geteuid().is_root() {
-        println!("skipped: only root can start a node as another user");
-        return;
-    }
     let dir = tempfile::tempdir().unwrap();
     fs::set_permissions(dir.path(), fs::Permissions::from_mode(0o755)).unwrap();
     let (program, data) = (dir.path().join("conclave"), dir.path().join("data"));

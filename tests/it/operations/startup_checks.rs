@@ -140,9 +140,6 @@ fn as_user(cluster: &ManualCluster, user: u32) -> ProcessOutput {
 #[ignore = "needs `cargo xtask test`"]
 #[test]
 fn root_recovers_a_node_of_another_user() {
-    if !rustix::process::geteuid().is_root() {
-        return;
-    }
     let mut cluster = cluster_with_a_secret();
     cluster.ids().into_iter().for_each(|id| cluster.kill(id));
     chown_all(&cluster.node_dir(2), NOBODY);

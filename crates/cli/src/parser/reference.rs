@@ -9,7 +9,7 @@ use super::{groups, tree};
 use crate::connection::HEADING;
 
 const PAGE: &str = "deploy/docs/reference/cli.md";
-const UPDATE: &str = "UPDATE_GOLDEN=1 cargo test -p cli --lib reference";
+const UPDATE: &str = "UPDATE_GOLDEN=1 cargo xtask test -p cli reference";
 const INTRODUCTION: &str = "\
 This page lists every `conclave` command with its options. For longer descriptions and examples, run
 `conclave help COMMAND`, or read the command's man page, such as `man conclave-secret-get`. See also

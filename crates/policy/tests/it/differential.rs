@@ -131,7 +131,7 @@ fn evaluator_matches_reference() {
         assert_eq!(
             evaluated, decided,
             "the evaluator (left) and the reference (right) differ on\n{case:#?}\n\
-             replay: CONCLAVE_TEST_SEED={seed} cargo nextest run -p policy differential",
+             replay: CONCLAVE_TEST_SEED={seed} cargo xtask test -p policy differential",
         );
         *outcomes.entry((evaluated.0, evaluated.1)).or_default() += 1;
     }

@@ -118,7 +118,7 @@ fn mutated_documents_do_not_panic() {
         if catch_unwind(AssertUnwindSafe(|| use_it(&text))).is_err() {
             panic!(
                 "{text:?}\nreplay: CONCLAVE_TEST_SEED={seed} \
-                 cargo nextest run -p policy mutated_documents_do_not_panic"
+                 cargo xtask test -p policy mutated_documents_do_not_panic"
             );
         }
         read += u64::from(Policy::parse(&text, Kind::Identity).is_ok() || Policy::parse(&text, Kind::Resource).is_ok());

@@ -1,6 +1,6 @@
 //! Tests rotators against real databases, and against endpoints that misbehave as real ones do.
 //!
-//! The database tests need the database binaries. They are ignored without the feature that `cargo xtask test` enables.
+//! The database tests need the database binaries. They are marked as ignored, and `cargo xtask test --all` runs them.
 #![allow(clippy::unwrap_used, reason = "a test may panic")]
 
 mod alternating;

@@ -781,6 +781,6 @@ fn random_commands_preserve_guarantees() {
             TestError::Fail(_, steps) => format!("{steps:#?}"),
             TestError::Abort(_) => String::new(),
         };
-        panic!("{error}\n{steps}\nreplay: CONCLAVE_TEST_SEED={seed} cargo nextest run -p state random");
+        panic!("{error}\n{steps}\nreplay: CONCLAVE_TEST_SEED={seed} cargo xtask test -p state random");
     }
 }

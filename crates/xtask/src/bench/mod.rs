@@ -11,7 +11,7 @@ use std::fs;
 use anyhow::Result;
 use clap::Args;
 
-use crate::provision;
+use crate::provision::sources;
 use crate::step::{Step, print_status, target};
 use options::Options;
 
@@ -88,7 +88,7 @@ fn prepare(name: &str, mut step: Step, options: &Options) -> Result<Step> {
         "crypto" => Step::new("bench crypto", binaries::example(options, "key-service", "committed_rate")?).run()?,
         // This benchmark does not measure the disk, so any temporary directory will do.
         "network" => {
-            provision::network_tools()?;
+            sources::NETWORK_TOOLS.install(&target()?)?;
             return Ok(step.env(SERVER, binaries::server(options)?));
         }
         _ if name.is_empty() || name.starts_with('-') => step = step.args(rivals::provide(options)?),

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, Result};
 
 use super::options::Options;
-use crate::provision;
+use crate::provision::sources;
 use crate::step::{exists, target};
 
 pub(super) const WITHOUT_ETCD: &str = "--without-etcd";
@@ -37,10 +37,10 @@ fn etcd(target: &Path) -> Result<PathBuf> {
     if exists("etcd", "--version") {
         return Ok("etcd".into());
     }
-    Ok(provision::unpacked(target, "etcd-server", "etcd")?.join("etcd"))
+    sources::ETCD.install(target)
 }
 
 /// Returns the Vault binary on `PATH`. If there is none, installs the one that the tests use.
 fn vault(target: &Path) -> Result<PathBuf> {
-    if exists("vault", "--version") { Ok("vault".into()) } else { provision::vault(target) }
+    if exists("vault", "--version") { Ok("vault".into()) } else { sources::VAULT.install(target) }
 }

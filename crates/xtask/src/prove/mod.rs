@@ -50,8 +50,14 @@ pub(crate) struct ProveArgs {
     #[arg(value_name = "NAME", value_parser = PossibleValuesParser::new(PROOFS.map(|proof| proof.name)))]
     names: Vec<String>,
     /// Seed of the faults and the workload
-    #[arg(long, default_value_t = 1)]
+    #[arg(long, default_value_t = Self::default().seed)]
     seed: u64,
+}
+
+impl Default for ProveArgs {
+    fn default() -> Self {
+        Self { names: Vec::new(), seed: 1 }
+    }
 }
 
 /// Runs the selected proofs, and fails at the end if any of them did.
@@ -93,7 +99,8 @@ impl Proof {
     fn build(&self, directory: &Path) -> Result<PathBuf> {
         let (copy, output) = (directory.join("source"), directory.join("target"));
         source::synchronize(&copy, &self.patched_files()?)?;
-        let build = Step::cargo("broken build").args(["build", "--package", "conclave", "--locked"]);
+        let build =
+            Step::cargo("broken build").args(["build", "--package", "conclave", "--locked"]).without_debug_info();
         build.args(["--manifest-path"]).args([copy.join("Cargo.toml")]).args(["--target-dir"]).args([&output]).run()?;
         Ok(output.join("debug/conclave"))
     }

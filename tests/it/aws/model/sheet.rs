@@ -127,7 +127,7 @@ pub(super) fn compare(tables: &Tables, sheet: &str) -> Option<String> {
     let changes: Vec<String> = gone.chain(come).collect();
     Some(format!(
         "the {} in deploy/docs/reference/aws-compatibility.md is out of date; regenerate it with \
-         `{REWRITE_VARIABLE}=1 cargo xtask test aws::model`:\n{}",
+         `{REWRITE_VARIABLE}=1 cargo xtask test --all aws::model`:\n{}",
         tables.sheet,
         changes.join("\n")
     ))

@@ -743,7 +743,7 @@ fn random_identity_histories_match_model() {
             TestError::Fail(_, steps) => format!("{steps:#?}"),
             TestError::Abort(_) => String::new(),
         };
-        panic!("{error}\n{steps}\nreplay: CONCLAVE_TEST_SEED={seed} cargo nextest run -p state identities_random");
+        panic!("{error}\n{steps}\nreplay: CONCLAVE_TEST_SEED={seed} cargo xtask test -p state identities_random");
     }
 }
 

@@ -515,6 +515,6 @@ fn random_key_histories_match_model() {
             TestError::Fail(_, steps) => format!("{steps:#?}"),
             TestError::Abort(_) => String::new(),
         };
-        panic!("{error}\n{steps}\nreplay: CONCLAVE_TEST_SEED={seed} cargo nextest run -p state keys_random");
+        panic!("{error}\n{steps}\nreplay: CONCLAVE_TEST_SEED={seed} cargo xtask test -p state keys_random");
     }
 }

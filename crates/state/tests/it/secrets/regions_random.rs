@@ -586,6 +586,6 @@ fn random_region_histories_match_model() {
             TestError::Fail(_, steps) => format!("{steps:#?}"),
             TestError::Abort(_) => String::new(),
         };
-        panic!("{error}\n{steps}\nreplay: CONCLAVE_TEST_SEED={seed} cargo nextest run -p state regions_random");
+        panic!("{error}\n{steps}\nreplay: CONCLAVE_TEST_SEED={seed} cargo xtask test -p state regions_random");
     }
 }

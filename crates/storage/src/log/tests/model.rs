@@ -59,7 +59,7 @@ pub(super) fn for_each_seed(test: &str, runs: u64, run: impl Fn(u64)) {
     impl Drop for Named<'_> {
         fn drop(&mut self) {
             if std::thread::panicking() {
-                eprintln!("replay: CONCLAVE_TEST_SEED={} cargo nextest run -p storage {}", self.1, self.0);
+                eprintln!("replay: CONCLAVE_TEST_SEED={} cargo xtask test -p storage {}", self.1, self.0);
             }
         }
     }

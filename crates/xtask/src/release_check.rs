@@ -1,0 +1,63 @@
+//! `cargo xtask release-check`: runs the checks that take too long for CI.
+
+use anyhow::{Result, ensure};
+use clap::{Args, ValueEnum};
+
+use crate::step::print_status;
+use crate::test::{Plan, Scope, TestArgs, UPGRADE_TEST};
+use crate::{fuzz, previous_release, prove};
+
+#[derive(Debug, Args)]
+pub(crate) struct ReleaseCheckArgs {
+    /// Parts to run (default: all)
+    parts: Vec<Part>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+enum Part {
+    /// Upgrade a cluster from the previous release node by node, and roll it back
+    Upgrade,
+    /// Check that `conclave chaos run` detects deliberately broken guarantees
+    Prove,
+    /// Run each fuzz target briefly
+    Fuzz,
+}
+
+/// Runs the selected parts, and fails at the end if any of them did.
+pub(crate) fn run(args: &ReleaseCheckArgs) -> Result<()> {
+    let is_selected = |part: Part| args.parts.is_empty() || args.parts.contains(&part);
+    if is_selected(Part::Fuzz) {
+        fuzz::check_prerequisites()?;
+    }
+    let (mut summary, mut failed) = (Vec::new(), Vec::new());
+    for &part in Part::value_variants() {
+        let name = format!("{part:?}").to_lowercase();
+        match is_selected(part).then(|| part.run()) {
+            None => summary.push(format!("left out {name}: run `cargo xtask release-check {name}`")),
+            Some(Ok(())) => summary.push(format!("{name}: passed")),
+            Some(Err(error)) => {
+                summary.push(format!("{name}: FAILED: {error:#}"));
+                failed.push(name);
+            }
+        }
+    }
+    summary.iter().try_for_each(print_status)?;
+    ensure!(failed.is_empty(), "retry with `cargo xtask release-check {}`", failed.join(" "));
+    Ok(())
+}
+
+impl Part {
+    fn run(self) -> Result<()> {
+        match self {
+            Self::Upgrade => upgrade(),
+            Self::Prove => prove::run(&prove::ProveArgs::default()),
+            Self::Fuzz => fuzz::run(),
+        }
+    }
+}
+
+fn upgrade() -> Result<()> {
+    let previous = Some(previous_release::build(previous_release::LAST_RELEASE)?);
+    let scope = Scope { packages: vec!["tests".to_owned()], filter: Some(UPGRADE_TEST.to_owned()), ..Scope::default() };
+    Plan::new(TestArgs { scope, previous, ..TestArgs::default() })?.run()
+}

@@ -1,0 +1,88 @@
+//! Lists the tests that need a cluster or a tool, which are marked `#[ignore]`.
+//!
+//! The names are read from the source, because the tools that a filter selects must be known before the build starts.
+
+use std::fs;
+use std::path::Path;
+
+use anyhow::Result;
+
+use crate::source_tree::source_files;
+use crate::step::root;
+
+/// The package with the tests that start `conclave` processes.
+pub(super) const CLUSTER_TESTS: &str = "tests";
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Test {
+    pub(super) package: String,
+    /// The path of the function within its test binary.
+    pub(super) name: String,
+}
+
+impl Test {
+    /// A pattern is a prefix of the name, in which one `*` stands for any text. It applies to the cluster tests unless
+    /// it starts with `PACKAGE/`.
+    pub(super) fn matches(&self, pattern: &str) -> bool {
+        let (package, pattern) = pattern.split_once('/').unwrap_or((CLUSTER_TESTS, pattern));
+        let (prefix, infix) = pattern.split_once('*').unwrap_or((pattern, ""));
+        self.package == package && self.name.strip_prefix(prefix).is_some_and(|rest| rest.contains(infix))
+    }
+}
+
+/// Returns the ignored tests in the integration test directories of all packages.
+pub(super) fn ignored_tests() -> Result<Vec<Test>> {
+    let mut tests = Vec::new();
+    for file in source_files()? {
+        let Some((package, modules)) = locate(&file) else { continue };
+        for function in ignored_functions(&fs::read_to_string(root().join(&file))?) {
+            tests.push(Test { package: package.to_owned(), name: [&modules[..], &[function]].concat().join("::") });
+        }
+    }
+    Ok(tests)
+}
+
+/// Returns the package and the module path of a file, if it belongs to an integration test.
+fn locate(file: &Path) -> Option<(&str, Vec<&str>)> {
+    let parts: Vec<&str> = file.to_str()?.strip_suffix(".rs")?.split('/').collect();
+    let (package, modules) = match parts.as_slice() {
+        ["tests", "it", modules @ ..] => (CLUSTER_TESTS, modules),
+        ["crates", package, "tests", _binary] => (*package, &[][..]),
+        ["crates", package, "tests", "it", modules @ ..] | ["crates", package, "tests", modules @ ..] => {
+            (*package, modules)
+        }
+        _ => return None,
+    };
+    Some((package, modules.iter().copied().filter(|module| !["main", "mod"].contains(module)).collect()))
+}
+
+/// Returns the top-level functions that have an `#[ignore]` attribute.
+fn ignored_functions(source: &str) -> impl Iterator<Item = &str> {
+    source.split("\n#[ignore").skip(1).filter_map(|rest| Some(rest.split_once("fn ")?.1.split_once('(')?.0))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn module_path_follows_the_file() {
+        let locate =
+            |file| locate(Path::new(file)).map(|(package, modules)| format!("{package}/{}", modules.join("::")));
+        assert_eq!(locate("tests/it/aws/model/mod.rs").unwrap(), "tests/aws::model");
+        assert_eq!(locate("crates/rotators/tests/it/mysql.rs").unwrap(), "rotators/mysql");
+        assert_eq!(locate("crates/key-service/tests/softhsm.rs").unwrap(), "key-service/");
+        assert_eq!(locate("crates/key-service/tests/hardware/mod.rs").unwrap(), "key-service/hardware");
+        assert_eq!(locate("crates/state/src/lib.rs"), None);
+    }
+
+    #[test]
+    fn catalog_has_every_ignored_test() {
+        for file in source_files().unwrap().iter().filter(|file| file.extension() == Some("rs".as_ref())) {
+            let source = fs::read_to_string(root().join(file)).unwrap();
+            let attributes = source.lines().filter(|line| line.trim_start().starts_with("#[ignore")).count();
+            let listed = locate(file).map_or(0, |_| ignored_functions(&source).count());
+            assert_eq!(listed, attributes, "{file:?}: only top-level integration tests can be ignored");
+        }
+    }
+}

@@ -1,0 +1,55 @@
+//! Finds cargo-nextest and builds its command line.
+
+use std::env;
+use std::num::NonZeroU32;
+use std::path::{Path, PathBuf};
+use std::thread::available_parallelism;
+
+use anyhow::Result;
+use cargo_metadata::semver::Version;
+
+use super::catalog::Test;
+use crate::provision::{build_cargo_tool, on_path};
+use crate::step::Step;
+
+const PROGRAM: &str = "cargo-nextest";
+/// The version to install, and the oldest one to accept on `PATH`.
+const VERSION: Version = Version::new(0, 9, 143);
+/// The environment variable that scales up the size of tests.
+const SCALE: &str = "CONCLAVE_TEST_SCALE";
+const THREADS: &str = "NEXTEST_TEST_THREADS";
+
+/// Returns the path of cargo-nextest, installing it if necessary.
+pub(super) fn find(target: &Path) -> Result<PathBuf> {
+    match on_path(PROGRAM).filter(|program| version(program).is_some_and(|version| version >= VERSION)) {
+        Some(program) => Ok(program),
+        None => build_cargo_tool(target, PROGRAM, &VERSION.to_string()),
+    }
+}
+
+fn version(program: &Path) -> Option<Version> {
+    Step::new("nextest", program).args(["--version"]).probe()?.split_whitespace().nth(1)?.parse().ok()
+}
+
+/// Returns a step with the arguments that all runs share.
+pub(super) fn step(program: &Path, repeat: Option<NonZeroU32>) -> Step {
+    let mut step = Step::new("test", program).args(["nextest", "run", "--locked"]);
+    // Cluster tests are idle half of the time. `.config/nextest.toml` limits in-process tests to one per CPU.
+    if env::var_os(THREADS).is_none() {
+        step = step.env(THREADS, (2 * available_parallelism().map_or(1, usize::from)).to_string());
+    }
+    if env::var_os(SCALE).is_some_and(|scale| scale != "1") {
+        step = step.args(["--profile=long"]);
+    }
+    // A retry would hide the failures that repetition is meant to find.
+    step.args(repeat.into_iter().flat_map(|count| [format!("--stress-count={count}"), "--retries=0".to_owned()]))
+}
+
+/// Returns a filterset that matches exactly `tests`.
+pub(super) fn filterset(tests: &[Test]) -> String {
+    let packages = tests.chunk_by(|a, b| a.package == b.package).map(|tests| {
+        let names: Vec<&str> = tests.iter().map(|test| test.name.as_str()).collect();
+        format!("(package(={}) and test(/^({})$/))", tests[0].package, names.join("|"))
+    });
+    packages.reduce(|a, b| format!("{a} or {b}")).unwrap_or_else(|| "none()".to_owned())
+}
