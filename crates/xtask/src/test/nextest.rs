@@ -41,8 +41,12 @@ pub(super) fn step(program: &Path, repeat: Option<NonZeroU32>) -> Step {
     if env::var_os(SCALE).is_some_and(|scale| scale != "1") {
         step = step.args(["--profile=long"]);
     }
-    // A retry would hide the failures that repetition is meant to find.
-    step.args(repeat.into_iter().flat_map(|count| [format!("--stress-count={count}"), "--retries=0".to_owned()]))
+    if let Some(count) = repeat {
+        // A retry would hide a failure. So would continuing after one, because nextest's exit code reflects only the
+        // last repetition.
+        step = step.args([&format!("--stress-count={count}"), "--retries=0", "--fail-fast"]);
+    }
+    step
 }
 
 /// Returns a filterset that matches exactly `tests`.
