@@ -42,6 +42,7 @@ pub(super) const TOOLS: &[Tool] = &[
             "clients::agent::sdks::",
             "clients::ansible::",
             "clients::console::browser_",
+            "clients::console::versions_",
             "clients::dotenv::",
             "clients::interop::",
             "clients::kms_tools::",
