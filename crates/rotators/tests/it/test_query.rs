@@ -37,8 +37,9 @@ async fn detects_missing_privilege(software: DatabaseKind, query: &str) {
 #[ignore = "needs `cargo xtask test --all`"]
 #[tokio::test]
 async fn postgres_detects_missing_privilege() {
-    detects_missing_privilege(DatabaseKind::Postgres, "SELECT name FROM pg_ls_waldir(), generate_series(1, 9999999);")
-        .await;
+    // The series shows that only the first row is fetched. In the FROM clause, PostgreSQL would compute it in full.
+    let query = "SELECT name, generate_series(1, 999999999) FROM pg_ls_waldir();";
+    detects_missing_privilege(DatabaseKind::Postgres, query).await;
 }
 
 #[ignore = "needs `cargo xtask test --all`"]
