@@ -294,7 +294,7 @@ impl State {
 
     /// Purges the listed secrets whose recovery windows have expired, and skips the others.
     ///
-    /// Log time is not used here, because one leader with a fast clock advances it permanently. A window must have
+    /// Log time is not used here, because a wrong clock may have pushed it into the future. A window must have
     /// expired according to both the leader that appended the command and the quorum that agreed on `not_after`.
     pub(crate) fn purge_due(&mut self, command: &Purge) -> Applied {
         if self.is_paused_after_restore() {

@@ -28,6 +28,7 @@ use crate::cluster::level::{Level, SetLevel};
 use crate::cluster::quotas::SetQuota;
 use crate::cluster::regions::RecordRegions;
 use crate::cluster::settings::SetSettings;
+use crate::cluster::time_repair::RepairTime;
 use crate::gc::Forget;
 use crate::iam::account::{ChangeAccount, PurgeAccount};
 use crate::iam::sign_in::{EndSession, NotePassword, PutLoginProfile};
@@ -229,7 +230,7 @@ commands! {
         ChangeIdentity from level: |state, by, command| state.change_identity(by.index, command);
         /// Records when access keys were last used.
         KeysUsed: |state, _, command| Ok(state.keys_used(command));
-        SetQuota: |state, _, command| state.set_quota(command);
+        SetQuota from level: |state, _, command| state.set_quota(command);
         /// Changes a tenant account.
         ChangeAccount: |state, by, command| state.change_account(by.index, command);
         /// Removes the data of closed accounts whose recovery windows have expired.
@@ -294,6 +295,8 @@ commands! {
         ApproveDevice from 3: |state, _, command| state.approve_device(command);
         /// Records that a command line has received its credentials.
         CollectDevice from 3: |state, _, command| state.collect_device(&command);
+        /// Moves log time back to the present.
+        RepairTime from 4: |state, _, command| state.repair_time(command);
     }
 }
 

@@ -103,6 +103,8 @@ pub use cluster::quotas::{Quota, Quotas, SetQuota};
 pub use cluster::regions::RecordRegions;
 pub use cluster::setting_keys::{SettingKey, SettingKind};
 pub use cluster::settings::{SealedSetting, SetSettings, Setting, Settings};
+pub use cluster::storage_quota::StorageQuotas;
+pub use cluster::time_repair::RepairTime;
 pub use command::{
     Access, Bootstrap, Command, CreateSecret, DeleteMode, DeleteSecret, Envelope, Proposal, Purge, PutSecretValue,
     RestoreSecret, TagResource, Touch, UntagResource, UpdateSecret, UpdateSecretVersionStage,
@@ -154,3 +156,4 @@ pub use state::{NamespaceIndex, State};
 pub use store::builder::{StateBuilder, UnexpectedRecord};
 pub use store::diff::Change;
 pub use store::record::{Counters, Record, RecordKey, RecordKind, SecretRecord, VersionPart};
+pub use store::stored_bytes::{EncodedLen, StoredBytes};

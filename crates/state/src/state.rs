@@ -106,7 +106,7 @@ pub struct State {
 }
 
 impl State {
-    /// Returns log time: the highest timestamp applied so far.
+    /// Returns log time: the highest timestamp applied since the last [`RepairTime`](crate::RepairTime).
     pub const fn time(&self) -> Timestamp {
         self.time
     }

@@ -300,7 +300,8 @@ fn quota_outcome() -> (&'static str, Outcome) {
 }
 
 fn quotas_record() -> (&'static str, RecordKey, Record) {
-    let set = (1..).zip(Quota::ALL).map(|(value, quota)| (*quota, value)).collect();
+    let original = Quota::ALL.iter().filter(|quota| quota.level() == Level::FIRST);
+    let set = (1..).zip(original).map(|(value, quota)| (*quota, value)).collect();
     let key = RecordKey { kind: RecordKind::Quotas, id: 0, part: 0 };
     ("quotas", key, Record::Quotas(Arc::new(Quotas { set })))
 }

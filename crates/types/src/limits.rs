@@ -283,6 +283,19 @@ pub const EXPIRING_CLIENT_CERTIFICATES: usize = 64;
 pub const PURGED_PER_COMMAND: usize = 512;
 /// Nothing is purged while the clock skew between the leader and a quorum of nodes exceeds this value.
 pub const PURGE_CLOCK_SKEW: Duration = Duration::from_secs(5);
+/// How far the clock that issued a session may be ahead of the clock that checks it.
+pub const SESSION_CLOCK_SKEW: Duration = Duration::from_mins(5);
+/// How far log time may be ahead of the clocks before it counts as wrong.
+pub const LOG_TIME_LEAD: Duration = Duration::from_mins(1);
+
+/// The memory that a node needs regardless of what it stores.
+const BASE_MEMORY_BYTES: u64 = 256 << 20;
+
+/// Returns the stored bytes that fit a node with `memory` bytes. The rest is for the allocator's overhead, and for the
+/// copies of the state that checkpoints, snapshots and backups hold.
+pub fn storable_bytes(memory: u64) -> u64 {
+    (memory.saturating_sub(BASE_MEMORY_BYTES) / 4).max(memory / 16)
+}
 
 /// Number of proposal results that `apply` retains.
 pub const PROPOSAL_RESULTS: usize = 16_384;

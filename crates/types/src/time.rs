@@ -36,6 +36,11 @@ impl Timestamp {
         Duration::from_millis(self.0.saturating_sub(earlier.0))
     }
 
+    /// Returns the distance to `other` in either direction.
+    pub const fn abs_diff(self, other: Self) -> Duration {
+        Duration::from_millis(self.0.abs_diff(other.0))
+    }
+
     /// Returns the next representable timestamp.
     pub const fn next(self) -> Self {
         Self(self.0.saturating_add(1))

@@ -204,6 +204,29 @@ impl Monitoring {
         self.series.remove(&series.key());
     }
 
+    /// Removes the points that are dated after `now`, and the series that have no others.
+    pub(crate) fn remove_points_after(&mut self, now: Timestamp) {
+        let affected: Vec<_> = self.series.values().filter(|series| series.last > now).cloned().collect();
+        for mut series in affected.into_iter().map(Arc::unwrap_or_clone) {
+            let records: Vec<_> =
+                TIERS.iter().flat_map(|tier| self.records_of(series.uid, tier.grain)).cloned().collect();
+            series.weight = 0;
+            for mut record in records.into_iter().map(Arc::unwrap_or_clone) {
+                record.points.retain(|point| point.at <= now);
+                series.weight += weight(&record.points);
+                if record.points.is_empty() {
+                    self.points.remove(&record.key());
+                } else {
+                    self.points.put(record);
+                }
+            }
+            match series.weight {
+                0 => self.remove_series(&series),
+                _ => drop(self.series.put(series)),
+            }
+        }
+    }
+
     pub(super) fn footprint(&self, account: AccountId, is_custom: bool) -> MetricFootprint {
         let counted = self.series_of(account).filter(|series| (series.kind == SeriesKind::Custom) == is_custom);
         counted.fold(MetricFootprint::default(), |room, one| MetricFootprint {

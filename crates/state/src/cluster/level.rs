@@ -239,6 +239,9 @@ impl State {
                 Some(format!("the join of node {0} (cancel it with `conclave cluster join-token revoke {0}`)", key.id))
             }
             RecordKind::ClientAuthorities => Some("the client CAs that were added or removed".to_owned()),
+            RecordKind::Quotas => {
+                Some("the quotas on stored bytes (reset them with `conclave cluster set-quota NAME 0`)".to_owned())
+            }
             RecordKind::BackupSchedule => Some("the backup schedule".to_owned()),
             RecordKind::Settings => Some("the cluster settings (see `conclave cluster config unset`)".to_owned()),
             RecordKind::BackupProgress => Some("the status of scheduled backups".to_owned()),

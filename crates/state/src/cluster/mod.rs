@@ -12,3 +12,5 @@ pub(crate) mod quotas;
 pub(crate) mod regions;
 pub(crate) mod setting_keys;
 pub(crate) mod settings;
+pub(crate) mod storage_quota;
+pub(crate) mod time_repair;

@@ -14,9 +14,13 @@ use std::sync::Arc;
 
 use types::{ApiError, ErrorCode, limits};
 
+use crate::cluster::level::Level;
 use crate::outcome::{Applied, Outcome, Refusal};
 use crate::state::State;
 use crate::store::table::{Check, Stored, ensure};
+
+/// The highest quota on stored bytes: 16 TiB.
+const MAX_STORED_BYTES: usize = 1 << 44;
 
 macro_rules! quotas {
     ($(#[doc = $doc:literal] $quota:ident = $name:literal: $default:expr, $bounds:expr;)+) => {
@@ -87,11 +91,24 @@ quotas! {
     OnDemandRotationsPerKey = "on-demand-rotations-per-key": limits::ON_DEMAND_ROTATIONS, 0..=500;
     #[doc = " Key policy size in bytes (AWS: 32,768)."]
     KeyPolicyBytes = "key-policy-bytes": limits::KEY_POLICY_BYTES, 1_024..=limits::KEY_POLICY_BYTES;
+    #[doc = " Bytes stored in the cluster. Set 0 to follow the smallest voter's memory (AWS: no limit)."]
+    StoredBytes = "stored-bytes": 0, 0..=MAX_STORED_BYTES;
+    #[doc = " Bytes stored by each account. Set 0 to follow the cluster's quota (AWS: no limit)."]
+    StoredBytesPerAccount = "stored-bytes-per-account": 0, 0..=MAX_STORED_BYTES;
 }
 
 impl Quota {
     pub fn of_name(name: &str) -> Option<Self> {
         Self::ALL.iter().copied().find(|quota| quota.name() == name)
+    }
+
+    /// Returns the lowest level at which the quota can be set.
+    pub const fn level(self) -> Level {
+        if self.is_on_stored_bytes() { Level(4) } else { Level::FIRST }
+    }
+
+    const fn is_on_stored_bytes(self) -> bool {
+        matches!(self, Self::StoredBytes | Self::StoredBytesPerAccount)
     }
 }
 
@@ -109,8 +126,14 @@ pub struct SetQuota {
     pub value: usize,
 }
 
+impl SetQuota {
+    pub(crate) const fn level(&self) -> Level {
+        self.quota.level()
+    }
+}
+
 impl State {
-    /// Returns the effective value of a quota.
+    /// Returns the effective value of a quota. For stored bytes, use [`Self::storage_quotas`].
     pub fn quota(&self, quota: Quota) -> usize {
         let set = self.quotas.as_ref().and_then(|quotas| quotas.set.get(&quota));
         set.copied().unwrap_or(quota.default_value())
@@ -125,7 +148,14 @@ impl State {
         if !quota.bounds().contains(&value) {
             return Err(outside_bounds(quota).into());
         }
-        Arc::make_mut(self.quotas.get_or_insert_default()).set.insert(quota, value);
+        let Quotas { mut set } = self.quotas.take().map(Arc::unwrap_or_clone).unwrap_or_default();
+        if quota.is_on_stored_bytes() && value == 0 {
+            // An entry would block a downgrade.
+            set.remove(&quota);
+        } else {
+            set.insert(quota, value);
+        }
+        self.quotas = (!set.is_empty()).then(|| Arc::new(Quotas { set }));
         Ok(Applied::QuotaSet)
     }
 }
@@ -140,6 +170,10 @@ impl Stored for Quotas {
     type Key = ();
 
     fn key(&self) {}
+
+    fn level(&self) -> Level {
+        self.set.keys().map(|quota| quota.level()).max().unwrap_or(Level::FIRST)
+    }
 
     fn check(&self, _: &State) -> Check {
         ensure(!self.set.is_empty(), "contains no quotas")

@@ -7,4 +7,5 @@ pub(crate) mod index_builder;
 pub(crate) mod multimap;
 pub(crate) mod packed;
 pub(crate) mod record;
+pub(crate) mod stored_bytes;
 pub(crate) mod table;

@@ -387,6 +387,7 @@ fn key_command() -> impl Strategy<Value = Command> {
         }),
         vec(resealed(), 0..4).prop_map(|keys| Command::Reseal(Reseal { keys })),
         set_quota().prop_map(Command::SetQuota),
+        timestamp().prop_map(|agreed| Command::RepairTime(state::RepairTime { agreed })),
         accounts::command(),
         rotations::commands(),
     ]

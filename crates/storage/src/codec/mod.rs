@@ -32,7 +32,7 @@ use prost::Message;
 
 pub use envelope::{decode_envelope, decode_proposal, encode_envelope, encode_proposal};
 pub use outcome::{decode_outcome, encode_outcome};
-pub use record::{decode_record, encode_record};
+pub use record::{decode_record, encode_record, encoded_record_len};
 
 pub(crate) use convert::InSchema;
 pub(crate) use envelope::decode_envelope_from;

@@ -13,6 +13,11 @@ pub fn encode_record(record: &Record) -> Vec<u8> {
     pb::Record { format: FORMAT, kind: record.to_schema() }.encode_to_vec()
 }
 
+/// Returns the length of a state record's encoding.
+pub fn encoded_record_len(record: &Record) -> usize {
+    pb::Record { format: FORMAT, kind: record.to_schema() }.encoded_len()
+}
+
 /// Decodes a state record and checks that it belongs to `key`.
 pub fn decode_record(key: RecordKey, bytes: &[u8]) -> Result<Record, DecodeError> {
     decode_record_from(key, Bytes::copy_from_slice(bytes))

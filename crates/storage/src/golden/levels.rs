@@ -2,7 +2,8 @@
 
 use std::sync::Arc;
 
-use state::{Bootstrap, Command, Level, Record, RecordKey, RecordKind, SetLevel, Upgrade};
+use state::{Bootstrap, Command, Level, Quota, Record, RecordKey, RecordKind, RepairTime, SetLevel, SetQuota, Upgrade};
+use types::Timestamp;
 
 use super::{Golden, commands, envelope_of};
 use crate::codec::{decode_envelope, decode_record, encode_envelope, encode_record};
@@ -28,5 +29,20 @@ fn levels_match_golden() {
         let record = Record::Upgrade(Arc::new(Upgrade { level: Level(level), held }));
         golden.check(name, &encode_record(&record));
         assert_eq!(decode_record(key, golden.bytes(name)), Ok(record), "{name}");
+    }
+}
+
+#[test]
+fn level_4_commands_match_golden() {
+    let golden = Golden::parse(include_str!("../../../../tests/golden/storage/level-4-commands.txt"));
+    let set = |quota| Command::SetQuota(SetQuota { quota, value: 300 });
+    for (name, command) in [
+        ("set-stored-bytes", set(Quota::StoredBytes)),
+        ("set-stored-bytes-per-account", set(Quota::StoredBytesPerAccount)),
+        ("repair-time", Command::RepairTime(RepairTime { agreed: Timestamp::from_millis(300) })),
+    ] {
+        let envelope = envelope_of(command);
+        golden.check(name, &encode_envelope(&envelope));
+        assert_eq!(decode_envelope(golden.bytes(name)), Ok(envelope), "{name}");
     }
 }

@@ -7,3 +7,5 @@ mod joins;
 mod levels;
 mod quotas;
 mod settings;
+mod stored_bytes;
+mod time_repair;

@@ -21,7 +21,7 @@ fn tags(count: usize) -> Vec<Tag> {
 
 #[test]
 fn quota_has_default_and_bounds() {
-    let mut node = Node::new();
+    let mut node = Node::at_newest_level();
     for quota in Quota::ALL.iter().copied() {
         assert_eq!(node.state.quota(quota), quota.default_value());
         let (lowest, highest) = quota.bounds().into_inner();

@@ -1,0 +1,270 @@
+//! Decides whether a command fits the quotas on stored bytes.
+//!
+//! The decision is made before a command is appended, and not by `apply`, because the default quota depends on the
+//! nodes' memory. It therefore works at every level and stores nothing. In exchange, commands that are in flight
+//! together can exceed a quota by their own size.
+//!
+//! Near a quota, the command is applied to a copy of the state to measure its effect. A command that does not grow the
+//! state, such as an idempotent retry, always fits.
+
+use types::{AccountId, ApiError, ErrorCode, Principal};
+
+use crate::cloudwatch::AlarmChange;
+use crate::cluster::quotas::Quota;
+use crate::command::{Command, Envelope, Proposal};
+use crate::iam::IdentityChange;
+use crate::kms::{KeyChange, RotationKind};
+use crate::state::State;
+use crate::store::stored_bytes::{EncodedLen, StoredBytes};
+
+/// A generous estimate of what one command adds: twice the largest value.
+const BYTES_PER_COMMAND: u64 = 128 << 10;
+/// The reserve for access control is this fraction of a quota, within the bounds below.
+const RESERVE_DIVISOR: u64 = 16;
+const MIN_RESERVE: u64 = 512 << 10;
+const MAX_RESERVE: u64 = 16 << 20;
+
+/// The quotas on stored bytes that are in effect.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct StorageQuotas {
+    pub cluster: u64,
+    pub per_account: u64,
+}
+
+impl State {
+    /// Returns the quotas on stored bytes. `default` applies unless an operator has set the cluster's quota.
+    pub fn storage_quotas(&self, default: u64) -> StorageQuotas {
+        let explicit = |quota| Some(self.quota(quota) as u64).filter(|bytes| *bytes > 0);
+        let cluster = explicit(Quota::StoredBytes).unwrap_or(default);
+        StorageQuotas { cluster, per_account: explicit(Quota::StoredBytesPerAccount).unwrap_or(cluster) }
+    }
+}
+
+impl StoredBytes {
+    /// Returns whether a proposal needs no [check](Self::check), given that `uncounted` log entries have been applied
+    /// since this count.
+    pub fn clearly_fits(&self, proposal: &Proposal, uncounted: u64, quotas: StorageQuotas) -> bool {
+        let growth = uncounted.saturating_add(1).saturating_mul(BYTES_PER_COMMAND);
+        let fits = |used: u64, quota: u64| used.saturating_add(growth) <= quota;
+        let account = || affected_account(&proposal.command).map_or(self.total(), |account| self.of_account(account));
+        fits(self.total(), quotas.cluster.min(quotas.per_account))
+            || (fits(self.total(), quotas.cluster) && fits(account(), quotas.per_account))
+            || class(proposal) == Class::Exempt
+    }
+
+    /// Checks a command against the state that was counted.
+    ///
+    /// # Errors
+    /// LimitExceeded if the command would grow the cluster or an account beyond its quota.
+    pub fn check(&self, envelope: Envelope, quotas: StorageQuotas, encoded_len: EncodedLen) -> Result<(), ApiError> {
+        let (class, mut state) = (class(&envelope.proposal), self.state.clone());
+        if class == Class::Exempt || state.apply(self.state.last_index() + 1, envelope).is_err() {
+            return Ok(());
+        }
+        let after = self.advance(&state, encoded_len);
+        let growth = after.total().saturating_sub(self.total());
+        let may_use_reserve = match class {
+            Class::Reserved => true,
+            Class::Allows(length) => growth < length as u64,
+            Class::Exempt | Class::Ordinary => false,
+        };
+        for (account, bytes) in after.accounts.iter().filter(|(id, bytes)| bytes.total > self.of_account(**id)) {
+            let fits = |used: u64, quota: u64| {
+                let reserve = (quota / RESERVE_DIVISOR).clamp(MIN_RESERVE, MAX_RESERVE);
+                // The last condition lets an account revoke access even if others have used up the reserve, or if the
+                // quota is far below what is already stored.
+                used <= quota || (may_use_reserve && (used - quota <= reserve || bytes.access_control <= reserve))
+            };
+            if !fits(after.total(), quotas.cluster) {
+                return Err(exceeded("The cluster", Quota::StoredBytes, quotas.cluster));
+            }
+            if !fits(bytes.total, quotas.per_account) {
+                return Err(exceeded(&format!("Account {account}"), Quota::StoredBytesPerAccount, quotas.per_account));
+            }
+        }
+        Ok(())
+    }
+}
+
+fn exceeded(subject: &str, quota: Quota, bytes: u64) -> ApiError {
+    let message = format!(
+        "{subject} would exceed its quota of {bytes} stored bytes. Delete secrets without a recovery window to free \
+         space, or ask an operator to raise the quota: conclave cluster set-quota {} BYTES.",
+        quota.name()
+    );
+    ApiError::new(ErrorCode::LimitExceeded, message)
+}
+
+/// Returns the account that a command on a secret can grow.
+fn affected_account(command: &Command) -> Option<AccountId> {
+    match command {
+        Command::CreateSecret(create) => Some(create.namespace.account),
+        _ => command.target()?.account(),
+    }
+}
+
+/// How the quotas apply to a command.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Class {
+    /// Never rejected. Either tenants cannot issue the command, or a fixed limit keeps its growth small.
+    Exempt,
+    /// May restrict access or replace a credential, and may therefore use the reserve.
+    Reserved,
+    /// Stores a policy of this length that denies nothing. It restricts access only if it replaces another policy, in
+    /// which case the state grows by less than its length.
+    Allows(usize),
+    Ordinary,
+}
+
+fn class(proposal: &Proposal) -> Class {
+    let is_system = proposal.principal == Principal::System;
+    match &proposal.command {
+        Command::ChangeIdentity(command) => identity_class(&command.change),
+        Command::ChangeKey(command) => key_class(&command.change),
+        Command::PutResourcePolicy(command) => policy_class(&command.policy),
+        Command::PutLoginProfile(_) => Class::Reserved,
+        Command::PutTopic(command) if command.terms.as_ref().is_some_and(|terms| terms.policy.is_some()) => {
+            Class::Reserved
+        }
+        Command::UpdateSecretVersionStage(command) => exempt_if(command.label.is_aws_defined()),
+        Command::EditAlarms(command) => {
+            exempt_if(is_system || command.edits.iter().all(|edit| matches!(edit.change, AlarmChange::Delete)))
+        }
+        Command::PutPoints(_) | Command::Publish(_) => exempt_if(is_system),
+        Command::CreateSecret(_)
+        | Command::PutSecretValue(_)
+        | Command::UpdateSecret(_)
+        | Command::TagResource(_)
+        | Command::ReplicateSecretToRegions(_)
+        | Command::StopReplicationToReplica(_)
+        | Command::RotateSecret(_)
+        | Command::CreateKey(_)
+        | Command::CreateAlias(_)
+        | Command::PutTopic(_)
+        | Command::PutMetricFilter(_) => Class::Ordinary,
+        Command::UpdateAlias(_)
+        | Command::RewrapDataKeys(_)
+        | Command::WrapForReplica(_)
+        | Command::Bootstrap(_)
+        | Command::DeleteSecret(_)
+        | Command::RestoreSecret(_)
+        | Command::UntagResource(_)
+        | Command::Touch(_)
+        | Command::Purge(_)
+        | Command::RegisterBoot(_)
+        | Command::MarkReverted(_)
+        | Command::DeleteResourcePolicy(_)
+        | Command::RemoveRegionsFromReplication(_)
+        | Command::CancelRotateSecret(_)
+        | Command::DeleteAlias(_)
+        | Command::PurgeKeys(_)
+        | Command::SetKeyring(_)
+        | Command::Reseal(_)
+        | Command::KeysUsed(_)
+        | Command::SetQuota(_)
+        | Command::ChangeAccount(_)
+        | Command::PurgeAccount(_)
+        | Command::ChangeRotation(_)
+        | Command::CreateRotator(_)
+        | Command::DeleteRotator(_)
+        | Command::AnchorTrail(_)
+        | Command::BeginHistory(_)
+        | Command::SetLevel(_)
+        | Command::Forget(_)
+        | Command::SetAuthorities(_)
+        | Command::DropAuthority(_)
+        | Command::NoteCertificates(_)
+        | Command::ChangeClientAuthority(_)
+        | Command::CreateJoin(_)
+        | Command::RedeemJoin(_)
+        | Command::RevokeJoin(_)
+        | Command::AdvanceJoin(_)
+        | Command::Resume(_)
+        | Command::SetBackupSchedule(_)
+        | Command::NoteBackup(_)
+        | Command::SetSettings(_)
+        | Command::RecordRegions(_)
+        | Command::NoteDeliveries(_)
+        | Command::CountRecords(_)
+        | Command::TidyMonitoring(_)
+        | Command::NotePassword(_)
+        | Command::EndSession(_)
+        | Command::ApproveDevice(_)
+        | Command::CollectDevice(_)
+        | Command::RepairTime(_) => Class::Exempt,
+    }
+}
+
+fn identity_class(change: &IdentityChange) -> Class {
+    use IdentityChange as Change;
+    match change {
+        Change::PutInlinePolicy { document, .. } => policy_class(document),
+        Change::CreatePolicy(policy) => policy_class(&policy.document),
+        Change::CreateUser(_)
+        | Change::CreateGroup(_)
+        | Change::CreateRole(_)
+        | Change::CreateOidcProvider(_)
+        | Change::Tag { .. }
+        | Change::TagMfaDevice { .. } => Class::Ordinary,
+        Change::UpdateUser { .. }
+        | Change::UpdateGroup { .. }
+        | Change::UpdateRole { .. }
+        | Change::UpdateTrustPolicy { .. }
+        | Change::CreatePolicyVersion { .. }
+        | Change::CreateAccessKey { .. }
+        | Change::BindCertificate(_)
+        | Change::CreateMfaDevice(_)
+        | Change::ChangeOidcProvider(_)
+        | Change::ReviewTokens { .. }
+        | Change::ConfigureSso { .. } => Class::Reserved,
+        Change::DeleteUser(_)
+        | Change::DeleteGroup(_)
+        | Change::AddUserToGroup { .. }
+        | Change::RemoveUserFromGroup { .. }
+        | Change::DeleteRole(_)
+        | Change::DeletePolicy(_)
+        | Change::DeletePolicyVersion { .. }
+        | Change::SetDefaultPolicyVersion { .. }
+        | Change::DeleteInlinePolicy { .. }
+        | Change::AttachPolicy { .. }
+        | Change::DetachPolicy { .. }
+        | Change::SetBoundary { .. }
+        | Change::DeleteBoundary(_)
+        | Change::Untag { .. }
+        | Change::UpdateAccessKey { .. }
+        | Change::DeleteAccessKey(_)
+        | Change::UnbindCertificate(_)
+        | Change::RevokeSessions(_)
+        | Change::DeleteMfaDevice(_)
+        | Change::ChangeMfaDevice { .. }
+        | Change::DeleteOidcProvider(_)
+        | Change::RevokeSubject(_) => Class::Exempt,
+    }
+}
+
+fn key_class(change: &KeyChange) -> Class {
+    match change {
+        KeyChange::Policy(_) => Class::Reserved,
+        KeyChange::Rotate(rotate) if rotate.kind == RotationKind::OnDemand => Class::Reserved,
+        KeyChange::Description(_) | KeyChange::Tag(_) | KeyChange::Grant(_) => Class::Ordinary,
+        KeyChange::Enable
+        | KeyChange::Disable
+        | KeyChange::ScheduleDeletion { .. }
+        | KeyChange::CancelDeletion
+        | KeyChange::Rotation(_)
+        | KeyChange::Rotate(_)
+        | KeyChange::Untag(_)
+        | KeyChange::Revoke(_)
+        | KeyChange::Retire(_)
+        | KeyChange::Rewrap => Class::Exempt,
+    }
+}
+
+/// Parsing would gain nothing: any author can add a Deny statement, and the reserve is bounded.
+fn policy_class(document: &str) -> Class {
+    if document.contains("\"Deny\"") { Class::Reserved } else { Class::Allows(document.len()) }
+}
+
+const fn exempt_if(is_exempt: bool) -> Class {
+    if is_exempt { Class::Exempt } else { Class::Ordinary }
+}
