@@ -144,6 +144,7 @@ pub(crate) const RECORDED: &[&str] = &[
     "Month",
     "MoveToVersionId",
     "MultiRegion",
+    "MovedBackMs",
     "Name",
     "NameClaim",
     "Namespace",

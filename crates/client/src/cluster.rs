@@ -386,6 +386,20 @@ impl Client {
         Ok(response.quotas.into_iter().map(quota).collect())
     }
 
+    /// Lists the cluster's quotas, each with its usage if the cluster reports one. For a per-account quota, this is the
+    /// usage of the largest account.
+    ///
+    /// # Errors
+    /// Returns an [`Error`] if the request fails.
+    pub async fn quotas_with_usage(&self) -> Result<Vec<(Quota, Option<u64>)>, Error> {
+        let response = self.cluster.call_admin(RetryPolicy::Read, pb::ListQuotasRequest {}).await?;
+        let with_usage = |listed: pb::Quota| {
+            let used = listed.used;
+            (quota(listed), used)
+        };
+        Ok(response.quotas.into_iter().map(with_usage).collect())
+    }
+
     /// Sets a quota. This operation is idempotent.
     ///
     /// Existing resources that exceed the new value are retained, with one exception: when a secret gets a new version,
@@ -398,6 +412,19 @@ impl Client {
         let message = pb::SetQuotaRequest { name: name.to_owned(), value };
         let response = self.cluster.call_admin(RetryPolicy::Idempotent, message).await?;
         response.quota.map(quota).ok_or(Error::Incomplete("quota"))
+    }
+
+    /// Moves the cluster's time back to the present if a wrong clock has left it in the future. Returns how far it was
+    /// moved, which is zero if it needed no repair.
+    ///
+    /// # Errors
+    /// Returns an [`Error`] if the request fails. It is rejected if the nodes' clocks disagree or are behind this
+    /// machine's, or if the cluster version is below 4.
+    pub async fn repair_time(&self) -> Result<Duration, Error> {
+        let caller_time_ms = u64::try_from(jiff::Timestamp::now().as_millisecond()).unwrap_or_default();
+        let response =
+            self.cluster.call_admin(RetryPolicy::Idempotent, pb::RepairTimeRequest { caller_time_ms }).await?;
+        Ok(Duration::from_millis(response.moved_back_ms))
     }
 }
 
@@ -419,7 +446,7 @@ fn node_levels(node: pb::NodeLevels) -> Result<NodeLevels, Error> {
 }
 
 fn quota(quota: pb::Quota) -> Quota {
-    let pb::Quota { name, description, value, default_value, lowest, highest } = quota;
+    let pb::Quota { name, description, value, default_value, lowest, highest, used: _ } = quota;
     Quota { name, description, value, default: default_value, lowest, highest }
 }
 

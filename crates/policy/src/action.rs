@@ -327,6 +327,8 @@ actions! {
     RevertUpgrade = "conclave:RevertUpgrade", Root;
     /// Resumes rotations and scheduled deletions after a restore.
     ResumeCluster = "conclave:ResumeCluster", Operator;
+    /// Moves the cluster's time back to the present.
+    RepairTime = "conclave:RepairTime", Operator;
     /// Replaces the CA for nodes or for the client-facing ports.
     SetAuthority = "conclave:SetAuthority", Root;
     /// Stops trusting the previous CA.

@@ -65,6 +65,7 @@ pub use admin::seal::{
     ProviderReport, SealOutput, SealStatus, SealStatusOutput, VerifyProvidersOutput,
 };
 pub use admin::settings::{SettingSource, SettingValues, SettingsValidator, display_setting};
+pub use admin::time_repair::RepairTimeOutput;
 pub use admin::upgrade::{KnownLevels, NodeLevels, UpgradeOutput};
 pub use audit::caller_name;
 pub use cloudtrail::verify::{NodeTrail, TrailAnchorsOutput, VerifyTrailOutput};

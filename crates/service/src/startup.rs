@@ -55,6 +55,7 @@ impl Service {
         tasks::spawn(crate::pipeline::audit::flush_pending_records(Arc::downgrade(&pipeline)));
         tasks::spawn(AccessDates::propose_periodically(Arc::downgrade(&pipeline.access_dates)));
         tasks::spawn(crate::kms::maintenance::run(Arc::downgrade(&pipeline)));
+        tasks::spawn(crate::admin::time_repair::run(Arc::downgrade(&pipeline)));
         Self { pipeline, intake: Intake::default() }
     }
 }

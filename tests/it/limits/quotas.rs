@@ -1,6 +1,6 @@
 //! Quotas are cluster-wide: every node enforces them, including after checkpoints and restarts.
 
-use client::ErrorCode;
+use client::{CreateSecret, DeleteSecret, ErrorCode};
 use serde_json::{Value, json};
 use testkit::Cluster;
 use uuid::Uuid;
@@ -88,4 +88,29 @@ async fn restart_all(cluster: &Cluster, ids: &[u64]) {
     cluster.kill_9(ids).unwrap();
     cluster.restart_all(ids).unwrap();
     cluster.settled().await.unwrap();
+}
+
+#[ignore = "needs `cargo xtask test`"]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn stored_bytes_are_bounded_until_secrets_are_deleted() {
+    let cluster = Cluster::start(1).unwrap();
+    let conclave = |arguments: &[&str]| cluster.conclave(arguments.iter().copied()).run().unwrap();
+    conclave(&["cluster", "set-quota", "stored-bytes", "1000000"]).success().unwrap();
+    let (client, value) = (cluster.client().unwrap(), "v".repeat(60_000));
+    let mut stored = 0;
+    let error = loop {
+        match client.create_secret(CreateSecret::new(format!("s{stored}")).secret_string(&value)).await {
+            Ok(_) => stored += 1,
+            Err(error) => break error,
+        }
+        assert!(stored < 17, "the quota was exceeded");
+    };
+    assert_eq!(error.code(), Some(ErrorCode::LimitExceeded));
+    let quotas = client.quotas_with_usage().await.unwrap();
+    assert!(quotas.iter().any(|(quota, used)| quota.name == "stored-bytes" && *used > Some(900_000)), "{quotas:?}");
+    assert_eq!(conclave(&["secret", "get", "s0"]).stdout.trim_end(), value);
+    for name in ["s0", "s1", "s2"] {
+        client.delete_secret(DeleteSecret::new(name).force_without_recovery()).await.unwrap();
+    }
+    client.create_secret(CreateSecret::new("after").secret_string(value)).await.unwrap();
 }

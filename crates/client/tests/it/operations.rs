@@ -282,4 +282,6 @@ async fn cluster_status_includes_unreachable_members() {
     };
     assert_eq!(client.quotas().await.unwrap(), [quota(5)]);
     assert_eq!(client.set_quota("a-quota", 7).await.unwrap(), quota(7));
+    assert_eq!(client.quotas_with_usage().await.unwrap(), [(quota(5), Some(3))]);
+    assert_eq!(client.repair_time().await.unwrap().as_secs(), 7);
 }

@@ -597,7 +597,7 @@ fn entry(name: &str) -> pb::SecretEntry {
 
 fn quota(name: &str, value: u64) -> cluster_pb::Quota {
     let (name, description) = (name.to_owned(), "Things.".to_owned());
-    cluster_pb::Quota { name, description, value, default_value: 4, lowest: 1, highest: 9 }
+    cluster_pb::Quota { name, description, value, default_value: 4, lowest: 1, highest: 9, used: Some(3) }
 }
 
 #[tonic::async_trait]
@@ -825,6 +825,14 @@ impl Cluster for Script {
     ) -> Result<Response<cluster_pb::ListQuotasResponse>, Status> {
         self.next(&request, Call::default()).await?;
         Ok(Response::new(cluster_pb::ListQuotasResponse { quotas: vec![quota("a-quota", 5)], applied_index: 8 }))
+    }
+
+    async fn repair_time(
+        &self,
+        request: Request<cluster_pb::RepairTimeRequest>,
+    ) -> Result<Response<cluster_pb::RepairTimeResponse>, Status> {
+        self.next(&request, Call::default()).await?;
+        Ok(Response::new(cluster_pb::RepairTimeResponse { moved_back_ms: 7_000 }))
     }
 
     async fn set_quota(

@@ -1,10 +1,10 @@
 //! Wall clock agreement between nodes, required before irreversible operations.
 //!
-//! Log time is unsuitable, because a single leader with a fast clock advances it permanently. Instead, the leader
+//! Log time is unsuitable, because a wrong clock may have pushed it into the future. Instead, the leader
 //! repeatedly compares its clock with those of the other voters and waits until a quorum agrees with it in several
 //! consecutive checks.
 //!
-//! Limitations: a quorum of clocks with the same error is trusted, and a single node has only its own clock.
+//! An error that a quorum shares, or that of a single node, is covered by [`Clock::earliest`](crate::Clock::earliest).
 
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ use proto::raft::v1 as pb;
 use types::{NodeId, Timestamp, limits};
 
 use crate::peer::client::PeerClient;
-use crate::replica::ReplicaCore;
+use crate::replica::{Replica, ReplicaCore};
 
 /// Timeout for reading a peer's clock. A peer that takes longer counts as disagreeing, because it is too uncertain when
 /// its clock was read.
@@ -31,12 +31,8 @@ struct Reading {
 
 impl Reading {
     fn agrees(self) -> bool {
-        [self.before, self.after].iter().all(|own| difference(*own, self.peer) <= limits::PURGE_CLOCK_SKEW)
+        [self.before, self.after].iter().all(|own| own.abs_diff(self.peer) <= limits::PURGE_CLOCK_SKEW)
     }
-}
-
-fn difference(a: Timestamp, b: Timestamp) -> Duration {
-    a.since(b).max(b.since(a))
 }
 
 /// Returns the earliest time among the local time and the readings that agree with it, provided that those nodes form a
@@ -58,17 +54,31 @@ impl Agreement {
     }
 }
 
+impl Replica {
+    /// Returns the current time if this node's time agrees with its own system clock and with those of a quorum.
+    pub async fn quorum_time(&self) -> Option<Timestamp> {
+        let clock = &self.inner.clock;
+        self.inner.quorum_time().await.filter(|_| clock.now().abs_diff(clock.system()) <= limits::PURGE_CLOCK_SKEW)
+    }
+}
+
 impl ReplicaCore {
-    /// Runs one check. Returns the time that this node and a quorum agree on, or `None` if they disagree or this node
-    /// is not the leader.
+    /// Runs one check. Returns a time that has passed according to this node and a quorum, or `None` if they disagree
+    /// or this node is not the leader.
     pub(crate) async fn agreed_time(&self) -> Option<Timestamp> {
-        let voters = self.voters();
-        if self.leader() != Some(self.id) || !voters.contains(&self.id) {
+        if self.leader() != Some(self.id) {
             return None;
         }
+        Some(self.quorum_time().await?.min(self.clock.earliest()))
+    }
+
+    async fn quorum_time(&self) -> Option<Timestamp> {
+        let voters = self.voters();
+        // A learner's own clock does not count.
+        let needed = voters.len() / 2 + 1 + usize::from(!voters.contains(&self.id));
         let own = self.clock.now();
         let readings = join_all(voters.iter().filter(|id| **id != self.id).map(|id| self.read_clock(*id))).await;
-        agreed(own, readings.into_iter().flatten(), voters.len() / 2 + 1)
+        agreed(own, readings.into_iter().flatten(), needed)
     }
 
     async fn read_clock(&self, id: NodeId) -> Option<Reading> {

@@ -1,14 +1,14 @@
 //! Purges deleted secrets, keys and accounts whose recovery windows have expired. The leader plans each purge from the
 //! state and proposes it.
 //!
-//! Log time is unsuitable as the cutoff, because a single leader with a wrong clock advances it permanently. The cutoff
+//! Log time is unsuitable as the cutoff, because a wrong clock may have pushed it into the future. The cutoff
 //! comes from the clocks of a quorum, and the command is also timestamped by the leader that appends it. `apply` checks
 //! every secret, key and account against both times.
 //!
 //! Only the count of clock checks is carried between passes, so a new leader resumes where the previous one stopped.
 //!
-//! Limitation: the expiry of a window is stored in log time. If an earlier leader had a fast clock, newly set windows
-//! are longer than requested, but never shorter.
+//! Limitation: the expiry of a window is stored in log time. While that is in the future, new windows are longer
+//! than requested, until the time is repaired.
 
 use std::collections::BTreeSet;
 use std::sync::Weak;
@@ -89,7 +89,8 @@ impl ReplicaCore {
     /// and can be purged immediately.
     pub(crate) async fn purge_due(&self, agreement: &mut Agreement) -> bool {
         let published = self.publisher.current();
-        let is_due = !published.state.is_paused_after_restore() && !plan(&published.state, self.clock.now()).is_empty();
+        let is_due =
+            !published.state.is_paused_after_restore() && !plan(&published.state, self.clock.earliest()).is_empty();
         if self.leader() != Some(self.id) || !is_due {
             *agreement = Agreement::default();
             return false;

@@ -25,7 +25,7 @@ use proto::raft::v1 as pb;
 use state::{FormerMember, Founding, Lineage};
 use tonic::Status;
 use tonic::metadata::MetadataMap;
-use types::Timestamp;
+use types::{Timestamp, limits};
 
 use crate::data_dir::tombstone::NextEpoch;
 use crate::membership::eviction::EvictionReason;
@@ -58,6 +58,12 @@ pub(crate) async fn run(inner: Weak<ReplicaCore>) {
         drop(inner);
         tokio::time::sleep(NOTIFY_INTERVAL).await;
     }
+}
+
+/// Returns whether `log_time` shows a write after `moment`. A log time in the future shows nothing, unless `now` is
+/// before `moment` too, which means that the clock is wrong.
+pub(super) fn wrote_after(log_time: Timestamp, moment: Timestamp, now: Timestamp) -> bool {
+    log_time > moment && (log_time.since(now) <= limits::LOG_TIME_LEAD || now < moment)
 }
 
 impl ReplicaCore {
@@ -131,11 +137,12 @@ impl ReplicaCore {
         if is_own || told.epoch <= 1 || Some(life) <= NextEpoch::of(&published.state) {
             return pb::SupersedeResponse::default();
         }
+        let now = self.clock.latest().max(life.at.plus(Duration::from_millis(told.age_ms)));
         // The epoch check is what denies a waiting node its quorum, so the missing quorum proves nothing.
         let has_outlasted = if self.peers.epoch_check.is_waiting() {
-            published.state.time() > life.at
+            wrote_after(published.state.time(), life.at, now)
         } else {
-            self.lived_until > life.at && self.status().quorum
+            wrote_after(self.lived_until, life.at, now) && self.status().quorum
         };
         if has_outlasted || self.has_run_for(Duration::from_millis(told.age_ms)).await {
             let own = self.members().remove(&self.id).unwrap_or_default();
@@ -155,5 +162,17 @@ impl ReplicaCore {
         let others = join_all(others.map(|id| self.peer_status_of(id))).await;
         let others = others.into_iter().flatten().map(|peer| peer.status);
         others.chain([own]).any(|status| status.quorum && status.levels.steady >= age)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn future_log_time_does_not_show_a_later_write() {
+        let day = |number| Timestamp::ZERO.plus_days(number);
+        assert_eq!([9, 11, 3_650].map(|log| wrote_after(day(log), day(10), day(12))), [false, true, false]);
+        assert!(wrote_after(day(11), day(10), day(0)));
     }
 }

@@ -74,7 +74,7 @@ async fn one_fast_clock_purges_nothing() {
         assert!(cluster.sees(leader, "deleted").await, "node {id} was ahead, and {leader} led");
         cluster.set_days_ahead(id, 0);
     }
-    // Log time is now permanently ahead, while all clocks are correct.
+    // The test clocks have no guard, so log time is now ahead, while all clocks are correct.
     let state = cluster.node(1).read_barrier(soon()).await.unwrap().state.clone();
     assert!(state.due(state.time()).next().is_some());
     cluster.purge().await;

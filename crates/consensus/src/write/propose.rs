@@ -117,6 +117,9 @@ impl ReplicaCore {
             {
                 return if perhaps_appended { Err(ProposeError::Unknown) } else { Ok(rejected) };
             }
+            if let Some(rejected) = self.quota_rejection(&pending.envelope.proposal, deadline).await {
+                return if perhaps_appended { Err(ProposeError::Unknown) } else { Ok(rejected) };
+            }
             match tokio::time::timeout_at(deadline.into(), self.attempt(&mut pending)).await {
                 Ok(Attempt::Applied(receipt)) => {
                     // The result of the earlier attempt has been garbage collected, so its outcome is unknown.
@@ -149,6 +152,9 @@ impl ReplicaCore {
 
     /// Timestamps, encrypts and appends a proposal on this node, which is expected to be the leader.
     async fn append(&self, envelope: &mut Envelope) -> Attempt {
+        if !self.may_timestamp().await {
+            return Attempt::NotLeader;
+        }
         if !self.allows(&envelope.proposal.command) {
             // Either the proposer or this node has not applied a level change yet. The proposer checks again and
             // retries.
@@ -191,7 +197,11 @@ impl ReplicaCore {
 
     async fn append_decrypted(&self, follower: NodeId, proposal: Result<Proposal, DecryptError>) -> pb::ProposeResult {
         let attempt = match proposal {
-            Ok(proposal) => self.append(&mut Envelope { proposal, stamped: Timestamp::ZERO }).await,
+            Ok(proposal) => match self.quota_error(&proposal).await {
+                // The follower lags. It checks again, because only it knows whether an earlier attempt may be applied.
+                Some(_) => Attempt::NotLeader,
+                None => self.append(&mut Envelope { proposal, stamped: Timestamp::ZERO }).await,
+            },
             // The follower has applied a keyring change that this node has not applied yet. It will retry.
             Err(DecryptError::Open(OpenError::UnknownTerm(_))) => Attempt::NotLeader,
             Err(error) => {

@@ -210,7 +210,10 @@ impl TermMaintenance {
             move |keeper| keeper.terms(current.as_deref())
         });
         let (terms, members) = (terms.await?, pipeline.replicated.holdings().await);
-        if let Some(due) = self.bounds.due(terms.created, records(&members, terms.newest), pipeline.clock.now()) {
+        let now = pipeline.clock.now();
+        // The age of a term that was created under a wrong clock is unknown, which makes it due.
+        let created = terms.created.filter(|created| *created <= now.plus_days(1));
+        if let Some(due) = self.bounds.due(created, records(&members, terms.newest), now) {
             let prepared = self.with_keyring_editor(move |keeper| keeper.rotate(current.as_deref())).await;
             self.health.overdue.store(prepared.is_err(), Ordering::Relaxed);
             match prepared {

@@ -11,5 +11,6 @@ pub(crate) mod quotas;
 pub(crate) mod restore;
 pub(crate) mod seal;
 pub(crate) mod settings;
+pub(crate) mod time_repair;
 pub(crate) mod upgrade;
 pub(crate) mod use_case;

@@ -2,8 +2,9 @@
 
 use api::cluster::{ListQuotasInput, SetQuotaInput};
 use api::responses;
+use consensus::StorageStatus;
 use state::{Applied, Command, Quota};
-use types::{ApiError, Namespace};
+use types::{ApiError, ErrorCode, Namespace};
 
 use crate::pipeline::audit::administration;
 use crate::pipeline::authorize::Authorized;
@@ -21,13 +22,23 @@ pub struct QuotaValue {
     pub default: usize,
     pub lowest: usize,
     pub highest: usize,
+    /// The stored bytes of the cluster or of its largest account. `None` for the other quotas.
+    pub used: Option<u64>,
 }
 
 impl QuotaValue {
-    fn new(quota: Quota, value: usize) -> Self {
+    fn new(quota: Quota, value: usize, storage: &StorageStatus) -> Self {
         let (lowest, highest) = quota.bounds().into_inner();
-        let default = quota.default_value();
-        Self { name: quota.name(), description: quota.description(), value, default, lowest, highest }
+        let bytes = |bytes: u64| usize::try_from(bytes).unwrap_or(usize::MAX);
+        let (default, used) = match quota {
+            Quota::StoredBytes => (bytes(storage.default_quota), Some(storage.bytes.total())),
+            Quota::StoredBytesPerAccount => {
+                (bytes(storage.quotas.cluster), Some(storage.bytes.largest_account().map_or(0, |(_, used)| used)))
+            }
+            _ => (quota.default_value(), None),
+        };
+        let value = if value == quota.default_value() { default } else { value };
+        Self { name: quota.name(), description: quota.description(), value, default, lowest, highest, used }
     }
 }
 
@@ -55,6 +66,7 @@ responses! {
         "DefaultValue": quota.default,
         "Lowest": quota.lowest,
         "Highest": quota.highest,
+        "Used": quota.used,
     }
 }
 
@@ -67,7 +79,9 @@ use_case! {
 
 impl Read for ListQuotas {
     async fn act(_: Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Self::Output, ApiError> {
-        let quotas = Quota::ALL.iter().map(|quota| QuotaValue::new(*quota, ctx.state().quota(*quota)));
+        let (recent, state) = (ctx.members.storage(), ctx.state().clone());
+        let storage = tasks::blocking(move || recent.advance(&state)).await.map_err(|_| ErrorCode::InternalService)?;
+        let quotas = Quota::ALL.iter().map(|quota| QuotaValue::new(*quota, ctx.state().quota(*quota), &storage));
         Ok(ListQuotasOutput { quotas: quotas.collect() })
     }
 }
@@ -102,7 +116,7 @@ impl Write for SetQuota {
 
     fn output(applied: Applied, request: &Self::Request, ctx: &RequestContext<'_>) -> Option<Self::Output> {
         administration(Self::ACTION, ctx, &format!("{} = {}", request.quota.name(), request.value));
-        let quota = QuotaValue::new(request.quota, request.value);
+        let quota = QuotaValue::new(request.quota, request.value, &ctx.members.storage());
         (applied == Applied::QuotaSet).then_some(SetQuotaOutput { quota })
     }
 }

@@ -264,7 +264,7 @@ fn still_serves(at: &str) -> String {
     format!("The old cluster from before the restore is still serving at {at}. Stop its nodes, or stop this cluster.")
 }
 
-async fn propose(
+pub(super) async fn propose(
     replica: &Replica,
     principal: Principal,
     command: Command,

@@ -42,7 +42,7 @@ pub(super) async fn run(pipeline: Weak<Pipeline<Replica>>, sink_lag: impl Fn() -
         let prices = pipeline
             .extension::<OnceLock<Monitor>>()
             .get()
-            .filter(|_| now.since(estimated) >= ESTIMATE_INTERVAL)
+            .filter(|_| now.abs_diff(estimated) >= ESTIMATE_INTERVAL)
             .map(|monitor| monitor.prices.load());
         if prices.is_some() {
             estimated = now;

@@ -158,8 +158,9 @@ fn number(given: f64, member: &str) -> Result<Decimal, ApiError> {
 fn plan(request: &NewPoints, ctx: &RequestContext<'_>) -> Result<Option<Command>, ApiError> {
     let mut data = Vec::new();
     for (datum, at) in &request.data {
-        let at = at.unwrap_or(ctx.now);
-        if at.plus_days(OLDEST_DAYS) < ctx.now || at.since(ctx.now).as_secs() > AHEAD_SECONDS {
+        let now = ctx.clock.now();
+        let at = at.unwrap_or(now);
+        if at.plus_days(OLDEST_DAYS) < now || at.since(now).as_secs() > AHEAD_SECONDS {
             return Err(invalid("A Timestamp must be within the past two weeks, or at most two hours ahead."));
         }
         data.push(Datum { point: Point { at, ..datum.point.clone() }, ..datum.clone() });

@@ -55,7 +55,7 @@ impl Service {
     /// # Errors
     /// Authentication errors.
     pub fn permissions(&self, caller: Caller) -> Result<Permissions, ApiError> {
-        let (published, now) = (self.pipeline.replicated.local_state(), self.pipeline.clock.now());
+        let (published, now) = (self.pipeline.replicated.local_state(), self.pipeline.clock.latest());
         let Authenticated { principal, session } =
             self.pipeline.authenticator.authenticate(&caller.credential, &published.state, now)?;
         let session = session.filter(|session| session.console.is_some()).ok_or(ErrorCode::UnrecognizedClient)?;
@@ -141,7 +141,7 @@ impl Permissions {
     fn hypothetical_mfa_session(&self) -> Option<Arc<Session>> {
         let Principal::User(_) = self.principal else { return None };
         let (pipeline, state) = (&self.service.pipeline, &self.published.state);
-        let now = pipeline.clock.now();
+        let now = pipeline.clock.latest();
         let claims = Claims { mfa: Some(now), ..Claims::derived_from(&self.principal, Some(&self.session), now).ok()? };
         let ticket = claims.ticket(pipeline.barrier(), state, Purpose::Cookie, self.session.console?).ok()?;
         Session::of_ticket(pipeline.barrier(), state, Purpose::Cookie, &ticket).map(Arc::new)

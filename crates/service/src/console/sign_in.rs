@@ -150,7 +150,7 @@ impl Service {
         let (replica, until) = (self.replica(), deadline(caller).min(Instant::now() + CATCH_UP_TIMEOUT));
         let current = if replica.has_quorum() { Box::pin(replica.read_barrier(until)).await.ok() } else { None };
         let published = current.unwrap_or_else(|| replica.local_state());
-        let now = pipeline.clock.now();
+        let now = pipeline.clock.latest();
         let Authenticated { principal, session } =
             pipeline.authenticator.authenticate(&caller.credential, &published.state, now)?;
         let found = session.as_ref().and_then(|session| Some((session, session.console?)));
@@ -427,8 +427,13 @@ impl<R: Replicated> Pipeline<R> {
             (None, None, Holder::User(id) | Holder::Role { role: id, .. }) => Some(*id),
             (None, None, Holder::Root) => None,
         };
-        let command =
-            EndSession { account: session.account, id: session.access_key.clone(), until, not_after: own.now, holder };
+        let command = EndSession {
+            account: session.account,
+            id: session.access_key.clone(),
+            until,
+            not_after: own.clock.earliest(),
+            holder,
+        };
         match self.propose(own, Command::EndSession(command)).await?.0 {
             Err(Refusal::Api(error)) => Err(error),
             outcome => Ok(outcome.is_ok()),

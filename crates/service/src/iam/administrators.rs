@@ -23,6 +23,7 @@ const ADMIN_ACTIONS: &[Action] = &[
     Action::SetBackupSchedule,
     Action::RemoveBackupSchedule,
     Action::SetQuota,
+    Action::RepairTime,
     Action::UpdateSettings,
     Action::CreateAccount,
     Action::CloseAccount,

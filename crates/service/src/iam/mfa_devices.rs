@@ -111,7 +111,7 @@ fn verify_consecutive_codes(
     codes: &TwoCodes,
     ctx: &RequestContext<'_>,
 ) -> Result<(i64, u64), ApiError> {
-    let followed = mfa::Codes::of(device, ctx.barrier)?.resync(codes.first, codes.second, ctx.now);
+    let followed = mfa::Codes::of(device, ctx.barrier)?.resync(codes.first, codes.second, ctx.clock.now());
     followed.ok_or_else(|| ApiError::new(ErrorCode::InvalidAuthenticationCode, NOT_CONSECUTIVE))
 }
 

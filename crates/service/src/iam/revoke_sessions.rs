@@ -22,7 +22,8 @@ changes! {
     RevokeSubjectSessions(RevokeSubjectSessionsInput => IdentityRequest<SubjectName>) -> () = revoke_subject_sessions,
         change = |request, ctx| {
             let provider = provider(&request.entity, ctx)?.facts.arn.clone();
-            Ok(IdentityChange::RevokeSubject(RevokeSubject { provider, subject: request.0.clone(), not_after: ctx.now }))
+            let not_after = ctx.clock.earliest();
+            Ok(IdentityChange::RevokeSubject(RevokeSubject { provider, subject: request.0.clone(), not_after }))
         };
     /// Revokes all existing sessions of a user. The user's access keys remain valid.
     RevokeUserSessions(RevokeUserSessionsInput => IdentityRequest<()>) -> () = revoke_user_sessions,

@@ -83,7 +83,7 @@ impl UseCases for Service {
     }
 
     fn now(&self) -> Timestamp {
-        self.pipeline.clock.now()
+        self.pipeline.clock.system()
     }
 
     fn intake(&self) -> &Intake {

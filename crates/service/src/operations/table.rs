@@ -20,6 +20,7 @@ use crate::admin::quotas::{ListQuotas, SetQuota};
 use crate::admin::restore::{DescribeHold, ResumeCluster, TryRotations};
 use crate::admin::seal::{ChangeKeyring, SealCluster, VerifyProviders, already_unsealed};
 use crate::admin::settings::{DescribeSettings, UpdateSettings};
+use crate::admin::time_repair::RepairTime;
 use crate::admin::upgrade::{DescribeUpgrade, FinalizeUpgrade, HoldUpgrade, RevertUpgrade};
 use crate::cloudtrail::verify::{ListTrailAnchors, VerifyTrail};
 use crate::cloudtrail::{
@@ -503,6 +504,7 @@ operations! {
     administer DescribeHold;
     administer TryRotations;
     administer ResumeCluster;
+    administer RepairTime;
     read ListCertificates;
     write SetAuthority;
     write DropAuthority;

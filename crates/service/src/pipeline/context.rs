@@ -4,7 +4,7 @@ use std::any::Any;
 use std::sync::Arc;
 use std::time::Instant;
 
-use consensus::Published;
+use consensus::{Clock, Published};
 use key_service::Barrier;
 use state::{Secret, State};
 use types::{ApiError, ErrorCode, Namespace, Principal, Region, Timestamp, limits};
@@ -32,8 +32,9 @@ pub(crate) struct RequestContext<'a> {
     pub(crate) deadline: Instant,
     /// The request's remaining step and time budget.
     pub(crate) work: Arc<RequestBudget>,
-    /// This node's clock. Use it only for values that are not replicated.
+    /// The time for issuing and checking credentials: [`Clock::latest`]. Take times that are stored from `clock`.
     pub(crate) now: Timestamp,
+    pub(crate) clock: &'a dyn Clock,
     pub(crate) vault: &'a Vault,
     pub(crate) barrier: &'a Barrier,
     pub(super) configured_regions: &'a Arc<Vec<Region>>,

@@ -406,7 +406,7 @@ impl<R: Replicated> Pipeline<R> {
     async fn preauthenticate_unrecorded(&self, caller: &Caller) -> Result<(), ApiError> {
         let _turn = self.enter(caller)?;
         let authenticate =
-            |state: &State| self.authenticator.authenticate(&caller.credential, state, self.clock.now()).map(drop);
+            |state: &State| self.authenticator.authenticate(&caller.credential, state, self.clock.latest()).map(drop);
         if authenticate(&self.replicated.local_state().state).is_ok() {
             return Ok(());
         }
@@ -516,7 +516,7 @@ impl<R: Replicated> Pipeline<R> {
         published: Arc<Published>,
         record: &mut OpenRecord<'_>,
     ) -> Result<RequestContext<'a>, ApiError> {
-        let now = self.clock.now();
+        let now = self.clock.latest();
         let proved = self.authenticator.authenticate(&caller.credential, &published.state, now)?;
         record.principal = Some(proved.principal.clone());
         record.session.clone_from(&proved.session);
@@ -544,7 +544,7 @@ impl<R: Replicated> Pipeline<R> {
         namespace: Namespace,
     ) -> RequestContext<'a> {
         let itself = Authenticated { principal: Principal::System, session: None };
-        self.view_of(caller, itself, namespace, self.clock.now(), published, RequestBudget::until(deadline(caller)))
+        self.view_of(caller, itself, namespace, self.clock.latest(), published, RequestBudget::until(deadline(caller)))
     }
 
     fn view_of<'a>(
@@ -564,6 +564,7 @@ impl<R: Replicated> Pipeline<R> {
             deadline: deadline(caller),
             work,
             now,
+            clock: &*self.clock,
             vault: &self.vault,
             barrier: &self.barrier,
             configured_regions: &self.configured_regions,

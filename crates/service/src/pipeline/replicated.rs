@@ -4,7 +4,9 @@ use std::future::Future;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use consensus::{NoQuorum, Proposal, ProposeError, Published, Receipt, Replica, Role, Roster, StaleState};
+use consensus::{
+    NoQuorum, Proposal, ProposeError, Published, Receipt, Replica, Role, Roster, StaleState, StorageStatus,
+};
 use futures_util::future::BoxFuture;
 use types::{NodeId, Timestamp};
 
@@ -27,6 +29,11 @@ pub(crate) trait Replicated: Send + Sync {
             highest_id: ids.iter().max().map_or(0, |id| id.0),
             voters: ids.into_iter().collect(),
         }
+    }
+
+    /// Returns a recent count of the stored bytes. The default implementation has counted nothing yet.
+    fn storage_status(&self) -> StorageStatus {
+        StorageStatus::default()
     }
 
     /// Returns the Raft term if this node believes that it is the leader.
@@ -54,10 +61,11 @@ pub(crate) trait Replicated: Send + Sync {
     ) -> impl Future<Output = Result<Receipt, ProposeError>> + Send;
 }
 
-/// The membership methods of [`Replicated`] as a trait object.
+/// The methods of [`Replicated`] that describe the members, as a trait object.
 pub(crate) trait Members: Sync {
     fn ids(&self) -> Vec<NodeId>;
     fn roster(&self) -> Roster;
+    fn storage(&self) -> StorageStatus;
 }
 
 impl<R: Replicated> Members for R {
@@ -67,6 +75,10 @@ impl<R: Replicated> Members for R {
 
     fn roster(&self) -> Roster {
         self.member_roster()
+    }
+
+    fn storage(&self) -> StorageStatus {
+        self.storage_status()
     }
 }
 
@@ -91,6 +103,10 @@ impl Replicated for Replica {
 
     fn member_roster(&self) -> Roster {
         Self::roster(self)
+    }
+
+    fn storage_status(&self) -> StorageStatus {
+        Self::storage_status(self)
     }
 
     fn leading_term(&self) -> Option<u64> {

@@ -118,7 +118,7 @@ pub(crate) fn consume_code<T>(
         let change = IdentityChange::ChangeMfaDevice { serial: device.serial.clone(), change };
         Command::ChangeIdentity(ChangeIdentity { account: user.account, change })
     };
-    Ok(match codes.step_of(given.code, device.drift, ctx.now) {
+    Ok(match codes.step_of(given.code, device.drift, ctx.clock.now()) {
         Some(step) => Plan::Propose(command(MfaChange::Use { step, role })),
         None => Plan::Refuse(command(MfaChange::Fail), denied(WRONG_CODE)),
     })

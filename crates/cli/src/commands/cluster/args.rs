@@ -124,6 +124,14 @@ pub(crate) enum ClusterCommand {
     /// Manage the settings that all nodes share.
     #[command(subcommand)]
     Config(ConfigCommand),
+    /// Move the cluster's time back to the present.
+    ///
+    /// Run this if `cluster health` reports that the cluster's time is in the future and the nodes' clocks are right.
+    /// Future dates become the current time, and recovery windows that began in the future start again in full.
+    RepairTime {
+        #[command(flatten)]
+        connection: Connection,
+    },
     /// List resource quotas.
     Quotas {
         #[command(flatten)]

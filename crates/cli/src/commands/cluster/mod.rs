@@ -88,6 +88,7 @@ pub(crate) fn run(command: ClusterCommand, output: Output, recover: recover::Rec
             ClusterCommand::Authority(command) => certificates::authority(command, output).await,
             ClusterCommand::ClientCa(command) => certificates::client_ca(command, output).await,
             ClusterCommand::Config(command) => config::run(command, output).await,
+            ClusterCommand::RepairTime { connection } => repair_time(&connect(&connection)?, output).await,
             ClusterCommand::Quotas { connection } => quotas(&connect(&connection)?, output).await,
             ClusterCommand::SetQuota { name, value, connection } => {
                 let quota = connect(&connection)?.set_quota(&name, value).await?;
@@ -362,17 +363,31 @@ async fn digest(client: &Client, output: Output) -> anyhow::Result<()> {
     })
 }
 
+async fn repair_time(client: &Client, output: Output) -> anyhow::Result<()> {
+    let seconds = client.repair_time().await?.as_secs();
+    output.print(&json!({ "moved_back_seconds": seconds }), |out| match seconds {
+        0 => writeln!(out, "The cluster's time is not in the future. Nothing was changed."),
+        _ => writeln!(out, "Moved the cluster's time back by {seconds} seconds."),
+    })
+}
+
 async fn quotas(client: &Client, output: Output) -> anyhow::Result<()> {
-    let quotas = client.quotas().await?;
-    let json: Vec<Value> = quotas.iter().map(quota_json).collect();
+    let quotas = client.quotas_with_usage().await?;
+    let with_usage = |(quota, used): &(Quota, Option<u64>)| {
+        let mut json = quota_json(quota);
+        json["used"] = json!(used);
+        json
+    };
+    let json: Vec<Value> = quotas.iter().map(with_usage).collect();
     output.print(&json!({ "quotas": json }), |out| {
         writeln!(
             out,
-            "{:<28} {:>10} {:>10} {:>10} {:>10}  description",
-            "name", "value", "default", "lowest", "highest"
+            "{:<28} {:>12} {:>12} {:>12} {:>6} {:>14}  description",
+            "name", "value", "used", "default", "lowest", "highest"
         )?;
-        quotas.iter().try_for_each(|Quota { name, description, value, default, lowest, highest }| {
-            writeln!(out, "{name:<28} {value:>10} {default:>10} {lowest:>10} {highest:>10}  {description}")
+        quotas.iter().try_for_each(|(Quota { name, description, value, default, lowest, highest }, used)| {
+            let used = used.map_or_else(|| "-".to_owned(), |used| used.to_string());
+            writeln!(out, "{name:<28} {value:>12} {used:>12} {default:>12} {lowest:>6} {highest:>14}  {description}")
         })
     })
 }

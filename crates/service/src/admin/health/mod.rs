@@ -4,10 +4,11 @@ mod alarms;
 
 use ::health::{
     BackupFacts, ClockOffset, ClusterFacts, Finding, JoinFacts, JoinStage, Member, NodeReport, NodeState, Running,
+    StorageFacts,
 };
 use api::health::CheckHealthInput;
 use api::{Entries, Value, responses};
-use consensus::{EvictionReason, MemberProbe, PeerError, PeerStatus, Replica, Role};
+use consensus::{EvictionReason, MemberProbe, PeerError, PeerStatus, Replica, Role, StorageStatus};
 use futures_util::future::join_all;
 use types::{ApiError, ErrorCode, NodeId, Principal, Timestamp};
 
@@ -91,6 +92,8 @@ impl Service {
             }),
             alarms: alarms.map_err(|_| ErrorCode::InternalService)?,
             settings,
+            log_time: published.state.time(),
+            storage: Some(storage_facts(replica)),
         };
         let (quorum, findings) = (::health::has_quorum(&facts), ::health::evaluate(&facts));
         Ok(HealthOutput { node: replica.id(), checked: now, quorum, findings })
@@ -115,6 +118,16 @@ async fn probe_members(replica: &Replica) -> Result<Vec<Member>, ApiError> {
         state: node_state(probe),
     });
     Ok(members.collect())
+}
+
+fn storage_facts(replica: &Replica) -> StorageFacts {
+    let StorageStatus { bytes, quotas, .. } = replica.storage_status();
+    StorageFacts {
+        used: bytes.total(),
+        quota: quotas.cluster,
+        largest_account: bytes.largest_account(),
+        account_quota: quotas.per_account,
+    }
 }
 
 fn join_facts(join: &state::Join) -> Option<JoinFacts> {

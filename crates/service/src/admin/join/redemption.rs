@@ -124,7 +124,7 @@ impl Service {
         let join = request.find_join(state)?;
         let reply = match step {
             Step::Offer(key) => {
-                ensure_redeemable(&join, &request.verify_key(&key)?, self.now())?;
+                ensure_redeemable(&join, &request.verify_key(&key)?, self.pipeline.clock.latest())?;
                 Reply::Offer(self.offer(state, &join)?)
             }
             Step::Redeem(redemption) => Reply::Grant(self.redeem(request, &redemption, state, &join).await?),
@@ -156,7 +156,7 @@ impl Service {
         }
         ensure_not_revoked(join)?;
         Ok(pb::JoinProgress {
-            status: status(join, self.now()).to_owned(),
+            status: status(join, self.pipeline.clock.latest()).to_owned(),
             problem: join.problem.as_deref().map(str::to_owned),
             hosts: hosts(join),
             replaces: join.replaces.map(|old| old.0),
@@ -171,7 +171,7 @@ impl Service {
         join: &Join,
     ) -> Result<pb::JoinGrant, ApiError> {
         let key = request.verify_key(redemption.node_key.as_ref().ok_or_else(malformed)?)?;
-        ensure_redeemable(join, &key, self.now())?;
+        ensure_redeemable(join, &key, self.pipeline.clock.latest())?;
         let barrier = self.pipeline.barrier();
         let term =
             redemption.term.as_ref().filter(|term| JoinProof::JoiningNode.verify(barrier, term, request.binding));
@@ -240,7 +240,7 @@ impl Service {
         server_key: &LeafPublicKey,
     ) -> Result<pb::JoinGrant, ApiError> {
         let (barrier, hosts) = (self.pipeline.barrier(), hosts(join));
-        let now = UNIX_EPOCH + Duration::from_millis(self.now().as_millis());
+        let now = UNIX_EPOCH + Duration::from_millis(self.pipeline.clock.now().as_millis());
         let open = |role| OpenedAuthority::open(state, barrier, role);
         let node = open(AuthorityRole::Node)
             .and_then(|ca| ca.certify_node(barrier.cluster(), join.node, &hosts, node_key, CERTIFICATE_LIFETIME, now));

@@ -107,7 +107,7 @@ impl<R: Replicated> Pipeline<R> {
             callback_url,
             context,
             index: published.applied_index,
-            expires_ms: self.clock.now().plus(limits::SSO_STEP_LIFETIME).as_millis(),
+            expires_ms: self.clock.latest().plus(limits::SSO_STEP_LIFETIME).as_millis(),
         };
         let code_flow = flow.with(provider, state).ok_or_else(no_sso)?;
         let ticket = seal_payload(self.barrier(), state, Purpose::SsoFlow, &flow)?;
@@ -161,7 +161,7 @@ impl<R: Replicated> Pipeline<R> {
         let (providers, slot) = (self.extension::<IdentityProviders>(), WaiterSlot::new());
         let id_token = code_flow.redeem(providers, &callback.code, &slot).await?;
         let token = Token::parse(id_token.expose_secret())?;
-        let verified = code_flow.verify(providers, &token, self.clock.now(), &slot).await?;
+        let verified = code_flow.verify(providers, &token, self.clock.latest(), &slot).await?;
         drop(slot);
         let federation = Federation {
             provider: provider.facts.arn.clone(),
@@ -213,7 +213,7 @@ impl<R: Replicated> Pipeline<R> {
             transitive: attributes.transitive.iter().map(ToString::to_string).collect(),
             context: flow.context.clone(),
             index: published.applied_index,
-            expires_ms: self.clock.now().plus(limits::SSO_STEP_LIFETIME).as_millis(),
+            expires_ms: self.clock.latest().plus(limits::SSO_STEP_LIFETIME).as_millis(),
         };
         grant.describe(state, grant.seal(self.barrier(), state, Purpose::SsoGrant)?)
     }
@@ -229,7 +229,7 @@ impl<R: Replicated> Pipeline<R> {
         let expected = CodeFlow::state(&flow.seed);
         aws_lc_rs::constant_time::verify_slices_are_equal(expected.as_bytes(), callback.state.as_bytes())
             .map_err(|_| rejected(FOREIGN_STATE))?;
-        if self.clock.now().as_millis() >= flow.expires_ms {
+        if self.clock.latest().as_millis() >= flow.expires_ms {
             return Err(rejected(EXPIRED));
         }
         if AccessKeyId::parse(&flow.id).is_none_or(|id| state.is_session_revoked(&id)) {
@@ -261,7 +261,7 @@ impl<R: Replicated> Pipeline<R> {
         mut identity: WebIdentity<'_>,
         record: &OpenRecord<'_>,
     ) -> Result<Vec<u64>, ApiError> {
-        let (now, steps, mut admitted) = (self.clock.now(), &record.work.steps, Vec::new());
+        let (now, steps, mut admitted) = (self.clock.latest(), &record.work.steps, Vec::new());
         let roles: Vec<_> = state.roles(identity.provider.account, None).collect();
         for role in roles {
             steps.take(STEPS_PER_ROLE);

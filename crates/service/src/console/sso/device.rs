@@ -121,7 +121,7 @@ impl<R: Replicated> Pipeline<R> {
         let mut query = vec![("account", account_id.as_bytes())];
         query.extend(input.role_arn.as_deref().map(|arn| ("role", arn.as_bytes())));
         let verification_uri = format!("{}/sign-in/device?{}", console.url, *encode_form(&query));
-        let (code, expiration) = (UserCode::generate(), self.clock.now().plus(limits::SSO_STEP_LIFETIME));
+        let (code, expiration) = (UserCode::generate(), self.clock.latest().plus(limits::SSO_STEP_LIFETIME));
         let device = Device {
             account: account.number(),
             code_hash: code.hash(account),

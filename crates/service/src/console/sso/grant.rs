@@ -209,7 +209,7 @@ impl<R: Replicated> Pipeline<R> {
             account: provider.account,
             id: grant.key_id()?,
             until: Timestamp::from_millis(grant.expires_ms),
-            not_after: own.now,
+            not_after: own.clock.earliest(),
             holder: Some(quota_holder(&federation)),
         };
         match self.propose(own, Command::EndSession(command)).await?.0 {

@@ -134,7 +134,7 @@ impl Service {
     pub fn sso_grant(&self, token: &Plaintext) -> Result<SsoGrant, ApiError> {
         let (pipeline, published) = (&self.pipeline, self.pipeline.replicated.local_state());
         let grant = Grant::open(pipeline.barrier(), &published.state, token)?;
-        grant.check_unspent(&published.state, pipeline.clock.now())?;
+        grant.check_unspent(&published.state, pipeline.clock.latest())?;
         grant.describe(&published.state, Plaintext::copy_from(token.expose_secret()))
     }
 

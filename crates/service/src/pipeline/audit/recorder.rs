@@ -221,6 +221,11 @@ impl Recording {
         self.node("PeerUnseal", Some(address.ip().to_canonical()), details);
     }
 
+    /// Records that this node has moved log time back without an operator.
+    pub(crate) fn time_repaired(&self, moved_back_ms: u64) {
+        self.node("RepairTime", None, vec![("movedBackMs".to_owned(), Value::Text(moved_back_ms.to_string()))]);
+    }
+
     fn node(&self, name: &str, address: Option<IpAddr>, details: Members) {
         let account = (self.state)().state.cluster().map(|cluster| cluster.account);
         let record = self.service_event(["conclave:", name].concat(), account);

@@ -98,7 +98,8 @@ pub(crate) fn subject(action: &str) -> Option<Subject> {
         (
             "conclave",
             "DescribeCluster" | "CheckpointCluster" | "CompactCluster" | "DigestCluster" | "SealCluster"
-            | "ResumeCluster" | "HoldUpgrade" | "FinalizeUpgrade" | "RevertUpgrade" | "DescribeShredding",
+            | "ResumeCluster" | "RepairTime" | "HoldUpgrade" | "FinalizeUpgrade" | "RevertUpgrade"
+            | "DescribeShredding",
         ) => Cluster("cluster", &[]),
         ("conclave", "DescribeAuditTrail") | ("cloudtrail", _) => Cluster("audit-trail", &[]),
 

@@ -190,7 +190,7 @@ impl Authenticated {
     /// Checks that a session is neither expired nor revoked, and returns its principal. Used for tokens from every
     /// frontend.
     pub(crate) fn in_session(session: Arc<Session>, state: &State, now: Timestamp) -> Result<Self, ApiError> {
-        if session.is_expired(now) {
+        if session.is_expired(now) || session.is_from_the_future(now) {
             return Err(ErrorCode::ExpiredToken.into());
         }
         if session.is_revoked(state) {

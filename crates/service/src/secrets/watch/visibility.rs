@@ -45,7 +45,7 @@ pub(super) fn view_of<'a, R: Replicated>(
     if (pipeline.is_sealed)() {
         return Err(ApiError::new(ErrorCode::ServiceUnavailable, SEALED));
     }
-    let proved = pipeline.authenticator.authenticate(&caller.credential, &published.state, pipeline.clock.now())?;
+    let proved = pipeline.authenticator.authenticate(&caller.credential, &published.state, pipeline.clock.latest())?;
     let first = || published.state.cluster().map(|cluster| cluster.account);
     let account = proved.principal.account().or_else(first).ok_or(ErrorCode::ServiceUnavailable)?;
     let namespace = Namespace { account, region: caller.region.clone() };

@@ -156,7 +156,7 @@ impl<R: Replicated> Pipeline<R> {
         // Only operators may reach services on a node's own machine.
         let allow_loopback = state.is_first_account(provider.account);
         let keys = self.extension::<IdentityProviders>().keys(&provider, token.key(), allow_loopback, seat).await?;
-        let vouched = token.verify(&keys, &provider.facts.client_ids, self.clock.now())?;
+        let vouched = token.verify(&keys, &provider.facts.client_ids, self.clock.latest())?;
         self.extension::<IdentityProviders>().review(&provider, &request.token, &vouched, allow_loopback, seat).await?;
         Ok((provider, vouched))
     }
@@ -183,7 +183,7 @@ impl<R: Replicated> Pipeline<R> {
         let session = request.session_name(attributes.name.as_ref())?;
 
         let published = self.replicated.read_barrier(deadline(caller)).await.map_err(crate::pipeline::no_quorum)?;
-        let (state, now) = (&published.state, self.clock.now());
+        let (state, now) = (&published.state, self.clock.latest());
         let denied = || not_authorized(Action::AssumeRoleWithWebIdentity);
         let is_same = |known: &&Arc<OidcProvider>| known.changed_at == provider.changed_at;
         state.oidc_provider(&provider.facts.arn).filter(is_same).ok_or_else(denied)?;

@@ -298,6 +298,16 @@ async fn tampered_or_foreign_session_token_is_rejected() {
 }
 
 #[tokio::test]
+async fn session_from_fast_clock_expires_at_correction() {
+    let people = People::new().await;
+    people.world.pass_days_locally(3_650);
+    let session = people.assume(&people.ann, assume()).await.unwrap();
+    assert_eq!(code_of(people.who(&session).await), None);
+    people.world.reset_local_clock();
+    assert_eq!(code_of(people.who(&session).await), Some(ErrorCode::ExpiredToken));
+}
+
+#[tokio::test]
 async fn revocation_affects_only_existing_sessions() {
     let people = People::new().await;
     let app = people.assume(&people.ann, assume()).await.unwrap();

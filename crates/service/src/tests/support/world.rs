@@ -381,6 +381,11 @@ impl World {
         self.cluster.lock().lose_quorum();
     }
 
+    /// Sets this node's clock back to [`START`].
+    pub(crate) fn reset_local_clock(&self) {
+        self.clock.0.store(START.as_millis(), Ordering::Relaxed);
+    }
+
     /// Advances only this node's clock.
     pub(crate) fn pass_days_locally(&self, days: u64) {
         self.clock.0.fetch_add(days * DAY_MS, Ordering::Relaxed);

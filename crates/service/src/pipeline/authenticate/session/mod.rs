@@ -148,6 +148,11 @@ impl Session {
         &self.claims.tags
     }
 
+    /// Returns whether the session was issued by a clock that was far ahead. It would otherwise outlive its duration.
+    pub(crate) fn is_from_the_future(&self, now: Timestamp) -> bool {
+        self.claims.begun.since(now) > limits::SESSION_CLOCK_SKEW
+    }
+
     pub(crate) fn is_expired(&self, now: Timestamp) -> bool {
         now >= self.claims.ends || self.console.is_some_and(|terms| now >= terms.idle_ends)
     }

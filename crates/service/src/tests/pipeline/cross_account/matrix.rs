@@ -90,6 +90,7 @@ pub(crate) const NAMELESS: &[&str] = &[
     "conclave:FinalizeUpgrade",
     "conclave:RevertUpgrade",
     "conclave:ResumeCluster",
+    "conclave:RepairTime",
     "conclave:SetAuthority",
     "conclave:DropAuthority",
     "conclave:SetClientAuthority",

@@ -1,0 +1,131 @@
+//! The wall clock, guarded against temporary errors.
+//!
+//! A node has four notions of the present. They are equal unless a system clock has jumped:
+//!
+//! | Method | Use |
+//! |---|---|
+//! | [`Clock::now`] | Log time, dates and schedules |
+//! | [`Clock::latest`] | Issuing and checking credentials, which must not outlive their expiry |
+//! | [`Clock::earliest`] | Deleting data because of its age |
+//! | [`Clock::system`] | Comparisons with the system clocks of peers and clients |
+
+mod timeline;
+
+use std::sync::{Mutex, PoisonError};
+use std::time::Instant;
+
+use types::Timestamp;
+
+use self::timeline::{PeerOffsets, Timeline};
+
+/// A wall clock. Without a guard, all methods return the same time.
+pub trait Clock: Send + Sync {
+    /// Returns the best estimate of the current time.
+    fn now(&self) -> Timestamp;
+
+    fn guard(&self) -> Option<&ClockGuard> {
+        None
+    }
+
+    /// Returns the time of the system clock, even if it is believed to be wrong.
+    fn system(&self) -> Timestamp {
+        self.guard().map_or_else(|| self.now(), |guard| (guard.system)())
+    }
+
+    /// Returns the latest time that it may be.
+    fn latest(&self) -> Timestamp {
+        self.guard().map_or_else(|| self.now(), |guard| guard.read(Timeline::latest))
+    }
+
+    /// Returns the earliest time that it may be. It disregards recent forward jumps, even those of all clocks.
+    fn earliest(&self) -> Timestamp {
+        self.guard().map_or_else(|| self.now(), |guard| guard.read(Timeline::earliest))
+    }
+}
+
+/// Follows a system clock, but continues on the monotonic clock when it jumps. The replica that uses the guard decides
+/// with its peers whether to accept the jump.
+#[derive(Debug)]
+pub struct ClockGuard {
+    system: fn() -> Timestamp,
+    origin: Instant,
+    timeline: Mutex<Timeline>,
+}
+
+/// A voter's clocks, as read at the instant `at`.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct PeerTime {
+    pub(crate) at: Instant,
+    pub(crate) system: Timestamp,
+    pub(crate) guarded: Timestamp,
+}
+
+impl ClockGuard {
+    pub fn new(system: fn() -> Timestamp) -> Self {
+        Self { system, origin: Instant::now(), timeline: Mutex::new(Timeline::new(offset(system(), 0))) }
+    }
+
+    pub fn now(&self) -> Timestamp {
+        self.read(Timeline::current)
+    }
+
+    /// Returns how far the system clock is ahead of [`Self::now`], in milliseconds.
+    pub fn ignored_jump_ms(&self) -> i64 {
+        self.update(|timeline, _| timeline.ignored_jump())
+    }
+
+    /// Returns whether the current time is consistent with the log time at startup and the time elapsed since. If log
+    /// time is ahead nevertheless, this node has seen it jump, so it is not the clocks that are wrong.
+    pub fn is_consistent_with_history(&self) -> bool {
+        self.update(|timeline, _| timeline.is_consistent_with_history())
+    }
+
+    /// Records the log time that the node found on its disk at startup.
+    pub(crate) fn resume_from(&self, log_time: Timestamp) {
+        if log_time > Timestamp::ZERO {
+            self.update(|timeline, uptime| timeline.resume_from(offset(log_time, uptime), uptime));
+        }
+    }
+
+    /// Returns whether the clock has been compared with those of the other voters since startup.
+    pub(crate) fn is_compared(&self) -> bool {
+        self.timeline.lock().unwrap_or_else(PoisonError::into_inner).is_compared()
+    }
+
+    /// Compares the clock with those of all other voters. `None` stands for a voter that did not respond.
+    pub(crate) fn compare(&self, peers: &[Option<PeerTime>], log_time: Timestamp) {
+        let offsets = |peer: PeerTime| {
+            let uptime = self.uptime_at(peer.at);
+            PeerOffsets { system: offset(peer.system, uptime), guarded: offset(peer.guarded, uptime) }
+        };
+        let peers: Vec<_> = peers.iter().map(|peer| peer.map(offsets)).collect();
+        let moved_ms = self.update(|timeline, uptime| {
+            let before = timeline.current();
+            timeline.compare(&peers, offset(log_time, uptime), uptime);
+            timeline.current().saturating_sub(before)
+        });
+        if moved_ms != 0 {
+            tracing::warn!(moved_ms, "adjusted this node's time to match the voters' clocks");
+        }
+    }
+
+    fn read(&self, select: fn(&Timeline) -> i64) -> Timestamp {
+        let millis = self.update(|timeline, uptime| select(timeline).saturating_add(uptime));
+        Timestamp::from_millis(u64::try_from(millis).unwrap_or_default())
+    }
+
+    fn update<T>(&self, work: impl FnOnce(&mut Timeline, i64) -> T) -> T {
+        let mut timeline = self.timeline.lock().unwrap_or_else(PoisonError::into_inner);
+        let uptime = self.uptime_at(Instant::now());
+        timeline.observe_system(offset((self.system)(), uptime));
+        work(&mut timeline, uptime)
+    }
+
+    fn uptime_at(&self, at: Instant) -> i64 {
+        i64::try_from(at.duration_since(self.origin).as_millis()).unwrap_or(i64::MAX)
+    }
+}
+
+fn offset(time: Timestamp, uptime: i64) -> i64 {
+    i64::try_from(time.as_millis()).unwrap_or(i64::MAX) - uptime
+}

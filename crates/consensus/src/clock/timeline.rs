@@ -1,0 +1,272 @@
+//! Decides which time a node believes.
+//!
+//! A clock is represented by its *offset*: its time minus this node's monotonic uptime, in milliseconds. The offset of
+//! a steady clock is constant. The rules, in order of precedence:
+//!
+//! 1. Small changes of the system clock are followed at once.
+//! 2. A jump is accepted after a quorum of system clocks has agreed on it for [`SETTLE`]. This covers a correction, and
+//!    a virtual machine that was suspended.
+//! 3. A node that disagrees with a quorum of guarded clocks takes their time. This covers a start with a wrong clock.
+//!
+//! An accepted jump may still be an error. The previous offset therefore stays *trusted* during a probation, so that
+//! nothing is deleted early and a return to it is recognized.
+
+use types::limits;
+
+const MINUTE: i64 = 60_000;
+const DAY: i64 = 24 * 60 * MINUTE;
+
+const SETTLE: i64 = MINUTE;
+/// A probation lasts as long as the jump, within these bounds. A recovery window that began just before a real jump was
+/// accepted then still lasts its full length.
+const MIN_PROBATION: i64 = DAY;
+const MAX_PROBATION: i64 = 90 * DAY;
+/// The longest downtime that does not delay deletions.
+const PLAUSIBLE_DOWNTIME: i64 = 60 * DAY;
+/// A clock that jumps back to at most this much after the trusted time has been corrected. It allows for a reboot.
+const RETURN_MARGIN: i64 = 10 * MINUTE;
+
+#[derive(Clone, Copy, Debug)]
+pub(super) struct PeerOffsets {
+    pub(super) system: i64,
+    pub(super) guarded: i64,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Standing {
+    Uncompared,
+    /// No quorum has agreed on a time since startup.
+    Disputed,
+    Confirmed,
+}
+
+#[derive(Debug)]
+pub(super) struct Timeline {
+    current: i64,
+    system: i64,
+    trusted: i64,
+    standing: Standing,
+    /// The uptime since which a quorum has agreed with the system clock.
+    supported_since: Option<i64>,
+    /// The uptime until which `trusted` is retained.
+    probation_ends: i64,
+    delays_deletions: bool,
+}
+
+impl Timeline {
+    pub(super) const fn new(system: i64) -> Self {
+        Self {
+            current: system,
+            system,
+            trusted: system,
+            standing: Standing::Uncompared,
+            supported_since: None,
+            probation_ends: 0,
+            delays_deletions: false,
+        }
+    }
+
+    pub(super) const fn current(&self) -> i64 {
+        self.current
+    }
+
+    pub(super) fn latest(&self) -> i64 {
+        self.current.max(self.system)
+    }
+
+    pub(super) fn earliest(&self) -> i64 {
+        let earliest = self.current.min(self.system);
+        if self.delays_deletions || self.standing != Standing::Confirmed {
+            earliest.min(self.trusted)
+        } else {
+            earliest
+        }
+    }
+
+    pub(super) const fn ignored_jump(&self) -> i64 {
+        self.system.saturating_sub(self.current)
+    }
+
+    pub(super) fn is_compared(&self) -> bool {
+        self.standing != Standing::Uncompared
+    }
+
+    pub(super) fn is_consistent_with_history(&self) -> bool {
+        is_not_before(self.current, self.trusted)
+    }
+
+    /// Downtime cannot be measured, so it is treated like an accepted jump.
+    pub(super) fn resume_from(&mut self, log_time: i64, uptime: i64) {
+        self.trusted = log_time;
+        self.probation_ends = uptime + MIN_PROBATION;
+        self.delays_deletions = self.current.saturating_sub(log_time) > PLAUSIBLE_DOWNTIME;
+    }
+
+    pub(super) fn observe_system(&mut self, system: i64) {
+        if !agree(system, self.system) {
+            self.supported_since = None;
+        }
+        if agree(system, self.current) {
+            self.current = system;
+        }
+        self.system = system;
+    }
+
+    pub(super) fn compare(&mut self, peers: &[Option<PeerOffsets>], log_time: i64, uptime: i64) {
+        let own = PeerOffsets { system: self.system, guarded: self.current };
+        let clocks: Vec<_> = [own].into_iter().chain(peers.iter().flatten().copied()).collect();
+        let voters = peers.len() + 1;
+        // Half of the voters can be enough to lead during a membership change.
+        if clocks.len() * 2 < voters || (clocks.len() == 1 && voters > 1) {
+            return;
+        }
+        let is_supported = clocks.iter().filter(|clock| agree(clock.system, own.system)).count() * 2 > voters;
+        let since = if self.has_returned() { uptime - SETTLE } else { self.supported_since.unwrap_or(uptime) };
+        self.supported_since = is_supported.then_some(since);
+        let has_settled = is_supported && uptime - since >= SETTLE;
+
+        let guarded = || clocks.iter().map(|clock| clock.guarded);
+        let has_quorum = |offset: &i64| guarded().filter(|other| agree(*other, *offset)).count() * 2 > voters;
+        if let Some(agreed) = has_settled.then_some(own.system).or_else(|| guarded().find(has_quorum)) {
+            self.accept(agreed, uptime);
+            self.standing = Standing::Confirmed;
+        } else if self.standing != Standing::Confirmed {
+            // Too early a time only pauses log time, whereas too late a time would advance it.
+            let possible = guarded().filter(|offset| is_not_before(*offset, log_time));
+            self.accept(possible.min().unwrap_or(own.guarded), uptime);
+            self.standing = Standing::Disputed;
+        }
+        if is_not_before(self.current, log_time) && (uptime >= self.probation_ends || self.current < self.trusted) {
+            (self.trusted, self.delays_deletions) = (self.current, false);
+        }
+    }
+
+    /// Returns whether the system clock has undone a large jump. Such a correction need not settle.
+    fn has_returned(&self) -> bool {
+        is_not_before(self.system, self.trusted)
+            && self.system.saturating_sub(self.trusted) <= RETURN_MARGIN
+            && self.ignored_jump() < -2 * RETURN_MARGIN
+    }
+
+    fn accept(&mut self, offset: i64, uptime: i64) {
+        let jump = offset.saturating_sub(self.current);
+        if jump > 0 {
+            self.probation_ends = self.probation_ends.max(uptime + jump.clamp(MIN_PROBATION, MAX_PROBATION));
+            self.delays_deletions = true;
+        }
+        self.current = offset;
+    }
+}
+
+fn agree(one: i64, other: i64) -> bool {
+    u128::from(one.abs_diff(other)) <= limits::PURGE_CLOCK_SKEW.as_millis()
+}
+
+fn is_not_before(one: i64, other: i64) -> bool {
+    one >= other || agree(one, other)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const DECADE: i64 = 3_650 * DAY;
+
+    /// Nodes whose correct offset is zero. The first one leads.
+    struct Nodes {
+        running: Vec<Timeline>,
+        down: usize,
+        uptime: i64,
+        log_time: i64,
+    }
+
+    impl Nodes {
+        fn start(clocks: &[i64], down: usize) -> Self {
+            let mut running: Vec<_> = clocks.iter().copied().map(Timeline::new).collect();
+            running.iter_mut().for_each(|node| node.resume_from(0, 0));
+            let mut nodes = Self { running, down, uptime: 0, log_time: 0 };
+            nodes.run(clocks, 1);
+            nodes
+        }
+
+        /// Runs with the given system clocks, and returns the offsets that the nodes believe.
+        fn run(&mut self, clocks: &[i64], seconds: u32) -> Vec<i64> {
+            self.running.iter_mut().zip(clocks).for_each(|(node, clock)| node.observe_system(*clock));
+            for _ in 0..seconds {
+                self.uptime += 1_000;
+                (0..clocks.len()).for_each(|at| self.compare(at));
+                self.log_time = self.log_time.max(self.running[0].current + self.uptime);
+            }
+            self.running.iter().map(Timeline::current).collect()
+        }
+
+        fn compare(&mut self, at: usize) {
+            let offsets = |node: &Timeline| Some(PeerOffsets { system: node.system, guarded: node.current });
+            let mut peers: Vec<_> = self.running.iter().map(offsets).chain(vec![None; self.down]).collect();
+            peers.remove(at);
+            self.running[at].compare(&peers, self.log_time - self.uptime, self.uptime);
+        }
+    }
+
+    #[test]
+    fn brief_jump_of_all_clocks_is_ignored() {
+        for (size, jump) in [(1, DECADE), (1, -DECADE), (2, MINUTE), (3, DECADE), (5, -DAY)] {
+            let (right, wrong) = (vec![0; size], vec![jump; size]);
+            let mut nodes = Nodes::start(&right, 0);
+            for _ in 0..3 {
+                assert_eq!(nodes.run(&right, 100), right);
+                assert_eq!(nodes.run(&wrong, 50), right);
+                assert_eq!((nodes.running[0].latest(), nodes.running[0].ignored_jump()), (jump.max(0), jump));
+            }
+        }
+    }
+
+    #[test]
+    fn minority_is_never_believed() {
+        assert_eq!(Nodes::start(&[0; 3], 0).run(&[DECADE, 0, 0], 1_000), [0; 3]);
+        assert_eq!(Nodes::start(&[0; 2], 1).run(&[DECADE, 0], 1_000), [0; 2]);
+    }
+
+    #[test]
+    fn leader_that_starts_wrong_takes_time_from_peers() {
+        for error in [DECADE, -DECADE] {
+            for (clocks, down) in
+                [(vec![error, 0, 0], 0), (vec![error, 0], 1), (vec![error, 0], 0), (vec![0, error], 1)]
+            {
+                let mut nodes = Nodes::start(&clocks, down);
+                assert_eq!(nodes.run(&clocks, 100), vec![0; clocks.len()]);
+                assert_eq!(nodes.log_time, nodes.uptime);
+            }
+        }
+        assert!(!Nodes::start(&[DECADE], 2).running[0].is_compared());
+    }
+
+    #[test]
+    fn lasting_jump_is_followed_before_it_deletes() {
+        let (mut nodes, resumed) = (Nodes::start(&[0; 3], 0), [8 * DAY; 3]);
+        assert_eq!(nodes.run(&resumed, 62), resumed);
+        assert_eq!(nodes.running[0].earliest(), 0);
+        nodes.uptime += 8 * DAY;
+        nodes.run(&resumed, 1);
+        assert_eq!(nodes.running[0].earliest(), 8 * DAY);
+    }
+
+    #[test]
+    fn only_implausible_downtime_delays_deletions() {
+        for (downtime, earliest) in [(31 * DAY, 31 * DAY), (DECADE, 0)] {
+            let nodes = Nodes::start(&[downtime], 0);
+            assert_eq!((nodes.running[0].current, nodes.running[0].earliest()), (downtime, earliest));
+        }
+    }
+
+    #[test]
+    fn correction_is_distinguished_from_clock_in_the_past() {
+        let mut nodes = Nodes::start(&[DECADE; 3], 0);
+        assert_eq!(nodes.run(&[0; 3], 1), [0; 3]);
+        assert!(nodes.running[0].is_consistent_with_history());
+
+        let mut nodes = Nodes::start(&[0], 0);
+        assert_eq!(nodes.run(&[-DAY], 62), [-DAY]);
+        assert!(!nodes.running[0].is_consistent_with_history());
+    }
+}
