@@ -63,7 +63,7 @@ fn run_that_is_too_short_is_inconclusive() {
     assert_eq!(run.code, Some(6), "{}{}", run.stderr, run.stdout);
     assert!(run.stdout.contains("untested:   kill, kill-all, stop,"), "{}", run.stdout);
     let replay = "conclave chaos run --nodes 3 --duration 1s --seed 5 --cooldown 60s";
-    for expected in ["no fault was injected", "inconclusive", replay] {
+    for expected in ["no fault was injected", "faults not selected: power, power-all,", "inconclusive", replay] {
         assert!(run.stdout.contains(expected), "{}", run.stdout);
     }
     assert_nothing_is_left(home.path());

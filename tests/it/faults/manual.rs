@@ -92,6 +92,27 @@ fn directory_can_switch_modes_after_dev_is_killed() {
 
 #[ignore = "needs `cargo xtask test`"]
 #[test]
+fn machine_faults_take_effect_and_leave_no_files() {
+    let mut cluster = Cluster::start_with_faults(1).unwrap();
+    cluster.conclave(["secret", "create", "name"]).stdin("value").run().unwrap().success().unwrap();
+    fault(&cluster, "clock 1 -10m");
+    fault(&cluster, "disk-slow 1 1ms");
+    let node = json!({"id": 1, "state": "running", "disk": "disk-slow", "clock_offset_s": -600});
+    assert_eq!(fault(&cluster, "status")["nodes"][0], node);
+
+    fault(&cluster, "power-all");
+    assert_eq!(fault(&cluster, "heal")["restarted"], json!([1]));
+    assert_eq!(fault(&cluster, "status")["nodes"][0], json!({"id": 1, "state": "running"}));
+    let read = cluster.conclave(["secret", "get", "name"]);
+    assert_eq!(until("a read", WAIT_TIMEOUT, || Ok(read.run()?.success().ok())).unwrap().trim_end(), "value");
+
+    assert!(fault(&cluster, "corrupt 1 --seed 1")["file"].is_string());
+    assert_eq!(cluster.terminate().unwrap(), Some(0));
+    assert!(!cluster.dir().join("nodes/1/faults").exists());
+}
+
+#[ignore = "needs `cargo xtask test`"]
+#[test]
 fn reused_pid_is_not_signalled() {
     let dir = tempfile::tempdir().unwrap();
     let cluster = Cluster::start_in(dir.path(), &["--nodes", "1", "--faults"]).unwrap();

@@ -1,5 +1,6 @@
 //! The throwaway cluster and the nemesis that `conclave chaos run` is built on.
 
+use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
 use chaos::cluster::LocalCluster;
@@ -9,14 +10,14 @@ use testkit::process::{is_alive, signal};
 use testkit::{Provision, WAIT_TIMEOUT, until};
 use tokio_util::sync::CancellationToken;
 
-async fn start() -> LocalCluster {
-    LocalCluster::start(Provision::from_environment().unwrap().binary(), 3).await.unwrap()
+async fn start(faults: &[FaultKind]) -> LocalCluster {
+    LocalCluster::start(Provision::from_environment().unwrap().binary(), 3, faults).await.unwrap()
 }
 
 #[ignore = "needs `cargo xtask test`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn cancelled_replacement_is_completed() {
-    let cluster = start().await;
+    let cluster = start(&[]).await;
     let (before, cancel) = (cluster.nodes(), CancellationToken::new());
     let plan = Plan::new(1, 3, Duration::MAX, &[FaultKind::Replace]);
     let observe = |_: Event<'_>| {};
@@ -39,8 +40,29 @@ async fn cancelled_replacement_is_completed() {
 
 #[ignore = "needs `cargo xtask test`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn exits_from_power_cuts_and_disk_errors_are_not_crashes() {
+    let faults = [FaultKind::PowerAll, FaultKind::DiskError];
+    let (cluster, cancel) = (start(&faults).await, CancellationToken::new());
+    let remaining = Mutex::new(faults.to_vec());
+    let observe = |event: Event<'_>| {
+        let Event::Ended(fault) = event else { return };
+        let mut remaining = remaining.lock().unwrap();
+        remaining.retain(|kind| *kind != fault.kind || fault.error.is_some());
+        if remaining.is_empty() {
+            cancel.cancel();
+        }
+    };
+    let outcome =
+        nemesis::run(&cluster, &Plan::new(1, 3, WAIT_TIMEOUT, &faults), Instant::now(), &cancel, &observe).await;
+    assert!(cancel.is_cancelled() && outcome.healed.is_ok(), "{outcome:?}");
+    cluster.settle(WAIT_TIMEOUT).await.unwrap();
+    assert_eq!(cluster.crashes().unwrap(), []);
+}
+
+#[ignore = "needs `cargo xtask test`"]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn unexpected_exit_is_reported_and_nothing_is_left_behind() {
-    let cluster = start().await;
+    let cluster = start(&[]).await;
     let node = cluster.nodes()[1];
     signal(cluster.pid(node).unwrap(), Signal::KILL);
     until("the node to exit", WAIT_TIMEOUT, || Ok(cluster.pid(node).is_none().then_some(()))).unwrap();

@@ -43,6 +43,7 @@ impl LocalCluster {
     pub async fn wait_for_leader(&self, timeout: Duration) -> Result<Node> {
         let deadline = Deadline::after(timeout, "a leader");
         loop {
+            self.supervise()?;
             let leader = self.leader().await;
             if let Some(node) = self.nodes().into_iter().find(|node| Some(node.id) == leader && self.is_running(*node))
             {
@@ -58,6 +59,7 @@ impl LocalCluster {
         let deadline = Deadline::after(timeout, "all nodes to catch up");
         let mut target = None;
         loop {
+            self.supervise()?;
             if let Some(facts) = self.facts_of_all().await {
                 let committed = facts.iter().map(|node| node.committed).max().unwrap_or(0);
                 let target = *target.get_or_insert(committed);
@@ -89,17 +91,6 @@ impl LocalCluster {
     /// Makes every node that `via` can reach write a checkpoint and purge its log.
     pub(crate) async fn checkpoint(&self, via: Node) -> Result<()> {
         call(CALL_TIMEOUT, self.admin(via.slot)?.checkpoint(pb::CheckpointRequest {})).await.map(drop)
-    }
-
-    /// Adds a node through the member at slot `via`, and waits until it is a voter.
-    pub(super) async fn add_node(&self, node: Node, via: u64) -> Result<()> {
-        let deadline = Deadline::after(MEMBERSHIP_TIMEOUT, format!("node {} to join", node.id));
-        let (peer_address, client_address) = (node.peer_addr.to_string(), node.client_addr.to_string());
-        let request = pb::AddNodeRequest { id: node.id, peer_address, client_address };
-        while let Err(error) = call(CALL_TIMEOUT, self.admin(via)?.add_node(request.clone())).await {
-            deadline.retry(error).await?;
-        }
-        Ok(())
     }
 
     /// Removes node `id` through the member at slot `via`.

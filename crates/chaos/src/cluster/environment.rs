@@ -6,6 +6,7 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 
 use anyhow::{Context, Result};
+use client::Client;
 use files::{Access, read_text};
 use net::pki::PrivateKeyPem;
 use tonic::transport::Channel;
@@ -60,6 +61,12 @@ impl ClientSettings {
             ("CONCLAVE_CERT", (&self.certificate).into()),
             ("CONCLAVE_KEY", (&self.key).into()),
         ]
+    }
+
+    /// Returns a client that tries `endpoints` in order, authenticated with the client certificate.
+    pub(crate) fn client(&self, endpoints: &[SocketAddr]) -> Result<Client> {
+        let builder = Client::builder().endpoints(endpoints.iter().map(SocketAddr::to_string)).in_order();
+        Ok(builder.ca_file(&self.ca)?.identity_files(&self.certificate, &self.key)?.connect()?)
     }
 
     /// Returns a lazily connecting channel to one endpoint, authenticated with the client certificate.

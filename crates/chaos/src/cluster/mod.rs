@@ -5,9 +5,13 @@
 //! endpoints stay valid for the cluster's lifetime while node IDs change.
 
 mod admin;
+mod corrupt;
+mod diagnosis;
 pub mod environment;
+pub mod launch;
 mod node;
 pub mod ports;
+mod power;
 mod reaper;
 mod replace;
 mod setup;
@@ -20,9 +24,9 @@ use std::fs;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Instant;
 
 use anyhow::{Context, Result};
-use client::Client;
 use tempfile::TempDir;
 use tonic::transport::Channel;
 
@@ -30,10 +34,14 @@ pub use self::admin::{NodeDigest, find_leader, leader_in};
 pub use self::environment::{AccessKey, ClientSettings};
 pub use self::node::Crash;
 
+use self::launch::Server;
 use self::node::Slot;
 use self::ports::PortReservations;
 use self::reaper::Reaper;
+use crate::guarantees::health::Diagnosis;
 use crate::links::{Change, Links};
+use crate::machine::Machine;
+use crate::nemesis::FaultKind;
 
 /// The account that the root credentials belong to.
 pub const ACCOUNT_ID: &str = "123456789012";
@@ -56,6 +64,8 @@ pub struct Node {
 /// process group, so Ctrl-C does not reach them.
 pub struct LocalCluster {
     binary: PathBuf,
+    /// The faults that the nodes are prepared for.
+    faults: Vec<FaultKind>,
     /// Fields are dropped in order: the nodes must exit before their directory is removed.
     members: Mutex<Members>,
     reaper: Option<Reaper>,
@@ -74,6 +84,21 @@ struct Members {
     /// The IDs of nodes that have been replaced.
     former: Vec<u64>,
     exits: Vec<Crash>,
+    incidents: Incidents,
+}
+
+/// What happened to the nodes under power, disk and clock faults.
+#[derive(Debug, Default)]
+pub(crate) struct Incidents {
+    /// Nodes that should have returned, but did not.
+    pub(crate) failures: Vec<String>,
+    /// Nodes that were replaced because of damage that they need not repair.
+    pub(crate) refusals: Vec<String>,
+    /// Why a power failure could not be simulated.
+    pub(crate) obstacles: Vec<String>,
+    pub(crate) diagnoses: Vec<Diagnosis>,
+    /// The nodes whose audit files were damaged, and when.
+    pub(crate) damaged_trails: Vec<(u64, Instant)>,
 }
 
 impl LocalCluster {
@@ -100,18 +125,6 @@ impl LocalCluster {
         variables
     }
 
-    /// Returns a client for all nodes, authenticated as root.
-    pub fn client(&self) -> Result<Client> {
-        let ClientSettings { endpoints, ca, certificate, key, .. } = &self.settings;
-        let builder = Client::builder().endpoints(endpoints.iter().map(SocketAddr::to_string));
-        Ok(builder.ca_file(ca)?.identity_files(certificate, key)?.connect()?)
-    }
-
-    /// Returns a new, lazily connecting channel to one endpoint, authenticated as root.
-    pub fn channel(&self, endpoint: SocketAddr) -> Result<Channel> {
-        self.settings.channel(endpoint)
-    }
-
     /// Returns the temporary directory that holds all of the cluster's files.
     pub fn dir(&self) -> &Path {
         self.dir.path()
@@ -136,14 +149,25 @@ impl LocalCluster {
         Ok(())
     }
 
-    /// Opens all links, resumes paused nodes, restarts dead ones and completes an interrupted replacement. Does not wait
-    /// for a leader. Idempotent.
+    /// Heals all links, disks and clocks, resumes paused nodes, restarts dead ones, and completes a repair or an
+    /// interrupted replacement. Does not wait for a leader. Idempotent.
     pub async fn heal(&self) -> Result<()> {
         self.links.apply(&Change::HealAll)?;
+        self.nodes().into_iter().try_for_each(|node| self.machine(node).heal())?;
         let started = self.start_nodes().await;
-        // A replacement can still complete if some other node fails to start.
+        // These can still complete if some other node fails to start.
+        let repaired = Box::pin(self.finish_repair()).await;
         let replaced = self.finish_replacement().await;
-        started.and(replaced)
+        started.and(repaired).and(replaced)
+    }
+
+    /// Returns the machine of a node's slot.
+    pub(crate) fn machine(&self, node: Node) -> Machine {
+        Machine::of(&self.node_dir(node.slot))
+    }
+
+    pub(crate) fn take_incidents(&self) -> Incidents {
+        std::mem::take(&mut self.members().incidents)
     }
 
     /// Returns the links, whose endpoints are slots.
@@ -153,6 +177,14 @@ impl LocalCluster {
 
     fn members(&self) -> MutexGuard<'_, Members> {
         self.members.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn server(&self, Node { id, client_addr, peer_addr, .. }: Node) -> Server {
+        Server { id, dir: self.node_dir(id), client_addr, peer_addr }
+    }
+
+    fn needs_library(&self) -> bool {
+        self.faults.iter().any(|kind| kind.needs_library())
     }
 
     fn node_dir(&self, id: u64) -> PathBuf {

@@ -3,33 +3,32 @@
 //! Every node is a child of this process and is signalled only until it has been reaped, so a PID is never stale.
 
 use std::fmt;
-use std::fs::{self, OpenOptions};
+use std::fs;
 use std::os::unix::process::ExitStatusExt;
 use std::process::{Child, ExitStatus};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result};
 use rustix::process::{Pid, Signal, kill_process};
-use tokio::net::TcpStream;
 
 use super::replace::Replacement;
 use super::wait::Deadline;
 use super::{LocalCluster, Members, Node};
+use crate::machine::Damage;
 
-/// How long a node may take to start listening.
-const LISTEN_TIMEOUT: Duration = Duration::from_secs(60);
+/// How long after the start of a fault a node may exit because of it. Covers the fault and the request drain period.
+const TOLERATED_EXIT_WINDOW: Duration = Duration::from_secs(60);
+/// Short, so that the other nodes of a power cut follow the first one closely.
+const EXIT_POLL_INTERVAL: Duration = Duration::from_millis(2);
 /// How long a node may take to exit. Longer than its request drain period.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(30);
 /// The text with which Rust reports a panic.
 const PANIC_MARKER: &str = "panicked at";
-/// The number of log lines included in a crash report.
-const EXCERPT_LINES: usize = 3;
 /// Settings for nodes that share a machine. Keeping few log entries lets a checkpoint force a snapshot transfer.
-const SETTINGS: [(&str, &str); 4] = [
+const SETTINGS: [(&str, &str); 3] = [
     ("CONCLAVE_NODE_WORKER_THREADS", "2"),
     ("CONCLAVE_STORAGE_LOG_SEGMENT_BYTES", "4194304"),
     ("CONCLAVE_STORAGE_KEPT_LOG_ENTRIES", "5"),
-    ("CONCLAVE_ROTATION_ALLOW_LOOPBACK", "true"),
 ];
 
 /// A node that panicked, or exited without having been told to.
@@ -51,12 +50,16 @@ pub(super) struct Slot {
     pub(super) node: Node,
     /// Set until the node has become a voter in place of its predecessor.
     pub(super) replacement: Option<Replacement>,
+    /// Set until the node has repaired the damage or has been given up. It may exit in the meantime.
+    pub(super) damage: Option<Damage>,
+    /// Whether the node has exited because of a fault, and is due to be restarted.
+    needs_restart: bool,
     process: Option<Process>,
 }
 
 impl Slot {
     pub(super) fn new(node: Node) -> Self {
-        Self { node, replacement: None, process: None }
+        Self { node, replacement: None, damage: None, needs_restart: false, process: None }
     }
 }
 
@@ -66,9 +69,16 @@ struct Process {
     child: Child,
     /// The signal that was sent to make it exit.
     exit_signal: Option<Signal>,
+    /// Until when a fault may make it exit.
+    may_exit_until: Option<Instant>,
 }
 
 impl Process {
+    fn is_tolerated(&self, status: ExitStatus) -> bool {
+        self.may_exit_until.is_some_and(|until| Instant::now() < until)
+            && status.signal().is_none_or(|signal| signal == Signal::KILL.as_raw())
+    }
+
     fn is_expected(&self, status: ExitStatus) -> bool {
         self.exit_signal.is_some_and(|signal| status.success() || status.signal() == Some(signal.as_raw()))
     }
@@ -106,6 +116,35 @@ impl LocalCluster {
         sent.into_iter().collect()
     }
 
+    /// Kills those of `nodes` that are running. They stay down until the cluster is healed.
+    pub(super) async fn kill(&self, nodes: &[Node]) -> Result<()> {
+        for node in nodes {
+            let _dead = self.signal(*node, Signal::KILL);
+            self.members().slot(*node).context("the node has been replaced")?.needs_restart = false;
+        }
+        self.wait_for_exits().await
+    }
+
+    /// Announces a fault that may make the node exit. That is not a crash, and the node is then restarted.
+    pub(crate) fn tolerate_exit(&self, node: Node) -> Result<()> {
+        let mut members = self.reaped();
+        let process = members.process(node).with_context(|| format!("node {} is not running", node.id))?;
+        process.may_exit_until = Some(Instant::now() + TOLERATED_EXIT_WINDOW);
+        Ok(())
+    }
+
+    /// Restarts the nodes that a fault has made exit, as systemd would. A node may exit after its disk was healed.
+    pub(super) fn supervise(&self) -> Result<()> {
+        let due: Vec<Node> = self.reaped().slots.iter().filter(|it| it.needs_restart).map(|it| it.node).collect();
+        due.into_iter().try_for_each(|node| self.spawn_if_dead(node, &[]))
+    }
+
+    pub(super) async fn wait_until_dead(&self, node: Node) {
+        while self.is_running(node) {
+            tokio::time::sleep(EXIT_POLL_INTERVAL).await;
+        }
+    }
+
     pub(crate) fn pause(&self, node: Node) -> Result<()> {
         self.signal(node, Signal::STOP)
     }
@@ -119,10 +158,10 @@ impl LocalCluster {
         self.pid(node).is_some()
     }
 
-    /// Resumes or starts every member, and waits until all are listening. Leaves out a replacement in progress.
+    /// Resumes or starts every member, and waits until all are listening. Leaves out a replacement or a damaged node.
     pub(super) async fn start_nodes(&self) -> Result<()> {
-        let replacing = self.pending_replacement().map(|(node, _)| node);
-        let nodes: Vec<Node> = self.nodes().into_iter().filter(|node| Some(*node) != replacing).collect();
+        let skipped = [self.pending_replacement().map(|(node, _)| node), self.damaged_node().map(|(node, _)| node)];
+        let nodes: Vec<Node> = self.nodes().into_iter().filter(|node| !skipped.contains(&Some(*node))).collect();
         for node in &nodes {
             let _dead = self.signal(*node, Signal::CONT);
         }
@@ -131,7 +170,8 @@ impl LocalCluster {
             self.spawn_if_dead(*node, &[])?;
         }
         for node in nodes {
-            self.wait_until_listening(node).await?;
+            let listening = self.wait_until_listening(node).await;
+            listening.inspect_err(|error| self.members().incidents.failures.push(format!("{error:#}")))?;
         }
         Ok(())
     }
@@ -140,27 +180,25 @@ impl LocalCluster {
         if self.is_running(node) {
             return Ok(());
         }
-        let log = OpenOptions::new().create(true).append(true).open(self.log_file(node.id));
-        let log = log.with_context(|| format!("cannot open the log of node {}", node.id))?;
         let mut command = self.command();
-        command.args(["server", "--config"]).arg(self.node_dir(node.id).join("conclave.toml")).args(arguments);
-        command.envs(SETTINGS).envs([self.dial_variable(node)]).stdout(log.try_clone()?).stderr(log);
-        let child = command.spawn().with_context(|| format!("cannot start node {}", node.id))?;
-        let process = Process { child, exit_signal: None };
-        self.members().slot(node).context("the node has been replaced")?.process = Some(process);
+        command.envs(SETTINGS).envs([self.dial_variable(node)]);
+        if self.needs_library() {
+            command.envs(self.machine(node).boot(self.faults.iter().any(|kind| kind.cuts_power()))?);
+        }
+        let child = self.server(node).spawn(command, arguments)?;
+        let process = Process { child, exit_signal: None, may_exit_until: None };
+        let mut members = self.members();
+        let slot = members.slot(node).context("the node has been replaced")?;
+        (slot.process, slot.needs_restart) = (Some(process), false);
         Ok(())
     }
 
     /// Waits until the node accepts connections on both ports.
     pub(super) async fn wait_until_listening(&self, node: Node) -> Result<()> {
-        let deadline = Deadline::after(LISTEN_TIMEOUT, format!("node {} to listen", node.id));
-        for address in [node.peer_addr, node.client_addr] {
-            while TcpStream::connect(address).await.is_err() {
-                ensure!(self.is_running(node), "node {} exited during startup: {}", node.id, self.log_tail(node.id));
-                deadline.tick().await?;
-            }
-        }
-        Ok(())
+        let is_running = || {
+            if self.is_running(node) { Ok(true) } else { self.supervise().map(|()| self.is_running(node)) }
+        };
+        self.server(node).wait_until_listening(is_running).await
     }
 
     fn signal(&self, node: Node, signal: Signal) -> Result<()> {
@@ -190,8 +228,10 @@ impl LocalCluster {
         for slot in slots {
             let Some(process) = &mut slot.process else { continue };
             let Ok(Some(status)) = process.child.try_wait() else { continue };
-            if !process.is_expected(status) {
-                let description = format!("exited unexpectedly ({status}): {}", self.log_tail(slot.node.id));
+            if process.is_tolerated(status) {
+                slot.needs_restart = process.exit_signal.is_none();
+            } else if !process.is_expected(status) && slot.damage.is_none() {
+                let description = format!("exited unexpectedly ({status}):\n{}", self.server(slot.node).log_tail());
                 exits.push(Crash { node: slot.node.id, description });
             }
             slot.process = None;
@@ -202,12 +242,6 @@ impl LocalCluster {
     fn read_log(&self, id: u64) -> Result<String> {
         let log = fs::read(self.log_file(id)).with_context(|| format!("cannot read the log of node {id}"))?;
         Ok(String::from_utf8_lossy(&log).into_owned())
-    }
-
-    fn log_tail(&self, id: u64) -> String {
-        let log = self.read_log(id).unwrap_or_else(|error| format!("{error:#}"));
-        let lines: Vec<&str> = log.lines().collect();
-        lines[lines.len().saturating_sub(EXCERPT_LINES)..].join(" | ")
     }
 }
 

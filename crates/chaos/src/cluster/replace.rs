@@ -8,7 +8,6 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use rustix::process::Signal;
 
 use super::wait::Deadline;
 use super::{LocalCluster, Node};
@@ -39,7 +38,7 @@ impl LocalCluster {
         ensure!(self.pending_replacement().is_none(), "an earlier replacement has not completed");
         ensure!(new.id <= MAX_GENERATIONS * self.size(), "the limit of {MAX_GENERATIONS} replacements is reached");
         self.issue_node(new).await?;
-        self.terminate(&[old], Signal::KILL).await?;
+        self.kill(&[old]).await?;
         self.hand_over_slot(old, new)?;
         self.finish_replacement().await
     }
@@ -47,10 +46,9 @@ impl LocalCluster {
     /// Performs the remaining steps of the replacement in progress, if any.
     pub(super) async fn finish_replacement(&self) -> Result<()> {
         while let Some((node, step)) = self.pending_replacement() {
-            let via = node.slot % self.size() + 1;
             let next = match step {
                 Replacement::Remove { old } => {
-                    self.remove_node(old, via).await?;
+                    self.remove_node(old, node.slot % self.size() + 1).await?;
                     Some(Replacement::Rejoin)
                 }
                 Replacement::Rejoin => {
@@ -60,7 +58,9 @@ impl LocalCluster {
                 Replacement::Add => {
                     self.spawn_if_dead(node, &[])?;
                     self.wait_until_listening(node).await?;
-                    self.add_node(node, via).await?;
+                    let mut others = self.settings.endpoints.clone();
+                    others.retain(|endpoint| *endpoint != node.client_addr);
+                    Box::pin(self.server(node).join(&self.settings.client(&others)?)).await?;
                     None
                 }
             };

@@ -5,45 +5,44 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;
 use std::process::{Command, Stdio};
 use std::sync::Mutex;
-use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use zeroize::Zeroizing;
 
+use super::launch::{START_TIMEOUT, Server, form_cluster};
 use super::node::Slot;
 use super::ports::PortReservations;
 use super::reaper::{Reaper, isolated_command};
-use super::wait::Deadline;
 use super::{ACCOUNT_ID, AccessKey, ClientSettings, LocalCluster, Members, Node, REGION};
 use crate::links::Links;
+use crate::nemesis::FaultKind;
 
 /// The supported cluster sizes. Faults need a majority that can outlive a node.
 const SIZES: std::ops::RangeInclusive<usize> = 3..=9;
-/// The timeout for each startup phase.
-const READY_TIMEOUT: Duration = Duration::from_secs(120);
 /// The node that bootstraps the cluster.
 const FIRST_NODE: u64 = 1;
 
 impl LocalCluster {
     /// Starts `size` nodes from the `conclave` executable `binary`, and waits until all are voters and have caught up.
-    /// Dropping the future removes whatever has been started.
-    pub async fn start(binary: &Path, size: usize) -> Result<Self> {
+    /// They load the fault library if one of `faults` needs it. Dropping the future removes whatever has been started.
+    pub async fn start(binary: &Path, size: usize, faults: &[FaultKind]) -> Result<Self> {
         ensure!(SIZES.contains(&size), "a cluster must have {} to {} nodes", SIZES.start(), SIZES.end());
-        let cluster = Box::pin(Self::create(binary, size)).await?;
+        let cluster = Box::pin(Self::create(binary, size, faults)).await?;
         for node in cluster.nodes() {
             cluster.issue_node(node).await?;
         }
         cluster.start_nodes().await?;
-        cluster.wait_for_bootstrap().await?;
-        for node in cluster.nodes().into_iter().skip(1) {
-            cluster.add_node(node, FIRST_NODE).await?;
+        if cluster.needs_library() {
+            cluster.nodes().into_iter().try_for_each(|node| cluster.machine(node).ensure_loaded())?;
         }
-        cluster.settle(READY_TIMEOUT).await?;
+        let servers: Vec<Server> = cluster.nodes().into_iter().map(|node| cluster.server(node)).collect();
+        form_cluster(&servers, &cluster.settings).await?;
+        cluster.settle(START_TIMEOUT).await?;
         Ok(cluster)
     }
 
     /// Creates the directory, the credentials and the links.
-    async fn create(binary: &Path, size: usize) -> Result<Self> {
+    async fn create(binary: &Path, size: usize, faults: &[FaultKind]) -> Result<Self> {
         let binary = std::path::absolute(binary)?;
         let parent = std::path::absolute(std::env::temp_dir())?;
         let dir = tempfile::Builder::new().prefix("conclave-chaos-").permissions(private()).tempdir_in(&parent);
@@ -71,7 +70,8 @@ impl LocalCluster {
         let channels = nodes.iter().map(|node| Ok((node.slot, settings.channel(node.client_addr)?)));
         let channels = channels.collect::<Result<BTreeMap<_, _>>>()?;
         let members = Mutex::new(Members { slots: nodes.into_iter().map(Slot::new).collect(), ..Members::default() });
-        Ok(Self { binary, members, reaper, dir, links, settings, access_key, channels, _ports: ports })
+        let faults = faults.to_vec();
+        Ok(Self { binary, faults, members, reaper, dir, links, settings, access_key, channels, _ports: ports })
     }
 
     /// Creates a node's configuration and certificates. All nodes of a slot use the same data directory.
@@ -89,15 +89,6 @@ impl LocalCluster {
     /// Prepares a `conclave` command.
     pub(super) fn command(&self) -> Command {
         isolated_command(&self.binary, self.dir(), self.reaper.as_ref())
-    }
-
-    /// Waits until the first node has removed its bootstrap file. Until then it rejects every caller.
-    async fn wait_for_bootstrap(&self) -> Result<()> {
-        let deadline = Deadline::after(READY_TIMEOUT, "the first node to bootstrap the cluster");
-        while self.node_dir(FIRST_NODE).join("bootstrap").exists() {
-            deadline.tick().await?;
-        }
-        Ok(())
     }
 }
 

@@ -1,7 +1,7 @@
 //! Every value that a client received has an audit record with the same request ID.
 //!
 //! A node that was killed is no exception: it records its interrupted requests at its next start. The manual allows one
-//! gap, which is the end of the trail of a node whose disk was lost before the other nodes had copied it.
+//! gap, which is the end of the trail of a node whose disk was lost or damaged before the other nodes had copied it.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::time::Duration;
@@ -11,6 +11,8 @@ use super::{Finding, count, node_list, time};
 const MIN_VALUES: usize = 20;
 /// How much the order of a node's records may differ from the order in which clients received the responses.
 const REORDERING: Duration = Duration::from_secs(3);
+/// How long a record may exist only on the node that wrote it, if that node has just recovered from another fault.
+const COPY_DELAY: Duration = Duration::from_secs(5);
 
 #[derive(Debug, Default)]
 pub(crate) struct Observed {
@@ -23,6 +25,8 @@ pub(crate) struct Observed {
     pub(crate) lost_nodes: BTreeSet<u64>,
     /// Members that were unavailable during the search. Their last records may exist only on their own disks.
     pub(crate) unavailable_nodes: BTreeSet<u64>,
+    /// The nodes whose audit files were damaged, and when.
+    pub(crate) damaged_trails: Vec<(u64, Duration)>,
 }
 
 #[derive(Clone, Debug)]
@@ -61,9 +65,9 @@ pub(super) fn check(observed: &Observed) -> Finding {
         Some(Ok(())) => match observed.unrecorded().count() {
             0 => Finding::held(format!("found the records of all {values} returned values")),
             excused => Finding::held(format!(
-                "found the records of all {values} returned values, except for the last {} of the removed {}",
+                "found the records of all {values} returned values, except for the last {} before the loss of data on {}",
                 count(excused, "read"),
-                node_list(observed.lost_nodes.iter().copied()),
+                node_list(observed.unrecorded().map(|value| value.node)),
             )),
         },
     }
@@ -84,7 +88,13 @@ impl Observed {
             (self.lost_nodes.contains(&value.node) || self.unavailable_nodes.contains(&value.node))
                 && last_recorded.get(&value.node).is_none_or(|last| *last < value.at + REORDERING)
         };
-        self.unrecorded().filter(|value| !is_excused(value)).collect()
+        self.unrecorded().filter(|value| !is_excused(value) && !self.may_be_destroyed(value)).collect()
+    }
+
+    /// Returns whether a damaged file may have held the only copy of the record.
+    fn may_be_destroyed(&self, value: &ReturnedValue) -> bool {
+        let mut damages = self.damaged_trails.iter().filter(|(node, _)| *node == value.node);
+        damages.any(|(_, at)| (at.saturating_sub(COPY_DELAY)..*at + REORDERING).contains(&value.at))
     }
 
     fn unrecorded(&self) -> impl Iterator<Item = &ReturnedValue> {
@@ -134,6 +144,17 @@ mod tests {
     fn excused_values_do_not_count_as_checked() {
         let all: Vec<u64> = (0..60).collect();
         assert_eq!(check(&Observed { lost_nodes: [1].into(), ..observed(&all) }).verdict, Verdict::Inconclusive);
+    }
+
+    #[test]
+    fn damage_excuses_only_records_that_had_no_copy() {
+        let damaged = |unrecorded: &[u64]| Observed {
+            damaged_trails: vec![(1, Duration::from_secs(30))],
+            ..observed(unrecorded)
+        };
+        assert_eq!(check(&damaged(&[29])).verdict, Verdict::Held);
+        assert_eq!(check(&damaged(&[20])).verdict, Verdict::Violated);
+        assert_eq!(check(&damaged(&[40])).verdict, Verdict::Violated);
     }
 
     #[test]

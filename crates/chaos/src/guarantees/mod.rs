@@ -4,9 +4,12 @@
 //! the observations. It reports that a guarantee held only if it has seen enough to be able to fail.
 
 pub(crate) mod audit;
+pub(crate) mod dates;
 pub(crate) mod digest;
 pub(crate) mod durability;
+pub(crate) mod health;
 pub(crate) mod progress;
+pub(crate) mod recovery;
 pub(crate) mod revocation;
 pub(crate) mod watch;
 
@@ -33,6 +36,9 @@ pub enum Check {
     Watch,
     Digest,
     Progress,
+    Recovery,
+    Dates,
+    Health,
 }
 
 /// Everything that a run saw, except for the history.
@@ -47,6 +53,9 @@ pub(crate) struct Observations {
     pub(crate) watchers: BTreeMap<u64, Result<watch::Comparison, String>>,
     pub(crate) digests: digest::Observed,
     pub(crate) progress: progress::Observed,
+    pub(crate) recovery: recovery::Observed,
+    pub(crate) dates: dates::Observed,
+    pub(crate) diagnoses: Vec<health::Diagnosis>,
     pub(crate) unexpected: UnexpectedErrors,
     pub(crate) leaders: Vec<LeaderChange>,
 }
@@ -67,7 +76,7 @@ struct Finding {
 }
 
 impl Check {
-    pub const ALL: [Self; 8] = [
+    pub const ALL: [Self; 11] = [
         Self::Durability,
         Self::Linearizability,
         Self::Revocation,
@@ -76,7 +85,15 @@ impl Check {
         Self::Watch,
         Self::Digest,
         Self::Progress,
+        Self::Recovery,
+        Self::Dates,
+        Self::Health,
     ];
+
+    /// Returns the checks of `chaos verify`. The others need to know the faults, or to share a clock with the cluster.
+    pub fn for_existing_cluster() -> impl Iterator<Item = Self> {
+        Self::ALL.into_iter().filter(|check| !matches!(check, Self::Recovery | Self::Dates | Self::Health))
+    }
 
     /// Returns the stable name that reports use.
     pub const fn name(self) -> &'static str {
@@ -89,6 +106,9 @@ impl Check {
             Self::Watch => "watch",
             Self::Digest => "digest",
             Self::Progress => "progress",
+            Self::Recovery => "recovery",
+            Self::Dates => "dates",
+            Self::Health => "health",
         }
     }
 
@@ -102,6 +122,9 @@ impl Check {
             Self::Watch => "Watchers miss no final change",
             Self::Digest => "All nodes end with the same state",
             Self::Progress => "The cluster makes progress again",
+            Self::Recovery => "Nodes return unaided",
+            Self::Dates => "Dates stay near real time",
+            Self::Health => "The health check names the sick node",
         }
     }
 }
@@ -125,6 +148,9 @@ impl Observations {
             Check::Watch => watch::check(&self.watchers, &self.nodes),
             Check::Digest => digest::check(&self.digests),
             Check::Progress => progress::check(&self.progress),
+            Check::Recovery => recovery::check(&self.recovery, &self.progress),
+            Check::Dates => dates::check(&self.dates, &self.durability.writes),
+            Check::Health => health::check(&self.diagnoses),
         };
         match finding.verdict {
             Verdict::Held | Verdict::Inconclusive if self.nodes.is_empty() => {

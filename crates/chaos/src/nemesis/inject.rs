@@ -1,4 +1,4 @@
-//! Turns a planned fault into signals, link changes and admin calls.
+//! Turns a planned fault into signals, link changes, machine faults and admin calls.
 
 use std::time::{Duration, Instant};
 
@@ -9,6 +9,7 @@ use super::LEADER_TIMEOUT;
 use super::plan::{Fault, LEADER, Rank};
 use crate::cluster::{LocalCluster, Node};
 use crate::links::Change;
+use crate::machine::DiskFault;
 
 /// What a node logs when it has received a snapshot.
 const SNAPSHOT_RECEIVED: &str = "snapshot received";
@@ -19,6 +20,8 @@ const CHECKPOINTS: usize = 3;
 const CHECKPOINT_INTERVAL: Duration = Duration::from_millis(300);
 /// How long a restarted node may take to catch up.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(20);
+/// How long to wait for a checkpoint on a full disk, which the node may keep retrying.
+const FULL_CHECKPOINT_TIMEOUT: Duration = Duration::from_secs(2);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The nodes of a cluster, indexed by rank.
@@ -45,15 +48,24 @@ impl Roles {
 
     pub(super) fn describe(&self, fault: &Fault) -> String {
         let detail = match fault {
-            Fault::Kill(_) | Fault::KillAll(_) | Fault::Stop(_) | Fault::Pause(_) | Fault::Snapshot(_) => {
-                self.list(&fault.targets())
+            Fault::Delay(node, delay) | Fault::Disk(node, DiskFault::Slow(delay)) => {
+                format!("{} by {} ms", self.list(&[*node]), delay.as_millis())
             }
+            Fault::Clock { node, seconds } => format!("{} by {seconds:+} s", self.list(&[*node])),
+            Fault::Kill(_)
+            | Fault::KillAll(_)
+            | Fault::Power { .. }
+            | Fault::PowerAll { .. }
+            | Fault::Disk(..)
+            | Fault::Corrupt { .. }
+            | Fault::Stop(_)
+            | Fault::Pause(_)
+            | Fault::Snapshot(_) => self.list(&fault.targets()),
             Fault::Partition { minority, majority } => format!("{} | {}", self.list(minority), self.list(majority)),
             Fault::OneWay { from, to } => format!("block from {} to {}", self.list(from), self.list(to)),
             Fault::Bridge { left, bridge, right } => {
                 format!("{} | {} via {}", self.list(left), self.list(right), self.list(&[*bridge]))
             }
-            Fault::Delay(node, delay) => format!("{} by {} ms", self.list(&[*node]), delay.as_millis()),
             Fault::Transfer { to } => format!("from {} to {}", self.list(&[LEADER]), self.list(&[*to])),
             Fault::Replace(node) => format!("{} with {}", self.list(&[*node]), self.successors[*node]),
         };
@@ -74,10 +86,11 @@ impl Roles {
     }
 }
 
-/// Injects a fault. Even after an error, the cluster needs to be healed.
-pub(super) async fn inject(cluster: &LocalCluster, fault: &Fault, roles: &Roles) -> Result<()> {
+/// Injects a fault, and returns any details that the plan does not determine. Even after an error, the cluster needs to
+/// be healed.
+pub(super) async fn inject(cluster: &LocalCluster, fault: &Fault, roles: &Roles) -> Result<Option<String>> {
     let change = |change: Change| anyhow::Ok(cluster.links().apply(&change)?);
-    match fault {
+    let injected = match fault {
         Fault::Kill(nodes) | Fault::KillAll(nodes) => cluster.terminate(&roles.select(nodes), Signal::KILL).await,
         Fault::Stop(node) => cluster.terminate(&[roles.nodes[*node]], Signal::TERM).await,
         Fault::Pause(node) => cluster.pause(roles.nodes[*node]),
@@ -89,7 +102,37 @@ pub(super) async fn inject(cluster: &LocalCluster, fault: &Fault, roles: &Roles)
         Fault::Transfer { to } => cluster.transfer_leadership(roles.nodes[LEADER], roles.nodes[*to]).await,
         Fault::Snapshot(node) => force_snapshot(cluster, roles.nodes[*node]).await,
         Fault::Replace(node) => cluster.replace(roles.nodes[*node]).await,
+        Fault::Disk(node, fault) => break_disk(cluster, roles.nodes[*node], *fault).await,
+        Fault::Clock { node, seconds } => step_clock(cluster, roles.nodes[*node], *seconds).await,
+        Fault::Corrupt { node, seed } => return cluster.corrupt(roles.nodes[*node], *seed).await.map(Some),
+        Fault::Power { nodes, seed } | Fault::PowerAll { nodes, seed } => {
+            let kind = cluster.cut_power(&roles.select(nodes), *seed).await?;
+            return Ok(kind.map(|kind| format!("during a sync of {kind}")));
+        }
+    };
+    injected.map(|()| None)
+}
+
+async fn break_disk(cluster: &LocalCluster, node: Node, fault: DiskFault) -> Result<()> {
+    if matches!(fault, DiskFault::Error | DiskFault::Full) {
+        cluster.tolerate_exit(node)?;
     }
+    cluster.machine(node).set_disk_fault(fault)?;
+    match fault {
+        DiskFault::Slow(_) | DiskFault::Hang => cluster.diagnose(node, fault.name(), &["disk", "node-down"]).await,
+        DiskFault::Error => cluster.diagnose(node, fault.name(), &["disk", "node-down", "audit-trail"]).await,
+        // The logs are preallocated, so only a checkpoint needs space soon. The health check sees the real free space.
+        DiskFault::Full => {
+            let _out_of_space = tokio::time::timeout(FULL_CHECKPOINT_TIMEOUT, cluster.checkpoint(node)).await;
+            Ok(())
+        }
+    }
+}
+
+async fn step_clock(cluster: &LocalCluster, node: Node, seconds: i64) -> Result<()> {
+    cluster.machine(node).set_clock_offset(seconds)?;
+    // A node that considers its peers' certificates invalid is unreachable.
+    cluster.diagnose(node, "clock", &["clock", "node-down", "network"]).await
 }
 
 /// Kills a node, makes the others purge the entries that it misses, and restarts it.

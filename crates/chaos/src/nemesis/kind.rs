@@ -5,6 +5,8 @@ use std::str::FromStr;
 
 use serde::{Serialize, Serializer};
 
+use crate::machine::DiskFault;
+
 /// A kind of fault. The names are stable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum FaultKind {
@@ -30,15 +32,31 @@ pub enum FaultKind {
     Snapshot,
     /// Replaces a node with one that has a new ID and no state.
     Replace,
+    /// Cuts the power of a minority of the nodes, which lose unsynced data.
+    Power,
+    /// Cuts the power of all nodes at once.
+    PowerAll,
+    /// Delays the syncs of one node.
+    DiskSlow,
+    /// Blocks the syncs of one node.
+    DiskHang,
+    /// Makes the syncs of one node fail.
+    DiskError,
+    /// Keeps the files of one node from growing.
+    DiskFull,
+    /// Steps the wall clock of one node.
+    Clock,
+    /// Damages one file of one node.
+    Corrupt,
 }
 
 /// A name that is not a [`FaultKind`].
 #[derive(Debug, thiserror::Error)]
-#[error("unknown fault {0:?}; choose from {names}", names = FaultKind::ALL.map(FaultKind::name).join(", "))]
+#[error("unknown fault {0:?}; choose from {names}, or all", names = FaultKind::ALL.map(FaultKind::name).join(", "))]
 pub struct UnknownFault(String);
 
 impl FaultKind {
-    pub const ALL: [Self; 11] = [
+    pub const ALL: [Self; 19] = [
         Self::Kill,
         Self::KillAll,
         Self::Stop,
@@ -50,7 +68,47 @@ impl FaultKind {
         Self::Transfer,
         Self::Snapshot,
         Self::Replace,
+        Self::Power,
+        Self::PowerAll,
+        Self::DiskSlow,
+        Self::DiskHang,
+        Self::DiskError,
+        Self::DiskFull,
+        Self::Clock,
+        Self::Corrupt,
     ];
+
+    /// Returns the kinds that a run injects unless told otherwise. Adding one would change what existing seeds mean.
+    pub fn defaults() -> Vec<Self> {
+        Self::ALL.into_iter().filter(|kind| !kind.needs_library() && *kind != Self::Corrupt).collect()
+    }
+
+    /// Returns whether the nodes must run with the library of [`crate::machine`].
+    pub(crate) fn needs_library(self) -> bool {
+        self.cuts_power()
+            || matches!(self, Self::DiskSlow | Self::DiskHang | Self::DiskError | Self::DiskFull | Self::Clock)
+    }
+
+    pub(crate) fn cuts_power(self) -> bool {
+        matches!(self, Self::Power | Self::PowerAll)
+    }
+
+    /// Returns whether a node has to recover from a restart, or from a fault of its machine.
+    pub(crate) fn tests_recovery(self) -> bool {
+        self.needs_library() || matches!(self, Self::Kill | Self::KillAll | Self::Stop | Self::Snapshot | Self::Corrupt)
+    }
+
+    /// Returns what the fault affects. Reports use one color for each category.
+    pub(crate) fn category(self) -> &'static str {
+        match self {
+            Self::Kill | Self::KillAll | Self::Stop | Self::Pause => "process",
+            Self::Partition | Self::OneWay | Self::Bridge | Self::Delay => "network",
+            Self::Transfer | Self::Snapshot | Self::Replace => "cluster",
+            Self::Power | Self::PowerAll => "power",
+            Self::DiskSlow | Self::DiskHang | Self::DiskError | Self::DiskFull | Self::Corrupt => "disk",
+            Self::Clock => "clock",
+        }
+    }
 
     pub fn name(self) -> &'static str {
         match self {
@@ -65,6 +123,25 @@ impl FaultKind {
             Self::Transfer => "transfer",
             Self::Snapshot => "snapshot",
             Self::Replace => "replace",
+            Self::Power => "power",
+            Self::PowerAll => "power-all",
+            Self::DiskSlow => "disk-slow",
+            Self::DiskHang => "disk-hang",
+            Self::DiskError => "disk-error",
+            Self::DiskFull => "disk-full",
+            Self::Clock => "clock",
+            Self::Corrupt => "corrupt",
+        }
+    }
+}
+
+impl From<DiskFault> for FaultKind {
+    fn from(fault: DiskFault) -> Self {
+        match fault {
+            DiskFault::Slow(_) => Self::DiskSlow,
+            DiskFault::Hang => Self::DiskHang,
+            DiskFault::Error => Self::DiskError,
+            DiskFault::Full => Self::DiskFull,
         }
     }
 }
@@ -97,7 +174,9 @@ mod tests {
     fn names_are_stable() {
         let names = "kill,kill-all,stop,pause,partition,one-way,bridge,delay,transfer,snapshot,replace";
         let parsed: Vec<FaultKind> = names.split(',').map(|name| name.parse().unwrap()).collect();
-        assert_eq!(parsed, FaultKind::ALL);
+        assert_eq!(parsed, FaultKind::defaults());
+        let others = "power,power-all,disk-slow,disk-hang,disk-error,disk-full,clock,corrupt";
+        assert_eq!(FaultKind::ALL.map(FaultKind::name).join(","), format!("{names},{others}"));
         let error = "fire".parse::<FaultKind>().unwrap_err().to_string();
         assert!(error.contains("\"fire\"") && error.contains("kill-all"), "{error}");
     }

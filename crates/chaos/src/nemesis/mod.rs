@@ -141,8 +141,11 @@ impl Nemesis<'_> {
         // The error stays in the record if this future is dropped.
         let cancelled = CANCELLED.to_owned();
         self.begin(fault.kind(), roles.ids(&fault.targets()), roles.describe(fault), cancelled);
-        let injected = inject::inject(self.cluster, fault, roles).await;
+        let injected = Box::pin(inject::inject(self.cluster, fault, roles)).await;
         if let Some(record) = self.active.last_mut() {
+            if let Ok(Some(details)) = &injected {
+                record.description = format!("{}: {details}", record.description);
+            }
             record.error = injected.err().map(|error| format!("{error:#}"));
         }
     }

@@ -9,6 +9,7 @@ use std::time::Duration;
 use fastrand::Rng;
 
 use super::FaultKind;
+use crate::machine::DiskFault;
 
 /// How long a fault lasts, from about one election to several.
 const HOLD_MS: Range<u64> = 600..2_600;
@@ -16,6 +17,11 @@ const HOLD_MS: Range<u64> = 600..2_600;
 const QUIET_MS: Range<u64> = 400..1_100;
 /// The one-way latency of a delayed link. The upper end exceeds the default election timeout.
 const DELAY_MS: Range<u64> = 30..500;
+/// How much longer the syncs of a slow disk take.
+const SYNC_DELAY_MS: Range<u64> = 2_000..3_000;
+/// Clock steps in seconds: within the tolerance of signatures, beyond it, and beyond the validity of certificates. A
+/// step back stays within the 90 days that an audit search covers.
+const CLOCK_OFFSETS: [i64; 6] = [600, -600, 7_200, -7_200, 3_650 * 86_400, -30 * 86_400];
 /// How often a fault targets the leader.
 const LEADER_PERCENT: u8 = 65;
 /// How often a second fault is added to a fault that allows it.
@@ -100,6 +106,11 @@ pub(super) enum Fault {
     Transfer { to: Rank },
     Snapshot(Rank),
     Replace(Rank),
+    Power { nodes: Vec<Rank>, seed: u64 },
+    PowerAll { nodes: Vec<Rank>, seed: u64 },
+    Disk(Rank, DiskFault),
+    Clock { node: Rank, seconds: i64 },
+    Corrupt { node: Rank, seed: u64 },
 }
 
 impl Fault {
@@ -116,17 +127,29 @@ impl Fault {
             Self::Transfer { .. } => FaultKind::Transfer,
             Self::Snapshot(_) => FaultKind::Snapshot,
             Self::Replace(_) => FaultKind::Replace,
+            Self::Power { .. } => FaultKind::Power,
+            Self::PowerAll { .. } => FaultKind::PowerAll,
+            Self::Disk(_, fault) => (*fault).into(),
+            Self::Clock { .. } => FaultKind::Clock,
+            Self::Corrupt { .. } => FaultKind::Corrupt,
         }
     }
 
     /// Returns the nodes that the fault is aimed at. For a network fault, these are the smaller side.
     pub(super) fn targets(&self) -> Vec<Rank> {
         match self {
-            Self::Kill(nodes) | Self::KillAll(nodes) | Self::Partition { minority: nodes, .. } => nodes.clone(),
+            Self::Kill(nodes)
+            | Self::KillAll(nodes)
+            | Self::Power { nodes, .. }
+            | Self::PowerAll { nodes, .. }
+            | Self::Partition { minority: nodes, .. } => nodes.clone(),
             Self::Stop(node)
             | Self::Pause(node)
             | Self::Delay(node, _)
             | Self::Snapshot(node)
+            | Self::Disk(node, _)
+            | Self::Clock { node, .. }
+            | Self::Corrupt { node, .. }
             | Self::Replace(node) => {
                 vec![*node]
             }
@@ -151,7 +174,8 @@ impl Generator<'_> {
         // These faults run a procedure to completion, so there is nothing to hold.
         let is_procedure = matches!(kind, FaultKind::Transfer | FaultKind::Snapshot | FaultKind::Replace);
         let hold = if is_procedure { Duration::ZERO } else { self.duration(HOLD_MS) };
-        let overlaps = !is_procedure && kind != FaultKind::KillAll && self.chance(OVERLAP_PERCENT);
+        let is_exclusive = matches!(kind, FaultKind::KillAll | FaultKind::PowerAll | FaultKind::Corrupt);
+        let overlaps = !is_procedure && !is_exclusive && self.chance(OVERLAP_PERCENT);
         let overlap = if overlaps { self.overlap(kind, order) } else { None };
         Step { quiet: self.duration(QUIET_MS), fault, overlap, hold }
     }
@@ -188,6 +212,16 @@ impl Generator<'_> {
             FaultKind::Transfer => Fault::Transfer { to: self.random.usize(1..self.nodes) },
             FaultKind::Snapshot => Fault::Snapshot(target),
             FaultKind::Replace => Fault::Replace(target),
+            FaultKind::Power => Fault::Power { nodes: minority.to_vec(), seed: self.random.u64(..) },
+            FaultKind::PowerAll => Fault::PowerAll { nodes: (0..self.nodes).collect(), seed: self.random.u64(..) },
+            FaultKind::DiskSlow => Fault::Disk(target, DiskFault::Slow(self.duration(SYNC_DELAY_MS))),
+            FaultKind::DiskHang => Fault::Disk(target, DiskFault::Hang),
+            FaultKind::DiskError => Fault::Disk(target, DiskFault::Error),
+            FaultKind::DiskFull => Fault::Disk(target, DiskFault::Full),
+            FaultKind::Clock => {
+                Fault::Clock { node: target, seconds: CLOCK_OFFSETS[self.random.usize(..CLOCK_OFFSETS.len())] }
+            }
+            FaultKind::Corrupt => Fault::Corrupt { node: target, seed: self.random.u64(..) },
         }
     }
 

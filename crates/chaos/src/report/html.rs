@@ -70,6 +70,9 @@ fn headline(report: &Report) -> String {
         Verdict::Violated if report.run.mode == "check" => "The history is not linearizable".to_owned(),
         Verdict::Inconclusive if total <= 1 => "The check is inconclusive".to_owned(),
         Verdict::Held if !report.run.skipped.is_empty() => "All selected guarantees held".to_owned(),
+        Verdict::Held if !report.run.not_tested.is_empty() => {
+            "All guarantees held under the injected faults".to_owned()
+        }
         Verdict::Held => "All guarantees held".to_owned(),
         Verdict::Violated => format!("{count} of {total} guarantees violated"),
         Verdict::Inconclusive => format!("Inconclusive: {count} of {total} guarantees could not be checked"),

@@ -72,6 +72,19 @@ fn verify_page_names_outages_and_selected_guarantees() {
 }
 
 #[test]
+fn page_separates_fault_categories_and_lists_what_was_not_tested() {
+    let history = simulated(100);
+    let mut report = with_verdicts(&[Verdict::Held]);
+    report.run.not_tested = vec!["heavy load".into()];
+    let fault = |kind: &str| Fault { kind: kind.into(), end: history.duration(), ..Fault::default() };
+    report.faults = vec![fault("bridge"), fault("disk-full")];
+    let [html, ..] = files(&report, &history);
+    for expected in ["<li>heavy load</li>", "Faults: network", "fault disk"] {
+        assert!(html.contains(expected), "{expected}");
+    }
+}
+
+#[test]
 fn regular_file_is_not_a_report_directory() {
     let file = tempfile::NamedTempFile::new().unwrap();
     let error = Report::default().write(file.path(), &History::default()).unwrap_err();

@@ -1,12 +1,14 @@
 //! Draws faults, leaders, availability, throughput, latency and errors on one time axis.
 
+use std::collections::BTreeMap;
 use std::fmt::Write;
 use std::time::Duration;
 
-use super::Report;
 use super::figure::{self, Figure, WIDTH, text_width};
+use super::{Fault, Report};
 use crate::history::{History, Outcome, Request};
 use crate::linearizable::Role;
+use crate::nemesis::FaultKind;
 
 /// The maximum number of intervals that operations are aggregated into, which bounds the size of the drawing.
 const MAX_BUCKETS: usize = 240;
@@ -19,6 +21,8 @@ const MIN_OUTAGE: Duration = Duration::from_millis(250);
 const LEFT: f64 = 170.0;
 const RIGHT: f64 = WIDTH - 20.0;
 const STRIP_HEIGHT: f64 = 22.0;
+/// The minimum space between two captions.
+const CAPTION_GAP: f64 = 8.0;
 const NODE_COLORS: u64 = 5;
 
 /// When writes were acknowledged.
@@ -153,17 +157,22 @@ impl Timeline {
         }
     }
 
+    /// Adds a row for each category of faults.
     fn faults(&mut self, report: &Report) {
-        let faults = &report.faults;
-        if faults.is_empty() {
-            return;
+        let mut categories = BTreeMap::<Option<&str>, Vec<(usize, &Fault)>>::new();
+        for (number, fault) in (1..).zip(report.faults.iter().take(MAX_MARKS)) {
+            let category = fault.kind.parse().ok().map(FaultKind::category);
+            categories.entry(category).or_default().push((number, fault));
         }
-        let row = self.row(report.run.faults_label(), STRIP_HEIGHT);
-        for (number, fault) in (1_usize..).zip(faults.iter().take(MAX_MARKS)) {
-            let tooltip = format!("{} {number}: {}", report.run.fault_label(), fault.description);
-            let left = self.span("fault", row, (fault.start, fault.end), &tooltip).0 + 3.0;
-            let limit = faults.get(number).map_or(WIDTH, |next| self.x(next.start));
-            self.caption(row, (left, limit), &[format!("{number} {}", fault.kind), format!("{number}")]);
+        for (category, faults) in categories {
+            let title = category.map_or_else(|| report.run.faults_label().to_owned(), |name| format!("Faults: {name}"));
+            let (row, class) = (self.row(&title, STRIP_HEIGHT), format!("fault {}", category.unwrap_or_default()));
+            for (position, (number, fault)) in faults.iter().enumerate() {
+                let tooltip = format!("{} {number}: {}", report.run.fault_label(), fault.description);
+                let left = self.span(&class, row, (fault.start, fault.end), &tooltip).0 + 3.0;
+                let limit = faults.get(position + 1).map_or(WIDTH, |(_, next)| self.x(next.start) - CAPTION_GAP);
+                self.caption(row, (left, limit), &[format!("{number} {}", fault.kind), format!("{number}")]);
+            }
         }
     }
 

@@ -1,20 +1,20 @@
 //! `chaos run`: the workload and the nemesis on a throwaway cluster.
 
+use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::num::NonZeroU32;
 use std::path::PathBuf;
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
 
 use anyhow::{Context, Result};
-use client::Client;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
 use super::user_command::{RunningCommand, UserCommand};
 use super::{Interrupts, MAX_DURATION, MAX_REQUESTS, Outcome, started_at};
-use crate::cluster::{self, LocalCluster};
-use crate::guarantees::Check;
+use crate::cluster::{self, Incidents, LocalCluster};
 use crate::guarantees::progress::OwnFaults;
+use crate::guarantees::{Check, Observations, recovery};
 use crate::history::Recorder;
 use crate::nemesis::{self, Event, FaultKind, FaultRecord, Plan};
 use crate::progress::Progress;
@@ -26,6 +26,12 @@ pub const DEFAULT_RATE: NonZeroU32 = NonZeroU32::new(200).expect("not zero");
 /// How long the nodes may take to catch up after the last fault.
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(60);
 const MEMBERSHIP_INTERVAL: Duration = Duration::from_millis(50);
+/// What no run tests. The manual has the details.
+const NEVER_TESTED: [&str; 3] = [
+    "real hardware: disks that ignore syncs, read errors, and lost or reordered packets",
+    "long outages, large states, heavy load, and malicious nodes or clients",
+    "rotation, backup and restore, upgrades, sealing, certificate renewal, stale and lease reads",
+];
 
 #[derive(Clone, Debug)]
 pub struct Options {
@@ -61,7 +67,7 @@ pub fn random_seed() -> u64 {
 pub async fn run(options: &Options, progress: &Progress, interrupts: &Interrupts) -> Result<Outcome> {
     const INTERRUPTED: &str = "interrupted before there was a verdict";
     progress.note(format!("starting {} nodes for seed {}", options.nodes, options.seed));
-    let start = Box::pin(LocalCluster::start(&options.binary, options.nodes));
+    let start = Box::pin(LocalCluster::start(&options.binary, options.nodes, &options.faults));
     let cluster = interrupts.first.run_until_cancelled(start).await.context(INTERRUPTED)??;
     let mut command = None;
     let tested = interrupts.first.run_until_cancelled(Box::pin(test(&cluster, options, progress, &mut command))).await;
@@ -85,7 +91,8 @@ async fn test(
     let nodes = cluster.nodes().into_iter().map(|node| connect(cluster, node)).collect::<Result<_>>()?;
     let target = Target::new(files::read_text(&cluster.client_settings().ca)?, nodes);
     let (seed, rate, checks) = (options.seed, options.rate, Check::ALL.into());
-    let settings = workload::Options { seed, rate, checks, is_throwaway: true };
+    let shifts_clocks = options.faults.contains(&FaultKind::Clock);
+    let settings = workload::Options { seed, rate, checks, is_throwaway: true, shifts_clocks };
     let mut workload = Workload::new(target.clone(), settings, recorder.clone(), progress.clone());
     workload.start().await?;
     if let Some(user_command) = &options.command {
@@ -104,6 +111,7 @@ async fn test(
         cluster.settle(SETTLE_TIMEOUT).await
     }
     .await;
+    let checks = record_incidents(&mut workload.observations(), cluster.take_incidents(), &injected.faults, origin);
     workload.finish().await;
 
     let crashes = cluster.crashes()?.iter().map(ToString::to_string).collect();
@@ -121,12 +129,44 @@ async fn test(
         nodes: Some(options.nodes),
         replay: Some(options.replay.clone()),
         faults_not_injected: not_injected.map(|kind| kind.name().to_owned()).collect(),
+        not_tested: not_tested(&options.faults, &checks),
         ..Run::default()
     };
     let faults = injected.faults.iter().map(report_fault).collect();
-    let mut outcome = Outcome::judge(&workload, recorder, Check::ALL.into(), run, faults).await?;
+    let mut outcome = Outcome::judge(&workload, recorder, checks, run, faults).await?;
     outcome.report.command = status;
     Ok(outcome)
+}
+
+/// Adds what happened to the nodes to the observations, and returns the checks that the faults have exercised.
+fn record_incidents(
+    observations: &mut Observations,
+    incidents: Incidents,
+    faults: &[FaultRecord],
+    origin: Instant,
+) -> BTreeSet<Check> {
+    let Incidents { failures, refusals, obstacles, diagnoses, damaged_trails } = incidents;
+    let faults = faults.iter().filter(|fault| fault.kind.tests_recovery() && fault.error.is_none()).count();
+    let is_exercised = |check: &Check| match check {
+        Check::Recovery => faults > 0 || !failures.is_empty() || !obstacles.is_empty(),
+        Check::Health => !diagnoses.is_empty(),
+        _ => true,
+    };
+    let checks = Check::ALL.into_iter().filter(is_exercised).collect();
+    observations.recovery = recovery::Observed { faults, failures, refusals, obstacles };
+    observations.diagnoses = diagnoses;
+    observations.audit.damaged_trails = damaged_trails.into_iter().map(|(node, at)| (node, at - origin)).collect();
+    observations.dates.origin = SystemTime::now().checked_sub(origin.elapsed());
+    checks
+}
+
+fn not_tested(selected: &[FaultKind], checks: &BTreeSet<Check>) -> Vec<String> {
+    let faults = FaultKind::ALL.into_iter().filter(|kind| !selected.contains(kind)).map(FaultKind::name);
+    let checks = Check::ALL.into_iter().filter(|check| !checks.contains(check)).map(Check::name);
+    let line = |label: &str, names: Vec<&str>| (!names.is_empty()).then(|| format!("{label}: {}", names.join(", ")));
+    let lines =
+        [line("faults not selected", faults.collect()), line("checks that no fault exercised", checks.collect())];
+    lines.into_iter().flatten().chain(NEVER_TESTED.map(str::to_owned)).collect()
 }
 
 /// Injects faults until the duration has elapsed and the command has exited.
@@ -176,10 +216,8 @@ fn update_target(cluster: &LocalCluster, target: &Target) -> Result<()> {
 }
 
 fn connect(cluster: &LocalCluster, node: cluster::Node) -> Result<Node> {
-    let (settings, address) = (cluster.client_settings(), node.client_addr.to_string());
-    let builder = Client::builder().endpoints([&address]).ca_file(&settings.ca)?;
-    let client = builder.identity_files(&settings.certificate, &settings.key)?.connect()?;
-    Ok(Node { id: node.id, address, client })
+    let client = cluster.client_settings().client(&[node.client_addr])?;
+    Ok(Node { id: node.id, address: node.client_addr.to_string(), client })
 }
 
 fn report_fault(record: &FaultRecord) -> Fault {

@@ -57,7 +57,8 @@ pub async fn verify(
     }
     let (recorder, started_at) = (Recorder::starting_at(progress.origin()), started_at(progress.origin()));
     let (target, rate, checks) = (Target::new(options.ca.clone(), nodes), options.rate, options.checks.clone());
-    let settings = workload::Options { seed: fastrand::u64(..), rate, checks, is_throwaway: false };
+    let settings =
+        workload::Options { seed: fastrand::u64(..), rate, checks, is_throwaway: false, shifts_clocks: false };
     let mut workload = Workload::new(target.clone(), settings, recorder.clone(), progress.clone());
     workload.observations().progress.obstacles = unreachable;
     let (nodes, prefix) = (node_list(target.nodes().iter().map(|node| node.id)), workload.prefix());
@@ -73,7 +74,7 @@ pub async fn verify(
         });
     }
 
-    let skipped = Check::ALL.into_iter().filter(|check| !options.checks.contains(check));
+    let skipped = Check::for_existing_cluster().filter(|check| !options.checks.contains(check));
     let run = Run {
         mode: "verify".to_owned(),
         version: options.version.clone(),

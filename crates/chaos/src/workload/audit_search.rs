@@ -41,7 +41,7 @@ pub(super) async fn find_records(context: &Context, account: &Account, nodes: &[
     let deadline = Instant::now() + RECORD_DELAY;
     let all_reads = SearchEventsRequest {
         lookup_attributes: vec![attribute("EventName", "GetSecretValue")],
-        start_time: account.started.checked_sub(CLOCK_SKEW).map(Into::into),
+        start_time: account.started.checked_sub(CLOCK_SKEW).filter(|_| !context.options.shifts_clocks).map(Into::into),
         max_results: Some(PAGE_SIZE),
         ..Default::default()
     };

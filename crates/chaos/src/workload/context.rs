@@ -5,8 +5,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 use std::time::Duration;
 
-use client::Client;
 use client::raw::{self, Reply};
+use client::{Client, ErrorCode};
 use proto::Method;
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
@@ -99,6 +99,13 @@ impl Context {
         format!("{}/{name}", self.prefix)
     }
 
+    /// Returns whether a fault of this run can cause `failure`. A node with a wrong clock rejects valid credentials.
+    pub(super) fn is_transient(&self, failure: &Failure) -> bool {
+        use ErrorCode::{ExpiredToken, InvalidSignature, UnrecognizedClient};
+        let depends_on_clock = matches!(failure.code(), Some(ExpiredToken | InvalidSignature | UnrecognizedClient));
+        failure.is_transient() || (self.options.shifts_clocks && depends_on_clock)
+    }
+
     /// Waits until `count` requests may be sent. Returns false if the clients must stop.
     pub(super) async fn next_turn(&self, count: u32) -> bool {
         self.stop.run_until_cancelled(self.pacer.acquire(count)).await.is_some() && !self.stop.is_cancelled()
@@ -173,7 +180,7 @@ impl Context {
         loop {
             self.pacer.acquire(1).await;
             match attempt(number).await {
-                Err(failure) if failure.is_transient() && Instant::now() < deadline => sleep(RETRY_DELAY).await,
+                Err(failure) if self.is_transient(&failure) && Instant::now() < deadline => sleep(RETRY_DELAY).await,
                 result => return result,
             }
             number += 1;

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use client::ErrorCode;
 use proto::cluster::v1::{DigestRequest, node_digest};
@@ -50,7 +50,7 @@ pub(super) async fn recover(context: &Arc<Context>, slot: usize) -> Result<Durat
             Ok(Observed::Mismatch { .. }) if is_late => return Err("it rejects every write".to_owned()),
             Ok(Observed::Mismatch { exists: found }) => exists = found,
             Ok(_) => return Ok(started.elapsed()),
-            Err(failure) if is_late || !failure.is_transient() => {
+            Err(failure) if is_late || !context.is_transient(&failure) => {
                 return Err(format!("it still fails after {} s: {failure}", started.elapsed().as_secs()));
             }
             Err(_) => sleep(RETRY_DELAY).await,
@@ -110,7 +110,12 @@ async fn list_versions(context: &Context, node: &Node, secret: &str) -> Result<B
             Err(failure) if failure.code() == Some(ErrorCode::ResourceNotFound) => return Ok(BTreeSet::new()),
             page => page?,
         };
-        versions.extend(page.versions.iter().filter_map(|version| Version::from_id(&version.version_id)));
+        for entry in &page.versions {
+            let version = Version::from_id(&entry.version_id);
+            let created = entry.created_date.and_then(|date| SystemTime::try_from(date).ok());
+            versions.extend(version);
+            context.observations().dates.created.extend(version.zip(created));
+        }
         request.next_token = page.next_token;
         if request.next_token.is_none() {
             return Ok(versions);

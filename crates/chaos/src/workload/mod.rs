@@ -61,6 +61,8 @@ pub(crate) struct Options {
     /// True if the cluster exists only for this run. Its outages are then no news, the final inspection is not rate
     /// limited, and leftover keys do not matter.
     pub(crate) is_throwaway: bool,
+    /// True if a node's clock may be wrong for a while.
+    pub(crate) shifts_clocks: bool,
 }
 
 /// A workload. Dropping it aborts all clients, and leaves its resources in the cluster.

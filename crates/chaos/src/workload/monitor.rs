@@ -32,7 +32,7 @@ pub(super) async fn follow_leader(context: Arc<Context>) {
                     newest_term = term;
                     record_leader(&context, at, leader, term);
                 }
-                Err(failure) if !failure.is_transient() => {
+                Err(failure) if !context.is_transient(&failure) => {
                     return context.progress.note(format!("leader changes are not shown: {failure}"));
                 }
                 _ => {}

@@ -65,7 +65,7 @@ impl Revoker {
                 break;
             }
             match self.round(*attempt).await {
-                Err(failure) if !failure.is_transient() => {
+                Err(failure) if !self.context.is_transient(&failure) => {
                     self.context.observations().revocation(self.mechanism).obstacle = Some(failure.to_string());
                     break;
                 }

@@ -89,7 +89,7 @@ impl Worker {
         let result = self.context.send(node, self.route, secret, request).await;
         let result = interpret(request, result.map(|reply| reply.message));
         match &result {
-            Err(failure) if failure.is_transient() => self.note_availability(node, sent, Err(failure)),
+            Err(failure) if self.context.is_transient(failure) => self.note_availability(node, sent, Err(failure)),
             Err(failure) if !is_version_quota(request, failure) => {
                 let error = format!("node {}, {}: {failure}", node.id, self.route.api());
                 self.context.observations().unexpected.add(error);

@@ -6,10 +6,14 @@ use std::time::Duration;
 
 use clap::{Args, Subcommand};
 
+use crate::parser::values::parse_duration;
+
 /// Environment variable from which `dev` reads the root secret access key.
 pub const DEV_SECRET_ACCESS_KEY: &str = "CONCLAVE_DEV_SECRET_ACCESS_KEY";
-/// The longest delay that `fault delay` accepts.
+/// The longest delay that `fault delay` and `fault disk-slow` accept.
 const MAX_DELAY: Duration = Duration::from_secs(60);
+/// The largest step that `fault clock` accepts. It keeps the clock after 1970.
+const MAX_CLOCK_OFFSET_DAYS: i64 = 18_250;
 
 #[derive(Debug, Args)]
 #[command(args_conflicts_with_subcommands = false, subcommand_negates_reqs = true)]
@@ -103,9 +107,64 @@ pub enum FaultCommand {
         #[arg(value_parser = parse_delay)]
         delay: Duration,
     },
-    /// Show the state of each node and all network faults.
+    /// Cut a node's power: kill it and discard data that it has not synced.
+    Power {
+        /// Node ID, or `leader`.
+        node: FaultTarget,
+        /// Seed that decides which unsynced data survives [default: none survives].
+        #[arg(long, value_name = "N")]
+        seed: Option<u64>,
+    },
+    /// Cut the power of all nodes at once.
+    PowerAll {
+        /// Seed that decides which unsynced data survives [default: none survives].
+        #[arg(long, value_name = "N")]
+        seed: Option<u64>,
+    },
+    /// Delay every sync of a node's disk.
+    DiskSlow {
+        /// Node ID, or `leader`.
+        node: FaultTarget,
+        /// Delay of each sync, such as 200ms; at most 60s.
+        #[arg(value_parser = parse_delay, default_value = "2s")]
+        delay: Duration,
+    },
+    /// Block every sync of a node's disk.
+    DiskHang {
+        /// Node ID, or `leader`.
+        node: FaultTarget,
+    },
+    /// Fail every sync of a node's disk with an I/O error.
+    DiskError {
+        /// Node ID, or `leader`.
+        node: FaultTarget,
+    },
+    /// Fail every write that needs more space on a node's disk.
+    DiskFull {
+        /// Node ID, or `leader`.
+        node: FaultTarget,
+    },
+    /// Set a node's clock ahead of or behind real time.
+    Clock {
+        /// Node ID, or `leader`.
+        node: FaultTarget,
+        /// Offset from real time, such as +2h, -30m or 3650d.
+        #[arg(value_parser = parse_offset, allow_hyphen_values = true)]
+        offset: i64,
+    },
+    /// Kill a node and damage one of its files.
+    ///
+    /// `fault heal` restarts the node, but does not undo the damage. A node without intact peers can lose its data.
+    Corrupt {
+        /// Node ID, or `leader`.
+        node: FaultTarget,
+        /// Seed that selects the file and the damage [default: random].
+        #[arg(long, value_name = "N")]
+        seed: Option<u64>,
+    },
+    /// Show the state of each node and all faults.
     Status,
-    /// Remove all network faults, resume paused nodes and restart dead ones.
+    /// Remove all network, disk and clock faults, resume paused nodes and restart dead ones.
     Heal,
 }
 
@@ -145,6 +204,14 @@ fn parse_delay(text: &str) -> Result<Duration, String> {
     delay.ok_or_else(|| format!("expected a duration of at most {}s, such as 200ms", MAX_DELAY.as_secs()))
 }
 
+/// Parses a signed duration into seconds.
+fn parse_offset(text: &str) -> Result<i64, String> {
+    let duration = parse_duration(text.strip_prefix(['+', '-']).unwrap_or(text))?;
+    let seconds = i64::try_from(duration.as_secs()).ok().filter(|seconds| *seconds <= MAX_CLOCK_OFFSET_DAYS * 86_400);
+    let seconds = seconds.ok_or_else(|| format!("expected an offset of at most {MAX_CLOCK_OFFSET_DAYS}d"))?;
+    Ok(if text.starts_with('-') { -seconds } else { seconds })
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -155,6 +222,14 @@ mod tests {
         assert_eq!(parse_delay("1.5s"), Ok(Duration::from_millis(1_500)));
         for invalid in ["", "200", "-1s", "61s", "fast", "99999999999999999999h"] {
             assert!(parse_delay(invalid).is_err(), "{invalid}");
+        }
+    }
+
+    #[test]
+    fn offset_is_signed_and_limited() {
+        assert_eq!(["+2h", "-30m", "1d"].map(parse_offset), [Ok(7_200), Ok(-1_800), Ok(86_400)]);
+        for invalid in ["", "-", "5", "--1s", "-18251d"] {
+            assert!(parse_offset(invalid).is_err(), "{invalid}");
         }
     }
 

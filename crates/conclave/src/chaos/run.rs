@@ -29,8 +29,6 @@ pub(super) fn run(args: &RunArgs, output: Output) -> anyhow::Result<ExitCode> {
 }
 
 fn options(args: &RunArgs, output: Output) -> anyhow::Result<Options> {
-    let faults = args.faults.iter().map(|name| name.trim().parse()).collect::<Result<Vec<FaultKind>, _>>();
-    let faults = faults.map_err(|error| Usage(error.to_string()))?;
     let command = args.command.split_first().map(|(program, arguments)| {
         let words: Vec<String> = args.command.iter().map(|word| quoted(&word.to_string_lossy())).collect();
         let (program, arguments) = (program.clone(), arguments.to_vec());
@@ -42,7 +40,7 @@ fn options(args: &RunArgs, output: Output) -> anyhow::Result<Options> {
         nodes: args.nodes,
         duration: args.duration.unwrap_or(default_duration),
         seed: args.seed.unwrap_or_else(random_seed),
-        faults: if faults.is_empty() { FaultKind::ALL.into() } else { faults },
+        faults: parse_faults(&args.faults)?,
         cooldown: args.cooldown.unwrap_or_default(),
         rate: args.rate.and_then(NonZeroU32::new).unwrap_or(DEFAULT_RATE),
         command,
@@ -53,10 +51,23 @@ fn options(args: &RunArgs, output: Output) -> anyhow::Result<Options> {
     Ok(Options { replay: replay(&options), ..options })
 }
 
+fn parse_faults(names: &[String]) -> Result<Vec<FaultKind>, Usage> {
+    let mut faults: Vec<FaultKind> = Vec::new();
+    for name in names {
+        match name.trim() {
+            "all" => faults.extend(FaultKind::ALL),
+            name => faults.push(name.parse::<FaultKind>().map_err(|error| Usage(error.to_string()))?),
+        }
+    }
+    Ok(if faults.is_empty() { FaultKind::defaults() } else { faults })
+}
+
 fn replay(Options { nodes, duration, seed, faults, cooldown, rate, command, .. }: &Options) -> String {
     let mut words =
         vec![format!("conclave chaos run --nodes {nodes} --duration {}s --seed {seed}", duration.as_secs())];
-    if *faults != FaultKind::ALL {
+    if *faults == FaultKind::ALL {
+        words.push("--faults all".to_owned());
+    } else if *faults != FaultKind::defaults() {
         words.push(format!("--faults {}", faults.iter().map(|kind| kind.name()).collect::<Vec<_>>().join(",")));
     }
     words.extend((!cooldown.is_zero()).then(|| format!("--cooldown {}s", cooldown.as_secs())));

@@ -1,11 +1,12 @@
 //! Prints the result of `chaos run` and `chaos verify`.
 
+use std::collections::BTreeMap;
 use std::io::{self, Write};
 use std::process::ExitCode;
 use std::time::Duration;
 
 use chaos::guarantees::Check;
-use chaos::report::{Report, Verdict};
+use chaos::report::{Fault, Report, Verdict};
 use chaos::session::Outcome;
 use cli::output::{Output, warn};
 
@@ -25,11 +26,16 @@ pub(super) fn conclude(outcome: Outcome, skipped: &[(Check, &str)], output: Outp
 
 fn print(outcome: &Outcome, skipped: &[(Check, &str)], out: &mut dyn Write) -> io::Result<()> {
     let report = &outcome.report;
-    print_guarantees(report, skipped, out)?;
-    print_faults(report, out)?;
     if report.run.mode == "verify" {
+        print_outages(report, out)?;
         print_leaders(report, out)?;
+    } else {
+        print_faults(report, out)?;
+        section(out, "Not tested")?;
+        report.run.not_tested.iter().try_for_each(|line| writeln!(out, "  {line}"))?;
     }
+    // The verdicts come last, so that they stay on the screen.
+    print_guarantees(report, skipped, out)?;
     let tally = outcome.history.tally();
     section(out, &format!("operations: {} ({} failed, {} unknown)", tally.operations, tally.failed, tally.unknown))?;
     if !report.run.faults_not_injected.is_empty() {
@@ -73,7 +79,27 @@ fn print_guarantees(report: &Report, skipped: &[(Check, &str)], out: &mut dyn Wr
     Ok(())
 }
 
+/// Prints one row for each kind of fault. The report files list every fault.
 fn print_faults(report: &Report, out: &mut dyn Write) -> io::Result<()> {
+    if report.faults.is_empty() {
+        return section(out, "Faults: none");
+    }
+    let mut kinds = BTreeMap::<&str, Vec<Duration>>::new();
+    for Fault { kind, downtime, .. } in &report.faults {
+        kinds.entry(kind.as_str()).or_default().push(*downtime);
+    }
+    section(out, "Faults (downtime is the longest time without an acknowledged write)")?;
+    writeln!(out, "  {:<12}{:>6}{:>18}{:>10}", "kind", "count", "median downtime", "longest")?;
+    for (kind, mut downtimes) in kinds {
+        downtimes.sort_unstable();
+        let count = downtimes.len();
+        let [median, longest] = [downtimes[count / 2], downtimes[count - 1]].map(seconds);
+        writeln!(out, "  {kind:<12}{count:>6}{median:>18}{longest:>10}")?;
+    }
+    Ok(())
+}
+
+fn print_outages(report: &Report, out: &mut dyn Write) -> io::Result<()> {
     let heading = report.run.faults_label();
     if report.faults.is_empty() {
         return section(out, &format!("{heading}: none"));

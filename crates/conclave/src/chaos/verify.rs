@@ -24,12 +24,13 @@ pub(super) fn run(args: &VerifyArgs, output: Output) -> anyhow::Result<ExitCode>
             ca,
             duration: args.duration,
             rate,
-            checks: Check::ALL.into_iter().filter(|check| skip_reason(*check).is_none()).collect(),
+            checks: Check::for_existing_cluster().filter(|check| skip_reason(*check).is_none()).collect(),
             report: args.report.clone(),
             version: version::VERSION.to_owned(),
         };
         verify(&options, &|address| args.connect_to(address), progress, interrupts).await
     })?;
-    let skipped: Vec<_> = Check::ALL.into_iter().filter_map(|check| Some((check, skip_reason(check)?))).collect();
+    let skipped: Vec<_> =
+        Check::for_existing_cluster().filter_map(|check| Some((check, skip_reason(check)?))).collect();
     summary::conclude(outcome, &skipped, output)
 }

@@ -3,15 +3,14 @@
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
 use std::process::Child;
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Duration, SystemTime};
 
 use anyhow::Context;
+use chaos::cluster::launch::form_cluster;
 use chaos::cluster::ports::PortReservations;
 use chaos::links::Links;
 use chaos::links::control::ControlServer;
 use cli::operator::{self, Credentials, InitOptions, InitProvider, NodeAddresses, NodeOptions, OperatorDir, Tuning};
-use client::Client;
-use files::read_text;
 use rustix::process::Signal;
 use types::NodeId;
 use types::shell::{path_text, quoted};
@@ -22,10 +21,6 @@ use super::{certificates, env, node};
 
 /// The node that bootstraps the cluster.
 const FIRST_NODE: NodeId = NodeId(1);
-/// The timeout for each startup phase. The last phase ends when every node has served a linearizable request.
-const READY_TIMEOUT: Duration = Duration::from_secs(120);
-/// The retry interval while waiting for the cluster to become ready.
-const READY_POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// How long a node may take to exit after SIGTERM. Longer than its request drain period.
 const STOP_TIMEOUT: Duration = Duration::from_secs(15);
 /// How often to check for exited nodes.
@@ -81,9 +76,9 @@ impl DevCluster {
     /// Starts every node that is not running, waits until all are ready, and writes `env`.
     pub(crate) async fn start(&mut self) -> anyhow::Result<()> {
         self.start_processes().await?;
-        self.wait_for_bootstrap().await?;
-        self.join_nodes().await?;
-        self.wait_until_ready().await?;
+        let entries = self.remembered.nodes().map(|(id, ports)| entry(&self.layout, id, ports));
+        let servers = entries.map(|entry| self.layout.server(&entry)).collect::<anyhow::Result<Vec<_>>>()?;
+        form_cluster(&servers, &env::client_settings(&self.layout, &self.remembered)).await?;
         env::write(&self.layout, &self.remembered, &self.credentials)?;
         if std::mem::replace(&mut self.remembered.unfinished, false) {
             self.remembered.write(&self.layout)?;
@@ -111,9 +106,9 @@ impl DevCluster {
             entry.console_addr = Some(self.reserved.console_addr(known.and_then(|at| nodes[at].console_addr))?);
             pending.push((id, known, entry));
         }
-        let links = self.proxies.as_ref().map(ControlServer::list).unwrap_or_default();
+        let links = self.proxies.as_ref().map(ControlServer::list);
         for (id, known, mut entry) in pending {
-            let child = node::spawn(&self.layout, &mut entry, &links)?;
+            let child = node::spawn(&self.layout, &mut entry, links.as_deref())?;
             match known {
                 Some(at) => nodes[at] = entry,
                 None => nodes.push(entry),
@@ -125,7 +120,7 @@ impl DevCluster {
         drop(lock);
         for (id, child) in &mut self.children {
             if let Some(entry) = nodes.iter().find(|entry| entry.id == id.0) {
-                node::wait_until_listening(entry, child).await?;
+                node::wait_until_listening(&self.layout, entry, child).await?;
             }
         }
         Ok(())
@@ -137,61 +132,12 @@ impl DevCluster {
         for entry in nodes {
             if entry.proxied || self.has_proxies() {
                 node::kill(&self.layout, entry).await?;
+                self.layout.machine(entry).remove()?;
             } else {
                 node::signal(&self.layout, entry, Signal::CONT);
             }
         }
         Ok(())
-    }
-
-    /// Waits until the first node has bootstrapped a new cluster and removed its bootstrap file. Until then it rejects
-    /// every caller, and each rejection increases the client's backoff.
-    async fn wait_for_bootstrap(&self) -> anyhow::Result<()> {
-        let (deadline, bootstrap) = (Instant::now() + READY_TIMEOUT, self.layout.bootstrap(FIRST_NODE));
-        while bootstrap.exists() {
-            anyhow::ensure!(Instant::now() < deadline, "node {FIRST_NODE} did not bootstrap the cluster: see its log");
-            tokio::time::sleep(READY_POLL_INTERVAL).await;
-        }
-        Ok(())
-    }
-
-    /// Adds the remaining nodes to the cluster. Existing members are unaffected.
-    async fn join_nodes(&self) -> anyhow::Result<()> {
-        let client = self.client(self.remembered.ports.iter().copied())?;
-        let deadline = Instant::now() + READY_TIMEOUT;
-        for (id, ports) in self.remembered.nodes().skip(1) {
-            let (peer, address) = (ports.peer_addr().to_string(), ports.client_addr().to_string());
-            while let Err(error) = client.add_node(id.0, &peer, &address).await {
-                anyhow::ensure!(Instant::now() < deadline, "cannot add node {id}: {error}");
-                tokio::time::sleep(READY_POLL_INTERVAL).await;
-            }
-        }
-        Ok(())
-    }
-
-    /// Waits until every node serves a linearizable request from the root principal.
-    async fn wait_until_ready(&self) -> anyhow::Result<()> {
-        let deadline = Instant::now() + READY_TIMEOUT;
-        for (id, ports) in self.remembered.nodes() {
-            let client = self.client([ports])?;
-            while let Err(error) = client.list_secrets(client::ListSecrets::default().max_results(1)).await {
-                anyhow::ensure!(Instant::now() < deadline, "node {id} did not become ready: {error}");
-                tokio::time::sleep(READY_POLL_INTERVAL).await;
-            }
-        }
-        Ok(())
-    }
-
-    fn client(&self, ports: impl IntoIterator<Item = Ports>) -> anyhow::Result<Client> {
-        let operator = self.layout.operator();
-        let client = Client::builder()
-            .endpoints(ports.into_iter().map(|ports| ports.client_addr().to_string()))
-            // Initially, only the first node is a cluster member.
-            .in_order()
-            .ca_pem(read_text(&operator.client_ca())?)
-            .identity_pem(read_text(&operator.root_certificate())?, read_text(&operator.root_key())?)
-            .connect()?;
-        Ok(client)
     }
 
     /// Reports nodes that exit, including those started by `restart-node` or an earlier `dev`. Never returns.
@@ -229,6 +175,8 @@ impl DevCluster {
         let _lock = self.layout.lock_nodes()?;
         let nodes = self.layout.read_nodes()?;
         for entry in &nodes {
+            // A node cannot shut down while its disk hangs. If healing fails, it is killed below.
+            let _killed_later = self.layout.machine(entry).heal();
             node::terminate(&self.layout, entry);
         }
         for entry in &nodes {
@@ -242,7 +190,7 @@ impl DevCluster {
         }
         // Closed under the lock, so that a concurrent `fault heal` fails instead of restarting the nodes.
         self.proxies = None;
-        Ok(())
+        nodes.iter().try_for_each(|entry| self.layout.machine(entry).remove())
     }
 }
 

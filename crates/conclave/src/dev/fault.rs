@@ -1,6 +1,7 @@
 //! `conclave dev fault`: injects faults by hand into a cluster that was started with `--faults`.
 //!
 //! Process faults are signals that this command sends itself. Network faults go to the proxies in the `dev` process.
+//! Power, disk and clock faults go to the library that each node has loaded.
 
 use std::collections::BTreeSet;
 use std::io::{self, Write};
@@ -11,6 +12,8 @@ use anyhow::{Context, Result, ensure};
 use chaos::cluster::find_leader;
 use chaos::links::control::ControlClient;
 use chaos::links::{Change, Flow, LinkState};
+use chaos::machine::{DiskFault, Loss};
+use chaos::session::run::random_seed;
 use cli::output::Output;
 use cli::{FaultCommand, FaultGroup, FaultTarget};
 use rustix::process::Signal;
@@ -20,7 +23,7 @@ use types::NodeId;
 use types::report::Usage;
 use types::shell::{path_text, quoted};
 
-use super::layout::{Layout, NodeEntry};
+use super::layout::{Layout, Lock, NodeEntry};
 use super::options::SavedOptions;
 use super::{env, node};
 
@@ -39,6 +42,14 @@ pub(super) async fn run(dir: &Path, command: FaultCommand, output: Output) -> Re
         FaultCommand::Isolate { node } => cluster.isolate(node).await?,
         FaultCommand::Partition { groups } => cluster.partition(&groups).await?,
         FaultCommand::Delay { node, delay } => cluster.delay(node, delay).await?,
+        FaultCommand::Power { node, seed } => cluster.power(node, seed).await?,
+        FaultCommand::PowerAll { seed } => cluster.power_all(seed).await?,
+        FaultCommand::DiskSlow { node, delay } => cluster.disk(node, DiskFault::Slow(delay)).await?,
+        FaultCommand::DiskHang { node } => cluster.disk(node, DiskFault::Hang).await?,
+        FaultCommand::DiskError { node } => cluster.disk(node, DiskFault::Error).await?,
+        FaultCommand::DiskFull { node } => cluster.disk(node, DiskFault::Full).await?,
+        FaultCommand::Clock { node, offset } => cluster.clock(node, offset).await?,
+        FaultCommand::Corrupt { node, seed } => cluster.corrupt(node, seed.unwrap_or_else(random_seed)).await?,
         FaultCommand::Heal => cluster.heal().await?,
         FaultCommand::Status => {
             let status = cluster.status().await?;
@@ -134,8 +145,71 @@ impl Cluster {
         Ok((json!({ "fault": "delay", "node": id, "delay_ms": delay_ms }), text))
     }
 
+    async fn power(&self, target: FaultTarget, seed: Option<u64>) -> Result<Done> {
+        let id = self.resolve(target).await?.id;
+        self.cut_power(&[id], seed).await?;
+        Ok((json!({ "fault": "power", "node": id }), format!("node {id} lost power")))
+    }
+
+    async fn power_all(&self, seed: Option<u64>) -> Result<Done> {
+        let ids: Vec<u64> = self.nodes.iter().map(|entry| entry.id).collect();
+        self.cut_power(&ids, seed).await?;
+        Ok((json!({ "fault": "power-all", "nodes": ids }), "all nodes lost power".to_owned()))
+    }
+
+    async fn cut_power(&self, ids: &[u64], seed: Option<u64>) -> Result<()> {
+        let entries = || self.nodes.iter().filter(|entry| ids.contains(&entry.id));
+        entries().try_for_each(|entry| self.layout.machine(entry).ensure_loaded())?;
+        let _lock = self.keep_down(ids).await?;
+        entries().try_for_each(|entry| {
+            let loss = seed.map_or(Loss::Everything, Loss::from_seed);
+            let lost = self.layout.machine(entry).lose_unsynced_data(loss, seed.unwrap_or_default() ^ entry.id);
+            lost.with_context(|| format!("node {} was killed, but its unsynced data was not discarded", entry.id))
+        })
+    }
+
+    async fn disk(&self, target: FaultTarget, fault: DiskFault) -> Result<Done> {
+        let entry = self.resolve(target).await?;
+        self.layout.machine(entry).set_disk_fault(fault)?;
+        Ok((json!({ "fault": fault.name(), "node": entry.id }), format!("node {}: {fault}", entry.id)))
+    }
+
+    async fn clock(&self, target: FaultTarget, seconds: i64) -> Result<Done> {
+        let entry = self.resolve(target).await?;
+        self.layout.machine(entry).set_clock_offset(seconds)?;
+        let text = format!("node {}: the clock is off by {seconds:+} s", entry.id);
+        Ok((json!({ "fault": "clock", "node": entry.id, "clock_offset_s": seconds }), text))
+    }
+
+    async fn corrupt(&self, target: FaultTarget, seed: u64) -> Result<Done> {
+        let entry = self.resolve(target).await?;
+        let _lock = self.keep_down(&[entry.id]).await?;
+        let damage = self.layout.machine(entry).corrupt(seed)?;
+        let text = format!("node {} killed; {damage} (seed {seed})", entry.id);
+        Ok((json!({ "fault": "corrupt", "node": entry.id, "file": path_text(&damage.path), "seed": seed }), text))
+    }
+
+    /// Kills nodes at once. They cannot be restarted until the lock is dropped, so their files can be changed.
+    async fn keep_down(&self, ids: &[u64]) -> Result<Lock> {
+        let lock = self.layout.lock_nodes()?;
+        let mut entries = self.layout.read_nodes()?;
+        entries.retain(|entry| ids.contains(&entry.id));
+        entries.iter().for_each(|entry| node::signal(&self.layout, entry, Signal::KILL));
+        for entry in &entries {
+            node::kill(&self.layout, entry).await?;
+        }
+        Ok(lock)
+    }
+
     async fn heal(&self) -> Result<Done> {
         self.control.apply(Change::HealAll)?;
+        let mut text = "all links restored".to_owned();
+        for entry in &self.nodes {
+            let NodeState { id, disk, clock_offset_s, .. } = self.node_state(entry)?;
+            self.layout.machine(entry).heal()?;
+            text.extend(disk.map(|_| format!("\nnode {id}: disk restored")));
+            text.extend(clock_offset_s.map(|_| format!("\nnode {id}: clock restored")));
+        }
         let resumed: Vec<u64> = self.paused().iter().map(|entry| entry.id).collect();
         self.nodes.iter().for_each(|entry| node::signal(&self.layout, entry, Signal::CONT));
         let (mut restarted, mut failure) = (Vec::new(), None);
@@ -147,7 +221,6 @@ impl Cluster {
             }
         }
         failure.map_or(Ok(()), Err)?;
-        let mut text = "all links restored".to_owned();
         for (action, ids) in [("resumed", &resumed), ("restarted", &restarted)] {
             text.extend(ids.iter().map(|id| format!("\nnode {id} {action}")));
         }
@@ -156,12 +229,7 @@ impl Cluster {
 
     async fn status(&self) -> Result<Status> {
         let leader = self.leader().await?;
-        let state = |entry| match (node::is_alive(&self.layout, entry), node::is_paused(&self.layout, entry)) {
-            (false, _) => "dead",
-            (true, true) => "paused",
-            (true, false) => "running",
-        };
-        let nodes = self.nodes.iter().map(|entry| NodeState { id: entry.id, state: state(entry) }).collect();
+        let nodes = self.nodes.iter().map(|entry| self.node_state(entry)).collect::<Result<_>>()?;
         let faulty = self.control.list()?.into_iter().filter(|link| link.flow != Flow::default());
         let links = faulty.map(|link| LinkFault {
             from: link.from,
@@ -170,6 +238,17 @@ impl Cluster {
             delay_ms: milliseconds(link.flow.delay),
         });
         Ok(Status { leader, nodes, links: links.collect() })
+    }
+
+    fn node_state(&self, entry: &NodeEntry) -> Result<NodeState> {
+        let state = match (node::is_alive(&self.layout, entry), node::is_paused(&self.layout, entry)) {
+            (false, _) => "dead",
+            (true, true) => "paused",
+            (true, false) => "running",
+        };
+        let machine = self.layout.machine(entry);
+        let (disk, offset) = (machine.disk_fault()?.map(DiskFault::name), machine.clock_offset()?);
+        Ok(NodeState { id: entry.id, state, disk, clock_offset_s: (offset != 0).then_some(offset) })
     }
 
     async fn resolve(&self, target: FaultTarget) -> Result<&NodeEntry> {
@@ -226,6 +305,10 @@ struct Status {
 struct NodeState {
     id: u64,
     state: &'static str,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    disk: Option<&'static str>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    clock_offset_s: Option<i64>,
 }
 
 #[derive(Serialize)]
@@ -238,8 +321,11 @@ struct LinkFault {
 
 impl Status {
     fn write(&self, out: &mut dyn Write) -> io::Result<()> {
-        for NodeState { id, state } in &self.nodes {
-            writeln!(out, "node {id}: {state}{}", if self.leader == Some(*id) { ", leader" } else { "" })?;
+        for NodeState { id, state, disk, clock_offset_s } in &self.nodes {
+            let leader = if self.leader == Some(*id) { ", leader" } else { "" };
+            let disk = disk.map(|fault| format!(", {fault}")).unwrap_or_default();
+            let clock = clock_offset_s.map(|seconds| format!(", clock {seconds:+} s")).unwrap_or_default();
+            writeln!(out, "node {id}: {state}{leader}{disk}{clock}")?;
         }
         if self.leader.is_none() {
             writeln!(out, "no leader")?;

@@ -5,6 +5,8 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
 use anyhow::Context;
+use chaos::cluster::launch::Server;
+use chaos::machine::Machine;
 use cli::operator::OperatorDir;
 use files::Access;
 use rustix::fs::{FlockOperation, flock};
@@ -25,7 +27,7 @@ pub(crate) struct NodeEntry {
     pub(crate) console_addr: Option<SocketAddr>,
     pub(crate) data_dir: PathBuf,
     pub(crate) log: PathBuf,
-    /// Whether the most recent start made the node dial its peers through the proxies of `dev --faults`.
+    /// Whether the most recent start was under `dev --faults`, with its proxies and its fault library.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) proxied: bool,
 }
@@ -113,9 +115,13 @@ impl Layout {
         self.node(id).join("conclave.toml")
     }
 
-    /// Returns the path of the bootstrap file, which the first node removes after use.
-    pub(crate) fn bootstrap(&self, id: NodeId) -> PathBuf {
-        self.node(id).join("bootstrap")
+    pub(crate) fn server(&self, entry: &NodeEntry) -> anyhow::Result<Server> {
+        let (client_addr, peer_addr) = (entry.client_addr.parse()?, entry.peer_addr.parse()?);
+        Ok(Server { id: entry.id, dir: self.node(NodeId(entry.id)), client_addr, peer_addr })
+    }
+
+    pub(crate) fn machine(&self, entry: &NodeEntry) -> Machine {
+        Machine::of(&self.node(NodeId(entry.id)))
     }
 
     pub(crate) fn options_file(&self) -> PathBuf {

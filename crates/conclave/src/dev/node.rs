@@ -1,9 +1,9 @@
 //! Starts, probes and stops the process of a dev cluster node.
 
-use std::fs::{self, OpenOptions};
+use std::fs;
 use std::os::unix::process::CommandExt;
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, Command};
 use std::time::{Duration, Instant};
 
 use anyhow::Context;
@@ -12,49 +12,36 @@ use chaos::links::control::ControlClient;
 use chaos::links::{Link, dial_variable};
 use cli::DEV_SECRET_ACCESS_KEY;
 use rustix::process::{Pid, Signal, kill_process};
-use tokio::net::TcpStream;
 use types::NodeId;
 use types::report::Usage;
 
 use super::layout::{Layout, NodeEntry};
 
-/// How long a node may take to start listening. Loading a large state accounts for most of it.
-const LISTEN_TIMEOUT: Duration = Duration::from_secs(120);
 /// How long a killed process may take to release its resources.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(10);
-/// The interval for polling a process or a port.
+/// The interval for polling a process.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
-/// The number of log lines shown when a node exits during startup.
-const LOG_TAIL_LINES: usize = 5;
 
 /// Spawns a node's server in its own process group, so that Ctrl-C reaches only `dev`, which then shuts the nodes down
-/// itself. The node dials its peers through `links`, if there are any. Updates `entry` to describe the new process.
-pub(crate) fn spawn(layout: &Layout, entry: &mut NodeEntry, links: &[Link]) -> anyhow::Result<Child> {
-    let log = OpenOptions::new().create(true).append(true).open(&entry.log);
-    let log = log.with_context(|| format!("cannot open {}", entry.log.display()))?;
+/// itself. With `--faults`, the node dials its peers through `links` and, where that is supported, loads the fault
+/// library. Updates `entry` to describe the new process.
+pub(crate) fn spawn(layout: &Layout, entry: &mut NodeEntry, links: Option<&[Link]>) -> anyhow::Result<Child> {
     // The console is configured through the environment, so that an earlier release can still read the configuration
     // file.
     let console = entry.console_addr.into_iter().flat_map(|address| {
         [("CONCLAVE_CONSOLE_LISTEN", address.to_string()), ("CONCLAVE_CONSOLE_PLAIN_HTTP", "true".to_owned())]
     });
-    let proxies = links.iter().filter(|link| link.from == entry.id).map(|link| (link.to, link.proxy));
-    let dial = (!links.is_empty()).then(|| dial_variable(proxies));
-    let child = Command::new(std::env::current_exe().context("cannot locate the current executable")?)
-        .args(["server", "--config"])
-        .arg(layout.node_config(NodeId(entry.id)))
-        // In development, the databases to rotate usually run on this machine.
-        .env("CONCLAVE_ROTATION_ALLOW_LOOPBACK", "true")
-        .envs(console)
-        .envs(dial)
-        .env_remove(DEV_SECRET_ACCESS_KEY)
-        .stdin(Stdio::null())
-        .stdout(log.try_clone()?)
-        .stderr(log)
-        .current_dir(layout.node(NodeId(entry.id)))
-        .process_group(0)
-        .spawn()
-        .with_context(|| format!("cannot start node {}", entry.id))?;
-    (entry.pid, entry.proxied) = (child.id(), !links.is_empty());
+    let mut command = Command::new(std::env::current_exe().context("cannot locate the current executable")?);
+    command.envs(console).env_remove(DEV_SECRET_ACCESS_KEY).process_group(0);
+    if let Some(links) = links {
+        let proxies = links.iter().filter(|link| link.from == entry.id).map(|link| (link.to, link.proxy));
+        command.envs((!links.is_empty()).then(|| dial_variable(proxies)));
+        if chaos::machine::ensure_supported().is_ok() {
+            command.envs(layout.machine(entry).boot(true)?);
+        }
+    }
+    let child = layout.server(entry)?.spawn(command, &[])?;
+    (entry.pid, entry.proxied) = (child.id(), links.is_some());
     Ok(child)
 }
 
@@ -115,12 +102,12 @@ pub(crate) async fn start_if_dead(
         return Ok((entry.clone(), false));
     }
     wait_for_thread_exit(entry.pid).await?;
-    let links = control.map(ControlClient::list).transpose()?.unwrap_or_default();
-    let mut child = spawn(layout, entry, &links)?;
+    let links = control.map(ControlClient::list).transpose()?;
+    let mut child = spawn(layout, entry, links.as_deref())?;
     let entry = entry.clone();
     layout.write_nodes(&nodes)?;
     drop(lock);
-    wait_until_listening(&entry, &mut child).await?;
+    wait_until_listening(layout, &entry, &mut child).await?;
     Ok((entry, true))
 }
 
@@ -151,21 +138,8 @@ fn has_state(stat: impl AsRef<Path>, states: &[char]) -> bool {
 }
 
 /// Waits until the node accepts connections on both ports.
-pub(crate) async fn wait_until_listening(entry: &NodeEntry, child: &mut Child) -> anyhow::Result<()> {
-    let deadline = Instant::now() + LISTEN_TIMEOUT;
-    for address in [&entry.peer_addr, &entry.client_addr] {
-        while TcpStream::connect(address).await.is_err() {
-            if let Some(status) = child.try_wait()? {
-                anyhow::bail!("node {} exited during startup, {status}:\n{}", entry.id, tail(&entry.log));
-            }
-            anyhow::ensure!(Instant::now() < deadline, "node {} did not start listening on {address}", entry.id);
-            tokio::time::sleep(POLL_INTERVAL).await;
-        }
-    }
-    match child.try_wait()? {
-        None => Ok(()),
-        Some(status) => anyhow::bail!("node {} exited during startup, {status}:\n{}", entry.id, tail(&entry.log)),
-    }
+pub(crate) async fn wait_until_listening(layout: &Layout, entry: &NodeEntry, child: &mut Child) -> anyhow::Result<()> {
+    layout.server(entry)?.wait_until_listening(|| Ok(child.try_wait()?.is_none())).await
 }
 
 /// Waits for the process to exit. Returns `false` on timeout.
@@ -178,10 +152,4 @@ pub(crate) async fn wait_for_exit(layout: &Layout, entry: &NodeEntry, within: Du
         tokio::time::sleep(POLL_INTERVAL).await;
     }
     true
-}
-
-fn tail(log: &Path) -> String {
-    let text = fs::read_to_string(log).unwrap_or_default();
-    let lines: Vec<&str> = text.lines().collect();
-    lines[lines.len().saturating_sub(LOG_TAIL_LINES)..].join("\n")
 }

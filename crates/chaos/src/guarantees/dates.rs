@@ -1,0 +1,57 @@
+//! The creation date of every version is near the real time at which it was written, during and after a clock fault.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, SystemTime};
+
+use super::durability::{Write, WriteOutcome};
+use super::{Finding, count, time};
+use crate::workload::Version;
+
+/// The cluster's time may stand still while its leader's clock is behind. Injected offsets are much larger than this.
+const TOLERANCE: Duration = Duration::from_mins(2);
+
+#[derive(Debug, Default)]
+pub(crate) struct Observed {
+    /// The real time at the start of the run.
+    pub(crate) origin: Option<SystemTime>,
+    pub(crate) created: BTreeMap<Version, SystemTime>,
+}
+
+pub(super) fn check(observed: &Observed, writes: &[Write]) -> Finding {
+    let acknowledged = writes.iter().filter(|write| write.outcome == WriteOutcome::Acknowledged);
+    let errors: Vec<(&Write, Duration)> = acknowledged.filter_map(|it| Some((it, observed.error(it)?))).collect();
+    let Some(largest) = errors.iter().map(|(_, error)| *error).max() else {
+        return Finding::inconclusive("not checked: no acknowledged version was listed");
+    };
+    let dates = count(errors.len(), "creation date");
+    if largest <= TOLERANCE {
+        return Finding::held(format!("the largest error in {dates} is {:.1} s", largest.as_secs_f64()));
+    }
+    let wrong = errors.iter().filter(|(_, error)| *error > TOLERANCE).map(|(write, error)| {
+        format!("the version written through node {} at {} is {} s off", write.node, time(write.at), error.as_secs())
+    });
+    Finding::violated(format!("{} of {dates} are wrong", wrong.clone().count())).with(wrong)
+}
+
+impl Observed {
+    fn error(&self, write: &Write) -> Option<Duration> {
+        let difference = self.created.get(&write.version)?.duration_since(self.origin? + write.at);
+        Some(difference.unwrap_or_else(|earlier| earlier.duration()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::report::Verdict;
+
+    #[test]
+    fn date_must_be_neither_early_nor_late() {
+        let (origin, version, at) = (SystemTime::UNIX_EPOCH, Version(1), Duration::from_mins(60));
+        let writes = [Write { secret: "a".to_owned(), version, node: 1, at, outcome: WriteOutcome::Acknowledged }];
+        for (minute, verdict) in [(50, Verdict::Violated), (59, Verdict::Held), (70, Verdict::Violated)] {
+            let created = [(version, origin + Duration::from_mins(minute))].into();
+            assert_eq!(check(&Observed { origin: Some(origin), created }, &writes).verdict, verdict);
+        }
+    }
+}
