@@ -11,6 +11,7 @@ use std::thread;
 use std::time::{Duration, Instant, SystemTime};
 
 use anyhow::{Context, Result, anyhow, ensure};
+use chaos::machine::Machine;
 use client::Client;
 use http::StatusCode;
 use http_body_util::BodyExt;
@@ -118,7 +119,12 @@ impl Cluster {
 
     /// Starts a cluster in a temporary directory, with `--faults`.
     pub fn start_with_faults(nodes: usize) -> Result<Self> {
-        Self::start_temporary(Provision::from_environment()?, nodes, &["--faults"], &[])
+        Self::start_with_faults_and(nodes, &[])
+    }
+
+    /// Like [`Self::start_with_faults`], with the `settings` of [`Self::start_with`].
+    pub fn start_with_faults_and(nodes: usize, settings: &[(&str, &str)]) -> Result<Self> {
+        Self::start_temporary(Provision::from_environment()?, nodes, &["--faults"], settings)
     }
 
     /// Starts a cluster with fault-injecting proxies between its nodes, and waits until all nodes have caught up.
@@ -223,6 +229,12 @@ impl Cluster {
             until(&format!("node {} to exit", node.id), WAIT_TIMEOUT, || Ok((!is_alive(node.pid)).then_some(())))?;
         }
         Ok(())
+    }
+
+    /// Returns a node's machine, which injects disk and clock faults if the cluster runs with `--faults`. After
+    /// [`Self::kill_9`], it can also discard unsynced data or damage a file.
+    pub fn machine(&self, id: u64) -> Machine {
+        Machine::of(&self.dir.join("nodes").join(id.to_string()))
     }
 
     /// Pauses a node with SIGSTOP and waits until it has stopped. A paused node can still be killed.
