@@ -25,23 +25,26 @@ const DURATION: &str = "20s";
 struct Proof {
     /// The name of the patch.
     name: &'static str,
-    guarantee: &'static str,
+    /// At least one of these must be violated.
+    guarantees: &'static [&'static str],
     /// The faults that expose the bug without masking it. For example, a restart would clear a broken cache.
     faults: &'static str,
 }
 
 /// Ordered by the patched crate, from the bottom of the dependency graph up, to minimize rebuilding.
-const PROOFS: [Proof; 10] = [
-    Proof { name: "lost-write", guarantee: "durability", faults: "kill-all" },
-    Proof { name: "diverging-state", guarantee: "digest", faults: "delay,transfer" },
-    Proof { name: "unconfirmed-leader", guarantee: "linearizability", faults: "partition" },
-    Proof { name: "stale-read", guarantee: "linearizability", faults: "partition,delay" },
-    Proof { name: "ignored-condition", guarantee: "linearizability", faults: "delay,transfer" },
-    Proof { name: "cached-permission", guarantee: "revocation", faults: "transfer" },
-    Proof { name: "disabled-key", guarantee: "disabled-key", faults: "transfer" },
-    Proof { name: "sampled-audit", guarantee: "audit", faults: "transfer" },
-    Proof { name: "missed-change", guarantee: "watch", faults: "transfer" },
-    Proof { name: "stuck-former-leader", guarantee: "progress", faults: "transfer" },
+const PROOFS: [Proof; 11] = [
+    Proof { name: "lost-write", guarantees: &["durability"], faults: "kill-all" },
+    // Nodes that notice the loss refuse to serve, so that their data cannot be inspected.
+    Proof { name: "missing-sync", guarantees: &["durability", "recovery"], faults: "power-all" },
+    Proof { name: "diverging-state", guarantees: &["digest"], faults: "delay,transfer" },
+    Proof { name: "unconfirmed-leader", guarantees: &["linearizability"], faults: "partition" },
+    Proof { name: "stale-read", guarantees: &["linearizability"], faults: "partition,delay" },
+    Proof { name: "ignored-condition", guarantees: &["linearizability"], faults: "delay,transfer" },
+    Proof { name: "cached-permission", guarantees: &["revocation"], faults: "transfer" },
+    Proof { name: "disabled-key", guarantees: &["disabled-key"], faults: "transfer" },
+    Proof { name: "sampled-audit", guarantees: &["audit"], faults: "transfer" },
+    Proof { name: "missed-change", guarantees: &["watch"], faults: "transfer" },
+    Proof { name: "stuck-former-leader", guarantees: &["progress"], faults: "transfer" },
 ];
 
 #[derive(Debug, Args)]
@@ -67,7 +70,7 @@ pub(crate) fn run(args: &ProveArgs) -> Result<()> {
     let (mut summary, mut failed) = (Vec::new(), Vec::new());
     for proof in PROOFS.iter().filter(is_selected) {
         let line = match proof.build(&directory).and_then(|binary| proof.detect(&binary, &directory, args.seed)) {
-            Ok(violation) => format!("{}: detected, {} is violated: {violation}", proof.name, proof.guarantee),
+            Ok(violation) => format!("{}: detected, {violation}", proof.name),
             Err(error) => {
                 failed.push(proof.name);
                 format!("{}: FAILED: {error:#}", proof.name)
@@ -117,12 +120,12 @@ impl Proof {
     }
 
     fn violation_in(&self, report: &Value) -> Result<String> {
-        let mut guarantees = report["guarantees"].as_array().into_iter().flatten();
-        let found = guarantees.find(|guarantee| guarantee["name"] == self.guarantee);
-        let found = found.with_context(|| format!("the report has no guarantee named {}", self.guarantee))?;
-        let summary = found["summary"].as_str().unwrap_or_default();
-        ensure!(found["verdict"] == "violated", "the verdict on {} is {}: {summary}", self.guarantee, found["verdict"]);
-        Ok(summary.to_owned())
+        let results = || report["guarantees"].as_array().into_iter().flatten();
+        let violation = self.guarantees.iter().find_map(|name| {
+            let found = results().find(|result| result["name"] == *name && result["verdict"] == "violated")?;
+            Some(format!("{name} is violated: {}", found["summary"].as_str().unwrap_or_default()))
+        });
+        violation.with_context(|| format!("the report shows no violation of {}", self.guarantees.join(" or ")))
     }
 }
 
@@ -144,8 +147,8 @@ mod tests {
     fn only_a_violation_of_the_right_guarantee_counts() {
         let report = |name: &str, verdict: &str| json!({"guarantees": [{"name": name, "verdict": verdict}]});
         let proof = &PROOFS[0];
-        assert!(proof.violation_in(&report(proof.guarantee, "violated")).is_ok());
-        assert!(proof.violation_in(&report(proof.guarantee, "inconclusive")).is_err());
+        assert!(proof.violation_in(&report(proof.guarantees[0], "violated")).is_ok());
+        assert!(proof.violation_in(&report(proof.guarantees[0], "inconclusive")).is_err());
         assert!(proof.violation_in(&report("other", "violated")).is_err());
     }
 }
