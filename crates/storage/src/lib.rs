@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! log          LogStore      SegmentLog: append-only segments, one fdatasync per batch
-//! checkpoints  StateStore    SledStateStore: writes the changes, then commits by updating one key
+//! checkpoints  StateStore    MirroredStateStore: writes the changes to two sled directories in turn
 //! snapshots    SnapshotSource -> chunks -> SnapshotReceiver: streams a complete state to a peer
 //! backups      BackupWriter -> file -> BackupReader: the same chunks, plus the keyring that decrypts them
 //! ```
@@ -43,7 +43,9 @@ pub use key_service::{Barrier, Keyring, OpenError, SealedKind, TermPublicKey, Tr
 
 #[cfg(any(test, feature = "testing"))]
 pub use checkpoint::conformance;
-pub use checkpoint::{Damage, LoadedCheckpoint, RetainedData, SledStateStore, StateStore, StateStoreError};
+pub use checkpoint::{
+    Damage, LoadedCheckpoint, MirroredStateStore, RetainedData, SledStateStore, StateStore, StateStoreError,
+};
 #[cfg(any(test, feature = "testing"))]
 pub use checkpoint::{MemoryDisk, MemoryStateStore};
 pub use digest::digest;

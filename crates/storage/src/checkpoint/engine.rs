@@ -95,6 +95,22 @@ impl Engine {
         Ok(Self { db: Some(open_sled(&directory)?), directory, held_bytes: 0, transferred_bytes: 0, limits })
     }
 
+    /// Returns an engine that opens on its first access.
+    pub(super) const fn closed(directory: PathBuf, limits: MemoryLimits) -> Self {
+        Self { db: None, directory, held_bytes: 0, transferred_bytes: 0, limits }
+    }
+
+    /// Closes sled and syncs whatever it has written, including its writes while opening and closing.
+    pub(super) fn close_durably(&mut self) -> Result<(), StateStoreError> {
+        self.close();
+        fsync::sync_tree(&self.directory).map_err(StateStoreError::io("sync", &self.directory))
+    }
+
+    /// Fails unless there is space for `bytes` of values, which sled may write twice.
+    pub(super) fn ensure_space(&self, bytes: usize) -> Result<(), StateStoreError> {
+        fsync::ensure_space(&self.directory, 2 * bytes as u64).map_err(StateStoreError::io("write to", &self.directory))
+    }
+
     pub(super) const fn is_open(&self) -> bool {
         self.db.is_some()
     }
@@ -241,7 +257,7 @@ fn remove_unfinished_snapshots(directory: &Path) -> Result<(), StateStoreError> 
     Ok(())
 }
 
-fn is_lock_held(error: &StateStoreError) -> bool {
+pub(super) fn is_lock_held(error: &StateStoreError) -> bool {
     let StateStoreError::Engine { source, .. } = error else { return false };
     matches!(source.downcast_ref(), Some(sled::Error::Io(io)) if io.to_string().starts_with("could not acquire lock"))
 }

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use key_service::OpenError;
 use state::{RecordKey, UnexpectedRecord};
 
+use super::engine::is_lock_held;
 use crate::codec::DecodeError;
 
 /// An error opening or writing a state store.
@@ -32,7 +33,9 @@ pub enum StateStoreError {
     BaseMismatch(RecordKey),
     #[error("record {0:?} is out of key order")]
     OutOfOrder(RecordKey),
-    #[error("the state store accepts no more checkpoints because an earlier one failed")]
+    #[error("the checkpoint to rewrite is no longer the last one")]
+    Superseded,
+    #[error("the state store's files cannot be trusted after an earlier failure")]
     Failed,
 }
 
@@ -45,6 +48,8 @@ pub enum Damage {
     /// A checkpoint exists, but the marker file is missing. The marker is always written before the first checkpoint.
     #[error("a checkpoint exists but the marker file is missing")]
     NoMarker,
+    #[error("a marker file is damaged or missing")]
+    Marker,
     /// The engine recovered to a checkpoint older than the last completed one.
     #[error("found checkpoint {found}, but checkpoint {taken} had already been written")]
     RolledBack {
@@ -105,6 +110,41 @@ pub enum Damage {
 }
 
 impl StateStoreError {
+    /// Returns whether the files differ from what was written, so that replacing them loses nothing.
+    ///
+    /// This excludes a wrong key, another cluster's data, an unknown format and operating system errors. sled checksums
+    /// its values, so a head that it returns but that cannot be decrypted indicates a wrong key.
+    pub fn is_damage(&self) -> bool {
+        use io::ErrorKind::{InvalidData, InvalidInput, NotFound, Other, UnexpectedEof};
+        match self {
+            Self::Damaged(Damage::OpenPack { source, .. }) => matches!(source, OpenError::TooShort),
+            Self::Damaged(damage) => !matches!(
+                damage,
+                Damage::OpenHead(_)
+                    | Damage::DecodeHead(_)
+                    | Damage::DecodePack { .. }
+                    | Damage::DecodeRecord { .. }
+                    | Damage::Unexpected(_)
+            ),
+            Self::Engine { source, .. } => match source.downcast_ref::<sled::Error>() {
+                Some(sled::Error::Io(error)) => {
+                    matches!(error.kind(), InvalidData | InvalidInput | NotFound | Other | UnexpectedEof)
+                        && !is_lock_held(self)
+                }
+                _ => true,
+            },
+            Self::EnginePanicked { .. } => true,
+            _ => false,
+        }
+    }
+
+    /// Returns whether the engine failed with `EIO`, as it does on an unreadable sector.
+    pub(super) fn is_media_error(&self) -> bool {
+        let Self::Engine { source, .. } = self else { return false };
+        let Some(sled::Error::Io(error)) = source.downcast_ref::<sled::Error>() else { return false };
+        error.raw_os_error() == Some(rustix::io::Errno::IO.raw_os_error())
+    }
+
     pub(super) fn io(action: &'static str, path: &Path) -> impl FnOnce(io::Error) -> Self {
         let path = path.to_owned();
         move |source| Self::Io { action, path, source }

@@ -18,6 +18,7 @@ use super::{StateStoreError, fsync};
 const FORMAT_LINE: &str = "conclave state store, format 2";
 const MAX_MARKER_BYTES: u64 = 4096;
 const ENGINE_DIR_NAME: &str = "sled";
+pub(super) const MIRROR_DIR_NAME: &str = "sled-mirror";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Marker {
@@ -46,18 +47,26 @@ impl EngineGeneration {
 
     /// Deletes all other engine directories, such as those left by an interrupted rewrite.
     pub(super) fn remove_others(self, store: &Path) -> io::Result<()> {
-        for entry in fs::read_dir(store)? {
-            let entry = entry?;
-            let is_of_engine = entry.file_name().to_str().is_some_and(|name| {
-                name == ENGINE_DIR_NAME
-                    || name.strip_prefix(ENGINE_DIR_NAME).is_some_and(|number| number.starts_with('-'))
-            });
-            if is_of_engine && entry.path() != self.directory(store) {
-                fs::remove_dir_all(entry.path())?;
+        for path in engine_directories(store)? {
+            if path != self.directory(store) {
+                fsync::remove_tree(&path)?;
             }
         }
         File::open(store)?.sync_all()
     }
+}
+
+/// Lists the engine directories in `store`.
+pub(super) fn engine_directories(store: &Path) -> io::Result<Vec<PathBuf>> {
+    let is_engine = |name: &str| name != MIRROR_DIR_NAME && name.split('-').next() == Some(ENGINE_DIR_NAME);
+    let mut paths = Vec::new();
+    for entry in fs::read_dir(store)? {
+        let entry = entry?;
+        if entry.file_name().to_str().is_some_and(is_engine) {
+            paths.push(entry.path());
+        }
+    }
+    Ok(paths)
 }
 
 impl Marker {
@@ -84,6 +93,15 @@ impl Marker {
     pub(super) fn write(self, directory: &Path) -> Result<(), StateStoreError> {
         let path = path(directory);
         fsync::replace_file(&path, self.text().as_bytes()).map_err(StateStoreError::io("replace", &path))
+    }
+
+    /// Durably deletes the marker in `directory`, if there is one.
+    pub(super) fn remove(directory: &Path) -> Result<(), StateStoreError> {
+        let path = path(directory);
+        match fs::remove_file(&path) {
+            Err(error) if error.kind() != io::ErrorKind::NotFound => Err(StateStoreError::io("delete", &path)(error)),
+            _ => fsync::sync_parent(&path).map_err(StateStoreError::io("sync", directory)),
+        }
     }
 
     fn text(self) -> String {

@@ -2,10 +2,11 @@
 
 mod engine;
 mod error;
-mod fsync;
+pub(crate) mod fsync;
 mod load;
 mod marker;
 mod merge;
+mod mirrored_store;
 mod pack_key;
 mod pack_writer;
 mod sled_store;
@@ -24,6 +25,7 @@ use state::State;
 pub use error::{Damage, StateStoreError};
 #[cfg(any(test, feature = "testing"))]
 pub use memory::{MemoryDisk, MemoryStateStore};
+pub use mirrored_store::MirroredStateStore;
 pub use sled_store::SledStateStore;
 
 use crate::head::Head;
@@ -47,8 +49,8 @@ pub trait StateStore: Send + Sync {
     /// `previous` is `None`, `next` replaces the entire contents of the store.
     ///
     /// # Errors
-    /// After any error, the store rejects further checkpoints, because the on-disk state after a failed write is
-    /// unknown until the store is reopened.
+    /// After an error, the files hold either checkpoint. A store that cannot continue from there returns
+    /// [`StateStoreError::Failed`] until it is reopened.
     fn checkpoint(&self, previous: Option<&State>, next: &State, head: Head) -> Result<(), StateStoreError>;
 
     /// Rewrites the checkpoint into new files and deletes the old ones, including all overwritten data in them. `state`
@@ -58,6 +60,14 @@ pub trait StateStore: Send + Sync {
     /// If the new files cannot be written, the old ones stay in use. Any other error has the same effect as in
     /// [`Self::checkpoint`].
     fn rewrite(&self, state: &State, head: Head) -> Result<(), StateStoreError>;
+
+    /// Reads the files and returns what is wrong with them, if anything. [`Self::rewrite`] repairs it.
+    ///
+    /// # Errors
+    /// Fails if the files cannot be checked now.
+    fn find_damage(&self) -> Result<Option<StateStoreError>, StateStoreError> {
+        Ok(None)
+    }
 
     /// Returns bounds on the age of the data in the store's files. Blocks while a checkpoint is being written.
     fn retained_data(&self) -> RetainedData;

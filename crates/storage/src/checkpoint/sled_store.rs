@@ -48,8 +48,7 @@
 //! sled reuses space as soon as it believes that the replacement data is on disk, which is after `sync_file_range`.
 //! Each batch is therefore fsynced before the next one starts. A power failure *during* a batch can still destroy the
 //! engine's files, including the last checkpoint, if the disk reorders writes or the file system has not yet recorded
-//! that the file grew. The store then fails to open and the node rejoins from its peers. Data is lost only if this
-//! happens to a quorum of nodes at once.
+//! that the file grew. A running node therefore keeps two copies, in a [`super::MirroredStateStore`].
 //!
 //! # Why packs
 //! A sled entry costs about 18 us of CPU time regardless of its size, and one put changes four records. Records are
@@ -67,12 +66,13 @@ use types::limits;
 
 use super::engine::{DirectoryLock, Engine, MemoryLimits, catch_engine_panic};
 use super::load::load;
-use super::marker::{EngineGeneration, Marker};
-use super::pack_key::{HEAD, PackKey, PackSetDigest, stale_pack_ranges, unused_ranges};
+use super::marker::{EngineGeneration, Marker, engine_directories};
+use super::pack_key::{HEAD, PackKey, PackSetDigest, pack_range, stale_pack_ranges, unused_ranges};
 use super::pack_writer::{PackWriter, SealedPack};
 use super::{Damage, LoadedCheckpoint, RetainedData, StateStore, StateStoreError, fsync};
 use crate::codec::{CheckpointHead, decode_head, encode_head};
 use crate::head::Head;
+use crate::repairs::{self, Component};
 
 /// A state store backed by sled.
 pub struct SledStateStore {
@@ -101,11 +101,12 @@ pub(super) enum Step {
 #[cfg(test)]
 pub(super) type Probe = Box<dyn FnMut(Step) -> Result<(), StateStoreError> + Send>;
 
-struct Writer {
+/// One copy of the checkpoint. Its owner holds the directory lock.
+pub(super) struct Writer {
     directory: PathBuf,
     engine: Engine,
     barrier: Arc<Barrier>,
-    current: CheckpointHead,
+    pub(super) current: CheckpointHead,
     files: EngineGeneration,
     /// The oldest barrier key term that encrypts any pack.
     oldest_term: u32,
@@ -151,53 +152,7 @@ impl SledStateStore {
     ) -> Result<(Self, Option<LoadedCheckpoint>), StateStoreError> {
         fsync::create_directory(directory).map_err(StateStoreError::io("create", directory))?;
         let lock = DirectoryLock::acquire(directory)?;
-        let cluster = barrier.cluster();
-        let marker = Marker::read(directory)?;
-        if marker.is_some_and(|marker| marker.cluster != cluster) {
-            return Err(StateStoreError::WrongCluster(directory.to_owned()));
-        }
-        let files = marker.map(|marker| marker.files).unwrap_or_default();
-        let mut engine = Engine::open(files.directory(directory), memory)?;
-        let (current, state, oldest_term) = catch_engine_panic("read its files", || {
-            let current = match (read_head(&mut engine, &barrier)?, marker) {
-                (Some(current), Some(Marker { checkpoint: taken, .. })) if current.checkpoint < taken => {
-                    return Err(Damage::RolledBack { taken, found: current.checkpoint }.into());
-                }
-                (Some(current), Some(_)) => current,
-                (Some(current), None) if current.checkpoint == 0 => current,
-                (Some(_), None) => return Err(Damage::NoMarker.into()),
-                (None, Some(_)) => return Err(Damage::NoHead.into()),
-                (None, None) => create(&mut engine, &barrier)?,
-            };
-            let new_marker = Marker { cluster, checkpoint: current.checkpoint, files };
-            if marker != Some(new_marker) {
-                // The head that was just read may not be durable yet.
-                engine.make_durable()?;
-                new_marker.write(directory)?;
-            }
-            // Loading closes the engine, so do all other reads first.
-            reject_stray_keys(&mut engine)?;
-            let (stale, head_term) = (stale_packs(&mut engine, &current)?, term_of_head(&mut engine)?);
-            let (state, oldest_term) = load(&mut engine, &barrier, &current)?;
-            sweep(&mut engine, &stale)?;
-            Ok((current, state, oldest_term.min(head_term)))
-        })?;
-        files.remove_others(directory).map_err(StateStoreError::io("clear", directory))?;
-        let counters = state.records().next();
-        let loaded = current.head.clone().map(|head| LoadedCheckpoint { head, state });
-        let writer = Writer {
-            directory: directory.to_owned(),
-            engine,
-            barrier,
-            current,
-            files,
-            oldest_term,
-            counters,
-            bounds: Bounds::default(),
-            failed: false,
-            #[cfg(test)]
-            probe: None,
-        };
+        let (writer, loaded) = Writer::open(directory, barrier, memory)?;
         Ok((Self { writer: Mutex::new(writer), _lock: lock }, loaded))
     }
 
@@ -282,8 +237,7 @@ impl StateStore for SledStateStore {
     }
 
     fn retained_data(&self) -> RetainedData {
-        let writer = self.writer.lock().unwrap_or_else(PoisonError::into_inner);
-        RetainedData { oldest_term: writer.oldest_term, from: writer.files.from }
+        self.writer.lock().unwrap_or_else(PoisonError::into_inner).retained_data()
     }
 
     fn record_count(&self) -> u64 {
@@ -298,11 +252,135 @@ impl fmt::Debug for SledStateStore {
 }
 
 impl Writer {
-    fn checkpoint(&mut self, previous: Option<&State>, next: &State, head: Head) -> Result<(), StateStoreError> {
+    pub(super) fn open(
+        directory: &Path,
+        barrier: Arc<Barrier>,
+        memory: MemoryLimits,
+    ) -> Result<(Self, Option<LoadedCheckpoint>), StateStoreError> {
+        let cluster = barrier.cluster();
+        let marker = Marker::read(directory)?;
+        if marker.is_some_and(|marker| marker.cluster != cluster) {
+            return Err(StateStoreError::WrongCluster(directory.to_owned()));
+        }
+        let files = marker.map(|marker| marker.files).unwrap_or_default();
+        let engines = engine_directories(directory).map_err(StateStoreError::io("list", directory))?;
+        if marker.is_none() && engines.iter().any(|path| *path != files.directory(directory)) {
+            return Err(Damage::NoMarker.into());
+        }
+        let mut engine = Engine::open(files.directory(directory), memory)?;
+        let (current, state, oldest_term) = catch_engine_panic("read its files", || {
+            let current = match (read_head(&mut engine, &barrier)?, marker) {
+                (Some(current), Some(Marker { checkpoint: taken, .. })) if current.checkpoint < taken => {
+                    return Err(Damage::RolledBack { taken, found: current.checkpoint }.into());
+                }
+                (Some(current), Some(_)) => current,
+                (Some(current), None) if current.checkpoint == 0 => current,
+                (Some(_), None) => return Err(Damage::NoMarker.into()),
+                (None, Some(_)) => return Err(Damage::NoHead.into()),
+                (None, None) => create(&mut engine, &barrier)?,
+            };
+            let new_marker = Marker { cluster, checkpoint: current.checkpoint, files };
+            if marker != Some(new_marker) {
+                // The head that was just read may not be durable yet.
+                engine.make_durable()?;
+                new_marker.write(directory)?;
+            }
+            // Loading closes the engine, so do all other reads first.
+            reject_stray_keys(&mut engine)?;
+            let (stale, head_term) = (stale_packs(&mut engine, &current)?, term_of_head(&mut engine)?);
+            let (state, oldest_term) = load(&mut engine, &barrier, &current)?;
+            sweep(&mut engine, &stale)?;
+            Ok((current, state, oldest_term.min(head_term)))
+        })?;
+        files.remove_others(directory).map_err(StateStoreError::io("clear", directory))?;
+        let counters = state.records().next();
+        let loaded = current.head.clone().map(|head| LoadedCheckpoint { head, state });
+        let writer = Self {
+            directory: directory.to_owned(),
+            engine,
+            barrier,
+            current,
+            files,
+            oldest_term,
+            counters,
+            bounds: Bounds::default(),
+            failed: false,
+            #[cfg(test)]
+            probe: None,
+        };
+        Ok((writer, loaded))
+    }
+
+    /// Returns a closed writer for the copy in `directory`, which should hold the same checkpoint as this one.
+    pub(super) fn for_copy(&self, directory: &Path) -> Self {
+        Self {
+            directory: directory.to_owned(),
+            engine: Engine::closed(self.files.directory(directory), self.engine.limits),
+            barrier: self.barrier.clone(),
+            current: self.current.clone(),
+            files: self.files,
+            oldest_term: self.oldest_term,
+            counters: None,
+            bounds: Bounds::default(),
+            failed: false,
+            #[cfg(test)]
+            probe: None,
+        }
+    }
+
+    /// Checks that the files hold the expected checkpoint, and adopts their pack digest. The digests of two copies
+    /// differ, because their packs are encrypted separately.
+    pub(super) fn adopt_head(&mut self) -> Result<(), StateStoreError> {
+        let found = read_head(&mut self.engine, &self.barrier)?.ok_or(Damage::NoHead)?;
+        self.current.packs = found.packs;
+        if found != self.current {
+            return Err(Damage::RolledBack { taken: self.current.checkpoint, found: found.checkpoint }.into());
+        }
+        Ok(())
+    }
+
+    /// Compares all packs with the head's digest, without building a state.
+    pub(super) fn verify(mut self) -> Result<(), StateStoreError> {
+        self.adopt_head()?;
+        reject_stray_keys(&mut self.engine)?;
+        let mut digest = PackSetDigest::default();
+        let (mut start, end) = (pack_range(self.current.base).0, pack_range(self.current.checkpoint).1);
+        while let Some((key, sealed)) = self.engine.first((start, end.clone()))? {
+            digest.add(&key, &sealed);
+            start = Bound::Excluded(key.to_vec());
+            self.engine.trim();
+        }
+        if digest.to_bytes() == self.current.packs { self.close() } else { Err(Damage::PackDigestMismatch.into()) }
+    }
+
+    /// Closes the engine. Its files are then durable, and do not change until the next access.
+    pub(super) fn close(&mut self) -> Result<(), StateStoreError> {
+        self.engine.close_durably()
+    }
+
+    pub(super) fn marker(&self) -> Marker {
+        Marker { cluster: self.barrier.cluster(), checkpoint: self.current.checkpoint, files: self.files }
+    }
+
+    pub(super) const fn retained_data(&self) -> RetainedData {
+        RetainedData { oldest_term: self.oldest_term, from: self.files.from }
+    }
+
+    pub(super) fn checkpoint(
+        &mut self,
+        previous: Option<&State>,
+        next: &State,
+        head: Head,
+    ) -> Result<(), StateStoreError> {
         if let Some(previous) = previous {
             self.ensure_base_matches(previous)?;
         }
-        let previous = previous.filter(|_| !self.is_full_checkpoint_due() && self.reopen());
+        let previous = previous.filter(|_| !self.is_full_checkpoint_due());
+        if (previous.is_some() || self.current.head.is_none()) && !self.reopen() {
+            self.write_new_generation(next, head)?;
+            repairs::record(Component::Checkpoint, "replaced an unreadable checkpoint with the state in memory");
+            return Ok(());
+        }
         if previous.is_none() && self.current.head.is_some() {
             return self.write_new_generation(next, head);
         }
@@ -311,7 +389,7 @@ impl Writer {
         let new = self.write_packs(previous, next, head.clone())?;
         self.set_current(new, next, oldest_term);
         self.step(Step::Committed)?;
-        self.write_marker(self.files)?;
+        self.write_marker()?;
         if self.is_mostly_dead() { self.shrink(next, head) } else { Ok(()) }
     }
 
@@ -343,7 +421,7 @@ impl Writer {
 
     /// Durably writes the packs and head of the next checkpoint. This commits the checkpoint, unless the marker refers
     /// to a different engine directory.
-    fn write_packs(
+    pub(super) fn write_packs(
         &mut self,
         previous: Option<&State>,
         next: &State,
@@ -377,19 +455,18 @@ impl Writer {
         (self.current, self.counters, self.oldest_term) = (new, state.records().next(), oldest_term);
     }
 
-    fn write_marker(&mut self, files: EngineGeneration) -> Result<(), StateStoreError> {
-        let marker = Marker { cluster: self.barrier.cluster(), checkpoint: self.current.checkpoint, files };
-        marker.write(&self.directory)?;
+    fn write_marker(&mut self) -> Result<(), StateStoreError> {
+        self.marker().write(&self.directory)?;
         self.step(Step::Marked)
     }
 
     /// Writes a full checkpoint into a new directory and deletes the old one. After an error, either the old files are
     /// still in use or the store is marked as failed.
-    fn write_new_generation(&mut self, state: &State, head: Head) -> Result<(), StateStoreError> {
+    pub(super) fn write_new_generation(&mut self, state: &State, head: Head) -> Result<(), StateStoreError> {
         let files = EngineGeneration { number: self.files.number + 1, from: head.last.index };
         let (path, oldest_term) = (files.directory(&self.directory), self.barrier.active_term());
         if path.exists() {
-            std::fs::remove_dir_all(&path).map_err(StateStoreError::io("remove", &path))?;
+            fsync::remove_tree(&path).map_err(StateStoreError::io("remove", &path))?;
         }
         fsync::create_directory(&path).map_err(StateStoreError::io("create", &path))?;
         let engine = Engine::open(path.clone(), self.engine.limits)?;
@@ -399,7 +476,7 @@ impl Writer {
             Err(error) => {
                 // Nothing refers to the new files yet.
                 drop(std::mem::replace(&mut self.engine, old));
-                if let Err(error) = std::fs::remove_dir_all(&path) {
+                if let Err(error) = fsync::remove_tree(&path) {
                     tracing::warn!(%error, path = %path.display(), "cannot remove the files of a failed rewrite");
                 }
                 return Err(error);
@@ -407,9 +484,10 @@ impl Writer {
         };
         self.failed = true;
         self.set_current(new, state, oldest_term);
-        self.step(Step::Committed)?;
-        self.write_marker(files)?;
+        // From here on the marker may refer to the new files, so a retry must not reuse their directory.
         self.files = files;
+        self.step(Step::Committed)?;
+        self.write_marker()?;
         drop(old);
         files.remove_others(&self.directory).map_err(StateStoreError::io("clear", &self.directory))?;
         self.step(Step::Swept)?;
@@ -533,7 +611,7 @@ impl<'a> Packs<'a> {
     fn write_batch(&mut self) -> Result<(), StateStoreError> {
         // Every earlier batch is durable.
         self.writer.engine.trim();
-        self.batch_bytes = 0;
+        self.writer.engine.ensure_space(std::mem::take(&mut self.batch_bytes))?;
         self.batch.sort_unstable_by_key(|pack| pack.key);
         for pack in &self.batch {
             self.writer.engine.insert(&pack.key.encode(), Vec::new())?;

@@ -31,12 +31,10 @@
 //!   does not parse, a gap in the sequence numbers, or data where nothing was written.
 //!
 //! A bit flip is therefore never mistaken for a torn write, even in the last batch. In exchange, a disk that tears a
-//! write *within* a 512-byte sector leaves a log that fails to open. The node then rejoins, and loses nothing that the
-//! cluster holds.
+//! write *within* a 512-byte sector leaves a log that fails to open. [`SalvagedLog`] rebuilds such a log.
 //!
-//! Recovery cannot detect a last batch whose sectors all reverted to zero, or a deleted last segment. Those result from
-//! a disk that lied about a sync or from an old copy of the directory, and are caught by the boot counter that peers
-//! remember.
+//! Recovery cannot detect final batches whose sectors reverted to zero, or a deleted last segment. The caller detects
+//! those by comparing [`SegmentLog::end`] with an [`EndRecord`].
 //!
 //! Recovery rewrites the last complete batch before syncing it, because after a failed sync the kernel may hold pages
 //! that are marked clean but never reached the disk.
@@ -44,11 +42,13 @@
 mod background_io;
 #[cfg(any(test, feature = "testing"))]
 pub mod conformance;
+mod end_record;
 mod error;
 mod frame;
 mod index;
 #[cfg(any(test, feature = "testing"))]
 mod memory;
+mod rebuild;
 mod recover;
 mod salvage;
 mod sector;
@@ -57,6 +57,7 @@ mod segment;
 mod segment_log;
 mod shared;
 mod sync_metrics;
+mod verify;
 mod writer;
 
 #[cfg(test)]
@@ -69,9 +70,11 @@ use std::ops::Range;
 use bytes::Bytes;
 use types::NodeId;
 
+pub use end_record::{EndRecord, LogEnd};
 pub use error::LogError;
 #[cfg(any(test, feature = "testing"))]
 pub use memory::MemoryLog;
+pub use rebuild::{SalvagedLog, remove_damaged_segments};
 pub use salvage::salvage;
 pub use segment_log::{Appender, LogOptions, SegmentLog};
 pub use sync_metrics::observe_syncs;

@@ -92,13 +92,13 @@ impl Tail {
     }
 }
 
-fn corrupt(segment: u32, offset: u64, sequence: u64, what: &'static str) -> LogError {
+pub(super) fn corrupt(segment: u32, offset: u64, sequence: u64, what: &'static str) -> LogError {
     LogError::Corrupt { segment, offset, sequence, what }
 }
 
 /// The sectors occupied by the batch at a given position.
 #[derive(Debug, PartialEq, Eq)]
-enum Extent {
+pub(super) enum Extent {
     /// The rest of the segment is blank.
     Empty,
     Complete(Range<usize>),
@@ -107,7 +107,7 @@ enum Extent {
 }
 
 /// Finds the batch that starts at `start`.
-fn find_batch(sectors: &mut impl Sectors, start: SectorAddress) -> Result<Extent, LogError> {
+pub(super) fn find_batch(sectors: &mut impl Sectors, start: SectorAddress) -> Result<Extent, LogError> {
     let wrong = |sector, what| Err(corrupt(start.segment, sector_offset(sector), start.batch, what));
     let inspect = |bytes: &[u8], at| sector::inspect(bytes, SectorAddress { sector: at, ..start });
     let Some(seen) = first_written(sectors, start.sector)? else { return Ok(Extent::Empty) };
@@ -138,7 +138,7 @@ fn find_batch(sectors: &mut impl Sectors, start: SectorAddress) -> Result<Extent
 }
 
 /// Returns the first sector at or after `from` that is not blank.
-fn first_written(sectors: &mut impl Sectors, from: usize) -> Result<Option<usize>, LogError> {
+pub(super) fn first_written(sectors: &mut impl Sectors, from: usize) -> Result<Option<usize>, LogError> {
     for at in from..sectors.count() {
         if !sector::is_blank(sectors.read(at..at + 1)?) {
             return Ok(Some(at));

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use types::{ClusterId, NodeId};
 
 use super::frame::{self, Frame, LogRecord};
-use super::sector::{SECTOR_BYTES, frame_data};
+use super::sector::{DATA_BYTES, SECTOR_BYTES, frame_data, is_blank};
 use super::segment::{Directory, FIRST_BATCH, SystemDisk};
 use super::{LogEntry, LogError};
 
@@ -24,25 +24,33 @@ pub fn salvage(path: &Path, cluster: ClusterId, node: NodeId, take: &mut dyn FnM
     for number in directory.segments()? {
         if let Some(sectors) = directory.read_damaged(number)? {
             let batches = sectors.get(FIRST_BATCH * SECTOR_BYTES..).unwrap_or_default();
-            take_entries(&frame_data(batches), take);
+            take_frames(&frame_data(batches), &mut |frame| {
+                if let LogRecord::Entry(entry) = frame.record {
+                    take(entry);
+                }
+            });
         }
     }
     Ok(())
 }
 
-fn take_entries(data: &[u8], take: &mut dyn FnMut(LogEntry)) {
-    let mut at = 0;
-    while let Some(next) = (at..data.len()).find(|at| frame::has_header(&data[*at..])) {
-        let bytes = match frame::decode(&data[next..]) {
-            Ok(Some(Frame { record, bytes, .. })) => {
-                if let LogRecord::Entry(entry) = record {
-                    take(entry);
-                }
-                bytes
-            }
+/// Passes every intact frame in `data` to `take`, and returns the offset after the last one.
+pub(super) fn take_frames(data: &[u8], take: &mut dyn FnMut(Frame)) -> usize {
+    let (mut at, mut end) = (0_usize, 0);
+    while at < data.len() {
+        let rest = &data[at..];
+        if frame::has_header(rest)
+            && let Ok(Some(frame)) = frame::decode(rest)
+        {
+            at += frame.bytes;
+            end = at;
+            take(frame);
+        } else if at.is_multiple_of(DATA_BYTES) && rest.get(..DATA_BYTES).is_some_and(is_blank) {
+            at += DATA_BYTES;
+        } else {
             // After a damaged frame, the next one can start at any byte.
-            Ok(None) | Err(_) => 1,
-        };
-        at = next + bytes;
+            at += 1;
+        }
     }
+    end
 }

@@ -54,6 +54,11 @@ pub(super) fn is_blank(bytes: &[u8]) -> bool {
     bytes.chunks(SECTOR_BYTES).all(|sector| *sector == BLANK[..sector.len()])
 }
 
+/// Returns whether a sector has a plausible header. Its CRC cannot be checked if its batch is unknown.
+pub(super) fn resembles_written(bytes: &[u8]) -> bool {
+    bytes[..4] != [0; 4] && u32::from(bytes[4]) == MARKER && bytes[7] == 0
+}
+
 fn checksum(covered: &[u8], place: SectorAddress) -> u32 {
     let mut seed = [0; 20];
     seed[..4].copy_from_slice(&place.segment.to_le_bytes());

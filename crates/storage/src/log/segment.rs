@@ -218,6 +218,18 @@ impl Directory {
         Ok(file)
     }
 
+    /// Writes the batch that will follow the spare file's preamble. [`Self::start_segment`] syncs it.
+    pub(super) fn prefill_spare(&self, spare: &File, batch: &[u8]) -> Result<(), LogError> {
+        self.disk
+            .write(spare, batch, sector_offset(SECOND_BATCH))
+            .map_err(LogError::io("write", &self.path.join(SPARE)))
+    }
+
+    /// Returns whether the spare file still exists and has the given size.
+    pub(super) fn has_spare(&self, bytes: u64) -> bool {
+        fs::metadata(self.path.join(SPARE)).is_ok_and(|metadata| metadata.len() == bytes)
+    }
+
     pub(super) fn remove_spare(&self) -> Result<(), LogError> {
         self.remove(SPARE)
     }

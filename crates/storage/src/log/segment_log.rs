@@ -17,8 +17,9 @@ use super::recover::{Recovered, RetainedSegment, recover};
 use super::sector::{Batch, DATA_BYTES, SECTOR_BYTES, frame_data};
 use super::segment::{Directory, Disk, SECOND_BATCH, SEGMENT_BYTES_LIMIT, Segment, SystemDisk, sector_offset};
 use super::shared::{Bounds, Shared};
+use super::verify::verify;
 use super::writer::Writer;
-use super::{IoCallback, LogEntry, LogError, LogId, LogState, LogStore, Vote};
+use super::{IoCallback, LogEnd, LogEntry, LogError, LogId, LogState, LogStore, Vote};
 
 /// Maximum bytes of frame data per file read, unless a single entry is larger.
 const READ_BYTES: u32 = 1 << 20;
@@ -83,7 +84,7 @@ pub struct SegmentLog {
     /// The writer thread, followed by the housekeeper thread that it depends on.
     threads: Vec<JoinHandle<()>>,
     /// Holds the directory lock until the threads have exited.
-    _directory: Arc<Directory>,
+    directory: Arc<Directory>,
 }
 
 impl SegmentLog {
@@ -106,6 +107,19 @@ impl SegmentLog {
     /// Returns a handle that completion callbacks can use to append.
     pub fn appender(&self) -> Appender {
         Appender(Arc::clone(&self.shared))
+    }
+
+    /// Returns how far the log has been written.
+    pub fn end(&self) -> LogEnd {
+        self.shared.end()
+    }
+
+    /// Reads all segments and checks them for damage. Appends can continue meanwhile.
+    ///
+    /// # Errors
+    /// Returns the first damage found. To remove it, roll the log and purge the older segments.
+    pub fn verify(&self) -> Result<(), LogError> {
+        verify(&self.directory, &self.shared).inspect_err(|_| self.shared.set_damaged())
     }
 
     pub(super) fn open_on(
@@ -166,7 +180,7 @@ impl SegmentLog {
             bytes = index.bytes(),
             "opened the log",
         );
-        let shared = Arc::new(Shared::new(index, state, files, lowest, bounds));
+        let shared = Arc::new(Shared::new(index, state, next_sequence, files, lowest, bounds));
         let (housekeeper, housekeeper_thread) =
             Housekeeper::start(Arc::clone(&directory), options.segment_bytes, Arc::clone(&stop), Arc::clone(&shared))?;
         let writer = Writer {
@@ -186,7 +200,7 @@ impl SegmentLog {
         let failed = LogError::io("start a thread for", directory.path());
         let writer_thread =
             thread::Builder::new().name("log-writer".to_owned()).spawn(move || writer.run()).map_err(failed)?;
-        Ok(Self { shared, stop, threads: vec![writer_thread, housekeeper_thread], _directory: directory })
+        Ok(Self { shared, stop, threads: vec![writer_thread, housekeeper_thread], directory })
     }
 }
 

@@ -8,7 +8,7 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use super::frame::{LogRecord, Preamble, entry_frame_bytes};
 use super::index::{EntryLocation, Index, UncachedEntry};
 use super::segment::Segment;
-use super::{IoCallback, LogEntry, LogError, LogId, LogState, Vote};
+use super::{IoCallback, LogEnd, LogEntry, LogError, LogId, LogState, Vote};
 
 /// A queued change.
 pub(super) struct Change {
@@ -83,6 +83,10 @@ struct SharedInner {
     queue: VecDeque<Change>,
     queue_bytes: usize,
     last_ticket: u64,
+    /// The sequence number after the last durable frame.
+    durable_sequence: u64,
+    /// Whether damage was found since the active segment was started.
+    is_damaged: bool,
     failed: Option<LogError>,
     /// Whether the writer is waiting and needs to be woken.
     is_idle: bool,
@@ -98,6 +102,7 @@ impl Shared {
     pub(super) fn new(
         index: Index,
         state: Preamble,
+        durable_sequence: u64,
         segments: BTreeMap<u32, Arc<Segment>>,
         lowest: BTreeMap<u32, u64>,
         bounds: Bounds,
@@ -112,6 +117,8 @@ impl Shared {
             queue: VecDeque::new(),
             queue_bytes: 0,
             last_ticket: 0,
+            durable_sequence,
+            is_damaged: false,
             failed: None,
             is_idle: false,
             waiting: 0,
@@ -220,6 +227,31 @@ impl Shared {
         }
     }
 
+    pub(super) fn end(&self) -> LogEnd {
+        let current = self.lock();
+        LogEnd { sequence: current.durable_sequence, vote: current.vote, last: current.index.last().or(current.purged) }
+    }
+
+    /// Returns the numbers of the segments in use, and the sequence number after their last durable frame.
+    pub(super) fn durable_segments(&self) -> (Vec<u32>, u64) {
+        let current = self.lock();
+        (current.segments.keys().copied().collect(), current.durable_sequence)
+    }
+
+    /// Returns whether the writer has not begun to write the frame with this sequence number.
+    pub(super) fn is_idle_at(&self, sequence: u64) -> bool {
+        let current = self.lock();
+        current.is_idle && current.failed.is_none() && current.durable_sequence == sequence
+    }
+
+    pub(super) fn set_damaged(&self) {
+        self.lock().is_damaged = true;
+    }
+
+    pub(super) fn is_damaged(&self) -> bool {
+        self.lock().is_damaged
+    }
+
     pub(super) fn set_committed(&self, committed: LogId) {
         self.lock().committed = Some(committed);
     }
@@ -293,8 +325,9 @@ impl Shared {
     }
 
     /// Records where entries were written. Each tuple is `(index, ticket, offset)`.
-    pub(super) fn set_written(&self, segment: u32, entries: &[(u64, u64, u32)]) {
+    pub(super) fn set_written(&self, segment: u32, entries: &[(u64, u64, u32)], next_sequence: u64) {
         let mut current = self.lock();
+        current.durable_sequence = next_sequence;
         if let Some(written) = entries.iter().map(|(index, ..)| *index).min() {
             let lowest = current.lowest.entry(segment).or_insert(written);
             *lowest = written.min(*lowest);
@@ -305,8 +338,10 @@ impl Shared {
         current.index.trim_cache();
     }
 
-    pub(super) fn add_segment(&self, segment: Arc<Segment>) {
-        self.lock().segments.insert(segment.number, segment);
+    pub(super) fn add_segment(&self, segment: Arc<Segment>, next_sequence: u64) {
+        let mut current = self.lock();
+        (current.durable_sequence, current.is_damaged) = (next_sequence, false);
+        current.segments.insert(segment.number, segment);
     }
 
     pub(super) fn forget_segment(&self, number: u32) {

@@ -69,9 +69,9 @@ impl Writer {
         Ok(())
     }
 
-    /// Starts a new segment, unless the current one contains only its preamble.
+    /// Starts a new segment, unless the current one is intact and contains only its preamble.
     fn roll(&mut self) -> Result<(), LogError> {
-        if self.next_sector == SECOND_BATCH {
+        if self.next_sector == SECOND_BATCH && !self.shared.is_damaged() {
             return Ok(());
         }
         match self.spare() {
@@ -111,7 +111,7 @@ impl Writer {
         self.segment.write(place.sector, self.batch.finalize(place))?;
         timed(|| self.segment.sync())?;
         self.next_sector += sectors;
-        self.shared.set_written(self.segment.number, &self.places);
+        self.shared.set_written(self.segment.number, &self.places, self.next_sequence);
         Ok(())
     }
 
@@ -148,7 +148,7 @@ impl Writer {
 
     fn spare(&self) -> Result<File, LogError> {
         static NEVER: AtomicBool = AtomicBool::new(false);
-        match self.housekeeper.take_spare() {
+        match self.housekeeper.take_spare().filter(|_| self.directory.has_spare(self.segment_bytes)) {
             Some(spare) => Ok(spare),
             // Retry here, because disk space may have been freed in the meantime.
             None => self.directory.preallocate_spare(self.segment_bytes, &NEVER),
@@ -162,7 +162,7 @@ impl Writer {
         self.next_sequence += 1;
         self.next_sector = SECOND_BATCH;
         self.kept.push_back(RetainedSegment { segment: Arc::clone(&self.segment), highest: None, lowest: None });
-        self.shared.add_segment(Arc::clone(&self.segment));
+        self.shared.add_segment(Arc::clone(&self.segment), self.next_sequence);
         self.housekeeper.request_spare();
         Ok(())
     }

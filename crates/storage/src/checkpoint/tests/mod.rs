@@ -5,6 +5,7 @@ mod damage;
 mod full;
 mod incremental;
 mod memory;
+mod mirror;
 
 use std::fs;
 use std::path::{Path, PathBuf};

@@ -5,6 +5,7 @@ mod damage;
 mod disk;
 mod model;
 mod order;
+mod rebuild;
 mod segments;
 
 use std::fs;
