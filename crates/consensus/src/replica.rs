@@ -2,25 +2,28 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, Weak};
 use std::time::{Duration, Instant};
 
 use openraft::async_runtime::watch::WatchReceiver;
-use state::{Command, Levels, Proposal, State};
+use state::{Command, Proposal};
 use storage::log::{LogOptions, LogStore, SegmentLog};
-use storage::{Barrier, Head, LogCodec, SledStateStore, StateStore};
+use storage::{Barrier, LogCodec};
 use tokio::sync::Semaphore;
 use types::{ClusterId, NodeId, Timestamp, limits};
 
 use crate::config::{Clock, Custody, ReplicaConfig, Timeouts, raft_config};
 use crate::data_dir::level::DataLevel;
-use crate::data_dir::node_file::{Claim, DataDir, DataDirError, DataId, ensure_complete, ensure_level_supported};
+use crate::data_dir::log_end::{self, EndRecorder};
+use crate::data_dir::node_file::{DataDir, DataDirError, DataId, LOG};
+use crate::data_dir::refill::{self, Refill};
+use crate::data_dir::repair::Stores;
 use crate::data_dir::rollback_detection::{self, BootRecords};
 use crate::health::ReportSource;
 use crate::maintenance::backup::RetainedBase;
-use crate::maintenance::{gc, purge, state_digests, upgrade};
+use crate::maintenance::{gc, purge, scrub, state_digests, upgrade};
 use crate::membership::change::MembershipError;
 use crate::membership::leader_transfer::TransferError;
 use crate::membership::{eviction, join};
@@ -37,7 +40,7 @@ use crate::raft::type_config::{Member, Raft, ServerMetrics};
 use crate::read::leadership::Confirmations;
 use crate::read::quorum::{self, Quorum};
 use crate::read::read_index::{self, NoQuorum, ReadIndexRounds};
-use crate::restore::{epoch_check, fencing, recovery_dir};
+use crate::restore::{epoch_check, fencing};
 use crate::status;
 use crate::write::forward::{self, Forward};
 use crate::write::propose::{InFlight, ProposeError, Receipt};
@@ -53,20 +56,15 @@ pub enum StartError {
     /// The data directory belongs to another node or has lost data.
     #[error(transparent)]
     DataDir(#[from] DataDirError),
-    /// The log is unreadable, corrupt, or belongs to another node.
+    /// The log is unreadable, or belongs to another node.
     #[error("cannot open the log")]
-    Log(#[source] storage::log::LogError),
-    /// The checkpoints are unreadable, corrupt, or belong to another node.
+    Log(#[from] storage::log::LogError),
+    /// The checkpoints are unreadable, or belong to another node.
     #[error("cannot open the state store")]
-    State(#[source] storage::StateStoreError),
-    /// The log was purged past the checkpoint, so the state store is missing or does not belong to this log.
-    #[error("the log starts after entry {purged}, but the last checkpoint ends at {checkpoint:?}")]
-    Gap {
-        /// The last purged log index.
-        purged: u64,
-        /// The checkpoint's log index, if there is one.
-        checkpoint: Option<u64>,
-    },
+    State(#[from] storage::StateStoreError),
+    /// Synced data may be lost, and the node does not know its vote or any other voter that could refill it.
+    #[error("{0}")]
+    DataLost(String),
     #[error("cannot use the data directory")]
     Io(#[from] io::Error),
     /// The heartbeat interval and election timeouts are inconsistent.
@@ -97,6 +95,10 @@ pub(crate) struct ReplicaCore {
     pub(crate) raft: Raft,
     pub(crate) server: ServerMetrics,
     pub(crate) log: Arc<dyn LogStore>,
+    pub(crate) segments: Arc<SegmentLog>,
+    pub(crate) end_recorder: Arc<EndRecorder>,
+    pub(crate) dir: Arc<Mutex<DataDir>>,
+    pub(crate) refill: Refill,
     pub(crate) checkpoints: Checkpoints,
     pub(crate) retention: Retention,
     /// Held during a compaction.
@@ -122,8 +124,7 @@ pub(crate) struct ReplicaCore {
     pub(crate) caught_up: AtomicBool,
     /// Set during shutdown, so that no leader transfers leadership to this node.
     pub(crate) stopping: AtomicBool,
-    /// Set after seeing a leader that is missing entries this node has applied, so that the condition is logged only
-    /// once.
+    /// Set after seeing a leader that is missing entries this node has applied.
     pub(crate) outlived: AtomicBool,
     /// One permit per heartbeat that may be acknowledged early. See [`MAX_EARLY_RESPONSES`].
     pub(crate) early_answers: Arc<Semaphore>,
@@ -171,17 +172,14 @@ impl Replica {
 
     /// Starts Raft and the background tasks on open stores. Tests call this directly to inject a faulty log.
     pub(crate) async fn start_on(
-        Stores { dir, log, state, loaded }: Stores,
+        Stores { dir, log, segments, state, loaded, membership }: Stores,
         config: ReplicaConfig,
         retention: Retention,
     ) -> Result<Self, StartError> {
-        let raft_config = Arc::new(
-            raft_config(config.cluster, config.timing).map_err(|error| StartError::Timing(error.to_string()))?,
-        );
-        let (purged, checkpoint) = (log.state().purged, loaded.as_ref().map(|(head, _)| head.last.index));
-        if let Some(purged) = purged.filter(|purged| checkpoint < Some(purged.index)) {
-            return Err(StartError::Gap { purged: purged.index, checkpoint });
-        }
+        let loss = dir.loss();
+        let raft_config =
+            raft_config(config.cluster, config.timing).map_err(|error| StartError::Timing(error.to_string()))?;
+        let raft_config = Arc::new(openraft::Config { enable_elect: loss.is_none(), ..raft_config });
         let codec = LogCodec::new(config.barrier.clone());
         let data = dir.id();
         let dir = Arc::new(Mutex::new(dir));
@@ -191,7 +189,7 @@ impl Replica {
         let machine = StateMachine::new(codec.clone(), state, loaded, config.custody.clone(), level.clone());
         let (machine, publisher, checkpoints) = machine.map_err(|error| by_level().unwrap_or(error.into()))?;
         let machine = machine.replaying_through(log.committed().map(from_store));
-        let boots = BootRecords::new(config.node, dir, publisher.clone());
+        let boots = BootRecords::new(config.node, dir.clone(), publisher.clone());
         let boots = boots.ok_or_else(|| io::Error::other("this start was not recorded in the boot counter"))?;
         let silence = config.timing.election_max;
         let (barrier, current) = (config.barrier.clone(), publisher.clone());
@@ -214,6 +212,10 @@ impl Replica {
             server: raft.server_metrics(),
             raft,
             log,
+            segments,
+            end_recorder: EndRecorder::new(config.data_dir.join(LOG), membership.as_ref()),
+            dir,
+            refill: Refill::new(loss),
             checkpoints,
             retention,
             compacting: tokio::sync::Mutex::default(),
@@ -258,6 +260,11 @@ impl Replica {
         tasks::spawn(quorum::watch(Arc::downgrade(&inner)));
         tasks::spawn(status::log_changes(inner.server.clone()));
         tasks::spawn(checkpoint::run(Arc::downgrade(&inner)));
+        tasks::spawn(log_end::run(Arc::downgrade(&inner)));
+        tasks::spawn(scrub::run(Arc::downgrade(&inner)));
+        if let Some(loss) = loss {
+            tasks::spawn(refill::run(Arc::downgrade(&inner), loss, membership));
+        }
         tasks::spawn(eviction::run(Arc::downgrade(&inner)));
         tasks::spawn(join::run(Arc::downgrade(&inner)));
         tasks::spawn(purge::run(Arc::downgrade(&inner)));
@@ -306,6 +313,21 @@ impl Replica {
     /// Returns `false` once this node has been unable to reach a leader with a quorum for several election timeouts.
     pub fn has_quorum(&self) -> bool {
         !self.inner.quorum.is_lost()
+    }
+
+    /// Returns whether this node has lost synced data and has not been refilled yet.
+    pub fn is_refilling(&self) -> bool {
+        self.inner.refill.is_pending()
+    }
+
+    /// Returns whether this node has applied entries that a leader has lost. It may hold their only copy.
+    pub fn has_writes_leader_lost(&self) -> bool {
+        self.inner.outlived.load(Ordering::Relaxed)
+    }
+
+    /// Returns why the last attempt to write a checkpoint failed, if it did.
+    pub fn checkpoint_failure(&self) -> Option<String> {
+        self.inner.checkpoints.failure()
     }
 
     /// Proposes a command and waits for its outcome.
@@ -418,7 +440,8 @@ impl Replica {
         if let Err(error) = self.inner.raft.shutdown().await {
             tracing::warn!(%error, "raft did not stop cleanly");
         }
-        self.inner.checkpoints.idle().await;
+        self.inner.record_final_log_end().await;
+        self.inner.checkpoints.close().await;
     }
 }
 
@@ -440,7 +463,7 @@ impl ReplicaCore {
     }
 
     /// Resolves when Raft has stopped.
-    async fn stopped(&self) {
+    pub(crate) async fn stopped(&self) {
         // The server metrics channel closes when Raft stops and, unlike the full metrics, is not updated for every
         // entry.
         let mut server = self.server.clone();
@@ -476,36 +499,5 @@ impl ReplicaCore {
                 None
             }
         }
-    }
-}
-
-/// A replica's on-disk stores.
-pub(crate) struct Stores {
-    pub(crate) dir: DataDir,
-    pub(crate) log: Arc<dyn LogStore>,
-    pub(crate) state: Arc<dyn StateStore>,
-    pub(crate) loaded: Option<(Head, State)>,
-}
-
-impl Stores {
-    pub(crate) fn open(
-        data_dir: &Path,
-        cluster: ClusterId,
-        node: NodeId,
-        barrier: Arc<Barrier>,
-        levels: Levels,
-        log: LogOptions,
-    ) -> Result<Self, StartError> {
-        std::fs::create_dir_all(data_dir)?;
-        ensure_complete(data_dir)?;
-        ensure_level_supported(data_dir, levels)?;
-        let claim = Claim::check(data_dir, cluster, node)?;
-        let log = SegmentLog::open_with(&data_dir.join("log"), cluster, node, log).map_err(StartError::Log)?;
-        recovery_dir::remove_leftovers(data_dir);
-        let (state, loaded) = SledStateStore::open(&data_dir.join("state"), barrier).map_err(StartError::State)?;
-        let loaded = loaded.map(|loaded| (loaded.head, loaded.state));
-        let known = log.state();
-        let holds_data = loaded.is_some() || known.vote.is_some() || known.last.is_some();
-        Ok(Self { dir: claim.finalize(holds_data)?, log: Arc::new(log), state: Arc::new(state), loaded })
     }
 }

@@ -1,5 +1,5 @@
-//! A node whose disk fills up exits with a clear error. The others keep serving, and the node recovers once space is
-//! freed.
+//! A node whose log runs out of space exits with a clear error, and one whose checkpoint does so retries it. The others
+//! keep serving, and the node recovers once space is freed.
 
 use std::fs;
 
@@ -15,7 +15,7 @@ use crate::support::load::{Load, read_all};
 const WRITERS: usize = 6;
 /// The number of acknowledged writes required with the node down, and again after it recovers.
 const PROGRESS: u64 = 50;
-const DISK_BYTES: u64 = 160 << 20;
+const DISK_BYTES: u64 = 320 << 20;
 /// Enough large secrets to overflow the preallocated log segments.
 const LARGE: usize = 60;
 const NO_SPACE: &str = "No space left on device";
@@ -76,14 +76,20 @@ async fn checkpoint_on_full_disk_purges_nothing() {
         let segments = node.log_segments().unwrap();
         let taken = bulk::checkpoint(&cluster, leader).await.unwrap();
         assert!(!taken.contains(&victim) && taken.len() == 2, "{taken:?}");
-        wait_for_exit(&node).unwrap();
-        assert!(fatal_log_line(&node).contains("state"), "{}", fatal_log_line(&node));
+        let is_reported = || {
+            let health = cluster.conclave(["cluster", "health", "--output", "json"]).run()?.stdout;
+            anyhow::Ok(
+                health.contains(&format!("node {victim} cannot write a checkpoint")) && health.contains(NO_SPACE),
+            )
+        };
+        until("health to report the checkpoint", WAIT_TIMEOUT, || Ok(is_reported()?.then_some(()))).unwrap();
         let kept = node.log_segments().unwrap();
         assert!(segments.iter().all(|segment| kept.contains(segment)), "{segments:?}");
         load.progress(PROGRESS).await.unwrap();
 
         disk.free().unwrap();
-        cluster.restart(victim).unwrap();
+        until("the checkpoint to be retried", WAIT_TIMEOUT, || Ok((!is_reported()?).then_some(()))).unwrap();
+        assert!(is_alive(node.pid));
         cluster.settled().await.unwrap();
         assert_eq!(bulk::checkpoint(&cluster, leader).await.unwrap().len(), 3);
     }
@@ -181,10 +187,6 @@ fn start_node(cluster: &Cluster, node: &Node) -> Result<()> {
     let names = names.collect::<Result<Vec<String>>>()?;
     anyhow::ensure!(!names.iter().any(|name| name.ends_with(".tmp")), "{names:?}");
     Ok(())
-}
-
-fn wait_for_exit(node: &Node) -> Result<()> {
-    until(&format!("node {} to exit", node.id), WAIT_TIMEOUT, || Ok((!is_alive(node.pid)).then_some(())))
 }
 
 /// Returns the last line of a node's log, which must contain the cause and a path under the node's directory.

@@ -5,6 +5,7 @@ mod chaos_check;
 mod chaos_run;
 mod chaos_verify;
 mod crash;
+mod damaged_files;
 pub(crate) mod disk_full;
 mod durability;
 pub(crate) mod fsync;

@@ -17,6 +17,7 @@ use testkit::provision::Provision;
 use testkit::{Cluster, ProcessOutput, WAIT_TIMEOUT, free_port, until};
 
 use crate::encryption::seal;
+use crate::support::server;
 use crate::support::terminal::Terminal;
 
 const OK: Option<i32> = Some(0);
@@ -310,30 +311,39 @@ fn check_and_start_reject_readable_keys() {
 
 #[ignore = "needs `cargo xtask test`"]
 #[test]
-fn corrupt_store_error_explains_recovery() {
+fn sole_voter_that_lost_data_is_salvaged() {
     let mut cluster = Cluster::start(1).unwrap();
     cluster.conclave(["secret", "create", "s"]).stdin("value").run().unwrap().success().unwrap();
     cluster.conclave(["cluster", "snapshot"]).run().unwrap().success().unwrap();
+    cluster.conclave(["secret", "create", "lost"]).stdin("value").run().unwrap().success().unwrap();
     let node = cluster.node(1).unwrap();
     assert_eq!(cluster.terminate().unwrap(), OK);
     let log = fs::read_to_string(&node.log).unwrap();
     assert!(!log.contains("ERROR"), "a normal shutdown must not log an error: {log}");
     let config = cluster.dir().join("nodes/1/conclave.toml");
-    let segment = node.log_segments().unwrap().remove(0);
-    for (file, store) in [(segment, "log"), (node.data_dir.join("state/sled/db"), "state")] {
-        let whole = fs::read(&file).unwrap();
-        // Invert the first 4 KiB, which corrupts the file whatever its format.
-        let damaged: Vec<u8> =
-            whole.iter().enumerate().map(|(at, byte)| if at < 4_096 { !byte } else { *byte }).collect();
-        fs::write(&file, damaged).unwrap();
-        let rejected = cluster.conclave(["server", "--config"]).args([&config]).run().unwrap();
+    fs::write(node.log_segments().unwrap().remove(0), []).unwrap();
+    for _ in 0..2 {
+        let rejected = server::server(&cluster, 1, &[]).run().unwrap();
         assert_eq!(rejected.code, REFUSED, "{rejected:?}");
-        let path = node.data_dir.join(store).display().to_string();
-        for part in [path.as_str(), "is damaged", "conclave server --rejoin", "Replace a node"] {
+        for part in [node.data_dir.to_str().unwrap(), "is damaged", "conclave cluster recover"] {
             assert!(rejected.stderr.contains(part), "{part}: {}", rejected.stderr);
         }
-        fs::write(&file, whole).unwrap();
     }
+
+    let scratch = TempDir::new().unwrap();
+    let rescue = cluster.conclave(["backup", "create", "--output", "json", "--from-data-dir"]).args([&node.data_dir]);
+    let rescue = rescue.args(["--keyfile"]).args([config.with_file_name("root.keyfile")]);
+    let rescued = rescue.args(["--to"]).args([scratch.path()]).run().unwrap().json().unwrap();
+    let recover = || cluster.conclave(["cluster", "recover", "--output", "json", "--config"]).args([&config]);
+    let plan = recover().run().unwrap().json().unwrap();
+    assert!(plan["damage"].is_string() && plan["damage"] == rescued["damage"], "{plan} {rescued}");
+    assert!(plan["may_lose_writes"] == true && plan["secrets"] == 1, "{plan}");
+    recover().args(["--apply", plan["code"].as_str().unwrap()]).run().unwrap().success().unwrap();
+    let _running = server::Running::start(&server::server(&cluster, 1, &[]), scratch.path());
+    until("the salvaged secret", WAIT_TIMEOUT, || {
+        Ok((cluster.conclave(["secret", "get", "s"]).run()?.stdout.trim_end() == "value").then_some(()))
+    })
+    .unwrap();
 }
 
 #[ignore = "needs `cargo xtask test`"]

@@ -79,9 +79,12 @@ pub(crate) async fn run(args: RecoverArgs, output: Output) -> anyhow::Result<()>
 }
 
 /// Implements [`cli::ReadDataDir`].
-pub(crate) fn read_data_dir(dir: &Path, barrier: &Arc<Barrier>) -> anyhow::Result<(NodeId, Head, State)> {
+pub(crate) fn read_data_dir(
+    dir: &Path,
+    barrier: &Arc<Barrier>,
+) -> anyhow::Result<(NodeId, Head, State, Option<String>)> {
     let stored = StoredNode::read(dir, barrier, scratch()?.path())?;
-    Ok((stored.node, stored.head, stored.state))
+    Ok((stored.node, stored.head, stored.state, stored.loss))
 }
 
 /// What a committed recovery needs in order to be completed after a crash.

@@ -38,6 +38,7 @@ pub(super) fn print_plan(
         "secrets": stored.state.secret_count(),
         "members": plan.members.iter().map(member_json).collect::<Vec<_>>(),
         "best_survivor": !is_undecided && !plan.members.iter().any(is_newer),
+        "damage": stored.loss,
         "may_lose_writes": !plan.has_every_acknowledged_write(),
         "revoked": revoked.map(Revoked::json),
         "obstacle": obstacle.as_ref().map(ToString::to_string),
@@ -81,6 +82,9 @@ fn write_losses(
     out: &mut dyn Write,
 ) -> io::Result<()> {
     let (last, time) = (stored.head.last, date(stored.state.time()));
+    if let Some(loss) = &stored.loss {
+        writeln!(out, "salvaged      {loss}")?;
+    }
     let is_complete = plan.has_every_acknowledged_write();
     if is_complete {
         writeln!(out, "lost          no acknowledged write is missing: every possible quorum includes a survivor")?;

@@ -2,7 +2,7 @@
 //!
 //! A node that has voted must not vote again under the same ID without its log, and must still have everything it
 //! acknowledged. The first start therefore writes the marker after creating the log and state and before starting Raft,
-//! and every later start requires both the log and the state to be present.
+//! and every later start requires the log, or at least the record of its end.
 //!
 //! The marker also holds a random directory ID, which is recorded in the membership too. Every peer request specifies
 //! the ID of the target directory, and a node with a different directory rejects the request. A node that reuses an old
@@ -13,6 +13,10 @@
 //!
 //! Finally, the marker records the highest [`Level`] of any data in the directory, so that a binary that does not
 //! support that level can report it before opening anything else.
+//!
+//! A second copy, `log/node`, is used if the marker is damaged or missing. Both are durable before a change takes
+//! effect. Releases up to 0.3.0 do not update the copy, but peers reject its outdated boots like those of any stale
+//! copy.
 
 use std::fs::{self, DirBuilder, File, OpenOptions};
 use std::io::{self, Write};
@@ -21,10 +25,13 @@ use std::path::{Path, PathBuf};
 
 use rustix::fs::{FlockOperation, flock};
 use state::{Boot, Boots, Level, Levels, UnknownLevel};
+use storage::log::EndRecord;
+use storage::repairs::{self, Component};
 use types::{ClusterId, NodeId};
 
 pub(crate) use state::DataId;
 
+use crate::data_dir::refill::Loss;
 use crate::data_dir::rollback_detection::{boots_from_text, boots_to_text};
 use crate::data_dir::tombstone::{NextEpoch, Tombstone};
 use crate::restore::incomplete_dir::is_incomplete_dir;
@@ -65,10 +72,11 @@ pub enum DataDirError {
         dir.display()
     )]
     Foreign { dir: PathBuf, found: NodeId, cluster: ClusterId },
-    /// The node has run here before, but its log or state is missing.
+    /// The node has run here before, but its log is missing.
     #[error(
-        "node {node} previously stored data in {}, but its {part} is missing; a node that has lost its log or state \
-         must not vote again under the same ID. {REPLACE_NODE_STEPS}",
+        "node {node} previously stored data in {}, but its {part} is missing; a node that has lost its log \
+         must not vote again under the same ID. {REPLACE_NODE_STEPS}. If this was the only node, save what is left \
+         with `conclave backup create --from-data-dir` and restore that backup",
         dir.display()
     )]
     Lost { dir: PathBuf, node: NodeId, part: &'static str },
@@ -104,7 +112,7 @@ pub enum DataDirError {
          not delete it", dir.display())]
     Unknown { dir: PathBuf },
     /// The marker is corrupt or has an unsupported format.
-    #[error("{} is damaged or has an unsupported format version", path.display())]
+    #[error("{} is damaged or has an unsupported format version. {REPLACE_NODE_STEPS}", path.display())]
     Damaged { path: PathBuf },
     #[error("{} is in use by a running server", dir.display())]
     InUse { dir: PathBuf },
@@ -134,11 +142,13 @@ struct Marker {
     condemned: Option<Tombstone>,
     /// The highest level of any data in the directory.
     level: Level,
+    /// Set from the loss of synced data until the node has been refilled.
+    loss: Option<Loss>,
 }
 
 impl Marker {
     fn encode(&self) -> String {
-        let Self { cluster, node, data, boots, condemned, level } = self;
+        let Self { cluster, node, data, boots, condemned, level, loss } = self;
         let format =
             if *level > Level::FIRST { format!("{LEVEL_FORMAT}\n{LEVEL_LINE}{level}") } else { FORMAT.to_owned() };
         let mut text = format!("{format}\ncluster {cluster}\nid {node}\ndata {data}\n");
@@ -146,16 +156,15 @@ impl Marker {
             text += &format!("boots {}\n", boots_to_text(boots));
         }
         text += &format!("copy {}\n", Tombstone::to_text(*condemned));
+        if let Some(loss) = loss {
+            text += &format!("lost {}\n", loss.to_text());
+        }
         let checksum = crc32c::crc32c(text.as_bytes());
         format!("{text}crc32c {checksum:08x}\n")
     }
 
     fn decode(text: &str) -> Option<Self> {
-        let (content, checksum) = text.strip_suffix('\n')?.rsplit_once("crc32c ")?;
-        if checksum != format!("{:08x}", crc32c::crc32c(content.as_bytes())) {
-            return None;
-        }
-        let mut lines = content.lines();
+        let mut lines = verified(text)?.lines();
         let format = lines.next()?;
         let level = match format {
             LEVEL_FORMAT => Level(lines.next()?.strip_prefix(LEVEL_LINE)?.parse().ok()?),
@@ -172,7 +181,11 @@ impl Marker {
             }
             _ => return None,
         };
-        lines.next().is_none().then_some(Self { cluster, node, data, boots, condemned, level })
+        let loss = match lines.next() {
+            Some(line) => Some(Loss::from_text(line.strip_prefix("lost ")?)?),
+            None => None,
+        };
+        lines.next().is_none().then_some(Self { cluster, node, data, boots, condemned, level, loss })
     }
 
     fn read(dir: &Path) -> Result<Option<Self>, DataDirError> {
@@ -190,12 +203,44 @@ impl Marker {
             fs::rename(&new, &path)?;
             sync(dir)
         };
-        write().map_err(failed("write", &path))
+        write().map_err(failed("write", &path))?;
+        let copy = dir.join(LOG).join(MARKER);
+        // The marker itself is intact if this write is torn.
+        let write_copy = || {
+            let text = self.encode();
+            let mut file = OpenOptions::new().write(true).create(true).truncate(false).mode(0o600).open(&copy)?;
+            file.write_all(text.as_bytes())?;
+            file.set_len(text.len() as u64)?;
+            file.sync_all()?;
+            sync(&dir.join(LOG))
+        };
+        write_copy().map_err(failed("write", &copy))
     }
 }
 
-/// Reads the marker's text. Returns `None` if the file is missing, and an empty string if it is too large or not UTF-8.
+/// Returns the text before the checksum, if the checksum matches.
+fn verified(text: &str) -> Option<&str> {
+    let (content, checksum) = text.strip_suffix('\n')?.rsplit_once("crc32c ")?;
+    (checksum == format!("{:08x}", crc32c::crc32c(content.as_bytes()))).then_some(content)
+}
+
+fn is_intact(text: Option<&str>) -> bool {
+    text.and_then(verified).is_some()
+}
+
+/// Reads the text of the marker, or of its copy if only that is intact.
 fn read_text(dir: &Path) -> Result<Option<String>, DataDirError> {
+    let text = read_file(dir)?;
+    if is_intact(text.as_deref()) {
+        return Ok(text);
+    }
+    let copy = read_file(&dir.join(LOG)).ok().flatten();
+    Ok(if is_intact(copy.as_deref()) { copy } else { text })
+}
+
+/// Reads the `node` file in `dir`. Returns `None` if it is missing, and an empty string if it is too large or not
+/// UTF-8.
+fn read_file(dir: &Path) -> Result<Option<String>, DataDirError> {
     let path = dir.join(MARKER);
     let length = match fs::metadata(&path) {
         Ok(metadata) => metadata.len(),
@@ -229,20 +274,36 @@ pub(crate) fn ensure_complete(dir: &Path) -> Result<(), DataDirError> {
     if is_recovering { Err(DataDirError::Recovering(dir.to_owned())) } else { Ok(()) }
 }
 
-/// Returns the cluster and the node that `dir` belongs to, even if it has a tombstone, or `None` if it has no marker.
-pub(crate) fn owner(dir: &Path) -> Result<Option<(ClusterId, NodeId)>, DataDirError> {
-    Ok(Marker::read(dir)?.map(|marker| (marker.cluster, marker.node)))
-}
-
 /// A node's claim to a data directory, checked at startup.
 pub(crate) struct Claim {
     dir: PathBuf,
-    cluster: ClusterId,
-    node: NodeId,
+    pub(crate) cluster: ClusterId,
+    pub(crate) node: NodeId,
     known: Option<Marker>,
 }
 
 impl Claim {
+    /// Returns the claim of the node that `dir` belongs to, even if it has a tombstone, or `None` if it has no marker.
+    pub(crate) fn of_owner(dir: &Path) -> Result<Option<Self>, DataDirError> {
+        let claim = |marker: Marker| Self {
+            dir: dir.to_owned(),
+            cluster: marker.cluster,
+            node: marker.node,
+            known: Some(marker),
+        };
+        Ok(Marker::read(dir)?.map(claim))
+    }
+
+    /// Returns the counter of the previous boot.
+    pub(crate) fn last_boot(&self) -> Option<u64> {
+        Some(self.known.as_ref()?.boots.as_ref()?.last().counter)
+    }
+
+    /// See [`DataDir::loss`].
+    pub(crate) fn loss(&self) -> Option<Loss> {
+        self.known.as_ref()?.loss
+    }
+
     /// Checks that the node may use `dir`. Call this before opening or creating anything in it.
     pub(crate) fn check(dir: &Path, cluster: ClusterId, node: NodeId) -> Result<Self, DataDirError> {
         let known = Marker::read(dir)?;
@@ -254,12 +315,8 @@ impl Claim {
             if let Some(reason) = marker.condemned {
                 return Err(reason.startup_error(dir, node));
             }
-            let lost = |part| DataDirError::Lost { dir: dir.to_owned(), node, part };
-            if !has_file(&dir.join(LOG), |path| path.extension().is_some_and(|it| it == LOG_EXTENSION))? {
-                return Err(lost("log"));
-            }
-            if !has_file(&dir.join(STATE), |_| true)? {
-                return Err(lost("state"));
+            if !has_segments(dir)? && !EndRecord::path(&dir.join(LOG)).exists() {
+                return Err(DataDirError::Lost { dir: dir.to_owned(), node, part: "log" });
             }
         }
         Ok(Self { dir: dir.to_owned(), cluster, node, known })
@@ -268,17 +325,21 @@ impl Claim {
     /// Durably records the directory's owner and this boot. Call this once the log and state exist. `holds_data`
     /// indicates whether they contain any data; on a first start, the marker is written before any data.
     pub(crate) fn finalize(self, holds_data: bool) -> Result<DataDir, DataDirError> {
+        let is_from_copy = self.known.is_some() && !is_intact(read_file(&self.dir)?.as_deref());
         let marker = match self.known {
             Some(marker) => marker,
             None if holds_data => return Err(DataDirError::Unknown { dir: self.dir }),
             None => {
                 let data = DataId(random_bytes().map_err(failed("generate an ID for", &self.dir))?);
                 let (cluster, node) = (self.cluster, self.node);
-                Marker { cluster, node, data, boots: None, condemned: None, level: Level::FIRST }
+                Marker { cluster, node, data, boots: None, condemned: None, level: Level::FIRST, loss: None }
             }
         };
         let mut dir = DataDir { dir: self.dir, marker, level: Level::FIRST };
         dir.record_boot()?;
+        if is_from_copy {
+            repairs::record(Component::Metadata, "restored the `node` file from its copy");
+        }
         Ok(dir)
     }
 }
@@ -294,6 +355,29 @@ pub(crate) struct DataDir {
 impl DataDir {
     pub(crate) fn id(&self) -> DataId {
         self.marker.data
+    }
+
+    pub(crate) fn path(&self) -> &Path {
+        &self.dir
+    }
+
+    /// Returns what the node has lost, unless it has been refilled since.
+    pub(crate) fn loss(&self) -> Option<Loss> {
+        self.marker.loss
+    }
+
+    pub(crate) fn set_loss(&mut self, loss: Option<Loss>) -> Result<(), DataDirError> {
+        self.write(Marker { loss, ..self.marker.clone() })
+    }
+
+    /// Rewrites the marker and its copy if either is damaged or missing.
+    pub(crate) fn scrub(&self) -> Result<(), DataDirError> {
+        let is_readable = |dir: &Path| read_file(dir).is_ok_and(|text| is_intact(text.as_deref()));
+        if !is_readable(&self.dir) || !is_readable(&self.dir.join(LOG)) {
+            self.marker.write(&self.dir)?;
+            repairs::record(Component::Metadata, "rewrote the damaged `node` file");
+        }
+        Ok(())
     }
 
     /// Returns the boots to report to peers, starting from a boot that is known to be in the replicated state.
@@ -382,26 +466,29 @@ pub fn check_data_dir(dir: &Path, cluster: ClusterId, node: NodeId, known: Level
 pub fn set_aside(dir: &Path, node: NodeId, stamp: &str) -> Result<Option<PathBuf>, DataDirError> {
     let used = |dir: &Path| DataDirError::IdUsed { dir: dir.to_owned(), node };
     for earlier in set_aside_dirs(dir)? {
-        if Marker::read(&earlier)?.is_some_and(|marker| marker.node == node) {
+        let marker = read_text(&earlier)?.and_then(|text| Marker::decode(&text));
+        if marker.is_some_and(|marker| marker.node == node) {
             return Err(used(&earlier));
         }
     }
     let parts: Vec<&str> =
-        [LOG, STATE, INCOMING, AUDIT, RECOVERY].into_iter().filter(|part| dir.join(part).exists()).collect();
-    match Marker::read(dir)? {
-        Some(marker) if marker.node == node => {
+        [LOG, STATE, INCOMING, AUDIT, RECOVERY, MARKER].into_iter().filter(|part| dir.join(part).exists()).collect();
+    match Marker::read(dir) {
+        Ok(Some(marker)) if marker.node == node => {
             let is_whole = Claim::check(dir, marker.cluster, node).is_ok();
             return Err(if is_whole { DataDirError::HasData { dir: dir.to_owned(), node } } else { used(dir) });
         }
-        Some(_) => {}
+        // If the unknown owner is `node` itself, its peers will reject the new directory.
+        Ok(Some(_)) | Err(DataDirError::Damaged { .. }) => {}
         // The directory is empty, or its first start was interrupted. The next start reuses it if it contains no data.
-        None => return Ok(None),
+        Ok(None) => return Ok(None),
+        Err(error) => return Err(error),
     }
     let _lock = lock(dir)?;
     let aside = dir.join(format!("{ASIDE_PREFIX}{stamp}"));
     DirBuilder::new().mode(0o700).create(&aside).map_err(failed("make", &aside))?;
     // Move the marker last, so that an interrupted move is detected as missing data.
-    for part in parts.into_iter().chain([MARKER]) {
+    for part in parts {
         let (from, to) = (dir.join(part), aside.join(part));
         fs::rename(&from, &to).and_then(|()| sync(&aside)).map_err(failed("move", &from))?;
     }
@@ -445,14 +532,15 @@ pub(crate) fn lock(dir: &Path) -> Result<Option<File>, DataDirError> {
     }
 }
 
-fn has_file(dir: &Path, is_meant: impl Fn(&Path) -> bool) -> Result<bool, DataDirError> {
+pub(crate) fn has_segments(data_dir: &Path) -> Result<bool, DataDirError> {
+    let dir = &data_dir.join(LOG);
     let entries = match fs::read_dir(dir) {
         Ok(entries) => entries,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(false),
         Err(error) => return Err(failed("list", dir)(error)),
     };
     for entry in entries {
-        if is_meant(&entry.map_err(failed("list", dir))?.path()) {
+        if entry.map_err(failed("list", dir))?.path().extension().is_some_and(|it| it == LOG_EXTENSION) {
             return Ok(true);
         }
     }
@@ -471,7 +559,7 @@ mod tests {
 
     const CLUSTER: ClusterId = ClusterId([7; 16]);
 
-    /// Creates a directory in which node 3 has run.
+    /// Creates a directory in which node 3 has run, without a copy of the marker.
     fn used() -> tempfile::TempDir {
         let dir = tempfile::tempdir().unwrap();
         let claim = Claim::check(dir.path(), CLUSTER, NodeId(3)).unwrap();
@@ -482,6 +570,7 @@ mod tests {
         fs::write(dir.path().join("state/db"), "").unwrap();
         fs::write(dir.path().join("keyring"), "k").unwrap();
         claim.finalize(false).unwrap();
+        fs::remove_file(dir.path().join(LOG).join(MARKER)).unwrap();
         dir
     }
 
@@ -578,14 +667,33 @@ mod tests {
     }
 
     #[test]
-    fn missing_log_or_state_prevents_start() {
-        for (lost, part) in [("log/0000000001.log", "log"), ("state/db", "state")] {
-            let dir = used();
-            fs::remove_file(dir.path().join(lost)).unwrap();
-            let rejected = text(Claim::check(dir.path(), CLUSTER, NodeId(3)).err().unwrap());
-            assert!(rejected.contains(&format!("its {part} is missing")), "{rejected}");
-            assert!(rejected.contains("server --rejoin"), "{rejected}");
-        }
+    fn missing_log_prevents_start() {
+        let dir = used();
+        fs::remove_file(dir.path().join("log/0000000001.log")).unwrap();
+        let rejected = text(Claim::check(dir.path(), CLUSTER, NodeId(3)).err().unwrap());
+        assert!(rejected.contains("its log is missing") && rejected.contains("server --rejoin"), "{rejected}");
+    }
+
+    #[test]
+    fn damaged_marker_is_restored_from_its_copy() {
+        let dir = used();
+        let (path, loss) = (dir.path().join(MARKER), Some(Loss { last: None, is_exact: false }));
+        let mut first = start(dir.path());
+        first.set_loss(loss).unwrap();
+        fs::write(&path, "conclave node 3\nlevel 99\n").unwrap();
+        check_data_dir(dir.path(), CLUSTER, NodeId(3), Levels::SUPPORTED).unwrap();
+        fs::remove_file(&path).unwrap();
+        let second = start(dir.path());
+        assert_eq!((second.id(), second.loss(), boots(&second).last().counter), (first.id(), loss, 3));
+        assert!(path.exists());
+    }
+
+    #[test]
+    fn damaged_marker_is_set_aside() {
+        let dir = used();
+        fs::write(dir.path().join(MARKER), "damaged").unwrap();
+        assert!(set_aside(dir.path(), NodeId(4), "x").unwrap().is_some());
+        assert_eq!(set_aside(dir.path(), NodeId(5), "y").unwrap(), None);
     }
 
     #[test]

@@ -45,7 +45,7 @@ pub struct Holdings {
     pub oldest_term: u32,
     /// Number of records that the node has encrypted under the active term.
     pub sealed_records: u64,
-    /// Whether the node is receiving a snapshot, which may be of any age.
+    /// Whether the node is receiving a snapshot or awaits a refill. Either involves files of any age.
     pub is_receiving: bool,
     /// Number of directories set aside by a rejoin. Their contents are not inspected.
     pub set_aside: u32,
@@ -107,7 +107,7 @@ impl Replica {
 impl ReplicaCore {
     pub(crate) async fn holdings(&self) -> io::Result<Holdings> {
         let (log, checkpoints, dir) = (self.log.clone(), self.checkpoints.clone(), self.incoming.clone());
-        let is_receiving = self.receiving.try_lock().is_err();
+        let is_receiving = self.receiving.try_lock().is_err() || self.refill.is_pending();
         let (applied, barrier) = (self.publisher.current().applied_index, self.barrier.clone());
         let custody = self.custody.clone();
         let looked = tasks::blocking(move || {

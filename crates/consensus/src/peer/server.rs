@@ -35,6 +35,7 @@ use tonic::service::Routes;
 use tonic::{Request, Response, Status, Streaming};
 use types::{NodeId, limits};
 
+use crate::data_dir::refill::refilling;
 use crate::data_dir::rollback_detection::BOOTS_METADATA;
 use crate::maintenance::compaction;
 use crate::maintenance::upgrade;
@@ -46,7 +47,8 @@ use crate::peer::auth_gate::Gate;
 use crate::peer::handshake::{Serving, may_stay_open};
 use crate::peer::stream::{self, Responses};
 use crate::peer::unseal;
-use crate::raft::checkpoint::meta_of;
+use crate::raft::checkpoint::{CheckpointError, meta_of};
+use crate::raft::log_store::to_store;
 use crate::raft::type_config::{AppendRequest, AppendResponse, Config, LogId, Member, Snapshot, Vote};
 use crate::raft::wire::{self, Malformed};
 use crate::replica::ReplicaCore;
@@ -317,6 +319,7 @@ impl Raft for PeerService {
         self.inner.ensure_epoch_is_current().await?;
         let request = wire::vote_request_from(request.into_inner())?;
         ensure_vote_from(sender, &request.vote)?;
+        self.inner.refill.check_candidate(request.last_log_id.map(to_store))?;
         let response = self.inner.raft.vote(request).await.map_err(fatal)?;
         Ok(self.respond(wire::vote_response_to(&response)))
     }
@@ -326,6 +329,7 @@ impl Raft for PeerService {
         self.inner.ensure_epoch_is_current().await?;
         let request = wire::vote_request_from(request.into_inner())?;
         ensure_vote_from(sender, &request.vote)?;
+        self.inner.refill.check_candidate(request.last_log_id.map(to_store))?;
         let response = self.inner.raft.pre_vote(request).await.map_err(fatal)?;
         Ok(self.respond(wire::vote_response_to(&response)))
     }
@@ -336,6 +340,10 @@ impl Raft for PeerService {
     ) -> Result<Response<pb::SnapshotResponse>, Status> {
         use pb::snapshot_request::Part;
         let sender = self.sender(&request)?;
+        // A snapshot past the applied index would erase the only copy of the writes that the leader has lost.
+        if self.inner.outlived.load(Ordering::Relaxed) {
+            return Err(Status::failed_precondition("this node holds entries that a leader has lost"));
+        }
         let _only = self
             .inner
             .receiving
@@ -364,6 +372,10 @@ impl Raft for PeerService {
         let sender = self.sender(&request)?;
         let request = wire::transfer_from(request.into_inner())?;
         ensure_vote_from(sender, request.from_leader())?;
+        // A transfer starts an election even if elections are disabled.
+        if *request.to_node_id() == self.inner.id && self.inner.refill.is_pending() {
+            return Err(refilling());
+        }
         let response = self.inner.raft.handle_transfer_leader(request).await.map_err(fatal)?;
         Ok(self.respond(wire::transfer_response_to(response)))
     }
@@ -423,6 +435,8 @@ impl Raft for PeerService {
         }
         let status = wire::status_to(&self.inner.status(), self.inner.version, self.inner.data);
         let (stopping, without_trail) = (self.inner.is_stopping(), !self.inner.is_trail_ready());
+        // Leaders of every release avoid a successor that is stopping.
+        let stopping = stopping || self.inner.refill.is_pending();
         let health_report = self.inner.health_report.encode();
         Ok(self.respond(pb::LocalStatusResponse { stopping, without_trail, health_report, ..status }))
     }
@@ -449,7 +463,10 @@ impl Raft for PeerService {
             (true, level) => upgrade::downgrade_files(self.inner.clone(), Level(level)).await,
         };
         compacted.map_err(|error| Status::aborted(error.to_string()))?;
-        let checkpoint = self.inner.checkpoint_now().await.map_err(fatal)?;
+        let checkpoint = self.inner.checkpoint_now().await.map_err(|error| match error {
+            CheckpointError::Failed(_) => Status::aborted(error.to_string()),
+            CheckpointError::Stopping | CheckpointError::Timeout => fatal(error),
+        })?;
         Ok(self.respond(pb::LocalCheckpointResponse { checkpoint }))
     }
 

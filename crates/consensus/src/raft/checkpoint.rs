@@ -1,7 +1,11 @@
 //! Checkpoints, which serve as openraft's snapshots. They are triggered by log size, by age or on demand, and are
 //! followed by a log purge.
+//!
+//! A failed checkpoint leaves the previous one and the log intact, so it is retried. openraft would stop on the error,
+//! and is given the previous checkpoint instead.
 
 use std::io;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
@@ -10,9 +14,11 @@ use openraft::RaftSnapshotBuilder;
 use openraft::async_runtime::watch::WatchReceiver;
 use state::State;
 use storage::log::LogState;
+use storage::repairs::{self, Component};
 use storage::{Head, StateStore, StateStoreError};
-use tokio::sync::Mutex;
+use tokio::sync::{Mutex, watch};
 use types::limits;
+use types::report::with_causes;
 
 use crate::config::Custody;
 use crate::membership::codec;
@@ -22,6 +28,10 @@ use crate::replica::ReplicaCore;
 
 /// How often log growth is checked.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// The delay before a failed checkpoint is retried.
+const RETRY_PAUSE: Duration = Duration::from_secs(5);
+/// A retry also waits this many times as long as the failed attempt took, since it briefly uses up the free space.
+const RETRY_PAUSE_FACTOR: u32 = 10;
 /// Timeout for a forced checkpoint.
 const CHECKPOINT_TIMEOUT: Duration = Duration::from_secs(300);
 /// Log growth that replays too quickly to be worth an early checkpoint.
@@ -34,7 +44,7 @@ const RECORDS_PER_REPLAYED_ENTRY: u64 = 4;
 pub struct Retention {
     /// Take a checkpoint once the log has grown by this many bytes. A small state is checkpointed earlier.
     pub log_bytes: u64,
-    /// Take a checkpoint once the previous checkpoint is this old, if any entry has been applied since then.
+    /// Take a checkpoint once the previous checkpoint is at most this old, if any entry has been applied since then.
     pub age: Duration,
     /// Maximum number of entries retained behind a checkpoint.
     pub kept_entries: u64,
@@ -87,6 +97,9 @@ pub enum CheckpointError {
     /// The checkpoint may still complete.
     #[error("timed out writing the checkpoint")]
     Timeout,
+    /// The node will retry.
+    #[error("cannot write the checkpoint: {0}")]
+    Failed(String),
 }
 
 /// The last durable checkpoint. The next checkpoint is diffed against this state.
@@ -102,8 +115,11 @@ pub(crate) struct Checkpointed {
 pub(crate) struct Checkpoints {
     store: Arc<dyn StateStore>,
     last: Arc<ArcSwapOption<Checkpointed>>,
-    /// Serializes writes, since building and installing a snapshot can overlap.
-    turn: Arc<Mutex<()>>,
+    /// Serializes writes, since building and installing a snapshot can overlap. Holds when the last one ended.
+    turn: Arc<Mutex<Option<Instant>>>,
+    /// The error of the last write, if it failed.
+    failure: watch::Sender<Option<String>>,
+    is_closed: Arc<AtomicBool>,
     custody: Arc<dyn Custody>,
 }
 
@@ -120,7 +136,14 @@ impl Checkpoints {
             }
             None => None,
         };
-        Ok(Self { store, last: Arc::new(ArcSwapOption::new(last)), turn: Arc::default(), custody })
+        Ok(Self {
+            store,
+            last: Arc::new(ArcSwapOption::new(last)),
+            turn: Arc::default(),
+            failure: watch::Sender::new(None),
+            is_closed: Arc::default(),
+            custody,
+        })
     }
 
     pub(crate) fn last(&self) -> Option<Arc<Checkpointed>> {
@@ -130,13 +153,13 @@ impl Checkpoints {
     /// Writes a checkpoint unless a later one already exists. Returns whichever checkpoint is newer; it is durable in
     /// either case.
     pub(crate) async fn write(&self, meta: SnapshotMeta, state: State) -> io::Result<Arc<Checkpointed>> {
-        let _turn = self.turn.lock().await;
+        let mut turn = self.turn.lock().await;
         let previous = self.last();
         if let Some(previous) = previous.as_ref().filter(|previous| previous.meta.last_log_id >= meta.last_log_id) {
             return Ok(previous.clone());
         }
         let (store, head) = (self.store.clone(), head_of(&meta)?);
-        let written = self.write_recording_key_term(move || {
+        let written = self.write_recording_key_term(&mut turn, move || {
             store.checkpoint(previous.as_ref().map(|previous| &previous.state), &state, head)?;
             Ok(Arc::new(Checkpointed { meta, state, records: store.record_count() }))
         });
@@ -147,17 +170,58 @@ impl Checkpoints {
         Ok(written)
     }
 
+    /// Writes a received snapshot. Raft cannot continue without it, so this retries until the node stops.
+    pub(crate) async fn install(&self, meta: &SnapshotMeta, state: &State) -> io::Result<()> {
+        while let Err(error) = self.write(meta.clone(), state.clone()).await {
+            tokio::time::sleep(RETRY_PAUSE).await;
+            if self.is_closed.load(Ordering::Relaxed) {
+                return Err(error);
+            }
+        }
+        Ok(())
+    }
+
+    /// Checks the files of the last checkpoint, and rewrites them if they are damaged.
+    pub(crate) async fn scrub(&self) -> io::Result<()> {
+        let turn = self.turn.clone().lock_owned().await;
+        if self.last().is_none() || self.failure().is_some() {
+            return Ok(());
+        }
+        let store = self.store.clone();
+        let checked = tasks::blocking(move || {
+            let _turn = turn;
+            store.find_damage()
+        });
+        let Some(damage) = checked.await.map_err(io::Error::other)?.map_err(io::Error::other)? else { return Ok(()) };
+        self.rewrite().await?;
+        repairs::record(
+            Component::Checkpoint,
+            format!("rewrote the checkpoint from memory ({})", with_causes(&damage)),
+        );
+        Ok(())
+    }
+
+    pub(crate) fn failure(&self) -> Option<String> {
+        self.failure.borrow().clone()
+    }
+
+    /// Returns whether no checkpoint has been written for `period`.
+    pub(crate) fn is_idle_for(&self, period: Duration) -> bool {
+        self.turn.try_lock().is_ok_and(|ended| ended.is_none_or(|at| at.elapsed() >= period))
+    }
+
     /// Rewrites the last checkpoint into new files. See [`StateStore::rewrite`].
     pub(crate) async fn rewrite(&self) -> io::Result<()> {
-        let _turn = self.turn.lock().await;
+        let mut turn = self.turn.lock().await;
         let Some(last) = self.last() else { return Ok(()) };
         let (store, head) = (self.store.clone(), head_of(&last.meta)?);
-        self.write_recording_key_term(move || store.rewrite(&last.state, head)).await
+        self.write_recording_key_term(&mut turn, move || store.rewrite(&last.state, head)).await
     }
 
     /// Runs `write` on a blocking thread, recording the barrier key term before any file depends on it.
     async fn write_recording_key_term<T: Send + 'static>(
         &self,
+        ended: &mut Option<Instant>,
         write: impl FnOnce() -> Result<T, StateStoreError> + Send + 'static,
     ) -> io::Result<T> {
         let custody = self.custody.clone();
@@ -169,7 +233,14 @@ impl Checkpoints {
             }
             Ok::<T, io::Error>(written)
         });
-        written.await.map_err(io::Error::other)?
+        let written = written.await.map_err(io::Error::other)?;
+        *ended = Some(Instant::now());
+        let failure = written.as_ref().err().map(|error| with_causes(error));
+        if let Some(error) = &failure {
+            tracing::warn!(%error, "cannot write a checkpoint; will retry");
+        }
+        self.failure.send_replace(failure);
+        written
     }
 
     /// Returns the barrier key terms and log index in the checkpoint files. Blocks while a checkpoint is being written.
@@ -177,8 +248,9 @@ impl Checkpoints {
         self.store.retained_data()
     }
 
-    /// Waits until no checkpoint is being written.
-    pub(crate) async fn idle(&self) {
+    /// Ends retries, and waits until no checkpoint is being written.
+    pub(crate) async fn close(&self) {
+        self.is_closed.store(true, Ordering::Relaxed);
         drop(self.turn.lock().await);
     }
 }
@@ -223,7 +295,10 @@ impl RaftSnapshotBuilder<Config> for Builder {
             // Nothing has been applied yet, so there is nothing to write.
             return Ok(Snapshot { meta: self.meta.clone(), snapshot: self.state.clone().into() });
         }
-        let written = self.checkpoints.write(self.meta.clone(), self.state.clone()).await?;
+        let written = self.checkpoints.write(self.meta.clone(), self.state.clone()).await;
+        let Some(written) = written.ok().or_else(|| self.checkpoints.last()) else {
+            return Ok(Snapshot { meta: SnapshotMeta::default(), snapshot: Box::default() });
+        };
         Ok(Snapshot { meta: written.meta.clone(), snapshot: written.state.clone().into() })
     }
 }
@@ -235,6 +310,9 @@ impl ReplicaCore {
         let checkpoint = tokio::time::timeout(CHECKPOINT_TIMEOUT, self.reach_checkpoint())
             .await
             .map_err(|_| CheckpointError::Timeout)??;
+        // Damage to the covered entries is provably harmless only once they are recorded. A failure is logged
+        // elsewhere.
+        let _recorded = self.record_log_end().await;
         if let Some(up_to) = self.retention.purge_up_to(checkpoint, &self.log.state()) {
             self.raft.trigger().purge_log(up_to).await.map_err(|_| CheckpointError::Stopping)?;
         }
@@ -251,6 +329,8 @@ impl ReplicaCore {
         }
         let target = metrics.borrow_watched().last_applied;
         let mut asked_from = None;
+        let mut attempts = self.checkpoints.failure.subscribe();
+        let (is_retry, mut ask_again) = (self.checkpoints.failure().is_some(), tokio::time::Instant::now());
         loop {
             let checkpoint = metrics.borrow_watched().snapshot;
             if checkpoint >= target {
@@ -261,8 +341,18 @@ impl ReplicaCore {
             if asked_from != Some(checkpoint) {
                 self.raft.trigger().snapshot().await.map_err(|_| CheckpointError::Stopping)?;
                 asked_from = Some(checkpoint);
+                ask_again = tokio::time::Instant::now() + POLL_INTERVAL;
             }
-            metrics.changed().await.map_err(|_| CheckpointError::Stopping)?;
+            tokio::select! {
+                changed = metrics.changed() => changed.map_err(|_| CheckpointError::Stopping)?,
+                _ = attempts.changed() => {
+                    if let Some(failure) = self.checkpoints.failure() {
+                        return Err(CheckpointError::Failed(failure));
+                    }
+                }
+                // Raft ignores a trigger until it has seen the end of a failed attempt, which changes no metric.
+                () = tokio::time::sleep_until(ask_again), if is_retry => asked_from = None,
+            }
             if metrics.borrow_watched().running_state.is_err() {
                 return Err(CheckpointError::Stopping);
             }
@@ -270,10 +360,18 @@ impl ReplicaCore {
     }
 }
 
+/// Returns a random percentage from 75 to 100, by which a node scales its thresholds. All nodes have the same log, and
+/// would otherwise write their checkpoints at the same moment.
+fn stagger_percent() -> u32 {
+    let mut random = [0];
+    getrandom::fill(&mut random).map_or(100, |()| 100 - u32::from(random[0]) % 26)
+}
+
 /// Takes checkpoints based on log size and age, until the replica is dropped.
 pub(crate) async fn run(inner: Weak<ReplicaCore>) {
     let mut last = None;
     let mut last_at = Instant::now();
+    let (mut percent, mut retry_pause) = (stagger_percent(), RETRY_PAUSE);
     loop {
         tokio::time::sleep(POLL_INTERVAL).await;
         let Some(inner) = inner.upgrade() else { return };
@@ -286,14 +384,27 @@ pub(crate) async fn run(inner: Weak<ReplicaCore>) {
             return;
         }
         if checkpoint != last {
-            (last, last_at) = (checkpoint, Instant::now());
+            (last, last_at, percent) = (checkpoint, Instant::now(), stagger_percent());
         }
         let records = inner.checkpoints.last().map_or(0, |last| last.records);
-        let is_due = inner.retention.is_due(checkpoint.map(|id| id.index), records, &inner.log.state());
-        if applied > checkpoint && (is_due || last_at.elapsed() >= inner.retention.age) {
-            if let Err(error) = inner.checkpoint_now().await {
-                tracing::warn!(%error, "checkpoint failed");
+        let log = inner.log.state();
+        let log = LogState { bytes: log.bytes * 100 / u64::from(percent), ..log };
+        let is_due = if inner.checkpoints.failure().is_some() {
+            inner.checkpoints.is_idle_for(retry_pause)
+        } else {
+            let has_grown =
+                inner.retention.is_due(checkpoint.map(|id| id.index), records * u64::from(percent) / 100, &log);
+            applied > checkpoint && (has_grown || last_at.elapsed() >= inner.retention.age / 100 * percent)
+        };
+        if is_due {
+            let began = Instant::now();
+            // A failed write has already been logged.
+            if applied <= checkpoint {
+                let _logged = inner.checkpoints.rewrite().await;
+            } else if inner.checkpoint_now().await == Err(CheckpointError::Timeout) {
+                tracing::warn!("timed out writing a checkpoint");
             }
+            retry_pause = (began.elapsed() * RETRY_PAUSE_FACTOR).clamp(RETRY_PAUSE, CHECKPOINT_TIMEOUT);
             last_at = Instant::now();
         }
     }

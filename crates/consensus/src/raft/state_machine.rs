@@ -323,7 +323,7 @@ impl RaftStateMachine<Config> for StateMachine {
     async fn install_snapshot(&mut self, meta: &SnapshotMeta, snapshot: SnapshotState) -> Result<(), io::Error> {
         self.record_level(snapshot.level()).await?;
         self.persist_keyring(&snapshot).await?;
-        self.checkpoints.write(meta.clone(), State::clone(&snapshot)).await?;
+        self.checkpoints.install(meta, &snapshot).await?;
         let replaced = std::mem::replace(&mut self.state, *snapshot);
         self.applied = meta.last_log_id;
         self.membership = meta.last_membership.clone();

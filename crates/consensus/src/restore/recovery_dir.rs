@@ -125,7 +125,10 @@ impl RecoveryDir {
     fn ensure_movable(&self) -> Result<(), DataDirError> {
         let device = fs::metadata(&self.dir).map_err(failed("read", &self.dir))?.dev();
         for path in [LOG, STATE].map(|part| self.dir.join(part)) {
-            let metadata = fs::symlink_metadata(&path).map_err(failed("read", &path))?;
+            let metadata = match fs::symlink_metadata(&path) {
+                Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
+                metadata => metadata.map_err(failed("read", &path))?,
+            };
             if metadata.is_symlink() || metadata.dev() != device {
                 let reason = "it is a link or a mount point. Move its contents into the data directory first";
                 return Err(failed("replace", &path)(io::Error::other(reason)));

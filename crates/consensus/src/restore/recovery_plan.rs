@@ -65,8 +65,13 @@ impl RecoveryPlan {
                 SurveyedMember { id, address, is_voter, finding }
             });
         }
-        let own =
-            Survivor { node: stored.node, last: stored.head.last, has_quorum: false, membership: membership.clone() };
+        let own = Survivor {
+            node: stored.node,
+            last: stored.head.last,
+            has_quorum: false,
+            has_lost_data: stored.loss.is_some(),
+            membership: membership.clone(),
+        };
         let lineage = stored.state.lineage().map(|lineage| lineage.to_string()).unwrap_or_default();
         let identity = format!("{} {lineage}", surveyor.cluster());
         Self { members: join_all(surveys).await, own, voter_sets: stored.voter_sets.clone(), identity }
@@ -89,7 +94,8 @@ impl RecoveryPlan {
     /// may have been in effect, some survivor has the write, and so does the survivor with the newest log. Having been
     /// the leader proves nothing: the missing nodes may have elected a successor.
     pub fn has_every_acknowledged_write(&self) -> bool {
-        let present: BTreeSet<NodeId> = self.survivors().map(|survivor| survivor.node).collect();
+        let present: BTreeSet<NodeId> =
+            self.survivors().filter(|survivor| !survivor.has_lost_data).map(|survivor| survivor.node).collect();
         let may_have_acted_alone = |voters: &BTreeSet<NodeId>| is_majority(voters.difference(&present).count(), voters);
         self.survivors().all(|survivor| survivor.last <= self.own.last)
             && !self.voter_sets.iter().any(may_have_acted_alone)
@@ -121,10 +127,11 @@ impl RecoveryPlan {
 
     /// Returns whether the survivors would elect `candidate` under the membership in its log.
     fn could_be_elected(&self, candidate: &Survivor) -> bool {
-        let supporters = self.survivors().filter(|voter| voter.last <= candidate.last);
+        let supporters = self.survivors().filter(|voter| !voter.has_lost_data && voter.last <= candidate.last);
         let supporters: BTreeSet<NodeId> = supporters.map(|voter| voter.node).collect();
         let mut sets = candidate.membership.get_joint_config().iter();
-        candidate.membership.voter_ids().any(|voter| voter == candidate.node)
+        !candidate.has_lost_data
+            && candidate.membership.voter_ids().any(|voter| voter == candidate.node)
             && sets.all(|voters| is_majority(voters.intersection(&supporters).count(), voters))
     }
 }
@@ -163,7 +170,13 @@ mod tests {
     fn survivor(node: u64, (term, index): (u64, u64), voters: &[&[u64]]) -> Survivor {
         let nodes: BTreeMap<NodeId, Node> = (1..=6).map(|id| (NodeId(id), Node::default())).collect();
         let membership = Membership::new(sets(voters), nodes).unwrap();
-        Survivor { node: NodeId(node), last: LogId { term, leader: NodeId(1), index }, has_quorum: false, membership }
+        Survivor {
+            node: NodeId(node),
+            last: LogId { term, leader: NodeId(1), index },
+            has_quorum: false,
+            has_lost_data: false,
+            membership,
+        }
     }
 
     fn plan(own: Survivor, others: Vec<Survivor>) -> RecoveryPlan {
@@ -175,6 +188,12 @@ mod tests {
         };
         let voter_sets = own.membership.get_joint_config().clone();
         RecoveryPlan { members: others.into_iter().map(member).collect(), own, voter_sets, identity: String::new() }
+    }
+
+    #[test]
+    fn node_that_lost_data_is_no_part_of_a_quorum() {
+        let sole = plan(Survivor { has_lost_data: true, ..survivor(1, (1, 9), &[&[1]]) }, Vec::new());
+        assert_eq!((sole.obstacle(), sole.has_every_acknowledged_write()), (None, false));
     }
 
     #[test]

@@ -2,6 +2,8 @@
 //!
 //! Opening a log or a checkpoint store repairs and rewrites its files, so both are copied to a scratch directory first.
 //! The copies are encrypted like the originals.
+//!
+//! A damaged log is read up to the first lost entry, because later commands may depend on it.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -9,13 +11,16 @@ use std::sync::Arc;
 use std::{fmt, fs, io};
 
 use state::{Levels, State};
-use storage::log::{LogEntry, LogError, LogId, LogOptions, LogStore, Payload, SegmentLog};
-use storage::{Barrier, Head, LogCodec, SledStateStore, StateStoreError};
+use storage::log::{LogEntry, LogId, LogOptions, LogStore, Payload, SegmentLog};
+use storage::{Barrier, Head, LogCodec};
 use types::{NodeId, limits};
 
-use crate::data_dir::node_file::{self, DataDirError, LOG, STATE, failed};
+use crate::data_dir::node_file::{self, Claim, DataDirError, LOG, STATE, failed};
+use crate::data_dir::refill::Loss;
+use crate::data_dir::repair::Inspection;
 use crate::membership::codec;
 use crate::raft::type_config::Membership;
+use crate::replica::StartError;
 use crate::restore::first_node::{FirstNodeError, PriorMembership};
 
 /// Size of the spare segment that the scratch log preallocates. Nothing is appended to that log.
@@ -30,10 +35,11 @@ pub enum StoredNodeError {
     NoData(PathBuf),
     #[error("the keyring belongs to another cluster than the data in {}", .0.display())]
     OtherCluster(PathBuf),
-    #[error("cannot open a copy of the log")]
-    Log(#[from] LogError),
-    #[error("cannot open a copy of the state store")]
-    State(#[from] StateStoreError),
+    #[error("cannot open a copy of the node's data")]
+    Open(#[from] StartError),
+    #[error("nothing in {} can be salvaged, because neither a checkpoint nor the start of the log is \
+         readable. Use another node or a backup", .0.display())]
+    Unsalvageable(PathBuf),
     #[error("cannot apply log entry {0}")]
     Entry(u64, #[source] io::Error),
     #[error("cannot load the checkpoint")]
@@ -48,6 +54,8 @@ pub struct StoredNode {
     pub head: Head,
     /// The last log index that the node knew to be committed.
     pub committed: u64,
+    /// Describes the entries that were lost to damage, if any may have been.
+    pub loss: Option<String>,
     pub(crate) membership: Membership,
     /// The voter sets of the last committed membership and of all later ones.
     pub(crate) voter_sets: Vec<BTreeSet<NodeId>>,
@@ -66,7 +74,7 @@ impl StoredNode {
     /// of the log and the state. Barrier key terms that the log introduces are added to `barrier`.
     ///
     /// # Errors
-    /// Fails if a server is using the directory, or if any part of the log or the checkpoint is unreadable.
+    /// Fails if a server is using the directory, or if nothing can be salvaged.
     pub fn read(dir: &Path, barrier: &Arc<Barrier>, scratch: &Path) -> Result<Self, StoredNodeError> {
         node_file::ensure_complete(dir)?;
         let _lock = node_file::lock(dir)?;
@@ -76,31 +84,49 @@ impl StoredNode {
     pub(crate) fn read_locked(dir: &Path, barrier: &Arc<Barrier>, scratch: &Path) -> Result<Self, StoredNodeError> {
         node_file::ensure_level_supported(dir, Levels::SUPPORTED)?;
         let no_data = || StoredNodeError::NoData(dir.to_owned());
-        let (cluster, node) = node_file::owner(dir)?.ok_or_else(no_data)?;
-        if cluster != barrier.cluster() {
+        let owner = Claim::of_owner(dir)?.ok_or_else(no_data)?;
+        if owner.cluster != barrier.cluster() {
             return Err(StoredNodeError::OtherCluster(dir.to_owned()));
         }
         for part in [LOG, STATE] {
             copy_tree(&dir.join(part), &scratch.join(part))?;
         }
         let options = LogOptions { segment_bytes: SCRATCH_SEGMENT_BYTES, ..LogOptions::default() };
-        let log = SegmentLog::open_with(&scratch.join(LOG), cluster, node, options)?;
-        let (_, loaded) = SledStateStore::open(&scratch.join(STATE), barrier.clone())?;
-        let (head, state) = loaded.map(|loaded| (loaded.head, loaded.state)).unzip();
+        let mut found = Inspection::new(scratch, owner.node, barrier.clone(), owner.last_boot(), options)?;
+        let loss = found.loss().into_iter().chain(owner.loss()).reduce(Loss::merge);
+        let recorded = found.recorded_membership().filter(|_| loss.is_some());
+        let (head, state) = found.loaded.take().unzip();
+        let (log, _) = found.repair()?;
         let committed = log.committed().max(head.as_ref().map(|head| head.last)).map_or(0, |id| id.index);
         let mut replay = Replay::start(barrier, state.unwrap_or_default(), head, committed)?;
         replay.apply_log(&log)?;
+        // The lost entries may have added members, which must be surveyed and fenced too.
+        if let Some(membership) = recorded {
+            replay.voter_sets.extend(membership.get_joint_config().iter().cloned());
+            replay.membership = membership;
+        }
         let Replay { state, last, membership_log_id, membership, voter_sets, .. } = replay;
-        let last = last.filter(|_| state.cluster().is_some()).ok_or_else(no_data)?;
+        let Some(last) = last.filter(|_| state.cluster().is_some()) else {
+            return Err(if loss.is_some() { StoredNodeError::Unsalvageable(dir.to_owned()) } else { no_data() });
+        };
+        let loss = loss.map(|loss| describe_loss(loss, last.index));
         let head = Head { last, membership_log_id, membership: codec::encode(&membership) };
         let term = log.state().vote.map_or(0, |vote| vote.term);
-        Ok(Self { node, state, head, committed, membership, voter_sets, term })
+        Ok(Self { node: owner.node, state, head, committed, loss, membership, voter_sets, term })
     }
 
     /// Returns the nodes that the next epoch must fence, and the Raft term that it must exceed.
     pub fn prior_membership(&self) -> Result<PriorMembership, FirstNodeError> {
         Ok(PriorMembership::from_head(&self.head)?.with_history(&self.state, 0).with_term(self.term))
     }
+}
+
+fn describe_loss(loss: Loss, salvaged: u64) -> String {
+    let Some(last) = loss.last.filter(|last| last.index > salvaged) else {
+        return format!("the data is damaged: any log entries after {salvaged} are lost");
+    };
+    let later = if loss.is_exact { "" } else { ", and possibly later ones," };
+    format!("the data is damaged: log entries {} to {}{later} are lost", salvaged + 1, last.index)
 }
 
 /// Applies a log to a checkpoint as the state machine would, but without writing anything.
@@ -197,9 +223,12 @@ impl Replay {
     }
 }
 
-/// Copies a directory. The copies are writable even if the originals are not.
+/// Copies a directory, if it exists. The copies are writable even if the originals are not.
 fn copy_tree(from: &Path, to: &Path) -> Result<(), DataDirError> {
-    let entries = fs::read_dir(from).map_err(failed("list", from))?;
+    let entries = match fs::read_dir(from) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
+        entries => entries.map_err(failed("list", from))?,
+    };
     fs::create_dir(to).map_err(failed("create", to))?;
     for entry in entries {
         let name = entry.map_err(failed("list", from))?.file_name();

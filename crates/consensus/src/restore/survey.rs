@@ -62,6 +62,8 @@ pub struct Survivor {
     pub last: LogId,
     /// Whether the node can pass a read barrier.
     pub has_quorum: bool,
+    /// Whether the node has lost synced data.
+    pub(crate) has_lost_data: bool,
     pub(crate) membership: Membership,
 }
 
@@ -153,7 +155,13 @@ fn survivor(node: NodeId, response: pb::SurveyResponse) -> Finding {
     match wire::membership_from(membership) {
         Ok(membership) => {
             let last = to_store(wire::log_id_from(last));
-            Finding::Survivor(Survivor { node, last, has_quorum: response.quorum, membership })
+            Finding::Survivor(Survivor {
+                node,
+                last,
+                has_quorum: response.quorum,
+                has_lost_data: response.refilling,
+                membership,
+            })
         }
         Err(error) => Finding::Unknown(error.to_string()),
     }
@@ -225,6 +233,6 @@ impl ReplicaCore {
             && self.linearizable_state(Instant::now() + QUORUM_TIMEOUT).await.is_ok();
         let last = self.log.state().last.map(|last| wire::log_id_to(from_store(last)));
         let membership = wire::membership_to(self.server.borrow_watched().membership_config.membership());
-        pb::SurveyResponse { last, membership: Some(membership), quorum }
+        pb::SurveyResponse { last, membership: Some(membership), quorum, refilling: self.refill.is_pending() }
     }
 }

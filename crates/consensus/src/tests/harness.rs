@@ -28,8 +28,9 @@ use types::{
 
 use super::intercepted_log::AlteredLog;
 use super::membership::until;
+use crate::data_dir::repair::Stores;
 use crate::raft::type_config::Config;
-use crate::replica::{Stores, Tuning};
+use crate::replica::Tuning;
 use crate::{
     Clock, Custody, Member, Proposal, ProposeError, Receipt, Replica, ReplicaConfig, Role, StartError, Timeouts, Timing,
 };

@@ -16,6 +16,7 @@ mod purge;
 mod quorum;
 mod read_write;
 mod recovery;
+mod repair;
 mod replay;
 mod restore;
 mod rollback_detection;

@@ -14,8 +14,9 @@ use types::NodeId;
 use super::harness::{CLUSTER, Cluster, FAST, LIMIT, RAPID_ELECTIONS, config, create, find, has, member, soon, wait};
 use super::intercepted_log::AlteredLog;
 use super::membership::until;
+use crate::data_dir::repair::Stores;
 use crate::raft::checkpoint::Retention;
-use crate::replica::{Stores, Tuning};
+use crate::replica::Tuning;
 use crate::{ProposeError, Replica, Role, Timing};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

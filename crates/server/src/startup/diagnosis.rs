@@ -11,6 +11,10 @@ const RECOVERY_ADVICE: &str = "No acknowledged write is lost as long as a majori
      damaged files: issue a node with a new ID for this machine and start it with `conclave server --rejoin`, which \
      moves the old data aside; see \"Replace a node\" in the manual";
 
+const SALVAGE_ADVICE: &str = "Acknowledged writes may be lost, and the node cannot fetch them from a peer. If it is \
+     the only voter, run `conclave cluster recover` to see the loss and continue with what is readable, or restore a \
+     backup. Otherwise see \"Replace a node\" in the manual";
+
 /// OS errors that do not indicate corruption. The storage engine has no error kinds, so they are matched by message.
 const OS_ERROR_ADVICE: [(&str, &str); 3] = [
     ("Permission denied", "this process's user cannot access all files in it; run `chown -R USER: DIRECTORY`"),
@@ -42,6 +46,9 @@ fn reason(error: &StartError, text: &str, data_dir: &Path) -> String {
     if let Some((_, why)) = OS_ERROR_ADVICE.iter().find(|(refusal, _)| text.contains(refusal)) {
         return format!(" with {}: {why}. Cause", data_dir.display());
     }
+    if matches!(error, StartError::DataLost(_)) {
+        return format!(": {} is damaged. {SALVAGE_ADVICE}. Cause", data_dir.display());
+    }
     match damaged(error, data_dir) {
         Some(store) => format!(": {} is damaged. {RECOVERY_ADVICE}. Cause", store.display()),
         None => String::new(),
@@ -62,7 +69,7 @@ fn damaged(error: &StartError, data_dir: &Path) -> Option<PathBuf> {
             StateStoreError::Engine { .. } | StateStoreError::EnginePanicked { .. } | StateStoreError::Damaged(_),
         ) => Some(data_dir.join("state")),
         // Either store could be at fault.
-        StartError::Gap { .. } | StartError::Raft(_) => Some(data_dir.to_owned()),
+        StartError::Raft(_) => Some(data_dir.to_owned()),
         _ => None,
     }
 }
@@ -85,7 +92,7 @@ mod tests {
         for (error, store, found) in [
             (StartError::Log(corrupt), "/d/log is damaged", "log segment 3 is corrupt at byte 4096"),
             (StartError::State(panicked), "/d/state is damaged", "panicked while trying to open"),
-            (StartError::Gap { purged: 9, checkpoint: None }, "/d is damaged", "after entry 9"),
+            (StartError::Raft("a gap after entry 9".to_owned()), "/d is damaged", "after entry 9"),
         ] {
             let explanation = explanation(error);
             for part in [store, found, "--rejoin", "Replace a node"] {

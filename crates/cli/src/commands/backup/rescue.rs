@@ -25,8 +25,9 @@ use crate::output::{Output, note, stdio};
 
 const KEYRING_FILE: &str = "keyring";
 
-/// Reads a stopped node's data directory without modifying it. Returns the node's ID, and its state after its whole log.
-pub type ReadDataDir = fn(&Path, &Arc<Barrier>) -> anyhow::Result<(NodeId, Head, State)>;
+/// Reads a stopped node's data directory without modifying it. Returns the node's ID, its state after all readable
+/// log entries, and a description of the entries that were lost to damage.
+pub type ReadDataDir = fn(&Path, &Arc<Barrier>) -> anyhow::Result<(NodeId, Head, State, Option<String>)>;
 
 #[derive(Debug, Args)]
 pub(crate) struct RescueArgs {
@@ -74,7 +75,7 @@ pub(super) async fn create(
     let barrier = Arc::new(unseal_node(&of_file, &args.unseal.providers(&of_file)?)?);
     let (began, progress) = (Instant::now(), Progress::start());
     progress.phase("reading the data directory");
-    let (node, head, state) = read(dir, &barrier)?;
+    let (node, head, state, loss) = read(dir, &barrier)?;
     // The log may end with a keyring that the node never applied.
     let of_state = state.keyring().map(|keyring| Keyring::decode(&keyring.sealed)).transpose()?;
     let keyring = of_state.filter(|keyring| keyring.newest_term() >= of_file.newest_term()).unwrap_or(of_file);
@@ -82,7 +83,11 @@ pub(super) async fn create(
     let writer = BackupWriter::begin(&barrier, keyring, head, &state, None, state.time())?;
     let (header, secrets) = (writer.header().clone(), u64::try_from(state.secret_count())?);
     let name = BackupName::of(&header).rescued_from(node);
-    let origin = format!("contains the whole log of node {node}, up to {}", format_timestamp(header.at));
+    let until = format_timestamp(header.at);
+    let origin = match &loss {
+        Some(loss) => format!("contains the readable log of node {node}, up to {until}; {loss}"),
+        None => format!("contains the whole log of node {node}, up to {until}"),
+    };
     progress.phase("writing the backup");
     let Some(place) = place else {
         let bytes = to_stdout(writer)?;
@@ -97,6 +102,7 @@ pub(super) async fn create(
     let (created, took) = (CreatedBackup { name, header, bytes }, began.elapsed());
     let mut json = created.json(secrets, took);
     json["node"] = node.0.into();
+    json["damage"] = loss.into();
     json["at"] = format_timestamp(created.header.at).into();
     let lines = created.lines(secrets, took, "read back and verified");
     output.print(&json, |out| lines.iter().chain([&origin]).try_for_each(|line| writeln!(out, "{line}")))

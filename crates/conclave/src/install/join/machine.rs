@@ -62,7 +62,9 @@ impl<'a> Machine<'a> {
                 return Err(other_cluster(&node.data_dir, other));
             }
             Err(DataDirError::Foreign { found, .. }) => Some(found),
-            Ok(()) | Err(DataDirError::Damaged { .. }) if is_configured => configured.as_ref().map(|it| it.id),
+            Ok(()) if is_configured => configured.as_ref().map(|it| it.id),
+            // The data is only moved aside, so its owner need not be known.
+            Err(DataDirError::Damaged { .. }) => Some(configured.as_ref().map_or(NodeId(0), |it| it.id)),
             Ok(()) => None,
             Err(error) => return Err(error.into()),
         };

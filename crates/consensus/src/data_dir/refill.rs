@@ -1,0 +1,197 @@
+//! Refills a node that has lost synced data, without changing its ID.
+//!
+//! Such a node follows a leader as usual, but never campaigns and normally does not vote. The `node` file records this
+//! until the node has durably caught up. Releases up to 0.3.0, which would vote, reject a file with that record.
+//!
+//! # Correctness
+//! * **Lost votes.** The node restarts [`SKIPPED_TERMS`] above the last Raft term that it knows of. It cannot have
+//!   voted in that term or a later one, and it rejects every leader that it may have helped to depose.
+//! * **Lost acknowledgements.** A running leader would keep counting them toward a quorum. openraft does not expect a
+//!   follower's log to shrink, and [`crate::membership::acked_index`] evicts such a follower. The higher term deposes
+//!   that leader before it compares logs, whichever release it runs. Its successor starts without acknowledgements.
+//! * **Lost entries.** A vote promises that the candidate has every entry that the voter has helped to commit. If the
+//!   former end of the log is known exactly, the node can keep that promise by comparing the candidate with it. If only
+//!   a lower bound is known, the candidate must also be as recent as *every* other voter, so that it has each committed
+//!   entry that still exists anywhere. One intact node can therefore be elected by two damaged ones.
+//! * **Completion.** A read barrier under the new leader covers every entry that was committed before the loss.
+//!
+//! # Limitations
+//! The [end of the log](super::log_end) is recorded lazily. Data that was synced in the last half second before a crash
+//! and then vanishes without a trace goes unnoticed, unless the leader kept running.
+
+use std::collections::BTreeSet;
+use std::io;
+use std::sync::{Mutex, Weak};
+use std::time::{Duration, Instant};
+
+use futures_util::future::join_all;
+use proto::raft::v1 as pb;
+use storage::log::LogId;
+use tokio::sync::oneshot;
+use tonic::Status;
+use types::NodeId;
+
+use crate::data_dir::repair::remove_damaged_files;
+use crate::data_dir::rollback_detection::lock;
+use crate::peer::client::Traffic;
+use crate::raft::log_store::to_store;
+use crate::raft::type_config::{Membership, Node};
+use crate::raft::{adaptive_clock, wire};
+use crate::replica::ReplicaCore;
+use crate::status::STATUS_TIMEOUT;
+
+/// Far more Raft terms than can pass between two records of the log's end. Each takes a pre-vote round and a sync.
+pub(crate) const SKIPPED_TERMS: u64 = 1_000;
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+const BARRIER_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// What a node knows about the log that it had before it lost data.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Loss {
+    /// The last entry.
+    pub(crate) last: Option<LogId>,
+    /// False if the log may have been longer still.
+    pub(crate) is_exact: bool,
+}
+
+impl Loss {
+    pub(crate) fn merge(self, other: Self) -> Self {
+        Self { last: self.last.max(other.last), is_exact: self.is_exact && other.is_exact }
+    }
+
+    pub(crate) fn to_text(self) -> String {
+        let last = self.last.map(|id| format!(" {} {} {}", id.term, id.leader.0, id.index)).unwrap_or_default();
+        format!("{}{last}", if self.is_exact { "exactly" } else { "at-least" })
+    }
+
+    pub(crate) fn from_text(text: &str) -> Option<Self> {
+        let mut words = text.split(' ');
+        let is_exact = words.next()? == "exactly";
+        let last = match words.map(|word| word.parse().ok()).collect::<Option<Vec<u64>>>()?[..] {
+            [] => None,
+            [term, leader, index] => Some(LogId { term, leader: NodeId(leader), index }),
+            _ => return None,
+        };
+        Some(Self { last, is_exact })
+    }
+}
+
+/// The restriction on a node's votes. It is empty unless the node is being refilled.
+pub(crate) struct Refill(Mutex<Option<Loss>>);
+
+impl Refill {
+    pub(crate) const fn new(loss: Option<Loss>) -> Self {
+        Self(Mutex::new(loss))
+    }
+
+    pub(crate) fn is_pending(&self) -> bool {
+        lock(&self.0).is_some()
+    }
+
+    /// Rejects a candidate whose log, which ends at `last`, may lack an entry that this node has lost.
+    pub(crate) fn check_candidate(&self, last: Option<LogId>) -> Result<(), Status> {
+        let may_vote = lock(&self.0).is_none_or(|loss| loss.is_exact && last >= loss.last);
+        if may_vote { Ok(()) } else { Err(refilling()) }
+    }
+}
+
+pub(crate) fn refilling() -> Status {
+    Status::unavailable("this node has lost data and has not been refilled yet")
+}
+
+/// Runs until the node has been refilled. `membership` is the newest one before the loss.
+pub(crate) async fn run(inner: Weak<ReplicaCore>, loss: Loss, membership: Option<Membership>) {
+    tracing::warn!("this node has lost synced data, and will not stand for election until it has been refilled");
+    let mut has_warned = false;
+    while let Some(inner) = inner.upgrade().filter(|inner| !inner.has_stopped()) {
+        // The vote is committed only once the node follows a leader that was elected after the loss.
+        let has_leader = inner.log.state().vote.is_some_and(|vote| vote.committed);
+        if has_leader && inner.read_barrier(Instant::now() + BARRIER_TIMEOUT).await.is_ok() {
+            let Err(error) = inner.finish_refill().await else { return };
+            if !std::mem::replace(&mut has_warned, true) {
+                tracing::warn!(%error, "cannot record that this node has been refilled; will retry");
+            }
+        } else if let Some(membership) = membership.as_ref().filter(|_| !loss.is_exact)
+            && let Some(ends) = inner.survey_voters(membership).await
+        {
+            let last = ends.into_iter().fold(loss.last, Ord::max);
+            *lock(&inner.refill.0) = Some(Loss { last, is_exact: true });
+        }
+        drop(inner);
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+}
+
+impl ReplicaCore {
+    /// Returns the last log entries of all other voters. Returns `None` if one of them does not respond, or knows of a
+    /// voter that was not asked.
+    async fn survey_voters(&self, membership: &Membership) -> Option<Vec<Option<LogId>>> {
+        let voters: BTreeSet<NodeId> = membership.voter_ids().collect();
+        let mut surveys = Vec::new();
+        for id in &voters {
+            if *id != self.id {
+                surveys.push(self.survey_voter(*id, membership.get_node(id)?));
+            }
+        }
+        let mut ends = Vec::new();
+        for response in join_all(surveys).await {
+            let response = response?;
+            let sets = response.membership.unwrap_or_default().configs;
+            if !response.refilling && sets.iter().flat_map(|set| &set.ids).any(|id| !voters.contains(&NodeId(*id))) {
+                return None;
+            }
+            ends.push(response.last.map(wire::log_id_from).map(to_store));
+        }
+        Some(ends)
+    }
+
+    async fn survey_voter(&self, id: NodeId, node: &Node) -> Option<pb::SurveyResponse> {
+        let mut client = self.peers.calls(id, node, Traffic::Control).ok()?;
+        let call = client.survey(pb::SurveyRequest::default());
+        let response = tokio::time::timeout(adaptive_clock::stretch(STATUS_TIMEOUT), call).await;
+        Some(response.ok()?.ok()?.into_inner())
+    }
+
+    async fn finish_refill(&self) -> io::Result<()> {
+        // An entry can be applied before it is durable on this node.
+        let (log, (done, durable)) = (self.log.clone(), oneshot::channel());
+        let flush = tasks::blocking(move || log.append(Vec::new(), Box::new(move |result| drop(done.send(result)))));
+        flush.await.map_err(io::Error::other)?;
+        durable.await.map_err(io::Error::other)??;
+        self.record_log_end().await?;
+        let dir = self.dir.clone();
+        let finish = tasks::blocking(move || {
+            let mut dir = lock(&dir);
+            remove_damaged_files(dir.path()).map_err(io::Error::other)?;
+            dir.set_loss(None).map_err(io::Error::other)
+        });
+        finish.await.map_err(io::Error::other)??;
+        *lock(&self.refill.0) = None;
+        self.raft.runtime_config().elect(true);
+        tracing::info!("this node has been refilled");
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn id(index: u64) -> Option<LogId> {
+        Some(LogId { term: 2, leader: NodeId(1), index })
+    }
+
+    #[test]
+    fn candidate_must_provably_have_the_lost_entries() {
+        let accepts = |is_exact, last| Refill::new(Some(Loss { last: id(9), is_exact })).check_candidate(last).is_ok();
+        assert!(accepts(true, id(9)) && !accepts(true, id(8)) && !accepts(true, None));
+        assert!(!accepts(false, id(99)));
+    }
+
+    #[test]
+    fn loss_round_trips() {
+        for loss in [Loss { last: id(9), is_exact: true }, Loss { last: None, is_exact: false }] {
+            assert_eq!(Loss::from_text(&loss.to_text()), Some(loss));
+        }
+    }
+}

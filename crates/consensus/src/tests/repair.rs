@@ -1,0 +1,146 @@
+//! Tests that a node with damaged files is repaired under its own ID, and that it cannot undo a write meanwhile.
+
+use std::fs;
+use std::os::unix::fs::FileExt;
+use std::path::PathBuf;
+
+use proto::raft::v1 as pb;
+use storage::log::EndRecord;
+use tonic::Code;
+
+use super::harness::{Cluster, FAST, has};
+use super::membership::until;
+use super::peer_auth::{client, code};
+use crate::raft::log_store::from_store;
+use crate::raft::wire;
+use crate::{CheckpointError, Tuning, ensure_not_in_use};
+
+fn first_segment(cluster: &Cluster, id: u64) -> PathBuf {
+    cluster.data_dir(id).join("log/0000000001.log")
+}
+
+/// Zeroes the second half of the log.
+fn zero_tail(cluster: &Cluster, id: u64) {
+    let path = first_segment(cluster, id);
+    let used = fs::read(&path).unwrap().iter().rposition(|byte| *byte != 0).unwrap();
+    let file = fs::OpenOptions::new().write(true).open(path).unwrap();
+    file.write_all_at(&vec![0; used], (used / 2).next_multiple_of(512) as u64).unwrap();
+}
+
+/// Stops a node, and makes that look like a crash.
+async fn crash(cluster: &mut Cluster, id: u64) {
+    cluster.node(id).inner.record_log_end().await.unwrap();
+    cluster.stop_and_release(id).await;
+    let dir = cluster.data_dir(id);
+    until("the log is closed", || ensure_not_in_use(&dir).is_ok()).await;
+    let log = dir.join("log");
+    EndRecord { stopped_boot: None, ..EndRecord::read(&log).unwrap().unwrap() }.write(&log).unwrap();
+}
+
+async fn cluster_with_a_write() -> Cluster {
+    let cluster = Cluster::start_with(FAST, Tuning::default()).await;
+    cluster.write(1, "kept").await;
+    cluster.converge().await;
+    cluster
+}
+
+async fn assert_refilled(cluster: &Cluster, id: u64, name: &str) {
+    let node = cluster.node(id);
+    until("the node is refilled", || !node.is_refilling() && has(&node.local_state().state, name)).await;
+    assert_eq!(node.eviction_reason(), None);
+    assert!(!cluster.data_dir(id).join("log/damaged").exists());
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn node_that_lost_a_write_does_not_elect_a_lagging_peer() {
+    let mut cluster = Box::pin(cluster_with_a_write()).await;
+    let (leader, followers) = cluster.leader_and_followers().await;
+    let (damaged, lagging) = (followers[0], followers[1]);
+    Box::pin(cluster.stop_node(lagging)).await;
+    cluster.write(leader, "acknowledged").await;
+    Box::pin(cluster.stop_node(leader)).await;
+    crash(&mut cluster, damaged).await;
+    zero_tail(&cluster, damaged);
+
+    Box::pin(cluster.start_node(lagging)).await;
+    // The second start finds an intact log, and must remember the loss.
+    Box::pin(cluster.start_node(damaged)).await;
+    Box::pin(cluster.stop_node(damaged)).await;
+    Box::pin(cluster.start_node(damaged)).await;
+    assert!(cluster.node(damaged).is_refilling());
+    let last = cluster.node(lagging).inner.log.state().last.map(from_store).map(wire::log_id_to);
+    let vote = Some(pb::Ballot { term: 1 << 20, node: lagging, committed: false });
+    let request = pb::VoteRequest { vote, last, leadership_transfer: true };
+    assert_eq!(code(client(&cluster, lagging, damaged).vote(request).await), Some(Code::Unavailable));
+
+    Box::pin(cluster.start_node(leader)).await;
+    assert_refilled(&cluster, damaged, "acknowledged").await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn follower_is_refilled_while_its_leader_runs() {
+    let mut cluster = Box::pin(cluster_with_a_write()).await;
+    let id = cluster.leader_and_followers().await.1[0];
+    crash(&mut cluster, id).await;
+    zero_tail(&cluster, id);
+    Box::pin(cluster.start_node(id)).await;
+    assert_refilled(&cluster, id, "kept").await;
+
+    // Without the start of any log, only a snapshot can replace the checkpoint.
+    for node in cluster.all() {
+        Box::pin(node.inner.compact()).await.unwrap();
+    }
+    crash(&mut cluster, id).await;
+    fs::remove_dir_all(cluster.data_dir(id).join("state")).unwrap();
+    Box::pin(cluster.start_node(id)).await;
+    assert_refilled(&cluster, id, "kept").await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn one_intact_node_refills_two_damaged_ones() {
+    let mut cluster = Box::pin(cluster_with_a_write()).await;
+    let mut ends = Vec::new();
+    for id in 1..=3 {
+        crash(&mut cluster, id).await;
+        ends.push((EndRecord::read(&cluster.data_dir(id).join("log")).unwrap().unwrap().end.last, id));
+    }
+    // The longest log stays intact.
+    ends.sort_unstable();
+    zero_tail(&cluster, ends[0].1);
+    fs::remove_file(first_segment(&cluster, ends[1].1)).unwrap();
+    for id in 1..=3 {
+        Box::pin(cluster.start_node(id)).await;
+    }
+    for id in 1..=3 {
+        assert_refilled(&cluster, id, "kept").await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn scrub_repairs_from_memory() {
+    let mut cluster = Box::pin(cluster_with_a_write()).await;
+    let (dir, node) = (cluster.data_dir(2), cluster.node(2));
+    fs::write(dir.join("node"), "damaged").unwrap();
+    fs::remove_file(first_segment(&cluster, 2)).unwrap();
+    // This fails if the background pass is already compacting.
+    let _scrubbed = Box::pin(node.inner.scrub()).await;
+    until("the log is intact", || node.inner.segments.verify().is_ok()).await;
+    assert!(fs::read_to_string(dir.join("node")).unwrap().starts_with("conclave node"));
+    drop(node);
+    crash(&mut cluster, 2).await;
+    cluster.isolate(2, true);
+    Box::pin(cluster.start_node(2)).await;
+    assert!(!cluster.node(2).is_refilling() && has(&cluster.node(2).local_state().state, "kept"));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn failed_checkpoint_is_reported_and_retried() {
+    let cluster = Box::pin(cluster_with_a_write()).await;
+    let (obstacle, node) = (cluster.data_dir(2).join("state/marker.tmp"), cluster.node(2));
+    fs::create_dir(&obstacle).unwrap();
+    assert!(matches!(node.checkpoint().await, Err(CheckpointError::Failed(_))));
+    assert!(node.checkpoint_failure().is_some());
+    cluster.write(2, "after-the-failure").await;
+    fs::remove_dir(&obstacle).unwrap();
+    until("the retry succeeds", || node.checkpoint_failure().is_none() && node.status().checkpoint > 0).await;
+}

@@ -1,0 +1,132 @@
+//! Damages every kind of file in a data directory. The node repairs itself or refuses with a remedy that works, and
+//! never serves wrong data.
+//!
+//! Each file gets one seeded kind of damage. With a `CONCLAVE_TEST_SCALE` above 1, it gets all four.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use anyhow::{Result, ensure};
+use fastrand::Rng;
+use tempfile::TempDir;
+use testkit::settings::{scale, seed};
+use testkit::{Cluster, Node, WAIT_TIMEOUT, until};
+
+use crate::support::bulk::SHORT_LOG;
+use crate::support::server::{Running, server};
+
+const BLOCK_BYTES: usize = 4_096;
+const SECRET: &str = "canary";
+
+#[derive(Clone, Copy, Debug)]
+enum Damage {
+    FlippedBit,
+    ZeroedBlock,
+    Truncation,
+    Deletion,
+}
+
+impl Damage {
+    const ALL: [Self; 4] = [Self::FlippedBit, Self::ZeroedBlock, Self::Truncation, Self::Deletion];
+
+    fn apply(self, path: &Path, rng: &mut Rng) -> Result<()> {
+        let mut bytes = fs::read(path)?;
+        // Most of a preallocated file is unused.
+        let at = rng.usize(..=bytes.iter().rposition(|byte| *byte != 0).unwrap_or(0));
+        match self {
+            Self::FlippedBit => bytes[at] ^= 1 << rng.u8(..8),
+            // The block is in the first half, because a node cannot detect the loss of only its last half second.
+            Self::ZeroedBlock => {
+                bytes.iter_mut().skip(at / 2 / BLOCK_BYTES * BLOCK_BYTES).take(BLOCK_BYTES).for_each(|byte| *byte = 0)
+            }
+            Self::Truncation => bytes.truncate(at),
+            Self::Deletion => return Ok(fs::remove_file(path)?),
+        }
+        Ok(fs::write(path, bytes)?)
+    }
+}
+
+#[ignore = "needs `cargo xtask test`"]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn node_survives_damage_to_any_file() {
+    let seed = seed();
+    println!("replay with CONCLAVE_TEST_SEED={seed}");
+    let (mut rng, logs) = (Rng::with_seed(seed), TempDir::new().unwrap());
+    let cluster = Cluster::start_with(3, &SHORT_LOG).unwrap();
+    cluster.conclave(["secret", "create", SECRET]).stdin("first").run().unwrap().success().unwrap();
+    cluster.settled().await.unwrap();
+    cluster.conclave(["cluster", "snapshot"]).run().unwrap().success().unwrap();
+    let (node, peer) = (cluster.node(3).unwrap(), cluster.node(1).unwrap());
+    cluster.kill_9(&[node.id]).unwrap();
+    let start = || Running::start(&server(&cluster, node.id, &[]).envs(SHORT_LOG), logs.path());
+
+    let mut done = BTreeSet::new();
+    while let Some(kind) = files(&node.data_dir).into_keys().find(|kind| !done.contains(kind)) {
+        let mut damages = Damage::ALL;
+        rng.shuffle(&mut damages);
+        for damage in damages.into_iter().take(if scale() > 1 { damages.len() } else { 1 }) {
+            let Some(path) = files(&node.data_dir).remove(&kind) else { continue };
+            let case = format!("{damage:?} in {kind}");
+            println!("{case}");
+            damage.apply(&path, &mut rng).unwrap();
+            let put = cluster.conclave(["secret", "put", SECRET]).stdin(case.as_str());
+            let put = put.envs([("CONCLAVE_ENDPOINTS", &peer.client_addr)]);
+            until("a write", WAIT_TIMEOUT, || Ok((put.run()?.code == Some(0)).then_some(()))).unwrap();
+
+            let mut running = start();
+            if !serves(&cluster, &node, &mut running, &case) {
+                // Without its keyring a node cannot authenticate to a peer, so an operator has to copy the file.
+                assert!(kind == "keyring" && running.log().contains("keyring"), "{case}: {}", running.log());
+                drop(running);
+                fs::copy(peer.data_dir.join(&kind), &path).unwrap();
+                running = start();
+                assert!(serves(&cluster, &node, &mut running, &case), "{case}: {}", running.log());
+            }
+        }
+        done.insert(kind);
+    }
+    assert!(["node", "log/.log", "state/marker"].iter().all(|kind| done.contains(*kind)), "{done:?}");
+    let _running = start();
+    cluster.settled().await.unwrap();
+    cluster.common_digest().await.unwrap();
+}
+
+/// Waits until the node is repaired and returns `value`. Returns `false` if it exits or stays sealed instead.
+fn serves(cluster: &Cluster, node: &Node, running: &mut Running, value: &str) -> bool {
+    let get = cluster.conclave(["secret", "get", SECRET]).envs([("CONCLAVE_ENDPOINTS", &node.client_addr)]);
+    let outcome = until("the node to serve or refuse", WAIT_TIMEOUT, || {
+        let log = running.log();
+        if running.exit_status().is_some() || log.contains("the node is sealed") {
+            return Ok(Some(false));
+        }
+        if !log.contains("the node listens") {
+            return Ok(None);
+        }
+        let read = get.run()?;
+        ensure!(read.code != Some(4) && (read.code != Some(0) || read.stdout.trim_end() == value), "{read:?}");
+        let is_repaired = log.contains("the node has caught up") && !node.data_dir.join("log/damaged").exists();
+        Ok((read.code == Some(0) && is_repaired).then_some(true))
+    });
+    outcome.unwrap_or_else(|error| panic!("{value}: {error:#}\n{}", running.log()))
+}
+
+/// Returns one nonempty file of each kind. A kind is a relative path without its numbers, which change with each start.
+fn files(data_dir: &Path) -> BTreeMap<String, PathBuf> {
+    let (mut found, mut waiting) = (BTreeMap::new(), BTreeSet::from([data_dir.to_owned()]));
+    while let Some(path) = waiting.pop_first() {
+        if path.is_dir() {
+            waiting.extend(fs::read_dir(&path).unwrap().map(|entry| entry.unwrap().path()));
+        } else if path.metadata().unwrap().len() > 0 {
+            let words = path.strip_prefix(data_dir).unwrap().to_str().unwrap().split_inclusive(['/', '.', '-']);
+            let kind: String = words.map(without_number).collect();
+            found.insert(kind.replace("-/", "/"), path);
+        }
+    }
+    found
+}
+
+fn without_number(word: &str) -> &str {
+    let is_number = word.bytes().any(|byte| byte.is_ascii_digit());
+    if is_number { word.trim_start_matches(char::is_alphanumeric) } else { word }
+}
