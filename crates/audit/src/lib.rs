@@ -10,7 +10,7 @@
 //!
 //! ```text
 //! record       the record type and its encoding; cloudtrail renders it as a CloudTrail event
-//! trail        the Trail trait and its implementations
+//! trail        the Trail trait and its implementations; the scrub, and repair from peers
 //! write        group commit, intent records and witnesses
 //! store        hash-chained runs, archives and their index, and the summary that shortens a start
 //! replication  copies of the other nodes' records
@@ -48,6 +48,7 @@ pub use store::run::Head;
 pub use trail::before_rejoin::FormerTrail;
 pub use trail::memory::MemoryTrail;
 pub use trail::node::{NodeTrail, TrailMetrics, TrailOptions};
+pub use trail::repair::Hole;
 pub use trail::{MIN_INTENT_LIFETIME, Ticket, Trail, TrailFuture, Unavailable};
 pub use verify::chain::Anchor;
 pub use verify::gaps::{KNOWN_GAP, MissingRange, RECOVERY_REASON};

@@ -304,11 +304,15 @@ impl CopiedRun {
 }
 
 /// Decrypts the parcels that continue the chains in `heads`. Uncompressed parcels are split into runs.
+///
+/// A parcel that contradicts the earlier copies is reported to `contradicts`, but still returned. The local chain then has
+/// a break that verification reports, and the node's later records are still copied.
 pub(crate) fn open_parcels(
     cluster: &Barrier,
     this: NodeId,
     mut heads: BTreeMap<NodeId, Head>,
     parcels: &[Parcel],
+    mut contradicts: impl FnMut(NodeId, u64),
 ) -> Result<Vec<CopiedRun>, ParcelError> {
     let mut runs = Vec::new();
     for Parcel { node, first, sealed } in parcels {
@@ -316,10 +320,10 @@ pub(crate) fn open_parcels(
         if *node == this || known.is_some_and(|head| head.sequence >= *first) {
             continue;
         }
-        let contradiction = |why| ParcelError { node: *node, first: *first, why };
-        let (before, copied) = read(cluster, *node, *first, sealed).map_err(|why| contradiction(Some(why)))?;
+        let unreadable = |why| ParcelError { node: *node, first: *first, why };
+        let (before, copied) = read(cluster, *node, *first, sealed).map_err(unreadable)?;
         if known.is_some_and(|head| head.sequence == before.sequence && head != before) {
-            return Err(contradiction(None));
+            contradicts(*node, *first);
         }
         runs.extend(copied);
         heads.extend(runs.last().map(|copied| (*node, copied.after())));
@@ -339,26 +343,14 @@ fn read(cluster: &Barrier, node: NodeId, first: u64, sealed: &[u8]) -> Result<(H
     Ok((run.before(), runs.into_iter().map(|(run, after)| CopiedRun::Run(run, after)).collect()))
 }
 
-/// The reason why records from a peer were rejected.
+/// Records from a peer cannot be decrypted, usually because this node has not received their barrier term yet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("the records of node {node} starting at {first} {}", fault(.why))]
+#[error("the records of node {node} starting at {first} cannot be read")]
 pub struct ParcelError {
     /// The node that wrote the records.
     pub node: NodeId,
     /// Sequence number of the first record.
     pub first: u64,
     #[source]
-    why: Option<Damaged>,
-}
-
-fn fault(reason: &Option<Damaged>) -> &'static str {
-    if reason.is_some() { "cannot be read" } else { "do not continue the records copied earlier" }
-}
-
-impl ParcelError {
-    /// Returns whether the error proves that the node's trail was tampered with. Unreadable records are not proof,
-    /// because this node may not have received their barrier term yet.
-    pub const fn is_tampering(&self) -> bool {
-        self.why.is_none()
-    }
+    why: Damaged,
 }

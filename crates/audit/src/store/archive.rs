@@ -11,7 +11,7 @@ use std::io::{self, BufWriter, Write};
 use std::os::unix::fs::{DirBuilderExt, FileExt};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::{Arc, Mutex, PoisonError, RwLock};
 
 use key_service::{Barrier, SealedKind};
 use prost::Message;
@@ -60,7 +60,7 @@ pub(crate) struct Archive {
     /// Highest file number, including damaged files.
     newest: AtomicU32,
     /// Names of the files that could not be opened.
-    unreadable: Vec<String>,
+    unreadable: Mutex<Vec<String>>,
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -95,12 +95,45 @@ impl Archive {
                 }
             }
         }
+        let unreadable = Mutex::new(unreadable);
         Ok(Self { dir: dir.to_owned(), files: RwLock::new(files), newest: AtomicU32::new(newest), unreadable })
     }
 
     /// Returns the names of the files that were skipped because they could not be opened.
-    pub(crate) fn unreadable(&self) -> &[String] {
-        &self.unreadable
+    pub(crate) fn unreadable(&self) -> Vec<String> {
+        self.unreadable.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    /// Moves the files that could not be opened to `aside`.
+    pub(super) fn quarantine_unreadable(&self, aside: &Path) -> io::Result<()> {
+        let names = std::mem::take(&mut *self.unreadable.lock().unwrap_or_else(PoisonError::into_inner));
+        names.iter().try_for_each(|name| ignore_missing(fs::rename(self.dir.join(name), aside.join(name))))?;
+        File::open(&self.dir)?.sync_all()
+    }
+
+    /// Rereads a file, and returns whether its table, blocks and index are undamaged.
+    pub(crate) fn is_intact(&self, barrier: &Barrier, number: u32) -> io::Result<bool> {
+        let (Some(known), path) = (self.file(number), self.path(number)) else { return Ok(true) };
+        let check = || {
+            ArchiveFile::open(&path, number, barrier)?;
+            // The index has no checksum, and damage to it would hide records from searches.
+            let mut index = archive_index::Builder::new(known.index.key);
+            for (block, position) in (0..).zip(0..known.blocks.len()) {
+                let Some(run) = self.read(barrier, number, block)? else { return Ok(false) };
+                index.add(position, frames(run.frame_bytes()).map(message));
+            }
+            let (pairs, expected) = (index.pairs(), index.bytes());
+            // Other releases index other attributes, so their indexes cannot be compared.
+            if pairs != known.index.pairs {
+                return Ok(true);
+            }
+            let stored = File::open(&path).and_then(|file| read_at(&file, known.index.offset, expected.len() as u64));
+            Ok(stored.map_err(|error| ArchiveError::Io(path.clone(), error))? == expected)
+        };
+        match check() {
+            Err(ArchiveError::Io(_, error)) if !is_permanent(&error) => Err(error),
+            result => Ok(result.unwrap_or(false)),
+        }
     }
 
     fn files(&self) -> BTreeMap<u32, Arc<ArchiveFile>> {
@@ -142,8 +175,14 @@ impl Archive {
         Some((*number, file.facts.iter().map(|facts| facts.latest).max().unwrap_or_default()))
     }
 
+    /// Like [`Self::delete`], but moves the file to `aside`.
+    pub(crate) fn quarantine(&self, number: u32, catalog: &Catalog, aside: &Path) -> io::Result<()> {
+        ignore_missing(fs::rename(self.path(number), aside.join(name_of(number))))?;
+        self.delete(number, catalog)
+    }
+
     pub(crate) fn delete(&self, number: u32, catalog: &Catalog) -> io::Result<()> {
-        fs::remove_file(self.path(number))?;
+        ignore_missing(fs::remove_file(self.path(number)))?;
         self.files.write().unwrap_or_else(PoisonError::into_inner).remove(&number);
         catalog.remove_file(number);
         File::open(&self.dir)?.sync_all()
@@ -204,6 +243,15 @@ impl Archive {
 
 fn name_of(number: u32) -> String {
     format!("{number:010}{EXTENSION}")
+}
+
+fn ignore_missing(result: io::Result<()>) -> io::Result<()> {
+    result.or_else(|error| if error.kind() == io::ErrorKind::NotFound { Ok(()) } else { Err(error) })
+}
+
+/// Returns whether a read failed because the file is missing or truncated. Other errors may be transient.
+fn is_permanent(error: &io::Error) -> bool {
+    matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::UnexpectedEof)
 }
 
 fn read_at(file: &File, offset: u64, length: u64) -> io::Result<Vec<u8>> {

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound::{Excluded, Included};
+use std::ops::RangeInclusive;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use types::{NodeId, Timestamp};
@@ -45,6 +46,8 @@ struct Content {
     by_place: BTreeMap<(NodeId, u64), Slot>,
     /// The head of each node's chain.
     heads: BTreeMap<NodeId, Head>,
+    /// The cached result of [`Catalog::holes`].
+    holes: Option<Vec<(NodeId, RangeInclusive<u64>)>>,
 }
 
 impl Content {
@@ -78,7 +81,10 @@ impl Catalog {
     pub(crate) fn add(&self, slot: Slot, facts: RunSummary, after: Head) {
         let mut content = self.lock();
         content.insert(slot, facts);
-        content.heads.insert(facts.node, after);
+        let previous = content.heads.insert(facts.node, after);
+        if previous.is_none_or(|head| head.sequence + 1 != facts.first) {
+            content.holes = None;
+        }
     }
 
     /// Replaces the log entries before `end` with the blocks of the archive file that now holds them. `ends` lists the
@@ -86,6 +92,10 @@ impl Catalog {
     pub(crate) fn archive(&self, file: u32, blocks: &[RunSummary], ends: &[(NodeId, Head)], end: Index) {
         let mut content = self.lock();
         content.remove(Slot::Entry(0), Slot::Entry(end));
+        if end == 0 {
+            // These records do not come from the log, so they may fill a hole.
+            content.holes = None;
+        }
         for (block, facts) in (0..).zip(blocks) {
             content.insert(Slot::Block { file, block }, *facts);
         }
@@ -102,11 +112,33 @@ impl Catalog {
         let mut content = self.lock();
         let records = content.runs.get(&Slot::Entry(index)).map_or(0, |facts| facts.count);
         content.remove(Slot::Entry(index), Slot::Entry(index + 1));
+        content.holes = None;
         records
     }
 
     pub(crate) fn remove_file(&self, file: u32) {
-        self.lock().remove(Slot::Block { file, block: 0 }, Slot::Block { file: file + 1, block: 0 });
+        let mut content = self.lock();
+        content.remove(Slot::Block { file, block: 0 }, Slot::Block { file: file + 1, block: 0 });
+        content.holes = None;
+    }
+
+    /// Returns the ranges of sequence numbers up to each chain's head that no run contains.
+    pub(crate) fn holes(&self) -> Vec<(NodeId, RangeInclusive<u64>)> {
+        let content = &mut *self.lock();
+        let find = || {
+            let mut holes = Vec::new();
+            for (&node, head) in &content.heads {
+                let slots = content.by_place.range((node, 0)..=(node, u64::MAX));
+                let mut next = 1;
+                for run in slots.filter_map(|(_, slot)| content.runs.get(slot)) {
+                    holes.extend((next < run.first).then(|| (node, next..=run.first - 1)));
+                    next = next.max(run.last() + 1);
+                }
+                holes.extend((next <= head.sequence).then_some((node, next..=head.sequence)));
+            }
+            holes
+        };
+        content.holes.get_or_insert_with(find).clone()
     }
 
     /// Returns the number of archived records.

@@ -3,6 +3,7 @@
 //! ```text
 //! terms         the keys that encrypt everything else
 //! log/          the newest runs, one per entry
+//! head          a second copy of the head of this node's chain
 //! summary       the catalog of the log, which shortens a start
 //! archive/      older runs, compressed
 //! retained/     records that survived the eviction of their archive file
@@ -287,14 +288,34 @@ impl Store {
         }
     }
 
-    /// Hard-links the log segments into a quarantine directory, where they are never deleted. Returns that directory.
-    fn quarantine_segments(&self) -> io::Result<PathBuf> {
+    /// Writes runs that are not in the log to new archive files.
+    pub(crate) fn archive_runs(&self, catalog: &Catalog, runs: impl IntoIterator<Item = Run>) -> io::Result<()> {
+        let _alone = self.archiving.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut runs = runs.into_iter().fuse();
+        while self.archive.add(&self.terms.barrier, catalog, || Some((runs.next()?, 0)))?.is_some() {}
+        Ok(())
+    }
+
+    pub(crate) fn quarantine_unreadable_archives(&self) -> io::Result<()> {
+        if self.archive.unreadable().is_empty() {
+            return Ok(());
+        }
+        self.archive.quarantine_unreadable(&self.quarantine_dir()?)
+    }
+
+    /// Returns the directory for files that are found damaged while the store is open, creating it if necessary.
+    pub(crate) fn quarantine_dir(&self) -> io::Result<PathBuf> {
         let mut aside = self.aside.lock().unwrap_or_else(PoisonError::into_inner);
-        let kept = match aside.take() {
+        let kept = match aside.take().filter(|kept| kept.exists()) {
             Some(kept) => kept,
             None => create_quarantine_dir(&self.dir)?,
         };
-        *aside = Some(kept.clone());
+        Ok(aside.insert(kept).clone())
+    }
+
+    /// Hard-links the log segments into a quarantine directory, where they are never deleted. Returns that directory.
+    fn quarantine_segments(&self) -> io::Result<PathBuf> {
+        let kept = self.quarantine_dir()?;
         let folder = kept.join(LOG);
         DirBuilder::new().recursive(true).mode(0o700).create(&folder)?;
         for entry in fs::read_dir(self.dir.join(LOG))? {

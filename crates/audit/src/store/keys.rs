@@ -94,6 +94,19 @@ impl TrailKeys {
         }
         Ok(*sealed_under)
     }
+
+    /// Rewrites the key file from memory if it is missing or cannot be decrypted. Returns whether it did.
+    pub(crate) fn restore_file(&self) -> io::Result<bool> {
+        let _not_renewing = self.sealed_under.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Ok(Some((node, sealed))) = read(&self.dir.join(Self::FILE))
+            && node == self.node
+            && self.cluster.open_local(&name(node), &sealed).is_ok()
+        {
+            return Ok(false);
+        }
+        write(&self.dir, self.node, &self.cluster.seal_local(&name(self.node), &self.barrier))?;
+        Ok(true)
+    }
 }
 
 fn name(node: NodeId) -> [u8; 8] {

@@ -5,6 +5,7 @@ pub(crate) mod archive;
 pub(crate) mod archive_index;
 pub(crate) mod catalog;
 pub(crate) mod files;
+pub(crate) mod head_file;
 pub(crate) mod keys;
 pub(crate) mod replay;
 pub(crate) mod run;

@@ -4,6 +4,8 @@
 //! form a hash chain: `hash(n) = SHA-256(hash(n-1) | frame n)`. A run consists of the hash before its first frame,
 //! followed by the frames. Each run can therefore be checked on its own and linked to its predecessor.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use key_service::{Barrier, OpenError, SealedKind};
 use sha2::{Digest, Sha256};
@@ -172,6 +174,18 @@ impl RunSummary {
         }
     }
 
+    /// Returns the approximate time at which the run's chain began, according to [`Head::new_chain`]. Returns `None` if the
+    /// clock was ahead at that time.
+    pub(crate) fn chain_start(&self) -> Option<Timestamp> {
+        let start = Timestamp::from_millis(self.first / SEQUENCES_PER_SECOND * 1_000);
+        (start <= self.latest.plus(Duration::from_mins(1))).then_some(start)
+    }
+
+    /// Returns whether the run starts at a sequence number with which a node's first chain can begin.
+    pub(crate) const fn may_begin_chain(&self) -> bool {
+        self.first % SEQUENCES_PER_SECOND == 1
+    }
+
     /// Returns the sequence number of the last record.
     pub(crate) const fn last(&self) -> u64 {
         self.first + self.count.saturating_sub(1)
@@ -229,6 +243,13 @@ impl Run {
     /// Computes the chain head after the run.
     pub(crate) fn after(&self) -> Head {
         frames(self.frame_bytes()).fold(self.before(), Head::after)
+    }
+
+    /// Returns the records up to and including `sequence`, or `None` if there are none.
+    pub(crate) fn through(&self, sequence: u64) -> Option<Self> {
+        let frames = self.frames().take_while(|(number, _)| *number <= sequence);
+        let end = HASH_BYTES + frames.map(|(_, frame)| frame.len()).sum::<usize>();
+        Self::parse(self.facts.node, self.facts.first, self.bytes[..end].to_vec()).ok()
     }
 
     /// Returns the serialized run: the preceding hash, followed by the frames.

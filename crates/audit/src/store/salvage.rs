@@ -1,8 +1,7 @@
 //! Recovery of a damaged audit log by copying every readable entry into a new log.
 //!
 //! Entries keep their indexes, because the archive records the log index at which it ends. Lost entries are replaced
-//! with blanks. The newest records may be among those lost, and peers may have copies of them, so a new chain is
-//! started at the end of the new log. The first record of that chain reports the gap.
+//! with blanks. If records were lost, the new log ends with a record that reports the gap.
 //!
 //! The new log is built next to the damaged one and replaces it once complete.
 
@@ -20,7 +19,7 @@ use crate::store::archive::Archive;
 use crate::store::catalog::{Catalog, Index, Slot};
 use crate::store::files::{ARCHIVE, LOG, OpenError, create_quarantine_dir, sync};
 use crate::store::keys::TrailKeys;
-use crate::store::run::{Head, Run, push_record};
+use crate::store::run::{Head, Run, to_frame};
 use crate::store::summary;
 use crate::write::intents::{self, PendingIntents};
 
@@ -30,15 +29,15 @@ const RESCUED: &str = "rescued";
 const MAX_INDEX_GAP: Index = 1 << 20;
 
 /// Replaces the log in `dir` with a new log that contains its readable entries. The log must not be open. `end` is
-/// called with the number of missing records, and returns the head of the new chain and its gap record. Returns the
-/// directory where the damaged log is quarantined.
+/// called with the number of missing records, and may return a gap record and the head that it follows. Returns
+/// the directory where the damaged log is quarantined.
 pub(crate) fn rescue(
     dir: &Path,
     node: NodeId,
     cluster: Arc<Barrier>,
     segment_bytes: u64,
     catalog: &Catalog,
-    end: impl FnOnce(u64) -> (Head, Record),
+    end: impl FnOnce(u64) -> Option<(Head, Record)>,
 ) -> Result<PathBuf, OpenError> {
     let (damaged, rescued) = (dir.join(LOG), dir.join(RESCUED));
     remove(&rescued).map_err(failed(&rescued))?;
@@ -55,7 +54,7 @@ pub(crate) fn rescue(
         if let Some(index) = next.checked_sub(1) {
             log.purge(LogId { term: 0, leader: node, index }).map_err(OpenError::Read)?;
         }
-        let mut new = NewLog { log, barrier: &terms.barrier, catalog, node, next, missing: 0 };
+        let mut new = NewLog { log, barrier: &terms.barrier, catalog, node, next, missing: 0, has_lost_entries: false };
         salvage(&damaged, cluster_id, node, &mut |entry| new.copy_entry(entry))?;
         new.finish(end).map_err(OpenError::Read)
     };
@@ -103,12 +102,14 @@ struct NewLog<'a> {
     next: Index,
     /// Number of records found missing so far.
     missing: u64,
+    has_lost_entries: bool,
 }
 
 impl NewLog<'_> {
     /// Copies an entry, unless it is already archived or is damaged.
     fn copy_entry(&mut self, entry: LogEntry) {
         let index = entry.id.index;
+        self.has_lost_entries |= index > self.next;
         if !(self.next..self.next.saturating_add(MAX_INDEX_GAP)).contains(&index) || !self.validate_entry(&entry) {
             return;
         }
@@ -128,6 +129,9 @@ impl NewLog<'_> {
         let before = run.before();
         if let Some(known) = self.catalog.head(run.facts.node).filter(|_| !before.begins_chain()) {
             self.missing += before.sequence.saturating_sub(known.sequence);
+        } else if !before.begins_chain() && self.has_lost_entries {
+            // The chain's oldest records were lost, and their number is unknown.
+            self.missing += 1;
         }
         self.catalog.add(Slot::Entry(entry.id.index), run.facts, run.after());
         true
@@ -139,11 +143,11 @@ impl NewLog<'_> {
         self.log.append(vec![entry], Box::new(|_| {}));
     }
 
-    fn finish(mut self, end: impl FnOnce(u64) -> (Head, Record)) -> io::Result<()> {
-        let ((head, gap), mut frames) = (end(self.missing), Vec::new());
-        push_record(&mut frames, &gap);
-        for (run, _) in Run::from_frames(self.node, head, &frames) {
-            self.push(run.entry(self.barrier, self.next));
+    fn finish(mut self, end: impl FnOnce(u64) -> Option<(Head, Record)>) -> io::Result<()> {
+        if let Some((head, gap)) = end(self.missing) {
+            for (run, _) in Run::from_frames(self.node, head, &to_frame(&gap)) {
+                self.push(run.entry(self.barrier, self.next));
+            }
         }
         sync(&self.log)
     }

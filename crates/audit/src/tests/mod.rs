@@ -1,6 +1,7 @@
 //! Tests of the on-disk trail's guarantees across restarts, corruption and disk loss.
 
 mod backup;
+mod repair;
 mod retention;
 mod summary;
 mod witness;
@@ -425,6 +426,7 @@ async fn restart_drops_only_damaged_entry() {
     let last = trail.head().unwrap().sequence;
     drop(trail);
     damage_log(&home);
+    fs::remove_file(home.audit().join("head")).unwrap();
     for _ in 0..2 {
         let trail = home.open();
         let reads = found(&trail, &with(Attribute::EventName("GetSecretValue".to_owned()))).await;
@@ -770,8 +772,14 @@ async fn tampering_contradicts_anchors_and_copies() {
     let early = early.open();
     add(&early, (1..21).map(read)).await;
     let parcels = early.parcels_after(&other.last_sequences(), false).unwrap();
-    let rejected = other.import_parcels(&parcels).unwrap_err();
-    assert_eq!((rejected.node, rejected.first, rejected.is_tampering()), (NodeId(3), first + 10, true));
+    other.import_parcels(&parcels).unwrap().durable().await.unwrap();
+    assert_eq!(other.contradicted_chains(), [NodeId(3)].into());
+    assert_eq!(other.last_sequences(), early.last_sequences(), "copying continues");
+    drop(other);
+    let other = peer.open();
+    assert_eq!(other.verify(&[]).unwrap()[0].fault.as_ref().unwrap().sequence, first + 10);
+    other.settle().await;
+    assert!(other.verify(&[anchor(&early)]).unwrap()[0].fault.is_some(), "archiving does not hide the break");
 }
 
 #[tokio::test]
@@ -781,7 +789,8 @@ async fn unknown_barrier_term_defers_replication() {
     let (from, to) = (ahead.open(), behind.open());
     add(&from, [read(1)]).await;
     let parcels = from.parcels_after(&to.last_sequences(), to.accepts_packed()).unwrap();
-    assert!(!to.import_parcels(&parcels).unwrap_err().is_tampering(), "the parcels are unmodified");
+    assert!(to.import_parcels(&parcels).is_err());
+    assert!(to.contradicted_chains().is_empty(), "the parcels are unmodified");
     behind.cluster.adopt(&ahead.cluster);
     copy(&from, &to).await;
     assert_eq!(found(&to, &all()).await, [read(1)]);

@@ -230,6 +230,7 @@ async fn corrupt_or_missing_summary_falls_back_to_full_replay() {
 async fn summary_of_a_different_log_is_ignored() {
     let home = summarized_trail().await;
     rewrite_log(&home, |entries| entries.truncate(8));
+    fs::remove_file(home.audit().join("head")).unwrap();
     let trail = open(&home);
     assert_eq!(trail.replayed_entries(), Some(8));
     // The log grows past the end of the summary, with other records.

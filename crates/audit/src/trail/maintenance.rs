@@ -1,5 +1,5 @@
 //! The maintenance thread: reopens an unavailable trail, processes witness notes, archives and summarizes the log,
-//! and applies retention.
+//! applies retention, and scrubs.
 
 use std::io;
 use std::sync::PoisonError;
@@ -14,6 +14,7 @@ use crate::retention::enforce::{Report, Round};
 use crate::retention::fair_share::Owner;
 use crate::store::catalog::Index;
 use crate::store::files::{Archived, Store, sync};
+use crate::trail::scrub::Scrub;
 use crate::trail::shared::{TrailCore, error_line};
 
 /// Nice value increment for the maintenance thread.
@@ -30,19 +31,20 @@ impl TrailCore {
         if let Err(error) = rustix::process::nice(NICE) {
             tracing::debug!(%error, "cannot lower the priority of the audit maintenance thread");
         }
+        let mut scrub = Scrub::new(Instant::now());
         let mut is_closing = self.is_closing.lock().unwrap_or_else(PoisonError::into_inner);
         while !*is_closing {
             (is_closing, _) =
                 self.closing.wait_timeout(is_closing, MAINTENANCE_INTERVAL).unwrap_or_else(PoisonError::into_inner);
             if !*is_closing {
                 drop(is_closing);
-                self.maintain();
+                self.maintain(&mut scrub);
                 is_closing = self.is_closing.lock().unwrap_or_else(PoisonError::into_inner);
             }
         }
     }
 
-    fn maintain(&self) {
+    fn maintain(&self, scrub: &mut Scrub) {
         self.check_skipped_entries();
         if self.committer.unavailable().is_some() {
             self.try_open();
@@ -68,6 +70,12 @@ impl TrailCore {
         }
         if let Err(error) = self.apply_retention(&store) {
             tracing::warn!(%error, "cannot delete the oldest audit records");
+        }
+        if let Err(error) = self.head_file.sync() {
+            tracing::warn!(%error, "cannot save the head of the audit hash chain");
+        }
+        if let Err(error) = scrub.step(self, &store, Instant::now()) {
+            tracing::warn!(%error, "cannot check or repair the audit trail's files");
         }
     }
 

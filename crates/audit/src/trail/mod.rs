@@ -6,6 +6,8 @@ pub(crate) mod memory;
 pub(crate) mod node;
 mod open;
 mod read;
+pub(crate) mod repair;
+mod scrub;
 mod shared;
 mod summaries;
 

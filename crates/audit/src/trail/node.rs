@@ -71,7 +71,7 @@ pub struct TrailMetrics {
 /// The audit trail of a node. Dropping it flushes pending records.
 #[derive(Debug)]
 pub struct NodeTrail {
-    inner: Arc<TrailCore>,
+    pub(super) inner: Arc<TrailCore>,
     keeper: Option<JoinHandle<()>>,
 }
 
@@ -120,6 +120,17 @@ impl NodeTrail {
     pub(crate) async fn summarize(&self) -> bool {
         let inner = Arc::clone(&self.inner);
         tasks::blocking(move || inner.summarize(&inner.store().unwrap())).await.unwrap().unwrap()
+    }
+
+    /// Runs a whole pass of the scrub.
+    #[cfg(test)]
+    pub(crate) async fn scrub(&self) {
+        let (inner, store) = (Arc::clone(&self.inner), self.inner.store().unwrap());
+        let pass = move || {
+            store.archive.sizes().into_keys().try_for_each(|file| inner.scrub_archive(&store, file))?;
+            inner.scrub_log(&store)
+        };
+        tasks::blocking(pass).await.unwrap().unwrap();
     }
 
     /// Blocks the log thread, like a hung disk, until the returned sender is dropped.
@@ -286,11 +297,29 @@ impl NodeTrail {
     /// Stores other nodes' records that were received from a peer. Records that cannot be written are requested again.
     ///
     /// # Errors
-    /// Fails if the records contradict earlier copies or cannot be decrypted yet.
+    /// Fails if the records cannot be decrypted yet.
     pub fn import_parcels(&self, parcels: &[Parcel]) -> Result<Ticket, ParcelError> {
         let inner = &self.inner;
-        let runs = open_parcels(&inner.cluster, inner.node, inner.catalog.heads(), parcels)?;
+        let runs = open_parcels(&inner.cluster, inner.node, inner.catalog.heads(), parcels, |node, first| {
+            tracing::error!(%node, first, "a node's audit records contradict earlier copies; its trail was modified");
+            inner.contradicted.lock().unwrap_or_else(PoisonError::into_inner).insert(node);
+        })?;
         Ok(if runs.is_empty() { Ticket::completed(Ok(())) } else { inner.committer.add_copies(runs) })
+    }
+
+    /// Returns the nodes whose records have contradicted this node's copies since it started.
+    pub fn contradicted_chains(&self) -> BTreeSet<NodeId> {
+        self.inner.contradicted.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    /// Makes [`Trail::ready`] fail with `reason` until it is cleared. Records are still accepted.
+    pub fn set_stalled(&self, reason: Option<Unavailable>) {
+        *self.inner.stalled.write().unwrap_or_else(PoisonError::into_inner) = reason;
+    }
+
+    /// Starts a sync of the log without adding a record.
+    pub fn probe_disk(&self) {
+        self.inner.committer.probe_disk();
     }
 
     /// Returns this node's records after `sequence` from the next undamaged run, oldest first. Blocks on disk I/O.
@@ -383,7 +412,8 @@ const COPY_LAG: Duration = Duration::from_mins(1);
 
 impl Trail for NodeTrail {
     fn ready(&self) -> Result<(), Unavailable> {
-        self.inner.committer.ready()
+        self.inner.committer.ready()?;
+        self.inner.stalled.read().unwrap_or_else(PoisonError::into_inner).clone().map_or(Ok(()), Err)
     }
 
     fn add(&self, record: Record) -> Ticket {

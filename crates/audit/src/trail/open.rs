@@ -4,12 +4,15 @@
 //! trail every second, and recovers automatically once the disk has space or works again, or once the cluster has
 //! supplied a missing barrier term.
 //!
-//! Damaged files are quarantined, not deleted, and a log loses only its damaged entries. The node then starts a new
-//! chain with higher sequence numbers than any used before, so that no number identifies two records.
+//! Damaged files are quarantined, not deleted, and a log loses only its damaged entries. No sequence number may
+//! identify two records, so the chain continues at the head in the [head file](crate::store::head_file). If that is lost
+//! too, a new chain starts with higher numbers than any used before.
 
 use std::path::{Path, PathBuf};
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, PoisonError};
+
+use storage::repairs::{self, Component};
 
 use crate::store::files::{DamageScope, OpenError, Store, quarantine_all};
 use crate::store::replay::ReplayMode;
@@ -33,7 +36,7 @@ impl TrailCore {
                 }
             };
             let (error, aside) = (error_line(&error), aside.display());
-            tracing::error!(error, %aside, "quarantined damaged audit trail files");
+            repairs::record(Component::Audit, format_args!("moved damaged audit files to {aside}: {error}"));
             self.open_store()
         });
         match result {
@@ -59,13 +62,16 @@ impl TrailCore {
 
     /// Rebuilds a damaged log from its readable entries. Returns the directory where the damaged log is quarantined.
     fn rescue(&self) -> Result<PathBuf, OpenError> {
-        let end = |missing| (self.new_chain(), self.gap(missing));
+        let end = |missing| match self.recorded_head() {
+            Some((head, lost)) => (missing + lost > 0).then(|| (head, self.gap(missing + lost))),
+            None => Some((self.new_chain(), self.gap(missing))),
+        };
         let cluster = Arc::clone(&self.cluster);
         rescue(&self.dir, self.node, cluster, self.options.segment_bytes, &self.catalog, end)
     }
 
-    /// Opens the files. Returns the number of records rejected while the trail was unavailable, and whether the log was
-    /// lost.
+    /// Opens the files. Returns the number of records that were lost, or rejected while the trail was unavailable, and
+    /// whether the log was lost.
     fn open_store(&self) -> Result<(u64, bool), OpenError> {
         // Drop a failed log first, because it holds the directory lock.
         if self.store.write().unwrap_or_else(PoisonError::into_inner).take().is_some() {
@@ -84,11 +90,26 @@ impl TrailCore {
         let has_lost_log = store.has_lost_log;
         // If the log was lost, the sequence numbers after the archive may have been used for records that peers still
         // have.
-        let head = self.catalog.head(self.node).filter(|_| !has_lost_log).unwrap_or_else(|| self.new_chain());
+        let stored = || self.catalog.head(self.node).filter(|_| !has_lost_log).unwrap_or_else(|| self.new_chain());
+        let (head, lost) = self.recorded_head().unwrap_or_else(|| (stored(), 0));
+        if !head.begins_chain() {
+            self.head_file.set(head);
+        }
         let (appender, terms) = (store.log.appender(), Arc::clone(&store.terms));
         let rejected = self.committer.resume(appender, terms, head, next, unfinished);
         *self.store.write().unwrap_or_else(PoisonError::into_inner) = Some(Arc::new(store));
-        Ok((rejected, has_lost_log))
+        Ok((rejected + lost, has_lost_log))
+    }
+
+    /// Returns the head at which this node's chain continues, and the least number of records that are lost from its end.
+    /// Returns `None` if the head file is unusable.
+    fn recorded_head(&self) -> Option<(Head, u64)> {
+        let recorded = self.head_file.head()?;
+        Some(match self.catalog.head(self.node) {
+            Some(stored) if stored.sequence >= recorded.sequence => (stored, 0),
+            Some(stored) => (recorded, recorded.sequence - stored.sequence),
+            None => (recorded, 1),
+        })
     }
 
     /// Returns the head of a new chain whose sequence numbers exceed all earlier ones.

@@ -14,6 +14,7 @@ use crate::record::{Kind, Record};
 use crate::replication::copies::RecentParcels;
 use crate::store::catalog::Catalog;
 use crate::store::files::Store;
+use crate::store::head_file::HeadFile;
 use crate::trail::Unavailable;
 use crate::trail::node::TrailOptions;
 use crate::trail::read::LoggedDamage;
@@ -34,6 +35,11 @@ pub(super) struct TrailCore {
     pub(super) options: TrailOptions,
     pub(super) catalog: Arc<Catalog>,
     pub(super) committer: Arc<Committer>,
+    pub(super) head_file: Arc<HeadFile>,
+    /// Why new requests should be rejected although the log still accepts records.
+    pub(super) stalled: RwLock<Option<Unavailable>>,
+    /// The nodes whose records have contradicted this node's copies since it started.
+    pub(super) contradicted: Mutex<BTreeSet<NodeId>>,
     pub(super) store: RwLock<Option<Arc<Store>>>,
     /// True once the log has failed or could not be opened. Reopening then requires enough free space.
     pub(super) needs_space: AtomicBool,
@@ -56,7 +62,8 @@ impl TrailCore {
     pub(super) fn new(dir: PathBuf, node: NodeId, cluster: Arc<Barrier>, options: TrailOptions) -> Self {
         let catalog = Arc::<Catalog>::default();
         let closed = Unavailable("its audit trail is not open yet".to_owned());
-        let committer = Arc::new(Committer::new(node, Arc::clone(&catalog), closed));
+        let head_file = Arc::new(HeadFile::new(&dir, node));
+        let committer = Arc::new(Committer::new(node, Arc::clone(&catalog), Arc::clone(&head_file), closed));
         Self {
             dir,
             node,
@@ -64,6 +71,9 @@ impl TrailCore {
             options,
             catalog,
             committer,
+            head_file,
+            stalled: RwLock::default(),
+            contradicted: Mutex::default(),
             store: RwLock::default(),
             needs_space: AtomicBool::new(false),
             searches: FairPool::new(SEARCHES),

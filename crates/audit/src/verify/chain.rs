@@ -92,7 +92,7 @@ pub(crate) fn verify(
 /// Describes the files that were skipped when the trail was opened.
 fn unreadable_files(store: &Store) -> Vec<String> {
     let retained = store.retained();
-    let archived = store.archive.unreadable().iter().map(|name| format!("{ARCHIVE}/{name}"));
+    let archived = store.archive.unreadable().into_iter().map(|name| format!("{ARCHIVE}/{name}"));
     let files = archived.chain(retained.damaged.iter().map(|name| format!("{RETAINED}/{name}")));
     let evictions = store.evictions.is_damaged.then(|| "the list of evicted records is damaged".to_owned());
     files.map(|file| format!("the file {file} cannot be read")).chain(evictions).collect()
@@ -164,17 +164,24 @@ impl<'a> Chain<'a> {
             before = before.after(frame);
         }
         match self.head {
-            None => self.check_start(run.facts.first),
+            None => self.check_start(run),
             Some(head) if head == before => {}
             Some(head) if head.sequence == before.sequence => {
                 return Err(self.fault(head.sequence + 1, "the record's hash does not chain to the previous record"));
             }
-            // Continue after an explained gap, so that it cannot hide later tampering.
+            // Continue after a gap, so that it cannot hide later tampering.
             Some(head) if self.is_evicted(head.sequence + 1, before.sequence) => {}
+            // Records that a peer has supplied are deleted later than their neighbors. Once expired, they do not count.
+            Some(_) if self.latest < self.expected.cutoff => {
+                self.head = None;
+                self.check_start(run);
+            }
             Some(head) => {
-                let gap = self.gap_over(head.sequence + 1, Some(before.sequence));
-                let gap = gap.ok_or_else(|| self.fault(head.sequence + 1, "records are missing"))?;
-                self.end_part(self.known_gap_fault(gap, &format!("records up to {} are lost", before.sequence)));
+                let fault = match self.gap_over(head.sequence + 1, Some(before.sequence)) {
+                    Some(gap) => self.known_gap_fault(gap, &format!("records up to {} are lost", before.sequence)),
+                    None => Some(self.fault(head.sequence + 1, "records are missing")),
+                };
+                self.end_part(fault);
                 self.first = run.facts.first;
             }
         }
@@ -188,17 +195,25 @@ impl<'a> Chain<'a> {
     }
 
     /// Reports missing records before the first stored record.
-    fn check_start(&mut self, first: u64) {
+    fn check_start(&mut self, run: &Run) {
+        let first = run.facts.first;
         let anchored = self.required().find(|anchor| anchor.head.sequence < first).map(|anchor| anchor.head.sequence);
         let fault = match (self.gap_over(anchored.unwrap_or(1), Some(first - 1)), anchored) {
             (Some(gap), _) if gap.range.last.is_some() || anchored.is_some() => {
                 self.known_gap_fault(gap, &format!("records before {first} are lost"))
             }
             (_, Some(anchored)) => Some(self.fault(anchored, "anchored records are missing at the start")),
-            (_, None) => None,
+            (_, None) => self.lacks_start(run).then(|| self.fault(first - 1, "records are missing at the start")),
         };
         self.end_part(fault);
         self.first = first;
+    }
+
+    /// Returns whether this node's chain has lost its first records, although it is too young for any to have expired.
+    /// Anchors miss such a loss, because only the last one of each day is kept.
+    fn lacks_start(&self, oldest: &Run) -> bool {
+        let is_young = oldest.facts.chain_start().is_some_and(|start| start > self.expected.cutoff);
+        self.node == self.expected.this && is_young && self.evicted.is_none() && !oldest.before().begins_chain()
     }
 
     /// Reports missing records after the last stored record.

@@ -37,6 +37,7 @@ use crate::record::encode;
 use crate::replication::copies::CopiedRun;
 use crate::replication::recent_runs::RecentRuns;
 use crate::store::catalog::{Catalog, Index, Slot};
+use crate::store::head_file::HeadFile;
 use crate::store::keys::TrailKeys;
 use crate::store::run::{Head, RUN_BYTES, Run, RunSummary, chunk_frames, push_frame, to_frame};
 use crate::trail::{Ticket, Unavailable};
@@ -63,6 +64,8 @@ const SUSPEND_POLL_INTERVAL: Duration = Duration::from_millis(1);
 struct Batch {
     frames: Vec<u8>,
     count: usize,
+    /// The head that the frames follow, if they do not continue the chain.
+    restart: Option<Head>,
     /// Intent frames.
     beginnings: Vec<u8>,
     /// End offsets of the intents whose final records are in this batch too. These intents are not written.
@@ -169,6 +172,7 @@ impl State {
 pub(crate) struct Committer {
     node: NodeId,
     catalog: Arc<Catalog>,
+    head_file: Arc<HeadFile>,
     state: Mutex<State>,
     enough: Condvar,
     /// Gauge of this node's in-flight requests.
@@ -194,7 +198,7 @@ struct InFlightBatch {
 }
 
 impl Committer {
-    pub(crate) fn new(node: NodeId, catalog: Arc<Catalog>, reason: Unavailable) -> Self {
+    pub(crate) fn new(node: NodeId, catalog: Arc<Catalog>, head_file: Arc<HeadFile>, reason: Unavailable) -> Self {
         let state = State {
             open: Batch::default(),
             mark: BatchMark::new(),
@@ -214,7 +218,7 @@ impl Committer {
         let (state, enough) = (Mutex::new(state), Condvar::new());
         let (load_gauge, may_begin) = (OnceLock::new(), OnceLock::new());
         let (written, recent) = (AtomicU64::new(0), RecentRuns::default());
-        Self { node, catalog, state, enough, load_gauge, may_begin, written, recent }
+        Self { node, catalog, head_file, state, enough, load_gauge, may_begin, written, recent }
     }
 
     /// Sets the gauge of in-flight requests that drives batching.
@@ -454,6 +458,25 @@ impl Committer {
         })
     }
 
+    /// Continues this node's chain at `head`, and adds the record that reports the gap.
+    pub(crate) fn restart_chain(self: &Arc<Self>, head: Head, gap: &Record) -> Ticket {
+        let frame = to_frame(gap);
+        self.submit(self.lock(), 1, |open| {
+            open.restart = Some(head);
+            open.frames.extend_from_slice(&frame);
+            open.count += 1;
+        })
+    }
+
+    /// Causes a sync without adding a record, by withdrawing an intent that does not exist.
+    pub(crate) fn probe_disk(self: &Arc<Self>) {
+        let mut frame = Vec::new();
+        push_frame(&mut frame, |bytes| encode::withdrawal(bytes, "probe"));
+        if self.lock().open.is_empty() {
+            self.add_witnessed(&frame);
+        }
+    }
+
     /// Adds runs that continue other nodes' chains.
     pub(crate) fn add_copies(self: &Arc<Self>, copies: Vec<CopiedRun>) -> Ticket {
         self.submit(self.lock(), 0, |open| open.copies.extend(copies))
@@ -542,7 +565,7 @@ impl Committer {
             return;
         };
         let next_batch = state.open.next();
-        let Batch { frames, count, beginnings, ended, witnessed, copies, promise, .. } =
+        let Batch { frames, count, restart, beginnings, ended, witnessed, copies, promise, .. } =
             std::mem::replace(&mut state.open, next_batch);
         state.mark.open += 1;
         state.is_urgent = false;
@@ -551,7 +574,7 @@ impl Committer {
         // Safe to unlock: nothing else extends the chain while a batch is in flight.
         drop(state);
         promise.mark_submitted();
-        let own = Run::from_frames(self.node, head, &frames);
+        let own = Run::from_frames(self.node, restart.unwrap_or(head), &frames);
         head = own.last().map_or(head, |(_, after)| *after);
         let mut entries = Vec::with_capacity(own.len() + copies.len() + 1);
         let mut runs = Vec::with_capacity(entries.capacity());
@@ -588,6 +611,9 @@ impl Committer {
             }
         }
         batch.promise.complete(Ok(()));
+        if !batch.own.is_empty() {
+            self.head_file.set(batch.head);
+        }
         self.recent.add(batch.own);
         let mut state = self.lock();
         state.on_way_count = 0;

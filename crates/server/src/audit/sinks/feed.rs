@@ -80,7 +80,8 @@ pub(super) struct Feed {
 impl Feed {
     pub(super) fn open(sink: &'static str, trail: Arc<NodeTrail>, cursor_file: PathBuf) -> Self {
         let file = CursorFile::open(cursor_file);
-        let cursor = file.saved();
+        // A cursor beyond the last record is damaged, and would skip new records.
+        let cursor = if trail.head().is_some_and(|head| file.saved() > head.sequence) { 0 } else { file.saved() };
         Self {
             trail,
             progress: Arc::new(Progress { sink, delivered: cursor.into(), ..Progress::default() }),
