@@ -8,6 +8,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::time::Duration;
 
 use audit::NodeTrail;
 use files::Access;
@@ -21,6 +22,8 @@ use service::{
     ChangedTerms, Given, KeyCustody, KeyringChange, KeyringEditor, NewProvider, PreparedKeyring, ProviderFacts,
     ProviderId, ProviderReport, SealStatus, Terms,
 };
+use storage::log::watch_sync;
+use storage::repairs::{self, Component};
 use tokio_util::sync::CancellationToken;
 use types::report::with_causes;
 use types::{ClusterId, NodeId, Timestamp, limits};
@@ -36,6 +39,7 @@ const MARKER: &str = "sealed";
 /// Keyring capacity reserved for new providers, which new barrier key terms may not use.
 const PROVIDER_RESERVE_BYTES: usize = 16 << 10;
 
+const SCRUB_INTERVAL: Duration = Duration::from_secs(30);
 /// The size limit of the revision file next to the keyring.
 const MAX_REVISION_FILE_BYTES: u64 = 4 << 10;
 
@@ -59,8 +63,8 @@ pub(crate) struct Custody {
     barrier: Arc<Barrier>,
     term_count: Arc<TermCount>,
     transfers: TransferLog,
-    /// Held while comparing and replacing the keyring file.
-    file: Mutex<()>,
+    /// The last valid contents of the keyring file. Locked while the file is compared and replaced.
+    file: Mutex<Option<Keyring>>,
     sealing: CancellationToken,
     /// The audit trail, once it is open. Its files are also encrypted under barrier key terms.
     trail: OnceLock<Arc<NodeTrail>>,
@@ -77,7 +81,7 @@ impl Custody {
             barrier,
             term_count,
             transfers: TransferLog::new(&config.node.data_dir),
-            file: Mutex::default(),
+            file: Mutex::new(Keyring::load(&config.keys.keyring).ok()),
             sealing: CancellationToken::new(),
             trail: OnceLock::new(),
             terms_witness: OnceLock::new(),
@@ -94,6 +98,27 @@ impl Custody {
     pub(crate) fn set_transfer_observer(&self, witness: impl Fn(NodeId, SocketAddr) + Send + Sync + 'static) {
         // A node has only one service.
         let _first = self.terms_witness.set(Box::new(witness));
+    }
+
+    /// Rewrites the keyring file from memory whenever it is missing or damaged. Never returns.
+    pub(crate) async fn scrub_periodically(self: Arc<Self>) {
+        loop {
+            tokio::time::sleep(SCRUB_INTERVAL).await;
+            let custody = self.clone();
+            // A panic in the task has already been reported.
+            let _checked = tokio::task::spawn_blocking(move || custody.scrub()).await;
+        }
+    }
+
+    fn scrub(&self) {
+        let (file, path) = (self.file.lock().unwrap_or_else(PoisonError::into_inner), &self.keys.keyring);
+        let (Some(valid), Err(damage)) = (&*file, Keyring::load(path)) else { return };
+        match valid.store(path) {
+            Ok(()) => {
+                repairs::record(Component::Metadata, format_args!("rewrote the keyring: {}", with_causes(&damage)))
+            }
+            Err(error) => tracing::error!(error = with_causes(&error), "cannot rewrite the damaged keyring"),
+        }
     }
 
     /// Resolves when the node has been asked to seal itself.
@@ -318,8 +343,8 @@ fn ensure_capacity(keyring: &Keyring, chain: &[u8]) -> Result<(), String> {
 
 impl consensus::Custody for Custody {
     fn persist_keyring(&self, keyring: &state::Keyring) -> io::Result<()> {
-        let _one = self.file.lock().unwrap_or_else(PoisonError::into_inner);
-        let held = keep(self.cluster, &self.keys.keyring, keyring)?;
+        let mut file = self.file.lock().unwrap_or_else(PoisonError::into_inner);
+        let held = file.insert(watch_sync(|| keep(self.cluster, &self.keys.keyring, keyring))?);
         if let Err(error) = self.barrier.admit_chain(&keyring.terms) {
             // The terms that precede the chain have been retired on all other nodes. A provider that unwraps the root
             // key can still unseal the new keyring's terms directly.

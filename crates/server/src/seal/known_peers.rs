@@ -17,6 +17,7 @@ use consensus::{KnownPeers, NextEpoch, PeerTrust, Replica};
 use files::Access;
 use serde::{Deserialize, Serialize};
 use state::State;
+use storage::repairs::{self, Component};
 use types::NodeId;
 
 /// How often to check for changes to the members and the key terms.
@@ -103,7 +104,16 @@ pub(crate) fn read(data_dir: &Path, dial: &BTreeMap<NodeId, String>) -> KnownPee
 pub(crate) async fn sync_periodically(replica: Replica, data_dir: PathBuf) {
     let mut written = KnownPeers::default();
     loop {
-        written = write_if_changed(&replica, &data_dir, written);
+        let (replica, data_dir) = (replica.clone(), data_dir.clone());
+        let sync = move || {
+            let is_intact = written.members.is_empty() || read(&data_dir, &BTreeMap::new()) == written;
+            let known = write_if_changed(&replica, &data_dir, if is_intact { written } else { KnownPeers::default() });
+            if !is_intact && !known.members.is_empty() {
+                repairs::record(Component::Metadata, "rewrote the damaged peers.json");
+            }
+            known
+        };
+        written = tokio::task::spawn_blocking(sync).await.unwrap_or_default();
         tokio::time::sleep(SYNC_INTERVAL).await;
     }
 }

@@ -22,6 +22,7 @@ use consensus::Replica;
 use files::Access;
 use key_service::{Barrier, Keyring};
 use serde::{Deserialize, Serialize};
+use sha2::{Digest, Sha256};
 
 use crate::startup::diagnosis;
 
@@ -42,6 +43,22 @@ struct Reservation {
     /// `term`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     needed: Option<u32>,
+}
+
+/// A [`Reservation`] as it is stored. A damaged digit could otherwise make a valid keyring seem outdated.
+#[derive(Serialize, Deserialize)]
+struct ReservationFile {
+    #[serde(flatten)]
+    reservation: Reservation,
+    /// Absent in files written by older releases.
+    checksum: Option<String>,
+}
+
+impl Reservation {
+    fn checksum(self) -> String {
+        let fields = [self.term.into(), self.records, self.needed.map_or(u64::MAX, u64::from)];
+        hex::encode(&Sha256::digest(fields.map(u64::to_le_bytes).concat())[..8])
+    }
 }
 
 /// Keeps the persisted encryption count ahead of the encryption barrier's in-memory count.
@@ -191,7 +208,8 @@ impl TermCount {
         let term = self.barrier.active_term();
         let records = self.barrier.sealed_by_active_term().saturating_add(RESERVATION_SIZE);
         let reserved = Reservation { term, records, needed };
-        let bytes = serde_json::to_vec(&reserved)?;
+        let bytes =
+            serde_json::to_vec(&ReservationFile { reservation: reserved, checksum: Some(reserved.checksum()) })?;
         match files::replace(&self.path, Access::Private, &bytes) {
             // Replacing the file needs free space, but the existing file already has a block allocated.
             Err(error) if files::is_out_of_space(&error) => overwrite(&self.path, &bytes).map_err(|_| error)?,
@@ -215,7 +233,9 @@ fn overwrite(path: &Path, bytes: &[u8]) -> io::Result<()> {
 
 fn read(path: &Path) -> Option<Reservation> {
     let is_small = std::fs::metadata(path).is_ok_and(|metadata| metadata.len() <= MAX_BYTES);
-    is_small.then(|| serde_json::from_slice(&std::fs::read(path).ok()?).ok()).flatten()
+    let bytes = is_small.then(|| std::fs::read(path).ok())??;
+    let ReservationFile { reservation, checksum } = serde_json::from_slice(&bytes).ok()?;
+    checksum.is_none_or(|checksum| checksum == reservation.checksum()).then_some(reservation)
 }
 
 #[cfg(test)]

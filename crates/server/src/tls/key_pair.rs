@@ -75,6 +75,8 @@ impl KeyFiles {
         let (certificate, sealed) = pair.trim_end().rsplit_once('\n')?;
         let key = open_successor(&hex::decode(sealed).ok()?, configured.key.expose_secret().as_bytes()).ok()?;
         let key = PrivateKeyPem::new(std::str::from_utf8(&key).ok()?.to_owned());
+        check_key_pair(certificate, &key).ok()?;
+        pki::validities(certificate).ok()?;
         Some(KeyPair { certificate: certificate.to_owned(), key, path: self.renewed.clone() })
     }
 }
@@ -124,6 +126,31 @@ impl ActiveKeyPair {
     /// Returns whether the node issued the pair itself.
     pub(crate) const fn is_renewed(&self) -> bool {
         self.renewed.is_some()
+    }
+
+    pub(crate) const fn configured(&self) -> &KeyPair {
+        &self.configured
+    }
+
+    /// Stops using the renewed pair.
+    pub(crate) fn discard_renewed(&mut self) {
+        self.renewed = None;
+    }
+
+    /// Returns whether the file of the renewed pair has been damaged or deleted. A file that an operator's new certificate
+    /// has superseded does not count.
+    pub(crate) fn is_file_damaged(&self) -> bool {
+        match &self.renewed {
+            Some(used) => {
+                let stored = self.files.renewed(&self.configured);
+                stored.is_none_or(|stored| stored.certificate.trim_end() != used.certificate.trim_end())
+            }
+            None => std::fs::read(&self.files.renewed).is_ok_and(|bytes| {
+                let digest = self.configured.digest();
+                let first = bytes.get(..digest.len()).filter(|first| first.iter().all(u8::is_ascii_hexdigit));
+                first.is_none_or(|first| first == digest.as_bytes())
+            }),
+        }
     }
 
     /// Re-reads the configured pair and returns it if it has changed.

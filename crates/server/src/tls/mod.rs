@@ -91,14 +91,18 @@ impl TlsFiles {
     /// # Errors
     /// Fails if a file is unusable or the peer certificate belongs to another node.
     pub(crate) fn read(config: &Config) -> anyhow::Result<Self> {
-        let (client, peer) = (ActiveKeyPair::for_client_port(config)?, ActiveKeyPair::for_peer_port(config)?);
+        let (client, mut peer) = (ActiveKeyPair::for_client_port(config)?, ActiveKeyPair::for_peer_port(config)?);
         let node_ca = CaFile::read(&config.peer.node_ca)?.log_skipped();
         let client_ca = CaFile::read(&config.client.client_ca)?.log_skipped();
         let of_clients = client_ca.authorities.clone();
         let client_tls = Arc::new(client_port(&of_clients, client.pair()).context("[client]")?);
-        let KeyPair { certificate, key, .. } = peer.pair();
-        let dialer = PeerDialer::new(&pem_bundle(&node_ca.authorities), certificate, key, config.cluster.id);
-        let dialer = dialer.context("[peer]")?;
+        let dialer_with = |KeyPair { certificate, key, .. }: &KeyPair| {
+            PeerDialer::new(&pem_bundle(&node_ca.authorities), certificate, key, config.cluster.id)
+        };
+        if peer.is_renewed() && !dialer_with(peer.pair()).is_ok_and(|dialer| dialer.node() == config.node.id) {
+            peer.discard_renewed();
+        }
+        let dialer = dialer_with(peer.pair()).context("[peer]")?;
         anyhow::ensure!(
             dialer.node() == config.node.id,
             "[peer] certificate was issued for node {}, but [node] id is {}",

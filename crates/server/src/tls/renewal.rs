@@ -16,6 +16,7 @@ use consensus::{AccessChanges, Replica, trusted_authorities};
 use files::validity::{date, seconds};
 use net::pki::{self, CertificateAndKey};
 use state::{AuthorityRole, CertificateNote, Command, EndingClient, NodeCertificates, NoteCertificates, State};
+use storage::repairs::{self, Component};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::Mutex;
 use types::{Timestamp, limits};
@@ -113,6 +114,9 @@ impl CertificateRenewer {
         let mut failures: Vec<String> = unusable
             .filter_map(|error| failure("cannot load a changed file; keeping the previous version", error))
             .collect();
+        for role in [AuthorityRole::Server, AuthorityRole::Node] {
+            failures.extend(failure("cannot replace a damaged certificate", self.replace_if_damaged(role, now)));
+        }
         let renewed = self.renew_for_clients(now);
         failures.extend(failure("cannot renew the client port certificate", renewed));
         failures.extend(failure("cannot update the certificate metrics", self.publish(reload_failed)));
@@ -147,6 +151,38 @@ impl CertificateRenewer {
             &self.files.key_pair_in_use(role).pair().certificate,
             self.config.tls.certificate_lifetime(),
         )
+    }
+
+    /// Issues a new certificate if the renewed one is damaged or lost. A new peer port key is used before it is pinned,
+    /// because the node may be unable to reach its peers without it.
+    fn replace_if_damaged(&mut self, role: AuthorityRole, now: SystemTime) -> anyhow::Result<()> {
+        let Some(replica) = self.replica.clone() else { return Ok(()) };
+        if !self.is_damaged(&replica.local_state().state, role, now)? {
+            return Ok(());
+        }
+        let hosts = pki::hosts(&self.files.key_pair_in_use(role).configured().certificate)?;
+        self.renew(role, replica.issue_certificate(role, &hosts, self.config.tls.certificate_lifetime(), now)?)?;
+        repairs::record(Component::Certificate, format_args!("replaced the damaged {} certificate", role.name()));
+        Ok(())
+    }
+
+    fn is_damaged(&self, state: &State, role: AuthorityRole, now: SystemTime) -> anyhow::Result<bool> {
+        let (used, dialer) = (self.files.key_pair_in_use(role), &self.files.tls().dialer);
+        if state.authority(role).is_none() {
+            return Ok(false);
+        }
+        let RenewalSchedule { valid, authority, .. } = self.renewal_schedule(state, role)?;
+        // At startup, the dialer may know newer CAs and pins than the state does.
+        let (node_authorities, pins) = dialer.trusted();
+        let is_unusable = if used.is_renewed() {
+            authority == 0 && !pki::is_signed_by(&used.pair().certificate, &node_authorities)
+        } else {
+            // Peers reject an expired certificate whose key has been replaced, so the renewed one must have been lost.
+            let key = dialer.own_key()?;
+            let is_replaced = pins.get(&dialer.node()).is_some_and(|keys| !keys.contains(&key));
+            role == AuthorityRole::Node && authority != 0 && *valid.end() < now && is_replaced
+        };
+        Ok(is_unusable || used.is_file_damaged())
     }
 
     fn renew_for_clients(&mut self, now: SystemTime) -> anyhow::Result<()> {
