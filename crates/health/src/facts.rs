@@ -89,6 +89,11 @@ pub struct ClockOffset {
 pub struct NodeReport {
     /// The file system of the data directory, or `None` if it could not be measured.
     pub disk: Option<Disk>,
+    /// How long the node's syncs take, or how long one has hung, if that is a second or more.
+    pub slow_sync_ms: Option<u64>,
+    /// The recent repairs, grouped by the part of the data directory that was damaged.
+    #[serde(default)]
+    pub repairs: Vec<RepairFacts>,
     /// The node's commit index ten seconds ago. Every member should have applied that entry by now.
     pub committed_earlier: u64,
     /// Why reads time out on the node although it has a quorum, if they do.
@@ -166,6 +171,20 @@ pub struct AuditFacts {
     pub evicted: u64,
     /// True if records were evicted in the last ten minutes.
     pub is_evicting: bool,
+    /// True if some of the node's own records are lost.
+    #[serde(default)]
+    pub has_lost_records: bool,
+    /// The nodes whose records contradict the copies that this node took earlier.
+    #[serde(default)]
+    pub contradicted: Vec<u64>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RepairFacts {
+    /// The number of repairs since the node started.
+    pub count: u64,
+    /// The description of the latest one.
+    pub latest: String,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -40,6 +40,7 @@ checks! {
     Resume = "resume",
     NodeReport = "node-report",
     Disk = "disk",
+    Repair = "repair",
     Clock = "clock",
     KeyMemory = "key-memory",
     BarrierKey = "barrier-key",

@@ -29,7 +29,7 @@ use crate::audit::trail::{self, PeerTrailSource};
 use crate::clock::SystemClock;
 use crate::config::Config;
 use crate::hardening;
-use crate::health::{Readiness, report};
+use crate::health::{Readiness, disk, report};
 use crate::listeners::console::ConsolePort;
 use crate::listeners::non_member::Unjoined;
 use crate::listeners::peer::PeerExchange;
@@ -232,11 +232,15 @@ async fn serve(
     let (regions, limits) = (config.cluster.regions.clone(), config.limits.service());
     let reads = config.reads.relaxed();
     let trail = trail::open(&config, barrier.clone()).await.context("cannot open the audit trail")?;
+    // Checking before the first new record avoids reusing a sequence number. Anchoring repeats the check.
+    let _repeated_later = trail::anchoring::confirm(&trail, &replica.local_state().state).await;
     trail::enable_intent_records(&replica, &trail);
     custody.set_trail(trail.clone());
     replica.register_trail(Arc::new(PeerTrailSource { trail: trail.clone(), durable: config.audit.durable }));
-    tokio::spawn(trail::run_replication(replica.clone(), trail.clone()));
-    tokio::spawn(trail::run_anchoring(replica.clone(), trail.clone()));
+    tokio::spawn(trail::replication::run(replica.clone(), trail.clone()));
+    tokio::spawn(trail::anchoring::run(replica.clone(), trail.clone()));
+    tokio::spawn(disk::watch(replica.clone(), trail.clone()));
+    tokio::spawn(custody.clone().scrub_periodically());
     let sinks = sinks.start(&config.node.data_dir, &trail)?;
     let shared = trail.clone();
     let service = Service::new(

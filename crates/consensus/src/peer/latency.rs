@@ -4,6 +4,9 @@
 //! voters that form a quorum with the leader, so a node's suitability as leader is one number: the round trip to the
 //! farthest of those voters. Nodes include this number in their responses. A leader transfers leadership only to a
 //! voter whose round trip to a quorum is less than a third of the leader's.
+//!
+//! The responses also report one-way failures. A leader that most voters cannot call keeps its followers from serving
+//! requests, although its heartbeats arrive. It therefore transfers leadership too.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::pin::pin;
@@ -33,6 +36,8 @@ const FACTOR: u32 = 3;
 const MARGIN: Duration = Duration::from_millis(100);
 /// Minimum interval between transfer attempts by one leader.
 const MIN_TRANSFER_INTERVAL: Duration = Duration::from_secs(60);
+/// Number of consecutive rounds in which most voters must be unable to call the leader. This allows for reconnecting.
+const UNREACHABLE_ROUNDS: u32 = 6;
 
 /// The latest measurement of the link to another voter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -41,14 +46,16 @@ pub struct Link {
     pub round_trip: Duration,
     /// How far the voter's clock is ahead of this node's, accurate to half the round trip.
     pub clock_ahead_ms: i64,
+    /// How long the voter's latest sync took, or has taken so far.
+    pub sync_delay: Duration,
 }
 
 impl Replica {
     /// Returns the links to the other voters, with `None` for a voter that did not respond to the last probe.
     pub fn links(&self) -> BTreeMap<NodeId, Option<Link>> {
         let link = |peer: &Peer| {
-            let Sample { took, clock_ahead_ms, .. } = (*peer.samples.back()?)?;
-            Some(Link { round_trip: took, clock_ahead_ms })
+            let Sample { took, clock_ahead_ms, sync_delay, .. } = (*peer.samples.back()?)?;
+            Some(Link { round_trip: took, clock_ahead_ms, sync_delay })
         };
         self.inner
             .round_trips
@@ -71,6 +78,8 @@ struct Measurements {
     recent: Option<Duration>,
     /// When this node last tried to transfer leadership because of latency.
     tried: Option<Instant>,
+    /// Number of consecutive rounds in which most voters could not call this node.
+    unreachable_rounds: u32,
 }
 
 #[derive(Debug, Default)]
@@ -96,7 +105,7 @@ impl Peer {
     }
 }
 
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Default)]
 struct Sample {
     /// Time from sending the probe until this node read the response. Heartbeats take just as long.
     took: Duration,
@@ -104,6 +113,9 @@ struct Sample {
     distance: Duration,
     /// See [`Link::clock_ahead_ms`].
     clock_ahead_ms: i64,
+    sync_delay: Duration,
+    /// True if the peer's own probes of this node fail.
+    cannot_call: bool,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -116,6 +128,9 @@ impl Measurements {
     /// Records one round of probes to all other voters.
     fn record(&mut self, responses: Vec<(NodeId, Option<ProbeResult>)>) {
         self.peers.retain(|id, _| responses.iter().any(|(asked, _)| asked == id));
+        let cut_off = responses.iter().filter(|(_, response)| response.is_some_and(|it| it.sample.cannot_call)).count();
+        let is_unreachable = 2 * cut_off > responses.len() + 1;
+        self.unreachable_rounds = if is_unreachable { self.unreachable_rounds.saturating_add(1) } else { 0 };
         for (id, answer) in responses {
             self.peers.entry(id).or_default().record(answer);
         }
@@ -157,9 +172,15 @@ impl RoundTrips {
     }
 
     /// Returns this node's round trip to a quorum as reported to peers: in microseconds, or 0 if unknown.
-    pub(crate) fn reported_micros(&self) -> u64 {
+    fn reported_micros(&self) -> u64 {
         self.with_measurements(|known| known.own)
             .map_or(0, |own| u64::try_from(own.as_micros()).unwrap_or(u64::MAX).max(1))
+    }
+
+    /// Returns whether this node's most recent probes of a voter have failed.
+    fn cannot_call(&self, id: NodeId) -> bool {
+        let is_silent = |peer: &Peer| peer.shortest(RECENT, |sample| sample.took).is_none();
+        self.with_measurements(|known| known.peers.get(&id).is_some_and(is_silent))
     }
 
     fn with_measurements<T>(&self, look: impl FnOnce(&mut Measurements) -> T) -> T {
@@ -201,6 +222,7 @@ pub(crate) async fn run(inner: Weak<ReplicaCore>) {
     while let Some(inner) = inner.upgrade().filter(|inner| !inner.has_stopped()) {
         inner.measure().await;
         inner.round_trips.adapt();
+        inner.transfer_if_unreachable().await;
         inner.transfer_to_closer_leader().await;
         drop(inner);
         tokio::time::sleep(MEASURE_INTERVAL).await;
@@ -208,6 +230,29 @@ pub(crate) async fn run(inner: Weak<ReplicaCore>) {
 }
 
 impl ReplicaCore {
+    /// Responds to a peer's probe.
+    pub(crate) fn probe_response(&self, caller: NodeId) -> pb::LocalClockResponse {
+        pb::LocalClockResponse {
+            now_ms: self.clock.now().as_millis(),
+            quorum_round_trip_us: self.round_trips.reported_micros(),
+            sync_delay_ms: storage::log::sync_delay().latest.as_millis().try_into().unwrap_or(u64::MAX),
+            cannot_call_you: self.round_trips.cannot_call(caller),
+        }
+    }
+
+    async fn transfer_if_unreachable(&self) {
+        let is_leader = self.leader() == Some(self.id);
+        if !is_leader || self.round_trips.with_measurements(|known| known.unreachable_rounds) < UNREACHABLE_ROUNDS {
+            return;
+        }
+        self.round_trips.with_measurements(|known| known.unreachable_rounds = 0);
+        tracing::warn!("transferring leadership, because most voters cannot connect to this node's peer port");
+        // The new leader cannot call this node either, so the outcome is normally unknown here.
+        if let Err(error) = self.hand_over(None).await {
+            tracing::info!(%error, "the transfer of leadership was not confirmed");
+        }
+    }
+
     async fn measure(&self) {
         let voters = self.voters();
         let others = voters.into_iter().filter(|id| *id != self.id);
@@ -227,7 +272,8 @@ impl ReplicaCore {
         let told = Some(response.quorum_round_trip_us).filter(|told| *told > 0).map(Duration::from_micros);
         let took = began.elapsed();
         let clock_ahead_ms = response.now_ms.wrapping_sub(asked_at.plus(took / 2).as_millis()).cast_signed();
-        Some(ProbeResult { sample: Sample { took, distance: took, clock_ahead_ms }, told })
+        let (sync_delay, cannot_call) = (Duration::from_millis(response.sync_delay_ms), response.cannot_call_you);
+        Some(ProbeResult { sample: Sample { took, distance: took, clock_ahead_ms, sync_delay, cannot_call }, told })
     }
 
     /// Transfers leadership to a voter that is much closer to a quorum, if this node is the leader and has not
@@ -284,7 +330,7 @@ mod tests {
     }
 
     fn answer(took: u64, told: Option<u64>) -> ProbeResult {
-        ProbeResult { sample: Sample { took: ms(took), distance: ms(took), clock_ahead_ms: 0 }, told: told.map(ms) }
+        ProbeResult { sample: Sample { took: ms(took), distance: ms(took), ..Sample::default() }, told: told.map(ms) }
     }
 
     /// Builds a node's view after several rounds. Each peer is given as its measured round trip and its own reported

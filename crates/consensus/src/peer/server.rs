@@ -445,10 +445,8 @@ impl Raft for PeerService {
         &self,
         request: Request<pb::LocalClockRequest>,
     ) -> Result<Response<pb::LocalClockResponse>, Status> {
-        self.member(&request)?;
-        let (now_ms, quorum_round_trip_us) =
-            (self.inner.clock.now().as_millis(), self.inner.round_trips.reported_micros());
-        Ok(self.respond(pb::LocalClockResponse { now_ms, quorum_round_trip_us }))
+        let caller = self.member(&request)?;
+        Ok(self.respond(self.inner.probe_response(caller)))
     }
 
     async fn local_checkpoint(

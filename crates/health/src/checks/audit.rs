@@ -1,5 +1,7 @@
 //! Checks that audit records are stored and exported.
 
+use std::collections::BTreeSet;
+
 use types::NodeId;
 
 use crate::facts::{AuditFacts, ClusterFacts, SinkFacts};
@@ -9,10 +11,25 @@ use crate::format::count;
 const EVICTIONS: &str = "conclave audit lookup --all-accounts --event AuditEviction";
 
 pub(super) fn trails(facts: &ClusterFacts) -> Vec<Finding> {
-    facts.reports().filter_map(|(id, report)| Some(trail(id, &report.audit)?.on(id))).collect()
+    // A slow disk has its own finding.
+    let reports = facts.reports().filter(|(_, report)| report.slow_sync_ms.is_none());
+    reports.filter_map(|(id, report)| Some(trail(id, &report.audit)?.on(id))).collect()
 }
 
-fn trail(id: NodeId, AuditFacts { failure, evicted, is_evicting }: &AuditFacts) -> Option<Finding> {
+pub(super) fn integrity(facts: &ClusterFacts) -> Vec<Finding> {
+    let contradicted: BTreeSet<u64> = facts.reports().flat_map(|(_, it)| &it.audit.contradicted).copied().collect();
+    let modified = contradicted.into_iter().map(|id| {
+        let message = format!("the audit records of node {id} contradict the copies that its peers took earlier");
+        Finding::problem(Check::AuditTrail, message, "Find out how its audit files were modified").on(NodeId(id))
+    });
+    let lost = facts.reports().filter(|(_, report)| report.audit.has_lost_records).map(|(id, _)| {
+        let message = format!("node {id} has lost audit records, and no peer has supplied them");
+        Finding::warning(Check::AuditTrail, message, "Check its disk, and locate the gap").on(id)
+    });
+    modified.chain(lost).map(|finding| finding.run("conclave audit verify")).collect()
+}
+
+fn trail(id: NodeId, AuditFacts { failure, evicted, is_evicting, .. }: &AuditFacts) -> Option<Finding> {
     if let Some(failure) = failure {
         let message = format!("node {id} cannot write audit records, so it returns no secret values: {failure}");
         let action = "Free space on its disk, or repair the `audit` directory in its data directory";
@@ -56,10 +73,18 @@ mod tests {
     #[test]
     fn past_evictions_are_only_a_warning() {
         let mut facts = cluster(3);
-        report(&mut facts, 1).audit = AuditFacts { failure: None, evicted: 7, is_evicting: false };
-        report(&mut facts, 2).audit = AuditFacts { failure: None, evicted: 7, is_evicting: true };
+        report(&mut facts, 1).audit = AuditFacts { evicted: 7, ..AuditFacts::default() };
+        report(&mut facts, 2).audit = AuditFacts { evicted: 7, is_evicting: true, ..AuditFacts::default() };
         report(&mut facts, 3).audit.failure = Some("no space".to_owned());
         assert_eq!(found(&facts), ["problem audit-trail 2", "problem audit-trail 3", "warning audit-trail 1"]);
+    }
+
+    #[test]
+    fn contradiction_blames_the_author_once() {
+        let mut facts = cluster(3);
+        (report(&mut facts, 1).audit.contradicted, report(&mut facts, 2).audit.contradicted) = (vec![3], vec![3]);
+        report(&mut facts, 1).audit.has_lost_records = true;
+        assert_eq!(found(&facts), ["problem audit-trail 3", "warning audit-trail 1"]);
     }
 
     #[test]

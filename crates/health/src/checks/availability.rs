@@ -67,12 +67,25 @@ fn member(facts: &ClusterFacts, member: &Member) -> Option<Finding> {
             let action = "Wait for `conclave cluster add-node` to finish, or repeat it. Otherwise remove the node";
             Some(Finding::warning(Check::Learner, message, action).run(format!("conclave cluster remove-node {id}")))
         }
-        NodeState::Running(node) if !node.has_quorum && has_quorum(facts) => {
+        // The peers' reports lag behind a restart, so they count only if some node is unable to serve.
+        NodeState::Running(_) if is_unreachable(facts, member) && facts.running().any(|(_, it)| !it.has_quorum) => {
+            let message = format!("most voters cannot connect to node {id} at {address}");
+            Some(Finding::problem(Check::Network, message, "Allow incoming connections to its peer port"))
+        }
+        NodeState::Running(node) if !node.has_quorum && has_quorum(facts) && !is_leader_unreachable(facts) => {
             let message = format!("node {id} cannot reach the leader, so it cannot serve requests");
             Some(Finding::problem(Check::Network, message, "Repair the network between their peer ports"))
         }
         NodeState::Running(_) => None,
     }
+}
+
+fn is_unreachable(facts: &ClusterFacts, member: &Member) -> bool {
+    facts.reports().filter(|(_, report)| report.unreachable_peers.contains(&member.id.0)).count() >= majority(facts)
+}
+
+fn is_leader_unreachable(facts: &ClusterFacts) -> bool {
+    facts.running().any(|(member, node)| node.is_leader && is_unreachable(facts, member))
 }
 
 fn start_action(facts: &ClusterFacts, member: &Member) -> String {
@@ -207,6 +220,15 @@ mod tests {
         assert_eq!(found(&facts), ["warning network 2"]);
         node(&mut facts, 3).has_quorum = false;
         assert_eq!(found(&facts), ["problem fault-tolerance", "problem network 3"]);
+    }
+
+    #[test]
+    fn leader_is_blamed_if_its_followers_cannot_call_it() {
+        let mut facts = cluster(3);
+        for id in [2, 3] {
+            (report(&mut facts, id).unreachable_peers, node(&mut facts, id).has_quorum) = (vec![1], false);
+        }
+        assert_eq!(found(&facts), ["problem fault-tolerance", "problem network 1"]);
     }
 
     #[test]

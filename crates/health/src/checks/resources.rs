@@ -6,7 +6,7 @@ use types::{NodeId, Timestamp, limits};
 
 use crate::facts::{ClockOffset, ClusterFacts, Disk};
 use crate::finding::{Check, Finding, Severity};
-use crate::format::{size, span};
+use crate::format::{count, size, span};
 
 /// Free space below which a disk is a problem, whatever its size.
 const MIN_FREE_BYTES: u64 = 256 << 20;
@@ -61,6 +61,26 @@ fn disk(id: NodeId, disk: Option<Disk>) -> Option<Finding> {
         message,
         "Free some space or enlarge the disk: a full disk stops the node",
     ))
+}
+
+pub(super) fn slow_disks(facts: &ClusterFacts) -> Vec<Finding> {
+    let slow = facts.reports().filter_map(|(id, report)| {
+        let delay = span(Duration::from_millis(report.slow_sync_ms?));
+        let effect = if report.audit.failure.is_some() { ", so the node rejects requests" } else { "" };
+        let message = format!("the disk of node {id} takes {delay} or longer to sync{effect}");
+        Some(Finding::problem(Check::Disk, message, "Check the disk for errors and for competing load").on(id))
+    });
+    slow.collect()
+}
+
+pub(super) fn repairs(facts: &ClusterFacts) -> Vec<Finding> {
+    let each = facts.reports().flat_map(|(id, report)| report.repairs.iter().map(move |repairs| (id, repairs)));
+    let findings = each.map(|(id, repairs)| {
+        let message = format!("node {id} has made {}; the latest: {}", count(repairs.count, "repair"), repairs.latest);
+        let finding = Finding::warning(Check::Repair, message, "Check its disk, which may be failing");
+        finding.on(id).run("journalctl -u conclave --grep repaired")
+    });
+    findings.collect()
 }
 
 /// Compares each clock with the median, so that the result does not depend on which node collected the facts.
@@ -136,6 +156,15 @@ mod tests {
         report(&mut facts, 1).disk = None;
         report(&mut facts, 2).disk.as_mut().unwrap().free_inodes = Some(3);
         assert_eq!(found(&facts), ["problem disk 2", "unknown disk 1"]);
+    }
+
+    #[test]
+    fn slow_disks_and_repairs_name_their_node() {
+        let mut facts = cluster(3);
+        report(&mut facts, 1).repairs = vec![crate::RepairFacts { count: 2, latest: "rewrote a file".to_owned() }];
+        report(&mut facts, 2).slow_sync_ms = Some(2_000);
+        report(&mut facts, 2).audit.failure = Some("its disk is too slow".to_owned());
+        assert_eq!(found(&facts), ["problem disk 2", "warning repair 1"]);
     }
 
     #[test]

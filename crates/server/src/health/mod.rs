@@ -3,6 +3,7 @@
 //! A node is ready unless it would reject every secret read. Load shedding does not make a node unready: it affects
 //! only some callers, and taking a busy node out of service would overload the others.
 
+pub(crate) mod disk;
 pub(crate) mod grpc_service;
 pub(crate) mod rate_limit;
 pub(crate) mod report;

@@ -8,12 +8,13 @@ use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant, SystemTime};
 
-use ::health::{AuditFacts, Disk, NodeReport, SinkFacts};
+use ::health::{AuditFacts, Disk, NodeReport, RepairFacts, SinkFacts};
 use audit::Trail;
 use files::validity::seconds;
 use net::ClientIdentity;
 
 use super::Readiness;
+use super::disk::slow_sync;
 use crate::metrics::{MetricSources, Metrics};
 
 const SAMPLE_INTERVAL: Duration = Duration::from_secs(2);
@@ -25,6 +26,8 @@ const APPLY_PERIOD: Duration = Duration::from_secs(10);
 const DELIVERY_PERIOD: Duration = Duration::from_mins(1);
 /// How long after an eviction the audit trail counts as full.
 const EVICTION_PERIOD: Duration = Duration::from_mins(10);
+/// How long a repair is reported.
+const REPAIR_PERIOD: Duration = Duration::from_hours(7 * 24);
 
 /// Registers this node's report with the replica, and keeps it up to date until the process exits.
 pub(crate) async fn publish(metrics: &Arc<Metrics>, readiness: &Arc<Readiness>) {
@@ -71,6 +74,8 @@ impl Reporter {
         let unreachable = replica.links().into_iter().filter(|(_, link)| link.is_none());
         NodeReport {
             disk: sampled.disk.filter(|_| is_fresh),
+            slow_sync_ms: slow_sync().and_then(|delay| delay.as_millis().try_into().ok()),
+            repairs: recent_repairs(),
             stall: self.readiness.stall().map(str::to_owned),
             unreachable_peers: unreachable.map(|(id, _)| id.0).collect(),
             differing_peers: replica.differing_members().into_iter().map(|id| id.0).collect(),
@@ -85,6 +90,11 @@ impl Reporter {
             ..sampled
         }
     }
+}
+
+fn recent_repairs() -> Vec<RepairFacts> {
+    let recent = storage::repairs::recorded().into_values().filter(|it| it.latest_at.elapsed() < REPAIR_PERIOD);
+    recent.map(|repairs| RepairFacts { count: repairs.count, latest: repairs.latest }).collect()
 }
 
 /// Returns root's account and expiry time if its certificate expires soon, and the number of other such clients.
@@ -117,7 +127,13 @@ fn sample(sources: &MetricSources, history: &mut History) -> NodeReport {
     NodeReport {
         disk: disk(&sources.data_dir),
         committed_earlier: history.before(now, APPLY_PERIOD).map_or(0, |then| then.committed),
-        audit: AuditFacts { failure: None, evicted: trail.evicted, is_evicting: history.is_evicting(now) },
+        audit: AuditFacts {
+            failure: None,
+            evicted: trail.evicted,
+            is_evicting: history.is_evicting(now),
+            has_lost_records: sources.trail.has_lost_records(),
+            contradicted: sources.trail.contradicted_chains().into_iter().map(|id| id.0).collect(),
+        },
         sinks: sinks.collect(),
         ..NodeReport::default()
     }

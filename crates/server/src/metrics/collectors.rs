@@ -9,6 +9,7 @@ use key_service::Barrier;
 use key_service::memory::{self, MemoryStatus};
 use net::ListenerStats;
 use service::{BackupStatus, KeyringEditor, RequestMetrics, RotationCounts, Service, TermsHealth};
+use storage::repairs::{self, Component};
 use types::Timestamp;
 
 use super::MetricSet;
@@ -114,6 +115,9 @@ fn peers(sheet: &MetricSet, replica: &Replica) {
 }
 
 fn disk(sheet: &MetricSet, data_dir: &Path) {
+    let repairs = repairs::recorded();
+    let counts = Component::ALL.map(|part| (part.name(), repairs.get(&part).map_or(0, |repairs| repairs.count)));
+    sheet.counters("repairs_total", "Repairs of damaged data since this node started.", "component", &counts);
     let Ok(space) = rustix::fs::statvfs(data_dir) else { return };
     let bytes = |blocks: u64| blocks.saturating_mul(space.f_frsize) as f64;
     sheet.gauge("disk_free_bytes", "Free space on the file system of the data directory.", bytes(space.f_bavail));

@@ -236,6 +236,7 @@ impl<R: Replicated> Pipeline<R> {
     ) -> Result<ServiceResponse<()>, ApiError> {
         let _turn = self.enter(caller)?;
         if record.may_return_secrets() {
+            record.check_recordable()?;
             self.record_intent(caller, call, record);
         }
         if call.shows_access_dates() {

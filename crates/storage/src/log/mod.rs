@@ -77,7 +77,7 @@ pub use memory::MemoryLog;
 pub use rebuild::{SalvagedLog, remove_damaged_segments};
 pub use salvage::salvage;
 pub use segment_log::{Appender, LogOptions, SegmentLog};
-pub use sync_metrics::observe_syncs;
+pub use sync_metrics::{SyncDelay, observe_syncs, sync_delay, watch_sync};
 
 /// Identifies a log entry by its position and the leader that appended it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]

@@ -364,9 +364,9 @@ impl<'a> OpenRecord<'a> {
         }
     }
 
-    /// Rejects a change with `ServiceUnavailable` while the trail cannot accept records.
+    /// Rejects a change or a secret read with `ServiceUnavailable` while the trail cannot accept records.
     pub(crate) fn check_recordable(&self) -> Result<(), ApiError> {
-        if is_read_only(self.event().1) {
+        if is_read_only(self.event().1) && !self.may_return_secrets() {
             return Ok(());
         }
         self.recording.trail.ready().map_err(|reason| not_recordable(&reason))
