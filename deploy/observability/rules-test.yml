@@ -144,6 +144,17 @@ tests:
       - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
         eval_time: 30m
         exp_samples: [{labels: '{alertname="ConclaveDiskFills",instance="bad"}', value: 1}]
+  - name: ConclaveStorageQuotaAlmostFull
+    interval: 1m
+    input_series:
+      - {series: 'conclave_stored_bytes{instance="bad"}', values: 810x30}
+      - {series: 'conclave_stored_bytes{instance="good"}', values: 790x30}
+      - {series: 'conclave_stored_quota_bytes{instance="bad"}', values: 1000x30}
+      - {series: 'conclave_stored_quota_bytes{instance="good"}', values: 1000x30}
+    promql_expr_test:
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 30m
+        exp_samples: [{labels: '{alertname="ConclaveStorageQuotaAlmostFull",instance="bad"}', value: 1}]
   - name: ConclaveClocksDiffer
     interval: 1m
     input_series:

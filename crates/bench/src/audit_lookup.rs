@@ -83,6 +83,7 @@ fn open(dir: &Path) -> Result<NodeTrail> {
         days: 90,
         region: REGION.to_owned(),
         now,
+        retention_now: None,
     };
     let barrier = Arc::new(Barrier::ephemeral(ClusterId([7; 16])));
     Ok(NodeTrail::open(dir.join("audit"), NodeId(1), barrier, options)?)

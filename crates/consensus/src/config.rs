@@ -9,18 +9,14 @@ use std::time::Duration;
 
 use openraft::SnapshotPolicy;
 use state::Levels;
-use types::{ClusterId, NodeId, Timestamp};
+use types::{ClusterId, NodeId};
+
+use crate::clock::Clock;
 
 /// Maximum number of entries per append message. The message size is limited by [`types::limits::APPEND_BYTES`].
 const ENTRIES_PER_APPEND: u64 = 1_024;
 /// Maximum number of entries by which a learner may lag when it is promoted to voter.
 const LEARNER_LAG: u64 = 1_000;
-
-/// The wall clock that the leader uses to timestamp commands.
-pub trait Clock: Send + Sync {
-    /// Returns the current time in milliseconds since the Unix epoch.
-    fn now(&self) -> Timestamp;
-}
 
 /// Operations on the node's local key material that consensus depends on.
 pub trait Custody: Send + Sync {

@@ -74,9 +74,9 @@ impl Replica {
 
     async fn probe_clock(&self, id: NodeId) -> Option<ClockReading> {
         let request = async move |mut peer: PeerClient| peer.local_clock(pb::LocalClockRequest {}).await;
-        let before = self.inner.clock.now().as_millis();
+        let before = self.inner.clock.system().as_millis();
         let theirs = self.inner.call_peer(id, STATUS_TIMEOUT, request).await.ok()?.now_ms;
-        let after = self.inner.clock.now().as_millis();
+        let after = self.inner.clock.system().as_millis();
         let ahead_ms = theirs.checked_signed_diff(before.midpoint(after))?;
         Some(ClockReading { ahead_ms, error_ms: after.abs_diff(before).div_ceil(2) })
     }

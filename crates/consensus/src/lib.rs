@@ -13,6 +13,7 @@
 //!   leadership before it is removed.
 //! * Nothing depends on a leader lease. Reads that would allow one are served like any other.
 
+mod clock;
 mod config;
 mod data_dir;
 mod health;
@@ -29,7 +30,8 @@ mod write;
 #[cfg(test)]
 mod tests;
 
-pub use config::{Clock, Custody, ReplicaConfig, Timeouts, Timing};
+pub use clock::{Clock, ClockGuard};
+pub use config::{Custody, ReplicaConfig, Timeouts, Timing};
 pub use data_dir::level::LevelReport;
 pub use data_dir::node_file::{DataDirError, check_data_dir, ensure_not_in_use, level_of_data, set_aside};
 pub use data_dir::tombstone::NextEpoch;
@@ -68,3 +70,4 @@ pub use restore::survey::{Finding, Surveyor, Survivor};
 pub use state::Proposal;
 pub use status::{LocalStatus, PeerError, PeerStatus, Role};
 pub use write::propose::{ProposeError, Receipt};
+pub use write::storage_quota::StorageStatus;

@@ -14,7 +14,8 @@ use storage::{Barrier, LogCodec};
 use tokio::sync::Semaphore;
 use types::{ClusterId, NodeId, Timestamp, limits};
 
-use crate::config::{Clock, Custody, ReplicaConfig, Timeouts, raft_config};
+use crate::clock::Clock;
+use crate::config::{Custody, ReplicaConfig, Timeouts, raft_config};
 use crate::data_dir::level::DataLevel;
 use crate::data_dir::log_end::{self, EndRecorder};
 use crate::data_dir::node_file::{DataDir, DataDirError, DataId, LOG};
@@ -44,6 +45,8 @@ use crate::restore::{epoch_check, fencing};
 use crate::status;
 use crate::write::forward::{self, Forward};
 use crate::write::propose::{InFlight, ProposeError, Receipt};
+use crate::write::storage_quota::{self, StorageMeter};
+use crate::write::voter_poll;
 
 /// Timeout for one attempt to catch up with the cluster, after which the node checks whether it is stopping.
 const CATCH_UP_ATTEMPT: Duration = Duration::from_secs(1);
@@ -113,6 +116,7 @@ pub(crate) struct ReplicaCore {
     pub(crate) round_trips: RoundTrips,
     pub(crate) forward: Forward,
     pub(crate) in_flight: InFlight,
+    pub(crate) storage: StorageMeter,
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) custody: Arc<dyn Custody>,
     pub(crate) version: &'static str,
@@ -203,6 +207,9 @@ impl Replica {
         trust::initialize_trust(&publisher.current().state, &peers.tls);
 
         let lived_until = publisher.current().state.time();
+        if let Some(guard) = config.clock.guard() {
+            guard.resume_from(lived_until);
+        }
         let (rounds, waiting) = ReadIndexRounds::channel();
         let (forward, queue) = Forward::channel();
         let inner = Arc::new(ReplicaCore {
@@ -229,6 +236,7 @@ impl Replica {
             round_trips: RoundTrips::new(config.timing.heartbeat),
             forward,
             in_flight: InFlight::default(),
+            storage: StorageMeter::new(config.node),
             clock: config.clock,
             custody: config.custody,
             version: config.version,
@@ -267,6 +275,8 @@ impl Replica {
         }
         tasks::spawn(eviction::run(Arc::downgrade(&inner)));
         tasks::spawn(join::run(Arc::downgrade(&inner)));
+        tasks::spawn(voter_poll::run(Arc::downgrade(&inner)));
+        tasks::spawn(storage_quota::run(Arc::downgrade(&inner)));
         tasks::spawn(purge::run(Arc::downgrade(&inner)));
         tasks::spawn(gc::run(Arc::downgrade(&inner)));
         tasks::spawn(rollback_detection::run(Arc::downgrade(&inner)));

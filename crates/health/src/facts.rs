@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use types::{NodeId, Timestamp};
+use types::{AccountId, NodeId, Timestamp};
 
 /// The cluster as one node sees it.
 #[derive(Clone, Debug, Default)]
@@ -26,6 +26,19 @@ pub struct ClusterFacts {
     /// `None` if the cluster does not record the outcome of alarm notifications.
     pub alarms: Option<AlarmFacts>,
     pub settings: SettingsFacts,
+    /// The highest timestamp in the log, or zero if it is unknown.
+    pub log_time: Timestamp,
+    pub storage: Option<StorageFacts>,
+}
+
+/// The stored bytes and their quotas.
+#[derive(Clone, Copy, Debug)]
+pub struct StorageFacts {
+    pub used: u64,
+    pub quota: u64,
+    /// The account that stores the most, and how much it stores.
+    pub largest_account: Option<(AccountId, u64)>,
+    pub account_quota: u64,
 }
 
 /// The result of comparing the nodes' settings. It omits nodes that report none.
@@ -114,10 +127,22 @@ pub struct NodeReport {
     pub sinks: Vec<SinkFacts>,
     /// What the node's last inspection of the backup destination found wrong, if anything.
     pub backup_destination: Option<DestinationFault>,
+    /// True if the node has lost synced data and has not been refilled yet.
+    #[serde(default)]
+    pub is_refilling: bool,
+    /// True if the node has applied entries that its leader lacks.
+    #[serde(default)]
+    pub has_writes_leader_lost: bool,
+    /// Why the node's last attempt to write a checkpoint failed, if it did.
+    pub checkpoint_failure: Option<String>,
     /// True if some key memory is not locked against swapping.
     pub has_unlocked_keys: bool,
     /// True if the node is the leader and has failed to rotate the barrier key when due.
     pub barrier_key_overdue: bool,
+    /// How far the system clock is ahead of the time that the node believes.
+    pub clock_jump_ms: Option<i64>,
+    /// The memory that the node may use.
+    pub memory_bytes: Option<u64>,
 }
 
 impl NodeReport {

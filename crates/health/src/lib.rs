@@ -19,6 +19,6 @@ pub use crate::checks::{client_certificate, client_clock, evaluate, has_quorum, 
 pub use crate::facts::{
     AlarmFacts, AuditFacts, BackupFacts, Certificate, CertificateKind, ClientCertificate, ClockOffset, ClusterFacts,
     DestinationFault, Disk, Endpoint, EndpointFailure, JoinFacts, JoinStage, Member, NodeReport, NodeState,
-    RepairFacts, Running, SettingsFacts, SinkFacts,
+    RepairFacts, Running, SettingsFacts, SinkFacts, StorageFacts,
 };
 pub use crate::finding::{Check, Finding, Severity, sort};

@@ -26,7 +26,7 @@ use tokio_util::sync::CancellationToken;
 use version::VERSION;
 
 use crate::audit::trail::{self, PeerTrailSource};
-use crate::clock::SystemClock;
+use crate::clock::NodeClock;
 use crate::config::Config;
 use crate::hardening;
 use crate::health::{Readiness, disk, report};
@@ -177,7 +177,7 @@ async fn open(
         timeouts: Timeouts::default(),
         barrier: barrier.clone(),
         dialer: tls.dialer.clone(),
-        clock: Arc::new(SystemClock),
+        clock: Arc::new(NodeClock),
         custody: custody.clone(),
         version: VERSION,
         levels: args.levels,
@@ -228,7 +228,7 @@ async fn serve(
     } = opened;
     let certificates = keeper.lock().await.unseal(&replica, SystemTime::now());
     tokio::spawn(renewal::watch_client_trust(keeper, replica.access_changes()));
-    let (counts, clock) = (Arc::new(RequestMetrics::begin()?), Arc::new(SystemClock));
+    let (counts, clock) = (Arc::new(RequestMetrics::begin()?), Arc::new(NodeClock));
     let (regions, limits) = (config.cluster.regions.clone(), config.limits.service());
     let reads = config.reads.relaxed();
     let trail = trail::open(&config, barrier.clone()).await.context("cannot open the audit trail")?;

@@ -29,6 +29,8 @@ fn files(path: &Path) -> Vec<std::path::PathBuf> {
         let entry = entry.unwrap().path();
         if entry.is_dir() { found.extend(files(&entry)) } else { found.push(entry) }
     }
+    // These hold no ciphertext, and outlive a compaction.
+    found.retain(|path| !path.ends_with("log/end") && !path.ends_with("log/node"));
     found
 }
 

@@ -12,5 +12,7 @@ pub(crate) mod fsync;
 mod manual;
 mod nemesis;
 mod partition;
+mod power_cuts;
 mod quorum_loss;
+mod sick_disk;
 mod stale_data_dir;

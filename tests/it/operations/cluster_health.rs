@@ -314,6 +314,23 @@ async fn undelivered_alarm() {
 
 #[ignore = "needs `cargo xtask test`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn skewed_cluster_time_is_repaired() {
+    let cluster = Cluster::start(1).unwrap();
+    cluster.kill_9(&[1]).unwrap();
+    succeed(cluster.restart_command(1).envs(cluster.provision().clock_offset_env(2).unwrap()));
+    until_healthy(&health(&cluster));
+    succeed(cluster.conclave(["cluster", "set-quota", "tags-per-secret", "7"]));
+    // With a checkpoint, the node finds the wrong time at startup, and cannot tell that it was a jump.
+    succeed(cluster.conclave(["cluster", "snapshot"]));
+    cluster.kill_9(&[1]).unwrap();
+    cluster.restart(1).unwrap();
+    let finding = problem(&health(&cluster), "clock", None);
+    succeed(fix(&cluster, &finding, &[]));
+    until_healthy(&health(&cluster));
+}
+
+#[ignore = "needs `cargo xtask test`"]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn skewed_clock() {
     let cluster = Cluster::start(3).unwrap();
     let [_, skewed, _] = leader_and_followers(&cluster).await;

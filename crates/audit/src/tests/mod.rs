@@ -63,6 +63,7 @@ impl TrailFixture {
             days: 90,
             region: "us-east-1".to_owned(),
             now: self.now,
+            retention_now: None,
         };
         NodeTrail::open(self.audit(), self.node, Arc::clone(&self.cluster), options).unwrap()
     }

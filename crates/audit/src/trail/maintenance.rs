@@ -122,7 +122,7 @@ impl TrailCore {
 
     /// Returns a predicate for whether a record time is past the retention period.
     pub(super) fn expiry(&self) -> impl Fn(Timestamp) -> bool + use<> {
-        let (days, now) = (self.options.days, (self.options.now)());
+        let (days, now) = (self.options.days, self.options.retention_now.unwrap_or(self.options.now)());
         move |time| time.plus_days(days) < now
     }
 

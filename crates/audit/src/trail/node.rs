@@ -53,6 +53,8 @@ pub struct TrailOptions {
     /// Region used in records about the trail itself.
     pub region: String,
     pub now: fn() -> Timestamp,
+    /// The clock by which records expire, if it is not `now`. It must never be ahead of `now`.
+    pub retention_now: Option<fn() -> Timestamp>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -233,7 +233,9 @@ impl ReplicaCore {
     /// Responds to a peer's probe.
     pub(crate) fn probe_response(&self, caller: NodeId) -> pb::LocalClockResponse {
         pb::LocalClockResponse {
-            now_ms: self.clock.now().as_millis(),
+            now_ms: self.clock.system().as_millis(),
+            guarded_ms: Some(self.clock.now().as_millis()),
+            memory_bytes: self.storage.memory_of(self.id),
             quorum_round_trip_us: self.round_trips.reported_micros(),
             sync_delay_ms: storage::log::sync_delay().latest.as_millis().try_into().unwrap_or(u64::MAX),
             cannot_call_you: self.round_trips.cannot_call(caller),
@@ -266,7 +268,7 @@ impl ReplicaCore {
     }
 
     async fn measure_to(&self, id: NodeId) -> Option<ProbeResult> {
-        let (began, asked_at) = (Instant::now(), self.clock.now());
+        let (began, asked_at) = (Instant::now(), self.clock.system());
         let call = async |mut peer: PeerClient| peer.local_clock(pb::LocalClockRequest {}).await;
         let response = self.call_peer(id, PROBE_TIMEOUT, call).await.ok()?;
         let told = Some(response.quorum_round_trip_us).filter(|told| *told > 0).map(Duration::from_micros);

@@ -92,6 +92,7 @@ struct Round {
     addresses: Vec<(NodeId, String)>,
     /// The time of the last command that this node has applied.
     applied_at: Timestamp,
+    now: Timestamp,
 }
 
 impl Round {
@@ -103,7 +104,7 @@ impl Round {
         }
         while let Some((address, finding)) = surveys.next().await {
             let Finding::LaterEpoch { epoch, is_proven } = finding else { continue };
-            if is_proven && self.applied_at <= epoch.at {
+            if is_proven && !super::fencing::wrote_after(self.applied_at, epoch.at, self.now) {
                 self.peers.evict(EvictionReason::Superseded(epoch));
                 return false;
             }
@@ -186,7 +187,7 @@ impl ReplicaCore {
         let addresses = others.map(|(id, member)| (id, peers.dial.get(&id).cloned().unwrap_or(member.peer_address)));
         let addresses = addresses.collect();
         let surveyor = Surveyor::new(self.barrier.clone(), peers.tls.clone(), &published.state);
-        Round { peers, surveyor, addresses, applied_at: published.state.time() }
+        Round { peers, surveyor, addresses, applied_at: published.state.time(), now: self.clock.latest() }
     }
 }
 

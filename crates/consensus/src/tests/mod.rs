@@ -23,4 +23,5 @@ mod rollback_detection;
 mod slow_disk;
 mod stale_commit;
 mod stale_reads;
+mod storage_quota;
 mod upgrade;

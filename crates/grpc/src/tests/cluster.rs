@@ -17,7 +17,7 @@ use types::{SecretArn, TrailChain, TrailFault};
 use super::*;
 
 const QUOTA: QuotaValue =
-    QuotaValue { name: "a-quota", description: "Things.", value: 5, default: 4, lowest: 1, highest: 9 };
+    QuotaValue { name: "a-quota", description: "Things.", value: 5, default: 4, lowest: 1, highest: 9, used: Some(3) };
 
 /// Returns the fake's response to an input tested in this module, or `None` for any other input.
 pub(super) fn output(input: &dyn Any) -> Option<Box<dyn Output>> {
@@ -276,6 +276,7 @@ async fn quotas_are_listed_and_set() {
         default_value: 4,
         lowest: 1,
         highest: 9,
+        used: Some(3),
     };
     let listed = cluster(&fake).list_quotas(cluster_pb::ListQuotasRequest {}).await.unwrap().into_inner();
     assert_eq!(listed, cluster_pb::ListQuotasResponse { quotas: vec![quota(5)], applied_index: INDEX });

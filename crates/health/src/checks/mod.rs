@@ -5,12 +5,15 @@ mod audit;
 mod availability;
 mod backups;
 mod certificates;
+mod durability;
 mod joins;
 mod replication;
 mod resources;
 mod settings;
+mod stored_bytes;
 #[cfg(test)]
 mod testing;
+mod time;
 
 use types::shell::quoted;
 
@@ -28,6 +31,8 @@ const CHECKS: &[fn(&ClusterFacts) -> Vec<Finding>] = &[
     availability::network,
     availability::voters,
     joins::in_progress,
+    durability::lost_data,
+    durability::checkpoints,
     replication::lag,
     replication::digests,
     replication::versions,
@@ -37,6 +42,10 @@ const CHECKS: &[fn(&ClusterFacts) -> Vec<Finding>] = &[
     resources::slow_disks,
     resources::repairs,
     resources::clocks,
+    time::jumps,
+    time::log_time,
+    stored_bytes::usage,
+    stored_bytes::memory,
     resources::keys,
     certificates::nodes,
     certificates::clients,
@@ -56,6 +65,7 @@ const JOIN_LEVEL: u32 = 3;
 /// Runs every check, and returns the findings with the most urgent first.
 pub fn evaluate(facts: &ClusterFacts) -> Vec<Finding> {
     let mut findings: Vec<Finding> = CHECKS.iter().flat_map(|check| check(facts)).collect();
+    durability::protect_survivors(facts, &mut findings);
     sort(&mut findings);
     findings
 }

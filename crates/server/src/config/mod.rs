@@ -483,11 +483,13 @@ impl Audit {
     pub(crate) fn options(&self, storage: &Storage) -> TrailOptions {
         TrailOptions {
             segment_bytes: storage.log_segment_bytes.min(AUDIT_SEGMENT_BYTES),
-            log_bytes: AUDIT_LOG_BYTES,
+            log_bytes: AUDIT_LOG_BYTES
+                .min(storage.checkpoint_log_bytes.max(storage.log_segment_bytes.saturating_mul(2))),
             archive_bytes: self.max_bytes,
             days: self.days,
             region: String::new(),
             now: || Timestamp::ZERO,
+            retention_now: None,
         }
     }
 

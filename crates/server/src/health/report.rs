@@ -15,6 +15,7 @@ use net::ClientIdentity;
 
 use super::Readiness;
 use super::disk::slow_sync;
+use crate::clock::NodeClock;
 use crate::metrics::{MetricSources, Metrics};
 
 const SAMPLE_INTERVAL: Duration = Duration::from_secs(2);
@@ -86,7 +87,12 @@ impl Reporter {
             audit: AuditFacts { failure: sources.trail.ready().err().map(|it| it.to_string()), ..sampled.audit },
             backup_destination: sources.service.backup_destination_fault(),
             has_unlocked_keys: key_service::memory::status().unlocked_bytes > 0,
+            is_refilling: replica.is_refilling(),
+            has_writes_leader_lost: replica.has_writes_leader_lost(),
+            checkpoint_failure: replica.checkpoint_failure(),
             barrier_key_overdue: sources.terms_health.is_overdue(),
+            clock_jump_ms: Some(NodeClock::ignored_jump_ms()),
+            memory_bytes: replica.memory_bytes(),
             ..sampled
         }
     }

@@ -14,7 +14,7 @@ use types::Timestamp;
 
 use super::MetricSet;
 use crate::audit::sinks::{Progress, SinksHandle};
-use crate::clock::SystemClock;
+use crate::clock::NodeClock;
 use crate::tls::expiry::Certificates;
 
 /// The components of an unsealed node that provide metrics.
@@ -35,7 +35,7 @@ pub(crate) struct MetricSources {
 impl MetricSources {
     /// Collects all metrics. Blocks.
     pub(super) fn collect_metrics(&self) -> MetricSet {
-        let (sheet, now, replica) = (basic_metrics(false), SystemClock.now(), self.service.replica());
+        let (sheet, now, replica) = (basic_metrics(false), NodeClock.now(), self.service.replica());
         let state = &replica.local_state().state;
         sheet.gauge(
             "secrets",
@@ -47,6 +47,7 @@ impl MetricSources {
         self.certificates.export_metrics(&sheet);
         raft(&sheet, replica);
         peers(&sheet, replica);
+        super::stored_bytes::export(&sheet, replica);
         disk(&sheet, &self.data_dir);
         rotations(&sheet, self.service.rotation_counts());
         let created = self.keeper.terms(state.keyring().map(Arc::as_ref)).ok().and_then(|terms| terms.created);

@@ -8,6 +8,7 @@ mod collectors;
 mod exposition;
 pub(crate) mod health;
 pub(crate) mod load;
+mod stored_bytes;
 
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, Ordering};

@@ -543,7 +543,7 @@ pub(crate) fn facts(keyring: &Keyring, name: &ProviderName) -> ProviderFacts {
 }
 
 fn now() -> Timestamp {
-    Timestamp::from_millis(u64::try_from(Moment::now().as_millisecond()).unwrap_or(0))
+    consensus::Clock::now(&crate::clock::NodeClock)
 }
 
 #[cfg(test)]

@@ -79,6 +79,14 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: The node's disk is almost full. A node with a full disk cannot serve requests.
+      - alert: ConclaveStorageQuotaAlmostFull
+        expr: >-
+          conclave_stored_bytes >= 0.8 * conclave_stored_quota_bytes
+          or conclave_largest_account_stored_bytes >= 0.8 * conclave_account_stored_quota_bytes
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The cluster or an account has used 80% of its quota on stored bytes. Writes fail at the quota.
       - alert: ConclaveClocksDiffer
         expr: abs(conclave_peer_clock_offset_seconds) > 1
         for: 10m

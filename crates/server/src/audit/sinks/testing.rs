@@ -32,6 +32,7 @@ impl TestTrail {
             days: 90,
             region: String::new(),
             now: || NOW,
+            retention_now: None,
         };
         let (dir, barrier) = (tempfile::tempdir().unwrap(), Arc::new(Barrier::ephemeral(ClusterId([7; 16]))));
         Self { trail: Arc::new(NodeTrail::open(dir.path().join("audit"), NodeId(1), barrier, options).unwrap()), dir }

@@ -17,7 +17,7 @@ use key_service::Barrier;
 use state::{Level, State, TrailAnchor, TrailAnchors};
 use types::{NodeId, TrailChain};
 
-use crate::clock::SystemClock;
+use crate::clock::NodeClock;
 use crate::config::{Config, Durable};
 
 /// The audit trail's subdirectory in the data directory.
@@ -36,7 +36,8 @@ const SUMMARY_LEVEL: Level = Level(3);
 pub(crate) async fn open(config: &Config, barrier: Arc<Barrier>) -> anyhow::Result<Arc<NodeTrail>> {
     let options = TrailOptions {
         region: config.cluster.regions.first().map(ToString::to_string).unwrap_or_default(),
-        now: || SystemClock.now(),
+        now: || NodeClock.now(),
+        retention_now: Some(|| NodeClock.earliest()),
         ..config.audit.options(&config.storage)
     };
     let (dir, node) = (config.node.data_dir.join(AUDIT_DIR), config.node.id);

@@ -181,6 +181,7 @@ mod tests {
                 days: 90,
                 region: String::new(),
                 now: || NOW,
+                retention_now: None,
             };
             prepare(&dir.path().join("node"));
             let trail = NodeTrail::open(dir.path().join("node"), NodeId(1), barrier.clone(), options).unwrap();

@@ -134,6 +134,7 @@ fn on_disk(dir: &Path, world: &World) -> NodeTrail {
         days: 90,
         region: "us-east-1".to_owned(),
         now: || START,
+        retention_now: None,
     };
     let trail = NodeTrail::open(dir.join("audit"), NodeId(1), world.barrier.clone(), options).unwrap();
     trail.enable_intents(|| true);
