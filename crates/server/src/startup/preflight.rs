@@ -256,7 +256,7 @@ mod tests {
             fs::set_permissions(&segment, PermissionsExt::from_mode(0o000)).unwrap();
             let refused = refused(&config, &args());
             assert!(refused.contains("Permission denied") && refused.contains("chmod -R u+rwX"), "{refused}");
-            fs::set_permissions(&segment, PermissionsExt::from_mode(0o400)).unwrap();
+            fs::set_permissions(&segment, PermissionsExt::from_mode(0o600)).unwrap();
         }
         check(&config, &args()).unwrap();
     }
