@@ -3,6 +3,7 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, anyhow};
+use rustix::process::Signal;
 
 use super::{LocalCluster, Node};
 use crate::machine::Damage;
@@ -13,10 +14,11 @@ const REPAIR_TIMEOUT: Duration = Duration::from_secs(60);
 const REFUSAL_TIMEOUT: Duration = Duration::from_secs(15);
 
 impl LocalCluster {
-    /// Kills a node and damages one of its files, once all nodes are intact. Returns a description of the damage.
+    /// Stops a node and damages one of its files, once all nodes are intact. Returns a description of the damage.
     pub(crate) async fn corrupt(&self, node: Node, seed: u64) -> Result<String> {
         self.settle(REPAIR_TIMEOUT).await?;
-        self.kill(&[node]).await?;
+        // After a crash, a node cannot detect that only its last half second has vanished.
+        self.terminate(&[node], Signal::TERM).await?;
         let damage = self.machine(node).corrupt(seed)?;
         if damage.path.starts_with("audit") {
             self.members().incidents.damaged_trails.push((node.id, Instant::now()));
