@@ -159,7 +159,7 @@ impl Export {
         let retained = store.retained();
         let Some(file) = retained.files().find(|file| file.number > self.retained_file) else {
             // The skipped records may be in a file that could not be opened.
-            let unreadable = store.archive.unreadable().iter().chain(&retained.damaged);
+            let unreadable = store.archive.unreadable().into_iter().chain(retained.damaged.iter().cloned());
             self.faults.extend(unreadable.map(|name| format!("the file {name} cannot be read")));
             self.series.skipped.clear();
             return Ok(());

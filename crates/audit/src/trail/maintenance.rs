@@ -105,8 +105,11 @@ impl TrailCore {
     /// Archives everything currently in the log.
     pub(super) fn archive_all(&self) -> io::Result<()> {
         let store = self.require_store().map_err(io::Error::other)?;
-        let end = store.next();
-        while self.archive_some(&store, end)? {}
+        self.archive_before(&store, store.next())
+    }
+
+    pub(super) fn archive_before(&self, store: &Store, end: Index) -> io::Result<()> {
+        while self.archive_some(store, end)? {}
         sync(&store.log)
     }
 

@@ -1,15 +1,17 @@
 //! The scrub: slowly rereads the trail's files, to find damage while memory and peers can still repair it.
 //!
-//! A damaged archive file is replaced by one with its readable blocks, and a damaged log is reopened. Peers then
+//! A damaged archive file is replaced by one with its readable blocks, and a damaged log is archived. Peers then
 //! [fill the holes](super::repair).
 
 use std::io;
 use std::time::{Duration, Instant};
 
+use storage::log::LogStore;
 use storage::repairs::{self, Component};
 
-use crate::store::files::Store;
-use crate::trail::shared::TrailCore;
+use crate::store::files::{Store, sync};
+use crate::trail::shared::{TrailCore, error_line};
+use crate::trail::{MIN_INTENT_LIFETIME, Unavailable};
 
 /// Minimum interval between the starts of two passes.
 const PASS_INTERVAL: Duration = Duration::from_secs(30);
@@ -37,6 +39,7 @@ impl Scrub {
         let sizes = store.archive.sizes();
         let Some(file) = self.files.pop() else {
             (self.files, self.next_pass) = (sizes.into_keys().collect(), now + PASS_INTERVAL);
+            self.next_step = now + Duration::from_secs(store.log.state().bytes / BYTES_PER_SECOND);
             return trail.scrub_log(store);
         };
         self.next_step = now + Duration::from_secs(sizes.get(&file).unwrap_or(&0) / BYTES_PER_SECOND);
@@ -50,7 +53,25 @@ impl TrailCore {
         if store.terms.restore_file()? {
             repairs::record(Component::Audit, "rewrote the damaged key file of the audit trail");
         }
-        // LOGSCRUB
+        let Err(damage) = store.log.verify() else { return Ok(()) };
+        store.log.roll()?;
+        sync(&store.log)?;
+        let end = store.next();
+        // Archiving drops intents. If some are still needed, the next pass tries again.
+        std::thread::sleep(MIN_INTENT_LIFETIME);
+        if self.needs_intents() {
+            return Ok(());
+        }
+        // The final records of those intents must be durable first.
+        self.flush_blocking()?;
+        self.archive_before(store, end)?;
+        // The log deletes its old segments after it has completed the previous sync.
+        sync(&store.log)?;
+        if store.log.verify().is_ok() {
+            repairs::record(Component::Audit, format_args!("archived the damaged audit log: {}", error_line(&damage)));
+        } else {
+            self.committer.suspend(Unavailable("its audit trail is being repaired".to_owned()));
+        }
         Ok(())
     }
 

@@ -87,7 +87,7 @@ impl TrailCore {
     }
 
     /// Waits until all previously added records are durable. Must not be called from an asynchronous task.
-    fn flush_blocking(&self) -> io::Result<()> {
+    pub(super) fn flush_blocking(&self) -> io::Result<()> {
         let runtime = tokio::runtime::Builder::new_current_thread().build()?;
         runtime.block_on(self.committer.flush().durable()).map_err(io::Error::other)
     }

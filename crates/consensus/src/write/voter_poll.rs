@@ -19,7 +19,7 @@ const POLL_TIMEOUT: Duration = Duration::from_secs(2);
 /// Polls until the replica is dropped.
 pub(crate) async fn run(inner: Weak<ReplicaCore>) {
     while let Some(inner) = inner.upgrade().filter(|inner| !inner.has_stopped()) {
-        inner.poll_voters().await;
+        inner.exchange_readings().await;
         drop(inner);
         tokio::time::sleep(POLL_INTERVAL).await;
     }
@@ -30,18 +30,18 @@ impl ReplicaCore {
     /// compared it with the others. This only waits if the node leads right after its start.
     pub(crate) async fn may_timestamp(&self) -> bool {
         let Some(guard) = self.clock.guard().filter(|guard| !guard.is_compared()) else { return true };
-        Box::pin(self.poll_voters()).await;
+        Box::pin(self.exchange_readings()).await;
         guard.is_compared()
     }
 
-    async fn poll_voters(&self) {
+    async fn exchange_readings(&self) {
         let voters = self.voters();
         if voters.is_empty() {
             return;
         }
         let mut polls = Vec::new();
         for id in voters.iter().filter(|id| **id != self.id) {
-            polls.push(self.poll_voter(*id));
+            polls.push(self.read_voter(*id));
         }
         let times = join_all(polls).await;
         self.storage.update_default_quota(&voters);
@@ -50,7 +50,7 @@ impl ReplicaCore {
         }
     }
 
-    async fn poll_voter(&self, id: NodeId) -> Option<PeerTime> {
+    async fn read_voter(&self, id: NodeId) -> Option<PeerTime> {
         let sent = Instant::now();
         let call = async |mut peer: PeerClient| peer.local_clock(pb::LocalClockRequest {}).await;
         let response = self.call_peer(id, POLL_TIMEOUT, call).await.ok()?;

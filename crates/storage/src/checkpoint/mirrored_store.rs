@@ -2,8 +2,7 @@
 //!
 //! sled reuses space before the replacement data is durable, and writes even when it is merely opened. A power failure
 //! can therefore destroy any sled directory that is open. The primary copy is an ordinary [`super::SledStateStore`].
-//! The
-//! *mirror* is a second one in the subdirectory `sled-mirror`.
+//! The *mirror* is a second one in the subdirectory `sled-mirror`.
 //!
 //! # Correctness
 //! * sled opens one copy only while the other is closed, synced and complete. The mirror has a marker only while it is

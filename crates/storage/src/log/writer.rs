@@ -11,7 +11,7 @@ use super::recover::RetainedSegment;
 use super::sector::{Batch, DATA_BYTES, SectorAddress, sectors_for};
 use super::segment::{Directory, SECOND_BATCH, Segment};
 use super::shared::{Change, Shared, Work};
-use super::sync_metrics::timed;
+use super::sync_metrics::{timed, watch_sync};
 use super::{LogError, LogId};
 
 #[derive(Debug)]
@@ -148,7 +148,7 @@ impl Writer {
 
     fn spare(&self) -> Result<File, LogError> {
         static NEVER: AtomicBool = AtomicBool::new(false);
-        match self.housekeeper.take_spare().filter(|_| self.directory.has_spare(self.segment_bytes)) {
+        match watch_sync(|| self.housekeeper.take_spare()).filter(|_| self.directory.has_spare(self.segment_bytes)) {
             Some(spare) => Ok(spare),
             // Retry here, because disk space may have been freed in the meantime.
             None => self.directory.preallocate_spare(self.segment_bytes, &NEVER),
@@ -157,7 +157,7 @@ impl Writer {
 
     fn start_segment_on(&mut self, spare: File) -> Result<(), LogError> {
         let number = self.segment.number + 1;
-        let segment = self.directory.start_segment(spare, number, self.next_sequence, self.written)?;
+        let segment = watch_sync(|| self.directory.start_segment(spare, number, self.next_sequence, self.written))?;
         self.segment = Arc::new(segment);
         self.next_sequence += 1;
         self.next_sector = SECOND_BATCH;
