@@ -92,6 +92,38 @@ async fn node_survives_damage_to_any_file() {
     cluster.common_digest().await.unwrap();
 }
 
+#[ignore = "needs `cargo xtask test`"]
+#[test]
+fn running_node_rewrites_small_files() {
+    let cluster = Cluster::start_with(1, &[("CONCLAVE_TLS_CERTIFICATE_LIFETIME_S", "30")]).unwrap();
+    let node = cluster.node(1).unwrap();
+    let repairs = [
+        ("keyring", "rewrote the keyring"),
+        ("peers.json", "rewrote the damaged peers.json"),
+        ("tls-server.pem", "replaced the damaged server certificate"),
+    ];
+    // The damage is repeated, because an ordinary update may replace a file before the node checks it.
+    until("all files to be repaired", 2 * WAIT_TIMEOUT, || {
+        let log = fs::read_to_string(&node.log)?;
+        let mut is_repaired = true;
+        for (name, message) in repairs {
+            let path = node.data_dir.join(name);
+            if path.exists() && !log.contains(message) {
+                fs::write(&path, "damaged")?;
+            }
+            is_repaired &= log.contains(message) && fs::read(&path)? != b"damaged";
+        }
+        Ok(is_repaired.then_some(()))
+    })
+    .unwrap();
+
+    let health = cluster.conclave(["cluster", "health"]).run().unwrap();
+    assert!(health.stdout.contains("damaged server certificate"), "{health:?}");
+    cluster.kill_9(&[node.id]).unwrap();
+    cluster.restart(node.id).unwrap();
+    cluster.conclave(["secret", "create", SECRET]).stdin("first").run().unwrap().success().unwrap();
+}
+
 /// Waits until the node is repaired and returns `value`. Returns `false` if it exits or stays sealed instead.
 fn serves(cluster: &Cluster, node: &Node, running: &mut Running, value: &str) -> bool {
     let get = cluster.conclave(["secret", "get", SECRET]).envs([("CONCLAVE_ENDPOINTS", &node.client_addr)]);
