@@ -59,6 +59,11 @@ impl Head {
         Self::before_first((now.as_millis() / 1_000).saturating_mul(SEQUENCES_PER_SECOND).max(known))
     }
 
+    /// Returns a lower bound for the time of the last record. See [`Self::new_chain`].
+    pub(crate) fn earliest_time(self) -> Timestamp {
+        Timestamp::from_millis(self.sequence / SEQUENCES_PER_SECOND * 1_000)
+    }
+
     /// Returns whether the next record starts a chain.
     pub(crate) fn begins_chain(self) -> bool {
         self.hash == [0; HASH_BYTES]

@@ -146,9 +146,9 @@ async fn replaced_directory_becomes_a_permanent_gap() {
         add(&trail, [read(NOW)]).await;
         let earlier = fs::read(segment(&home)).unwrap();
         add(&trail, (NOW..NOW + 10).map(read)).await;
-        let anchored = trail.head().unwrap();
-        trail.confirm_anchor(anchored).unwrap().durable().await.unwrap();
-        assert_eq!(trail.head(), Some(anchored));
+        let anchored = anchor(&trail);
+        trail.confirm_anchor(&anchored).unwrap().durable().await.unwrap();
+        assert_eq!(trail.head(), Some(anchored.head));
         drop(trail);
         fs::write(segment(&home), earlier).unwrap();
         fs::remove_file(home.audit().join("head")).unwrap();
@@ -159,10 +159,21 @@ async fn replaced_directory_becomes_a_permanent_gap() {
         let home = TrailFixture { now: || types::Timestamp::from_millis(2 * NOW), ..home };
         let trail = home.open();
         add(&trail, (2 * NOW..2 * NOW + new_records).map(read)).await;
-        trail.confirm_anchor(anchored).unwrap().durable().await.unwrap();
+        trail.confirm_anchor(&anchored).unwrap().durable().await.unwrap();
         drop(trail);
         let trail = home.open();
         assert!(!verifies(&trail).await && trail.has_lost_records(), "{is_deleted}, {new_records}");
         assert_eq!(count(&trail, "AuditGap").await, 1);
     }
+}
+
+#[tokio::test]
+async fn expired_anchor_needs_no_record() {
+    let (home, empty) = (TrailFixture::new(), TrailFixture::new());
+    let trail = home.open();
+    add(&trail, [read(NOW)]).await;
+    let years_later = TrailFixture { now: || types::Timestamp::from_millis(NOW).plus_days(4_000), ..empty };
+    let idle = years_later.open();
+    idle.confirm_anchor(&anchor(&trail)).unwrap().durable().await.unwrap();
+    assert_eq!(count(&idle, "AuditGap").await, 0);
 }

@@ -62,7 +62,8 @@ impl TrailCore {
 
     /// Rebuilds a damaged log from its readable entries. Returns the directory where the damaged log is quarantined.
     fn rescue(&self) -> Result<PathBuf, OpenError> {
-        let end = |missing| match self.recorded_head() {
+        // A head file that is behind the readable records cannot tell how many unreadable ones follow them.
+        let end = |missing| match self.recorded_head().filter(|(head, _)| Some(*head) == self.head_file.head()) {
             Some((head, lost)) => (missing + lost > 0).then(|| (head, self.gap(missing + lost))),
             None => Some((self.new_chain(), self.gap(missing))),
         };
@@ -108,7 +109,8 @@ impl TrailCore {
         Some(match self.catalog.head(self.node) {
             Some(stored) if stored.sequence >= recorded.sequence => (stored, 0),
             Some(stored) => (recorded, recorded.sequence - stored.sequence),
-            None => (recorded, 1),
+            // All records of an idle node can expire. If they were lost instead, the anchor shows it.
+            None => (recorded, u64::from(!self.expiry()(recorded.earliest_time()))),
         })
     }
 

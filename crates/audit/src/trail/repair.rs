@@ -9,6 +9,7 @@ use std::ops::RangeInclusive;
 use storage::repairs::{self, Component};
 use types::NodeId;
 
+use crate::Anchor;
 use crate::replication::copies::Parcel;
 use crate::store::files::{Reader, Store};
 use crate::store::run::{Head, Run};
@@ -69,9 +70,9 @@ impl NodeTrail {
     ///
     /// # Errors
     /// Fails if the trail is not open or cannot be read.
-    pub fn confirm_anchor(&self, anchor: Head) -> Result<Ticket, Unavailable> {
-        let inner = &self.inner;
-        if inner.passes_through(&*inner.require_store()?, anchor)? {
+    pub fn confirm_anchor(&self, anchor: &Anchor) -> Result<Ticket, Unavailable> {
+        let (inner, is_expired, anchor) = (&self.inner, self.inner.expiry()(anchor.time), anchor.head);
+        if is_expired || inner.passes_through(&*inner.require_store()?, anchor)? {
             return Ok(Ticket::completed(Ok(())));
         }
         tracing::error!(?anchor, "the audit trail lacks its anchored records; it was deleted or replaced");
