@@ -88,6 +88,10 @@ impl Refill {
         lock(&self.0).is_some()
     }
 
+    pub(crate) fn former_last(&self) -> Option<LogId> {
+        lock(&self.0).and_then(|loss| loss.last)
+    }
+
     /// Rejects a candidate whose log, which ends at `last`, may lack an entry that this node has lost.
     pub(crate) fn check_candidate(&self, last: Option<LogId>) -> Result<(), Status> {
         let may_vote = lock(&self.0).is_none_or(|loss| loss.is_exact && last >= loss.last);
@@ -140,7 +144,8 @@ impl ReplicaCore {
             if !response.refilling && sets.iter().flat_map(|set| &set.ids).any(|id| !voters.contains(&NodeId(*id))) {
                 return None;
             }
-            ends.push(response.last.map(wire::log_id_from).map(to_store));
+            // An entry that another voter has lost may still be readable in its damaged files.
+            ends.extend([response.last, response.former_last].map(|id| id.map(wire::log_id_from).map(to_store)));
         }
         Some(ends)
     }

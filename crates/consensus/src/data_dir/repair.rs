@@ -169,11 +169,17 @@ impl Inspection {
 
     /// Returns the newest membership that is known without the log.
     pub(crate) fn membership(&self) -> Option<Membership> {
-        self.recorded_membership().or_else(|| codec::decode(&self.loaded.as_ref()?.0.membership).ok())
+        let head = self.loaded.as_ref().map(|(head, _)| head);
+        match self.recorded_membership() {
+            Some((membership, at)) if at >= head.and_then(|head| head.membership_log_id) => Some(membership),
+            _ => codec::decode(&head?.membership).ok(),
+        }
     }
 
-    pub(crate) fn recorded_membership(&self) -> Option<Membership> {
-        codec::decode(&self.record.membership).ok().filter(|it| it.voter_ids().next().is_some())
+    /// Also returns where the log ended at the time. Releases up to 0.3.0 change members without updating the record.
+    pub(crate) fn recorded_membership(&self) -> Option<(Membership, Option<LogId>)> {
+        let membership = codec::decode(&self.record.membership).ok().filter(|it| it.voter_ids().next().is_some())?;
+        Some((membership, self.record.end.last))
     }
 
     /// Replaces whatever is damaged, and returns the open stores.

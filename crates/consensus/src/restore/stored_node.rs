@@ -101,7 +101,7 @@ impl StoredNode {
         let mut replay = Replay::start(barrier, state.unwrap_or_default(), head, committed)?;
         replay.apply_log(&log)?;
         // The lost entries may have added members, which must be surveyed and fenced too.
-        if let Some(membership) = recorded {
+        if let Some((membership, _)) = recorded.filter(|(_, at)| *at >= replay.membership_log_id) {
             replay.voter_sets.extend(membership.get_joint_config().iter().cloned());
             replay.membership = membership;
         }

@@ -225,14 +225,21 @@ impl ClientExchange for SurveyHandshake {
 
 impl ReplicaCore {
     pub(crate) async fn handle_survey(&self, request: pb::SurveyRequest) -> pb::SurveyResponse {
+        let former_last = self.refill.former_last().map(|last| wire::log_id_to(from_store(last)));
         if !self.is_in_cluster() {
-            return pb::SurveyResponse::default();
+            return pb::SurveyResponse { former_last, ..pb::SurveyResponse::default() };
         }
         let quorum = request.check_quorum
             && !self.quorum.is_lost()
             && self.linearizable_state(Instant::now() + QUORUM_TIMEOUT).await.is_ok();
         let last = self.log.state().last.map(|last| wire::log_id_to(from_store(last)));
         let membership = wire::membership_to(self.server.borrow_watched().membership_config.membership());
-        pb::SurveyResponse { last, membership: Some(membership), quorum, refilling: self.refill.is_pending() }
+        pb::SurveyResponse {
+            last,
+            membership: Some(membership),
+            quorum,
+            refilling: self.refill.is_pending(),
+            former_last,
+        }
     }
 }

@@ -68,6 +68,8 @@ async fn node_that_lost_a_write_does_not_elect_a_lagging_peer() {
     Box::pin(cluster.stop_node(damaged)).await;
     Box::pin(cluster.start_node(damaged)).await;
     assert!(cluster.node(damaged).is_refilling());
+    let survey = client(&cluster, lagging, damaged).survey(pb::SurveyRequest::default()).await.unwrap().into_inner();
+    assert!(survey.former_last.map(wire::log_id_from) > survey.last.map(wire::log_id_from), "{survey:?}");
     let last = cluster.node(lagging).inner.log.state().last.map(from_store).map(wire::log_id_to);
     let vote = Some(pb::Ballot { term: 1 << 20, node: lagging, committed: false });
     let request = pb::VoteRequest { vote, last, leadership_transfer: true };
