@@ -14,7 +14,7 @@ use storage::{Barrier, LogCodec};
 use tokio::sync::Semaphore;
 use types::{ClusterId, NodeId, Timestamp, limits};
 
-use crate::clock::Clock;
+use crate::clock::{Clock, ProbationFile};
 use crate::config::{Custody, ReplicaConfig, Timeouts, raft_config};
 use crate::data_dir::level::DataLevel;
 use crate::data_dir::log_end::{self, EndRecorder};
@@ -206,9 +206,10 @@ impl Replica {
         raft.with_raft_state(|_| ()).await.map_err(|error| failed(error.to_string()))?;
         trust::initialize_trust(&publisher.current().state, &peers.tls);
 
+        let probation_file = ProbationFile::new(&config.data_dir);
         let lived_until = publisher.current().state.time();
         if let Some(guard) = config.clock.guard() {
-            guard.resume_from(lived_until);
+            guard.resume_from(lived_until, probation_file.read());
         }
         let (rounds, waiting) = ReadIndexRounds::channel();
         let (forward, queue) = Forward::channel();
@@ -275,7 +276,7 @@ impl Replica {
         }
         tasks::spawn(eviction::run(Arc::downgrade(&inner)));
         tasks::spawn(join::run(Arc::downgrade(&inner)));
-        tasks::spawn(voter_poll::run(Arc::downgrade(&inner)));
+        tasks::spawn(voter_poll::run(Arc::downgrade(&inner), probation_file));
         tasks::spawn(storage_quota::run(Arc::downgrade(&inner)));
         tasks::spawn(purge::run(Arc::downgrade(&inner)));
         tasks::spawn(gc::run(Arc::downgrade(&inner)));

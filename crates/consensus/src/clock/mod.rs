@@ -9,6 +9,7 @@
 //! | [`Clock::earliest`] | Deleting data because of its age |
 //! | [`Clock::system`] | Comparisons with the system clocks of peers and clients |
 
+mod probation_file;
 mod timeline;
 
 use std::sync::{Mutex, PoisonError};
@@ -16,7 +17,8 @@ use std::time::Instant;
 
 use types::Timestamp;
 
-use self::timeline::{PeerOffsets, Timeline};
+pub(crate) use self::probation_file::ProbationFile;
+use self::timeline::{PeerOffsets, Probation, Timeline};
 
 /// A wall clock. Without a guard, all methods return the same time.
 pub trait Clock: Send + Sync {
@@ -80,11 +82,15 @@ impl ClockGuard {
         self.update(|timeline, _| timeline.is_consistent_with_history())
     }
 
-    /// Records the log time that the node found on its disk at startup.
-    pub(crate) fn resume_from(&self, log_time: Timestamp) {
+    /// Records the log time and the probation that the node found on its disk at startup.
+    pub(crate) fn resume_from(&self, log_time: Timestamp, unfinished: Option<Probation>) {
         if log_time > Timestamp::ZERO {
-            self.update(|timeline, uptime| timeline.resume_from(offset(log_time, uptime), uptime));
+            self.update(|timeline, uptime| timeline.resume_from(offset(log_time, uptime), unfinished, uptime));
         }
+    }
+
+    pub(crate) fn probation(&self) -> Option<Probation> {
+        self.update(|timeline, uptime| timeline.probation(uptime))
     }
 
     /// Returns whether the clock has been compared with those of the other voters since startup.

@@ -17,10 +17,12 @@ const MINUTE: i64 = 60_000;
 const DAY: i64 = 24 * 60 * MINUTE;
 
 const SETTLE: i64 = MINUTE;
-/// A probation lasts as long as the jump, within these bounds. A recovery window that began just before a real jump was
+/// The probation after a start, and after a jump of up to [`SMALL_JUMP`].
+const SHORT_PROBATION: i64 = DAY;
+const SMALL_JUMP: i64 = 60 * MINUTE;
+/// The probation after a larger jump equals the longest recovery window. A window that began just before a real jump was
 /// accepted then still lasts its full length.
-const MIN_PROBATION: i64 = DAY;
-const MAX_PROBATION: i64 = 90 * DAY;
+const LONG_PROBATION: i64 = 90 * DAY;
 /// The longest downtime that does not delay deletions.
 const PLAUSIBLE_DOWNTIME: i64 = 60 * DAY;
 /// A clock that jumps back to at most this much after the trusted time has been corrected. It allows for a reboot.
@@ -30,6 +32,13 @@ const RETURN_MARGIN: i64 = 10 * MINUTE;
 pub(super) struct PeerOffsets {
     pub(super) system: i64,
     pub(super) guarded: i64,
+}
+
+/// A probation that delays deletions, in a form that survives a restart. Both fields are in milliseconds.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Probation {
+    pub(super) trusted_time: i64,
+    pub(super) remaining: i64,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -92,14 +101,25 @@ impl Timeline {
     }
 
     pub(super) fn is_consistent_with_history(&self) -> bool {
-        is_not_before(self.current, self.trusted)
+        self.is_near_trusted(self.current)
+    }
+
+    pub(super) fn probation(&self, uptime: i64) -> Option<Probation> {
+        let (trusted_time, remaining) = (self.trusted.saturating_add(uptime), self.probation_ends - uptime);
+        self.delays_deletions.then_some(Probation { trusted_time, remaining })
     }
 
     /// Downtime cannot be measured, so it is treated like an accepted jump.
-    pub(super) fn resume_from(&mut self, log_time: i64, uptime: i64) {
+    pub(super) fn resume_from(&mut self, log_time: i64, unfinished: Option<Probation>, uptime: i64) {
         self.trusted = log_time;
-        self.probation_ends = uptime + MIN_PROBATION;
+        self.probation_ends = uptime + SHORT_PROBATION;
         self.delays_deletions = self.current.saturating_sub(log_time) > PLAUSIBLE_DOWNTIME;
+        if let Some(Probation { trusted_time, remaining }) = unfinished {
+            let least = if self.delays_deletions { SHORT_PROBATION } else { 0 };
+            self.trusted = log_time.min(trusted_time.saturating_sub(uptime));
+            self.probation_ends = uptime + remaining.clamp(least, LONG_PROBATION);
+            self.delays_deletions = true;
+        }
     }
 
     pub(super) fn observe_system(&mut self, system: i64) {
@@ -136,22 +156,26 @@ impl Timeline {
             self.accept(possible.min().unwrap_or(own.guarded), uptime);
             self.standing = Standing::Disputed;
         }
-        if is_not_before(self.current, log_time) && (uptime >= self.probation_ends || self.current < self.trusted) {
+        let is_over = uptime >= self.probation_ends || is_not_before(self.trusted, self.current);
+        if is_over && is_not_before(self.current, log_time) {
             (self.trusted, self.delays_deletions) = (self.current, false);
         }
     }
 
     /// Returns whether the system clock has undone a large jump. Such a correction need not settle.
     fn has_returned(&self) -> bool {
-        is_not_before(self.system, self.trusted)
-            && self.system.saturating_sub(self.trusted) <= RETURN_MARGIN
-            && self.ignored_jump() < -2 * RETURN_MARGIN
+        self.is_near_trusted(self.system) && self.ignored_jump() < -2 * RETURN_MARGIN
+    }
+
+    fn is_near_trusted(&self, offset: i64) -> bool {
+        is_not_before(offset, self.trusted) && offset.saturating_sub(self.trusted) <= RETURN_MARGIN
     }
 
     fn accept(&mut self, offset: i64, uptime: i64) {
         let jump = offset.saturating_sub(self.current);
         if jump > 0 {
-            self.probation_ends = self.probation_ends.max(uptime + jump.clamp(MIN_PROBATION, MAX_PROBATION));
+            let probation = if jump > SMALL_JUMP { LONG_PROBATION } else { SHORT_PROBATION };
+            self.probation_ends = self.probation_ends.max(uptime + probation);
             self.delays_deletions = true;
         }
         self.current = offset;
@@ -183,7 +207,7 @@ mod tests {
     impl Nodes {
         fn start(clocks: &[i64], down: usize) -> Self {
             let mut running: Vec<_> = clocks.iter().copied().map(Timeline::new).collect();
-            running.iter_mut().for_each(|node| node.resume_from(0, 0));
+            running.iter_mut().for_each(|node| node.resume_from(0, None, 0));
             let mut nodes = Self { running, down, uptime: 0, log_time: 0 };
             nodes.run(clocks, 1);
             nodes
@@ -245,10 +269,31 @@ mod tests {
     fn lasting_jump_is_followed_before_it_deletes() {
         let (mut nodes, resumed) = (Nodes::start(&[0; 3], 0), [8 * DAY; 3]);
         assert_eq!(nodes.run(&resumed, 62), resumed);
+        for (days, earliest) in [(89, 0), (1, 8 * DAY)] {
+            nodes.uptime += days * DAY;
+            nodes.run(&resumed, 1);
+            assert_eq!(nodes.running[0].earliest(), earliest);
+        }
+    }
+
+    #[test]
+    fn restart_continues_probation() {
+        let mut nodes = Nodes::start(&[0], 0);
+        assert_eq!(nodes.run(&[DECADE], 62), [DECADE]);
+        let unfinished = nodes.running[0].probation(nodes.uptime);
+        nodes.running[0] = Timeline::new(DECADE);
+        nodes.running[0].resume_from(DECADE, unfinished, nodes.uptime);
+        nodes.run(&[DECADE], 100);
         assert_eq!(nodes.running[0].earliest(), 0);
-        nodes.uptime += 8 * DAY;
-        nodes.run(&resumed, 1);
-        assert_eq!(nodes.running[0].earliest(), 8 * DAY);
+        assert_eq!(nodes.run(&[0], 1), [0]);
+        assert!(nodes.running[0].is_consistent_with_history());
+    }
+
+    #[test]
+    fn step_back_into_downtime_is_not_a_correction() {
+        let mut nodes = Nodes::start(&[30 * DAY], 0);
+        assert_eq!(nodes.run(&[27 * DAY], 62), [27 * DAY]);
+        assert!(!nodes.running[0].is_consistent_with_history());
     }
 
     #[test]

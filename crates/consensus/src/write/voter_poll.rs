@@ -8,7 +8,7 @@ use futures_util::future::join_all;
 use proto::raft::v1 as pb;
 use types::{NodeId, Timestamp};
 
-use crate::clock::PeerTime;
+use crate::clock::{ClockGuard, PeerTime, ProbationFile};
 use crate::peer::client::PeerClient;
 use crate::replica::ReplicaCore;
 
@@ -17,10 +17,20 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 const POLL_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Polls until the replica is dropped.
-pub(crate) async fn run(inner: Weak<ReplicaCore>) {
+pub(crate) async fn run(inner: Weak<ReplicaCore>, file: ProbationFile) {
+    let mut was_failing = false;
     while let Some(inner) = inner.upgrade().filter(|inner| !inner.has_stopped()) {
         inner.exchange_readings().await;
+        let probation = inner.clock.guard().map(ClockGuard::probation);
         drop(inner);
+        if let Some(probation) = probation {
+            let file = file.clone();
+            let failure = tasks::blocking(move || file.update(probation)).await.ok().and_then(Result::err);
+            if let Some(error) = failure.as_ref().filter(|_| !was_failing) {
+                tracing::warn!(%error, "cannot record a clock jump in the data directory; will retry");
+            }
+            was_failing = failure.is_some();
+        }
         tokio::time::sleep(POLL_INTERVAL).await;
     }
 }

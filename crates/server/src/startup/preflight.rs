@@ -17,13 +17,14 @@ use crate::options::Options;
 use crate::tls::key_pair::RENEWED_FILES;
 
 /// The files in the data directory that startup opens or replaces. Other files there do not belong to the node.
-const FILES: [&str; 11] = [
+const FILES: [&str; 12] = [
     "node",
     "keyring",
     "keyring.revision",
     "keyring.root-certificates",
     "term-count.json",
     "peers.json",
+    "clock",
     "sealed",
     "refused-pin",
     "room",

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use consensus::Clock;
 use key_service::Barrier;
 use state::{Lineage, Parent, PolicyRef};
 use types::{AccountId, ApiError, ErrorCode, Plaintext, Tag, Timestamp, limits};
@@ -13,6 +14,8 @@ use crate::pipeline::authenticate::session::{
     Claims, Federation, Holder, Origin, certificate_of, origin_of, seal, seal_with_origin,
 };
 use crate::pipeline::caller::Credential;
+
+const CLOCK_AHEAD: &str = "This node cannot issue sessions, because its clock has jumped ahead. Retry on another node.";
 
 /// The parameters of a session to issue.
 pub(crate) struct SessionParams {
@@ -41,6 +44,7 @@ pub(crate) struct IssueContext<'a> {
     /// The cluster epoch of that state.
     pub(crate) lineage: Option<Lineage>,
     pub(crate) now: Timestamp,
+    pub(crate) clock: &'a dyn Clock,
 }
 
 pub(crate) struct IssuedSession {
@@ -52,7 +56,7 @@ pub(crate) struct IssuedSession {
 /// Issues a session.
 ///
 /// # Errors
-/// PackedPolicyTooLarge.
+/// PackedPolicyTooLarge, or ServiceUnavailable while the system clock is far ahead.
 pub(crate) fn issue_session(beginning: &IssueContext<'_>, asked: SessionParams) -> Result<IssuedSession, ApiError> {
     let SessionParams {
         account,
@@ -67,6 +71,10 @@ pub(crate) fn issue_session(beginning: &IssueContext<'_>, asked: SessionParams) 
         federation,
         source,
     } = asked;
+    // A session from the future would be rejected at first, and become valid later.
+    if beginning.now.since(beginning.clock.now()) > limits::SESSION_CLOCK_SKEW {
+        return Err(ApiError::new(ErrorCode::ServiceUnavailable, CLOCK_AHEAD));
+    }
     let is_packed = !tags.is_empty() || policy.is_some() || !policies.is_empty();
     let ends = Timestamp::from_millis(beginning.now.as_millis().saturating_add(u64::from(seconds) * 1_000));
     let inherited = inherited_origin(beginning, &holder);

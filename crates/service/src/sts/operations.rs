@@ -117,7 +117,14 @@ fn session_token(request: &SessionTokenRequest, ctx: &RequestContext<'_>) -> Res
 
 fn issue_context<'a>(ctx: &'a RequestContext<'_>) -> IssueContext<'a> {
     let (index, lineage) = (ctx.index(), ctx.state().lineage());
-    IssueContext { barrier: ctx.barrier, credential: &ctx.caller.credential, index, lineage, now: ctx.now }
+    IssueContext {
+        barrier: ctx.barrier,
+        credential: &ctx.caller.credential,
+        index,
+        lineage,
+        now: ctx.now,
+        clock: ctx.clock,
+    }
 }
 
 impl Write for AssumeRole {

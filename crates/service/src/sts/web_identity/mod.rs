@@ -206,6 +206,7 @@ impl<R: Replicated> Pipeline<R> {
             index: published.applied_index,
             lineage: published.state.lineage(),
             now,
+            clock: &*self.clock,
         };
         let asked = SessionParams {
             account: role.account,
