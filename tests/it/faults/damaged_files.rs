@@ -67,12 +67,10 @@ async fn node_survives_damage_to_any_file() {
         rng.shuffle(&mut damages);
         for damage in damages.into_iter().take(if scale() > 1 { damages.len() } else { 1 }) {
             let Some(path) = files(&node.data_dir).remove(&kind) else { continue };
-            let case = format!("{damage:?} in {kind}");
+            let case = format!("{damage:?}/{kind}");
             println!("{case}");
             damage.apply(&path, &mut rng).unwrap();
-            let put = cluster.conclave(["secret", "put", SECRET]).stdin(case.as_str());
-            let put = put.envs([("CONCLAVE_ENDPOINTS", &peer.client_addr)]);
-            until("a write", WAIT_TIMEOUT, || Ok((put.run()?.code == Some(0)).then_some(()))).unwrap();
+            create_secret(&cluster, &peer, &case);
 
             let mut running = start();
             if !serves(&cluster, &node, &mut running, &case) {
@@ -124,9 +122,19 @@ fn running_node_rewrites_small_files() {
     cluster.conclave(["secret", "create", SECRET]).stdin("first").run().unwrap().success().unwrap();
 }
 
-/// Waits until the node is repaired and returns `value`. Returns `false` if it exits or stays sealed instead.
+/// Creates a secret whose value equals its name. An attempt that fails may still have been applied.
+fn create_secret(cluster: &Cluster, node: &Node, name: &str) {
+    let command = |verb| cluster.conclave(["secret", verb, name]).envs([("CONCLAVE_ENDPOINTS", &node.client_addr)]);
+    until("a write", WAIT_TIMEOUT, || {
+        let exists = command("create").stdin(name).run()?.code == Some(0) || command("get").run()?.code == Some(0);
+        Ok(exists.then_some(()))
+    })
+    .unwrap();
+}
+
+/// Waits until the node is repaired and returns that secret. Returns `false` if it exits or stays sealed instead.
 fn serves(cluster: &Cluster, node: &Node, running: &mut Running, value: &str) -> bool {
-    let get = cluster.conclave(["secret", "get", SECRET]).envs([("CONCLAVE_ENDPOINTS", &node.client_addr)]);
+    let get = cluster.conclave(["secret", "get", value]).envs([("CONCLAVE_ENDPOINTS", &node.client_addr)]);
     let outcome = until("the node to serve or refuse", WAIT_TIMEOUT, || {
         let log = running.log();
         if running.exit_status().is_some() || log.contains("the node is sealed") {
