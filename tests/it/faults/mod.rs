@@ -4,6 +4,7 @@ mod catch_up;
 mod chaos_check;
 mod chaos_run;
 mod chaos_verify;
+mod clock;
 mod crash;
 mod damaged_files;
 pub(crate) mod disk_full;

@@ -320,9 +320,10 @@ async fn skewed_cluster_time_is_repaired() {
     succeed(cluster.restart_command(1).envs(cluster.provision().clock_offset_env(2).unwrap()));
     until_healthy(&health(&cluster));
     succeed(cluster.conclave(["cluster", "set-quota", "tags-per-secret", "7"]));
-    // With a checkpoint, the node finds the wrong time at startup, and cannot tell that it was a jump.
+    // With a checkpoint, the node finds the wrong time at startup. Without this file, it cannot tell that it was a jump.
     succeed(cluster.conclave(["cluster", "snapshot"]));
     cluster.kill_9(&[1]).unwrap();
+    let _may_be_absent = fs::remove_file(cluster.node(1).unwrap().data_dir.join("clock"));
     cluster.restart(1).unwrap();
     let finding = problem(&health(&cluster), "clock", None);
     succeed(fix(&cluster, &finding, &[]));

@@ -23,8 +23,8 @@ const SMALL_JUMP: i64 = 60 * MINUTE;
 /// The probation after a larger jump equals the longest recovery window. A window that began just before a real jump was
 /// accepted then still lasts its full length.
 const LONG_PROBATION: i64 = 90 * DAY;
-/// The longest downtime that does not delay deletions.
-const PLAUSIBLE_DOWNTIME: i64 = 60 * DAY;
+/// The longest downtime that does not delay deletions. A start with a wrong clock looks like downtime.
+const SHORT_DOWNTIME: i64 = DAY;
 /// A clock that jumps back to at most this much after the trusted time has been corrected. It allows for a reboot.
 const RETURN_MARGIN: i64 = 10 * MINUTE;
 
@@ -113,7 +113,7 @@ impl Timeline {
     pub(super) fn resume_from(&mut self, log_time: i64, unfinished: Option<Probation>, uptime: i64) {
         self.trusted = log_time;
         self.probation_ends = uptime + SHORT_PROBATION;
-        self.delays_deletions = self.current.saturating_sub(log_time) > PLAUSIBLE_DOWNTIME;
+        self.delays_deletions = self.current.saturating_sub(log_time) > SHORT_DOWNTIME;
         if let Some(Probation { trusted_time, remaining }) = unfinished {
             let least = if self.delays_deletions { SHORT_PROBATION } else { 0 };
             self.trusted = log_time.min(trusted_time.saturating_sub(uptime));
@@ -297,10 +297,13 @@ mod tests {
     }
 
     #[test]
-    fn only_implausible_downtime_delays_deletions() {
-        for (downtime, earliest) in [(31 * DAY, 31 * DAY), (DECADE, 0)] {
-            let nodes = Nodes::start(&[downtime], 0);
+    fn long_downtime_delays_deletions_by_a_day() {
+        for (downtime, earliest) in [(DAY, DAY), (8 * DAY, 0), (DECADE, 0)] {
+            let mut nodes = Nodes::start(&[downtime], 0);
             assert_eq!((nodes.running[0].current, nodes.running[0].earliest()), (downtime, earliest));
+            nodes.uptime += DAY;
+            nodes.run(&[downtime], 1);
+            assert_eq!(nodes.running[0].earliest(), downtime);
         }
     }
 

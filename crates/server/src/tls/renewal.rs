@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use anyhow::Context;
-use consensus::{AccessChanges, Replica, trusted_authorities};
+use consensus::{AccessChanges, Clock, Replica, trusted_authorities};
 use files::validity::{date, seconds};
 use net::pki::{self, CertificateAndKey};
 use state::{AuthorityRole, CertificateNote, Command, EndingClient, NodeCertificates, NoteCertificates, State};
@@ -24,6 +24,7 @@ use types::{Timestamp, limits};
 use super::expiry::{Certificate, Certificates, RenewalMethod};
 use super::renewal_schedule::{RenewalSchedule, validity};
 use super::{Authorities, Tls, TlsFiles, pem_bundle};
+use crate::clock::NodeClock;
 use crate::config::Config;
 
 /// The maximum interval between checks.
@@ -79,7 +80,9 @@ impl CertificateRenewer {
                     () = tokio::time::sleep(pause) => {}
                     Some(()) = hangup.recv() => tracing::info!("received SIGHUP; reloading certificate files"),
                 }
-                working.lock().await.check(SystemTime::now()).await;
+                let mut renewer = working.lock().await;
+                let now = renewer.now();
+                renewer.check(now).await;
             }
         });
         Ok(keeper)
@@ -92,6 +95,16 @@ impl CertificateRenewer {
         let failures = self.check_locally(now);
         self.log_new_failures(failures);
         self.certificates.clone()
+    }
+
+    /// Disregards a clock jump that the cluster has not accepted, because clients would reject a certificate with that
+    /// date. A node without a quorum cannot accept any jump, so it has to believe its system clock.
+    fn now(&self) -> SystemTime {
+        if self.replica.as_ref().is_some_and(Replica::has_quorum) {
+            SystemTime::UNIX_EPOCH + Duration::from_millis(NodeClock.now().as_millis())
+        } else {
+            SystemTime::now()
+        }
     }
 
     async fn check(&mut self, now: SystemTime) {
