@@ -1,5 +1,4 @@
-//! Damages every kind of file in a data directory. The node repairs itself or refuses with a remedy that works, and
-//! never serves wrong data.
+//! Damages every kind of file in a data directory. The node repairs itself, and never serves wrong data.
 //!
 //! Each file gets one seeded kind of damage. With a `CONCLAVE_TEST_SCALE` above 1, it gets all four.
 
@@ -71,16 +70,7 @@ async fn node_survives_damage_to_any_file() {
             println!("{case}");
             damage.apply(&path, &mut rng).unwrap();
             create_secret(&cluster, &peer, &case);
-
-            let mut running = start();
-            if !serves(&cluster, &node, &mut running, &case) {
-                // Without its keyring a node cannot authenticate to a peer, so an operator has to copy the file.
-                assert!(kind == "keyring" && running.log().contains("keyring"), "{case}: {}", running.log());
-                drop(running);
-                fs::copy(peer.data_dir.join(&kind), &path).unwrap();
-                running = start();
-                assert!(serves(&cluster, &node, &mut running, &case), "{case}: {}", running.log());
-            }
+            wait_for_repair(&cluster, &node, start(), &case);
         }
         done.insert(kind);
     }
@@ -132,23 +122,21 @@ fn create_secret(cluster: &Cluster, node: &Node, name: &str) {
     .unwrap();
 }
 
-/// Waits until the node is repaired and returns that secret. Returns `false` if it exits or stays sealed instead.
-fn serves(cluster: &Cluster, node: &Node, running: &mut Running, value: &str) -> bool {
+/// Waits until the node is repaired and returns that secret, and then kills it.
+fn wait_for_repair(cluster: &Cluster, node: &Node, mut running: Running, value: &str) {
     let get = cluster.conclave(["secret", "get", value]).envs([("CONCLAVE_ENDPOINTS", &node.client_addr)]);
-    let outcome = until("the node to serve or refuse", WAIT_TIMEOUT, || {
+    let outcome = until("the node to serve", WAIT_TIMEOUT, || {
         let log = running.log();
-        if running.exit_status().is_some() || log.contains("the node is sealed") {
-            return Ok(Some(false));
-        }
+        ensure!(running.exit_status().is_none(), "the node exited");
         if !log.contains("the node listens") {
             return Ok(None);
         }
         let read = get.run()?;
         ensure!(read.code != Some(4) && (read.code != Some(0) || read.stdout.trim_end() == value), "{read:?}");
         let is_repaired = log.contains("the node has caught up") && !node.data_dir.join("log/damaged").exists();
-        Ok((read.code == Some(0) && is_repaired).then_some(true))
+        Ok((read.code == Some(0) && is_repaired).then_some(()))
     });
-    outcome.unwrap_or_else(|error| panic!("{value}: {error:#}\n{}", running.log()))
+    outcome.unwrap_or_else(|error| panic!("{value}: {error:#}\n{}", running.log()));
 }
 
 /// Returns one nonempty file of each kind. A kind is a relative path without its numbers, which change with each start.

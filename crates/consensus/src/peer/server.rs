@@ -630,7 +630,15 @@ impl PeerService {
         // caller may still receive a term that this keyring lacks, if the command that adds the term is still being
         // applied. In that case, the caller retries.
         let keyring = self.inner.publisher.current().state.keyring().map(|keyring| wire::keyring_to(keyring));
+        let keyring = if keyring.is_some() { keyring } else { self.first_keyring().await };
         Ok(pb::GiveTermsResponse { transfer, keyring })
+    }
+
+    /// Returns the keyring file as revision 0. The first keyring is not in the state, and a caller may have lost its copy.
+    async fn first_keyring(&self) -> Option<pb::Keyring> {
+        let custody = self.inner.custody.clone();
+        let file = tasks::blocking(move || custody.read_keyring_file()).await.ok()?.ok()?;
+        Some(pb::Keyring { sealed: file.encode().into(), ..pb::Keyring::default() })
     }
 
     /// Installs the key terms that the following chunks may be encrypted under.

@@ -400,10 +400,14 @@ pub(crate) fn persist_peer_keyring(
     keyring: Option<&state::Keyring>,
     barrier: &Barrier,
 ) -> Result<(), String> {
-    let held = match keyring {
+    let own = Keyring::load(path).map_err(|error| with_causes(&error));
+    let held = match keyring.filter(|keyring| keyring.revision > 0 || own.is_err()) {
         Some(keyring) => keep(cluster, path, keyring).map_err(|error| with_causes(&error))?,
-        None => Keyring::load(path).map_err(|error| with_causes(&error))?,
+        None => own.clone()?,
     };
+    if let Err(damage) = own {
+        repairs::record(Component::Metadata, format_args!("fetched the keyring from a peer: {damage}"));
+    }
     let (held, given) = (held.newest_term(), barrier.active_term());
     if held == given {
         Ok(())
