@@ -19,7 +19,11 @@ pub(crate) fn span(duration: Duration) -> String {
 }
 
 pub(crate) fn size(bytes: u64) -> String {
-    if bytes >= 10 << 30 { format!("{} GiB", bytes >> 30) } else { format!("{} MiB", bytes >> 20) }
+    match bytes >> 20 {
+        0 => format!("{} KiB", bytes >> 10),
+        mib @ 1..10_240 => format!("{mib} MiB"),
+        _ => format!("{} GiB", bytes >> 30),
+    }
 }
 
 pub(crate) fn date(at: Timestamp) -> String {
@@ -44,7 +48,7 @@ mod tests {
     fn values_are_compact() {
         let spans = [1, 119, 120, 7_200, 200_000].map(|seconds| span(Duration::from_secs(seconds)));
         assert_eq!(spans, ["1 second", "119 seconds", "2 minutes", "2 hours", "2 days"]);
-        assert_eq!([size(5 << 20), size(11 << 30)], ["5 MiB", "11 GiB"]);
+        assert_eq!([size(900 << 10), size(5 << 20), size(11 << 30)], ["900 KiB", "5 MiB", "11 GiB"]);
         assert_eq!(date(Timestamp::from_millis(1_700_000_000_000)), "2023-11-14 22:13 UTC");
         assert_eq!(["a.example:1", "[::1]:7401"].map(host), ["a.example", "::1"]);
     }

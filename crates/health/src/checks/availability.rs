@@ -72,6 +72,8 @@ fn member(facts: &ClusterFacts, member: &Member) -> Option<Finding> {
             let message = format!("most voters cannot connect to node {id} at {address}");
             Some(Finding::problem(Check::Network, message, "Allow incoming connections to its peer port"))
         }
+        // A node whose disk hangs cannot follow a leader. The `disk` check reports it.
+        NodeState::Running(node) if node.report.as_ref().is_some_and(|it| it.slow_sync_ms.is_some()) => None,
         NodeState::Running(node) if !node.has_quorum && has_quorum(facts) && !is_leader_unreachable(facts) => {
             let message = format!("node {id} cannot reach the leader, so it cannot serve requests");
             Some(Finding::problem(Check::Network, message, "Repair the network between their peer ports"))
@@ -151,8 +153,8 @@ pub fn no_response(endpoints: &[Endpoint]) -> Vec<Finding> {
                 Finding::problem(Check::NodeDown, format!("{name} is not responding: {error}"), action).run(START)
             }
             EndpointFailure::Certificate(error) => {
-                let action = "Check that CONCLAVE_CA and CONCLAVE_CERT belong to this cluster, and that no certificate \
-                              has expired";
+                let action = "Check that CONCLAVE_CA and CONCLAVE_CERT belong to this cluster, that no certificate has \
+                              expired, and that the clocks are right";
                 Finding::problem(Check::Certificate, format!("the TLS handshake with {name} failed: {error}"), action)
             }
             EndpointFailure::Unavailable(error) => {
@@ -220,6 +222,8 @@ mod tests {
         assert_eq!(found(&facts), ["warning network 2"]);
         node(&mut facts, 3).has_quorum = false;
         assert_eq!(found(&facts), ["problem fault-tolerance", "problem network 3"]);
+        report(&mut facts, 3).slow_sync_ms = Some(20_000);
+        assert_eq!(found(&facts), ["problem fault-tolerance", "problem disk 3"]);
     }
 
     #[test]

@@ -3,23 +3,28 @@
 use types::limits;
 
 use crate::facts::{ClusterFacts, StorageFacts};
-use crate::finding::{Check, Finding};
+use crate::finding::{Check, Finding, Severity};
 use crate::format::size;
 
 const WARNING_PERCENT: u64 = 80;
+/// Writes fail before the usage reaches the quota exactly.
+const FULL_PERCENT: u64 = 99;
 
 pub(super) fn usage(facts: &ClusterFacts) -> Vec<Finding> {
     let Some(StorageFacts { used, quota, largest_account, account_quota }) = facts.storage else { return Vec::new() };
     let account = largest_account
         .filter(|_| account_quota < quota)
         .and_then(|(id, used)| almost_full(&format!("account {id}"), used, account_quota, "stored-bytes-per-account"));
-    almost_full("the cluster", used, quota, "stored-bytes").into_iter().chain(account).collect()
+    let severity = if used >= quota / 100 * FULL_PERCENT { Severity::Problem } else { Severity::Warning };
+    let cluster = almost_full("the cluster", used, quota, "stored-bytes").map(|found| Finding { severity, ..found });
+    cluster.into_iter().chain(account).collect()
 }
 
 fn almost_full(subject: &str, used: u64, quota: u64, name: &str) -> Option<Finding> {
     let percent = used.saturating_mul(100).checked_div(quota).filter(|percent| *percent >= WARNING_PERCENT)?;
     let message = format!("{subject} stores {}, which is {percent}% of its quota of {}", size(used), size(quota));
-    let action = "Writes fail at the quota. Delete secrets, or raise the quota if the nodes have enough memory";
+    let action = "Writes fail at the quota. Delete secrets without a recovery window, or raise the quota if the nodes \
+                  have enough memory";
     Some(Finding::warning(Check::StoredBytes, message, action).run(format!("conclave cluster set-quota {name} BYTES")))
 }
 
@@ -58,6 +63,12 @@ mod tests {
         assert!(found(&storing(79, 100)).is_empty());
         assert_eq!(found(&storing(80, 100)), ["warning stored-bytes"]);
         assert_eq!(found(&storing(8, 10)), ["warning stored-bytes"]);
+    }
+
+    #[test]
+    fn only_a_full_cluster_is_a_problem() {
+        assert_eq!(found(&storing(99, 100)), ["problem stored-bytes"]);
+        assert_eq!(found(&storing(10, 10)), ["warning stored-bytes"]);
     }
 
     #[test]

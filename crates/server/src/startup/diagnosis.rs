@@ -12,8 +12,8 @@ const RECOVERY_ADVICE: &str = "No acknowledged write is lost as long as a majori
      moves the old data aside; see \"Replace a node\" in the manual";
 
 const SALVAGE_ADVICE: &str = "Acknowledged writes may be lost, and the node cannot fetch them from a peer. If it is \
-     the only voter, run `conclave cluster recover` to see the loss and continue with what is readable, or restore a \
-     backup. Otherwise see \"Replace a node\" in the manual";
+     the only voter, run `conclave cluster recover --config FILE` to see the loss and continue with what is readable, \
+     or restore a backup. Otherwise see \"Replace a node\" in the manual";
 
 /// OS errors that do not indicate corruption. The storage engine has no error kinds, so they are matched by message.
 const OS_ERROR_ADVICE: [(&str, &str); 3] = [
