@@ -14,22 +14,17 @@ use std::io;
 use std::process::ExitCode;
 use std::sync::{Mutex, PoisonError};
 
-use client::{ErrorCode, Refusal};
+use client::{ErrorCode, Reason, Refusal};
 use serde_json::{Value, json};
 use types::report::Usage;
 
 use crate::output::{Output, stdio};
+use crate::tls_failure::TlsFailure;
 
 const REFUSED: u8 = 1;
 const USAGE: u8 = 2;
 const NOT_FOUND: u8 = 4;
 const SEALED: u8 = 5;
-
-/// Error message returned by a sealed node. Released CLIs derive exit code 5 from it, so it must never change.
-pub(crate) const NODE_IS_SEALED: &str = "The node is sealed.";
-
-/// Error message for unrecognized credentials. It is the same for every credential type.
-const UNKNOWN_CREDENTIAL: &str = "The security token included in the request is invalid";
 
 /// The credential that this process used most recently.
 static CREDENTIAL: Mutex<Credential> = Mutex::new(Credential::Certificate);
@@ -85,6 +80,16 @@ pub(crate) fn with_hint(error: anyhow::Error, hint: String) -> anyhow::Error {
     error.context(Hint(hint))
 }
 
+/// Converts the failure of a call that does not go through the client library.
+pub(crate) fn from_status(status: &tonic::Status) -> anyhow::Error {
+    let error = anyhow::anyhow!("{}", status.message());
+    let credential = CREDENTIAL.lock().unwrap_or_else(PoisonError::into_inner);
+    match proto::status_reason(status).and_then(|reason| hint(reason, &credential)) {
+        Some(hint) => with_hint(error, hint),
+        None => error,
+    }
+}
+
 /// Returns whether the reader closed stdout, as `head` does. Connection errors are wrapped in client errors, so a bare
 /// I/O error can only come from printing.
 fn is_closed_output(error: &anyhow::Error) -> bool {
@@ -96,56 +101,30 @@ fn is_closed_output(error: &anyhow::Error) -> bool {
     kind == Some(io::ErrorKind::BrokenPipe)
 }
 
-/// Returns a hint for a TLS or server error, since those messages cannot refer to the CLI's settings or commands.
-///
-/// The node may run an older release, so the fragments must match both the old and the current wording.
-fn hint(text: &str, credential: &Credential) -> Option<String> {
-    const OTHER_CA: &str = "the CA in CONCLAVE_CA (--ca) does not belong to this cluster: source the cluster's `env` file again, or \
-         run `conclave login --cluster NAME` for a saved cluster";
-    const OTHER_CERTIFICATE: &str = "the certificate in CONCLAVE_CERT (--cert) is not trusted by this cluster: source the cluster's `env` file \
-         again, or run `conclave login --cluster NAME` for a saved cluster";
-    const PEER_PORT: &str = "the server's certificate is not trusted: check that CONCLAVE_ENDPOINTS (--endpoints) lists client ports \
-         (7400 by default) rather than peer ports, and that CONCLAVE_CA (--ca) belongs to this cluster";
-    const NO_QUORUM: &str =
-        "run `conclave cluster status` to find unreachable or sealed nodes, then start or unseal them";
-    const UNKNOWN_QUOTA: &str = "`conclave cluster quotas` lists the quota names and descriptions";
-    const HINTS: &[(&str, &str)] = &[
-        (NODE_IS_SEALED, "`conclave operator seal-status` shows why, and `conclave operator unseal` unseals all nodes"),
-        ("cannot find a leader that has a quorum", NO_QUORUM),
-        ("No quota has that name.", UNKNOWN_QUOTA),
-        // The wording of release 0.2.0.
-        ("finds no leader that a quorum follows", NO_QUORUM),
-        ("There is no quota of that name.", UNKNOWN_QUOTA),
-        (
-            "The request signature we calculated does not match",
-            "the secret access key (AWS_SECRET_ACCESS_KEY, or the profile) does not match the access key ID",
-        ),
-        (
-            "Credential should be scoped to a valid region",
-            "the cluster does not serve this region: choose another with --region or AWS_REGION",
-        ),
-        (
-            "Provider with the same url already exists.",
+/// Returns a hint for a server error, since its message cannot refer to the CLI's settings or commands.
+fn hint(reason: Reason, credential: &Credential) -> Option<String> {
+    let hint = match reason {
+        Reason::UnknownCredential => &credential.hint(),
+        Reason::Sealed => "`conclave operator seal-status` shows why, and `conclave operator unseal` unseals all nodes",
+        Reason::NoQuorum => {
+            "run `conclave cluster status` to find unreachable or sealed nodes, then start or unseal them"
+        }
+        Reason::UnknownQuota => "`conclave cluster quotas` lists the quota names and descriptions",
+        Reason::SignatureMismatch => {
+            "the secret access key (AWS_SECRET_ACCESS_KEY, or the profile) does not match the access key ID"
+        }
+        Reason::UnknownRegion => "the cluster does not serve this region: choose another with --region or AWS_REGION",
+        Reason::ProviderExists => {
             "to add another Kubernetes cluster with the same issuer, give it a unique URL: `--url https://NAME \
-             --token-issuer ISSUER`",
-        ),
-        (
-            "and the connection has none",
-            "authenticating with an access key instead of a certificate requires upgrading the nodes to a newer \
-             release",
-        ),
-        ("must delete login profile first", "delete the user's password with `conclave iam delete-login-profile USER`"),
-        ("invalid peer certificate: BadSignature", OTHER_CA),
-        ("invalid peer certificate: UnknownIssuer", PEER_PORT),
-        ("received fatal alert: DecryptError", OTHER_CERTIFICATE),
-        ("received fatal alert: UnknownCA", OTHER_CERTIFICATE),
-        ("received fatal alert: BadCertificate", OTHER_CERTIFICATE),
-        ("received fatal alert: CertificateExpired", "the client certificate has expired: issue a new one"),
-    ];
-    if text.contains(UNKNOWN_CREDENTIAL) {
-        return Some(credential.hint());
-    }
-    HINTS.iter().find(|(fragment, _)| text.contains(fragment)).map(|(_, hint)| (*hint).to_owned())
+             --token-issuer ISSUER`"
+        }
+        Reason::CertificateRequired => {
+            "authenticating with an access key instead of a certificate requires upgrading the nodes to a newer release"
+        }
+        Reason::UserHasPassword => "delete the user's password with `conclave iam delete-login-profile USER`",
+        _ => return None,
+    };
+    Some(hint.to_owned())
 }
 
 /// Makes the command exit 3 without printing an error, as when two values differ.
@@ -161,6 +140,7 @@ pub(crate) struct Unhealthy;
 /// An error prepared for display.
 struct ErrorReport {
     text: String,
+    reason: Option<Reason>,
     hint: Option<String>,
     code: Option<ErrorCode>,
     /// The original error response, if the cluster refused the request.
@@ -174,14 +154,20 @@ impl ErrorReport {
         let own = error.downcast_ref::<Hint>().map(ToString::to_string);
         let causes = error.chain().map(ToString::to_string).filter(|cause| own.as_ref() != Some(cause));
         let text = causes.collect::<Vec<_>>().join(": ");
-        let hint = own.or_else(|| hint(&text, &CREDENTIAL.lock().unwrap_or_else(PoisonError::into_inner)));
         let client = error.chain().find_map(|cause| cause.downcast_ref::<client::Error>());
         let refusal = match client {
             Some(client::Error::Refused(refusal)) => Some(refusal.clone()),
             _ => None,
         };
+        let reason = client.and_then(client::Error::reason);
+        let hint = own.or_else(|| match reason {
+            Some(reason) => hint(reason, &CREDENTIAL.lock().unwrap_or_else(PoisonError::into_inner)),
+            None if refusal.is_some() => None,
+            None => TlsFailure::from_description(&text)?.hint().map(str::to_owned),
+        });
         Self {
             text,
+            reason,
             hint,
             code: client.and_then(client::Error::code),
             refusal,
@@ -194,7 +180,7 @@ impl ErrorReport {
         match self.code {
             _ if self.is_usage => USAGE,
             Some(ErrorCode::ResourceNotFound | ErrorCode::NotFound | ErrorCode::NoSuchEntity) => NOT_FOUND,
-            Some(ErrorCode::ServiceUnavailable) if self.text.contains(NODE_IS_SEALED) => SEALED,
+            Some(ErrorCode::ServiceUnavailable) if self.reason == Some(Reason::Sealed) => SEALED,
             _ => REFUSED,
         }
     }
@@ -259,7 +245,7 @@ mod tests {
 
     #[test]
     fn tls_errors_get_hints() {
-        let hint = |text| hint(text, &Credential::Certificate);
+        let hint = |text: &str| ErrorReport::of(&anyhow::anyhow!("{text}")).hint;
         assert!(hint("n:1: invalid peer certificate: BadSignature").unwrap().contains("CONCLAVE_CA"));
         assert!(hint("n:1: received fatal alert: DecryptError").unwrap().contains("CONCLAVE_CERT"));
         assert!(hint("n:1: invalid peer certificate: UnknownIssuer").unwrap().contains("7400"));
@@ -268,24 +254,19 @@ mod tests {
 
     #[test]
     fn server_errors_suggest_commands() {
-        let sealed = ApiError::new(ErrorCode::ServiceUnavailable, NODE_IS_SEALED);
-        assert!(hint(&sealed.to_string(), &Credential::Certificate).unwrap().contains("conclave operator unseal"));
-        let revoked = ApiError::from(ErrorCode::UnrecognizedClient);
+        assert!(hint(Reason::Sealed, &Credential::Certificate).unwrap().contains("conclave operator unseal"));
+        let revoked = ApiError::from(ErrorCode::UnrecognizedClient).reason().unwrap();
         let session = Credential::LoginSession { advice: "run `conclave login`".to_owned() };
-        assert!(hint(&revoked.to_string(), &session).unwrap().contains("conclave login"));
-        let of_key = hint(&revoked.to_string(), &Credential::AccessKey).unwrap();
+        assert!(hint(revoked, &session).unwrap().contains("conclave login"));
+        let of_key = hint(revoked, &Credential::AccessKey).unwrap();
         assert!(of_key.contains("was deleted") && !of_key.contains("login"), "{of_key}");
     }
 
     #[test]
-    fn hints_match_current_and_released_wording() {
-        for (message, command) in [
-            ("This node has no quorum: it cannot find a leader that has a quorum", "conclave cluster status"),
-            ("This node finds no leader that a quorum follows. Nothing was changed.", "conclave cluster status"),
-            ("No quota has that name.", "conclave cluster quotas"),
-            ("There is no quota of that name.", "conclave cluster quotas"),
-        ] {
-            assert!(hint(message, &Credential::Certificate).is_some_and(|hint| hint.contains(command)), "{message}");
+    fn quoted_text_selects_no_hint() {
+        for quoted in ["The node is sealed.", "invalid peer certificate: BadSignature"] {
+            let report = ErrorReport::of(&refused(ErrorCode::ServiceUnavailable).context(quoted));
+            assert_eq!((report.status(), report.hint), (REFUSED, None));
         }
     }
 
@@ -301,7 +282,7 @@ mod tests {
         let why = client::Why::Answer(Refusal {
             code: Some(ErrorCode::ServiceUnavailable),
             reason: "ServiceUnavailable".to_owned(),
-            message: NODE_IS_SEALED.to_owned(),
+            message: "The node is sealed.".to_owned(),
             request_id: None,
         });
         let sealed = client::Error::Unavailable(client::AttemptError { endpoint: "n:1".to_owned(), why });

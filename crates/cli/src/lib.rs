@@ -11,6 +11,7 @@ mod input;
 pub mod output;
 mod parser;
 mod prompt;
+mod tls_failure;
 
 use std::path::Path;
 use std::process::ExitCode;

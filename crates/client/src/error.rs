@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use proto::WireError;
 use tonic::Status;
-use types::ErrorCode;
+use types::{ErrorCode, Reason};
 
 /// The error returned by a failed call.
 #[derive(Clone, Debug, thiserror::Error)]
@@ -39,6 +39,18 @@ impl Error {
             Self::Unavailable(_) | Self::Stale(_) => Some(ErrorCode::ServiceUnavailable),
             Self::OutcomeUnknown(_) => Some(ErrorCode::OutcomeUnknown),
             Self::DeadlineExceeded(_) | Self::Incomplete(_) => None,
+        }
+    }
+
+    /// Returns why the cluster failed the request, for the failures that [`code`](Self::code) does not tell apart.
+    pub fn reason(&self) -> Option<Reason> {
+        match self {
+            Self::Refused(refusal)
+            | Self::Unavailable(AttemptError { why: Why::Answer(refusal), .. })
+            | Self::DeadlineExceeded(AttemptError { why: Why::Answer(refusal), .. }) => {
+                Reason::from_released_message(&refusal.message)
+            }
+            _ => None,
         }
     }
 

@@ -120,6 +120,6 @@ pub use secrets::{
     UpdateSecret, UpdateSecretVersionStage, UpdatedSecret, VersionDescription, VersionPage,
 };
 pub use types::pem::PemError;
-pub use types::{Consistency, ErrorCode};
+pub use types::{Consistency, ErrorCode, Reason};
 pub use value::SecretValue;
 pub use watch::{Watch, WatchEvent, WatchPosition, WatchSecrets, WatchedSecret};

@@ -28,7 +28,7 @@ pub(crate) fn with_proto_field_names(error: ApiError, request: &Message) -> ApiE
         (rest, before) = (behind, word);
     }
     text.push_str(rest);
-    ApiError { code: error.code, message: text.into() }
+    error.with_message(text)
 }
 
 /// Returns whether a word is unambiguously a field name. Single-word names are excluded, since most are also English

@@ -5,7 +5,7 @@ use std::collections::HashMap;
 
 use tonic::{Code, Status};
 use tonic_types::{ErrorDetails, StatusExt};
-use types::{ApiError, ErrorCode, limits};
+use types::{ApiError, ErrorCode, Reason, limits};
 
 use crate::ERROR_DOMAIN;
 
@@ -14,6 +14,8 @@ const REQUEST_ID: &str = "request_id";
 /// code.
 const OUTCOME: &str = "outcome";
 const UNKNOWN: &str = "unknown";
+/// Metadata key for the [`Reason`]. The `reason` field of `ErrorInfo` holds the AWS error code.
+const CAUSE: &str = "cause";
 
 /// An API error decoded from a gRPC status.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -33,6 +35,7 @@ pub fn to_wire_error(error: &ApiError, request_id: &str) -> Status {
     if error.code == ErrorCode::OutcomeUnknown {
         metadata.insert(OUTCOME.to_owned(), UNKNOWN.to_owned());
     }
+    metadata.extend(error.reason().map(|reason| (CAUSE.to_owned(), reason.name().to_owned())));
     let details = ErrorDetails::with_error_info(error.code.aws_name(), ERROR_DOMAIN, metadata);
     Status::with_error_details(
         Code::from_i32(error.code.grpc_status() as i32),
@@ -53,6 +56,15 @@ pub fn from_wire_error(status: &Status) -> Option<WireError> {
         request_id: info.metadata.get(REQUEST_ID).cloned().unwrap_or_default(),
         reason: info.reason,
     })
+}
+
+/// Returns the reason for a status from a node of any release.
+pub fn status_reason(status: &Status) -> Option<Reason> {
+    let info = status.get_details_error_info().filter(|info| info.domain == ERROR_DOMAIN);
+    match info.as_ref().and_then(|info| info.metadata.get(CAUSE)) {
+        Some(name) => Reason::from_name(name),
+        None => Reason::from_released_message(status.message()),
+    }
 }
 
 fn truncate_message(message: &str) -> &str {
@@ -79,6 +91,14 @@ mod tests {
             };
             assert_eq!(read, expected);
         }
+    }
+
+    #[test]
+    fn reason_does_not_depend_on_the_message() {
+        for &reason in Reason::ALL {
+            assert_eq!(status_reason(&to_wire_error(&ApiError::SEALED.with_reason(reason), "")), Some(reason));
+        }
+        assert_eq!(status_reason(&Status::unavailable("The node is sealed.")), Some(Reason::Sealed));
     }
 
     #[test]

@@ -14,7 +14,7 @@ mod method;
 mod sensitive;
 mod time;
 
-pub use error::{WireError, from_wire_error, to_wire_error};
+pub use error::{WireError, from_wire_error, status_reason, to_wire_error};
 pub use list_limits::check_entry_limit;
 pub use method::Method;
 pub use time::{from_wire_time, to_wire_time};

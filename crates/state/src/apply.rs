@@ -18,9 +18,7 @@ use crate::iam::{AccessKey, Binding, CertificateName, Cluster, Holder, Owner};
 use crate::kms::{EncryptionKey, KeyManager, KeyState, rewrap_labelled};
 use crate::outcome::{Applied, Outcome, Refusal};
 use crate::proposal_results::ProposalResult;
-use crate::refusals::{
-    label_quota, marked_for_deletion, name_exists, name_scheduled_for_deletion, secret_quota, tag_quota, token_in_use,
-};
+use crate::refusals::{label_quota, name_exists, name_scheduled_for_deletion, secret_quota, tag_quota, token_in_use};
 use crate::rotation::config::{self, Rotation};
 use crate::secrets::labels::{self, Labels};
 use crate::secrets::secret::{Deletion, SealedValue, Secret, SecretDetails, SecretUid, Version, VersionEntry};
@@ -321,7 +319,7 @@ impl State {
     /// Returns a command's target secret or replica. Fails if it is scheduled for deletion.
     pub(crate) fn unscheduled_secret(&self, target: &SecretArn) -> Result<&Arc<Secret>, Refusal> {
         let secret = self.secret_by_arn(target).ok_or(Refusal::Conflict)?;
-        if secret.is_scheduled_for_deletion() { Err(marked_for_deletion().into()) } else { Ok(secret) }
+        if secret.is_scheduled_for_deletion() { Err(ApiError::SECRET_PENDING_DELETION.into()) } else { Ok(secret) }
     }
 
     /// Replaces a secret with `next`, which must be derived from its current value.
@@ -390,7 +388,7 @@ impl State {
 
     /// Fails with LimitExceeded if a new secret would exceed the tag, replica or per-region secret quota.
     fn check_create_quotas(&self, command: &CreateSecret) -> Result<(), ApiError> {
-        let with_code = |error| ApiError { code: ErrorCode::LimitExceeded, ..error };
+        let with_code = |error: ApiError| error.with_code(ErrorCode::LimitExceeded);
         if command.tags.len() > self.quota(Quota::TagsPerSecret) {
             return Err(tag_quota());
         }

@@ -23,13 +23,6 @@ pub(crate) fn token_in_use(token: &VersionId, arn: &SecretArn) -> ApiError {
     ApiError::new(ErrorCode::ResourceExists, message)
 }
 
-pub(crate) fn marked_for_deletion() -> ApiError {
-    ApiError::new(
-        ErrorCode::InvalidRequest,
-        "You can't perform this operation on the secret because it was marked for deletion.",
-    )
-}
-
 pub(crate) fn not_on_a_replica() -> ApiError {
     ApiError::new(
         ErrorCode::InvalidParameter,
@@ -51,7 +44,7 @@ pub(crate) fn rotation_is_incomplete() -> ApiError {
 
 /// Uses InvalidParameter because RotateSecret has no ResourceExistsException.
 pub(crate) fn rotation_token_in_use(token: &VersionId, arn: &SecretArn) -> ApiError {
-    ApiError { code: ErrorCode::InvalidParameter, ..token_in_use(token, arn) }
+    token_in_use(token, arn).with_code(ErrorCode::InvalidParameter)
 }
 
 pub(crate) fn label_quota() -> ApiError {

@@ -3,6 +3,8 @@
 use std::borrow::Cow;
 use std::fmt;
 
+use crate::reason::Reason;
+
 /// A gRPC status code, numbered as in the gRPC specification.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(i32)]
@@ -225,16 +227,42 @@ impl ErrorCode {
 }
 
 /// An error as it is returned to the caller. It never contains a secret value or a token.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[derive(Clone, Debug, Eq, thiserror::Error)]
 #[error("{}: {message}", code.aws_name())]
 pub struct ApiError {
     pub code: ErrorCode,
     pub message: Cow<'static, str>,
+    reason: Option<Reason>,
 }
 
 impl ApiError {
     pub fn new(code: ErrorCode, message: impl Into<Cow<'static, str>>) -> Self {
-        Self { code, message: message.into() }
+        Self { code, message: message.into(), reason: None }
+    }
+
+    pub(crate) const fn constant(code: ErrorCode, reason: Reason, message: &'static str) -> Self {
+        Self { code, message: Cow::Borrowed(message), reason: Some(reason) }
+    }
+
+    /// Returns the attached reason, or else that of a [released message](crate::reason).
+    pub fn reason(&self) -> Option<Reason> {
+        self.reason.or_else(|| Reason::from_released_message(&self.message))
+    }
+
+    #[must_use]
+    pub fn with_reason(self, reason: Reason) -> Self {
+        Self { reason: Some(reason), ..self }
+    }
+
+    #[must_use]
+    pub fn with_code(self, code: ErrorCode) -> Self {
+        Self { code, ..self }
+    }
+
+    /// Replaces the message, and keeps the reason.
+    #[must_use]
+    pub fn with_message(self, message: impl Into<Cow<'static, str>>) -> Self {
+        Self { code: self.code, message: message.into(), reason: self.reason() }
     }
 
     /// Creates a validation error in AWS's format: `1 validation error detected: ...`.
@@ -248,9 +276,16 @@ impl ApiError {
     }
 }
 
+/// An error equals its stored form, which has no attached reason.
+impl PartialEq for ApiError {
+    fn eq(&self, other: &Self) -> bool {
+        self.code == other.code && self.message == other.message
+    }
+}
+
 impl From<ErrorCode> for ApiError {
     fn from(code: ErrorCode) -> Self {
-        Self { code, message: Cow::Borrowed(code.default_message()) }
+        Self::new(code, code.default_message())
     }
 }
 

@@ -20,6 +20,7 @@ pub mod names;
 pub mod pem;
 pub mod plaintext;
 pub mod principal;
+pub mod reason;
 pub mod report;
 pub mod rotation;
 pub mod shell;
@@ -42,6 +43,7 @@ pub use crate::names::{
 };
 pub use crate::plaintext::{Plaintext, SecretBytes};
 pub use crate::principal::{AccessKeyId, Principal, SessionPrincipal, UserPrincipal};
+pub use crate::reason::Reason;
 pub use crate::rotation::RotationStep;
 pub use crate::time::Timestamp;
 pub use crate::tls_details::TlsDetails;

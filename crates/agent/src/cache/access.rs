@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use client::sessions::GetCallerIdentityRequest;
 use tokio::time::{sleep, timeout};
-use types::ErrorCode;
+use types::{ErrorCode, Reason};
 
 use super::{Cache, Failure, FailureKind};
 
@@ -39,9 +39,8 @@ pub(super) async fn run(cache: Arc<Cache>) {
         match response.map(drop) {
             Ok(()) => cache.set_access(Access::Accepted, ""),
             Err(error) => {
-                let code = error.code();
-                let failure = Failure::from(error);
-                if let Some(access) = classify(code, &failure) {
+                let failure = Failure::from(error.clone());
+                if let Some(access) = classify(&error, &failure) {
                     cache.set_access(access, &failure.error.message);
                 } else if cache.access() == Access::Unknown && !std::mem::replace(&mut has_warned, true) {
                     tracing::warn!(cause = &*failure.error.message, "cannot reach the cluster; retrying");
@@ -58,13 +57,11 @@ pub(super) async fn run(cache: Arc<Cache>) {
 }
 
 /// Returns `None` if the cluster made no decision.
-fn classify(code: Option<ErrorCode>, failure: &Failure) -> Option<Access> {
-    let mentions = |text| failure.error.message.contains(text);
-    Some(match code {
+fn classify(error: &client::Error, failure: &Failure) -> Option<Access> {
+    Some(match error.code() {
         // A node that lacks the operation has not rejected the agent.
         Some(ErrorCode::UnknownOperation) => Access::Accepted,
-        Some(ErrorCode::Validation) if mentions("at 'region'") => Access::Rejected(BAD_REGION),
-        Some(ErrorCode::InvalidSignature) if mentions("valid region") => Access::Rejected(BAD_REGION),
+        _ if error.reason() == Some(Reason::UnknownRegion) => Access::Rejected(BAD_REGION),
         Some(ErrorCode::InvalidSignature) => Access::Rejected(BAD_SIGNATURE),
         _ if failure.is_transient() => return None,
         _ => Access::Rejected(BAD_CREDENTIALS),
@@ -102,18 +99,19 @@ impl Cache {
 
 #[cfg(test)]
 mod tests {
-    use types::ApiError;
+    use client::Refusal;
 
     use super::*;
 
     #[test]
     fn unknown_region_is_recognized_with_a_certificate_and_with_an_access_key() {
-        for (code, message, kind) in [
-            (ErrorCode::Validation, "Value 'mars-1' at 'region' failed to satisfy constraint", FailureKind::Refused),
-            (ErrorCode::InvalidSignature, "Credential should be scoped to a valid region.", FailureKind::Transient),
+        for (code, message) in [
+            (ErrorCode::Validation, "1 validation error detected: Value 'mars-1' at 'region' failed to satisfy"),
+            (ErrorCode::InvalidSignature, "Credential should be scoped to a valid region."),
         ] {
-            let failure = Failure { error: ApiError::new(code, message), kind };
-            assert_eq!(classify(Some(code), &failure), Some(Access::Rejected(BAD_REGION)));
+            let (reason, message) = (code.aws_name().to_owned(), message.to_owned());
+            let error = client::Error::Refused(Refusal { code: Some(code), reason, message, request_id: None });
+            assert_eq!(classify(&error, &error.clone().into()), Some(Access::Rejected(BAD_REGION)));
         }
     }
 }

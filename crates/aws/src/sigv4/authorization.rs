@@ -102,10 +102,7 @@ pub(super) fn invalid(text: &'static str) -> ApiError {
 
 /// Returns the error for any signature mismatch. It does not reveal which part of the request differs.
 pub(super) fn mismatch() -> ApiError {
-    invalid(
-        "The request signature we calculated does not match the signature you provided. Check your AWS Secret Access \
-         Key and signing method. Consult the service documentation for details.",
-    )
+    ApiError::SIGNATURE_MISMATCH
 }
 
 #[cfg(test)]

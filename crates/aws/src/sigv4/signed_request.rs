@@ -91,7 +91,7 @@ impl SignedRequest {
             return Err(ApiError::new(ErrorCode::InvalidSignature, text));
         }
         let Some(region) = expected.regions.iter().find(|region| region.as_str() == authorization.region) else {
-            return Err(invalid("Credential should be scoped to a valid region."));
+            return Err(ApiError::UNKNOWN_SIGNING_REGION);
         };
         if let Some(name) = unsigned_header(received, &authorization) {
             let text = format!("'{name}' must be a 'SignedHeader' in the AWS Authorization.");

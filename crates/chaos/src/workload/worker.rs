@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use client::ErrorCode;
+use client::{ErrorCode, Reason};
 use fastrand::Rng;
 use tokio::time::sleep;
 
@@ -15,8 +15,6 @@ use super::target::{Failure, Node};
 use crate::guarantees::durability::{Write, WriteOutcome};
 use crate::history::{self, Outcome, Request, Value};
 
-/// The error message for moving a label from a version that does not have it.
-const NOT_CURRENT: &str = "must be set to the version that currently has the staging label";
 const WRITE_PERCENT: u8 = 65;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -153,7 +151,11 @@ fn interpret(request: SecretCall, result: Result<Returned, Failure>) -> Result<O
         (Get(_), ResourceNotFound) => Ok(Observed::Current(None)),
         (Put(_) | PutIf { .. }, ResourceNotFound) => Ok(Observed::Mismatch { exists: false }),
         (Create(_), ResourceExists) | (PutIf { .. }, PreconditionNotMet) => Ok(Observed::Mismatch { exists: true }),
-        (Promote { .. }, InvalidParameter) if message.contains(NOT_CURRENT) => Ok(Observed::Mismatch { exists: true }),
+        (Promote { .. }, InvalidParameter)
+            if Reason::from_released_message(message) == Some(Reason::StagingLabelMoved) =>
+        {
+            Ok(Observed::Mismatch { exists: true })
+        }
         _ => Err(failure),
     }
 }

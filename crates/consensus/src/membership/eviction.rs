@@ -19,9 +19,10 @@ use std::time::{Duration, Instant};
 use futures_util::future::join_all;
 use openraft::async_runtime::watch::WatchReceiver;
 use proto::raft::v1 as pb;
+use proto::{status_reason, to_wire_error};
 use tokio::sync::{Notify, watch};
 use tonic::{Code, Status};
-use types::NodeId;
+use types::{ApiError, NodeId, Reason};
 
 use crate::data_dir::tombstone::NextEpoch;
 use crate::peer::client::Traffic;
@@ -35,10 +36,6 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Delay after polling the voters.
 const POLL_PAUSE: Duration = Duration::from_millis(100);
 
-/// Status message for a removed node. Peers compare it verbatim.
-const REMOVED: &str = "the id of this node was removed from the cluster";
-/// Status message for a request addressed to another data directory. Peers compare it verbatim.
-const OTHER_DATA: &str = "this node has another data directory than the one that is meant";
 /// Status message from a node that is not participating in Raft.
 pub(crate) const SUSPECTED_ROLLBACK: &str = "this node's data directory may be a stale copy";
 /// Metadata key for the data directory that a request is addressed to.
@@ -183,21 +180,21 @@ enum VoterVerdict {
 
 /// Returns whether a peer's response says that this node was removed.
 pub(crate) fn is_removed_status(status: &Status) -> bool {
-    let is_removed = status.code() == Code::PermissionDenied && status.message() == REMOVED;
+    let is_removed = status.code() == Code::PermissionDenied && status_reason(status) == Some(Reason::NodeRemoved);
     is_removed || PeerHandshakeError::find_in(status) == Some(PeerHandshakeError::Removed)
 }
 
 /// Returns whether a response says that the peer does not have the expected data directory.
 pub(crate) fn is_other_data_status(status: &Status) -> bool {
-    status.code() == Code::PermissionDenied && status.message() == OTHER_DATA
+    status.code() == Code::PermissionDenied && status_reason(status) == Some(Reason::OtherDataDirectory)
 }
 
 pub(crate) fn other_data() -> Status {
-    Status::permission_denied(OTHER_DATA)
+    to_wire_error(&ApiError::OTHER_DATA_DIRECTORY, "")
 }
 
 pub(crate) fn removed() -> Status {
-    Status::permission_denied(REMOVED)
+    to_wire_error(&ApiError::NODE_REMOVED, "")
 }
 
 impl Replica {

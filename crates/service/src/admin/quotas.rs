@@ -102,7 +102,7 @@ use_case! {
 
 fn parse_set_quota(input: SetQuotaInput, _: &Namespace) -> Result<SetQuotaRequest, ApiError> {
     let quota = Quota::of_name(&input.name.unwrap_or_default());
-    let quota = quota.ok_or_else(|| ApiError::validation("No quota has that name."))?;
+    let quota = quota.ok_or(ApiError::UNKNOWN_QUOTA)?;
     // A number that does not fit in `usize` is out of range for every quota.
     let value = input.value.unwrap_or_default().cast_unsigned();
     Ok(SetQuotaRequest { quota, value: usize::try_from(value).unwrap_or(usize::MAX) })

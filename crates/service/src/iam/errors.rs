@@ -1,7 +1,7 @@
 //! Maps rejected identity changes to AWS's IAM error codes and messages.
 
 use state::IdentityRefusal;
-use types::{ApiError, ErrorCode, limits};
+use types::{ApiError, ErrorCode, Reason, limits};
 
 use super::validate::Entity;
 
@@ -17,6 +17,7 @@ pub(super) fn refusal(rejection: IdentityRefusal, entity: &Entity) -> ApiError {
         Refusal::NoSuchAttachment => (NoSuchEntity, "The policy is not attached.".to_owned()),
         Refusal::NoSuchVersion => (NoSuchEntity, "The policy has no such version.".to_owned()),
         Refusal::NoSuchBoundary => (NoSuchEntity, "There is no permissions boundary.".to_owned()),
+        Refusal::EntityAlreadyExists if matches!(entity, Entity::OidcProvider(_)) => return ApiError::PROVIDER_EXISTS,
         Refusal::EntityAlreadyExists => (EntityAlreadyExists, exists(entity)),
         Refusal::MustDeleteAccessKeys => (DeleteConflict, must("delete access keys")),
         Refusal::MustDetachPolicies => (DeleteConflict, must("detach all policies")),
@@ -42,14 +43,14 @@ pub(super) fn refusal(rejection: IdentityRefusal, entity: &Entity) -> ApiError {
         Refusal::AccessKeyQuota => (LimitExceeded, quota("AccessKeysPerUser", limits::ACCESS_KEYS_PER_USER)),
         Refusal::GroupsPerUserQuota => (LimitExceeded, quota("GroupsPerUser", limits::GROUPS_PER_USER)),
         Refusal::AttachmentQuota => (LimitExceeded, quota(attachments(entity), limits::ATTACHED_POLICIES)),
-        Refusal::VersionQuota => (
-            LimitExceeded,
-            format!(
+        Refusal::VersionQuota => {
+            let text = format!(
                 "A managed policy can have up to {} versions. Before you create a new version, you must delete an \
                  existing version.",
                 limits::POLICY_VERSIONS
-            ),
-        ),
+            );
+            return ApiError::new(LimitExceeded, text).with_reason(Reason::TooManyPolicyVersions);
+        }
         Refusal::InlineQuota => (LimitExceeded, inline(entity)),
         Refusal::PolicyTooLong => (LimitExceeded, quota("PolicySize", limits::MANAGED_POLICY_CHARS)),
         Refusal::TrustPolicyTooLong => (LimitExceeded, quota("ACLSizePerRole", limits::TRUST_POLICY_CHARS)),
@@ -100,7 +101,6 @@ fn exists(entity: &Entity) -> String {
             format!("A policy called {name} already exists. Duplicate names are not allowed.")
         }
         Entity::MfaDevice(_) => "MFA device already exists.".to_owned(),
-        Entity::OidcProvider(_) => "Provider with the same url already exists.".to_owned(),
         _ => "An entity with that name already exists.".to_owned(),
     }
 }

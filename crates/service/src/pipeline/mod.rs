@@ -55,7 +55,6 @@ pub(crate) use simple_write::{Change, SimpleWrite};
 use throttle::{InFlightGuard, ServiceLimits, Throttle};
 pub(crate) use use_case::{Call, DynRead, DynUseCase, DynWrite, Plan, Read, UseCase, Write};
 
-const SEALED: &str = "The node is sealed.";
 const CONCURRENT_CHANGES: &str = "The request conflicted with concurrent changes. Nothing was changed. Retry it.";
 
 /// The request pipeline: everything between a frontend and the replicated state.
@@ -155,7 +154,7 @@ impl<R: Replicated> Pipeline<R> {
     /// node is sealed.
     pub(crate) fn enter(&self, caller: &Caller) -> Result<InFlightGuard<'_>, ApiError> {
         if (self.is_sealed)() {
-            return Err(ApiError::new(ErrorCode::ServiceUnavailable, SEALED));
+            return Err(ApiError::SEALED);
         }
         self.throttle.enter(caller, || self.recognizes(caller))
     }
@@ -579,9 +578,7 @@ impl<R: Replicated> Pipeline<R> {
 
     fn region_not_served(&self, caller: &Caller) -> ApiError {
         match &caller.credential {
-            Credential::Signature(_) => {
-                ApiError::new(ErrorCode::InvalidSignature, "Credential should be scoped to a valid region.")
-            }
+            Credential::Signature(_) => ApiError::UNKNOWN_SIGNING_REGION,
             Credential::Certificate(_)
             | Credential::CertificateWithSession { .. }
             | Credential::Console(_)
@@ -593,6 +590,7 @@ impl<R: Replicated> Pipeline<R> {
                     caller.region,
                     regions.join(", ")
                 ))
+                .with_reason(types::Reason::UnknownRegion)
             }
         }
     }
@@ -614,7 +612,5 @@ pub(crate) fn not_proposed(error: ProposeError) -> ApiError {
 
 /// Returns the error for a failed read barrier.
 pub(crate) fn no_quorum(_: NoQuorum) -> ApiError {
-    let message = "This node has no quorum: it cannot find a leader that has a quorum, or cannot catch up with the leader in \
-         time. Nothing was changed.";
-    ApiError::new(ErrorCode::ServiceUnavailable, message)
+    ApiError::NO_QUORUM
 }

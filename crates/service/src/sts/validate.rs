@@ -256,7 +256,7 @@ fn take_session_tags(constraints: &mut Constraints, given: Vec<TagInput>, transi
 
 /// Checks the tags as a set, and returns the transitive keys without duplicates.
 fn check_session_tags(tags: &[Tag], transitive: Vec<String>) -> Result<Vec<Arc<str>>, ApiError> {
-    tags::check(tags).map_err(|error| ApiError { code: ErrorCode::InvalidParameter, ..error })?;
+    tags::check(tags).map_err(|error| error.with_code(ErrorCode::InvalidParameter))?;
     let mut keys: Vec<Arc<str>> = Vec::new();
     for key in transitive {
         if !tags.iter().any(|tag| tag.key.eq_ignore_ascii_case(&key)) {

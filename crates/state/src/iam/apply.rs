@@ -148,8 +148,7 @@ impl State {
             return Err(IdentityRefusal::MustDeactivateMfaDevices.into());
         }
         if self.login_profile(id).is_some() {
-            let text = "Cannot delete entity, must delete login profile first.";
-            return Err(types::ApiError::new(types::ErrorCode::DeleteConflict, text).into());
+            return Err(types::ApiError::USER_HAS_PASSWORD.into());
         }
         self.check_identity_deletable(id, &user.permissions)?;
         self.identities.remove_user(id);

@@ -384,7 +384,7 @@ impl State {
         for region in wanted.into_iter().filter(|region| known.get(region) != Some(&ReplicaStatus::InSync)) {
             let there = Namespace { account: home.account, region: region.clone() };
             if self.secret_named(&there, name).is_none() {
-                let with_code = |error| ApiError { code: ErrorCode::InvalidParameter, ..error };
+                let with_code = |error: ApiError| error.with_code(ErrorCode::InvalidParameter);
                 self.check_secret_quota(&there).map_err(with_code)?;
             }
         }

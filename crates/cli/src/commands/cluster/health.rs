@@ -11,7 +11,7 @@ use ::health::{
     Running, Severity,
 };
 use client::health::{CheckHealthRequest, HealthFinding};
-use client::{Client, ClusterHealth, ErrorCode, NodeStatus, Role, Why};
+use client::{Client, ClusterHealth, ErrorCode, NodeStatus, Reason, Role, Why};
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use serde_json::{Value, json};
@@ -19,8 +19,9 @@ use types::{NodeId, Timestamp};
 
 use crate::commands::{connect, seal};
 use crate::connection::Connection;
-use crate::error::{NODE_IS_SEALED, Unhealthy};
+use crate::error::Unhealthy;
 use crate::output::Output;
+use crate::tls_failure::TlsFailure;
 
 /// Timeout for one endpoint. A node needs up to five seconds if there is no quorum and some members do not respond.
 const TIMEOUT: Duration = Duration::from_secs(12);
@@ -166,10 +167,10 @@ fn endpoint_failure(error: client::Error) -> Result<EndpointFailure, client::Err
         return Err(error);
     };
     Ok(match &attempt.why {
-        Why::Answer(refusal) if refusal.message.contains(NODE_IS_SEALED) => EndpointFailure::Sealed,
+        _ if error.reason() == Some(Reason::Sealed) => EndpointFailure::Sealed,
         Why::Answer(refusal) => EndpointFailure::Unavailable(refusal.message.clone()),
         Why::Certificate(reason) => EndpointFailure::Certificate(reason.clone()),
-        Why::Connection(reason) if reason.contains("certificate") || reason.contains("fatal alert") => {
+        Why::Connection(reason) if TlsFailure::from_description(reason).is_some() => {
             EndpointFailure::Certificate(reason.clone())
         }
         why => EndpointFailure::Unreachable(why.to_string()),

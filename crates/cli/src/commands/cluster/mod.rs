@@ -24,13 +24,12 @@ use crate::connection::Connection;
 use crate::output::format::format_timestamp;
 use crate::output::{Output, warn};
 use crate::prompt;
+use crate::tls_failure::TlsFailure;
 
 /// How long to wait for a new node's client port, since the node may still be starting.
 const STARTUP_TIMEOUT: Duration = Duration::from_secs(3);
 /// Interval between probes of a new node.
 const PROBE_INTERVAL: Duration = Duration::from_millis(200);
-/// TLS error reported when a certificate was not issued by the server CA.
-const UNKNOWN_ISSUER: &str = "UnknownIssuer";
 const SINGLE_NODE_WARNING: &str =
     "This leaves a single node: if it is lost, all data is lost. Add more with `conclave cluster join-token create`.";
 
@@ -147,8 +146,9 @@ fn no_quorum(nodes: &[NodeStatus], without_quorum: &[u64]) -> Option<String> {
 /// Fails if a different node or service responds.
 async fn check_client_address(id: u64, address: &str, connection: &Connection) -> anyhow::Result<()> {
     let deadline = Instant::now() + STARTUP_TIMEOUT;
+    let is_foreign = |reason: &str| TlsFailure::from_description(reason) == Some(TlsFailure::UnknownServerIssuer);
     let mut response = seal::node_at(address, connection).await?;
-    while response.as_ref().is_err_and(|reason| !reason.contains(UNKNOWN_ISSUER)) && Instant::now() < deadline {
+    while response.as_ref().is_err_and(|reason| !is_foreign(reason)) && Instant::now() < deadline {
         tokio::time::sleep(PROBE_INTERVAL).await;
         response = seal::node_at(address, connection).await?;
     }
@@ -157,7 +157,7 @@ async fn check_client_address(id: u64, address: &str, connection: &Connection) -
             anyhow::bail!("--client-addr {address} belongs to node {other}, not node {id}. Nothing was changed")
         }
         Ok(_) => Ok(()),
-        Err(reason) if reason.contains(UNKNOWN_ISSUER) => anyhow::bail!(
+        Err(reason) if is_foreign(&reason) => anyhow::bail!(
             "--client-addr {address} does not present a server certificate from this cluster: is it the peer port? \
              Nothing was changed"
         ),

@@ -15,6 +15,7 @@ use tonic::{Code, Response, Status};
 
 use crate::commands::{warn_certificate_validity, warn_ignored_env};
 use crate::connection::{CertificateConnection, Connection};
+use crate::error::from_status;
 use crate::input::{read_certificates, read_key_pair};
 
 /// Request timeout. Passphrase derivation takes seconds on a slow machine, and a keyring change may wait for an
@@ -222,7 +223,7 @@ impl Nodes {
                     }
                     is_word |= speaks;
                 }
-                Err(status) => anyhow::bail!("{}: {}", node.address, status.message()),
+                Err(status) => return Err(from_status(&status).context(node.address.clone())),
             }
         }
         anyhow::bail!("no node can serve this request: {last} (see `conclave operator seal-status`)")

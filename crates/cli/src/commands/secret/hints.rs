@@ -2,7 +2,7 @@
 //!
 //! A hint costs an extra request and reveals nothing that the caller is not authorized to see.
 
-use client::{Client, ErrorCode, ListSecrets, SecretDescription};
+use client::{Client, ListSecrets, Reason, SecretDescription};
 use types::edit_distance;
 
 use crate::commands::connect;
@@ -18,18 +18,13 @@ const MAX_SUGGESTIONS: usize = 3;
 /// Attaches a hint to `error` if one applies.
 pub(crate) async fn add_secret_hint(error: anyhow::Error, secret_id: &str, connection: &Connection) -> anyhow::Error {
     let Some(failure) = error.downcast_ref::<client::Error>() else { return error };
-    let text = failure.to_string();
-    let hint = match failure.code() {
-        Some(ErrorCode::ResourceNotFound) if text.contains("specified secret value") => {
+    let hint = match failure.reason() {
+        Some(Reason::VersionNotFound) => {
             Some(format!("`conclave secret versions {secret_id} --include-deprecated` lists the versions"))
         }
-        Some(ErrorCode::ResourceNotFound) if text.contains("specified secret") => {
-            Some(not_found(secret_id, connection).await)
-        }
-        Some(ErrorCode::InvalidRequest) if text.contains("marked for deletion") => {
-            Some(pending_deletion_hint(secret_id, connection).await)
-        }
-        Some(ErrorCode::OutcomeUnknown) => {
+        Some(Reason::SecretNotFound) => Some(not_found(secret_id, connection).await),
+        Some(Reason::SecretPendingDeletion) => Some(pending_deletion_hint(secret_id, connection).await),
+        _ if failure.is_outcome_unknown() => {
             Some(format!("the request may have succeeded: check with `conclave secret describe {secret_id}`"))
         }
         _ => None,

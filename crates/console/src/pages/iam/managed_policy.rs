@@ -7,7 +7,7 @@ use api::identity::{
 };
 use askama::Template;
 use axum::response::Response;
-use types::{ApiError, ErrorCode, IdentityKind, UniqueId, limits};
+use types::{ApiError, IdentityKind, Reason, UniqueId, limits};
 
 use super::identity::{Identity, saved};
 use super::kind::{Kind, Link};
@@ -97,7 +97,7 @@ pub(super) async fn save(visit: &Visit<'_>) -> Result<Response, ApiError> {
         })
     };
     match visit.save_policy(input()).await {
-        Err(error) if error.code == ErrorCode::LimitExceeded && error.message.contains("versions") => {
+        Err(error) if error.reason() == Some(Reason::TooManyPolicyVersions) => {
             let old = old_versions(visit).await?;
             let oldest = old.first().filter(|_| old.len() + 1 >= limits::POLICY_VERSIONS).ok_or(error)?;
             call!(visit, DeletePolicyVersionInput { policy_arn: visit.name(), version_id: oldest.as_str() })?;

@@ -58,7 +58,6 @@ const AUTO_UNSEAL_INTERVAL: Duration = Duration::from_secs(2);
 /// The minimum duration of a failed unseal request, to slow down guessing.
 const MIN_FAILURE_DURATION: Duration = Duration::from_secs(1);
 
-const SEALED: &str = "The node is sealed.";
 const SEALED_BY_OPERATOR: &str = "an operator has sealed the node";
 const NO_PEER: &str =
     "no peers are known yet: unseal the node manually once, and it will ask its peers on later starts";
@@ -417,7 +416,7 @@ fn failed(error: &ApiError) -> Status {
 }
 
 fn sealed<T>() -> Result<T, Status> {
-    Err(failed(&ApiError::new(ErrorCode::ServiceUnavailable, SEALED)))
+    Err(failed(&ApiError::SEALED))
 }
 
 /// Rejects clients without a trusted certificate. Any other client may query the status and submit a credential, since
@@ -517,7 +516,7 @@ fn app(node: &Arc<SealedNode>, stopping: &CancellationToken) -> Router {
                 if is_grpc && request.uri().path().starts_with(SEAL_SERVICE) {
                     return seal.oneshot(request).await.into_response();
                 }
-                error_response(&ApiError::new(ErrorCode::ServiceUnavailable, SEALED), is_grpc)
+                error_response(&ApiError::SEALED, is_grpc)
             }
         })
 }

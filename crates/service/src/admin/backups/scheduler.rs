@@ -18,7 +18,8 @@ use futures_util::StreamExt;
 use key_service::Keyring;
 use state::{BackupFailure, BackupProgress, BackupSchedule, Command, KeptBackups, MadeBackup, NoteBackup};
 use storage::backup::ClusterEpoch;
-use types::{Principal, ProposalId, Timestamp, limits};
+use types::reason::AUDIT_COPY_FAILED;
+use types::{Principal, ProposalId, Reason, Timestamp, limits};
 
 use super::audit_export::{AuditCopier, Request};
 use super::incremental::{LastFull, series};
@@ -37,8 +38,6 @@ const RECORD_RESULT_RETRY_DELAY: Duration = Duration::from_secs(1);
 const MAX_GROUPS: usize = 50;
 /// Maximum length of a stored failure reason.
 const REASON_CHARS: usize = 500;
-/// Prefix of the failure reason when everything except the audit trail was backed up.
-const AUDIT_FAILURE: &str = "the backup is stored, but copying the audit trail failed: ";
 /// Delay before a failed audit trail copy is retried.
 const AUDIT_RETRY_AFTER: Duration = Duration::from_mins(1);
 
@@ -173,7 +172,7 @@ async fn copy_audit(
 
 fn audit_failure(copied: Result<(), String>, copier: &mut AuditCopier, now: Timestamp) -> Option<BackupFailure> {
     let reason = match copied {
-        Err(reason) => format!("{AUDIT_FAILURE}{reason}"),
+        Err(reason) => format!("{AUDIT_COPY_FAILED}{reason}"),
         // A retry cannot repair damaged records.
         Ok(()) => format!("the backup lacks audit records; run `conclave audit verify`: {}", copier.take_faults()?),
     };
@@ -182,7 +181,10 @@ fn audit_failure(copied: Result<(), String>, copier: &mut AuditCopier, now: Time
 }
 
 fn is_audit_retry_due(progress: &BackupProgress, now: Timestamp) -> bool {
-    let failure = progress.failure.as_ref().filter(|failure| failure.reason.starts_with(AUDIT_FAILURE));
+    let failure = progress
+        .failure
+        .as_ref()
+        .filter(|failure| Reason::from_released_message(&failure.reason) == Some(Reason::AuditCopyFailed));
     failure.is_some_and(|failure| is_future_dated(failure.at, now) || now.since(failure.at) >= AUDIT_RETRY_AFTER)
 }
 
@@ -273,7 +275,7 @@ mod tests {
 
     #[test]
     fn future_dated_failure_does_not_block_audit_retry() {
-        let failed = |at| BackupProgress { failure: Some(failure(AUDIT_FAILURE, at)), ..BackupProgress::default() };
+        let failed = |at| BackupProgress { failure: Some(failure(AUDIT_COPY_FAILED, at)), ..BackupProgress::default() };
         assert!(!is_audit_retry_due(&failed(NOW), NOW));
         assert!(is_audit_retry_due(&failed(NOW.plus(Duration::from_hours(24))), NOW));
     }

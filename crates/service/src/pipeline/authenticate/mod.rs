@@ -209,7 +209,7 @@ impl Authenticated {
 pub(crate) fn must_be_bound(credential: &Credential, state: &State) -> Result<(), ApiError> {
     match credential.certificate() {
         Some(uri) if binding(uri, state).is_none() => {
-            let ApiError { code, message } = not_bound(uri);
+            let ApiError { code, message, .. } = not_bound(uri);
             Err(ApiError::new(
                 code,
                 format!(

@@ -14,8 +14,6 @@ use crate::pipeline::{Pipeline, RequestContext};
 use crate::secrets::validate::{DescribeSecretRequest, GetSecretValueRequest};
 use crate::secrets::{authorize_delegated_use, key_of_current, keys_unchanged_since};
 
-const SEALED: &str = "The node is sealed.";
-
 /// What a watcher may see of a secret.
 pub(super) enum SecretVisibility {
     /// The secret does not exist.
@@ -43,7 +41,7 @@ pub(super) fn view_of<'a, R: Replicated>(
     published: Arc<consensus::Published>,
 ) -> Result<RequestContext<'a>, ApiError> {
     if (pipeline.is_sealed)() {
-        return Err(ApiError::new(ErrorCode::ServiceUnavailable, SEALED));
+        return Err(ApiError::SEALED);
     }
     let proved = pipeline.authenticator.authenticate(&caller.credential, &published.state, pipeline.clock.latest())?;
     let first = || published.state.cluster().map(|cluster| cluster.account);

@@ -20,9 +20,6 @@ const NOT_BEFORE_LEEWAY_SECS: f64 = 300.0;
 const ECHOED_CHARS: usize = 255;
 
 const NO_JWT: &str = "The ID Token provided is not a valid JWT. (You may see this error if you sent an Access Token)";
-/// The error for a token that matches none of the provider's keys.
-pub(super) const NO_KEY: &str = "Couldn't retrieve verification key from your identity provider,  please reference \
-                      AssumeRoleWithWebIdentity documentation for requirements";
 
 #[derive(Deserialize)]
 struct Header {
@@ -150,7 +147,7 @@ impl<'t> Token<'t> {
     ) -> Result<VerifiedIdentity, ApiError> {
         let Self { header, body, signed, signature, .. } = self;
         let algorithm = Algorithm::named(&header.alg).filter(|_| header.crit.is_none());
-        let algorithm = algorithm.filter(|_| keys.has(header.kid.as_deref())).ok_or_else(|| invalid(NO_KEY))?;
+        let algorithm = algorithm.filter(|_| keys.has(header.kid.as_deref())).ok_or(ApiError::UNKNOWN_SIGNING_KEY)?;
         if !keys.verify(header.kid.as_deref(), algorithm, signed, signature) {
             return Err(invalid("The token's signature is invalid."));
         }

@@ -29,7 +29,7 @@ use std::sync::Arc;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use state::{OidcProvider, State};
-use types::{AccountId, ApiError, ErrorCode, Principal, SessionName};
+use types::{AccountId, ApiError, ErrorCode, Principal, Reason, SessionName};
 
 use super::credentials::{IssueContext, IssuedSession, SessionParams, issue_session};
 use super::messages::{AssumeRoleWithWebIdentityInput, AssumeRoleWithWebIdentityOutput};
@@ -249,7 +249,7 @@ fn providers(state: &State, role_arn: &str, issuer: &str) -> impl Iterator<Item 
 /// and an unreachable provider ranks below one that was able to check the token.
 fn error_rank(error: &ApiError) -> u8 {
     match error.code {
-        ErrorCode::InvalidIdentityToken if error.message == jwt::NO_KEY => 0,
+        _ if error.reason() == Some(Reason::UnknownSigningKey) => 0,
         ErrorCode::IdentityProviderUnreachable => 1,
         _ => 2,
     }

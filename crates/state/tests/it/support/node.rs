@@ -278,7 +278,7 @@ pub(crate) fn written(outcome: &Outcome) -> (SecretArn, Option<VersionId>, Strin
 #[track_caller]
 pub(crate) fn refused(outcome: &Outcome) -> (ErrorCode, &str) {
     match outcome {
-        Err(Refusal::Api(ApiError { code, message })) => (*code, message.as_ref()),
+        Err(Refusal::Api(ApiError { code, message, .. })) => (*code, message.as_ref()),
         other => panic!("not a refusal: {other:?}"),
     }
 }
