@@ -182,6 +182,9 @@ impl RefreshTask {
             Some(Ok(WatchEvent::Reset)) => self.start_sync(),
             Some(Ok(WatchEvent::Synced)) => self.finish_sync(),
             Some(Ok(WatchEvent::Progress)) => self.shelf.all().iter().for_each(|kept| kept.confirm()),
+            Some(Ok(WatchEvent::Interrupted(error))) if error.rejects_credential() => {
+                self.shelf.all().into_iter().for_each(|entry| self.spawn_fetch(entry));
+            }
             Some(Ok(WatchEvent::Interrupted(error))) => {
                 tracing::warn!(
                     endpoint = error.endpoint,

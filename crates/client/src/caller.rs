@@ -62,13 +62,22 @@ pub(crate) struct CallCredential {
 impl CallCredential {
     /// Returns true if the error means that the session expired or was revoked, and a new session may help.
     pub(crate) fn needs_renewal(&self, error: &AttemptError) -> bool {
-        let code = match &error.why {
-            Why::Answer(refusal) => refusal.code,
-            _ => None,
-        };
-        let is_over = matches!(code, Some(ErrorCode::ExpiredToken | ErrorCode::UnrecognizedClient));
-        is_over && self.begun.is_some() && !self.is_second
+        matches!(error.why, Why::Answer(_)) && error.rejects_credential() && self.begun.is_some() && !self.is_second
     }
+}
+
+/// Returns the `rejection` of a session with a note on why it was not replaced, or `None` if the cluster refused the
+/// `renewal` too. Reporting only the renewal's failure would make a revocation look like an outage.
+pub(crate) fn unresolved_rejection(mut rejection: AttemptError, renewal: &Error) -> Option<AttemptError> {
+    use ErrorCode::{IdentityProviderUnreachable, InternalService, InvalidSignature, ServiceUnavailable, Throttling};
+    let is_undecided = matches!(
+        renewal.code(),
+        None | Some(IdentityProviderUnreachable | InternalService | InvalidSignature | ServiceUnavailable | Throttling)
+    );
+    if let Why::Answer(refusal) = &mut rejection.why {
+        refusal.message = format!("{} (cannot start a new session: {renewal})", refusal.message);
+    }
+    is_undecided.then_some(rejection)
 }
 
 impl Caller {
@@ -88,7 +97,9 @@ impl Caller {
             Self::Fixed(proof) => Ok(CallCredential { proof: proof.clone(), begun: None, is_second }),
             Self::InSession(renewal) => {
                 let Session { proof, begun } = match rejected {
-                    Some(rejected) => renewal.session_newer_than(rejected.begun).await?,
+                    Some(rejected) => {
+                        renewal.session_newer_than(rejected.begun).await.map_err(|failure| failure.error)?
+                    }
                     None => renewal.session().await?,
                 };
                 Ok(CallCredential { proof, begun: Some(begun), is_second })
@@ -132,6 +143,18 @@ enum SessionSource {
     Web(WebIdentity),
 }
 
+struct RenewalError {
+    error: Error,
+    /// True if the token file or the identity provider failed.
+    is_outside_cluster: bool,
+}
+
+impl From<Error> for RenewalError {
+    fn from(error: Error) -> Self {
+        Self { is_outside_cluster: error.code() == Some(ErrorCode::IdentityProviderUnreachable), error }
+    }
+}
+
 /// Renews a role session before it expires.
 pub(crate) struct SessionRenewer {
     /// The identity that assumes the role.
@@ -167,17 +190,23 @@ impl SessionRenewer {
     /// Returns the current session. In the last quarter of its lifetime, also starts a renewal in the background.
     async fn session(self: &Arc<Self>) -> Result<Session, Error> {
         let present = self.lock().clone();
-        let Some(session) = present else { return self.session_newer_than(None).await };
+        let Some(session) = present else {
+            return self.session_newer_than(None).await.map_err(|failure| failure.error);
+        };
         let age = session.begun.elapsed();
         if age >= self.length {
-            return self.session_newer_than(Some(session.begun)).await;
+            return match self.session_newer_than(Some(session.begun)).await {
+                // Only the cluster's response to the expired session shows whether the cluster is available.
+                Err(failure) if failure.is_outside_cluster => Ok(session),
+                renewed => renewed.map_err(|failure| failure.error),
+            };
         }
         if age >= self.length * 3 / 4
             && let Ok(turn) = self.turn.clone().try_lock_owned()
         {
             let renewal = self.clone();
             tokio::spawn(async move {
-                if let Err(error) = renewal.create_session().await {
+                if let Err(RenewalError { error, .. }) = renewal.create_session().await {
                     tracing::warn!(%error, "cannot renew the session; continuing with the current one");
                 }
                 drop(turn);
@@ -187,7 +216,7 @@ impl SessionRenewer {
     }
 
     /// Returns a session newer than `started`. Creates one unless a concurrent call has already done so.
-    async fn session_newer_than(&self, started: Option<Instant>) -> Result<Session, Error> {
+    async fn session_newer_than(&self, started: Option<Instant>) -> Result<Session, RenewalError> {
         let _turn = self.turn.lock().await;
         let present = self.lock().clone().filter(|session| Some(session.begun) > started);
         match present {
@@ -196,14 +225,15 @@ impl SessionRenewer {
         }
     }
 
-    async fn create_session(&self) -> Result<Session, Error> {
+    async fn create_session(&self) -> Result<Session, RenewalError> {
         let begun = Instant::now();
         let credentials = match &self.source {
             SessionSource::Role(request) => self.base.call(RetryPolicy::Read, (**request).clone()).await?.credentials,
             SessionSource::Web(identity) => {
                 let request = identity.request().await.map_err(|error| {
                     let why = format!("cannot read the token file {}: {error}", identity.token_file.display());
-                    Error::Unavailable(self.base.endpoints.at(0).error(Why::Connection(why)))
+                    let error = Error::Unavailable(self.base.endpoints.at(0).error(Why::Connection(why)));
+                    RenewalError { error, is_outside_cluster: true }
                 })?;
                 self.base.call(RetryPolicy::Read, request).await?.credentials
             }
@@ -236,6 +266,7 @@ mod tests {
     use tokio::time::sleep;
 
     use super::*;
+    use crate::WatchEvent;
     use crate::testing::TestCluster;
 
     #[tokio::test(start_paused = true)]
@@ -271,5 +302,30 @@ mod tests {
         let request = AssumeRoleRequest { token_code: Some("123456".to_owned()), ..Default::default() };
         let rejected = TestCluster::default().client().in_role(request).unwrap_err();
         assert!(rejected.to_string().contains("MFA"), "{rejected}");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn failed_renewal_does_not_hide_a_rejection() {
+        let cluster = TestCluster::default();
+        cluster.put("db", "hunter2");
+        let reader = cluster.client().in_role(AssumeRoleRequest::default()).unwrap();
+        let failure = async || reader.get_secret_value("db").await.unwrap_err().code().unwrap();
+        reader.get_secret_value("db").await.unwrap();
+        cluster.end_sessions();
+        for (renewal, reported) in [
+            (ErrorCode::ServiceUnavailable, ErrorCode::ExpiredToken),
+            (ErrorCode::AccessDenied, ErrorCode::AccessDenied),
+            (ErrorCode::IdentityProviderUnreachable, ErrorCode::ExpiredToken),
+        ] {
+            cluster.refuse_sessions(Some(renewal));
+            assert_eq!(failure().await, reported);
+        }
+        let event = reader.watch("db").next().await;
+        assert!(matches!(&event, Some(Ok(WatchEvent::Interrupted(error))) if error.rejects_credential()), "{event:?}");
+
+        sleep(DEFAULT_SESSION_DURATION).await;
+        assert_eq!(failure().await, ErrorCode::ExpiredToken);
+        cluster.fail(Some(ErrorCode::ServiceUnavailable));
+        assert_eq!(failure().await, ErrorCode::ServiceUnavailable);
     }
 }

@@ -91,8 +91,20 @@ async fn connect(
     }
     exchange_preface(stream).await.map_err(|rejection| match identity.rejection_reason() {
         Some(fault) => DialError::Certificate(fault),
+        None if is_certificate_alert(&rejection) => DialError::Certificate(rejection.to_string()),
         None => rejection.into(),
     })
+}
+
+/// Returns whether the node said that it does not trust the client certificate, for example because its CA was removed.
+fn is_certificate_alert(error: &io::Error) -> bool {
+    use rustls::AlertDescription::{BadCertificate, CertificateExpired, CertificateRevoked, DecryptError, UnknownCA};
+    matches!(
+        error.get_ref().and_then(|cause| cause.downcast_ref()),
+        Some(rustls::Error::AlertReceived(
+            BadCertificate | CertificateExpired | CertificateRevoked | DecryptError | UnknownCA
+        ))
+    )
 }
 
 #[cfg(test)]

@@ -124,6 +124,16 @@ pub struct AttemptError {
 }
 
 impl AttemptError {
+    /// Returns true if the node rejected the client's certificate, access key or session. That is not an outage, so
+    /// cached values should no longer be used.
+    pub const fn rejects_credential(&self) -> bool {
+        use ErrorCode::{ExpiredToken, UnrecognizedClient};
+        matches!(
+            self.why,
+            Why::Certificate(_) | Why::Answer(Refusal { code: Some(ExpiredToken | UnrecognizedClient), .. })
+        )
+    }
+
     /// Returns the ID under which the node recorded the attempt.
     pub fn request_id(&self) -> Option<&str> {
         match &self.why {
@@ -141,7 +151,7 @@ pub enum Why {
     Answer(Refusal),
     /// The connection could not be established or was lost.
     Connection(String),
-    /// The node rejected the client certificate. The message names the certificate file and the problem.
+    /// The node rejected the client certificate. The message names the problem.
     Certificate(String),
     /// The attempt timed out.
     NoAnswer,

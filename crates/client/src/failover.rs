@@ -17,7 +17,7 @@ use types::consistency::CONSISTENCY_HEADER;
 use types::{Consistency, Region};
 use zeroize::Zeroizing;
 
-use crate::caller::{CallCredential, Caller, Credential};
+use crate::caller::{CallCredential, Caller, Credential, unresolved_rejection};
 use crate::error::{AttemptError, Error, Why};
 use crate::link::{ResponseFuture, Transport, unary};
 use crate::retry::{AttemptOutcome, BestFailure, RetryPolicy, final_error};
@@ -248,7 +248,9 @@ impl Cluster {
                 in_doubt = Some(error.clone());
             }
             if held.needs_renewal(&error) && in_doubt.is_none() {
-                held = self.credential(Some(&held), deadline).await?;
+                held = self.credential(Some(&held), deadline).await.map_err(|renewal| {
+                    unresolved_rejection(error, &renewal).map_or(renewal, |error| final_error(error, false, outcome))
+                })?;
                 continue;
             }
             if !outcome.allows_retry(repeat) {

@@ -62,6 +62,8 @@ struct State {
     sessions: (u64, u64),
     /// If set, every call fails with this code.
     failure: Option<ErrorCode>,
+    /// If set, new sessions fail with this code.
+    session_failure: Option<ErrorCode>,
 }
 
 struct StoredSecret {
@@ -125,6 +127,11 @@ impl TestCluster {
         sessions.1 = sessions.0;
     }
 
+    /// Makes the creation of sessions fail with `code`. Use `None` to allow it again.
+    pub fn refuse_sessions(&self, code: Option<ErrorCode>) {
+        self.lock().session_failure = code;
+    }
+
     fn lock(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -169,7 +176,7 @@ impl TestCluster {
             pb::DeleteSecretRequest::PATH => {
                 serve(message, |request: pb::DeleteSecretRequest| self.delete_secret(&request))
             }
-            AssumeRoleRequest::PATH => serve(message, |_: AssumeRoleRequest| Ok(self.assume_role())),
+            AssumeRoleRequest::PATH => serve(message, |_: AssumeRoleRequest| self.assume_role()),
             _ => Err(to_wire_error(&ErrorCode::UnknownOperation.into(), "test")),
         }
     }
@@ -255,12 +262,13 @@ impl TestCluster {
         Ok(pb::DeleteSecretResponse { arn: arn(&name), name, deletion_date: Some(date), applied_index })
     }
 
-    fn assume_role(&self) -> AssumeRoleResponse {
+    fn assume_role(&self) -> Result<AssumeRoleResponse, ErrorCode> {
         let mut state = self.lock();
+        state.session_failure.map_or(Ok(()), Err)?;
         state.sessions.0 += 1;
         let mut credentials = Credentials::default();
         credentials.session_token = state.sessions.0.to_string();
-        AssumeRoleResponse { credentials: Some(credentials), applied_index: state.index, ..Default::default() }
+        Ok(AssumeRoleResponse { credentials: Some(credentials), applied_index: state.index, ..Default::default() })
     }
 
     pub(crate) fn watch(&self, request: Request<Bytes>) -> Result<MessageStream, Status> {

@@ -15,7 +15,7 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 use tonic::Status;
 use types::ErrorCode;
 
-use crate::caller::CallCredential;
+use crate::caller::{CallCredential, unresolved_rejection};
 use crate::client::Client;
 use crate::error::{AttemptError, Error, Why};
 use crate::failover::{Cluster, jittered_backoff};
@@ -106,7 +106,8 @@ pub enum WatchEvent {
     Synced,
     /// All changes that the cluster has acknowledged so far have been reported. Sent every ten seconds.
     Progress,
-    /// No node is currently serving the watch. The watch resumes automatically as soon as a node is available.
+    /// No node is currently serving the watch. The watch resumes automatically as soon as a node is available. Also
+    /// sent for a [rejected credential](AttemptError::rejects_credential) that may yet be renewed.
     Interrupted(AttemptError),
 }
 
@@ -155,6 +156,8 @@ impl Watch {
             messages: None,
             has_told: false,
             failures: 0,
+            rejection: None,
+            is_interrupted: false,
             best: BestFailure::default(),
             unsupported_responses: 0,
             is_over: false,
@@ -225,6 +228,10 @@ struct WatchDriver {
     failures: usize,
     /// The most informative failure since the last progress event.
     best: BestFailure,
+    /// Whether an outage has been reported since the last progress event.
+    is_interrupted: bool,
+    /// The rejection of a session that has not been replaced yet.
+    rejection: Option<AttemptError>,
     /// Number of consecutive nodes that do not support watches.
     unsupported_responses: usize,
     is_over: bool,
@@ -263,6 +270,7 @@ impl WatchDriver {
         sleep(jittered_backoff(self.failures, self.cluster.endpoints.count(), MAX_BACKOFF)).await;
         let deadline = Instant::now() + OPEN_TIMEOUT;
         let held = self.cluster.credential(self.held.take().as_ref(), deadline).await.map_err(StreamEnd::Session)?;
+        self.rejection = None;
         self.node = self.cluster.endpoints.preferred();
         let endpoint = self.cluster.endpoints.at(self.node);
         let message = Bytes::from(self.request.encode_to_vec());
@@ -277,7 +285,7 @@ impl WatchDriver {
         // Only a progress event resets the backoff: a node that closes each stream right after the first message is not
         // healthy.
         if matches!(message.event, Some(Event::Progress(_))) {
-            (self.failures, self.best) = (0, BestFailure::default());
+            (self.failures, self.best, self.is_interrupted) = (0, BestFailure::default(), false);
         }
         self.request.after_index = Some(message.index);
         if !message.history.is_empty() {
@@ -292,6 +300,11 @@ impl WatchDriver {
     /// Handles the end of a stream, usually by failing over to another node.
     fn handle_stream_end(&mut self, lost: StreamEnd) -> Option<Result<WatchEvent, Error>> {
         self.messages = None;
+        if let StreamEnd::Session(renewal) = &lost
+            && let Some(rejection) = self.rejection.take().and_then(|error| unresolved_rejection(error, renewal))
+        {
+            return Some(Ok(WatchEvent::Interrupted(rejection)));
+        }
         let endpoint = self.cluster.endpoints.at(self.node);
         let (error, is_refusal) = match lost {
             StreamEnd::Closed => (endpoint.error(Why::Connection("the node closed the stream".to_owned())), false),
@@ -308,22 +321,28 @@ impl WatchDriver {
         let nodes = self.cluster.endpoints.count();
         self.failures += 1;
         self.unsupported_responses = if is_unsupported(&error) { self.unsupported_responses + 1 } else { 0 };
-        let ends_with_session = self.held.as_ref().is_some_and(|held| held.needs_renewal(&error));
-        if !ends_with_session {
-            self.held = None;
+        if self.held.as_ref().is_some_and(|held| held.needs_renewal(&error)) {
+            self.rejection = Some(error);
+            return None;
         }
+        self.held = None;
         // If the stream delivered a message, the watch was authorized when it started. Opening the next stream shows
         // whether it is still authorized.
-        let is_final = is_refusal && !self.has_told && !ends_with_session;
+        let is_final = is_refusal && !self.has_told;
         if is_final && (self.unsupported_responses == 0 || self.unsupported_responses >= nodes) {
             self.is_over = true;
             return Some(Err(final_error(error, false, AttemptOutcome::Refused)));
         }
         self.cluster.endpoints.avoid(self.node);
         tracing::debug!(endpoint = error.endpoint, why = %error.why, "resuming the watch on another endpoint");
+        if is_refusal && error.rejects_credential() {
+            // The next stream shows whether the rejection lasts.
+            return None;
+        }
         let (error, _) = self.best.record(error, AttemptOutcome::NotApplied);
         // Every node has been tried by now, including the one that served the last stream.
-        (self.failures == nodes + 1).then_some(Ok(WatchEvent::Interrupted(error)))
+        let is_news = self.failures > nodes && !std::mem::replace(&mut self.is_interrupted, true);
+        is_news.then_some(Ok(WatchEvent::Interrupted(error)))
     }
 }
 

@@ -41,6 +41,9 @@ pub(super) async fn run(cache: Arc<Cache>) {
             Err(error) => {
                 let failure = Failure::from(error.clone());
                 if let Some(access) = classify(&error, &failure) {
+                    if access == Access::Rejected(BAD_CREDENTIALS) {
+                        cache.update(|store, _| store.deny_all(&failure));
+                    }
                     cache.set_access(access, &failure.error.message);
                 } else if cache.access() == Access::Unknown && !std::mem::replace(&mut has_warned, true) {
                     tracing::warn!(cause = &*failure.error.message, "cannot reach the cluster; retrying");

@@ -1,6 +1,6 @@
 //! Classifies errors from the cluster by what they mean for cached values.
 
-use client::{AttemptError, Error, Why};
+use client::{AttemptError, Error};
 use types::{ApiError, ErrorCode, GrpcStatus};
 
 /// A failed read.
@@ -40,10 +40,7 @@ impl Failure {
 
 impl From<AttemptError> for Failure {
     fn from(error: AttemptError) -> Self {
-        match &error.why {
-            Why::Certificate(_) => Self::unauthenticated(error),
-            _ => Self::unavailable(error),
-        }
+        if error.rejects_credential() { Self::unauthenticated(error) } else { Self::unavailable(error) }
     }
 }
 

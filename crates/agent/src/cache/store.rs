@@ -364,7 +364,7 @@ impl Store {
         }
     }
 
-    fn deny_all(&mut self, failure: &Failure) {
+    pub(super) fn deny_all(&mut self, failure: &Failure) {
         self.clock += 1;
         self.revoked = self.clock;
         self.entries.values_mut().for_each(|entry| entry.deny(failure.clone()));

@@ -251,3 +251,22 @@ async fn refusal_by_name_drops_the_value_that_is_cached_by_arn() {
         assert!(store.is_due(&arn, now));
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn revoked_session_that_cannot_be_renewed_drops_all_values() {
+    for renewal in [ErrorCode::ServiceUnavailable, ErrorCode::IdentityProviderUnreachable, ErrorCode::AccessDenied] {
+        let cluster = TestCluster::default();
+        cluster.put("db", "one");
+        let client = cluster.client().in_role(client::sessions::AssumeRoleRequest::default()).unwrap();
+        let cache = Cache::start(client, Limits { max_stale: Duration::from_hours(24), ..LIMITS });
+        read(&cache, "db").await.unwrap();
+        sleep(SECOND).await;
+        cluster.refuse_sessions(Some(renewal));
+        cluster.end_sessions();
+        sleep(90 * SECOND).await;
+        assert_eq!(read(&cache, "db").await, Err(ErrorCode::AccessDenied), "{renewal:?}");
+        cluster.refuse_sessions(None);
+        sleep(90 * SECOND).await;
+        assert_eq!(read(&cache, "db").await.unwrap(), "one");
+    }
+}

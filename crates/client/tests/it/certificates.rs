@@ -54,3 +54,13 @@ async fn rejected_certificate_error_names_file() {
     }
     assert_eq!(node.calls().len(), 0);
 }
+
+#[tokio::test]
+async fn untrusted_certificate_is_a_rejection() {
+    let (pki, dir) = (Pki::new(), tempfile::tempdir().unwrap());
+    let node = Node::start(&pki, []).await;
+    let client = client(&pki, dir.path(), &["spiffe://corp/app"], 4096, &[&node]);
+    write(&Pki::new(), dir.path(), &["spiffe://corp/other"], 4096);
+    let error = client.get_secret_value("prod/db").await.unwrap_err();
+    assert!(matches!(&error, Error::Unavailable(attempt) if attempt.rejects_credential()), "{error:?}");
+}
