@@ -494,6 +494,8 @@ pub const IDENTITY_TOKEN_CHARS: std::ops::RangeInclusive<usize> = 4..=20_000;
 pub const IDENTITY_PROVIDER_TIMEOUT: Duration = Duration::from_secs(4);
 /// Age at which an identity provider's keys are refetched.
 pub const IDENTITY_KEYS_AGE: Duration = Duration::from_secs(60 * 60);
+/// Age up to which an identity provider's keys are used while they cannot be refetched.
+pub const IDENTITY_KEYS_MAX_AGE: Duration = Duration::from_hours(24);
 /// How long the result of a Kubernetes TokenReview is cached.
 pub const IDENTITY_REVIEW_AGE: Duration = Duration::from_secs(5);
 /// TokenReview results that a node caches.

@@ -114,7 +114,7 @@ impl<R: Replicated> Pipeline<R> {
         if ticket.len() > COOKIE_BYTES {
             return Err(bad_request());
         }
-        let url = code_flow.authorization_url(self.extension()).await?;
+        let url = code_flow.authorization_url(self.extension(), &WaiterSlot::new(caller.peer)).await?;
         Ok(SsoRedirect { url, ticket, lifetime: limits::SSO_STEP_LIFETIME })
     }
 
@@ -158,7 +158,7 @@ impl<R: Replicated> Pipeline<R> {
         note_provider(record, provider);
         self.check_callback(flow, callback, provider, state)?;
         let code_flow = flow.with(provider, state).ok_or_else(|| rejected(CHANGED))?;
-        let (providers, slot) = (self.extension::<IdentityProviders>(), WaiterSlot::new());
+        let (providers, slot) = (self.extension::<IdentityProviders>(), WaiterSlot::new(caller.peer));
         let id_token = code_flow.redeem(providers, &callback.code, &slot).await?;
         let token = Token::parse(id_token.expose_secret())?;
         let verified = code_flow.verify(providers, &token, self.clock.latest(), &slot).await?;

@@ -55,9 +55,13 @@ impl CodeFlow<'_> {
     ///
     /// # Errors
     /// IdentityProviderUnreachable.
-    pub(crate) async fn authorization_url(&self, providers: &IdentityProviders) -> Result<String, ApiError> {
+    pub(crate) async fn authorization_url(
+        &self,
+        providers: &IdentityProviders,
+        slot: &WaiterSlot,
+    ) -> Result<String, ApiError> {
         providers.check_url(self.provider.facts.token_issuer(), self.allow_loopback)?;
-        let endpoints = self.endpoints(providers, &WaiterSlot::new()).await?;
+        let endpoints = self.endpoints(providers, slot).await?;
         // The person would otherwise learn this only after signing in at the provider.
         providers.check_url(&endpoints.token, self.allow_loopback)?;
         let scopes: Vec<&str> = ["openid"].into_iter().chain(self.client.scopes.iter().map(|scope| &**scope)).collect();
@@ -88,7 +92,7 @@ impl CodeFlow<'_> {
     ) -> Result<Plaintext, ApiError> {
         let endpoints = self.endpoints(providers, slot).await?;
         let request = self.token_request(providers, &endpoints, code)?;
-        let (entry, egress) = (providers.provider_entry(self.provider.uid), providers.egress_policy());
+        let (entry, egress) = (providers.provider_entry(self.provider), providers.egress_policy());
         let _permit = providers.wait(&entry, self.provider.account, slot).await.ok_or_else(unreachable)?;
         let client = ProviderClient::new(&egress, self.allow_loopback).await;
         let response = client.post(&endpoints.token, trust(&self.provider.facts), request).await;
@@ -167,7 +171,7 @@ impl CodeFlow<'_> {
 
     /// Returns the provider's endpoints. At most one discovery request per provider is in flight.
     async fn endpoints(&self, providers: &IdentityProviders, slot: &WaiterSlot) -> Result<Arc<Endpoints>, ApiError> {
-        let entry = providers.provider_entry(self.provider.uid);
+        let entry = providers.provider_entry(self.provider);
         if let Some(cached) = entry.discovery.fresh(self.provider) {
             return cached;
         }
@@ -186,7 +190,7 @@ impl CodeFlow<'_> {
 
     /// Logs why a call to the provider failed. The caller is unauthenticated, so the error does not say.
     fn failed(&self, providers: &IdentityProviders, error: &str) -> ApiError {
-        if providers.provider_entry(self.provider.uid).should_log_failure(FAILURE_LOG_INTERVAL) {
+        if providers.provider_entry(self.provider).should_log_failure(FAILURE_LOG_INTERVAL) {
             tracing::warn!(provider = &*self.provider.facts.url, error, "single sign-on request failed");
         }
         unreachable()

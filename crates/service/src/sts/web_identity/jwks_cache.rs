@@ -1,22 +1,22 @@
 //! Cache of identity providers' signing keys, whether configured statically or fetched.
 //!
 //! Anyone can send a token, and a token can trigger a fetch of its provider's keys. Fetches are therefore limited to
-//! one at a time per provider, with a cooldown in between, regardless of the key IDs in the tokens. Cached keys are
-//! returned immediately, no matter how slow the provider is.
+//! one at a time per provider, with a cooldown in between, regardless of the key IDs in the tokens. Expired keys may
+//! have been withdrawn, so they are used only just after a fetch has failed, and only up to a maximum age.
 
 use std::collections::HashMap;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use http::StatusCode;
 use key_service::Barrier;
 use net::{FetchError, FetchRequest, PostRequest, Trust};
 use serde::Deserialize;
 use state::{OidcProvider, ProviderFacts};
-use tasks::{FairPool, Permit, PoolLimits};
-use tokio::sync::{Notify, OnceCell, Semaphore, SemaphorePermit};
-use tokio::time::timeout;
+use tasks::{FairPool, Permit, PoolLimits, Source};
+use tokio::sync::{Notify, OnceCell};
+use tokio::time::{Instant, timeout};
 use types::{AccountId, ApiError, ErrorCode, limits};
 
 use super::code_flow::DiscoveryCache;
@@ -37,18 +37,32 @@ const QUEUE_TIME: Duration = Duration::from_secs(1);
 const MAX_TOTAL_WAITERS: usize = 256;
 /// The share of [`MAX_TOTAL_WAITERS`] that the providers of one account may use.
 const ACCOUNT_SHARE_PERCENT: u8 = 75;
+/// The share of the waiters, in total and per provider, that one source address may use.
+const SOURCE_SHARE_PERCENT: u8 = 50;
+/// How long after a failed fetch requests use expired keys without waiting for the next one.
+const OUTAGE_MEMORY: Duration = limits::IDENTITY_KEYS_MIN_INTERVAL.saturating_mul(2);
 /// The maximum duration of a key fetch, which takes two requests: the discovery document, then the JWKS.
 const MAX_FETCH_TIME: Duration = DNS_TIMEOUT.saturating_add(limits::IDENTITY_PROVIDER_TIMEOUT.saturating_mul(2));
 
 /// One request's slot within [`MAX_TOTAL_WAITERS`]. It is acquired when the request first waits, and covers every
 /// provider that the request waits for.
-pub(crate) type WaiterSlot = OnceCell<Permit<AccountId>>;
+pub(crate) struct WaiterSlot {
+    source: Option<Source>,
+    permits: OnceCell<(Permit<AccountId>, Permit<Option<Source>>)>,
+}
+
+impl WaiterSlot {
+    pub(crate) fn new(peer: Option<IpAddr>) -> Self {
+        Self { source: peer.map(Source::from), permits: OnceCell::new() }
+    }
+}
 
 /// This node's cached state for the identity providers of all accounts.
 pub(crate) struct IdentityProviders {
-    /// Keyed by provider UID.
-    providers: Mutex<HashMap<u64, Arc<Provider>>>,
+    /// Each account's providers, least recently used first.
+    providers: Mutex<HashMap<AccountId, Vec<Arc<Provider>>>>,
     waiting: FairPool<AccountId>,
+    waiting_by_source: FairPool<Option<Source>>,
     reach: Live<EgressPolicy>,
     /// Decrypts the credentials for Kubernetes API servers.
     pub(super) barrier: Arc<Barrier>,
@@ -56,10 +70,11 @@ pub(crate) struct IdentityProviders {
 }
 
 pub(super) struct Provider {
+    uid: u64,
     known: Mutex<CachedKeys>,
     /// Wakes waiters when a fetch completes.
     answered: Notify,
-    waiting: Semaphore,
+    waiting: FairPool<Option<Source>>,
     /// When a failed call was last logged for this provider.
     complained: Mutex<Option<Instant>>,
     pub(super) discovery: DiscoveryCache,
@@ -71,11 +86,18 @@ struct CachedKeys {
     changed_at: u64,
     keys: Option<Arc<Keys>>,
     fetched: Option<Instant>,
+    failed: Option<Instant>,
     asked: Option<Instant>,
     is_answered: bool,
 }
 
 impl CachedKeys {
+    fn usable(&self) -> Option<Arc<Keys>> {
+        let is_outage = self.failed.is_some_and(|at| at.elapsed() < OUTAGE_MEMORY);
+        let max_age = if is_outage { limits::IDENTITY_KEYS_MAX_AGE } else { limits::IDENTITY_KEYS_AGE };
+        self.keys.clone().filter(|_| self.fetched.is_some_and(|at| at.elapsed() < max_age))
+    }
+
     fn is_fetch_in_flight(&self) -> bool {
         !self.is_answered && self.asked.is_some_and(|at| at.elapsed() < MAX_FETCH_TIME)
     }
@@ -85,7 +107,8 @@ impl IdentityProviders {
     pub(crate) fn new(barrier: Arc<Barrier>) -> Self {
         let limits = PoolLimits { capacity: MAX_TOTAL_WAITERS, share_percent: ACCOUNT_SHARE_PERCENT, waiters: 0 };
         let (providers, waiting) = (Mutex::default(), FairPool::new(limits));
-        Self { providers, waiting, reach: Live::default(), barrier, reviews: Reviews::default() }
+        let waiting_by_source = FairPool::new(PoolLimits { share_percent: SOURCE_SHARE_PERCENT, ..limits });
+        Self { providers, waiting, waiting_by_source, reach: Live::default(), barrier, reviews: Reviews::default() }
     }
 
     /// Sets the egress policy for calls to providers.
@@ -106,7 +129,7 @@ impl IdentityProviders {
         seat: &WaiterSlot,
     ) -> Result<Arc<Keys>, ApiError> {
         let unavailable = || self.check_url(key_source(provider), allow_loopback).err().unwrap_or_else(unreachable);
-        let place = self.provider_entry(provider.uid);
+        let place = self.provider_entry(provider);
         // Subscribe first, so that no completed fetch is missed.
         let answered = place.answered.notified();
         let asks = {
@@ -120,7 +143,7 @@ impl IdentityProviders {
                 }
                 return known.keys.clone().ok_or_else(unreachable);
             }
-            let has_key = known.keys.as_ref().is_some_and(|keys| keys.has(key));
+            let has_key = known.usable().is_some_and(|keys| keys.has(key));
             let is_fresh = known.fetched.is_some_and(|at| at.elapsed() < limits::IDENTITY_KEYS_AGE);
             let rests = known.asked.is_some_and(|at| at.elapsed() < limits::IDENTITY_KEYS_MIN_INTERVAL);
             let asks = !(is_fresh && has_key || rests);
@@ -128,7 +151,7 @@ impl IdentityProviders {
                 (known.asked, known.is_answered) = (Some(Instant::now()), false);
             }
             if !asks && (has_key || !known.is_fetch_in_flight()) {
-                return known.keys.clone().ok_or_else(unavailable);
+                return known.usable().ok_or_else(unavailable);
             }
             asks
         };
@@ -140,13 +163,13 @@ impl IdentityProviders {
                 place.refresh_keys(&provider, &barrier, &calls).await;
             });
         }
-        if let Some(keys) = place.known().keys.clone().filter(|keys| keys.has(key)) {
+        if let Some(keys) = place.known().usable().filter(|keys| keys.has(key)) {
             return Ok(keys);
         }
-        let _waits = self.wait(&place, provider.account, seat).await.ok_or_else(unavailable)?;
-        // On timeout, fall back to the cached keys.
+        // Fetches complete for all waiters at once, so these need no slot at the provider.
+        self.admit(provider.account, seat).await.ok_or_else(unavailable)?;
         _ = timeout(MAX_FETCH_TIME, answered).await;
-        place.known().keys.clone().ok_or_else(unavailable)
+        place.known().usable().ok_or_else(unavailable)
     }
 
     /// Rejects a provider's URL if the egress policy evidently blocks it, in which case retrying cannot help.
@@ -163,35 +186,60 @@ impl IdentityProviders {
         self.reach.load()
     }
 
-    /// Acquires a permit to wait for a provider. Returns `None` if there are too many waiters.
-    pub(super) async fn wait<'a>(
-        &self,
-        place: &'a Provider,
-        account: AccountId,
-        seat: &WaiterSlot,
-    ) -> Option<SemaphorePermit<'a>> {
-        let sit_down = || std::future::ready(self.waiting.try_acquire(account, 1));
-        _ = seat.get_or_try_init(sit_down).await.ok()?;
-        timeout(QUEUE_TIME, place.waiting.acquire()).await.ok()?.ok()
+    /// Lets a request wait for providers. Returns `None` if there are too many waiters.
+    async fn admit(&self, account: AccountId, slot: &WaiterSlot) -> Option<()> {
+        let acquire = || {
+            let of_source = self.waiting_by_source.try_acquire(slot.source, 1);
+            std::future::ready(of_source.and_then(|of_source| Ok((self.waiting.try_acquire(account, 1)?, of_source))))
+        };
+        slot.permits.get_or_try_init(acquire).await.is_ok().then_some(())
     }
 
-    pub(super) fn provider_entry(&self, uid: u64) -> Arc<Provider> {
-        let mut providers = self.providers.lock().unwrap_or_else(PoisonError::into_inner);
-        if providers.len() >= MAX_CACHED_PROVIDERS && !providers.contains_key(&uid) {
-            providers.clear();
+    /// Acquires a permit to call a provider. Returns `None` if there are too many waiters.
+    pub(super) async fn wait(
+        &self,
+        provider: &Provider,
+        account: AccountId,
+        slot: &WaiterSlot,
+    ) -> Option<Permit<Option<Source>>> {
+        self.admit(account, slot).await?;
+        timeout(QUEUE_TIME, provider.waiting.acquire(slot.source)).await.ok()?.ok()
+    }
+
+    /// Returns a provider's cache entry. If the cache is full, the account with the most entries loses one.
+    pub(super) fn provider_entry(&self, provider: &OidcProvider) -> Arc<Provider> {
+        let mut accounts = self.providers.lock().unwrap_or_else(PoisonError::into_inner);
+        let own = accounts.entry(provider.account).or_default();
+        let position = own.iter().rposition(|entry| entry.uid == provider.uid);
+        let entry = position.map_or_else(|| Arc::new(Provider::new(provider.uid)), |position| own.remove(position));
+        own.push(entry.clone());
+        if position.is_none() && accounts.values().map(Vec::len).sum::<usize>() > MAX_CACHED_PROVIDERS {
+            if let Some(largest) = accounts.values_mut().max_by_key(|entries| entries.len()) {
+                largest.remove(0);
+            }
+            accounts.retain(|_, entries| !entries.is_empty());
         }
-        let new = || Provider {
-            known: Mutex::default(),
-            answered: Notify::new(),
-            waiting: Semaphore::new(MAX_WAITERS_PER_PROVIDER),
-            complained: Mutex::default(),
-            discovery: DiscoveryCache::default(),
-        };
-        providers.entry(uid).or_insert_with(|| Arc::new(new())).clone()
+        entry
     }
 }
 
 impl Provider {
+    fn new(uid: u64) -> Self {
+        let limits = PoolLimits {
+            capacity: MAX_WAITERS_PER_PROVIDER,
+            share_percent: SOURCE_SHARE_PERCENT,
+            waiters: MAX_TOTAL_WAITERS,
+        };
+        Self {
+            uid,
+            known: Mutex::default(),
+            answered: Notify::new(),
+            waiting: FairPool::new(limits),
+            complained: Mutex::default(),
+            discovery: DiscoveryCache::default(),
+        }
+    }
+
     fn known(&self) -> MutexGuard<'_, CachedKeys> {
         self.known.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -211,7 +259,7 @@ impl Provider {
         let keys = fetch(provider, barrier, calls).await;
         let mut known = self.known();
         if known.changed_at == provider.changed_at {
-            known.is_answered = true;
+            (known.is_answered, known.failed) = (true, keys.is_err().then(Instant::now));
             match keys {
                 Ok(keys) => (known.keys, known.fetched) = (Some(Arc::new(keys)), Some(Instant::now())),
                 // Keep the cached keys, so that a provider outage does not lock out its users.
@@ -333,6 +381,8 @@ async fn fetch(provider: &OidcProvider, barrier: &Barrier, calls: &ProviderClien
 
 #[cfg(test)]
 mod tests {
+    use futures_util::FutureExt;
+    use futures_util::future::join_all;
     use tokio::net::TcpListener;
     use types::ClusterId;
 
@@ -377,78 +427,70 @@ mod tests {
         "999999999999".parse().unwrap()
     }
 
-    #[tokio::test]
-    async fn cached_keys_are_served_while_provider_hangs() {
+    fn slot(source: u8) -> WaiterSlot {
+        WaiterSlot::new(Some([10, 0, 0, source].into()))
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn expired_keys_are_used_only_after_a_failed_fetch_and_for_a_day() {
         let (_listener, provider) = silent().await;
-        let keys = providers();
+        let providers = providers();
         let jwks =
             r#"{"keys":[{"kty":"OKP","kid":"old","crv":"Ed25519","x":"11qYAYKxCrfVS_7TyWQHOg7hcvPapiMlrwIaaPcHURo"}]}"#;
-        let known = Some(Arc::new(Keys::parse(jwks.as_bytes()).unwrap()));
-        *keys.provider_entry(1).known() = CachedKeys { changed_at: 7, keys: known, ..CachedKeys::default() };
-        for _ in 0..2 {
-            keys.keys(&provider, Some("old"), true, &WaiterSlot::new()).await.unwrap();
-            assert!(keys.provider_entry(1).known().is_fetch_in_flight());
+        let (keys, fetched) = (Some(Arc::new(Keys::parse(jwks.as_bytes()).unwrap())), Some(Instant::now()));
+        *providers.provider_entry(&provider).known() =
+            CachedKeys { changed_at: 7, keys, fetched, ..CachedKeys::default() };
+        let lookup = async || providers.keys(&provider, Some("old"), true, &slot(1)).await.is_ok();
+        assert_eq!(lookup().now_or_never(), Some(true));
+        for (hours, is_accepted) in [(2, true), (21, true), (2, false)] {
+            tokio::time::sleep(Duration::from_hours(hours)).await;
+            assert_eq!(lookup().now_or_never(), None, "the request must wait for the fetch");
+            assert_eq!(lookup().await, is_accepted);
+            assert_eq!(lookup().now_or_never(), Some(is_accepted));
         }
     }
 
     #[tokio::test]
-    async fn waiters_per_provider_are_limited() {
-        let (_listener, provider) = silent().await;
-        let keys = Arc::new(providers());
-        let wait = || {
-            let (keys, provider) = (keys.clone(), provider.clone());
-            tokio::spawn(async move { keys.keys(&provider, Some("new"), true, &WaiterSlot::new()).await.map(drop) })
-        };
-        let waiting: Vec<_> = (0..MAX_WAITERS_PER_PROVIDER).map(|_| wait()).collect();
-        while keys.provider_entry(1).waiting.available_permits() > 0 {
-            tokio::task::yield_now().await;
+    async fn account_cannot_evict_the_keys_of_another() {
+        let ((_listener, provider), providers) = (silent().await, providers());
+        let entry = providers.provider_entry(&provider);
+        for uid in 2..3_000 {
+            providers.provider_entry(&OidcProvider { uid, account: other_account(), ..provider.clone() });
         }
-        assert_eq!(wait().await.unwrap().unwrap_err().code, ErrorCode::IdentityProviderUnreachable);
-        assert!(waiting.iter().all(|one| !one.is_finished()));
-        // A completed fetch wakes all waiters.
-        keys.provider_entry(1).answered.notify_waiters();
-        for one in waiting {
-            assert_eq!(one.await.unwrap().unwrap_err().code, ErrorCode::IdentityProviderUnreachable);
-        }
+        assert!(Arc::ptr_eq(&entry, &providers.provider_entry(&provider)));
+        assert_eq!(providers.providers.lock().unwrap().values().flatten().count(), MAX_CACHED_PROVIDERS);
     }
 
-    #[tokio::test]
-    async fn request_queues_for_provider_slot() {
-        let keys = providers();
-        let (place, seat) = (keys.provider_entry(1), WaiterSlot::new());
-        let all = place.waiting.acquire_many(MAX_WAITERS_PER_PROVIDER.try_into().unwrap()).await.unwrap();
-        // No slot is free at first.
-        let (waits, ()) = tokio::join!(keys.wait(&place, other_account(), &seat), async { drop(all) });
-        assert!(waits.is_some());
+    #[tokio::test(start_paused = true)]
+    async fn source_cannot_take_all_slots_of_a_provider() {
+        let (providers, provider) = (providers(), Provider::new(1));
+        let slots: Vec<_> = (0..MAX_TOTAL_WAITERS).map(|_| slot(1)).collect();
+        let held = join_all(slots.iter().map(|slot| providers.wait(&provider, other_account(), slot))).await;
+        assert!(providers.wait(&provider, other_account(), &slot(2)).await.is_some());
+        // A queued request proceeds when a slot is released.
+        let (queued, ()) = tokio::join!(providers.wait(&provider, other_account(), &slots[0]), async { drop(held) });
+        assert!(queued.is_some());
     }
 
     #[tokio::test]
     async fn one_slot_covers_all_providers() {
-        let keys = providers();
-        let seat = WaiterSlot::new();
+        let (providers, slot) = (providers(), slot(1));
         for uid in 0..8 {
-            let place = keys.provider_entry(uid);
-            assert!(keys.wait(&place, other_account(), &seat).await.is_some());
-            assert_eq!(keys.waiting.in_use(), 1);
+            assert!(providers.wait(&Provider::new(uid), other_account(), &slot).await.is_some());
+            assert_eq!(providers.waiting.in_use(), 1);
         }
-        drop(seat);
-        assert_eq!(keys.waiting.in_use(), 0);
+        drop(slot);
+        assert_eq!(providers.waiting.in_use(), 0);
     }
 
     #[tokio::test]
     async fn hung_providers_do_not_block_other_accounts() {
-        let (_listener, provider) = silent().await;
-        let keys = Arc::new(providers());
-        let wait = |uid| {
-            let (keys, provider) = (keys.clone(), OidcProvider { uid, ..provider.clone() });
-            tokio::spawn(async move { keys.keys(&provider, Some("new"), true, &WaiterSlot::new()).await.map(drop) })
+        let ((_listener, provider), providers) = (silent().await, providers());
+        let slots: Vec<_> = (0..=255).map(slot).collect();
+        let is_waiting = |slot: &&WaiterSlot| {
+            tokio::task::unconstrained(providers.keys(&provider, Some("new"), true, slot)).now_or_never().is_none()
         };
-        let share = MAX_TOTAL_WAITERS * usize::from(ACCOUNT_SHARE_PERCENT) / 100;
-        let _waiting: Vec<_> = (0..share).map(|one| wait(one as u64 / 32)).collect();
-        while keys.waiting.in_use() < share {
-            tokio::task::yield_now().await;
-        }
-        assert_eq!(wait(1_000).await.unwrap().unwrap_err().code, ErrorCode::IdentityProviderUnreachable);
-        assert!(keys.wait(&keys.provider_entry(1_001), other_account(), &WaiterSlot::new()).await.is_some());
+        assert_eq!(slots.iter().filter(is_waiting).count(), 192);
+        assert!(providers.wait(&Provider::new(2), other_account(), &slot(1)).await.is_some());
     }
 }

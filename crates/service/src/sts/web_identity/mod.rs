@@ -121,7 +121,7 @@ impl<R: Replicated> Pipeline<R> {
         must_be_bound(&caller.credential, &before.state)
             .inspect_err(|_| self.authenticator.warn_if_unbound(caller, &before.state))?;
         let providers = providers(&before.state, &request.role_arn, token.issuer());
-        let seat = WaiterSlot::new();
+        let seat = WaiterSlot::new(caller.peer);
         let vouch = |provider| Box::pin(self.verify_with_provider(provider, request, &token, &before.state, &seat));
         let mut vouching: FuturesUnordered<_> = providers.map(vouch).collect();
         let mut rejection = None;

@@ -92,7 +92,7 @@ impl IdentityProviders {
         seat: &WaiterSlot,
     ) -> Result<bool, ApiError> {
         let no_answer = || ApiError::new(ErrorCode::IdentityProviderUnreachable, API_SERVER_UNAVAILABLE);
-        let place = self.provider_entry(provider.uid);
+        let place = self.provider_entry(provider);
         let _waits = self.wait(&place, provider.account, seat).await.ok_or_else(no_answer)?;
         let reach = self.egress_policy();
         let response = match ApiServer::open(provider, &self.barrier) {

@@ -91,7 +91,7 @@ async fn review_must_confirm_subject_and_audience() {
     let review = async |changed_at, allow_loopback| {
         let provider = OidcProvider { changed_at, ..provider.clone() };
         providers
-            .review(&provider, &token, &vouched(), allow_loopback, &WaiterSlot::new())
+            .review(&provider, &token, &vouched(), allow_loopback, &WaiterSlot::new(None))
             .await
             .err()
             .map(|error| error.code)
@@ -117,7 +117,7 @@ async fn review_must_confirm_subject_and_audience() {
     assert_eq!(review(100, false).await, Some(unreachable), "a tenant's server is never on this machine");
 
     let by_nobody = OidcProvider { review: None, ..provider.clone() };
-    providers.review(&by_nobody, &token, &vouched(), true, &WaiterSlot::new()).await.unwrap();
+    providers.review(&by_nobody, &token, &vouched(), true, &WaiterSlot::new(None)).await.unwrap();
     // Without a separate JWKS URL, the keys also come from the API server.
-    providers.keys(&provider, Some("1"), true, &WaiterSlot::new()).await.unwrap();
+    providers.keys(&provider, Some("1"), true, &WaiterSlot::new(None)).await.unwrap();
 }

@@ -67,7 +67,7 @@ async fn tenant_cannot_use_a_provider_on_loopback() {
         (sso.configure(Some(CLIENT_ID), None).await.err(), ErrorCode::InvalidInput),
         (sso.world.pipeline.begin_sso(&anonymous(), sso.request()).await.err(), ErrorCode::IdentityProviderUnreachable),
         (
-            providers.keys(&provider, None, false, &WaiterSlot::new()).await.err(),
+            providers.keys(&provider, None, false, &WaiterSlot::new(None)).await.err(),
             ErrorCode::IdentityProviderUnreachable,
         ),
     ] {
