@@ -122,6 +122,16 @@ pub fn check_derived(variables: &[Variable]) -> anyhow::Result<()> {
     Ok(())
 }
 
+/// Returns a warning for each derived variable that lets the secret's writers redirect a program's connections.
+pub fn traffic_warnings<'a>(variables: impl IntoIterator<Item = &'a Variable>) -> Vec<String> {
+    let warning = |Variable { name, origin, .. }: &Variable| {
+        format!(
+            "{name} is set from {origin}, so anyone who can write that secret can redirect or intercept connections"
+        )
+    };
+    variables.into_iter().filter(|variable| name::redirects_traffic(&variable.name)).map(warning).collect()
+}
+
 /// Returns the text of a secret, or an error if it is binary.
 pub fn text<'v>(secret: &str, value: &'v SecretValue) -> anyhow::Result<&'v str> {
     value.expose_str().with_context(|| {

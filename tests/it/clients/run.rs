@@ -283,3 +283,24 @@ fn render_and_export_write_everything_or_nothing() {
     }
     assert_eq!(Terminal::start(&conclave(&cluster, "export other")).wait_for_exit().0, Some(2));
 }
+
+#[ignore = "needs `cargo xtask test`"]
+#[test]
+fn keys_cannot_run_code_or_silently_redirect_traffic() {
+    let cluster = Cluster::start(1).unwrap();
+    for (key, run, export) in [
+        ("Npm_config_node_options", "error", "error"),
+        ("HISTSIZE", "error", "error"),
+        ("UID", "", "error"),
+        ("https_proxy", "warning", "warning"),
+    ] {
+        write(&cluster, &format!("secret create {key}"), &format!(r#"{{"{key}": "path[$(touch ran)1]"}}"#));
+        for (line, expected) in
+            [(format!("run --secret {key} -- env"), run), (format!("export {key} --format shell"), export)]
+        {
+            let output = conclave(&cluster, &line).run().unwrap();
+            assert_eq!(output.stderr.split(':').next(), Some(expected), "{line}: {}", output.stderr);
+            assert_eq!(output.stdout.contains("touch ran"), expected != "error", "{line}");
+        }
+    }
+}

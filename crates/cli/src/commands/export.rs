@@ -6,7 +6,7 @@ use std::path::PathBuf;
 
 use clap::{Args, ValueEnum};
 use client::Secret;
-use env_file::Format;
+use env_file::{Format, name};
 use inject::file::FileOptions;
 use inject::variables::{self, Naming, Variable};
 use inject::{Source, fetch};
@@ -18,7 +18,7 @@ use super::run::NamingArgs;
 use super::{block_on, connect};
 use crate::connection::Connection;
 use crate::error::with_hint;
-use crate::output::{Output, stdio};
+use crate::output::{Output, stdio, warn};
 
 #[derive(Debug, Args)]
 pub(crate) struct ExportArgs {
@@ -111,12 +111,19 @@ fn to_variables(args: &ExportArgs, secrets: &[Secret]) -> anyhow::Result<Vec<Var
     let values = secrets.iter().map(|secret| (secret.name.as_str(), &secret.value));
     let variables = Naming::from(&args.naming).of_path(&args.path, values)?;
     variables::check_derived(&variables)?;
+    variables::traffic_warnings(&variables).iter().for_each(|message| warn(message));
     Ok(variables)
 }
 
 fn as_variables(args: &ExportArgs, secrets: &[Secret], format: Format) -> anyhow::Result<Zeroizing<String>> {
     let write = || -> anyhow::Result<_> {
         let variables = to_variables(args, secrets)?;
+        let special = variables.iter().find(|it| matches!(format, Format::Shell) && name::is_shell_parameter(&it.name));
+        if let Some(Variable { name, origin, .. }) = special {
+            anyhow::bail!(
+                "refusing to set {name} (from {origin}): assigning it can run code in zsh. Rename it with --env-prefix"
+            );
+        }
         Ok(format.write(variables.iter().map(|variable| (variable.name.as_str(), variable.value.as_str())))?)
     };
     write().map_err(|error| with_hint(error, "`--format json` can represent any text value".to_owned()))

@@ -31,8 +31,7 @@ enum Assignment {
 #[derive(Default)]
 pub(super) struct Environment {
     pub(super) variables: BTreeMap<String, Zeroizing<String>>,
-    /// A message for each variable that has several sources.
-    pub(super) overrides: Vec<String>,
+    pub(super) warnings: Vec<String>,
 }
 
 impl Plan {
@@ -100,11 +99,12 @@ fn merge(mut derived: Vec<Vec<Variable>>, named: Vec<Variable>) -> anyhow::Resul
         group.retain(|variable| !(name::is_dangerous(&variable.name) && explicit.contains(&variable.name)));
         variables::check_derived(group)?;
     }
-    let mut environment = Environment::default();
+    let warnings = variables::traffic_warnings(derived.iter().flatten().filter(|it| !explicit.contains(&it.name)));
+    let mut environment = Environment { warnings, ..Environment::default() };
     let mut origins = BTreeMap::new();
     for Variable { name, value, origin } in derived.into_iter().flatten().chain(named) {
         if let Some(earlier) = origins.insert(name.clone(), origin.clone()).filter(|earlier| *earlier != origin) {
-            environment.overrides.push(format!("{name} from {origin} overrides the value from {earlier}"));
+            environment.warnings.push(format!("{name} from {origin} overrides the value from {earlier}"));
         }
         environment.variables.insert(name, value);
     }
@@ -158,7 +158,7 @@ mod tests {
         let derived = vec![vec![variable("A", "first")], vec![variable("A", "second")]];
         let environment = merge(derived, vec![variable("A", "named")]).unwrap();
         assert_eq!(*environment.variables["A"], "named");
-        assert_eq!(environment.overrides.len(), 2);
+        assert_eq!(environment.warnings.len(), 2);
     }
 
     #[test]

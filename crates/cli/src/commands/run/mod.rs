@@ -105,7 +105,7 @@ fn start(args: &RunArgs, output: Output) -> anyhow::Result<ExitCode> {
     block_on(async {
         let client = connect(&args.connection)?;
         let environment = plan.resolve(&client).await?;
-        environment.overrides.iter().for_each(|message| warn(message));
+        environment.warnings.iter().for_each(|message| warn(message));
         let Some(action) = args.on_change else {
             return Ok(exec(&args.command, output, |command| set_environment(command, &environment, args.only)));
         };
