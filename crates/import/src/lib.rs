@@ -14,6 +14,7 @@ mod plan;
 mod prepare;
 mod progress;
 mod report;
+mod resource_policy;
 mod secret;
 pub mod source;
 mod value;

@@ -6,13 +6,13 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use client::sessions::GetCallerIdentityRequest;
 use client::{Client, Error, ErrorCode};
 use futures_util::{StreamExt, TryStreamExt, stream};
-use serde_json::Value;
 
 use crate::decide::{Decision, OnConflict, Step, decide};
 use crate::destination::{Destination, is_fatal, retry_throttled};
 use crate::prepare::{Naming, prepare};
 use crate::progress::Progress;
 use crate::report::{Action, Outcome, Report};
+use crate::resource_policy::{check_denials, expected_arn, only_allows};
 use crate::secret::{Content, Entry, Secret};
 
 /// Maximum number of secrets that are compared or written concurrently. Concurrent writes share a disk sync.
@@ -99,7 +99,7 @@ impl Plan {
 impl Item {
     async fn new(client: &Client, name: String, entry: Entry, on_conflict: OnConflict) -> Result<Self, Error> {
         let Entry { source, content, mut warnings } = entry;
-        let (secret, arn, decision) = match content {
+        let (secret, arn, mut decision) = match content {
             Content::Skipped(reason) => (Box::default(), None, Decision::leave(Action::Skip, reason)),
             Content::Failed(reason) => (Box::default(), None, Decision::leave(Action::Fail, reason)),
             Content::Secret(secret) => {
@@ -112,6 +112,11 @@ impl Item {
                 (secret, inspected.ok().flatten().map(|existing| existing.arn), decision)
             }
         };
+        if decision.steps.iter().any(|step| matches!(step, Step::SetPolicy))
+            && let Err(reason) = check_denials(&secret, &arn.clone().unwrap_or_else(|| expected_arn(&secret, &name)))
+        {
+            decision = Decision::leave(Action::Fail, reason);
+        }
         let Decision { action, steps, reason, warnings: more } = decision;
         warnings.extend(more);
         let versions = steps.iter().filter(|step| step.adds_version()).count();
@@ -125,6 +130,13 @@ impl Item {
         let destination = Destination { client, name: &outcome.name, secret };
         outcome.versions = 0;
         for step in &*steps {
+            // The plan could only predict the ARN.
+            if matches!(step, Step::SetPolicy)
+                && let Err(reason) = check_denials(secret, arn)
+            {
+                (outcome.action, outcome.reason) = (Action::Fail, Some(reason));
+                break;
+            }
             let Err(error) = destination.write(step, arn, kms_key_id).await else {
                 outcome.versions += usize::from(step.adds_version());
                 continue;
@@ -152,14 +164,6 @@ fn is_invalid_policy(error: &Error) -> bool {
     matches!(error.code(), Some(InvalidParameter | MalformedPolicyDocument | PublicPolicy))
 }
 
-/// Returns whether a policy has only Allow statements, so that omitting it cannot grant access to anyone.
-fn only_allows(policy: &str) -> bool {
-    let Ok(policy) = serde_json::from_str::<Value>(policy) else { return false };
-    let statements = &policy["Statement"];
-    let statements = statements.as_array().map_or(std::slice::from_ref(statements), Vec::as_slice);
-    statements.iter().all(|statement| statement["Effect"] == "Allow")
-}
-
 /// Warns about resource policies whose ARNs may not match anything in the cluster.
 async fn warn_about_policies(client: &Client, entries: &mut [(String, Entry)]) -> Result<(), Error> {
     let mut own_account = None;
@@ -178,18 +182,4 @@ async fn warn_about_policies(client: &Client, entries: &mut [(String, Entry)]) -
         }
     }
     Ok(())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_policies_without_deny_may_be_omitted() {
-        assert!(only_allows(r#"{"Statement":{"Effect":"Allow"}}"#));
-        assert!(only_allows(r#"{"Statement":[{"Effect":"Allow"}]}"#));
-        for policy in [r#"{"Statement":[{"Effect":"Allow"},{"Effect":"Deny"}]}"#, "{}", "["] {
-            assert!(!only_allows(policy), "{policy}");
-        }
-    }
 }

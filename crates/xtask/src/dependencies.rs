@@ -50,7 +50,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("diff", &[]),
     ("env-file", &[]),
     ("inject", &["client", "env-file"]),
-    ("import", &["client", "env-file", "inject", "net"]),
+    ("import", &["client", "env-file", "inject", "net", "policy"]),
     ("health", &[]),
     ("version", &[]),
     ("files", &["net"]),

@@ -118,3 +118,22 @@ async fn labels_metadata_and_policies_are_kept() {
     let own = conclave(&cluster, "import aws --address").args([cluster.variable("AWS_ENDPOINT_URL").unwrap()]);
     Imported::run(&own).fails(2, "--profile");
 }
+
+#[ignore = "needs `cargo xtask test`"]
+#[tokio::test]
+async fn new_name_or_region_does_not_disarm_a_deny() {
+    let cluster = Cluster::start(1).unwrap();
+    let (client, reader) = (cluster.client().unwrap(), user(&cluster, "reader", &["*"], "*").await);
+    write(&cluster, "iam create-user intern", "");
+    write(&cluster, r#"cluster config set cluster.regions=["us-east-1","eu-west-1"]"#, "");
+    write(&cluster, "secret create db", "value");
+    let deny =
+        policy("Deny", "arn:aws:iam::123456789012:user/intern", "arn:aws:secretsmanager:us-east-1:*:secret:db-??????");
+    client.put_resource_policy(PutResourcePolicy::new("db", deny.to_string())).await.unwrap();
+    for (options, copy) in [(["--to", "legacy/"], "legacy/db"), (["--region", "eu-west-1"], "db --region eu-west-1")] {
+        Imported::run(&import(&cluster, &cluster, &reader).args(options))
+            .expect(1, [0, 0, 0, 0, 1])
+            .reports("db", "fail", "Deny");
+        assert_eq!(conclave(&cluster, &format!("secret get {copy}")).run().unwrap().code, Some(4));
+    }
+}
