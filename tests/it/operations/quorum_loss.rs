@@ -480,3 +480,23 @@ async fn new_epoch_is_backed_up_at_once() {
     recover_and_start(&cluster, 1, &[]).await;
     wait_for_epoch(2);
 }
+
+#[ignore = "needs `cargo xtask test`"]
+#[test]
+fn requested_revocation_is_never_skipped() {
+    let cluster = Cluster::start(1).unwrap();
+    stop(&cluster, 1);
+    let [plain, revoking] = [recover(&cluster, 1), recover(&cluster, 1).args(["--revoke-credentials"])];
+    let plan = |command: &Program| command.run().unwrap().json().unwrap();
+    let apply = |command: &Program, plan: &Value| command.clone().args(["--apply", code_of(plan)]).run().unwrap();
+    let plans = [plan(&plain), plan(&revoking)];
+    assert_refused(&apply(&plain, &plans[1]), "--revoke-credentials");
+    apply(&plain, &plans[0]).success().unwrap();
+    for plan in &plans {
+        assert_refused(&apply(&revoking, plan), "nothing was revoked");
+    }
+    let next = plan(&revoking);
+    apply(&revoking, &next).success().unwrap();
+    let repeated = apply(&revoking, &next);
+    assert!(repeated.code == Some(0) && repeated.stderr.contains("already been applied"), "{repeated:?}");
+}

@@ -49,23 +49,31 @@ pub(crate) async fn run(args: RecoverArgs, output: Output) -> anyhow::Result<()>
     let progress = Progress::start();
     progress.phase("reading the log");
     let stored = dir.read(&keys.barrier, scratch()?.path())?;
-    if args.apply.is_some_and(|code| was_applied(&stored, code)) {
+    let options = options_code(&args);
+    if let Some((applied_plan, applied_options)) = applied_codes(&stored)
+        && args.apply.is_some_and(|code| [0, options, applied_options].contains(&(code ^ applied_plan)))
+    {
         drop(progress);
+        ensure!(
+            options == 0 || options == applied_options,
+            "this plan has already been applied with other options, so nothing was revoked. Run the command without \
+             --apply to plan another recovery"
+        );
         warn("this plan has already been applied, so nothing was changed");
         return report::print_result(&args, &node, &stored.state, None, output);
     }
     progress.phase("asking the other members");
     let surveyor = Surveyor::new(keys.barrier.clone(), node.dialer()?, &stored.state);
     let plan = RecoveryPlan::survey(&stored, &surveyor, node.dial()).await;
-    let mut state = next_epoch(&stored, &keys, plan.code())?;
+    let mut state = next_epoch(&stored, &keys, plan.code(), options)?;
     let revoked =
         args.revoke_credentials.then(|| Revoked::apply(&mut state, &args.kept_root_certificates)).transpose()?;
     let Some(code) = args.apply else {
         drop(progress);
-        report::print_plan(&stored, &plan, revoked.as_ref(), output)?;
+        report::print_plan(&stored, &plan, plan.code() ^ options, revoked.as_ref(), output)?;
         return plan.obstacle().map_or(Ok(()), |obstacle| Err(obstacle.into()));
     };
-    ensure_unchanged(&plan, code)?;
+    ensure_unchanged(&plan, code, options)?;
     progress.phase("writing the new epoch");
     let note = Note { code, revoked_credentials: revoked.as_ref().map(Revoked::count) };
     // The keyring file must be able to open the checkpoint. The node installs a newer keyring from it at startup.
@@ -136,8 +144,17 @@ fn scratch() -> anyhow::Result<TempDir> {
     TempDir::with_prefix("conclave-read-").context("cannot create a temporary directory: set TMPDIR")
 }
 
-fn next_epoch(stored: &StoredNode, keys: &Keys, code: u32) -> anyhow::Result<State> {
+/// Returns a checksum of the options that revoke credentials, or 0 without them. It is mixed into the printed code, so
+/// that the options cannot be forgotten when the plan is applied.
+fn options_code(args: &RecoverArgs) -> u32 {
+    let mut kept = args.kept_root_certificates.clone();
+    kept.sort();
+    if args.revoke_credentials { crc32c::crc32c(format!("revoke {}", kept.join(" ")).as_bytes()) } else { 0 }
+}
+
+fn next_epoch(stored: &StoredNode, keys: &Keys, code: u32, options: u32) -> anyhow::Result<State> {
     let mut lineage: [u8; 16] = key_service::random();
+    lineage[8..12].copy_from_slice(&options.to_be_bytes());
     lineage[12..].copy_from_slice(&code.to_be_bytes());
     let mut former = stored.prior_membership()?.former();
     former.retain(|member| member.node != stored.node);
@@ -154,20 +171,24 @@ fn next_epoch(stored: &StoredNode, keys: &Keys, code: u32) -> anyhow::Result<Sta
     stored.state.clone().start_epoch(params).context("the cluster was never bootstrapped")
 }
 
-/// Returns whether the node is the result of the plan with `code`, and no other node has joined it.
-fn was_applied(stored: &StoredNode, code: u32) -> bool {
-    stored.state.lineage().is_some_and(|lineage| lineage.0.ends_with(&code.to_be_bytes()))
-        && stored.prior_membership().is_ok_and(|membership| membership.members().count() == 1)
+/// Returns the codes of the plan and the options that the node resulted from, unless another node has joined it since.
+fn applied_codes(stored: &StoredNode) -> Option<(u32, u32)> {
+    let lineage = stored.state.lineage()?;
+    let [.., options, plan] = lineage.0.as_chunks().0 else { return None };
+    let is_alone = stored.prior_membership().is_ok_and(|membership| membership.members().count() == 1);
+    is_alone.then_some((u32::from_be_bytes(*plan), u32::from_be_bytes(*options)))
 }
 
-fn ensure_unchanged(plan: &RecoveryPlan, code: u32) -> anyhow::Result<()> {
+fn ensure_unchanged(plan: &RecoveryPlan, code: u32, options: u32) -> anyhow::Result<()> {
     if let Some(obstacle) = plan.obstacle() {
         bail!("nothing was changed: {obstacle}");
     }
+    // Revocation may be added to a plan, but not removed from it.
     ensure!(
-        plan.code() == code,
-        "nothing was changed: the code does not match the current plan. It is mistyped, a log has grown, or other \
-         members respond now. Run the command without --apply to see the plan"
+        code == plan.code() || code == plan.code() ^ options,
+        "nothing was changed: the code does not match the current plan. It is mistyped, a log has grown, other \
+         members respond now, or the plan's --revoke-credentials or --keep-root-certificate is missing. \
+         Run the command without --apply to see the plan"
     );
     Ok(())
 }

@@ -20,11 +20,12 @@ use crate::restore::summary::counted;
 pub(super) fn print_plan(
     stored: &StoredNode,
     plan: &RecoveryPlan,
+    code: u32,
     revoked: Option<&Revoked>,
     output: Output,
 ) -> anyhow::Result<()> {
     let (obstacle, last) = (plan.obstacle(), stored.head.last);
-    let code = obstacle.is_none().then(|| RecoverArgs::format_code(plan.code()));
+    let code = obstacle.is_none().then(|| RecoverArgs::format_code(code));
     let is_newer = |member: &SurveyedMember| matches!(&member.finding, Finding::Survivor(other) if other.last > last);
     let is_undecided = matches!(obstacle, Some(Obstacle::LaterEpoch(..) | Obstacle::Sealed(_) | Obstacle::Unknown(..)));
     let json = json!({
