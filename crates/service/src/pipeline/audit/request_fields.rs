@@ -1,8 +1,12 @@
 //! Extracts the request fields to include in an audit record. The allowlist is part of the API definition; all other
 //! fields are omitted.
 
+use std::any::Any;
+
+use api::settings::SettingContentInput;
 use api::{Input, Message, Slot};
 use audit::{Record, Value};
+use state::{SettingKey, SettingKind};
 use types::limits;
 
 use super::response_fields::{DATE, format_date};
@@ -68,7 +72,17 @@ fn members(message: &Message, input: &mut dyn Input) -> Members {
         };
         members.extend(member.map(|(name, value)| (name.to_owned(), value)));
     }
+    members.extend(redacted_url(input).map(|url| ("value".to_owned(), Value::Text(url))));
     members
+}
+
+/// Returns the recordable part of a URL setting that was sent as a secret, because it may contain a token.
+fn redacted_url(input: &dyn Any) -> Option<String> {
+    let SettingContentInput { key, setting_content } = input.downcast_ref()?;
+    let key = SettingKey::named(key.as_deref()?).filter(|key| key.kind == SettingKind::Url)?;
+    let url = str::from_utf8(setting_content.as_ref()?.expose_secret()).ok()?;
+    // Anything else may be a secret that was sent by mistake.
+    url.contains("://").then(|| key.kind.redact(url))
 }
 
 fn value(message: Option<&Message>, slot: Slot<'_>) -> Option<Value> {

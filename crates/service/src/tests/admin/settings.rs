@@ -96,3 +96,35 @@ async fn removed_region_is_rejected_at_once() {
     set(&world, &[("cluster.regions", "['eu-west-1']")]).await.unwrap();
     assert!(world.create("s", Some("x")).await.unwrap_err().message.contains("[eu-west-1]"));
 }
+
+#[tokio::test]
+async fn record_names_the_host_of_a_url_but_not_its_token() {
+    let world = World::new();
+    let url =
+        SettingContentInput { key: text(URL), setting_content: bytes("https://u:canary@siem.example/in?t=canary") };
+    let mut input = input(&[TOKEN]);
+    input.contents.as_mut().unwrap().push(url);
+    world.write::<UpdateSettings>(input).await.unwrap();
+    let (_, audit::Value::List(contents)) = world
+        .trail
+        .records()
+        .pop()
+        .unwrap()
+        .record
+        .parameters
+        .into_iter()
+        .find(|(name, _)| name == "contents")
+        .unwrap()
+    else {
+        panic!("the contents are not a list");
+    };
+    let entry = |fields: &[(&str, &str)]| {
+        audit::Value::Map(
+            fields.iter().map(|&(name, value)| (name.to_owned(), audit::Value::Text(value.to_owned()))).collect(),
+        )
+    };
+    assert!(
+        contents
+            == [entry(&[("key", TOKEN.0)]), entry(&[("key", URL), ("value", "https://****@siem.example/in?****")])]
+    );
+}
