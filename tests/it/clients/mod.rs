@@ -14,6 +14,7 @@ mod interop;
 mod kms_tools;
 pub(crate) mod kubernetes;
 mod login;
+mod policy_templates;
 mod run;
 mod terraform;
 mod watch;

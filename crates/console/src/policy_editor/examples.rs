@@ -1,4 +1,4 @@
-//! The templates that policy editors offer as a starting point.
+//! The templates that policy editors offer as a starting point. A cluster test includes this file to try each of them.
 
 /// A title and the statements of a policy. `ACCOUNT` and `REGION` are placeholders.
 type Source = (&'static str, &'static [&'static str]);
@@ -33,10 +33,16 @@ const IDENTITY: &[Source] = &[
         &[
             r#""Effect": "Allow",
 "Action": ["iam:CreateVirtualMFADevice", "iam:DeleteVirtualMFADevice"],
-"Resource": "arn:aws:iam::ACCOUNT:mfa/${aws:username}-*""#,
+"Resource": [
+  "arn:aws:iam::ACCOUNT:mfa/${aws:username}",
+  "arn:aws:iam::ACCOUNT:mfa/${aws:username}-*"
+]"#,
             r#""Effect": "Allow",
 "Action": ["iam:ChangePassword", "iam:EnableMFADevice", "iam:ListMFADevices"],
-"Resource": "arn:aws:iam::ACCOUNT:user/${aws:username}""#,
+"Resource": [
+  "arn:aws:iam::ACCOUNT:user/${aws:username}",
+  "arn:aws:iam::ACCOUNT:user/*/${aws:username}"
+]"#,
             r#""Effect": "Deny",
 "NotAction": [
   "iam:ChangePassword",
@@ -137,18 +143,4 @@ fn document(statements: &[&str]) -> String {
     let indent = |fields: &&str| format!("    {{\n      {}\n    }}", fields.replace('\n', "\n      "));
     let statements: Vec<_> = statements.iter().map(indent).collect();
     format!("{{\n  \"Version\": \"2012-10-17\",\n  \"Statement\": [\n{}\n  ]\n}}", statements.join(",\n"))
-}
-
-#[cfg(test)]
-mod tests {
-    use crate::policy_editor::policy_kind;
-
-    #[test]
-    fn examples_have_no_findings() {
-        for editor in ["inline", "trust", "resource", "key"] {
-            for example in super::for_editor(editor, "123456789012", "us-east-1") {
-                assert_eq!(service::policy_findings(&example.text, policy_kind(editor)), [], "{}", example.title);
-            }
-        }
-    }
 }

@@ -169,3 +169,17 @@ fn policy_kind(editor: &str) -> PolicyKind {
 fn digest(text: &str) -> String {
     hex::encode(PolicyDigest::of(text).0)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn examples_have_no_findings() {
+        for editor in ["inline", "trust", "resource", "key"] {
+            for example in examples::for_editor(editor, "123456789012", "us-east-1") {
+                assert_eq!(service::policy_findings(&example.text, policy_kind(editor)), [], "{}", example.title);
+            }
+        }
+    }
+}

@@ -320,6 +320,8 @@ impl<R: Replicated> Pipeline<R> {
             self.access_dates.flush().await;
         }
         let (mut ctx, mut past_barrier) = match self.context(caller, self.replicated.local_state(), record) {
+            // `apply` does not check that the user still has no other device.
+            _ if call.action() == Action::EnableMFADevice => (self.linearizable_view(caller, record).await?, true),
             // `apply` can tell which policies depend on tags, but it cannot see session policies, sign-outs or subjects.
             Ok(ctx) if !ctx.session_depends_on_tags() && ctx.session.as_ref().is_none_or(|it| it.is_plain_sts()) => {
                 (ctx, false)

@@ -22,6 +22,7 @@ mod condition_keys;
 mod cross_account;
 pub(crate) mod explain;
 pub(crate) mod object;
+mod second_factor;
 pub(crate) mod sessions;
 mod topics;
 pub(crate) mod web_identity;
@@ -333,6 +334,9 @@ fn decide<'v>(
     conditions: &dyn Fn(&mut Conditions<'_, 'v>),
 ) -> Result<Decision, Denied> {
     if let Some(denied) = cross_account::denied(ctx, action, object, given) {
+        return Err(denied);
+    }
+    if let Some(denied) = second_factor::denied(ctx, action, object) {
         return Err(denied);
     }
     if let Err(error) = sessions::check_session_restrictions(ctx, action) {

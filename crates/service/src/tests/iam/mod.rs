@@ -3,4 +3,5 @@
 mod access_keys;
 mod certificates;
 mod explain;
+mod second_factor;
 mod stubs;

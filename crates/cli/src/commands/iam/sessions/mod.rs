@@ -126,13 +126,11 @@ pub(super) async fn mfa(command: MfaCommand) -> anyhow::Result<Value> {
                     }
                 }
                 None => {
-                    let caller = client.identity().get_user(GetUserRequest { user_name: None }).await?.user;
-                    let name = caller.map(|user| user.user_name).unwrap_or_default();
-                    anyhow::ensure!(
-                        !name.is_empty(),
-                        "the root user cannot have an MFA device: specify a user with --user-name"
-                    );
-                    name
+                    // Unlike GetUser, this needs no permission.
+                    let arn = client.sessions().get_caller_identity(GetCallerIdentityRequest {}).await?.arn;
+                    let name = arn.split_once(":user/").and_then(|(_, path)| path.rsplit('/').next());
+                    name.context("the root user and roles cannot have an MFA device: specify a user with --user-name")?
+                        .to_owned()
                 }
             };
             let devices = client.mfa_devices();
@@ -176,7 +174,16 @@ pub(super) async fn mfa(command: MfaCommand) -> anyhow::Result<Value> {
             let devices = connect(&connection)?.mfa_devices();
             let request = DeactivateMfaDeviceRequest { user_name, serial_number: serial_number.clone() };
             let response = devices.deactivate_mfa_device(request).await?.json();
-            devices.delete_virtual_mfa_device(DeleteVirtualMfaDeviceRequest { serial_number }).await?;
+            let request = DeleteVirtualMfaDeviceRequest { serial_number: serial_number.clone() };
+            match devices.delete_virtual_mfa_device(request).await {
+                Err(error) if matches!(error.code(), Some(ErrorCode::ExpiredToken | ErrorCode::UnrecognizedClient)) => {
+                    crate::output::warn(&format!(
+                        "deactivating the device revoked this session. To reuse the device's name, run `aws iam \
+                         delete-virtual-mfa-device --serial-number {serial_number}`"
+                    ));
+                }
+                deleted => deleted.map(drop)?,
+            }
             response
         }
         MfaCommand::Resync { user_name, serial_number, connection } => {

@@ -1,0 +1,74 @@
+//! Tests that a user's first factor cannot change their MFA devices.
+
+use totp_rs::{Algorithm, Secret, TOTP};
+use types::{ApiError, IdentityKind};
+
+use crate::iam::messages::{
+    CreateVirtualMFADeviceInput, DeactivateMFADeviceInput, EnableMFADeviceInput, ResyncMFADeviceInput,
+};
+use crate::iam::{CreateVirtualMFADevice, DeactivateMFADevice, EnableMFADevice, ResyncMFADevice};
+use crate::tests::support::principals::{People, denied, id};
+use crate::tests::support::world::{START, bytes, text};
+
+fn administrator() -> People {
+    let people = People::new();
+    people.allow("*", "*");
+    people
+}
+
+/// Creates a device, and returns the request that assigns it.
+async fn enrolment(people: &People, user: &str, name: &str) -> EnableMFADeviceInput {
+    let input = CreateVirtualMFADeviceInput { virtual_mfa_device_name: text(name), ..Default::default() };
+    let device = people.write::<CreateVirtualMFADevice>(input).await.unwrap();
+    let seed = String::from_utf8(device.base32_string_seed.expose_secret().to_vec()).unwrap();
+    let codes = TOTP::new(Algorithm::SHA1, 6, 0, 30, Secret::Encoded(seed).to_bytes().unwrap()).unwrap();
+    let now = START.as_millis() / 1_000;
+    EnableMFADeviceInput {
+        user_name: text(user),
+        serial_number: Some(device.serial_number),
+        authentication_code1: bytes(&codes.generate(now - 30)),
+        authentication_code2: bytes(&codes.generate(now)),
+    }
+}
+
+#[track_caller]
+fn assert_needs_mfa(result: Result<(), ApiError>) {
+    assert!(denied(result).unwrap().contains("MFA code"));
+}
+
+#[tokio::test]
+async fn own_devices_change_only_with_mfa() {
+    let people = administrator();
+    let first = enrolment(&people, "ann", "phone").await;
+    let serial = first.serial_number.clone();
+    people.write::<EnableMFADevice>(first).await.unwrap();
+    // User names ignore case.
+    for (user, device) in [("ann", "second"), ("ANN", "third")] {
+        assert_needs_mfa(people.write::<EnableMFADevice>(enrolment(&people, user, device).await).await);
+        let deactivate = DeactivateMFADeviceInput { user_name: text(user), serial_number: serial.clone() };
+        assert_needs_mfa(people.write::<DeactivateMFADevice>(deactivate).await);
+        let resync = ResyncMFADeviceInput {
+            user_name: text(user),
+            serial_number: serial.clone(),
+            authentication_code1: bytes("123456"),
+            authentication_code2: bytes("654321"),
+        };
+        assert_needs_mfa(people.write::<ResyncMFADevice>(resync).await);
+    }
+    let unnamed = DeactivateMFADeviceInput { user_name: None, serial_number: serial };
+    assert_needs_mfa(people.write::<DeactivateMFADevice>(unnamed).await);
+
+    people.create_user_named(id(IdentityKind::User, b'B'), "bob");
+    for device in ["bob-1", "bob-2"] {
+        people.write::<EnableMFADevice>(enrolment(&people, "bob", device).await).await.unwrap();
+    }
+}
+
+#[tokio::test]
+async fn node_that_missed_the_first_device_does_not_add_a_second() {
+    let people = administrator();
+    let [first, second] = [enrolment(&people, "ann", "first").await, enrolment(&people, "ann", "second").await];
+    people.world.lag();
+    people.world.write::<EnableMFADevice>(first).await.unwrap();
+    assert_needs_mfa(people.write::<EnableMFADevice>(second).await);
+}
