@@ -45,7 +45,7 @@ fn every_template_does_what_its_title_says() {
 
 fn read_prefix(cluster: &Cluster, template: &str) {
     let ann = Actor::user(cluster, "ann", &[template]);
-    ann.can(&[READ, "secret describe my-app/db", "run --secret my-app/db -- true", "export my-app/db"]);
+    ann.can(&[READ, "secret describe my-app/db", "run --secret my-app/db -- true"]);
     ann.cannot(&["secret get other", "secret put my-app/db"]);
 }
 

@@ -484,8 +484,8 @@ async fn new_epoch_is_backed_up_at_once() {
 #[ignore = "needs `cargo xtask test`"]
 #[test]
 fn requested_revocation_is_never_skipped() {
-    let cluster = Cluster::start(1).unwrap();
-    stop(&cluster, 1);
+    let cluster = Cluster::start(3).unwrap();
+    (1..=3).for_each(|id| stop(&cluster, id));
     let [plain, revoking] = [recover(&cluster, 1), recover(&cluster, 1).args(["--revoke-credentials"])];
     let plan = |command: &Program| command.run().unwrap().json().unwrap();
     let apply = |command: &Program, plan: &Value| command.clone().args(["--apply", code_of(plan)]).run().unwrap();
@@ -495,8 +495,10 @@ fn requested_revocation_is_never_skipped() {
     for plan in &plans {
         assert_refused(&apply(&revoking, plan), "nothing was revoked");
     }
-    let next = plan(&revoking);
-    apply(&revoking, &next).success().unwrap();
-    let repeated = apply(&revoking, &next);
+
+    let revoking = recover(&cluster, 2).args(["--revoke-credentials"]);
+    let plan = plan(&revoking);
+    apply(&revoking, &plan).success().unwrap();
+    let repeated = apply(&revoking, &plan);
     assert!(repeated.code == Some(0) && repeated.stderr.contains("already been applied"), "{repeated:?}");
 }

@@ -56,8 +56,8 @@ pub(crate) async fn run(args: RecoverArgs, output: Output) -> anyhow::Result<()>
         drop(progress);
         ensure!(
             options == 0 || options == applied_options,
-            "this plan has already been applied with other options, so nothing was revoked. Run the command without \
-             --apply to plan another recovery"
+            "this plan has already been applied with other options, so nothing was revoked. Start the node and \
+             revoke the credentials with `conclave iam`, or restore a new backup with --revoke-credentials"
         );
         warn("this plan has already been applied, so nothing was changed");
         return report::print_result(&args, &node, &stored.state, None, output);

@@ -178,7 +178,7 @@ mod tests {
     fn examples_have_no_findings() {
         for editor in ["inline", "trust", "resource", "key"] {
             for example in examples::for_editor(editor, "123456789012", "us-east-1") {
-                assert_eq!(service::policy_findings(&example.text, policy_kind(editor)), [], "{}", example.title);
+                assert_eq!(policy_findings(&example.text, policy_kind(editor)), [], "{}", example.title);
             }
         }
     }

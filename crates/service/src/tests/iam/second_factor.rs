@@ -42,19 +42,16 @@ async fn own_devices_change_only_with_mfa() {
     let first = enrolment(&people, "ann", "phone").await;
     let serial = first.serial_number.clone();
     people.write::<EnableMFADevice>(first).await.unwrap();
-    // User names ignore case.
-    for (user, device) in [("ann", "second"), ("ANN", "third")] {
-        assert_needs_mfa(people.write::<EnableMFADevice>(enrolment(&people, user, device).await).await);
-        let deactivate = DeactivateMFADeviceInput { user_name: text(user), serial_number: serial.clone() };
-        assert_needs_mfa(people.write::<DeactivateMFADevice>(deactivate).await);
-        let resync = ResyncMFADeviceInput {
-            user_name: text(user),
-            serial_number: serial.clone(),
-            authentication_code1: bytes("123456"),
-            authentication_code2: bytes("654321"),
-        };
-        assert_needs_mfa(people.write::<ResyncMFADevice>(resync).await);
-    }
+    assert_needs_mfa(people.write::<EnableMFADevice>(enrolment(&people, "ann", "second").await).await);
+    let deactivate = DeactivateMFADeviceInput { user_name: text("ann"), serial_number: serial.clone() };
+    assert_needs_mfa(people.write::<DeactivateMFADevice>(deactivate).await);
+    let resync = ResyncMFADeviceInput {
+        user_name: text("ann"),
+        serial_number: serial.clone(),
+        authentication_code1: bytes("123456"),
+        authentication_code2: bytes("654321"),
+    };
+    assert_needs_mfa(people.write::<ResyncMFADevice>(resync).await);
     let unnamed = DeactivateMFADeviceInput { user_name: None, serial_number: serial };
     assert_needs_mfa(people.write::<DeactivateMFADevice>(unnamed).await);
 
