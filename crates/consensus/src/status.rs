@@ -1,5 +1,6 @@
 //! Status of this node and its peers, for the cluster commands.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::time::Duration;
 
@@ -118,10 +119,27 @@ impl Replica {
 }
 
 impl Replica {
+    /// Asks every peer for an upper bound on the index of its last change to identities, policies or keys. Omits the
+    /// peers that do not respond. A sealed peer reports 0.
+    pub async fn peer_access_indexes(&self) -> BTreeMap<NodeId, u64> {
+        let peers = self.members().into_keys().filter(|id| *id != self.id()).map(|id| async move {
+            let asked = self.inner.call_peer(id, STATUS_TIMEOUT, async move |mut peer| {
+                peer.local_status(pb::LocalStatusRequest {}).await
+            });
+            asked.await.ok().map(|status| (id, status.access_index.unwrap_or(status.applied)))
+        });
+        join_all(peers).await.into_iter().flatten().collect()
+    }
+
     /// Seals every member, this node last, and returns the result for each. Sealed nodes stop participating, so the
     /// cluster has no quorum afterwards.
-    pub async fn seal_all(&self) -> Vec<(NodeId, Result<(), String>)> {
+    ///
+    /// If `reachable` is given, the peers outside it are not contacted.
+    pub async fn seal_all(&self, reachable: Option<&[NodeId]>) -> Vec<(NodeId, Result<(), String>)> {
         let others = self.members().into_keys().filter(|id| *id != self.id()).map(|id| async move {
+            if reachable.is_some_and(|peers| !peers.contains(&id)) {
+                return (id, Err(PeerError::NoResponse(id).to_string()));
+            }
             let asked = self
                 .inner
                 .call_peer(id, SEAL_TIMEOUT, async move |mut peer| peer.local_seal(pb::LocalSealRequest {}).await);

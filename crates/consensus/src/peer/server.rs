@@ -438,7 +438,8 @@ impl Raft for PeerService {
         // Leaders of every release avoid a successor that is stopping.
         let stopping = stopping || self.inner.refill.is_pending();
         let health_report = self.inner.health_report.encode();
-        Ok(self.respond(pb::LocalStatusResponse { stopping, without_trail, health_report, ..status }))
+        let access_index = Some(self.inner.publisher.current().access_index);
+        Ok(self.respond(pb::LocalStatusResponse { stopping, without_trail, health_report, access_index, ..status }))
     }
 
     async fn local_clock(

@@ -121,7 +121,7 @@ async fn seal_all_seals_every_reachable_node() {
     let mut cluster = Cluster::start().await;
     let (leader, followers) = cluster.leader_and_followers().await;
     cluster.stop_node(followers[0]).await;
-    let nodes = cluster.node(followers[1]).seal_all().await;
+    let nodes = cluster.node(followers[1]).seal_all(None).await;
     let told: BTreeMap<u64, bool> = nodes.iter().map(|(id, result)| (id.0, result.is_ok())).collect();
     assert_eq!(told, BTreeMap::from([(leader, true), (followers[0], false), (followers[1], true)]));
     for id in [leader, followers[0], followers[1]] {

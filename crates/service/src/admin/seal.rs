@@ -344,6 +344,7 @@ use_case! {
 
 impl Administration for DescribeSeal {
     const WITHOUT_QUORUM: bool = true;
+    const CONTACTS_PEERS: bool = false;
 
     async fn perform(
         _: Authorized<'_, ClusterWide>,
@@ -372,7 +373,16 @@ impl Administration for SealCluster {
     }
 
     async fn perform(_: Authorized<'_, ClusterWide>, service: &Service, _: &Principal) -> Result<SealOutput, ApiError> {
-        Ok(SealOutput { nodes: service.replica().seal_all().await })
+        Ok(SealOutput { nodes: service.replica().seal_all(None).await })
+    }
+
+    async fn perform_without_quorum(
+        _: Authorized<'_, ClusterWide>,
+        service: &Service,
+        _: &Principal,
+        peers: &[NodeId],
+    ) -> Result<SealOutput, ApiError> {
+        Ok(SealOutput { nodes: service.replica().seal_all(Some(peers)).await })
     }
 }
 

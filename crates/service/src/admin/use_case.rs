@@ -1,4 +1,7 @@
 //! Use cases that act on nodes instead of the replicated state, and their path through the pipeline.
+//!
+//! Some work without a quorum, and then authorize the caller against this node's state. Peers trust each other's
+//! requests, so such a use case involves them only if none has newer identities or policies than that state.
 
 use std::future::Future;
 use std::time::{Duration, Instant};
@@ -16,6 +19,8 @@ use crate::service::Service;
 pub(crate) trait Administration: UseCase {
     /// True if the operation also works without a quorum.
     const WITHOUT_QUORUM: bool = false;
+    /// False if the operation neither changes other nodes nor reports on them.
+    const CONTACTS_PEERS: bool = true;
 
     /// Describes the affected members or keys for the audit record and the log. Returns `None` if the operation does
     /// not change any.
@@ -29,6 +34,24 @@ pub(crate) trait Administration: UseCase {
         service: &Service,
         principal: &Principal,
     ) -> impl Future<Output = Result<Self::Output, ApiError>> + Send;
+
+    /// Performs a request that no quorum has confirmed. It may change only this node and the given peers, which are
+    /// known to have no newer identities or policies.
+    fn perform_without_quorum(
+        request: Authorized<'_, Self::Request>,
+        service: &Service,
+        principal: &Principal,
+        _peers: &[NodeId],
+    ) -> impl Future<Output = Result<Self::Output, ApiError>> + Send {
+        Self::perform(request, service, principal)
+    }
+}
+
+/// An authenticated operator, whose request counts as in flight until `_turn` is dropped.
+struct Admitted<'a> {
+    _turn: InFlightGuard<'a>,
+    ctx: RequestContext<'a>,
+    has_quorum: bool,
 }
 
 impl Service {
@@ -55,7 +78,7 @@ impl Service {
         mut input: U::Input,
         record: &mut OpenRecord<'_>,
     ) -> Result<ServiceResponse<U::Output>, ApiError> {
-        let (_turn, ctx) = self.admit_operator(caller, U::WITHOUT_QUORUM, record).await?;
+        let Admitted { _turn, ctx, has_quorum } = self.admit_operator(caller, U::WITHOUT_QUORUM, record).await?;
         input.show_parameters(record);
         let request = U::parse(input, &ctx.namespace)?;
         record.subject = U::subject(&request);
@@ -63,20 +86,40 @@ impl Service {
         let (principal, applied_index) = (ctx.principal.clone(), ctx.index());
         // A compaction may take twenty minutes. Holding this snapshot would pin all of its secrets in memory.
         drop(ctx);
-        let output = Box::pin(U::perform(authorized, self, &principal)).await?;
+        let output = if has_quorum || !U::CONTACTS_PEERS {
+            Box::pin(U::perform(authorized, self, &principal)).await?
+        } else {
+            let peers = Box::pin(self.peers_not_ahead_of(applied_index)).await?;
+            Box::pin(U::perform_without_quorum(authorized, self, &principal, &peers)).await?
+        };
         if let Some(subject) = &record.subject {
             administration_by(U::ACTION, &principal, caller, subject);
         }
         Ok(ServiceResponse { output, applied_index, age: None })
     }
 
-    /// Admits and authenticates an operator. The request counts as in flight until the returned permit is dropped.
+    /// Returns the peers that respond.
+    ///
+    /// # Errors
+    /// ServiceUnavailable if one of them may have applied a revocation after the log index `index`.
+    async fn peers_not_ahead_of(&self, index: u64) -> Result<Vec<NodeId>, ApiError> {
+        let peers = self.replica().peer_access_indexes().await;
+        let newest = peers.iter().filter(|(_, at)| **at > index).max_by_key(|(_, at)| **at);
+        let Some((peer, _)) = newest else { return Ok(peers.into_keys().collect()) };
+        let message = format!(
+            "Node {} has no quorum and is behind node {peer}, so it cannot verify the caller's permissions. Send the \
+             request to node {peer}.",
+            self.replica().id()
+        );
+        Err(ApiError::new(ErrorCode::ServiceUnavailable, message))
+    }
+
     async fn admit_operator<'a>(
         &'a self,
         caller: &'a Caller,
         without_quorum: bool,
         record: &mut OpenRecord<'_>,
-    ) -> Result<(InFlightGuard<'a>, RequestContext<'a>), ApiError> {
+    ) -> Result<Admitted<'a>, ApiError> {
         let (pipeline, replica) = (&self.pipeline, self.replica());
         if replica.members().is_empty() {
             return Err(not_in_cluster(replica.id()));
@@ -91,13 +134,16 @@ impl Service {
                     let ctx = pipeline.current_view(caller, published.clone(), record);
                     ctx.inspect_err(|_| pipeline.authenticator.warn_if_unbound(caller, &published.state))?
                 }
-                Err(_) => pipeline.context(caller, replica.local_state(), record)?,
+                Err(_) => {
+                    let ctx = pipeline.context(caller, replica.local_state(), record)?;
+                    return Ok(Admitted { _turn: turn, ctx, has_quorum: false });
+                }
             }
         } else {
             let published = replica.read_barrier(deadline(caller)).await.map_err(crate::pipeline::no_quorum)?;
             pipeline.current_view(caller, published, record)?
         };
-        Ok((turn, ctx))
+        Ok(Admitted { _turn: turn, ctx, has_quorum: true })
     }
 }
 

@@ -68,6 +68,7 @@ fn parse(input: DescribeNodeLoadInput, _: &Namespace) -> Result<Span, ApiError> 
 
 impl Administration for DescribeNodeLoad {
     const WITHOUT_QUORUM: bool = true;
+    const CONTACTS_PEERS: bool = false;
 
     async fn perform(span: Authorized<'_, Span>, service: &Service, _: &Principal) -> Result<NodeLoad, ApiError> {
         let (samples, now) = (
