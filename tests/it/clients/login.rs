@@ -21,6 +21,17 @@ fn run(cluster: &Cluster, line: &str, input: &str) -> ProcessOutput {
     bare(cluster, line).stdin(input).run().unwrap()
 }
 
+/// Returns `conclave whoami` with a copy of the session that `credential-process` printed.
+fn whoami_with(cluster: &Cluster, printed: &ProcessOutput) -> Program {
+    let session: serde_json::Value = serde_json::from_str(&printed.stdout).unwrap();
+    let fields = [
+        ("AWS_ACCESS_KEY_ID", "AccessKeyId"),
+        ("AWS_SECRET_ACCESS_KEY", "SecretAccessKey"),
+        ("AWS_SESSION_TOKEN", "SessionToken"),
+    ];
+    bare(cluster, "whoami").envs(fields.map(|(name, field)| (name, session[field].as_str().unwrap())))
+}
+
 fn create_anna(cluster: &Cluster, options: &str, password: &str) {
     let policy = json!({"Version": "2012-10-17", "Statement": {"Effect": "Allow", "Action": "*", "Resource": "*"}});
     write(cluster, "iam create-user anna", "");
@@ -76,14 +87,7 @@ fn password_is_managed_and_used_without_being_stored() {
         assert!(saved(line, &third).success().unwrap().contains("user/anna"));
     }
     assert!(saved("whoami", "").stdout.contains("user/anna"));
-    let session = std::fs::read_dir(home.path().join(".config/conclave/sessions")).unwrap().next().unwrap().unwrap();
-    let session: serde_json::Value = serde_json::from_slice(&std::fs::read(session.path()).unwrap()).unwrap();
-    let copy = [
-        ("AWS_ACCESS_KEY_ID", "AccessKeyId"),
-        ("AWS_SECRET_ACCESS_KEY", "SecretAccessKey"),
-        ("AWS_SESSION_TOKEN", "SessionToken"),
-    ];
-    let copy = bare(&cluster, "whoami").envs(copy.map(|(name, field)| (name, session[field].as_str().unwrap())));
+    let copy = whoami_with(&cluster, &saved("credential-process", ""));
     copy.run().unwrap().success().unwrap();
 
     let mut screen = tempfile::NamedTempFile::new_in(home.path()).unwrap();
@@ -125,4 +129,25 @@ async fn mfa_code_is_required_works_once_and_carries_over_to_a_role() {
 
     write(&cluster, &format!("iam mfa disable {} --user-name anna", device.serial), "");
     assert_eq!(run(&cluster, "whoami", "").code, Some(1));
+}
+
+#[ignore = "needs `cargo xtask test`"]
+#[test]
+fn login_revokes_the_previous_session_and_logout_reports_failure() {
+    let cluster = Cluster::start(1).unwrap();
+    create_anna(&cluster, "", "correct horse");
+    let [cert, key] = ["CONCLAVE_CERT", "CONCLAVE_KEY"].map(|name| cluster.variable(name).unwrap());
+    let as_root = format!("--cert {cert} --key {key}");
+    for (saved, second) in [("", "--user anna"), (" --cluster prod", "--user anna"), (" --cluster prod", &as_root)] {
+        run(&cluster, &format!("login --user anna{saved}"), "correct horse").success().unwrap();
+        let copy = whoami_with(&cluster, &run(&cluster, &format!("credential-process{saved}"), ""));
+        copy.run().unwrap().success().unwrap();
+        run(&cluster, &format!("login {second}{saved}"), "correct horse").success().unwrap();
+        assert_eq!(copy.run().unwrap().code, Some(1), "login {second}{saved}");
+    }
+
+    cluster.kill_9(&[1]).unwrap();
+    let failed = run(&cluster, "logout", "");
+    assert!(failed.code == Some(1) && failed.stderr.contains("any copy stays valid"), "{failed:?}");
+    assert_eq!(run(&cluster, "logout", "").success().unwrap().trim(), "no active session");
 }

@@ -22,7 +22,7 @@ use super::iam::sessions::prompt_mfa_code;
 use super::{block_on, connect, connect_in, warn_certificate_validity, warn_ignored_env};
 use crate::connection::saved_clusters::{self, PasswordUser, SavedCluster, SsoAccount};
 use crate::connection::{Connection, ConnectionOptions, Environment};
-use crate::output::{Output, note, warn};
+use crate::output::{Output, note, stdio, warn};
 
 /// Default role session name.
 const SESSION_NAME: &str = "conclave-cli";
@@ -62,6 +62,7 @@ pub(crate) fn login(args: LoginArgs, output: Output) -> anyhow::Result<()> {
             (wanted.user, wanted.sso) = previous_login(&connection, environment);
         }
         let session = start_session(wanted, &connection, output)?;
+        revoke_previous(Some(&session), &connection)?;
         session.save(&connection)?;
         if session.sso.is_some() {
             // The person and the role were chosen elsewhere, so show them.
@@ -91,6 +92,8 @@ pub(crate) fn login(args: LoginArgs, output: Output) -> anyhow::Result<()> {
         false => None,
     };
     let arn = caller_arn(session.as_ref(), &connection)?;
+    revoke_previous(session.as_ref(), &connection)?;
+    revoke_displaced(&name, &cluster, environment)?;
     saved_clusters::save_cluster(&name, &cluster, environment)?;
     match &session {
         Some(session) => session.save(&connection)?,
@@ -104,6 +107,33 @@ pub(crate) fn login(args: LoginArgs, output: Output) -> anyhow::Result<()> {
         Some(until) => writeln!(out, "{name}: logged in as {arn} until {until}"),
         None => writeln!(out, "{name}: logged in as {arn}"),
     })
+}
+
+/// Revokes the session that a login replaces, because `logout` could no longer reach it.
+fn revoke_previous(new: Option<&Session>, connection: &Connection) -> anyhow::Result<()> {
+    if standalone::sign_out(connection)? {
+        session::delete_session(connection)?;
+        // If the sign-out list is full, the cluster revokes all of the person's sessions.
+        caller_arn(new, connection)
+            .context("cannot use the new session after revoking the previous one: log in again")?;
+    }
+    Ok(())
+}
+
+/// Revokes the session of a saved cluster whose new entry has another CA or credential, and so another session file.
+/// The previous cluster may no longer exist, so a failure only causes a warning.
+fn revoke_displaced(name: &str, new: &SavedCluster, environment: Environment<'_>) -> anyhow::Result<()> {
+    let is_standalone = |saved: &SavedCluster| saved.user.is_some() || saved.sso.is_some();
+    let old = saved_clusters::look_up(name, environment).map_err(Usage)?;
+    if let Some(old) = old.filter(|old| is_standalone(old) && (!is_standalone(new) || old.ca != new.ca)) {
+        let connection =
+            Connection::from_saved(name, old, ConnectionOptions::default(), environment).without_credentials();
+        if let Err(error) = standalone::sign_out(&connection) {
+            warn(&stdio::escape(&format!("{error:#}")));
+        }
+        session::delete_session(&connection)?;
+    }
+    Ok(())
 }
 
 fn caller_arn(session: Option<&Session>, connection: &Connection) -> anyhow::Result<String> {
@@ -274,12 +304,14 @@ pub(crate) fn logout(options: ConnectionOptions, output: Output) -> anyhow::Resu
         saved_clusters::find(name, environment).map_err(Usage)?;
     }
     let connection = Connection::find(options, environment);
-    standalone::sign_out(&connection);
+    // The local copy is deleted even during an outage.
+    let revoked = standalone::sign_out(&connection);
     let had_session = session::delete_session(&connection)?;
     let forgotten = match &named {
         Some(name) => saved_clusters::delete_cluster(name, environment)?,
         None => false,
     };
+    revoked.context("logged out on this machine only")?;
     let text = match &named {
         Some(name) => format!("logged out and removed saved cluster {name}"),
         None if had_session => "logged out".to_owned(),

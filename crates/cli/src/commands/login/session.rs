@@ -71,13 +71,17 @@ impl Session {
         self.user.is_some() || self.sso.is_some()
     }
 
+    pub(super) fn is_expired(&self) -> bool {
+        self.expiration.parse::<jiff::Timestamp>().is_ok_and(|end| end <= jiff::Timestamp::now())
+    }
+
     /// Returns the current login session, if there is one.
     ///
     /// # Errors
     /// Returns [`Usage`] if the session has expired. Continuing without it would silently change the caller's identity.
     pub(crate) fn of(connection: &Connection) -> anyhow::Result<Option<Self>> {
         let Some(session) = Self::load(connection)? else { return Ok(None) };
-        if session.expiration.parse::<jiff::Timestamp>().is_ok_and(|end| end <= jiff::Timestamp::now()) {
+        if session.is_expired() {
             let text = format!("the session expired at {}: {}", session.expiration, recovery_advice(connection));
             return Err(Usage(text).into());
         }

@@ -1,12 +1,13 @@
 //! Steps shared by the logins that need no certificate or access key: passwords and single sign-on.
 
+use anyhow::Context;
 use client::sessions::SignOutRequest;
 use client::{Client, ErrorCode};
 
 use super::session::Session;
 use crate::commands::{block_on, builder_for, connect_in};
 use crate::connection::Connection;
-use crate::output::{stdio, warn};
+use crate::output::warn;
 
 /// Runs `call` without credentials at a node that has a console. Other nodes reject logins with `InvalidRequest`.
 pub(super) async fn at_console_node<T>(
@@ -31,23 +32,29 @@ fn is_refused_or_unreachable(error: &client::Error) -> bool {
     matches!(error.code(), None | Some(ErrorCode::InvalidRequest | ErrorCode::ServiceUnavailable))
 }
 
-/// Revokes the saved session if it is standalone. A failure only causes a warning, so that the local copy
-/// can be deleted during an outage.
-pub(super) fn sign_out(connection: &Connection) {
-    let Some(session) = Session::load(connection).ok().flatten().filter(Session::is_standalone) else {
-        return;
+/// Revokes the saved session if it is standalone. Returns whether the cluster has just revoked it.
+pub(super) fn sign_out(connection: &Connection) -> anyhow::Result<bool> {
+    let unreadable = |_: &anyhow::Error| warn("the saved session cannot be read, so it was not revoked");
+    let Some(session) = Session::load(connection).inspect_err(unreadable).ok().flatten().filter(Session::is_standalone)
+    else {
+        return Ok(false);
     };
     let result = block_on(async {
         let client = connect_in(Some(&session), connection, |builder| builder)?;
         match client.sessions().sign_out(SignOutRequest {}).await {
-            Err(error) if !matches!(error.code(), Some(ErrorCode::ExpiredToken | ErrorCode::UnrecognizedClient)) => {
-                Err(error.into())
+            Ok(_) => Ok(true),
+            Err(error) if matches!(error.code(), Some(ErrorCode::ExpiredToken | ErrorCode::UnrecognizedClient)) => {
+                Ok(false)
             }
-            _ => Ok(()),
+            Err(_) if session.is_expired() => Ok(false),
+            Err(error) => Err(error.into()),
         }
     });
-    if let Err(error) = result {
-        let until = &session.expiration;
-        warn(&stdio::escape(&format!("cannot revoke the session, so any copy stays valid until {until}: {error:#}")));
-    }
+    result.with_context(|| {
+        format!(
+            "cannot revoke the saved session, so any copy stays valid until {} unless an administrator runs `conclave \
+             iam revoke-sessions`",
+            session.expiration
+        )
+    })
 }
