@@ -4,7 +4,7 @@ pub(crate) mod backup;
 mod certificates;
 mod cluster_health;
 mod health;
-mod join;
+pub(crate) mod join;
 mod operator_errors;
 mod package;
 mod progress;

@@ -6,7 +6,7 @@ mod load;
 mod providers;
 mod replacement;
 mod setup;
-mod tokens;
+pub(crate) mod tokens;
 
 use std::collections::BTreeMap;
 use std::fs;

@@ -26,7 +26,7 @@ use crate::support::joined_cluster::{HOST, JoinedCluster};
 
 const CHECKSUM_BYTES: usize = 4;
 
-pub(super) fn decode(token: &str) -> pb::JoinToken {
+pub(crate) fn decode(token: &str) -> pb::JoinToken {
     let bytes = URL_SAFE_NO_PAD.decode(token.strip_prefix("cj1.").unwrap()).unwrap();
     pb::JoinToken::decode(&bytes[..bytes.len() - CHECKSUM_BYTES]).unwrap()
 }
@@ -89,6 +89,9 @@ fn unusable_token_changes_nothing() {
     cluster.wait_for_join(used_id, "revoked");
     let events = cluster.json(&["audit", "lookup", "--event", "FetchJoinKeyring"]).to_string();
     assert!(events.contains("already used") && events.contains("was revoked"), "{events}");
+    let node = format!("arn:aws:conclave:::node/{used_id}");
+    let events = cluster.json(&["audit", "lookup", "--resource", &node]).to_string();
+    assert!(events.contains("FetchJoinKeyring") && events.contains("RedeemJoinToken"), "{events}");
 }
 
 #[ignore = "needs `cargo xtask test`"]

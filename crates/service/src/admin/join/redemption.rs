@@ -28,7 +28,7 @@ use types::{ApiError, ErrorCode, KeyId, NodeId, Principal, Timestamp, limits};
 use super::token::{JoinProof, hash};
 use super::use_cases::{describe, invalid, status};
 use crate::UseCases;
-use crate::pipeline::audit::administration_by;
+use crate::pipeline::audit::{administration_by, of_cluster};
 use crate::pipeline::authorize::Action;
 use crate::pipeline::caller::{Caller, Credential};
 use crate::pipeline::request_id::new_uuid;
@@ -91,6 +91,7 @@ impl Service {
         let mut record = record.unwrap_or_else(open_record);
         record.event_name = Some(event_name);
         record.subject = Some(result.as_ref().map_or_else(|_| format!("node {node}"), |(_, join)| describe(join)));
+        record.resources.push(of_cluster("node", Some(node.to_string())));
         if let Ok((Reply::Grant(_), join)) = &result {
             // The caller has proven that it holds the cluster's keys, like any member.
             record.principal = Some(Principal::System);
@@ -296,7 +297,9 @@ fn ensure_redeemable(join: &Join, key: &LeafPublicKey, now: Timestamp) -> Result
 
 fn ensure_not_revoked(join: &Join) -> Result<(), ApiError> {
     match join.stage {
-        JoinStage::Revoking | JoinStage::Revoked => Err(denied(format!("The join token was revoked. {NEW_TOKEN}"))),
+        JoinStage::Revoking | JoinStage::Revoked => {
+            Err(denied(format!("The join token was revoked, directly or together with its creator. {NEW_TOKEN}")))
+        }
         _ => Ok(()),
     }
 }

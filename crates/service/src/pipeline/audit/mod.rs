@@ -50,6 +50,7 @@ use rotation_event::RotationEvent;
 pub use counters::{RequestMetrics, Totals};
 pub use recorder::Rejected;
 pub(crate) use recorder::{DeletionEvent, Recording, flush_pending_records};
+pub(crate) use resources::of_cluster;
 #[cfg(test)]
 pub(crate) use resources::{Subject, subject};
 
@@ -213,7 +214,7 @@ impl<I: RequestInput> RecordableInput for I {
 /// The audit record of an in-flight request. It is written on drop at the latest, so that every request has one.
 pub(crate) struct OpenRecord<'a> {
     recording: &'a Recording,
-    action: Action,
+    pub(super) action: Action,
     operation: Option<&'static Operation>,
     /// Overrides the action's name as the event name. Used only if `operation` is `None`.
     pub(crate) event_name: Option<&'static str>,

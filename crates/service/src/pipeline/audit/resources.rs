@@ -149,7 +149,10 @@ pub(super) fn add(record: &mut Record, action: &str) {
         Some(Subject::Cluster(kind, path)) => {
             // The ID of a new account is in the response only.
             let name = text_at(&record.parameters, path).or_else(|| text_at(&record.response, path));
-            found.push(of_cluster(kind, name));
+            // A joining node sends no parameters, so its record already names it.
+            found.extend(
+                (name.is_some() || authorized == 0 || record.decision.is_some()).then(|| of_cluster(kind, name)),
+            );
             None
         }
         _ => None,
@@ -198,7 +201,7 @@ fn named(kind: &str, text: String) -> Resource {
     Resource { kind: kind.to_owned(), name: Some(text.clone()), arn: text, account: None }
 }
 
-fn of_cluster(kind: &str, name: Option<String>) -> Resource {
+pub(crate) fn of_cluster(kind: &str, name: Option<String>) -> Resource {
     let path = name.as_ref().map_or_else(|| kind.to_owned(), |name| format!("{kind}/{name}"));
     Resource {
         kind: format!("Conclave::{kind}"),
