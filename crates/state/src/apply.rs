@@ -61,7 +61,17 @@ impl State {
         }
         self.check_wrapping_keys_enabled(&command)?;
         let before = self.secret_before_attribute_change(&command);
+        let may_revoke = matches!(
+            command,
+            Command::ChangeIdentity(_)
+                | Command::PutLoginProfile(_)
+                | Command::EndSession(_)
+                | Command::ChangeAccount(_)
+        );
         let outcome = self.execute_command(ApplyContext { principal, index }, command);
+        if may_revoke && outcome.is_ok() {
+            self.revoke_orphaned_joins();
+        }
         before.iter().for_each(|before| self.track_attribute_change(index, before));
         outcome
     }

@@ -257,7 +257,7 @@ commands! {
         /// Adds or removes a client CA.
         ChangeClientAuthority from 2: |state, _, command| state.change_client_authority(command);
         /// Creates a join token.
-        CreateJoin from 3: |state, _, command| state.create_join(command);
+        CreateJoin from level: |state, _, command| state.create_join(command);
         RedeemJoin from 3: |state, _, command| state.redeem_join(command);
         RevokeJoin from 3: |state, _, command| state.revoke_join(command);
         /// Records the leader's progress on a join.
@@ -290,7 +290,7 @@ commands! {
         /// Records the result of a password attempt.
         NotePassword from 2: |state, _, command| state.note_password(&command);
         /// Signs out of a console session.
-        EndSession from 2: |state, _, command| state.end_session(command);
+        EndSession from level: |state, _, command| state.end_session(command);
         /// Approves a command-line sign-in.
         ApproveDevice from 3: |state, _, command| state.approve_device(command);
         /// Records that a command line has received its credentials.

@@ -96,7 +96,9 @@ pub use cluster::certificate_authority::{
 pub use cluster::certificates::{
     CertificateNote, ChangeClientAuthority, ClientAuthorities, EndingClient, NodeCertificates, NoteCertificates,
 };
-pub use cluster::joins::{AdvanceJoin, CreateJoin, Join, JoinStage, JoiningMember, RedeemJoin, RevokeJoin};
+pub use cluster::joins::{
+    AdvanceJoin, CreateJoin, Join, JoinCreator, JoinStage, JoiningMember, RedeemJoin, RevokeJoin,
+};
 pub use cluster::keyring::{Keyring, Reseal, Resealed, SealedKey, SetKeyring};
 pub use cluster::level::{Level, Levels, SetLevel, UnknownLevel, Upgrade};
 pub use cluster::quotas::{Quota, Quotas, SetQuota};
@@ -112,7 +114,9 @@ pub use command::{
 pub use gc::Forget;
 pub use iam::RevokedCredential;
 pub use iam::account::{Account, AccountChange, AccountState, ChangeAccount, NewAccount, PurgeAccount};
-pub use iam::credential::{CredentialKind, Parent, Revocation};
+pub use iam::credential::{CredentialKind, Revocation, TRACKS_ANCESTORS};
+pub use iam::deleted::DeletedIdentity;
+pub use iam::parent::Parent;
 pub use iam::sign_in::{EndSession, EndedSession, LoginProfile, NotePassword, Password, PutLoginProfile};
 pub use iam::sso::{ApproveDevice, CollectDevice, DeviceApproval, RevokeSubject, RevokedSubject, Sso, SsoClient};
 pub use iam::{

@@ -556,6 +556,14 @@ pub const LOGIN_PASSWORD_CHARS: std::ops::RangeInclusive<usize> = 8..=128;
 pub const REVOKED_SESSIONS_PER_ACCOUNT: usize = 20_000;
 /// The share of [`REVOKED_SESSIONS_PER_ACCOUNT`] that one user or role may use, so that it cannot lock out the others.
 pub const REVOKED_SESSIONS_PER_PRINCIPAL: usize = 200;
+/// The share of [`REVOKED_SESSIONS_PER_ACCOUNT`] that all users and subjects in one role may use together.
+pub const REVOKED_SESSIONS_PER_ROLE: usize = 5_000;
+/// Entries per account including the expired ones, which are retained while a jump of the clock is unconfirmed.
+pub const RETAINED_REVOKED_SESSIONS_PER_ACCOUNT: usize = 4 * REVOKED_SESSIONS_PER_ACCOUNT;
+/// Deleted users, roles and identity providers per account whose sessions can still be revoked by name.
+pub const DELETED_IDENTITIES_PER_ACCOUNT: usize = 5_000;
+/// Distinct users and roles from which one session can be derived.
+pub const SESSION_ANCESTORS: usize = 64;
 /// Identity provider subjects per account whose sessions are revoked. Entries are retained for about 37 hours.
 pub const REVOKED_SUBJECTS_PER_ACCOUNT: usize = 10_000;
 /// Allowed length of a subject whose sessions are revoked. Kubernetes and GitHub exceed OpenID Connect's limit of 255.

@@ -97,6 +97,10 @@ impl<'a> Restored<'a> {
         format!("127.0.0.1:{}", self.client_port)
     }
 
+    pub(crate) fn peer_address(&self) -> String {
+        format!("127.0.0.1:{}", self.peer_port)
+    }
+
     /// Points a command at this node instead of the original cluster.
     pub(crate) fn redirect(&self, program: Program) -> Program {
         let address = self.address();

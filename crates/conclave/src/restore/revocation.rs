@@ -69,6 +69,7 @@ const fn noun(kind: CredentialKind) -> &'static str {
         CredentialKind::MfaDevice => "MFA device",
         CredentialKind::WebIdentityToken => "OIDC client ID",
         CredentialKind::SsoIdentity => "SSO client",
+        CredentialKind::JoinToken => "join token",
         CredentialKind::UserSession
         | CredentialKind::RoleSession
         | CredentialKind::WebIdentitySession

@@ -19,7 +19,11 @@ async fn run(replica: &Replica, command: Command) {
 /// Creates and redeems a token for node 4.
 async fn redeem(replica: &Replica, replaces: Option<u64>) {
     let (secret_hash, hosts, replaces) = ([7; 32], vec!["node-4.invalid".into()], replaces.map(NodeId));
-    run(replica, Command::CreateJoin(CreateJoin { node: NEW, secret_hash, hosts, replaces, ttl_seconds: 3_600 })).await;
+    run(
+        replica,
+        Command::CreateJoin(CreateJoin { node: NEW, secret_hash, hosts, replaces, ttl_seconds: 3_600, creator: None }),
+    )
+    .await;
     let Member { peer_address, client_address } = member(4);
     let member = JoiningMember {
         public_key: vec![4],
@@ -132,7 +136,11 @@ async fn learner_without_a_token_stays_a_learner() {
 
     // Give the leader's task a join to work on. Its node does not exist.
     let (node, secret_hash, hosts) = (NodeId(5), [7; 32], vec!["127.0.0.1".into()]);
-    run(&replica, Command::CreateJoin(CreateJoin { node, secret_hash, hosts, replaces: None, ttl_seconds: 60 })).await;
+    run(
+        &replica,
+        Command::CreateJoin(CreateJoin { node, secret_hash, hosts, replaces: None, ttl_seconds: 60, creator: None }),
+    )
+    .await;
     let address = || "not an address".into();
     let member =
         JoiningMember { public_key: vec![5], peer_address: address(), client_address: address(), source: address() };

@@ -13,6 +13,7 @@ mod secret_fields;
 mod secret_history;
 mod secret_keys;
 mod sign_in;
+mod sign_out;
 mod sso;
 mod step_up;
 mod user_search;

@@ -1,4 +1,4 @@
-//! SignIn and SignOut: API credentials in exchange for a console password, as used by `conclave login --user`.
+//! SignIn: API credentials in exchange for a console password, as used by `conclave login --user`.
 //!
 //! Authentication is the console's own, so both share one lockout, one throttle and one set of used MFA codes. The
 //! audit events are also the console's, so that existing alarms on sign-ins apply. A node accepts passwords only if it
@@ -7,9 +7,9 @@
 use std::sync::OnceLock;
 use std::time::Duration;
 
-use api::sessions::{SignInInput, SignOutInput};
+use api::sessions::SignInInput;
 use state::Level;
-use types::{ApiError, ErrorCode, Plaintext, Principal, limits};
+use types::{ApiError, ErrorCode, Plaintext, limits};
 
 use super::sign_in::{ConsoleEndpoint, admit, note_mfa_prompt};
 use crate::iam::validate::generate_secret_access_key;
@@ -27,7 +27,6 @@ const NOT_FINAL: &str =
     "Password login is unavailable until the upgrade is finalized. Run `conclave cluster upgrade finalize`.";
 const NO_CONSOLE: &str = "Password login is disabled on this node because its configuration has no [console] section. \
                           Connect to a node that serves the console, or use an access key or a certificate.";
-const NOT_SIGNED_IN: &str = "The caller is not using a session that was started with a password or by single sign-on.";
 
 impl<R: Replicated> Pipeline<R> {
     /// Handles SignIn. The request's fields are not recorded, because users sometimes type a password as their name.
@@ -75,28 +74,6 @@ impl<R: Replicated> Pipeline<R> {
         let applied_index = claims.begun_on;
         let output = GetSessionTokenOutput { credentials: Credentials::new(claims, token) };
         Ok(ServiceResponse { output, applied_index, age: None })
-    }
-
-    /// Handles SignOut, which needs no permission. It also revokes every session that is derived from the caller's.
-    pub(crate) async fn end_password_session(
-        &self,
-        caller: &Caller,
-        _: SignOutInput,
-    ) -> Result<ServiceResponse<()>, ApiError> {
-        let mut record = self.open_record(Action::ConsoleLogout, caller);
-        let result = Box::pin(async {
-            let _turn = self.enter(caller)?;
-            let ctx = self.linearizable_view(caller, &mut record).await?;
-            self.throttle.charge(&ctx.principal, caller.arrived)?;
-            let session = ctx.session.as_ref().filter(|session| session.origin.is_some());
-            let session = session.ok_or_else(|| ApiError::new(ErrorCode::InvalidRequest, NOT_SIGNED_IN))?;
-            let system = ctx.as_principal(Principal::System, &ctx.namespace);
-            self.revoke_console_session(&system, session, session.ends).await?;
-            let applied_index = self.replicated.local_state().applied_index;
-            Ok::<_, ApiError>(ServiceResponse { output: (), applied_index, age: None })
-        })
-        .await;
-        record.end(result).await
     }
 }
 

@@ -142,7 +142,7 @@ impl Permissions {
         let Principal::User(_) = self.principal else { return None };
         let (pipeline, state) = (&self.service.pipeline, &self.published.state);
         let now = pipeline.clock.latest();
-        let claims = Claims { mfa: Some(now), ..Claims::derived_from(&self.principal, Some(&self.session), now).ok()? };
+        let claims = Claims { mfa: Some(now), ..Claims::decode(&self.session.encode())? };
         let ticket = claims.ticket(pipeline.barrier(), state, Purpose::Cookie, self.session.console?).ok()?;
         Session::of_ticket(pipeline.barrier(), state, Purpose::Cookie, &ticket).map(Arc::new)
     }

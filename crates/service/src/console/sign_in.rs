@@ -1,4 +1,4 @@
-//! Console sign-in and sign-out. Every sign-in method yields a cookie that all nodes accept.
+//! Console sign-in. Every sign-in method yields a cookie that all nodes accept.
 
 use std::fmt;
 use std::sync::{Arc, OnceLock};
@@ -7,14 +7,14 @@ use std::time::{Duration, Instant};
 use api::console::CreateConsoleLinkInput;
 use api::{Value, responses};
 use consensus::Published;
-use state::{Applied, Command, EndSession, Parent, Refusal, State};
+use state::{Applied, Command, EndSession, Parent, State};
 use types::{AccessKeyId, AccountId, ApiError, ErrorCode, Namespace, Plaintext, Principal, Timestamp, UserName};
 
 use super::AnyCaller;
 use crate::pipeline::audit::OpenRecord;
 use crate::pipeline::authenticate::Authenticated;
 use crate::pipeline::authenticate::session::{
-    Claims, ConsoleAttributes, Holder, Origin, Purpose, Session, SignedInUser,
+    Claims, ConsoleAttributes, Derived, Origin, Purpose, Session, SignedInUser,
 };
 use crate::pipeline::authorize::{Action, Authorized, ConsoleAccess, authorize};
 use crate::pipeline::caller::{Caller, Credential, SignatureCheck};
@@ -128,14 +128,6 @@ impl Service {
         Box::pin(self.pipeline.sign_in(caller, way, times)).await
     }
 
-    /// Revokes the caller's console session on all nodes.
-    ///
-    /// # Errors
-    /// Authentication errors; ServiceUnavailable.
-    pub async fn sign_out(&self, caller: &Caller) -> Result<(), ApiError> {
-        Box::pin(self.pipeline.sign_out(caller)).await
-    }
-
     /// Identifies the user behind a cookie. Grants no permissions: every operation authenticates the cookie again.
     ///
     /// Some pages call no operation, so this first catches up with the cluster in order to see recent revocations.
@@ -216,9 +208,13 @@ impl<R: Replicated> Pipeline<R> {
                 let before = session.ok_or(ErrorCode::UnrecognizedClient)?;
                 record.details.push(("SwitchFrom".to_owned(), audit::Value::Text(principal.arn())));
                 let origin = before.origin.clone().ok_or(ErrorCode::UnrecognizedClient)?;
-                let (claims, _) = self.by_key(&own, published, &Plaintext::new(Vec::new()), record).await?;
+                let (claims, of_role) = self.by_key(&own, published, &Plaintext::new(Vec::new()), record).await?;
                 person = before.console.and_then(|terms| terms.person);
-                (Claims { ends: claims.ends.min(before.ends), ..claims }, origin)
+                // Both were authenticated at this index, so all their parents were valid until then.
+                let origin = of_role.parents.into_iter().fold(Origin { since: own.index(), ..origin }, Origin::with);
+                let ancestors =
+                    before.ancestors.clone().with(before.identities().chain(claims.ancestors.iter()), own.state())?;
+                (Claims { ends: claims.ends.min(before.ends), ancestors, ..claims }, origin)
             }
             SignIn::Password { account, user, password, code, new_password } => {
                 self.by_password(&own, (&account, &user), [password, code, new_password], record).await?
@@ -274,13 +270,12 @@ impl<R: Replicated> Pipeline<R> {
         self.throttle.charge(&ctx.principal, own.caller.arrived)?;
         // This rejects sessions that may never sign in. `admit` evaluates the policies.
         authorize(&ctx, Action::ConsoleLogin, &AnyCaller(()), &mut record.decision)?;
-        let mut claims = Claims::derived_from(&ctx.principal, ctx.session.as_deref(), ctx.now)?;
-        let mut origin = Origin::of_caller(&ctx);
+        let Derived { mut claims, mut origin } = Derived::from_caller(&ctx)?;
         if !code.is_empty() {
             origin.parents.push(self.use_code(&ctx, code).await?);
             claims.mfa = Some(ctx.now);
         }
-        Ok((Claims { begun_on: ctx.index(), ..claims }, origin))
+        Ok((claims, origin))
     }
 
     async fn by_link(
@@ -295,11 +290,12 @@ impl<R: Replicated> Pipeline<R> {
             return Err(self.reject_anonymous(own.caller.peer, unauthenticated_error(USED_LINK)));
         };
         (record.principal, record.session) = (Some(principal.clone()), Some(link.clone()));
-        if !self.revoke_console_session(own, &link, own.now.plus(LINK_LIFETIME)).await? {
+        if !self.consume_ticket(own, &link, own.now.plus(LINK_LIFETIME)).await? {
             return Err(unauthenticated_error(USED_LINK));
         }
-        let claims = Claims { begun_on: own.index(), ..Claims::derived_from(&principal, Some(&link), own.now)? };
-        Ok((claims, link.origin.clone().ok_or(ErrorCode::InternalService)?))
+        let mut ctx = own.as_principal(principal, &own.namespace);
+        ctx.session = Some(link);
+        Derived::from_caller(&ctx).map(|Derived { claims, origin }| (claims, origin))
     }
 
     /// Authenticates a user by password and MFA code, unless this client has failed to do so too often.
@@ -345,7 +341,7 @@ impl<R: Replicated> Pipeline<R> {
         if known.password.must_change {
             super::passwords::check_password_length(&new_password)?;
         }
-        let mut claims = Claims { begun_on: own.index(), ..Claims::derived_from(&ctx.principal, None, own.now)? };
+        let mut claims = Claims::new(&ctx.principal, own.index(), own.now)?;
         let mut parents = vec![Parent::User(user.id), Parent::Password(user.id)];
         if state.mfa_devices_of(user.id).next().is_some() {
             parents.push(self.use_code(&ctx, &code).await?);
@@ -398,46 +394,6 @@ impl<R: Replicated> Pipeline<R> {
             "The MFA code is incorrect or was already used. After five failed attempts, the device is temporarily \
              locked.",
         ))
-    }
-
-    pub(crate) async fn sign_out(&self, caller: &Caller) -> Result<(), ApiError> {
-        let mut record = self.open_record(Action::ConsoleLogout, caller);
-        let result = async {
-            let _turn = self.enter(caller)?;
-            let ctx = self.linearizable_view(caller, &mut record).await?;
-            let session = ctx.session.as_ref().ok_or(ErrorCode::UnrecognizedClient)?;
-            self.revoke_console_session(&ctx.as_principal(Principal::System, &ctx.namespace), session, session.ends)
-                .await
-                .map(drop)
-        }
-        .await;
-        record.end(result).await
-    }
-
-    /// Revokes a session or link. Returns false if it was already revoked.
-    pub(super) async fn revoke_console_session(
-        &self,
-        own: &RequestContext<'_>,
-        session: &Session,
-        until: Timestamp,
-    ) -> Result<bool, ApiError> {
-        let holder = match (session.console.and_then(|terms| terms.person), session.subject(), &session.holder) {
-            (Some(person), ..) => Some(person.user),
-            (None, Some(subject), _) => Some(super::sso::quota_holder(subject)),
-            (None, None, Holder::User(id) | Holder::Role { role: id, .. }) => Some(*id),
-            (None, None, Holder::Root) => None,
-        };
-        let command = EndSession {
-            account: session.account,
-            id: session.access_key.clone(),
-            until,
-            not_after: own.clock.earliest(),
-            holder,
-        };
-        match self.propose(own, Command::EndSession(command)).await?.0 {
-            Err(Refusal::Api(error)) => Err(error),
-            outcome => Ok(outcome.is_ok()),
-        }
     }
 }
 
@@ -531,12 +487,8 @@ impl Write for CreateConsoleLink {
         if ctx.state().sign_out_list().is_none() {
             return Ok(Plan::Prepare(Command::EndSession(EndSession::create_list())));
         }
-        let mut claims = Claims {
-            begun_on: ctx.index(),
-            secret: Origin::of_caller(ctx).encode(ctx.state())?,
-            ..Claims::derived_from(&ctx.principal, ctx.session.as_deref(), ctx.now)?
-        };
-        claims.certificate = ctx.caller.credential.certificate().map(Arc::from).or(claims.certificate);
+        let Derived { claims, origin } = Derived::from_caller(ctx)?;
+        let claims = Claims { secret: origin.encode(ctx.state())?, ..claims };
         let terms = ConsoleAttributes { idle_ends: ctx.now.plus(LINK_LIFETIME), person: None };
         let fingerprint = (console.certificate)().map(|der| {
             let digest = aws_lc_rs::digest::digest(&aws_lc_rs::digest::SHA256, &der);

@@ -14,7 +14,7 @@ use types::{ApiError, ErrorCode, Plaintext, Principal};
 use super::sign_in::admit;
 use crate::operations::{Request, UseCases};
 use crate::pipeline::audit::OpenRecord;
-use crate::pipeline::authenticate::session::{Claims, Origin, Purpose, Session};
+use crate::pipeline::authenticate::session::{Claims, Derived, Purpose, Session};
 use crate::pipeline::authorize::Action;
 use crate::pipeline::caller::Caller;
 use crate::pipeline::replicated::Replicated;
@@ -84,18 +84,14 @@ impl<R: Replicated> Pipeline<R> {
             Proof::Code(code) => self.use_code(&ctx, code).await?,
             Proof::Enrolment(serial) => own_device(&ctx, serial).ok_or(ErrorCode::NoSuchEntity)?,
         };
-        let claims = Claims {
-            begun_on: before.begun_on,
-            mfa: Some(ctx.now),
-            secret: Origin::of_caller(&ctx).with(device).encode(ctx.state())?,
-            ..Claims::derived_from(&ctx.principal, Some(&before), ctx.now)?
-        };
+        let Derived { claims, origin } = Derived::from_caller(&ctx)?;
+        let claims = Claims { mfa: Some(ctx.now), secret: origin.with(device).encode(ctx.state())?, ..claims };
         let cookie = claims.ticket(self.barrier(), ctx.state(), Purpose::Cookie, terms)?;
         let session = Session::of_ticket(self.barrier(), ctx.state(), Purpose::Cookie, &cookie);
         let system = ctx.as_principal(Principal::System, &ctx.namespace);
         admit(&system, session.ok_or(ErrorCode::InternalService)?, record)?;
         // A session that was signed out in the meantime must not get a successor.
-        match self.revoke_console_session(&system, &before, before.ends).await? {
+        match self.consume_ticket(&system, &before, before.ends).await? {
             true => Ok(cookie),
             false => Err(ErrorCode::UnrecognizedClient.into()),
         }

@@ -111,6 +111,7 @@ pub(crate) fn admin_change_subject(change: &IdentityChange, state: &State) -> Op
         | IdentityChange::Untag { .. }
         | IdentityChange::RevokeSessions(_)
         | IdentityChange::RevokeSubject(_)
+        | IdentityChange::RevokeRootSessions
         | IdentityChange::CreateMfaDevice(_)
         | IdentityChange::DeleteMfaDevice(_)
         | IdentityChange::ChangeMfaDevice { .. }

@@ -1,33 +1,58 @@
 //! Revocation of sessions before they expire.
 
+use std::sync::Arc;
+
 use state::{IdentityChange, RevokeSubject};
+use types::{ApiError, IdentityKind, UniqueId};
 
 use super::id_of;
 use super::messages::{RevokeRoleSessionsInput, RevokeSubjectSessionsInput, RevokeUserSessionsInput};
 use super::oidc_providers::provider;
 use super::validate::{
-    IdentityRequest, SubjectName, revoke_role_sessions, revoke_subject_sessions, revoke_user_sessions,
+    Entity, IdentityRequest, SubjectName, revoke_role_sessions, revoke_subject_sessions, revoke_user_sessions,
 };
+use crate::pipeline::RequestContext;
 use crate::pipeline::macros::changes;
 
 changes! {
     type Change = IdentityChange;
 
-    /// Revokes all existing sessions of a role.
+    /// Revokes all existing sessions of a role, and those derived from them.
     RevokeRoleSessions(RevokeRoleSessionsInput => IdentityRequest<()>) -> () = revoke_role_sessions,
         change = |request, ctx| {
-            id_of(&request.entity, ctx).map(IdentityChange::RevokeSessions)
+            current_or_deleted_id(&request.entity, ctx).map(IdentityChange::RevokeSessions)
         };
     /// Revokes all existing sessions of an identity provider's subject, and those derived from them.
     RevokeSubjectSessions(RevokeSubjectSessionsInput => IdentityRequest<SubjectName>) -> () = revoke_subject_sessions,
         change = |request, ctx| {
-            let provider = provider(&request.entity, ctx)?.facts.arn.clone();
+            let provider = current_or_deleted_provider(&request.entity, ctx)?;
             let not_after = ctx.clock.earliest();
             Ok(IdentityChange::RevokeSubject(RevokeSubject { provider, subject: request.0.clone(), not_after }))
         };
-    /// Revokes all existing sessions of a user. The user's access keys remain valid.
+    /// Revokes all existing sessions of a user, and those derived from the user. Access keys remain valid.
     RevokeUserSessions(RevokeUserSessionsInput => IdentityRequest<()>) -> () = revoke_user_sessions,
         change = |request, ctx| {
-            id_of(&request.entity, ctx).map(IdentityChange::RevokeSessions)
+            current_or_deleted_id(&request.entity, ctx).map(IdentityChange::RevokeSessions)
         };
+}
+
+/// Returns the ID of any user or role that has or had the name. The revocation applies to all of them.
+fn current_or_deleted_id(entity: &Entity, ctx: &RequestContext<'_>) -> Result<UniqueId, ApiError> {
+    id_of(entity, ctx).or_else(|missing| {
+        let (kind, name) = match entity {
+            Entity::User(name) => (IdentityKind::User, name.folded()),
+            Entity::Role(name) => (IdentityKind::Role, name.folded()),
+            _ => return Err(missing),
+        };
+        ctx.state().deleted_identities_named(ctx.namespace.account, kind, &name).find_map(|it| it.id).ok_or(missing)
+    })
+}
+
+fn current_or_deleted_provider(entity: &Entity, ctx: &RequestContext<'_>) -> Result<Arc<str>, ApiError> {
+    match entity {
+        Entity::OidcProvider(arn) if ctx.state().was_provider_deleted(ctx.namespace.account, arn) => {
+            Ok(arn.as_str().into())
+        }
+        _ => Ok(provider(entity, ctx)?.facts.arn.clone()),
+    }
 }

@@ -322,7 +322,7 @@ impl<R: Replicated> Pipeline<R> {
         let (mut ctx, mut past_barrier) = match self.context(caller, self.replicated.local_state(), record) {
             // `apply` does not check that the user still has no other device.
             _ if call.action() == Action::EnableMFADevice => (self.linearizable_view(caller, record).await?, true),
-            // `apply` can tell which policies depend on tags, but it cannot see session policies, sign-outs or subjects.
+            // `apply` can tell which policies depend on tags, but it cannot see a session's policies or parents.
             Ok(ctx) if !ctx.session_depends_on_tags() && ctx.session.as_ref().is_none_or(|it| it.is_plain_sts()) => {
                 (ctx, false)
             }
@@ -534,7 +534,10 @@ impl<R: Replicated> Pipeline<R> {
         let account = account.ok_or(ErrorCode::ServiceUnavailable)?;
         let namespace = Namespace { account, region: caller.region.clone() };
         let ctx = self.view_of(caller, proved, namespace, now, published, record.work.clone());
-        must_be_admitted(&ctx)?;
+        // A suspended session must be able to sign out, or it would work again when the Deny is removed.
+        if record.action != Action::ConsoleLogout {
+            must_be_admitted(&ctx)?;
+        }
         Ok(ctx)
     }
 

@@ -4,16 +4,16 @@ use std::sync::Arc;
 
 use consensus::Clock;
 use key_service::Barrier;
-use state::{Lineage, Parent, PolicyRef};
+use state::{Parent, PolicyRef, State};
 use types::{AccountId, ApiError, ErrorCode, Plaintext, Tag, Timestamp, limits};
 
 use super::messages::Credentials;
 use crate::iam::validate::generate_secret_access_key;
+use crate::pipeline::RequestContext;
 use crate::pipeline::authenticate::session::access_key_id::generate_session_key_id;
 use crate::pipeline::authenticate::session::{
-    Claims, Federation, Holder, Origin, certificate_of, origin_of, seal, seal_with_origin,
+    Ancestors, Claims, Derived, Federation, Holder, Origin, seal, seal_with_origin,
 };
-use crate::pipeline::caller::Credential;
 
 const CLOCK_AHEAD: &str = "This node cannot issue sessions, because its clock has jumped ahead. Retry on another node.";
 
@@ -30,21 +30,53 @@ pub(crate) struct SessionParams {
     pub(crate) policy: Option<Arc<str>>,
     pub(crate) policies: Vec<PolicyRef>,
     pub(crate) federation: Option<Federation>,
-    /// See [`Claims::source`].
-    pub(crate) source: Option<Federation>,
 }
 
 /// The context in which a session is issued.
 pub(crate) struct IssueContext<'a> {
     pub(crate) barrier: &'a Barrier,
-    /// The caller's credential.
-    pub(crate) credential: &'a Credential,
     /// The log index of the state used to authorize the request.
     pub(crate) index: u64,
-    /// The cluster epoch of that state.
-    pub(crate) lineage: Option<Lineage>,
+    pub(crate) state: &'a State,
     pub(crate) now: Timestamp,
     pub(crate) clock: &'a dyn Clock,
+    pub(crate) inherited: Inherited,
+}
+
+/// What a session inherits from the caller's credential.
+#[derive(Default)]
+pub(crate) struct Inherited {
+    certificate: Option<Arc<str>>,
+    source: Option<Federation>,
+    ancestors: Ancestors,
+    /// The origin and the expiry of the caller's session, if that started with a password or single sign-on.
+    login: Option<(Origin, Timestamp)>,
+}
+
+impl Inherited {
+    /// A web identity starts a chain. Over gRPC, its session is tied to the connection's certificate.
+    pub(crate) fn for_web_identity(certificate: Option<&str>) -> Self {
+        Self { certificate: certificate.map(Arc::from), ..Self::default() }
+    }
+
+    fn from_caller(ctx: &RequestContext<'_>, holder: &Holder) -> Result<Self, ApiError> {
+        let Derived { claims, origin } = Derived::from_caller(ctx)?;
+        let Holder::Role { role, .. } = holder else {
+            return Ok(Self { certificate: claims.certificate, ..Self::default() });
+        };
+        // Only a login passes on its origin, because an STS session outlives its access key, as on AWS. The console
+        // exchanges the new session for a cookie, which gets the origin of the previous cookie.
+        let is_login =
+            ctx.session.as_ref().is_some_and(|session| session.origin.is_some() && session.console.is_none());
+        // The caller was authenticated at this index, so all its parents were valid until then.
+        let origin = Origin { since: ctx.index(), ..origin }.with(Parent::Role(*role));
+        Ok(Self {
+            source: claims.subject().cloned(),
+            ancestors: Ancestors::default().with(claims.identities(), ctx.state())?,
+            login: is_login.then_some((origin, claims.ends)),
+            certificate: claims.certificate,
+        })
+    }
 }
 
 pub(crate) struct IssuedSession {
@@ -53,11 +85,20 @@ pub(crate) struct IssuedSession {
     pub(crate) packed_percent: Option<u32>,
 }
 
+/// Issues a session that is derived from the caller's credential.
+///
+/// # Errors
+/// Those of [`issue_session`]; LimitExceeded if the role chain is too long.
+pub(crate) fn issue_to_caller(ctx: &RequestContext<'_>, asked: SessionParams) -> Result<IssuedSession, ApiError> {
+    let (inherited, &RequestContext { barrier, now, clock, .. }) = (Inherited::from_caller(ctx, &asked.holder)?, ctx);
+    issue_session(IssueContext { barrier, index: ctx.index(), state: ctx.state(), now, clock, inherited }, asked)
+}
+
 /// Issues a session.
 ///
 /// # Errors
 /// PackedPolicyTooLarge, or ServiceUnavailable while the system clock is far ahead.
-pub(crate) fn issue_session(beginning: &IssueContext<'_>, asked: SessionParams) -> Result<IssuedSession, ApiError> {
+pub(crate) fn issue_session(beginning: IssueContext<'_>, asked: SessionParams) -> Result<IssuedSession, ApiError> {
     let SessionParams {
         account,
         holder,
@@ -69,7 +110,6 @@ pub(crate) fn issue_session(beginning: &IssueContext<'_>, asked: SessionParams) 
         policy,
         policies,
         federation,
-        source,
     } = asked;
     // A session from the future would be rejected at first, and become valid later.
     if beginning.now.since(beginning.clock.now()) > limits::SESSION_CLOCK_SKEW {
@@ -77,8 +117,8 @@ pub(crate) fn issue_session(beginning: &IssueContext<'_>, asked: SessionParams) 
     }
     let is_packed = !tags.is_empty() || policy.is_some() || !policies.is_empty();
     let ends = Timestamp::from_millis(beginning.now.as_millis().saturating_add(u64::from(seconds) * 1_000));
-    let inherited = inherited_origin(beginning, &holder);
-    let ends = inherited.as_ref().map_or(ends, |(_, latest)| ends.min(*latest));
+    let Inherited { certificate, source, ancestors, login } = beginning.inherited;
+    let ends = login.as_ref().map_or(ends, |(_, latest)| ends.min(*latest));
     let claims = Claims {
         access_key: generate_session_key_id(account)?,
         secret: generate_secret_access_key(),
@@ -88,7 +128,7 @@ pub(crate) fn issue_session(beginning: &IssueContext<'_>, asked: SessionParams) 
         begun: beginning.now,
         ends,
         mfa,
-        certificate: certificate_of(beginning.barrier, beginning.lineage, beginning.credential),
+        certificate,
         source_identity,
         tags,
         transitive,
@@ -96,11 +136,14 @@ pub(crate) fn issue_session(beginning: &IssueContext<'_>, asked: SessionParams) 
         policies,
         federation,
         source,
+        ancestors,
     };
-    let (token, bytes) = match inherited {
-        Some((origin, _)) => seal_with_origin(beginning.barrier, beginning.lineage, &claims, &origin),
-        None => seal(beginning.barrier, beginning.lineage, &claims),
+    let (token, bytes) = match login {
+        Some((origin, _)) => seal_with_origin(beginning.barrier, beginning.state.lineage(), &claims, &origin),
+        None => seal(beginning.barrier, beginning.state.lineage(), &claims),
     };
+    // Ancestors have their own limit.
+    let bytes = bytes - claims.ancestors.encoded_len();
     let percent = (bytes * 100).div_ceil(limits::SESSION_CLAIM_BYTES);
     if bytes > limits::SESSION_CLAIM_BYTES {
         let text = format!("Packed policy consumes {percent}% of allotted space, please use smaller policy.");
@@ -108,15 +151,6 @@ pub(crate) fn issue_session(beginning: &IssueContext<'_>, asked: SessionParams) 
     }
     let credentials = Credentials::new(claims, token);
     Ok(IssuedSession { credentials, packed_percent: is_packed.then(|| u32::try_from(percent).unwrap_or(u32::MAX)) })
-}
-
-/// Returns the origin and the latest expiry of a role session that is derived from a session with an origin.
-fn inherited_origin(beginning: &IssueContext<'_>, holder: &Holder) -> Option<(Origin, Timestamp)> {
-    let Holder::Role { role, .. } = holder else { return None };
-    let (mut origin, latest) = origin_of(beginning.barrier, beginning.lineage, beginning.credential)?;
-    // The caller was authenticated at this index, so all its parents were valid until then.
-    origin.since = beginning.index;
-    Some((origin.with(Parent::Role(*role)), latest))
 }
 
 impl Credentials {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use state::{Applied, IdentityRefusal, Owner, PolicyRef, Role};
 use types::{ApiError, ErrorCode, IdentityKind, Principal, SessionName, Tag, limits};
 
-use super::credentials::{IssueContext, IssuedSession, SessionParams, issue_session};
+use super::credentials::{IssuedSession, SessionParams, issue_to_caller};
 use super::messages::{
     AssumeRoleInput, AssumeRoleOutput, AssumedRoleUser, GetAccessKeyInfoInput, GetAccessKeyInfoOutput,
     GetCallerIdentityInput, GetCallerIdentityOutput, GetSessionTokenInput, GetSessionTokenOutput,
@@ -110,21 +110,8 @@ fn session_token(request: &SessionTokenRequest, ctx: &RequestContext<'_>) -> Res
         policy: None,
         policies: Vec::new(),
         federation: None,
-        source: None,
     };
-    issue_session(&issue_context(ctx), asked)
-}
-
-fn issue_context<'a>(ctx: &'a RequestContext<'_>) -> IssueContext<'a> {
-    let (index, lineage) = (ctx.index(), ctx.state().lineage());
-    IssueContext {
-        barrier: ctx.barrier,
-        credential: &ctx.caller.credential,
-        index,
-        lineage,
-        now: ctx.now,
-        clock: ctx.clock,
-    }
+    issue_to_caller(ctx, asked)
 }
 
 impl Write for AssumeRole {
@@ -196,9 +183,8 @@ fn assumed(request: &AssumeRoleRequest, role: &Role, ctx: &RequestContext<'_>) -
         policy: request.limits.policy.clone(),
         policies: policies(&request.limits, role, ctx.state())?,
         federation: None,
-        source: ctx.session.as_ref().and_then(|session| session.subject().cloned()),
     };
-    let IssuedSession { credentials, packed_percent } = issue_session(&issue_context(ctx), asked)?;
+    let IssuedSession { credentials, packed_percent } = issue_to_caller(ctx, asked)?;
     Ok(AssumeRoleOutput {
         credentials,
         assumed_role_user: assumed_role_user(role, &request.session),

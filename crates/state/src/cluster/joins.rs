@@ -6,7 +6,7 @@
 //!
 //! # Levels
 //! Joins require level 3. A join in progress blocks a downgrade until it completes or is revoked. All other records are
-//! dropped by a downgrade, and a restore drops all records.
+//! dropped by a downgrade, and a restore drops all records. A token records its creator from level 4.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,6 +15,8 @@ use subtle::ConstantTimeEq;
 use types::{ApiError, ErrorCode, NodeId, Timestamp, limits};
 
 use crate::cluster::level::Level;
+use crate::iam::credential::TRACKS_ANCESTORS;
+use crate::iam::parent::Parent;
 use crate::outcome::{Applied, Outcome, Refusal};
 use crate::state::State;
 use crate::store::table::{Check, Stored, Table, ensure};
@@ -46,6 +48,16 @@ pub struct Join {
     pub redeemed: Option<Timestamp>,
     /// Why the leader's last attempt to advance the join failed.
     pub problem: Option<Arc<str>>,
+    /// `None` if the token was created below level 4.
+    pub creator: Option<JoinCreator>,
+}
+
+/// The credentials and identities that created a join token. Revoking any of them revokes the token.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct JoinCreator {
+    /// The log index of the state in which the parents were valid.
+    pub authenticated_at: u64,
+    pub parents: Vec<Parent>,
 }
 
 /// The progress of a join.
@@ -86,6 +98,7 @@ pub struct CreateJoin {
     pub hosts: Vec<Arc<str>>,
     pub replaces: Option<NodeId>,
     pub ttl_seconds: u64,
+    pub creator: Option<JoinCreator>,
 }
 
 /// Redeems a join token. Idempotent for the same public key. Fails with `Conflict` if the token cannot be redeemed.
@@ -110,6 +123,13 @@ pub struct AdvanceJoin {
     pub from: JoinStage,
     pub to: JoinStage,
     pub problem: Option<Arc<str>>,
+}
+
+impl CreateJoin {
+    /// See [`Command::level`](crate::Command::level).
+    pub(crate) const fn level(&self) -> Level {
+        if self.creator.is_some() { TRACKS_ANCESTORS } else { SINCE }
+    }
 }
 
 impl JoinStage {
@@ -179,8 +199,9 @@ impl State {
 
     // Joins are timed by the leader's clock and not by log time, which stays ahead after a forward clock jump.
     pub(crate) fn create_join(&mut self, command: CreateJoin) -> Outcome {
-        let CreateJoin { node, secret_hash, hosts, replaces, ttl_seconds } = command;
-        if self.cluster.is_none() || self.joins.contains_key(&node) || hosts.is_empty() {
+        let CreateJoin { node, secret_hash, hosts, replaces, ttl_seconds, creator } = command;
+        let is_orphan = self.is_creator_revoked(creator.as_ref(), JoinStage::Unused);
+        if self.cluster.is_none() || self.joins.contains_key(&node) || hosts.is_empty() || is_orphan {
             return Err(Refusal::Conflict);
         }
         let now = self.stamped;
@@ -200,6 +221,7 @@ impl State {
             member: None,
             redeemed: None,
             problem: None,
+            creator,
         });
         Ok(Applied::Noted)
     }
@@ -284,6 +306,28 @@ impl State {
         Ok(Applied::Noted)
     }
 
+    /// Revokes the tokens of revoked creators, and cancels their joins where that is still possible.
+    pub(crate) fn revoke_orphaned_joins(&mut self) {
+        for join in self.joins.clone().values() {
+            let next = match join.stage {
+                JoinStage::Unused => JoinStage::Revoked,
+                JoinStage::Starting | JoinStage::CatchingUp => JoinStage::Revoking,
+                JoinStage::Promoting | JoinStage::Joined | JoinStage::Revoking | JoinStage::Revoked => continue,
+            };
+            if self.is_creator_revoked(join.creator.as_ref(), join.stage) {
+                self.joins.put(join.entering(next, self.stamped));
+            }
+        }
+    }
+
+    fn is_creator_revoked(&self, creator: Option<&JoinCreator>, stage: JoinStage) -> bool {
+        // An operator may log out while the node is catching up.
+        let applies = |parent: &&Parent| stage == JoinStage::Unused || !matches!(parent, Parent::Session(_));
+        creator.is_some_and(|it| {
+            it.parents.iter().filter(applies).any(|parent| !self.is_unrevoked(parent, it.authenticated_at))
+        })
+    }
+
     pub(crate) fn advance_join(&mut self, command: AdvanceJoin) -> Outcome {
         let AdvanceJoin { node, from, to, problem } = command;
         let is_valid = from.is_in_progress() && to != JoinStage::Unused;
@@ -292,10 +336,14 @@ impl State {
         Ok(Applied::Noted)
     }
 
-    /// Drops all join records if `level` cannot store them.
+    /// Drops the join records, or the parts of them, that `level` cannot store.
     pub(crate) fn downgrade_joins(&mut self, level: Level) {
         if level < SINCE {
             self.joins = Table::default();
+        } else if level < TRACKS_ANCESTORS {
+            for join in self.joins.clone().values() {
+                self.joins.put(Join { creator: None, ..join.as_ref().clone() });
+            }
         }
     }
 }

@@ -227,6 +227,12 @@ impl State {
                 .map(|it| format!("single sign-on through {}", it.facts.arn)),
             RecordKind::RevokedSubject => find(&self.sign_ins.subjects, key.id).map(|it| {
                 let hours = it.until.since(now).as_secs().div_ceil(3_600);
+                if it.is_account_wide() {
+                    return format!(
+                        "the revoked federated sessions of account {} (they expire in {hours} h)",
+                        it.account
+                    );
+                }
                 format!(
                     "the revoked sessions of subject {:?} of {} (they expire in {hours} h)",
                     it.subject, it.provider
@@ -264,7 +270,6 @@ impl State {
             }
             // Stored outcomes may have variants that the lower level cannot represent.
             self.proposals.evict_all();
-            self.downgrade_joins(to);
             self.downgrade_credentials(to);
             self.downgrade_founding(to);
             self.downgrade_settings(to);

@@ -235,6 +235,7 @@ fn identity_class(change: &IdentityChange) -> Class {
         | Change::DeleteAccessKey(_)
         | Change::UnbindCertificate(_)
         | Change::RevokeSessions(_)
+        | Change::RevokeRootSessions
         | Change::DeleteMfaDevice(_)
         | Change::ChangeMfaDevice { .. }
         | Change::DeleteOidcProvider(_)

@@ -140,6 +140,7 @@ impl Present {
             Record::Founding(_) | Record::NodeCertificates(_) | Record::BackupProgress(_) => {}
             Record::Version(_)
             | Record::Cluster(_)
+            | Record::DeletedIdentity(_)
             | Record::NodeBoot(_)
             | Record::ResourcePolicy(_)
             | Record::Quotas(_)

@@ -80,7 +80,8 @@ impl State {
             IdentityChange::DeleteAccessKey(id) => self.delete_access_key(index, &id)?,
             IdentityChange::BindCertificate(new) => self.bind_certificate(index, account, new)?,
             IdentityChange::UnbindCertificate(name) => self.unbind_certificate(index, &name)?,
-            IdentityChange::RevokeSessions(of) => self.revoke_sessions(index, &of)?,
+            IdentityChange::RevokeSessions(of) => self.revoke_sessions(index, account, &of)?,
+            IdentityChange::RevokeRootSessions => self.mark_root_changed(index, account),
             IdentityChange::CreateMfaDevice(new) => self.create_mfa_device(index, account, new)?,
             IdentityChange::DeleteMfaDevice(serial) => self.delete_mfa_device(&serial)?,
             IdentityChange::ChangeMfaDevice { serial, change } => self.change_mfa_device(index, &serial, change)?,
@@ -151,6 +152,7 @@ impl State {
             return Err(types::ApiError::USER_HAS_PASSWORD.into());
         }
         self.check_identity_deletable(id, &user.permissions)?;
+        self.record_deletion(user.account, Some(*id), user.name.folded(), user.sessions_revoked_at);
         self.identities.remove_user(id);
         Ok(())
     }
@@ -248,6 +250,7 @@ impl State {
     fn delete_role(&mut self, id: &UniqueId) -> ChangeResult {
         let role = self.role(id).ok_or(Refusal::Conflict)?;
         self.check_identity_deletable(id, &role.permissions)?;
+        self.record_deletion(role.account, Some(*id), role.name.folded(), role.sessions_revoked_at);
         self.identities.remove_role(id);
         Ok(())
     }
@@ -518,22 +521,29 @@ impl State {
         Ok(())
     }
 
-    /// Revokes all sessions of a user or role.
+    /// Revokes all sessions of a user or role, and of the deleted ones that had the same name.
     ///
     /// # Correctness
     /// Revocation is based on the log index at which a session was issued, not on clocks. No node can have issued a
     /// session at this index yet.
-    fn revoke_sessions(&mut self, index: u64, of: &UniqueId) -> ChangeResult {
-        match of.kind() {
-            IdentityKind::User => {
-                let user = self.user(of).ok_or(Refusal::Conflict)?;
-                let next = User { sessions_revoked_at: index, ..user.as_ref().clone() };
-                self.replace_user(index, next);
-                Ok(())
+    fn revoke_sessions(&mut self, index: u64, account: AccountId, of: &UniqueId) -> ChangeResult {
+        let name = match (self.deleted_identity(account, *of), of.kind()) {
+            (Some(deleted), _) => deleted.name.clone(),
+            (None, IdentityKind::User) => {
+                let user = self.user(of).ok_or(Refusal::Conflict)?.clone();
+                self.replace_user(index, User { sessions_revoked_at: index, ..user.as_ref().clone() });
+                user.name.folded()
             }
-            IdentityKind::Role => self.change_role(index, of, |role| role.sessions_revoked_at = index),
-            IdentityKind::Group | IdentityKind::Policy => Err(IdentityRefusal::WrongKind.into()),
-        }
+            (None, IdentityKind::Role) => {
+                let name = self.role(of).ok_or(Refusal::Conflict)?.name.folded();
+                self.change_role(index, of, |role| role.sessions_revoked_at = index)?;
+                name
+            }
+            (None, IdentityKind::Group | IdentityKind::Policy) => return Err(IdentityRefusal::WrongKind.into()),
+        };
+        self.revoke_deleted(index, account, of.kind(), &name);
+        self.release_sign_outs_of(*of);
+        Ok(())
     }
 
     /// Marks the owner as changed when it loses a credential, because that credential may have authenticated a request

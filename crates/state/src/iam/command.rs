@@ -10,6 +10,7 @@ use types::{AccessKeyId, AccountId, GroupName, IamPath, PolicyName, RoleName, Ta
 
 use super::access_key::Owner;
 use super::certificate_binding::{CertificateName, NewBinding};
+use super::credential::TRACKS_ANCESTORS;
 use super::mfa::{MfaChange, NewMfaDevice};
 use super::oidc_provider::{ProviderFacts, TokenReview};
 use super::permissions::PolicyRef;
@@ -183,6 +184,8 @@ pub enum IdentityChange {
         client: Option<SsoClient>,
     },
     RevokeSubject(RevokeSubject),
+    /// Revokes all sessions of the account's root user.
+    RevokeRootSessions,
 }
 
 #[derive(Clone, PartialEq, Eq)]
@@ -249,6 +252,7 @@ impl ChangeIdentity {
     pub(crate) const fn level(&self) -> Level {
         match self.change {
             IdentityChange::ConfigureSso { .. } | IdentityChange::RevokeSubject(_) => sso::SINCE,
+            IdentityChange::RevokeRootSessions => TRACKS_ANCESTORS,
             _ => Level::FIRST,
         }
     }
@@ -305,6 +309,7 @@ impl IdentityChange {
             Self::ReviewTokens { .. } => "ReviewTokens",
             Self::ConfigureSso { .. } => "ConfigureSso",
             Self::RevokeSubject(_) => "RevokeSubject",
+            Self::RevokeRootSessions => "RevokeRootSessions",
         }
     }
 }

@@ -1,26 +1,20 @@
-//! The credential model: every kind of credential, what it can be derived from, and what revokes it.
+//! The credential model: every kind of credential, what it can be derived from, and the ways to revoke it.
 //!
-//! *Stored* credentials are state records. *Derived* credentials are encrypted tokens that no node stores; each lists
-//! its [`Parent`]s, and is valid only while [`State::is_unrevoked`] holds for all of them.
+//! *Stored* credentials are independent state records. *Derived* credentials are obtained with another credential, and
+//! record their [`Parent`](crate::Parent)s. All of them except join tokens are encrypted tokens that no node stores.
 //!
-//! Every match in this module is exhaustive, so a new kind does not compile until its behavior on revocation, restore
-//! and downgrade is defined. `tests/it/security/credential_revocation/mod.rs` generates its cases from
-//! [`CredentialKind::ALL`] and [`Revocation::ALL`], and checks a running cluster against [`Revocation::revokes`].
-//!
-//! # Credentials that outlive their parent
-//! As on AWS, an STS session outlives the access key, MFA device, identity provider or session that was used to request
-//! it. Programs rely on that when they rotate keys. There are two exceptions, which AWS does not have: revoking a
-//! client certificate or a provider's subject also revokes all STS sessions that were derived from it. Console links and
-//! sessions never outlive the credential that was presented at sign-in. Neither does a password session, a single
-//! sign-on session, or anything that is derived from one.
-
-use std::sync::Arc;
-
-use types::{AccessKeyId, Timestamp, UniqueId};
+//! Every match in this module is exhaustive, so a new kind does not compile until its behavior on restore and downgrade
+//! is defined. `deploy/docs/reference/revocation.md` specifies what each revocation reaches.
+//! `tests/it/security/credential_revocation/` generates its cases from [`CredentialKind::ALL`] and
+//! [`Revocation::ALL`], and checks a running cluster against that page.
 
 use crate::cluster::level::Level;
-use crate::iam::CertificateName;
 use crate::state::State;
+use crate::store::table::Table;
+
+/// The first cluster version that tracks deleted identities and the creators of join tokens, and in which every node
+/// checks the ancestors of a session.
+pub const TRACKS_ANCESTORS: Level = Level(4);
 
 /// Declares an enum together with the list of its variants, so that the list cannot miss one.
 macro_rules! listed_enum {
@@ -70,6 +64,8 @@ listed_enum! {
         SteppedUpSession,
         /// A console cookie after a role switch.
         SwitchedRole,
+        /// The result of `CreateJoinToken`.
+        JoinToken,
     }
 }
 
@@ -122,7 +118,7 @@ impl CredentialKind {
             | Self::WebIdentityToken
             | Self::SsoIdentity => &[],
             Self::UserSession => &[Self::AccessKey, Self::Certificate, Self::MfaDevice],
-            Self::RoleSession | Self::ConsoleLink => &[
+            Self::RoleSession | Self::ConsoleLink | Self::JoinToken => &[
                 Self::AccessKey,
                 Self::Certificate,
                 Self::UserSession,
@@ -156,145 +152,9 @@ impl CredentialKind {
     pub const fn is_stored(self) -> bool {
         self.sources().is_empty()
     }
-
-    /// Returns whether a credential of this kind is also revoked when `revocation` revokes its source.
-    const fn inherits(self, revocation: Revocation) -> bool {
-        match self {
-            Self::AccessKey
-            | Self::Password
-            | Self::Certificate
-            | Self::MfaDevice
-            | Self::WebIdentityToken
-            | Self::SsoIdentity => false,
-            Self::UserSession | Self::RoleSession | Self::WebIdentitySession => {
-                matches!(revocation, Revocation::UnbindCertificate | Revocation::RevokeSubjectSessions)
-            }
-            // Signing in consumes the link, and each cookie is signed out separately.
-            Self::PasswordSession
-            | Self::SsoSession
-            | Self::ConsoleLink
-            | Self::ConsoleSession
-            | Self::SteppedUpSession
-            | Self::SwitchedRole => !matches!(revocation, Revocation::SignOut),
-        }
-    }
-
-    const fn is_console_ticket(self) -> bool {
-        matches!(self, Self::ConsoleLink | Self::ConsoleSession | Self::SteppedUpSession | Self::SwitchedRole)
-    }
-}
-
-impl Revocation {
-    /// Returns the kinds that this revocation acts on directly.
-    pub const fn targets(self) -> &'static [CredentialKind] {
-        use CredentialKind as Kind;
-        match self {
-            Self::DeactivateAccessKey | Self::DeleteAccessKey => &[Kind::AccessKey],
-            Self::ChangePassword | Self::DeletePassword => &[Kind::Password],
-            Self::UnbindCertificate => &[Kind::Certificate],
-            Self::DeactivateMfaDevice => &[Kind::MfaDevice, Kind::SteppedUpSession],
-            Self::RemoveClientId | Self::DeleteIdentityProvider => &[Kind::WebIdentityToken, Kind::SsoIdentity],
-            Self::DisableSso => &[Kind::SsoIdentity],
-            Self::RevokeSubjectSessions => &[Kind::WebIdentitySession, Kind::SsoSession],
-            Self::RevokeUserSessions => &[Kind::UserSession, Kind::PasswordSession],
-            Self::DeleteUser => {
-                &[Kind::AccessKey, Kind::Password, Kind::Certificate, Kind::MfaDevice, Kind::UserSession]
-            }
-            Self::RevokeRoleSessions | Self::DeleteRole => {
-                &[Kind::RoleSession, Kind::WebIdentitySession, Kind::SsoSession, Kind::SwitchedRole]
-            }
-            Self::SignOut => &[
-                Kind::PasswordSession,
-                Kind::SsoSession,
-                Kind::ConsoleLink,
-                Kind::ConsoleSession,
-                Kind::SteppedUpSession,
-                Kind::SwitchedRole,
-            ],
-            Self::CloseAccount => Kind::ALL,
-        }
-    }
-
-    /// Returns whether this revokes the last credential in `chain`. Each credential in the chain is derived from the
-    /// previous one, starting with a user's stored credential, a web identity token or a login at a provider.
-    pub fn revokes(self, chain: &[CredentialKind]) -> bool {
-        let Some((last, ancestors)) = chain.split_last() else { return false };
-        let is_signed_in =
-            ancestors.iter().any(|kind| matches!(kind, CredentialKind::PasswordSession | CredentialKind::SsoSession));
-        let is_by_sso = ancestors == [CredentialKind::SsoIdentity];
-        let is_direct = match self {
-            // Signing in with a stored credential starts a session for the user who owns it.
-            Self::RevokeUserSessions => last.is_console_ticket() && ancestors.len() == 1 && !is_by_sso,
-            // Single sign-on starts a role session for a subject.
-            Self::RevokeSubjectSessions | Self::RevokeRoleSessions | Self::DeleteRole => is_by_sso,
-            Self::DeleteUser => Self::UnbindCertificate.revokes(chain),
-            Self::SignOut => is_signed_in,
-            _ => false,
-        };
-        let inherits = is_signed_in || last.inherits(self);
-        is_direct || self.targets().contains(last) || (inherits && self.revokes(ancestors))
-    }
-}
-
-/// A dependency of a derived credential. Revoking the parent also revokes the credential.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Parent {
-    /// An access key. Reactivating it does not restore its sessions.
-    AccessKey(AccessKeyId),
-    /// An unspecified access key of a user. Tickets issued by release 0.2.0 do not record which key was used, so any
-    /// change to the user counts as a revocation.
-    UnknownAccessKey(UniqueId),
-    /// The password of a user.
-    Password(UniqueId),
-    /// The binding of a certificate URI. Binding the URI again does not restore its sessions.
-    Certificate(Arc<str>),
-    /// An MFA device.
-    MfaDevice {
-        /// The device's ARN.
-        serial: Arc<str>,
-        /// Time at which the device was enabled for the user.
-        enabled_at: Timestamp,
-    },
-    /// A user. Revoking all of the user's sessions also revokes the credential.
-    User(UniqueId),
-    /// A role. Revoking all of the role's sessions also revokes the credential.
-    Role(UniqueId),
-    /// Single sign-on through the identity provider with this ARN. Enabling it again does not restore its sessions.
-    Sso(Arc<str>),
-    /// The list in which a sign-out would be recorded. See [`State::sign_out_list`].
-    SignOutList(u64),
 }
 
 impl State {
-    /// Returns whether `parent` has been continuously valid since the log index `since`.
-    pub fn is_unrevoked(&self, parent: &Parent, since: u64) -> bool {
-        match parent {
-            Parent::AccessKey(id) => self
-                .access_key(id)
-                .is_some_and(|key| key.active && key.changed_at <= since && self.principal_of_key(key).is_some()),
-            Parent::UnknownAccessKey(user) => self.user(user).is_some_and(|user| user.changed_at <= since),
-            Parent::Password(user) => self.login_profile(user).is_some_and(|profile| profile.changed_at <= since),
-            Parent::Certificate(uri) => self.binding(&CertificateName::Uri(uri.clone())).is_some_and(|binding| {
-                binding.pinned_ca.is_none()
-                    && binding.changed_at <= since
-                    && self.principal_of_binding(binding).is_some()
-            }),
-            Parent::MfaDevice { serial, enabled_at } => {
-                self.mfa_device(serial).and_then(|device| device.enabled).is_some_and(|since| since.at == *enabled_at)
-            }
-            Parent::User(id) => {
-                self.user(id).is_some_and(|user| user.sessions_revoked_at <= since && self.is_open(user.account))
-            }
-            Parent::Role(id) => {
-                self.role(id).is_some_and(|role| role.sessions_revoked_at <= since && self.is_open(role.account))
-            }
-            Parent::Sso(arn) => self.oidc_provider(arn).is_some_and(|provider| {
-                provider.active_sso().is_some_and(|sso| sso.enabled_at <= since) && self.is_open(provider.account)
-            }),
-            Parent::SignOutList(list) => self.sign_out_list() == Some(*list),
-        }
-    }
-
     /// Drops the revocation records that level `to` cannot store. Dropping a record must also invalidate every
     /// credential that it could have revoked.
     pub(crate) fn downgrade_credentials(&mut self, to: Level) {
@@ -306,8 +166,14 @@ impl State {
                 | CredentialKind::MfaDevice
                 | CredentialKind::WebIdentityToken
                 | CredentialKind::UserSession
-                | CredentialKind::RoleSession
                 | CredentialKind::WebIdentitySession => {}
+                // A session whose ancestor is unknown is rejected.
+                CredentialKind::RoleSession => {
+                    if to < TRACKS_ANCESTORS {
+                        self.sign_ins.deleted = Table::default();
+                    }
+                }
+                CredentialKind::JoinToken => self.downgrade_joins(to),
                 // A password blocks the downgrade to level 1.
                 CredentialKind::Password => {}
                 // Single sign-on blocks the downgrade to level 2, and disabling it revokes its sessions.
@@ -317,25 +183,8 @@ impl State {
                 | CredentialKind::ConsoleLink
                 | CredentialKind::ConsoleSession
                 | CredentialKind::SteppedUpSession
-                | CredentialKind::SwitchedRole => {
-                    if to == Level::FIRST {
-                        self.drop_sign_out_list();
-                    }
-                }
+                | CredentialKind::SwitchedRole => self.downgrade_sign_out_list(to),
             }
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn every_kind_has_specific_revocation() {
-        for kind in CredentialKind::ALL {
-            let mut specific = Revocation::ALL.iter().filter(|revocation| **revocation != Revocation::CloseAccount);
-            assert!(specific.any(|revocation| revocation.targets().contains(kind)), "{kind:?}");
         }
     }
 }

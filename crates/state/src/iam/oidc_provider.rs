@@ -139,7 +139,9 @@ impl State {
     }
 
     pub(super) fn delete_oidc_provider(&mut self, arn: &str) -> Result<(), Refusal> {
-        self.identities.remove_oidc_provider(&arn.into()).map(drop).ok_or(Refusal::Conflict)
+        let provider = self.identities.remove_oidc_provider(&arn.into()).ok_or(Refusal::Conflict)?;
+        self.record_deletion(provider.account, None, provider.facts.arn.clone(), 0);
+        Ok(())
     }
 }
 

@@ -148,7 +148,10 @@ impl State {
                 IdentityChange::UpdateAccessKey { id, .. } | IdentityChange::DeleteAccessKey(id) => {
                     self.access_key(id).is_some_and(|key| key.changed_at <= index && owner_is_same(&key.owner))
                 }
-                IdentityChange::RevokeSessions(id) => is_same(id),
+                IdentityChange::RevokeSessions(id) => {
+                    is_same(id) || self.deleted_identity(command.account, *id).is_some()
+                }
+                IdentityChange::RevokeRootSessions => true,
                 IdentityChange::CreateMfaDevice(_) | IdentityChange::CreateOidcProvider(_) => true,
                 IdentityChange::DeleteMfaDevice(serial) | IdentityChange::TagMfaDevice { serial, .. } => {
                     self.mfa_device_unchanged_since(serial, index)
@@ -170,7 +173,11 @@ impl State {
                 IdentityChange::DeleteOidcProvider(arn)
                 | IdentityChange::ReviewTokens { provider: arn, .. }
                 | IdentityChange::ConfigureSso { provider: arn, .. } => self.oidc_provider_unchanged_since(arn, index),
-                IdentityChange::RevokeSubject(revoke) => self.oidc_provider_unchanged_since(&revoke.provider, index),
+                IdentityChange::RevokeSubject(revoke) => {
+                    self.oidc_provider_unchanged_since(&revoke.provider, index)
+                        || self.oidc_provider(&revoke.provider).is_none()
+                            && self.was_provider_deleted(command.account, &revoke.provider)
+                }
                 IdentityChange::BindCertificate(new) => holder_is_same(&new.holder),
                 IdentityChange::UnbindCertificate(name) => {
                     self.binding(name).is_some_and(|known| known.changed_at <= index && holder_is_same(&known.holder))

@@ -58,6 +58,8 @@ impl State {
             | CredentialKind::ConsoleSession
             | CredentialKind::SteppedUpSession
             | CredentialKind::SwitchedRole => Vec::new(),
+            // Every restore drops all join records.
+            CredentialKind::JoinToken => Vec::new(),
         };
         CredentialKind::ALL.iter().flat_map(revoke).collect()
     }

@@ -8,6 +8,8 @@ use std::sync::Arc;
 use types::{AccessKeyId, AccountId, ApiError, ErrorCode, Timestamp, UniqueId, limits};
 
 use crate::cluster::level::Level;
+use crate::iam::credential::TRACKS_ANCESTORS;
+use crate::iam::deleted::DeletedIdentity;
 use crate::iam::sso::{DeviceApproval, RevokedSubject};
 use crate::outcome::{Applied, Outcome, Refusal};
 use crate::state::State;
@@ -85,6 +87,8 @@ pub struct EndedSession {
     pub until: Timestamp,
     /// The user or role whose limit the record counts against, or `None` for root.
     pub holder: Option<UniqueId>,
+    /// The role whose share the record also counts against, because one role can have any number of holders.
+    pub role: Option<UniqueId>,
 }
 
 /// Revokes a console session. A second revocation fails with Conflict, which makes sign-in links single-use.
@@ -99,6 +103,8 @@ pub struct EndSession {
     pub not_after: Timestamp,
     /// See [`EndedSession::holder`].
     pub holder: Option<UniqueId>,
+    /// See [`EndedSession::role`].
+    pub role: Option<UniqueId>,
 }
 
 impl EndSession {
@@ -111,7 +117,20 @@ impl EndSession {
             until: LIST_MARKER_UNTIL,
             not_after: Timestamp::ZERO,
             holder: None,
+            role: None,
         }
+    }
+
+    /// See [`Command::level`](crate::Command::level).
+    pub(crate) const fn level(&self) -> Level {
+        if self.role.is_some() { TRACKS_ANCESTORS } else { Level(2) }
+    }
+}
+
+impl EndedSession {
+    /// An entry is needed for a day after the session's expiry, for nodes whose clocks are behind.
+    fn is_needed(&self, now: Timestamp) -> bool {
+        self.until.plus_days(1) >= now
     }
 }
 
@@ -125,13 +144,17 @@ pub(crate) struct SignIns {
     pub(crate) ended: Table<EndedSession>,
     pub(crate) subjects: Table<RevokedSubject>,
     pub(crate) devices: Table<DeviceApproval>,
+    pub(crate) deleted: Table<DeletedIdentity>,
 }
 
 impl SignIns {
     /// Returns `true` if the tables that can revoke a session are pointer-equal to those in `earlier`.
     pub(crate) fn is_authorization_unchanged(&self, earlier: &Self) -> bool {
-        let Self { profiles, ended, subjects, devices: _ } = self;
-        profiles.ptr_eq(&earlier.profiles) && ended.ptr_eq(&earlier.ended) && subjects.ptr_eq(&earlier.subjects)
+        let Self { profiles, ended, subjects, devices: _, deleted } = self;
+        profiles.ptr_eq(&earlier.profiles)
+            && ended.ptr_eq(&earlier.ended)
+            && subjects.ptr_eq(&earlier.subjects)
+            && deleted.ptr_eq(&earlier.deleted)
     }
 }
 
@@ -155,8 +178,22 @@ impl State {
         self.sign_ins.ended.get(&list_marker_id()).map(|marker| marker.uid)
     }
 
-    pub(crate) fn drop_sign_out_list(&mut self) {
-        self.sign_ins.ended = Table::default();
+    /// Drops the parts of the sign-out list that level `to` cannot store.
+    pub(crate) fn downgrade_sign_out_list(&mut self, to: Level) {
+        if to == Level::FIRST {
+            self.sign_ins.ended = Table::default();
+        } else if to < TRACKS_ANCESTORS {
+            for ended in self.sign_ins.ended.clone().values().filter(|ended| ended.role.is_some()) {
+                self.sign_ins.ended.put(EndedSession { role: None, ..ended.as_ref().clone() });
+            }
+        }
+    }
+
+    /// Removes the entries of a user or role whose sessions have all just been revoked.
+    pub(super) fn release_sign_outs_of(&mut self, holder: UniqueId) {
+        if self.level() >= TRACKS_ANCESTORS {
+            self.sign_ins.ended.retain(|ended| ended.holder != Some(holder));
+        }
     }
 
     pub(crate) fn put_login_profile(&mut self, index: u64, command: PutLoginProfile) -> Outcome {
@@ -197,30 +234,35 @@ impl State {
     }
 
     pub(crate) fn end_session(&mut self, command: EndSession) -> Outcome {
-        let EndSession { account, id, until, not_after, holder } = command;
-        if self.is_session_revoked(&id) {
+        if self.is_session_revoked(&command.id) {
             return Err(Refusal::Conflict);
         }
-        // Records are retained for an extra day, for nodes whose clocks are behind.
-        let now = self.stamped.min(not_after);
-        let (mut over, mut of_account, mut of_holder) = (Vec::new(), 0, 0);
-        for ended in self.sign_ins.ended.values() {
-            if ended.until.plus_days(1) < now {
-                over.push(ended.id.clone());
-            } else if ended.account == account {
-                of_account += 1;
-                of_holder += usize::from(ended.holder == holder);
-            }
-        }
-        if of_holder >= limits::REVOKED_SESSIONS_PER_PRINCIPAL || of_account >= limits::REVOKED_SESSIONS_PER_ACCOUNT {
+        let earliest = self.stamped.min(command.not_after);
+        if self.is_sign_out_list_full(&command, earliest) {
             return Err(ApiError::new(ErrorCode::LimitExceeded, TOO_MANY_SIGN_OUTS).into());
         }
-        for id in &over {
-            self.sign_ins.ended.remove(id);
-        }
-        let uid = self.allocate_uid();
-        self.sign_ins.ended.put(EndedSession { uid, account, id, until, holder });
+        self.sign_ins.ended.retain(|ended| ended.is_needed(earliest));
+        let (uid, EndSession { account, id, until, holder, role, .. }) = (self.allocate_uid(), command);
+        self.sign_ins.ended.put(EndedSession { uid, account, id, until, holder, role });
         Ok(Applied::Noted)
+    }
+
+    fn is_sign_out_list_full(&self, new: &EndSession, earliest: Timestamp) -> bool {
+        // After a long suspension, `earliest` can lag for months. Entries that only await it do not use up a share.
+        let now = if self.level() >= TRACKS_ANCESTORS { self.stamped } else { earliest };
+        let (mut retained, mut of_account, mut of_role, mut of_holder) = (0, 0, 0, 0);
+        for ended in self.sign_ins.ended.values().filter(|ended| ended.account == new.account) {
+            retained += usize::from(ended.is_needed(earliest));
+            if ended.is_needed(now) {
+                of_account += 1;
+                of_role += usize::from(new.role.is_some() && ended.role == new.role);
+                of_holder += usize::from(ended.holder == new.holder);
+            }
+        }
+        of_holder >= limits::REVOKED_SESSIONS_PER_PRINCIPAL
+            || of_role >= limits::REVOKED_SESSIONS_PER_ROLE
+            || of_account >= limits::REVOKED_SESSIONS_PER_ACCOUNT
+            || retained >= limits::RETAINED_REVOKED_SESSIONS_PER_ACCOUNT
     }
 
     /// Removes up to `at_most` of an account's passwords and returns the number removed.

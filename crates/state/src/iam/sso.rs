@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use types::{AccountId, ApiError, ErrorCode, Timestamp, limits};
 
+use super::credential::TRACKS_ANCESTORS;
 use super::oidc_provider::OidcProvider;
 use crate::cluster::level::Level;
 use crate::outcome::{Applied, Outcome, Refusal};
@@ -47,6 +48,9 @@ pub struct Sso {
 
 /// A subject of an identity provider whose sessions were revoked. The record outlives the provider, because web
 /// identity sessions do.
+///
+/// When an account has too many records, the oldest are merged into one that applies to all of its subjects. That
+/// record has an empty subject, and the account ID in place of the provider.
 #[derive(Clone, PartialEq, Eq)]
 pub struct RevokedSubject {
     pub uid: u64,
@@ -102,6 +106,12 @@ pub struct CollectDevice {
 
 debug_as_name!(SsoClient, Sso, RevokedSubject, RevokeSubject, DeviceApproval, ApproveDevice, CollectDevice);
 
+impl RevokedSubject {
+    pub(crate) fn is_account_wide(&self) -> bool {
+        self.subject.is_empty()
+    }
+}
+
 impl OidcProvider {
     /// Returns the single sign-on settings if they are usable. Removing their client ID from the provider suspends them.
     pub fn active_sso(&self) -> Option<&Sso> {
@@ -113,9 +123,16 @@ impl State {
     /// Returns whether the sessions that a provider's subject had at the log index `since` have been revoked.
     pub fn is_subject_revoked(&self, provider: &Arc<str>, subject: &Arc<str>, since: u64) -> bool {
         let subjects = &self.sign_ins.subjects;
+        let revokes = |key: (Arc<str>, Arc<str>)| subjects.get(&key).is_some_and(|revoked| revoked.revoked_at > since);
         // Every request of a federated session comes here, and the table is usually empty.
         !subjects.is_empty()
-            && subjects.get(&(provider.clone(), subject.clone())).is_some_and(|revoked| revoked.revoked_at > since)
+            && (revokes((provider.clone(), subject.clone()))
+                || provider.split(':').nth(4).is_some_and(|account| revokes((account.into(), Arc::default()))))
+    }
+
+    /// Returns the number of an account's revoked subjects that are still tracked at `now`.
+    pub fn revoked_subject_count(&self, account: AccountId, now: Timestamp) -> usize {
+        self.sign_ins.subjects.values().filter(|it| it.account == account && it.until.plus_days(1) >= now).count()
     }
 
     pub fn device_approval(&self, code_hash: &[u8; 32]) -> Option<&Arc<DeviceApproval>> {
@@ -174,13 +191,31 @@ impl State {
         let is_other = |revoked: &RevokedSubject| revoked.provider != provider || revoked.subject != subject;
         let others = subjects.values().filter(|it| it.account == account && is_retained(it) && is_other(it));
         if others.count() >= limits::REVOKED_SUBJECTS_PER_ACCOUNT {
-            return Err(ApiError::new(ErrorCode::LimitExceeded, TOO_MANY_SUBJECTS).into());
+            if self.level() < TRACKS_ANCESTORS {
+                return Err(ApiError::new(ErrorCode::LimitExceeded, TOO_MANY_SUBJECTS).into());
+            }
+            self.widen_oldest_revocation(account, is_retained);
         }
-        retain(&mut self.sign_ins.subjects, is_retained);
+        self.sign_ins.subjects.retain(is_retained);
         let known = self.sign_ins.subjects.get(&(provider.clone(), subject.clone())).map(|known| known.uid);
         let (uid, until) = (known.unwrap_or_else(|| self.allocate_uid()), self.time.plus(REVOCATION_LIFETIME));
         self.sign_ins.subjects.put(RevokedSubject { uid, account, provider, subject, revoked_at: index, until });
         Ok(())
+    }
+
+    /// Replaces an account's oldest revocation with one of all federated sessions that were issued before it.
+    fn widen_oldest_revocation(&mut self, account: AccountId, is_retained: impl Fn(&RevokedSubject) -> bool) {
+        let subjects = &mut self.sign_ins.subjects;
+        let individual =
+            subjects.values().filter(|it| it.account == account && !it.is_account_wide() && is_retained(it));
+        let Some(oldest) = individual.min_by_key(|it| it.revoked_at).cloned() else { return };
+        subjects.remove(&oldest.key());
+        let mut wide = RevokedSubject { provider: account.to_string().into(), subject: Arc::default(), ..*oldest };
+        (wide.uid, wide.until) = match subjects.get(&wide.key()) {
+            Some(known) => (known.uid, known.until.max(wide.until)),
+            None => (self.allocate_uid(), wide.until),
+        };
+        self.sign_ins.subjects.put(wide);
     }
 
     pub(crate) fn approve_device(&mut self, command: ApproveDevice) -> Outcome {
@@ -193,7 +228,7 @@ impl State {
         if live.count() >= limits::DEVICE_APPROVALS_PER_ACCOUNT {
             return Err(ApiError::new(ErrorCode::LimitExceeded, TOO_MANY_APPROVALS).into());
         }
-        retain(&mut self.sign_ins.devices, |approval| approval.until >= now);
+        self.sign_ins.devices.retain(|approval| approval.until >= now);
         let (uid, until) = (self.allocate_uid(), now.plus(limits::SSO_STEP_LIFETIME));
         self.sign_ins.devices.put(DeviceApproval { uid, account, code_hash, grant: Some(grant), until });
         Ok(Applied::Noted)
@@ -209,27 +244,24 @@ impl State {
     /// Returns the keys of the revocations whose sessions may not have expired yet. They block a downgrade to `to`,
     /// because an older release would accept those sessions again.
     pub(crate) fn revocations_blocking(&self, to: Level, now: Timestamp) -> impl Iterator<Item = RecordKey> {
-        let live = self.sign_ins.subjects.values().filter(move |revoked| to < SINCE && revoked.until > now);
+        let since = |revoked: &RevokedSubject| if revoked.is_account_wide() { TRACKS_ANCESTORS } else { SINCE };
+        let live = self.sign_ins.subjects.values().filter(move |revoked| to < since(revoked) && revoked.until > now);
         live.map(|revoked| RecordKey::numbered(RecordKind::RevokedSubject, revoked.uid))
     }
 
     /// Drops the records that level `to` cannot store. [`Self::revocations_blocking`] must be empty.
     pub(crate) fn downgrade_sso(&mut self, to: Level) {
+        if to < TRACKS_ANCESTORS {
+            self.sign_ins.subjects.retain(|revoked| !revoked.is_account_wide());
+        }
         if to < SINCE {
             (self.sign_ins.subjects, self.sign_ins.devices) = (Table::default(), Table::default());
         }
     }
 
     pub(crate) fn purge_sso_of(&mut self, account: AccountId) {
-        retain(&mut self.sign_ins.subjects, |revoked| revoked.account != account);
-        retain(&mut self.sign_ins.devices, |approval| approval.account != account);
-    }
-}
-
-fn retain<R: Stored>(table: &mut Table<R>, keep: impl Fn(&R) -> bool) {
-    let removed: Vec<R::Key> = table.values().filter(|record| !keep(record)).map(|record| record.key()).collect();
-    for key in &removed {
-        table.remove(key);
+        self.sign_ins.subjects.retain(|revoked| revoked.account != account);
+        self.sign_ins.devices.retain(|approval| approval.account != account);
     }
 }
 

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use types::AccountId;
 
 use crate::iam::account::AccountState;
-use crate::iam::credential::Parent;
+use crate::iam::parent::Parent;
 use crate::iam::sign_in::LoginProfile;
 use crate::iam::{AccessKey, MfaDevice};
 use crate::kms::EncryptionKey;
@@ -192,6 +192,7 @@ impl<'a> RestoreMerge<'a> {
             | RecordKind::Trial
             | RecordKind::LoginProfile
             | RecordKind::RevokedSubject
+            | RecordKind::DeletedIdentity
             | RecordKind::EndedSession => self.newest.records_of(kind),
         }
     }

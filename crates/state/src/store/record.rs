@@ -19,6 +19,7 @@ use crate::cluster::level::{Level, Upgrade};
 use crate::cluster::quotas::Quotas;
 use crate::cluster::settings::Settings;
 use crate::iam::account::Account;
+use crate::iam::deleted::DeletedIdentity;
 use crate::iam::sign_in::{EndedSession, LoginProfile};
 use crate::iam::sso::{DeviceApproval, RevokedSubject};
 use crate::iam::{AccessKey, Binding, Cluster, Group, LastUse, ManagedPolicy, MfaDevice, OidcProvider, Role, User};
@@ -227,6 +228,8 @@ records! {
         RevokedSubject(RevokedSubject) = 140 in sign_ins.subjects;
         /// An approved command-line sign-in.
         DeviceApproval(DeviceApproval) = 141 in sign_ins.devices;
+        /// A deleted user, role or identity provider.
+        DeletedIdentity(DeletedIdentity) = 142 in sign_ins.deleted;
     }
 }
 

@@ -184,6 +184,7 @@ fn payer(state: &State, record: &Record) -> Payer {
         | Record::Trial(_)
         | Record::EndedSession(_)
         | Record::RevokedSubject(_)
+        | Record::DeletedIdentity(_)
         | Record::DeviceApproval(_) => Nobody,
     }
 }

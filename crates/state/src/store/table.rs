@@ -97,6 +97,14 @@ impl<R: Stored> Table<R> {
     {
         self.0.remove(key)
     }
+
+    /// Removes the records that `keep` rejects.
+    pub(crate) fn retain(&mut self, keep: impl Fn(&R) -> bool) {
+        let removed: Vec<R::Key> = self.0.values().filter(|record| !keep(record)).map(|record| record.key()).collect();
+        for key in &removed {
+            self.0.remove(key);
+        }
+    }
 }
 
 impl<R: Stored> Default for Table<R> {

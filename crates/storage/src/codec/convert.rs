@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use arcstr::ArcStr;
 use bytes::Bytes;
-use state::{BuiltInPolicy, DataId, GrantId, Level, Lineage, SecretUid};
+use state::{BuiltInPolicy, DataId, GrantId, Level, Lineage, Parent, SecretUid};
 use types::{
     AccessKeyId, AccountId, AliasName, Decimal, GroupName, IamPath, KeyId, Month, NodeId, PolicyName, ProposalId,
     Region, RoleName, SecretArn, SecretName, SessionName, StagingLabel, Timestamp, UniqueId, UserName, VersionId,
@@ -66,6 +66,7 @@ forms! {
     BuiltInPolicy as String: |policy| policy.name().to_owned(), |name| BuiltInPolicy::named(&name);
     GroupName as String: |name| name.as_str().to_owned(), |name| GroupName::parse(&name).ok();
     IamPath as String: |path| path.as_str().to_owned(), |path| IamPath::parse(&path).ok();
+    Parent as String: Parent::encode, |text| Parent::decode(&text);
     PolicyName as String: |name| name.as_str().to_owned(), |name| PolicyName::parse(&name).ok();
     Region as String: |region| region.as_str().to_owned(), |region| Region::parse(&region).ok();
     RoleName as String: |name| name.as_str().to_owned(), |name| RoleName::parse(&name).ok();

@@ -48,6 +48,7 @@ fn login_and_session_commands_match_golden() {
                 until: at(3),
                 not_after: at(2),
                 holder: Some(user()),
+                role: None,
             }),
         ),
         ("conditional-put", Command::PutSecretValue(put)),
@@ -87,7 +88,7 @@ fn login_and_session_records_match_golden() {
             RecordKind::EndedSession,
             0,
             Record::EndedSession(
-                EndedSession { uid, account, id: session(), until: at(3), holder: Some(user()) }.into(),
+                EndedSession { uid, account, id: session(), until: at(3), holder: Some(user()), role: None }.into(),
             ),
         ),
         ("past-rotations", RecordKind::PastRotations, 0, Record::PastRotations(past.into())),

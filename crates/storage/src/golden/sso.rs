@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use state::{
-    ApproveDevice, ChangeIdentity, CollectDevice, Command, DeviceApproval, IdentityChange, OidcProvider, ProviderFacts,
-    Record, RecordKey, RecordKind, RevokeSubject, RevokedSubject, Sso, SsoClient,
+    ApproveDevice, ChangeIdentity, CollectDevice, Command, DeletedIdentity, DeviceApproval, IdentityChange,
+    OidcProvider, ProviderFacts, Record, RecordKey, RecordKind, RevokeSubject, RevokedSubject, Sso, SsoClient,
 };
 
 use super::{Golden, account, at, envelope_of};
@@ -30,6 +30,7 @@ fn sso_commands_match_golden() {
     for (name, command) in [
         ("configure-sso", change(IdentityChange::ConfigureSso { provider: PROVIDER.into(), client: Some(client()) })),
         ("revoke-subject", change(IdentityChange::RevokeSubject(revoke))),
+        ("revoke-root-sessions", change(IdentityChange::RevokeRootSessions)),
         ("approve-device", Command::ApproveDevice(approve)),
         ("collect-device", Command::CollectDevice(CollectDevice { code_hash: CODE_HASH })),
     ] {
@@ -58,7 +59,10 @@ fn sso_records_match_golden() {
     let revoked =
         RevokedSubject { uid, account, provider: PROVIDER.into(), subject: "anna".into(), revoked_at: 5, until };
     let approval = DeviceApproval { uid, account, code_hash: CODE_HASH, grant: Some(Arc::from(*b"sealed")), until };
+    let id = types::UniqueId::parse("AIDAAAAAAAAAAAAAAAAAA");
+    let deleted = DeletedIdentity { uid, account, id, name: "anna".into(), sessions_revoked_at: 5 };
     for (name, kind, record) in [
+        ("deleted-identity", RecordKind::DeletedIdentity, Record::DeletedIdentity(deleted.into())),
         ("sso-provider", RecordKind::OidcProvider, Record::OidcProvider(provider.into())),
         ("revoked-subject", RecordKind::RevokedSubject, Record::RevokedSubject(revoked.into())),
         ("device-approval", RecordKind::DeviceApproval, Record::DeviceApproval(approval.into())),

@@ -1,13 +1,16 @@
 //! Every kind of credential, revoked in every applicable way, is rejected on all nodes, even after a downgrade or a
 //! restore.
 //!
-//! The cases are generated from the credential model in `state`. `subject` matches exhaustively on credential kinds and
-//! revocations, so adding a new variant breaks the build until the test can exercise it.
+//! The cases are generated from the credential model in `state`, and the expected results come from the manual.
+//! `subject` matches exhaustively on credential kinds and revocations, so adding a new variant breaks the build
+//! until the test can exercise it.
 //!
 //! Most of the time goes to password hashes and Raft rounds. Cases therefore share their identities where they can, and
 //! run concurrently so that their requests share rounds.
 
+mod manual;
 mod node;
+mod outdated;
 mod provider;
 mod subject;
 
@@ -44,6 +47,8 @@ const CONCURRENT_CHECKS: usize = 24;
 struct Group {
     revocation: Option<Revocation>,
     chains: Vec<Vec<CredentialKind>>,
+    /// Whether the chains start with a credential of a tenant's root user.
+    is_root: bool,
 }
 
 /// A credential, and the revocation that was applied to its subject. Control cases have none.
@@ -51,18 +56,30 @@ struct Case {
     revocation: Option<Revocation>,
     chain: Vec<CredentialKind>,
     credential: Credential,
+    is_root: bool,
 }
 
 impl Case {
     fn is_revoked(&self) -> bool {
-        self.revocation.is_some_and(|revocation| revocation.revokes(&self.chain))
+        self.revocation.is_some_and(|revocation| manual::revokes(revocation, &self.chain, self.is_root).unwrap())
+    }
+
+    /// Returns whether the credential is valid at cluster version 2, which has no join tokens or deleted identities.
+    fn survives_downgrade(&self) -> bool {
+        !self.is_revoked()
+            && !self.chain.contains(&CredentialKind::JoinToken)
+            && !matches!(self.revocation, Some(Revocation::DeleteUser | Revocation::DeleteRole))
     }
 
     async fn check(&self, nodes: &[Node], expected: bool, phase: &str) {
-        let Self { revocation, chain, credential } = self;
+        let Self { revocation, chain, credential, is_root } = self;
         for node in nodes {
             let is_accepted = node.accepts(credential).await;
-            assert_eq!(is_accepted, expected, "{phase}: {chain:?} after {revocation:?} on {}", node.address);
+            assert_eq!(
+                is_accepted, expected,
+                "{phase}: {chain:?} (root: {is_root}) after {revocation:?} on {}",
+                node.address
+            );
         }
     }
 }
@@ -81,24 +98,46 @@ fn chains(kind: CredentialKind) -> Vec<Vec<CredentialKind>> {
         found.extend(of_source.into_iter().filter(|chain| chain.len() == shortest).map(|c| [c, vec![kind]].concat()));
     }
     if kind.sources().contains(&kind) {
-        found.push([found[0].clone(), vec![kind]].concat());
+        // The second session is that of another role.
+        let is_chained = |(at, chain): &(usize, &Vec<_>)| *at == 0 || chain.len() == 2;
+        let chained =
+            found.iter().enumerate().filter(is_chained).map(|(_, chain)| [chain.clone(), vec![kind]].concat());
+        found.extend(chained.collect::<Vec<_>>());
     }
     found
 }
 
-/// Returns the test matrix: each chain once without a revocation, and once with each revocation that affects one of its
-/// credentials.
-fn matrix() -> Vec<(Option<Revocation>, Vec<CredentialKind>)> {
+/// Returns the test matrix: each chain once without a revocation, and once with each revocation that the manual lists for
+/// one of its credentials. The flag marks root's chains.
+fn matrix() -> Vec<(Option<Revocation>, Vec<CredentialKind>, bool)> {
+    use CredentialKind::{AccessKey, Certificate, ConsoleLink, ConsoleSession, UserSession};
     let mut matrix = Vec::new();
     for chain in CredentialKind::ALL.iter().flat_map(|kind| chains(*kind)) {
-        let applies = |revocation: &&Revocation| (1..=chain.len()).any(|end| revocation.revokes(&chain[..end]));
-        let revocations = Revocation::ALL.iter().filter(applies).copied().map(Some).chain([None]);
-        matrix.extend(revocations.map(|revocation| (revocation, chain.clone())));
-    }
-    for revocation in Revocation::ALL {
-        assert!(matrix.iter().any(|(covered, _)| *covered == Some(*revocation)), "no case for {revocation:?}");
+        // Root has no password or MFA device, and cannot assume roles.
+        let suits_root = matches!(chain[0], AccessKey | Certificate)
+            && matches!(chain[1..], [] | [UserSession | ConsoleLink | ConsoleSession] | [ConsoleLink, ConsoleSession]);
+        for is_root in [false].into_iter().chain(suits_root.then_some(true)) {
+            let applies = |revocation: &&Revocation| manual::revokes(**revocation, &chain, is_root).is_some();
+            let revocations = Revocation::ALL.iter().filter(applies).copied().map(Some).chain([None]);
+            matrix.extend(revocations.map(|revocation| (revocation, chain.clone(), is_root)));
+        }
     }
     matrix
+}
+
+#[test]
+fn manual_and_matrix_cover_each_other() {
+    let matrix = matrix();
+    for revocation in Revocation::ALL {
+        assert!(manual::ROWS.iter().any(|row| row.revocation == *revocation), "the manual omits {revocation:?}");
+    }
+    for row in manual::ROWS.iter() {
+        assert!(matrix.iter().any(|(_, chain, is_root)| row.revokes(chain, *is_root).is_some()), "no case for {row:?}");
+    }
+    for (_, chain, is_root) in &matrix {
+        let mut specific = Revocation::ALL.iter().filter(|revocation| **revocation != Revocation::CloseAccount);
+        assert!(specific.any(|it| manual::revokes(*it, chain, *is_root) == Some(true)), "nothing revokes {chain:?}");
+    }
 }
 
 /// Returns the prefix that chains must have in common to share a subject. A device has only one valid code, so the prefix
@@ -118,19 +157,23 @@ fn shared_prefix(revocation: Option<Revocation>, chain: &[CredentialKind]) -> &[
 /// Returns one half of the matrix: the cases that block a downgrade, or the others.
 fn groups(blocking: bool) -> Vec<Group> {
     let mut groups: Vec<Group> = Vec::new();
-    for (revocation, chain) in matrix() {
-        // Tenants cannot reach a provider on loopback.
-        let is_tenant_sso = revocation == Some(Revocation::CloseAccount) && chain[0] == CredentialKind::SsoIdentity;
-        if blocks_downgrade(revocation, &chain) != blocking || is_tenant_sso {
+    for (revocation, chain, is_root) in matrix() {
+        // Tenants cannot reach a provider on loopback or create join tokens.
+        let needs_first_account = chain[0] == CredentialKind::SsoIdentity || chain.contains(&CredentialKind::JoinToken);
+        if blocks_downgrade(revocation, &chain) != blocking
+            || needs_first_account && revocation == Some(Revocation::CloseAccount)
+        {
             continue;
         }
         let prefix = shared_prefix(revocation, &chain);
         let fits = |group: &&mut Group| {
-            group.revocation == revocation && shared_prefix(revocation, &group.chains[0]) == prefix
+            group.revocation == revocation
+                && group.is_root == is_root
+                && shared_prefix(revocation, &group.chains[0]) == prefix
         };
         match groups.iter_mut().find(fits) {
             Some(group) => group.chains.push(chain),
-            None => groups.push(Group { revocation, chains: vec![chain] }),
+            None => groups.push(Group { revocation, chains: vec![chain], is_root }),
         }
     }
     groups
@@ -156,13 +199,20 @@ fn blocks_downgrade(revocation: Option<Revocation>, chain: &[CredentialKind]) ->
 }
 
 /// Issues a group's credentials, applies its revocation, and checks each case on all nodes.
-async fn run_group(nodes: &[Node], Group { revocation, chains }: Group, subject: &Subject) -> Vec<Case> {
+async fn run_group(nodes: &[Node], Group { revocation, mut chains, is_root }: Group, subject: &Subject) -> Vec<Case> {
+    // A join token cannot sign out, so its creator does.
+    if let (Some(Revocation::SignOut), [creator @ .., CredentialKind::JoinToken]) = (revocation, &chains[0][..]) {
+        chains.insert(0, creator.to_vec());
+    }
     let credentials = subject.issue(&nodes[1], &chains).await;
     if let Some(revocation) = revocation {
         subject.revoke(&nodes[2], revocation, &credentials[0]).await;
     }
-    let cases: Vec<_> =
-        chains.into_iter().zip(credentials).map(|(chain, credential)| Case { revocation, chain, credential }).collect();
+    let cases: Vec<_> = chains
+        .into_iter()
+        .zip(credentials)
+        .map(|(chain, credential)| Case { revocation, chain, credential, is_root })
+        .collect();
     let check = async |case: &Case| {
         let is_valid = !case.is_revoked();
         let nodes = if is_valid && case.credential.is_single_use() { &nodes[..1] } else { nodes };
@@ -181,10 +231,10 @@ async fn issue_and_revoke(
     blocking: bool,
 ) -> (Vec<Subject>, Vec<Case>, PathBuf) {
     let (provider, groups) = (Provider::start().await, groups(blocking));
-    let subjects = groups.iter().enumerate().map(|(number, group)| {
-        let is_tenant = group.revocation == Some(Revocation::CloseAccount);
-        Subject::create(cluster, &nodes[0], provider.clone(), number, &group.chains, is_tenant)
-    });
+    let subjects = groups
+        .iter()
+        .enumerate()
+        .map(|(number, group)| Subject::create(cluster, &nodes[0], provider.clone(), number, group));
     let subjects: Vec<_> = stream::iter(subjects).buffered(CONCURRENT_SUBJECTS).collect().await;
     let first = backup(cluster, backups);
 
@@ -211,7 +261,7 @@ async fn check_restores(mut cluster: Cluster, cases: &[Case], first: &Path) {
         let with_console = [("CONCLAVE_CONSOLE_LISTEN", &*console), ("CONCLAVE_CONSOLE_PLAIN_HTTP", "true")];
         // This waits until the operator's root certificate is accepted.
         restored.start_with(&[with_console, NO_THROTTLING].concat());
-        let node = [Node::new(&cluster, restored.address(), console)];
+        let node = [Node::new(&cluster, restored.address(), console, restored.peer_address())];
         let is_valid = |case: &Case| options.is_empty() && case.chain.len() == 1 && !case.is_revoked();
         check_all(cases, &node, &format!("after restore {options:?}"), |case| Some(is_valid(case))).await;
     }
@@ -227,7 +277,7 @@ async fn revoked_credentials_stay_rejected_everywhere() {
     for _ in 2..Level::NEWEST.0 {
         run(&cluster, "cluster upgrade revert");
     }
-    check_all(&cases, &nodes, "after a downgrade", |case| Some(!case.is_revoked())).await;
+    check_all(&cases, &nodes, "after a downgrade", |case| Some(case.survives_downgrade())).await;
     stream::iter(&subjects).for_each_concurrent(CONCURRENT_SUBJECTS, |it| it.allow_first_level(&nodes[0])).await;
     run(&cluster, "cluster upgrade revert");
     run(&cluster, "cluster upgrade finalize");

@@ -4,14 +4,20 @@ use std::fs;
 
 use client::Client;
 use client::sessions::GetCallerIdentityRequest;
+use net::LeafKey;
+use net::join::JoinConnection;
+use proto::prost::Message;
+use proto::raft::v1 as pb;
 use serde_json::Value;
 use testkit::signed_client::AwsResponse;
 use testkit::{Cluster, SignedClient, WAIT_TIMEOUT};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
+use tokio::sync::Mutex;
 use tokio::time::timeout;
-use types::ErrorCode;
+use types::{ClusterId, ErrorCode};
 
+use crate::operations::join::tokens::decode;
 use crate::support::mfa::Device;
 
 /// The cookie of a single sign-on in progress.
@@ -37,6 +43,7 @@ pub(super) enum Credential {
     SsoLogin { provider: String },
     Link(String),
     Cookie(String),
+    JoinToken(String),
 }
 
 impl Credential {
@@ -48,24 +55,30 @@ impl Credential {
 pub(super) struct Node {
     pub(super) address: String,
     console: String,
+    peer: String,
     ca: String,
     /// Signs as the root user of the first account.
     pub(super) signed: SignedClient,
 }
 
 impl Node {
-    pub(super) fn new(cluster: &Cluster, address: String, console: String) -> Self {
+    pub(super) fn new(cluster: &Cluster, address: String, console: String, peer: String) -> Self {
         let variable = |name| cluster.variable(name).unwrap();
         let ca = fs::read_to_string(variable("CONCLAVE_CA")).unwrap();
         let [id, secret, region] = ["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AWS_REGION"].map(variable);
         let signed = SignedClient::new(&address, &ca, id, secret, region).unwrap();
-        Self { address, console, ca, signed }
+        Self { address, console, peer, ca, signed }
     }
 
     pub(super) fn all(cluster: &Cluster) -> Vec<Self> {
         let nodes: Vec<Value> = serde_json::from_slice(&fs::read(cluster.dir().join("nodes.json")).unwrap()).unwrap();
         let text = |node: &Value, name: &str| node[name].as_str().unwrap().to_owned();
-        nodes.iter().map(|node| Self::new(cluster, text(node, "client_addr"), text(node, "console_addr"))).collect()
+        nodes
+            .iter()
+            .map(|node| {
+                Self::new(cluster, text(node, "client_addr"), text(node, "console_addr"), text(node, "peer_addr"))
+            })
+            .collect()
     }
 
     /// Returns whether the node accepts a credential. Panics on any error other than a rejected credential.
@@ -85,6 +98,7 @@ impl Node {
             Credential::Password { .. } | Credential::SsoLogin { .. } | Credential::Link(_) => {
                 return self.sign_in(credential).await.is_some();
             }
+            Credential::JoinToken(token) => return self.accepts_join_token(token).await,
             Credential::Cookie(cookie) => {
                 let (status, _) = self.request("GET /me", cookie, &[]).await;
                 assert!([200, 303].contains(&status), "status {status}");
@@ -95,6 +109,28 @@ impl Node {
         let is_accepted = response.status.is_success();
         assert!(is_accepted || rejections.contains(&response.element("Code").unwrap()), "{}", response.body);
         is_accepted
+    }
+
+    /// Asks for the keyring, which is the first step of a join and does not use up the token.
+    async fn accepts_join_token(&self, token: &str) -> bool {
+        // A node accepts only a few join connections from one address.
+        static TURN: Mutex<()> = Mutex::const_new(());
+        let (_turn, token) = (TURN.lock().await, decode(token));
+        let pins: Vec<[u8; 32]> = token.pins.iter().map(|pin| pin[..].try_into().unwrap()).collect();
+        let mut connection =
+            JoinConnection::open(&self.peer, ClusterId(token.cluster[..].try_into().unwrap()), &pins).await.unwrap();
+        let key = LeafKey::generate().unwrap();
+        let signature = key.sign(&[&b"conclave/join-proof/v1\x01"[..], &connection.binding()].concat()).unwrap();
+        let proof = pb::JoinKeyProof { public_key: key.public_key().to_vec().into(), signature: signature.into() };
+        let request = pb::JoinRequest {
+            node: token.node,
+            secret: token.secret.clone(),
+            step: Some(pb::join_request::Step::Offer(proof)),
+        };
+        let response = pb::JoinResponse::decode(&connection.call(&request.encode_to_vec()).await.unwrap()[..]).unwrap();
+        let pb::join_response::Result::Refusal(refusal) = response.result.unwrap() else { return true };
+        assert!(!refusal.transient && refusal.message.contains("join token"), "{refusal:?}");
+        false
     }
 
     pub(super) fn signed_by(&self, key: &Key) -> SignedClient {

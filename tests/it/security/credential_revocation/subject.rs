@@ -9,6 +9,7 @@ use client::Client;
 use client::accounts::{CloseAccountRequest, CreateAccountRequest, ReopenAccountRequest};
 use client::console::CreateConsoleLinkRequest;
 use client::identity::{BindCertificateRequest, UnbindCertificateRequest};
+use client::join_tokens::CreateJoinTokenRequest;
 use client::sessions::{
     AssumeRoleRequest, CreateOidcProviderRequest, Credentials, GetSessionTokenRequest, PollDeviceSignInRequest,
     RevokeRoleSessionsRequest, RevokeSubjectSessionsRequest, RevokeUserSessionsRequest, SignInRequest, SignOutRequest,
@@ -20,12 +21,15 @@ use state::{CredentialKind as Kind, Revocation};
 use testkit::Cluster;
 use testkit::signed_client::AwsResponse;
 
+use super::Group;
+use super::manual::ROLE_SESSIONS;
 use super::node::{Credential, Key, Node};
 use super::provider::{AUDIENCE, Provider, SUBJECT};
 use crate::support::mfa::{Device, base32};
 
 const FIRST_ACCOUNT: &str = "123456789012";
 const PASSWORD: &str = "correct horse";
+const POLICY: (&str, &str) = ("PolicyArn", "arn:aws:iam::aws:policy/AdministratorAccess");
 
 /// A user, a role and an identity provider that share one name. Only those that the cases need are created.
 pub(super) struct Subject {
@@ -38,36 +42,52 @@ pub(super) struct Subject {
     key: Option<Key>,
     device: Option<Device>,
     has_password: bool,
+    /// Whether the credentials are root's instead of the user's.
+    is_root: bool,
     provider: Arc<Provider>,
     /// The stored credential that the chains start with.
     stored: Option<Credential>,
 }
 
 impl Subject {
-    /// Creates everything that `chains` need in the replicated state. They must start with the same kind.
+    /// Creates everything that a group's chains need in the replicated state. They must start with the same kind.
     pub(super) async fn create(
         cluster: &Cluster,
         node: &Node,
         provider: Arc<Provider>,
         number: usize,
-        chains: &[Vec<Kind>],
-        is_tenant: bool,
+        group: &Group,
     ) -> Self {
-        let kinds = chains.concat();
+        let (kinds, is_root) = (group.chains.concat(), group.is_root);
         let [id, secret] = ["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"].map(|name| cluster.variable(name).unwrap());
         let operator = Key { id: id.to_owned(), secret: secret.to_owned(), token: None };
         let (name, account, root) = (format!("case{number}"), FIRST_ACCOUNT.to_owned(), operator.clone());
         let has_password = kinds.contains(&Kind::Password) || kinds.contains(&Kind::PasswordSession);
-        let mut subject =
-            Self { name, account, root, operator, key: None, device: None, has_password, provider, stored: None };
-        if is_tenant {
+        let mut subject = Self {
+            name,
+            account,
+            root,
+            operator,
+            key: None,
+            device: None,
+            has_password,
+            is_root,
+            provider,
+            stored: None,
+        };
+        if is_root || group.revocation == Some(Revocation::CloseAccount) {
             let request = CreateAccountRequest { name: subject.name.clone(), account_id: None };
             let tenant = subject.as_operator(node).accounts().create_account(request).await.unwrap();
             subject.account.clone_from(&tenant.account_id);
             subject.root =
                 Key { id: tenant.access_key_id.clone(), secret: tenant.secret_access_key.clone(), token: None };
         }
+        if is_root {
+            subject.stored = Some(subject.create_stored(cluster, node, kinds[0]).await);
+            return subject;
+        }
         subject.on_user(node, "CreateUser", &[]).await;
+        subject.on_user(node, "AttachUserPolicy", &[POLICY]).await;
         if has_password {
             subject.on_user(node, "CreateLoginProfile", &[("Password", PASSWORD)]).await;
         }
@@ -82,7 +102,7 @@ impl Subject {
         }
         subject.stored = Some(subject.create_stored(cluster, node, kinds[0]).await);
         let is_federated = matches!(kinds[0], Kind::WebIdentityToken | Kind::SsoIdentity);
-        if is_federated || kinds.iter().any(|kind| Revocation::DeleteRole.targets().contains(kind)) {
+        if is_federated || kinds.iter().any(|kind| ROLE_SESSIONS.contains(kind)) {
             subject.create_role(node, is_federated).await;
         }
         subject
@@ -120,7 +140,10 @@ impl Subject {
                 None => (0, self.stored.clone().unwrap()),
             };
             for (at, kind) in chain.iter().enumerate().skip(start) {
-                credential = self.derive(node, *kind, credential, chain).await;
+                let is_in_role =
+                    chain[0] == Kind::SsoIdentity || chain[..at].iter().any(|it| ROLE_SESSIONS.contains(it));
+                let role = if is_in_role { self.second_role() } else { self.name.clone() };
+                credential = self.derive(node, *kind, role, credential, chain).await;
                 if !credential.is_single_use() {
                     derived.push((&chain[..=at], credential.clone()));
                 }
@@ -130,7 +153,7 @@ impl Subject {
         issued
     }
 
-    async fn derive(&self, node: &Node, kind: Kind, source: Credential, chain: &[Kind]) -> Credential {
+    async fn derive(&self, node: &Node, kind: Kind, role: String, source: Credential, chain: &[Kind]) -> Credential {
         match kind {
             Kind::AccessKey
             | Kind::Password
@@ -139,13 +162,13 @@ impl Subject {
             | Kind::WebIdentityToken
             | Kind::SsoIdentity => source,
             Kind::UserSession => {
-                let device = self.device.as_ref().unwrap();
-                let (serial_number, token_code) = (Some(device.serial.clone()), Some(device.code()));
+                let (serial_number, token_code) = self.device.as_ref().map(|it| (it.serial.clone(), it.code())).unzip();
                 let request = GetSessionTokenRequest { serial_number, token_code, duration_seconds: None };
                 temporary(node.client(&source).sessions().get_session_token(request).await.unwrap().credentials)
             }
             Kind::RoleSession => {
-                let (role_arn, role_session_name) = (self.arn("role"), self.name.clone());
+                let (role_arn, role_session_name) =
+                    (format!("arn:aws:iam::{}:role/{role}", self.account), self.name.clone());
                 let request = AssumeRoleRequest { role_arn, role_session_name, ..Default::default() };
                 temporary(node.client(&source).sessions().assume_role(request).await.unwrap().credentials)
             }
@@ -186,9 +209,15 @@ impl Subject {
                 assert!(!node.accepts(&Credential::Cookie(first)).await, "{chain:?} keeps its first cookie");
                 Credential::Cookie(second.unwrap())
             }
+            Kind::JoinToken => {
+                let request = CreateJoinTokenRequest { hosts: vec!["127.0.0.1".to_owned()], ..Default::default() };
+                Credential::JoinToken(
+                    node.client(&source).join_tokens().create_join_token(request).await.unwrap().token.clone(),
+                )
+            }
             Kind::SwitchedRole => {
                 let Credential::Cookie(cookie) = source else { panic!("not a console session") };
-                let (_, switched) = node.request("POST /me", &cookie, &[("do", "role"), ("role", &self.name)]).await;
+                let (_, switched) = node.request("POST /me", &cookie, &[("do", "role"), ("role", &role)]).await;
                 Credential::Cookie(switched.unwrap())
             }
         }
@@ -235,9 +264,13 @@ impl Subject {
                 self.delete_password(node).await;
                 self.unbind(node).await;
                 self.deactivate_device(node).await;
+                self.on_user(node, "DetachUserPolicy", &[POLICY]).await;
                 self.on_user(node, "DeleteUser", &[]).await;
             }
-            Revocation::DeleteRole => drop(self.iam(node, "DeleteRole", &[("RoleName", &name)]).await),
+            Revocation::DeleteRole => {
+                self.iam(node, "DetachRolePolicy", &[("RoleName", &name), POLICY]).await;
+                self.iam(node, "DeleteRole", &[("RoleName", &name)]).await;
+            }
             Revocation::SignOut => match credential {
                 Credential::Cookie(cookie) => assert_eq!(node.request("POST /sign-out", cookie, &[]).await.0, 303),
                 Credential::Key(_) => {
@@ -287,7 +320,7 @@ impl Subject {
         let authority =
             CertificateAuthority::from_pem(&read("client-ca.pem"), PrivateKeyPem::new(read("client-ca.key")));
         let issued = authority.unwrap().issue_client(&self.uri(), "client", SystemTime::now()).unwrap();
-        let user_name = Some(self.name.clone());
+        let user_name = (!self.is_root).then(|| self.name.clone());
         let request = BindCertificateRequest { certificate_uri: self.uri(), user_name, ..Default::default() };
         self.as_root(node).identity().bind_certificate(request).await.unwrap();
         Credential::Certificate { certificate: issued.certificate, key: issued.key.expose_secret().to_owned() }
@@ -315,6 +348,7 @@ impl Subject {
 
     async fn create_role(&self, node: &Node, is_federated: bool) {
         let mut statements = vec![json!({"Effect": "Allow", "Action": "sts:AssumeRole", "Principal": {"AWS": "*"}})];
+        self.create_role_named(node, &self.second_role(), &statements).await;
         statements.extend(is_federated.then(|| {
             json!({
                 "Effect": "Allow", "Action": "sts:AssumeRoleWithWebIdentity",
@@ -322,8 +356,18 @@ impl Subject {
                 "Condition": {"StringEquals": {format!("{}:sub", self.issuer()): SUBJECT}},
             })
         }));
+        self.create_role_named(node, &self.name, &statements).await;
+    }
+
+    async fn create_role_named(&self, node: &Node, name: &str, statements: &[serde_json::Value]) {
         let trust = json!({"Version": "2012-10-17", "Statement": statements}).to_string();
-        self.iam(node, "CreateRole", &[("RoleName", &self.name), ("AssumeRolePolicyDocument", &trust)]).await;
+        self.iam(node, "CreateRole", &[("RoleName", name), ("AssumeRolePolicyDocument", &trust)]).await;
+        self.iam(node, "AttachRolePolicy", &[("RoleName", name), POLICY]).await;
+    }
+
+    /// Returns the name of the role that a chain assumes after the subject's own. No case revokes it.
+    fn second_role(&self) -> String {
+        format!("{}-second", self.name)
     }
 
     async fn delete_key(&self, node: &Node) {
@@ -362,7 +406,8 @@ impl Subject {
     }
 
     async fn on_user(&self, node: &Node, action: &str, parameters: &[(&str, &str)]) -> AwsResponse {
-        self.iam(node, action, &[&[("UserName", &*self.name)], parameters].concat()).await
+        let user = (!self.is_root).then_some(("UserName", &*self.name));
+        self.iam(node, action, &[user.as_slice(), parameters].concat()).await
     }
 
     fn as_root(&self, node: &Node) -> Client {

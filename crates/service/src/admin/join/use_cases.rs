@@ -6,12 +6,13 @@ use api::join_tokens::{CreateJoinTokenInput, ListJoinTokensInput, RevokeJoinToke
 use api::{Value, responses};
 use consensus::{Roster, trusted_authorities};
 use net::pki;
-use state::{Applied, AuthorityRole, Command, CreateJoin, Join, Refusal, RevokeJoin, State};
+use state::{Applied, AuthorityRole, Command, CreateJoin, Join, Refusal, RevokeJoin, State, TRACKS_ANCESTORS};
 use types::{ApiError, ClusterId, ErrorCode, Namespace, NodeId, Plaintext, Timestamp, limits};
 
 use super::token::{JoinToken, MAX_ADDRESSES, SECRET_BYTES, hash};
 use crate::admin::cluster::ClusterWide;
 use crate::pipeline::audit::administration;
+use crate::pipeline::authenticate::session::Derived;
 use crate::pipeline::authorize::{Action, Authorized, authorize_any};
 use crate::pipeline::macros::{no_resource, use_case};
 use crate::pipeline::{Plan, Read, RequestContext, UseCase, Write};
@@ -143,6 +144,7 @@ impl Write for CreateJoinToken {
             hosts: request.hosts.iter().map(|host| host.as_str().into()).collect(),
             replaces: request.replaces,
             ttl_seconds: request.ttl_seconds,
+            creator: (state.level() >= TRACKS_ANCESTORS).then_some(Derived::from_caller(ctx)?.into_join_creator()),
         });
         if let Err(Refusal::Api(error)) = state.check_level(&command) {
             return Err(error);

@@ -165,7 +165,7 @@ impl<R: Replicated> Pipeline<R> {
         let grant = Grant { roles: vec![role.uid], context: String::new(), ..grant };
         let sealed = grant.seal(self.barrier(), own.state(), Purpose::DeviceApproval)?;
         // Spending comes first, so that one sign-in at the provider can approve only one code.
-        self.spend(&own, &grant).await?;
+        self.spend(&own, &grant, role).await?;
         let command = ApproveDevice { account: role.account, code_hash, grant: sealed.expose_secret().into() };
         match self.propose(&own, Command::ApproveDevice(command)).await?.0 {
             Ok(_) => Ok(()),

@@ -4,15 +4,15 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use aws_lc_rs::digest::{SHA256, digest};
 use key_service::Barrier;
 use serde::{Deserialize, Serialize};
-use state::{Command, EndSession, OidcProvider, Parent, Refusal, Role, State};
-use types::{AccessKeyId, ApiError, ErrorCode, IdentityKind, Plaintext, SessionName, Tag, Timestamp, UniqueId, limits};
+use state::{Command, EndSession, OidcProvider, Parent, Refusal, Role, State, TRACKS_ANCESTORS};
+use types::{AccessKeyId, ApiError, ErrorCode, Plaintext, SessionName, Tag, Timestamp, limits};
 
 use super::callback::note_provider;
 use super::{SsoGrant, SsoRole};
 use crate::console::sign_in::{SessionTimeouts, admit};
+use crate::console::sign_out::quota_holder;
 use crate::pipeline::audit::OpenRecord;
 use crate::pipeline::authenticate::session::{
     Claims, ConsoleAttributes, Federation, Origin, Purpose, Session, open_payload, seal_payload,
@@ -133,13 +133,12 @@ impl Grant {
         let origin = Origin::new(self.index, vec![Parent::Sso(federation.provider.clone()), Parent::Role(role.id)]);
         let tag = |(key, value): &(String, String)| Tag { key: key.as_str().into(), value: value.as_str().into() };
         let claims = Claims {
-            begun_on: own.index(),
             ends: own.now.plus(lifetime.min(Duration::from_secs(role.max_session_secs.into()))),
             source_identity: self.source_identity.as_deref().map(Arc::from),
             tags: self.tags.iter().map(tag).collect(),
             transitive: self.transitive.iter().map(|key| key.as_str().into()).collect(),
             federation: Some(federation),
-            ..Claims::derived_from(&role.session(self.session_name()?), None, own.now)?
+            ..Claims::new(&role.session(self.session_name()?), own.index(), own.now)?
         };
         Ok((claims, origin))
     }
@@ -180,7 +179,7 @@ impl<R: Replicated> Pipeline<R> {
         let claims = Claims { secret: origin.encode(own.state())?, ..claims };
         let terms = ConsoleAttributes { idle_ends: own.now.plus(times.idle), person: None };
         let cookie = claims.ticket(self.barrier(), own.state(), Purpose::Cookie, terms)?;
-        self.spend(&own, &grant).await?;
+        self.spend(&own, &grant, role).await?;
         let session = Session::of_ticket(self.barrier(), own.state(), Purpose::Cookie, &cookie);
         admit_in_role(&own, role, &grant, session, record)?;
         Ok(cookie)
@@ -203,14 +202,16 @@ impl<R: Replicated> Pipeline<R> {
     }
 
     /// Marks a grant as used on all nodes. Of several concurrent calls, only one succeeds.
-    pub(super) async fn spend(&self, own: &RequestContext<'_>, grant: &Grant) -> Result<(), ApiError> {
+    pub(super) async fn spend(&self, own: &RequestContext<'_>, grant: &Grant, role: &Role) -> Result<(), ApiError> {
         let (provider, federation) = grant.federation(own.state())?;
         let command = EndSession {
             account: provider.account,
             id: grant.key_id()?,
             until: Timestamp::from_millis(grant.expires_ms),
             not_after: own.clock.earliest(),
-            holder: Some(quota_holder(&federation)),
+            // Counted apart from sign-outs, so that a stolen session cannot keep its owner from signing in.
+            holder: Some(quota_holder("sign-in", &federation)),
+            role: (own.state().level() >= TRACKS_ANCESTORS).then_some(role.id),
         };
         match self.propose(own, Command::EndSession(command)).await?.0 {
             Ok(_) => Ok(()),
@@ -231,13 +232,6 @@ pub(super) fn admit_in_role(
     admit(own, session.ok_or(ErrorCode::InternalService)?, record)?;
     (record.principal, record.federation) = (Some(role.session(grant.session_name()?)), None);
     Ok(())
-}
-
-/// Returns the ID against which a subject's entries in the sign-out list are counted. Many people share a role, so they
-/// must not share its limit.
-pub(in crate::console) fn quota_holder(subject: &Federation) -> UniqueId {
-    let hash = digest(&SHA256, format!("{} {}", subject.provider, subject.subject).as_bytes());
-    UniqueId::new(IdentityKind::User, std::array::from_fn(|at| hash.as_ref()[at]))
 }
 
 pub(super) fn rejected(text: &'static str) -> ApiError {

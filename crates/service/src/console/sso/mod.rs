@@ -24,8 +24,6 @@ use std::time::Duration;
 
 use types::{ApiError, Plaintext};
 
-pub(super) use grant::quota_holder;
-
 use super::sign_in::{SessionTimeouts, account_of};
 use crate::pipeline::caller::Caller;
 use crate::service::Service;

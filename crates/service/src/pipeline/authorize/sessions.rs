@@ -84,15 +84,13 @@ impl Target for ConsoleAccess {
     }
 }
 
-/// Rejects requests from a console or password session while a policy denies `signin:ConsoleLogin` to its principal.
+/// Rejects requests from a console, password or single sign-on session, or from a role session that is derived from
+/// one, while a policy denies `signin:ConsoleLogin` to its principal.
 ///
 /// # Errors
 /// UnrecognizedClient, which redirects the browser to the sign-in page.
 pub(crate) fn must_be_admitted(ctx: &RequestContext<'_>) -> Result<(), ApiError> {
-    let is_signed_in = ctx.session.as_ref().is_some_and(|session| {
-        session.console.is_some() || session.origin.is_some() && session.represents_long_term_credentials()
-    });
-    if !is_signed_in {
+    if ctx.session.as_ref().is_none_or(|session| session.origin.is_none()) {
         return Ok(());
     }
     also_allowed(ctx, Action::ConsoleLogin, &ConsoleAccess).map_err(|error| match error.code {

@@ -31,7 +31,7 @@ use futures_util::stream::FuturesUnordered;
 use state::{OidcProvider, State};
 use types::{AccountId, ApiError, ErrorCode, Principal, Reason, SessionName};
 
-use super::credentials::{IssueContext, IssuedSession, SessionParams, issue_session};
+use super::credentials::{Inherited, IssueContext, IssuedSession, SessionParams, issue_session};
 use super::messages::{AssumeRoleWithWebIdentityInput, AssumeRoleWithWebIdentityOutput};
 use super::operations::{assumed_role_user, policies, seconds};
 use super::validate::{WebIdentityRequest, assume_role_with_web_identity};
@@ -202,9 +202,9 @@ impl<R: Replicated> Pipeline<R> {
 
         let beginning = IssueContext {
             barrier: self.barrier(),
-            credential: &caller.credential,
+            inherited: Inherited::for_web_identity(caller.credential.certificate()),
             index: published.applied_index,
-            lineage: published.state.lineage(),
+            state,
             now,
             clock: &*self.clock,
         };
@@ -219,9 +219,8 @@ impl<R: Replicated> Pipeline<R> {
             policy: request.limits.policy.clone(),
             policies: policies(&request.limits, role, state)?,
             federation: Some(federation),
-            source: None,
         };
-        let IssuedSession { credentials, packed_percent } = issue_session(&beginning, asked)?;
+        let IssuedSession { credentials, packed_percent } = issue_session(beginning, asked)?;
         let principal: Principal = role.session(session.clone());
         record.principal = Some(principal);
         record.token_parameters = claims.session.audit_parameters();

@@ -5,12 +5,15 @@ use std::time::SystemTime;
 use api::join_tokens::{CreateJoinTokenInput, ListJoinTokensInput, RevokeJoinTokenInput};
 use key_service::SealedKind;
 use net::pki::CertificateAuthority;
-use state::{AuthorityRole, Boots, Command, DataId, NewAuthority, RegisterBoot, SetAuthorities};
+use state::{
+    AuthorityRole, Boots, Command, DataId, IdentityChange, JoinStage, JoiningMember, NewAuthority, Owner, RedeemJoin,
+    RegisterBoot, SetAuthorities,
+};
 use types::{ErrorCode, NodeId};
 
 use crate::admin::join::use_cases::{CreateJoinToken, ListJoinTokens, RevokeJoinToken};
 use crate::tests::support::principals::People;
-use crate::tests::support::world::World;
+use crate::tests::support::world::{World, account};
 
 /// Gives the cluster its CAs and one member, node 3.
 fn prepare(world: &World) {
@@ -97,4 +100,30 @@ async fn token_is_not_recorded_and_does_not_survive_a_restore() {
     assert_eq!(statuses().await, ["expired"]);
     world.cluster.lock().start_epoch();
     assert_eq!(world.state().joins().count(), 0);
+}
+
+#[tokio::test]
+async fn revoking_the_creator_revokes_tokens_and_cancels_joins() {
+    let people = People::new();
+    let world = &people.world;
+    prepare(world);
+    people.allow("conclave:AddNode", "*");
+    world.write::<CreateJoinToken>(input()).await.unwrap();
+    people.write::<CreateJoinToken>(input()).await.unwrap();
+    let node = people.write::<CreateJoinToken>(input()).await.unwrap().id;
+    let member = JoiningMember {
+        public_key: vec![1],
+        peer_address: "node:1".into(),
+        client_address: "node:2".into(),
+        source: "".into(),
+    };
+    let redeem = RedeemJoin { node, secret_hash: world.state().join(node).unwrap().secret_hash, member };
+    world.cluster.lock().commit(Command::RedeemJoin(redeem)).unwrap();
+    let stages = || Vec::from_iter(world.cluster.lock().committed_state().joins().map(|join| join.stage));
+
+    people.change(IdentityChange::RevokeSessions(people.user)).unwrap();
+    assert_eq!(stages(), [JoinStage::Unused, JoinStage::Revoked, JoinStage::Revoking]);
+    let id = world.state().access_keys_of(&Owner::Root(account())).next().unwrap().id.clone();
+    people.change(IdentityChange::UpdateAccessKey { id, active: false }).unwrap();
+    assert_eq!(stages()[0], JoinStage::Revoked);
 }

@@ -209,3 +209,29 @@ async fn role_session_expires_with_its_password_session() {
     people.world.pass_minutes(16);
     assert!(!is_served(&people, &signed_with(role)).await);
 }
+
+#[tokio::test]
+async fn suspended_session_can_sign_out() {
+    let people = with_password().await;
+    let session = log_in(&people, input("ann", PASSWORD)).await.unwrap();
+    people.allow_all(r#"{"Effect":"Deny","Action":"*","Resource":"*"}"#);
+    people.world.pipeline.end_password_session(&session, SignOutInput {}).await.unwrap();
+    people.allow("*", "*");
+    assert!(!is_served(&people, &session).await);
+}
+
+#[tokio::test]
+async fn sign_out_succeeds_after_a_copy_has_filled_the_list() {
+    for level in [Level(3), Level::NEWEST] {
+        let people = with_password().await;
+        people.world.set_level(level).unwrap();
+        let session = log_in(&people, input("ann", PASSWORD)).await.unwrap();
+        for _ in 0..types::limits::REVOKED_SESSIONS_PER_PRINCIPAL {
+            sign_in(&people, (link(&people, &session).await)(), TIMES).await.unwrap();
+        }
+        people.world.pipeline.end_password_session(&session, SignOutInput {}).await.unwrap();
+        assert!(!is_served(&people, &session).await);
+        let has_space = sign_in(&people, (link(&people, &people.ann).await)(), TIMES).await.is_ok();
+        assert_eq!(has_space, level == Level::NEWEST);
+    }
+}

@@ -210,3 +210,16 @@ async fn link_quota_is_per_user() {
     people.world.pass_days(2);
     by_link(&people.ann).await.unwrap();
 }
+
+#[tokio::test]
+async fn root_can_sign_out_when_the_list_is_full() {
+    let people = people();
+    let by_link = async || sign_in(&people, (link(&people, &people.world.caller).await)(), TIMES).await.unwrap();
+    let browser = by_link().await;
+    for _ in 1..limits::REVOKED_SESSIONS_PER_PRINCIPAL {
+        by_link().await;
+    }
+    people.world.pipeline.sign_out(&browser).await.unwrap();
+    assert!(!is_served(&people, &browser).await);
+    assert!(is_served(&people, &people.world.caller).await);
+}

@@ -118,7 +118,7 @@ async fn legacy_ticket_is_revoked_with_any_user_key() {
     set_levels(&people, &[2]);
     let (state, begun_on) = (people.world.state(), people.world.cluster.lock().next_index() - 1);
     let principal = state.user(&people.user).unwrap().principal();
-    let claims = Claims { begun_on, ..Claims::derived_from(&principal, None, START).unwrap() };
+    let claims = Claims::new(&principal, begun_on, START).unwrap();
     let terms = ConsoleAttributes { idle_ends: START.plus_days(1), person: SignedInUser::of(&claims, false) };
     let cookie = claims.ticket(&people.world.barrier, &state, Purpose::Cookie, terms).unwrap();
     let session = caller(Credential::Console(cookie), "us-east-1");

@@ -1,4 +1,5 @@
 //! Tests of the STS operations.
 
+mod ancestors;
 mod sessions;
 mod web_identity;

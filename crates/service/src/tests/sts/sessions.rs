@@ -48,7 +48,7 @@ fn assume() -> AssumeRoleInput {
 }
 
 /// Returns a caller that uses the session's credentials.
-fn in_session(credentials: &Credentials) -> Caller {
+pub(super) fn in_session(credentials: &Credentials) -> Caller {
     let token = String::from_utf8(credentials.session_token.expose_secret().to_vec()).unwrap();
     with(credentials.access_key_id.clone(), credentials.secret_access_key.expose_secret(), token)
 }
@@ -328,6 +328,9 @@ async fn revocation_affects_only_existing_sessions() {
     people.get(&people.ann).await.unwrap();
     let own = people.session_token(GetSessionTokenInput::default()).await.unwrap();
     people.get(&own).await.unwrap();
+
+    assert_eq!(code_of(people.get(&app).await), Some(ErrorCode::UnrecognizedClient));
+    let app = people.assume(&people.ann, assume()).await.unwrap();
 
     // AWS's method: a policy that denies sessions issued before a given time.
     people.world.pass_hours(0);

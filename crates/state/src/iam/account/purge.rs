@@ -50,6 +50,7 @@ impl State {
             self.purge_root_of(account.id);
             self.purge_rotators_of(account.id);
             self.purge_sso_of(account.id);
+            self.sign_ins.deleted.retain(|deleted| deleted.account != account.id);
             self.purge_tombstones_of(account.id);
         }
         let next = Account { state, changed_at: index, ..account.as_ref().clone() };

@@ -19,6 +19,7 @@ fn create(node: &mut Node, id: u64, replaces: Option<u64>) -> Outcome {
         hosts,
         replaces,
         ttl_seconds: 3_600,
+        creator: None,
     }))
 }
 

@@ -67,7 +67,14 @@ fn lockout_ends_and_revocation_stays() {
         node.run(attempt(false)).unwrap();
     }
     assert!(node.run(attempt(true)).is_err());
-    let end = EndSession { account: account(), id: key("ASIAANN"), until: FUTURE, not_after: PRESENT, holder: None };
+    let end = EndSession {
+        account: account(),
+        id: key("ASIAANN"),
+        until: FUTURE,
+        not_after: PRESENT,
+        holder: None,
+        role: None,
+    };
     node.run(Command::EndSession(end)).unwrap();
     repair(&mut node).unwrap();
     node.run(attempt(true)).unwrap();

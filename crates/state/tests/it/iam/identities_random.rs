@@ -236,6 +236,7 @@ impl Model {
             | I::DeleteOidcProvider(_)
             | I::ReviewTokens { .. }
             | I::ConfigureSso { .. }
+            | I::RevokeRootSessions
             | I::RevokeSubject(_) => panic!("no draft generates it"),
         }
     }

@@ -3,4 +3,5 @@
 mod accounts;
 mod identities;
 mod identities_random;
+mod revocation_limits;
 mod sessions;

@@ -83,7 +83,8 @@ fn sign_out_and_mfa_deactivation_are_access_changes() {
 
     let before = node.state.clone();
     let (account, until) = (crate::support::node::account(), node.now.plus_days(1));
-    let sign_out = EndSession { account, id: key("ASIAANNA"), until, not_after: node.now, holder: Some(anna) };
+    let sign_out =
+        EndSession { account, id: key("ASIAANNA"), until, not_after: node.now, holder: Some(anna), role: None };
     node.run(Command::EndSession(sign_out)).unwrap();
     assert!(!node.state.is_authorization_unchanged(&before));
 

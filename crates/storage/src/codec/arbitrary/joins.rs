@@ -7,8 +7,8 @@ use proptest::option;
 use proptest::prelude::*;
 use proptest::sample::select;
 use state::{
-    AdvanceJoin, Command, CreateJoin, Join, JoinStage, JoiningMember, Record, RecordKey, RecordKind, RedeemJoin,
-    RevokeJoin,
+    AdvanceJoin, Command, CreateJoin, Join, JoinCreator, JoinStage, JoiningMember, Parent, Record, RecordKey,
+    RecordKind, RedeemJoin, RevokeJoin,
 };
 use types::NodeId;
 
@@ -33,14 +33,23 @@ fn member() -> impl Strategy<Value = JoiningMember> {
     })
 }
 
+fn creator() -> impl Strategy<Value = JoinCreator> {
+    let parent = prop_oneof![
+        super::account().prop_map(Parent::Root),
+        (super::some_text(), super::some_text()).prop_map(|(provider, subject)| Parent::Subject { provider, subject }),
+    ];
+    (any::<u64>(), vec(parent, 0..3)).prop_map(|(authenticated_at, parents)| JoinCreator { authenticated_at, parents })
+}
+
 fn create() -> impl Strategy<Value = CreateJoin> {
-    (node(), any::<([u8; 32], u64)>(), vec(name(), 1..3), option::of(node())).prop_map(
-        |(node, (secret_hash, ttl_seconds), hosts, replaces)| CreateJoin {
+    (node(), any::<([u8; 32], u64)>(), vec(name(), 1..3), option::of(node()), option::of(creator())).prop_map(
+        |(node, (secret_hash, ttl_seconds), hosts, replaces, creator)| CreateJoin {
             node,
             secret_hash,
             hosts,
             replaces,
             ttl_seconds,
+            creator,
         },
     )
 }
@@ -67,8 +76,9 @@ pub(super) fn record() -> impl Strategy<Value = (RecordKey, Record)> {
     let times = (timestamp(), timestamp(), option::of(timestamp()));
     (create(), stage(), times, option::of(member()), text()).prop_map(
         |(create, stage, (expires, since, redeemed), member, problem)| {
-            let CreateJoin { node, secret_hash, hosts, replaces, .. } = create;
-            let join = Join { node, secret_hash, hosts, replaces, expires, stage, since, member, redeemed, problem };
+            let CreateJoin { node, secret_hash, hosts, replaces, creator, .. } = create;
+            let join =
+                Join { node, secret_hash, hosts, replaces, expires, stage, since, member, redeemed, problem, creator };
             (RecordKey { kind: RecordKind::Join, id: node.0, part: 0 }, Record::Join(Arc::new(join)))
         },
     )

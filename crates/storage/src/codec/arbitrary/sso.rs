@@ -4,9 +4,10 @@ use proptest::collection::vec;
 use proptest::option;
 use proptest::prelude::*;
 use state::{
-    ApproveDevice, ChangeIdentity, CollectDevice, Command, DeviceApproval, IdentityChange, Record, RecordKey,
-    RecordKind, RevokeSubject, RevokedSubject, Sso, SsoClient,
+    ApproveDevice, ChangeIdentity, CollectDevice, Command, DeletedIdentity, DeviceApproval, IdentityChange, Record,
+    RecordKey, RecordKind, RevokeSubject, RevokedSubject, Sso, SsoClient,
 };
+use types::{IdentityKind, UniqueId};
 
 use super::{account, bytes, some_text, timestamp};
 
@@ -22,6 +23,7 @@ pub(super) fn settings() -> impl Strategy<Value = Option<Sso>> {
 
 pub(super) fn command() -> impl Strategy<Value = Command> {
     let change = prop_oneof![
+        Just(IdentityChange::RevokeRootSessions),
         (some_text(), option::of(client()))
             .prop_map(|(provider, client)| IdentityChange::ConfigureSso { provider, client }),
         (some_text(), some_text(), timestamp()).prop_map(|(provider, subject, not_after)| {
@@ -50,5 +52,12 @@ pub(super) fn records() -> impl Strategy<Value = (RecordKey, Record)> {
             (RecordKey { kind: RecordKind::DeviceApproval, id: uid, part: 0 }, Record::DeviceApproval(approval.into()))
         },
     );
-    prop_oneof![subject, approval]
+    let id = any::<[u8; 17]>().prop_map(|bytes| UniqueId::new(IdentityKind::Role, bytes));
+    let deleted = (any::<(u64, u64)>(), account(), option::of(id), some_text()).prop_map(
+        |((uid, sessions_revoked_at), account, id, name)| {
+            let deleted = DeletedIdentity { uid, account, id, name, sessions_revoked_at };
+            (RecordKey { kind: RecordKind::DeletedIdentity, id: uid, part: 0 }, Record::DeletedIdentity(deleted.into()))
+        },
+    );
+    prop_oneof![subject, approval, deleted]
 }

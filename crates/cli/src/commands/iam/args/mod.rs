@@ -32,6 +32,8 @@ pub(crate) enum IamCommand {
     Account(AccountCommand),
     /// Revoke all existing sessions of a role, a user, or a person who uses single sign-on.
     ///
+    /// Also revokes the sessions and join tokens derived from them, even if the role, user or provider has been deleted.
+    ///
     /// Takes effect on every node immediately.
     RevokeSessions(RevokeArgs),
     /// Manage MFA devices.

@@ -7,8 +7,12 @@ use state::{BuiltInPolicy, PolicyRef};
 use types::{AccessKeyId, AccountId, IdentityKind, Plaintext, SessionName, Tag, Timestamp, UniqueId};
 use zeroize::Zeroizing;
 
-/// The format version. Tokens with any other version are rejected.
+use super::Ancestors;
+
+/// The format version that every release accepts.
 const VERSION: u8 = 1;
+/// The same format, for claims whose ancestors must be checked.
+const VERSION_WITH_ANCESTORS: u8 = 2;
 /// The keys of the tags in which [`Claims::source`] is encoded. No real tag contains a NUL character. Release 0.2.0
 /// rejects unknown fields but accepts these tags, so the sessions survive a downgrade.
 const SOURCE_KEYS: [&str; 4] = ["\0provider", "\0issuer", "\0subject", "\0audience"];
@@ -67,6 +71,7 @@ pub(crate) struct Claims {
     /// The federated subject whose session assumed this role, directly or through other roles. Unlike `federation`, it
     /// is not visible to policies.
     pub(crate) source: Option<Federation>,
+    pub(crate) ancestors: Ancestors,
 }
 
 impl Federation {
@@ -89,9 +94,18 @@ impl Claims {
         self.federation.as_ref().or(self.source.as_ref())
     }
 
+    /// Returns the ancestors, followed by the session's own user or role.
+    pub(crate) fn identities(&self) -> impl Iterator<Item = (AccountId, UniqueId)> {
+        let own = match self.holder {
+            Holder::User(id) | Holder::Role { role: id, .. } => Some((self.account, id)),
+            Holder::Root => None,
+        };
+        self.ancestors.iter().chain(own)
+    }
+
     pub(crate) fn encode(&self) -> Zeroizing<Vec<u8>> {
         let mut out = Writer(Zeroizing::new(Vec::with_capacity(1_024)));
-        out.bytes(&[VERSION]);
+        out.bytes(&[if self.ancestors.is_mandatory { VERSION_WITH_ANCESTORS } else { VERSION }]);
         out.text(self.access_key.as_str());
         out.prefixed(self.secret.expose_secret());
         out.number(self.account.number());
@@ -113,8 +127,10 @@ impl Claims {
         out.option(self.mfa.as_ref(), |out, at| out.number(at.as_millis()));
         out.option(self.certificate.as_ref(), |out, uri| out.text(uri));
         out.option(self.source_identity.as_ref(), |out, identity| out.text(identity));
+        let ancestors = self.ancestors.to_tag();
         let source = self.source.iter().flat_map(|source| SOURCE_KEYS.into_iter().zip(source.fields()));
-        let tags: Vec<_> = self.tags.iter().map(|tag| (&*tag.key, &tag.value)).chain(source).collect();
+        let tags: Vec<_> =
+            self.tags.iter().chain(&ancestors).map(|tag| (&*tag.key, &tag.value)).chain(source).collect();
         out.list(&tags, |out, (key, value)| {
             out.text(key);
             out.text(value);
@@ -134,9 +150,7 @@ impl Claims {
     /// Decodes the output of [`Self::encode`]. Returns `None` for anything else.
     pub(crate) fn decode(bytes: &[u8]) -> Option<Self> {
         let mut read = Reader(bytes);
-        if read.array()? != [VERSION] {
-            return None;
-        }
+        let [version @ (VERSION | VERSION_WITH_ANCESTORS)] = read.array()? else { return None };
         let mut claims = Self {
             access_key: AccessKeyId::parse(read.text()?)?,
             secret: Plaintext::copy_from(read.prefixed()?),
@@ -173,8 +187,10 @@ impl Claims {
                 })
             })?,
             source: None,
+            ancestors: Ancestors::default(),
         };
         claims.source = Federation::take_from(&mut claims.tags);
+        claims.ancestors = Ancestors::take_from(&mut claims.tags, version == VERSION_WITH_ANCESTORS)?;
         read.0.is_empty().then_some(claims)
     }
 }
@@ -280,6 +296,7 @@ mod tests {
     use super::*;
 
     fn claims() -> Claims {
+        let ancestor = ("000000000042".parse().unwrap(), UniqueId::new(IdentityKind::User, [4; 17]));
         Claims {
             access_key: AccessKeyId::parse("ASIAEXAMPLEEXAMPLE00").unwrap(),
             secret: Plaintext::copy_from(b"a secret of forty characters, as all are"),
@@ -308,6 +325,7 @@ mod tests {
                 audience: "sts.amazonaws.com".into(),
             }),
             source: None,
+            ancestors: Ancestors::default().with([ancestor].into_iter(), &state::State::default()).unwrap(),
         }
     }
 
@@ -333,7 +351,7 @@ mod tests {
             let decoded = Claims::decode(&encoded).unwrap();
             assert_eq!(decoded.secret.expose_secret(), claims.secret.expose_secret());
             assert!(decoded.holder == claims.holder && decoded.federation == claims.federation);
-            assert!(decoded.source == claims.source);
+            assert!(decoded.source == claims.source && decoded.identities().eq(claims.identities()));
             assert_eq!((decoded.mfa, decoded.ends, &decoded.tags), (claims.mfa, claims.ends, &claims.tags));
             assert_eq!(decoded.encode(), encoded);
         }

@@ -12,7 +12,9 @@
 //! cannot be decrypted in any other.
 
 pub(crate) mod access_key_id;
+mod ancestors;
 mod claims;
+mod derive;
 mod origin;
 mod password;
 mod ticket;
@@ -27,12 +29,13 @@ use policy::{Kind, Policy};
 use state::{Lineage, LoadedPolicy, Parent, PolicyRef, State};
 use types::{Principal, Tag, Timestamp, UniqueId, limits};
 
-use crate::pipeline::caller::Credential;
 use crate::pipeline::key_cache::KeyCache;
 
+pub(crate) use ancestors::Ancestors;
 pub(crate) use claims::{Claims, Federation, Holder};
+pub(crate) use derive::Derived;
 pub(crate) use origin::Origin;
-pub(crate) use password::{origin_of, seal_with_origin};
+pub(crate) use password::seal_with_origin;
 pub(crate) use ticket::{ConsoleAttributes, Purpose, SignedInUser, open_payload, seal_payload};
 
 pub(crate) const PREFIX: &str = "v1.";
@@ -107,15 +110,16 @@ impl Session {
     pub(crate) fn is_revoked(&self, state: &State) -> bool {
         let is_unbound = |uri: &Arc<str>| !state.is_unrevoked(&Parent::Certificate(uri.clone()), self.begun_on);
         self.certificate.as_ref().is_some_and(is_unbound)
+            || self.ancestors.is_revoked(state, self.begun_on)
             || self.subject().is_some_and(|it| state.is_subject_revoked(&it.provider, &it.subject, self.begun_on))
             || self.origin.as_ref().is_some_and(|origin| origin.is_revoked(state))
             || (self.origin.is_some() && state.is_session_revoked(&self.access_key))
     }
 
-    /// Returns whether the session has neither an origin nor a federated subject, so that every revocation of it also
+    /// Returns whether the session has no origin, federated subject or ancestors, so that every revocation of it also
     /// changes its user or role.
     pub(crate) fn is_plain_sts(&self) -> bool {
-        self.origin.is_none() && self.subject().is_none()
+        self.origin.is_none() && self.subject().is_none() && self.ancestors.is_empty()
     }
 
     fn customer_policies(&self) -> Vec<UniqueId> {
@@ -195,16 +199,4 @@ pub(crate) fn seal(barrier: &Barrier, lineage: Option<Lineage>, claims: &Claims)
     let claims = claims.encode();
     let sealed = barrier.seal(SealedKind::SessionToken, epoch_binding(lineage.as_ref()), &claims);
     (format!("{PREFIX}{}", URL_SAFE_NO_PAD.encode(sealed)), claims.len())
-}
-
-/// Returns the client certificate that a new session is tied to: the caller's own certificate, or the one that the
-/// caller's session is tied to. Unbinding a certificate therefore revokes every session derived from it.
-pub(crate) fn certificate_of(barrier: &Barrier, lineage: Option<Lineage>, credential: &Credential) -> Option<Arc<str>> {
-    match credential {
-        Credential::Signature(check) => Session::open(barrier, lineage, check.session_token()?)?.claims.certificate,
-        Credential::Console(cookie) => {
-            Session::open_ticket(barrier, lineage, Purpose::Cookie, cookie)?.claims.certificate
-        }
-        credential => credential.certificate().map(Arc::from),
-    }
 }

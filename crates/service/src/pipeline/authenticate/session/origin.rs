@@ -6,7 +6,7 @@
 //! read each other's tickets.
 
 use state::{Parent, State};
-use types::{AccessKeyId, ApiError, ErrorCode, Plaintext, Principal, Timestamp, UniqueId};
+use types::{AccessKeyId, ApiError, ErrorCode, Plaintext, Principal};
 
 use super::Session;
 use crate::pipeline::RequestContext;
@@ -20,29 +20,27 @@ pub(crate) struct Origin {
     pub(crate) parents: Vec<Parent>,
     /// The long-term or temporary access key that was presented, for the audit trail.
     pub(crate) access_key: Option<AccessKeyId>,
-    /// The password, single sign-on and role sessions that this one was derived from. Signing out of any of them revokes it.
-    ancestors: Vec<AccessKeyId>,
 }
 
 impl Origin {
     pub(crate) const fn new(since: u64, parents: Vec<Parent>) -> Self {
-        Self { since, parents, access_key: None, ancestors: Vec::new() }
+        Self { since, parents, access_key: None }
     }
 
     /// Returns the origin for a credential that is derived from `session`, or `None` if the session has no origin.
     ///
     /// The new credential must not outlive `session`, because a sign-out is not retained long after the session's expiry.
-    pub(crate) fn inherited_from(session: &Session) -> Option<Self> {
+    fn inherited_from(session: &Session) -> Option<Self> {
         let mut origin = session.origin.clone()?;
-        // A console ticket is not an ancestor, because it is signed out when it is exchanged for the next one.
+        // A console ticket is not a parent, because it is signed out when it is exchanged for the next one.
         if session.console.is_none() {
-            origin.ancestors.push(session.access_key.clone());
+            origin.parents.push(Parent::Session(session.access_key.clone()));
         }
         Some(origin)
     }
 
     /// Returns the origin for a ticket issued to the caller of `ctx`.
-    pub(crate) fn of_caller(ctx: &RequestContext<'_>) -> Self {
+    pub(super) fn of_caller(ctx: &RequestContext<'_>) -> Self {
         if let Some(origin) = ctx.session.as_deref().and_then(Self::inherited_from) {
             return origin;
         }
@@ -62,10 +60,9 @@ impl Origin {
         Self { access_key, ..Self::new(ctx.index(), principal.into_iter().chain(long_term_key).collect()) }
     }
 
-    /// Returns whether any parent has been revoked, or any ancestor has been signed out.
+    /// Returns whether any parent has been revoked.
     pub(crate) fn is_revoked(&self, state: &State) -> bool {
         !self.parents.iter().all(|parent| state.is_unrevoked(parent, self.since))
-            || self.ancestors.iter().any(|id| state.is_session_revoked(id))
     }
 
     /// Adds a parent, unless it is already listed.
@@ -94,8 +91,7 @@ impl Origin {
 
     pub(super) fn to_bytes(&self) -> Vec<u8> {
         let mut lines = vec![self.since.to_string(), self.access_key.as_ref().map_or("", |id| id.as_str()).to_owned()];
-        lines.extend(self.parents.iter().map(encode_parent));
-        lines.extend(self.ancestors.iter().map(|id| format!("session {}", id.as_str())));
+        lines.extend(self.parents.iter().map(Parent::encode));
         lines.join("\n").into_bytes()
     }
 
@@ -103,45 +99,6 @@ impl Origin {
     pub(super) fn decode(bytes: &[u8]) -> Option<Self> {
         let mut lines = str::from_utf8(bytes).ok()?.split('\n');
         let (since, access_key) = (lines.next()?.parse().ok()?, AccessKeyId::parse(lines.next()?));
-        let mut origin = Self { access_key, ..Self::new(since, Vec::new()) };
-        for line in lines {
-            match line.strip_prefix("session ") {
-                Some(id) => origin.ancestors.push(AccessKeyId::parse(id)?),
-                None => origin.parents.push(decode_parent(line)?),
-            }
-        }
-        Some(origin)
+        Some(Self { since, access_key, parents: lines.map(Parent::decode).collect::<Option<_>>()? })
     }
-}
-
-fn encode_parent(parent: &Parent) -> String {
-    match parent {
-        Parent::AccessKey(id) => format!("key {}", id.as_str()),
-        Parent::UnknownAccessKey(user) => format!("key-of {user}"),
-        Parent::Password(user) => format!("password {user}"),
-        Parent::Certificate(uri) => format!("certificate {uri}"),
-        Parent::MfaDevice { serial, enabled_at } => format!("mfa {} {serial}", enabled_at.as_millis()),
-        Parent::User(id) => format!("user {id}"),
-        Parent::Role(id) => format!("role {id}"),
-        Parent::Sso(provider) => format!("sso {provider}"),
-        Parent::SignOutList(list) => format!("list {list}"),
-    }
-}
-
-fn decode_parent(line: &str) -> Option<Parent> {
-    Some(match line.split_once(' ')? {
-        ("key", id) => Parent::AccessKey(AccessKeyId::parse(id)?),
-        ("key-of", user) => Parent::UnknownAccessKey(UniqueId::parse(user)?),
-        ("password", user) => Parent::Password(UniqueId::parse(user)?),
-        ("certificate", uri) => Parent::Certificate(uri.into()),
-        ("mfa", device) => {
-            let (millis, serial) = device.split_once(' ')?;
-            Parent::MfaDevice { serial: serial.into(), enabled_at: Timestamp::from_millis(millis.parse().ok()?) }
-        }
-        ("user", id) => Parent::User(UniqueId::parse(id)?),
-        ("role", id) => Parent::Role(UniqueId::parse(id)?),
-        ("sso", provider) => Parent::Sso(provider.into()),
-        ("list", list) => Parent::SignOutList(list.parse().ok()?),
-        _ => return None,
-    })
 }

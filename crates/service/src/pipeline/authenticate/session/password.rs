@@ -8,11 +8,9 @@ use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use key_service::{Barrier, SealedKind};
 use state::Lineage;
-use types::Timestamp;
 use zeroize::Zeroizing;
 
 use super::{Claims, Origin, PREFIX, Session, epoch_binding};
-use crate::pipeline::caller::Credential;
 
 /// The first byte of the associated data.
 const CONTEXT: u8 = 0x20;
@@ -36,18 +34,6 @@ pub(super) fn open(barrier: &Barrier, lineage: Option<Lineage>, sealed: &[u8]) -
     let mut parts = opened.splitn(2, |byte| *byte == 0);
     let (origin, claims) = (Origin::decode(parts.next()?)?, Claims::decode(parts.next()?)?);
     Some(Session { origin: Some(origin), ..Session::of(claims, None)? })
-}
-
-/// Returns the origin and the latest expiry for a session that is derived from the caller's token, if that token has an
-/// origin.
-pub(crate) fn origin_of(
-    barrier: &Barrier,
-    lineage: Option<Lineage>,
-    credential: &Credential,
-) -> Option<(Origin, Timestamp)> {
-    let Credential::Signature(check) = credential else { return None };
-    let session = Session::open(barrier, lineage, check.session_token()?)?;
-    Some((Origin::inherited_from(&session)?, session.ends))
 }
 
 fn context(lineage: Option<Lineage>) -> Vec<u8> {

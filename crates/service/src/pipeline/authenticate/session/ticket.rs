@@ -10,10 +10,9 @@ use key_service::{Barrier, SealedKind};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use state::{Level, Lineage, Parent, State};
-use types::{ApiError, ErrorCode, Plaintext, Principal, Timestamp, UniqueId, limits};
+use types::{ApiError, ErrorCode, Plaintext, Timestamp, UniqueId, limits};
 use zeroize::Zeroizing;
 
-use super::access_key_id::generate_session_key_id;
 use super::{Claims, Holder, Origin, Session, epoch_binding};
 
 /// The maximum ticket size. Browsers limit a cookie to 4,096 bytes, including its name and attributes.
@@ -109,15 +108,7 @@ impl ConsoleAttributes {
 impl Session {
     /// Decrypts a ticket. Returns `None` if this cluster did not issue it for `purpose`.
     pub(crate) fn of_ticket(barrier: &Barrier, state: &State, purpose: Purpose, ticket: &Plaintext) -> Option<Self> {
-        Self::open_ticket(barrier, state.lineage(), purpose, ticket)
-    }
-
-    pub(super) fn open_ticket(
-        barrier: &Barrier,
-        lineage: Option<Lineage>,
-        purpose: Purpose,
-        ticket: &Plaintext,
-    ) -> Option<Self> {
+        let lineage = state.lineage();
         let sealed =
             URL_SAFE_NO_PAD.decode(Some(ticket.expose_secret()).filter(|text| text.len() <= TICKET_BYTES)?).ok()?;
         let open = |level| barrier.open(SealedKind::ConsoleTicket, &name(lineage, purpose, level), &sealed).ok();
@@ -134,43 +125,6 @@ impl Session {
 }
 
 impl Claims {
-    /// Builds the claims of a new session for an authenticated principal. If the principal already has a session, the
-    /// new session inherits its restrictions and cannot outlive it. The caller must set `begun_on`.
-    pub(crate) fn derived_from(
-        principal: &Principal,
-        session: Option<&Session>,
-        now: Timestamp,
-    ) -> Result<Self, ApiError> {
-        let (account, holder) = match principal {
-            Principal::Root(account) => (*account, Holder::Root),
-            Principal::User(user) => (user.account, Holder::User(user.id)),
-            Principal::Session(of) => (of.account, Holder::Role { role: of.role, session: of.session.clone() }),
-            Principal::System => return Err(ErrorCode::InternalService.into()),
-        };
-        let before = session.map(|session| &session.claims);
-        Ok(Self {
-            access_key: generate_session_key_id(account)?,
-            // This session never signs requests, so the caller stores the `Origin` in this field.
-            secret: Plaintext::new(Vec::new()),
-            account,
-            holder,
-            begun_on: 0,
-            // Keep the original session's issue time, so that policies that revoke sessions by age also apply to this
-            // one.
-            begun: before.map_or(now, |before| before.begun),
-            ends: before.map_or(Timestamp::from_millis(u64::MAX), |before| before.ends),
-            mfa: before.and_then(|before| before.mfa),
-            certificate: before.and_then(|before| before.certificate.clone()),
-            source_identity: before.and_then(|before| before.source_identity.clone()),
-            tags: before.map(|before| before.tags.clone()).unwrap_or_default(),
-            transitive: before.map(|before| before.transitive.clone()).unwrap_or_default(),
-            policy: before.and_then(|before| before.policy.clone()),
-            policies: before.map(|before| before.policies.clone()).unwrap_or_default(),
-            federation: before.and_then(|before| before.federation.clone()),
-            source: before.and_then(|before| before.source.clone()),
-        })
-    }
-
     /// Encrypts the claims into a ticket.
     ///
     /// # Errors

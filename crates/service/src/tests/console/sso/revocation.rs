@@ -2,8 +2,8 @@
 
 use api::sessions::StartDeviceSignInInput;
 use serde_json::json;
-use state::{Command, IdentityChange, Level, RevokeSubject};
-use types::{ErrorCode, Timestamp, limits};
+use state::{Command, EndSession, IdentityChange, Level, RevokeSubject};
+use types::{AccessKeyId, ErrorCode, Timestamp, limits};
 
 use super::provider::{CLIENT_ID, CLIENT_SECRET};
 use super::{DEVELOPERS, Fixture, OPERATORS, anonymous, signed_with};
@@ -15,7 +15,7 @@ use crate::secrets::messages::CreateSecretInput;
 use crate::sts::messages::{AssumeRoleInput, AssumeRoleWithWebIdentityInput};
 use crate::sts::operations::AssumeRole;
 use crate::tests::console::sign_in::code;
-use crate::tests::support::principals::command;
+use crate::tests::support::principals::{command, put};
 use crate::tests::support::world::{bytes, text};
 
 impl Fixture {
@@ -141,6 +141,7 @@ async fn downgrade_waits_until_revoked_sessions_have_expired() {
 #[tokio::test]
 async fn revoked_subjects_are_bounded_and_expire() {
     let sso = Fixture::new().await;
+    let oldest = sso.sign_in(json!({"sub": "subject-0"})).await;
     sso.revoke("subject-0").await;
     // Loading the records is much faster than applying thousands of commands.
     let (state, mut builder) = (sso.world.state(), state::StateBuilder::default());
@@ -165,10 +166,60 @@ async fn revoked_subjects_are_bounded_and_expire() {
     }
     sso.world.cluster.lock().rewind(builder.finish().unwrap());
     let revoke = |subject| sso.world.cluster.lock().commit(sso.revocation(subject));
-    assert!(matches!(revoke("one more"), Err(state::Refusal::Api(error)) if error.code == ErrorCode::LimitExceeded));
+    let (last, colleague) = (sso.sign_in(json!({"sub": "last"})).await, sso.sign_in(json!({"sub": "other"})).await);
+    revoke("last").unwrap();
+    for session in [oldest, last] {
+        assert_eq!(code(sso.identity(&session).await), Some(ErrorCode::UnrecognizedClient));
+    }
+    sso.identity(&colleague).await.unwrap();
+    sso.world.set_level(Level(3)).unwrap_err();
     revoke("subject-7").unwrap();
     sso.world.pass_days(2);
     revoke("one more").unwrap();
     let state = sso.world.cluster.lock().committed_state();
     assert_eq!(state.records().filter(|(key, _)| key.kind == state::RecordKind::RevokedSubject).count(), 1);
+}
+
+#[tokio::test]
+async fn subject_can_be_revoked_after_its_provider_is_deleted() {
+    let sso = Fixture::new().await;
+    let chained = sso.chain(&sso.web_identity().await).await;
+    sso.world.cluster.lock().commit(command(IdentityChange::DeleteOidcProvider(sso.arn.as_str().into()))).unwrap();
+    sso.identity(&chained).await.unwrap();
+    sso.revoke("subject-1").await;
+    assert_eq!(code(sso.identity(&chained).await), Some(ErrorCode::UnrecognizedClient));
+}
+
+#[tokio::test]
+async fn explicit_deny_suspends_command_line_sessions() {
+    let sso = Fixture::new().await;
+    let cli = sso.poll(&sso.approved_device(StartDeviceSignInInput::default()).await).await.unwrap().unwrap();
+    let (job, role) = (sso.web_identity().await, sso.world.state().role_of_arn(DEVELOPERS).unwrap().id);
+    let deny = put(role, r#"{"Effect":"Deny","Action":"signin:ConsoleLogin","Resource":"*"}"#);
+    sso.world.cluster.lock().commit(command(deny)).unwrap();
+    assert_eq!(code(sso.identity(&cli).await), Some(ErrorCode::UnrecognizedClient));
+    sso.identity(&job).await.unwrap();
+}
+
+#[tokio::test]
+async fn sign_out_with_a_full_list_spares_colleagues() {
+    let sso = Fixture::new().await;
+    sso.world.pipeline.sign_out(&sso.sign_in(json!({})).await).await.unwrap();
+    let Some((_, state::Record::EndedSession(entry))) =
+        sso.world.state().records().filter(|(key, _)| key.kind == state::RecordKind::EndedSession).last()
+    else {
+        panic!("the sign-out left no entry");
+    };
+    let state::EndedSession { account, until, holder, role, .. } = *entry;
+    assert_eq!(role, sso.world.state().role_of_arn(DEVELOPERS).map(|role| role.id));
+    for number in 1..limits::REVOKED_SESSIONS_PER_PRINCIPAL {
+        let id = AccessKeyId::parse(&format!("ASIA{number}")).unwrap();
+        let end = EndSession { account, id, until, not_after: Timestamp::ZERO, holder, role };
+        sso.world.cluster.lock().commit(Command::EndSession(end)).unwrap();
+    }
+    let (browser, colleague) = (sso.sign_in(json!({})).await, sso.sign_in(json!({"sub": "subject-2"})).await);
+    sso.world.pipeline.sign_out(&browser).await.unwrap();
+    assert!(sso.last_record().details.iter().any(|(key, _)| key == "RevokedAllSessionsOf"));
+    assert_eq!(code(sso.identity(&browser).await), Some(ErrorCode::UnrecognizedClient));
+    sso.identity(&colleague).await.unwrap();
 }
