@@ -9,7 +9,7 @@ mod sign_in;
 use jiff::Timestamp as Date;
 use serde::ser::SerializeMap;
 use serde::{Serialize, Serializer};
-use types::Timestamp;
+use types::{Reason, Timestamp};
 
 use crate::record::{Actor, ActorKind, Decided, Kind, Record, Resource, Session, Value};
 use crate::search::query::LocatedRecord;
@@ -279,6 +279,8 @@ struct AdditionalEventData<'a> {
     #[serde(flatten)]
     details: MergedFields<'a>,
     #[serde(skip_serializing_if = "Option::is_none")]
+    error_reason: Option<&'static str>,
+    #[serde(skip_serializing_if = "Option::is_none")]
     version_id: Option<&'a str>,
     #[serde(skip_serializing_if = "Option::is_none")]
     applied_index: Option<u64>,
@@ -307,9 +309,10 @@ struct Decision<'a> {
 
 impl<'a> AdditionalEventData<'a> {
     fn of(located: &'a LocatedRecord, has_details: bool) -> Self {
-        let Record { details, version_id, applied_index, decision, actor, count, .. } = &located.record;
+        let Record { details, failure, version_id, applied_index, decision, actor, count, .. } = &located.record;
         Self {
             details: MergedFields(located.record.sign_in_data(), if has_details { details } else { &[] }),
+            error_reason: failure.as_ref().and_then(|failure| failure.reason).map(Reason::name),
             version_id: version_id.as_deref(),
             applied_index: *applied_index,
             node: located.place.node,

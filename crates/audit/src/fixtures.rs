@@ -81,7 +81,7 @@ pub(crate) fn full() -> Record {
         address: Some("2001:db8::1".parse().unwrap()),
         tls: Some(TlsDetails { version: 0x0304, cipher_suite: 0x1301 }),
         host: Some("secrets.example:7400".to_owned()),
-        failure: Some(Failure { code: "AccessDeniedException".to_owned(), message: "no".to_owned() }),
+        failure: Some(Failure { code: "AccessDeniedException".to_owned(), message: "no".to_owned(), reason: None }),
         response: vec![("list".to_owned(), list)],
         decision: Some(Decided {
             is_allowed: false,

@@ -87,7 +87,7 @@ pub(crate) fn batch(response: pb::BatchGetSecretValueResponse) -> Result<SecretB
 }
 
 fn unread_secret(error: pb::BatchError) -> UnreadSecret {
-    let pb::BatchError { secret_id, error_code: reason, message } = error;
+    let pb::BatchError { secret_id, error_code: reason, message, .. } = error;
     let code = ErrorCode::ALL.iter().copied().find(|code| code.aws_name() == reason);
     UnreadSecret { secret_id, code, reason, message }
 }

@@ -203,6 +203,7 @@ impl TestCluster {
             match self.get(&request) {
                 Ok(value) => response.secret_values.push(value),
                 Err(code) => response.errors.push(pb::BatchError {
+                    reason: None,
                     secret_id: request.secret_id,
                     error_code: code.aws_name().to_owned(),
                     message: code.default_message().to_owned(),

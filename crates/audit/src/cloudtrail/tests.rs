@@ -171,7 +171,7 @@ fn user_identity_matches_aws_for_each_caller() {
 #[test]
 fn errors_and_service_events_match_aws() {
     let mut denied = located(actor(ActorKind::User));
-    denied.record.failure = Some(Failure { code: "AccessDenied".to_owned(), message: "no".to_owned() });
+    denied.record.failure = Some(Failure { code: "AccessDenied".to_owned(), message: "no".to_owned(), reason: None });
     denied.record.action = "iam:CreateUser".to_owned();
     denied.record.region = "eu-central-1".to_owned();
     let denied = written(&denied);
@@ -185,7 +185,7 @@ fn errors_and_service_events_match_aws() {
         address: None,
         user_agent: None,
         parameters: Vec::new(),
-        failure: Some(Failure { code: String::new(), message: "setSecret: timeout".to_owned() }),
+        failure: Some(Failure { code: String::new(), message: "setSecret: timeout".to_owned(), reason: None }),
         details: vec![("SecretId".to_owned(), Value::Text(ARN.to_owned()))],
         ..failed.record
     };

@@ -2,7 +2,7 @@
 
 use std::net::IpAddr;
 
-use types::{AccountId, Timestamp, TlsDetails};
+use types::{AccountId, Reason, Timestamp, TlsDetails};
 use uuid::Uuid;
 
 use crate::record::schema as pb;
@@ -44,7 +44,7 @@ pub(crate) fn decode_record(message: pb::Record) -> Result<Record, Malformed> {
         user_agent: message.user_agent,
         tls: tls_from(message.tls_version, message.tls_cipher_suite)?,
         host: message.host,
-        failure: message.failure.map(|pb::Failure { code, message }| Failure { code, message }),
+        failure: message.failure.map(failure_from),
         parameters: members_from(message.parameters)?,
         response: members_from(message.response)?,
         resources: message.resources.into_iter().map(resource_from).collect::<Result<_, _>>()?,
@@ -62,6 +62,12 @@ pub(crate) fn decode_record(message: pb::Record) -> Result<Record, Malformed> {
         details: members_from(message.details)?,
         count: message.count.max(1),
     })
+}
+
+/// Earlier releases recorded only the message, and later ones may record reasons that this release does not know.
+fn failure_from(pb::Failure { code, message, reason }: pb::Failure) -> Failure {
+    let reason = if reason.is_empty() { Reason::from_released_message(&message) } else { Reason::from_name(&reason) };
+    Failure { code, message, reason }
 }
 
 fn account_from(number: u64) -> Result<AccountId, Malformed> {
@@ -145,6 +151,20 @@ mod tests {
 
     use super::*;
     use crate::fixtures::{encoded, full};
+
+    #[test]
+    fn failures_of_other_releases_are_decoded() {
+        let deleted = "You can't perform this operation on the secret because it was marked for deletion.";
+        for (message, reason, expected) in [
+            (deleted, "", Some(Reason::SecretPendingDeletion)),
+            ("arn:aws:kms:us-east-1:123456789012:key/1 is pending deletion.", "", Some(Reason::KeyPendingDeletion)),
+            ("arn:aws:kms:us-east-1:123456789012:key/1 is not pending deletion.", "", None),
+            (deleted, "FromTheFuture", None),
+        ] {
+            let stored = pb::Failure { code: String::new(), message: message.to_owned(), reason: reason.to_owned() };
+            assert_eq!(failure_from(stored).reason, expected, "{message}");
+        }
+    }
 
     #[test]
     fn malformed_records_are_rejected() {

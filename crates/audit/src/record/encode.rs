@@ -5,7 +5,7 @@
 
 use std::net::IpAddr;
 
-use types::AccountId;
+use types::{AccountId, Reason};
 use uuid::Uuid;
 use uuid::fmt::Hyphenated;
 
@@ -45,6 +45,7 @@ pub(crate) fn record(bytes: &mut Vec<u8>, record: &Record) {
         fields.message(13, |fields| {
             fields.text(1, &failure.code);
             fields.text(2, &failure.message);
+            fields.optional_text(3, failure.reason.map(Reason::name));
         });
     }
     fields.members(14, &record.parameters);
@@ -236,6 +237,7 @@ mod tests {
     fn encoding_matches_prost_and_round_trips() {
         let empty = Record::new(types::Timestamp::ZERO, Kind::Call, String::new());
         let mut edges = full();
+        edges.failure.as_mut().unwrap().reason = Some(Reason::KeyDisabled);
         edges.account = AccountId::from_number(0);
         (edges.user_agent, edges.applied_index, edges.count) = (Some(String::new()), Some(0), u64::MAX);
         let numbers = [i64::MIN, -1, 0, 63, 64, i64::MAX].map(Value::Integer);

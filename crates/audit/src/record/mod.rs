@@ -9,7 +9,7 @@ pub(crate) mod schema;
 
 use std::net::IpAddr;
 
-use types::{AccountId, ErrorCode, Timestamp, TlsDetails};
+use types::{AccountId, ErrorCode, Reason, Timestamp, TlsDetails};
 
 /// The detail key that marks the per-secret records of a batch request. The batch itself has a separate record.
 pub const IN_BATCH: &str = "inBatch";
@@ -145,6 +145,8 @@ pub struct Failure {
     pub code: String,
     /// The error message, truncated to 1 KiB.
     pub message: String,
+    /// The cause of the error. Code that classifies records uses this, never the message.
+    pub reason: Option<Reason>,
 }
 
 /// A resource that a request refers to.

@@ -135,7 +135,7 @@ async fn archive_search_accepts_client_error_names() {
     let home = TrailFixture::new();
     let trail = home.open();
     let failed = |time, action: &str, code: &str| {
-        let failure = Some(Failure { code: code.to_owned(), message: String::new() });
+        let failure = Some(Failure { code: code.to_owned(), message: String::new(), reason: None });
         Record { action: action.to_owned(), failure, ..read(time) }
     };
     let records = [

@@ -33,7 +33,7 @@ fn by_tenant(time: u64) -> Record {
 }
 
 fn failed(record: Record, code: &str) -> Record {
-    Record { failure: Some(Failure { code: code.to_owned(), message: String::new() }), ..record }
+    Record { failure: Some(Failure { code: code.to_owned(), message: String::new(), reason: None }), ..record }
 }
 
 /// Writes one victim record in each round of a flood, and returns the victim's records, newest first.

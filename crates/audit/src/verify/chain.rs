@@ -221,7 +221,8 @@ impl<'a> Chain<'a> {
         let last = self.last();
         if let Some(gap) = self.gap_over(last + 1, None) {
             let lost = if last == 0 { "all records are lost" } else { "any later records are lost" };
-            return self.known_gap_fault(gap, lost).map_or(Ok(()), Err);
+            // An eviction takes precedence over a known gap in the report.
+            return self.known_gap_fault(gap, lost).filter(|_| self.evicted.is_none()).map_or(Ok(()), Err);
         }
         let is_missing = if self.node == self.expected.this {
             self.anchors.keys().next_back().is_some_and(|anchored| *anchored > last)
@@ -290,10 +291,8 @@ impl<'a> Chain<'a> {
     }
 
     fn finish(mut self, fault: Option<TrailFault>) -> Vec<TrailChain> {
-        // Tampering takes precedence over an eviction in the report, and an eviction takes precedence over a known gap.
-        let is_tampering = fault.as_ref().is_some_and(|fault| !fault.what.starts_with(KNOWN_GAP));
-        let fault = if is_tampering { fault } else { self.evicted.map(eviction).or(fault) };
-        self.end_part(fault);
+        // Tampering takes precedence over an eviction in the report.
+        self.end_part(fault.or_else(|| self.evicted.map(eviction)));
         if self.parts.is_empty() && self.node == self.expected.this {
             self.push_part(None);
         }

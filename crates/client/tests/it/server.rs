@@ -379,7 +379,12 @@ impl Secrets for Script {
         for secret_id in &request.get_ref().secret_id_list {
             if secret_id == "nothing" {
                 let (error_code, message) = ("ResourceNotFoundException".to_owned(), "It is not there.".to_owned());
-                response.errors.push(pb::BatchError { secret_id: secret_id.clone(), error_code, message });
+                response.errors.push(pb::BatchError {
+                    secret_id: secret_id.clone(),
+                    error_code,
+                    message,
+                    reason: None,
+                });
                 continue;
             }
             let mut value = pb::GetSecretValueResponse::default();

@@ -23,7 +23,7 @@ pub(crate) mod validate;
 use std::sync::Arc;
 
 use state::{Applied, EncryptionKey, KeyChange, KeyManager, KeyRefusal, KeyState};
-use types::{AliasName, ApiError, ErrorCode, KeyId, Namespace};
+use types::{AliasName, ApiError, ErrorCode, KeyId, Namespace, Reason};
 
 use crate::pipeline::authorize::Action;
 use crate::pipeline::resource_id::{KeyTarget, alias_arn, find, key_arn};
@@ -77,8 +77,11 @@ fn check_usable(key: &EncryptionKey, action: Action, ctx: &RequestContext<'_>) -
 fn refusal(rejection: KeyRefusal, key: KeyId, action: Action, ctx: &RequestContext<'_>) -> ApiError {
     let arn = key_arn(&ctx.namespace, key);
     match rejection {
-        KeyRefusal::Disabled => ApiError::new(ErrorCode::Disabled, format!("{arn} is disabled.")),
-        KeyRefusal::PendingDeletion => ApiError::new(ErrorCode::KmsInvalidState, format!("{arn} is pending deletion.")),
+        KeyRefusal::Disabled => {
+            ApiError::new(ErrorCode::Disabled, format!("{arn} is disabled.")).with_reason(Reason::KeyDisabled)
+        }
+        KeyRefusal::PendingDeletion => ApiError::new(ErrorCode::KmsInvalidState, format!("{arn} is pending deletion."))
+            .with_reason(Reason::KeyPendingDeletion),
         KeyRefusal::NotPendingDeletion => {
             ApiError::new(ErrorCode::KmsInvalidState, format!("{arn} is not pending deletion."))
         }

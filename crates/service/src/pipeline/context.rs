@@ -102,7 +102,7 @@ impl<'a> RequestContext<'a> {
     pub(crate) fn live_secret(&self, target: &SecretTarget) -> Result<&Arc<Secret>, ApiError> {
         let secret = self.secret(target)?;
         if secret.is_scheduled_for_deletion() {
-            return Err(ApiError::new(ErrorCode::InvalidRequest, MARKED_FOR_DELETION));
+            return Err(ApiError::SECRET_PENDING_DELETION);
         }
         Ok(secret)
     }
@@ -125,8 +125,6 @@ impl<'a> RequestContext<'a> {
         if self.state().is_replica(secret) { Err(not_on_a_replica()) } else { Ok(()) }
     }
 }
-
-const MARKED_FOR_DELETION: &str = "You can't perform this operation on the secret because it was marked for deletion.";
 
 const NOT_ON_A_REPLICA: &str =
     "Operation not permitted on a replica secret. Call must be made in primary secret's region.";

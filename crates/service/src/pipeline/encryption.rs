@@ -8,9 +8,10 @@ use std::sync::Arc;
 
 use api::Value;
 use key_service::{Barrier, DataKey, DecryptionError, IdempotencyKey, KeyMaterial, secret_context};
-use state::{Cluster, EncryptionKey, KeyVersion, RegionWrap, RegionWraps, SealedValue, State};
+use state::{Cluster, EncryptionKey, KeyRefusal, KeyState, KeyVersion, RegionWrap, RegionWraps, SealedValue, State};
 use types::{
-    ApiError, ErrorCode, KeyId, Namespace, Plaintext, Region, SecretArn, SecretName, ValueKind, VersionId, limits,
+    ApiError, ErrorCode, KeyId, Namespace, Plaintext, Reason, Region, SecretArn, SecretName, ValueKind, VersionId,
+    limits,
 };
 
 use super::key_cache::KeyCache;
@@ -90,7 +91,7 @@ impl Vault {
         value: &SecretValue,
     ) -> Result<SealedValue, ApiError> {
         let cluster = state.cluster().ok_or(ErrorCode::ServiceUnavailable)?;
-        let (newest, material) = self.newest_usable_material(keys.own).ok_or_else(cannot_encrypt)?;
+        let (newest, material) = self.newest_usable_material(keys.own).ok_or_else(|| cannot_encrypt(Some(keys.own)))?;
         let context = secret_context(of.arn, of.version);
         let (data_key, wrapped_key) = material.generate_data_key(&context);
         let wraps = keys.replicas.iter().filter_map(|(region, key)| {
@@ -128,7 +129,7 @@ impl Vault {
     ) -> Result<SecretValue, ApiError> {
         let opened = self.data_key(state, wrapped).map_err(|unopened| {
             unopened.log(wrapped.by);
-            cannot_decrypt()
+            cannot_decrypt(state.encryption_key(&wrapped.by.key).map(Arc::as_ref))
         })?;
         opened
             .decrypt_value(wrapped.arn, wrapped.version, kind, ciphertext)
@@ -136,7 +137,7 @@ impl Vault {
             .map_err(|error| {
                 let KeyVersion { key, material } = wrapped.by;
                 tracing::error!(?error, %key, material, "failed to decrypt a secret value");
-                cannot_decrypt()
+                cannot_decrypt(None)
             })
     }
 
@@ -201,12 +202,32 @@ impl Vault {
     }
 }
 
-pub(crate) fn cannot_encrypt() -> ApiError {
-    ApiError::new(ErrorCode::EncryptionFailure, CANNOT_ENCRYPT)
+/// Returns EncryptionFailure. AWS's message is the same for every cause, so the reason reports the state of `key`.
+pub(crate) fn cannot_encrypt(key: Option<&EncryptionKey>) -> ApiError {
+    with_key_state(ApiError::new(ErrorCode::EncryptionFailure, CANNOT_ENCRYPT), key)
 }
 
-pub(crate) fn cannot_decrypt() -> ApiError {
-    ApiError::new(ErrorCode::DecryptionFailure, CANNOT_DECRYPT)
+/// Like [`cannot_encrypt`], for DecryptionFailure.
+pub(crate) fn cannot_decrypt(key: Option<&EncryptionKey>) -> ApiError {
+    with_key_state(ApiError::new(ErrorCode::DecryptionFailure, CANNOT_DECRYPT), key)
+}
+
+/// Returns the error for a value that `apply` rejected because of its key.
+pub(crate) fn encryption_refused(refusal: KeyRefusal) -> ApiError {
+    let error = cannot_encrypt(None);
+    match refusal {
+        KeyRefusal::Disabled => error.with_reason(Reason::KeyDisabled),
+        KeyRefusal::PendingDeletion => error.with_reason(Reason::KeyPendingDeletion),
+        _ => error,
+    }
+}
+
+fn with_key_state(error: ApiError, key: Option<&EncryptionKey>) -> ApiError {
+    match key.map(|key| &key.state) {
+        Some(KeyState::Disabled) => error.with_reason(Reason::KeyDisabled),
+        Some(KeyState::PendingDeletion { .. }) => error.with_reason(Reason::KeyPendingDeletion),
+        Some(KeyState::Enabled) | None => error,
+    }
 }
 
 /// A decrypted secret value to return to the caller.

@@ -4,7 +4,7 @@ use state::{Applied, Command, IdentityRefusal, KeyRefusal};
 use types::{ApiError, ErrorCode};
 
 use super::authorize::{Action, Authorized};
-use super::encryption::cannot_encrypt;
+use super::encryption::encryption_refused;
 use super::{Plan, RequestContext, UseCase, Write};
 
 /// A write that is fully described by the change that it makes.
@@ -29,8 +29,8 @@ pub(crate) trait Change<R>: Sized {
     fn on_applied(_: Action, _change: impl FnOnce() -> Result<Self, ApiError>, _: &RequestContext<'_>) {}
 
     /// See [`Write::refused_by_key`].
-    fn key_error(_: KeyRefusal, _: Action, _: &R, _: &RequestContext<'_>) -> ApiError {
-        cannot_encrypt()
+    fn key_error(refusal: KeyRefusal, _: Action, _: &R, _: &RequestContext<'_>) -> ApiError {
+        encryption_refused(refusal)
     }
 
     /// See [`Write::refused_by_identity`].

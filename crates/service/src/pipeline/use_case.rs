@@ -11,7 +11,7 @@ use super::RequestContext;
 use super::audit::{OpenRecord, RecordableInput};
 use super::authorize::{Action, Authorized, Decision, Target, authorize};
 use super::caller::ServiceResponse;
-use super::encryption::cannot_encrypt;
+use super::encryption::encryption_refused;
 use super::precondition::Precondition;
 
 /// The types, action and input parser of a use case.
@@ -77,8 +77,8 @@ pub(crate) trait Write: UseCase {
 
     /// Maps a KMS key rejection to this operation's error. The default suits operations on secrets; KMS operations
     /// override it.
-    fn refused_by_key(_: KeyRefusal, _: &Self::Request, _: &RequestContext<'_>) -> ApiError {
-        cannot_encrypt()
+    fn refused_by_key(refusal: KeyRefusal, _: &Self::Request, _: &RequestContext<'_>) -> ApiError {
+        encryption_refused(refusal)
     }
 
     /// Maps a rejected identity change to this operation's error. Only IAM operations produce one.

@@ -140,7 +140,7 @@ impl<R: Replicated + 'static> SecretStore<R> {
             Err(Refusal::Conflict | Refusal::Forgotten) => Ok(false),
             Err(Refusal::Api(error)) => Err(api_failure(error)),
             Err(Refusal::Key(_) | Refusal::Identity(_)) => {
-                Err(api_failure(crate::pipeline::encryption::cannot_encrypt()))
+                Err(api_failure(crate::pipeline::encryption::cannot_encrypt(None)))
             }
         }
     }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use key_service::KeyMaterial;
 use state::{Command, CreateKey, EncryptionKey, KeyManager, KeyState, KmsKeyId, Secret, State, Version};
-use types::{AliasName, ApiError, ErrorCode, KeyId, Namespace};
+use types::{AliasName, ApiError, ErrorCode, KeyId, Namespace, Reason};
 
 use crate::pipeline::RequestContext;
 use crate::pipeline::encryption::{SealingKeys, cannot_encrypt};
@@ -53,7 +53,9 @@ impl<'a> SecretKmsKey<'a> {
             KeyManager::Customer if matches!(key.state, KeyState::PendingDeletion { .. }) => {
                 Err(is_pending_deletion(key, namespace))
             }
-            KeyManager::Customer => Err(ApiError::new(ErrorCode::InvalidParameter, DISABLED_KEY)),
+            KeyManager::Customer => {
+                Err(ApiError::new(ErrorCode::InvalidParameter, DISABLED_KEY).with_reason(Reason::KeyDisabled))
+            }
         }
     }
 
@@ -63,7 +65,7 @@ impl<'a> SecretKmsKey<'a> {
             None => Self::default_of(&secret.namespace, ctx),
             Some(key) => match customer_key(key, ctx.state()) {
                 Some(key) if key.is_enabled() => Ok(Self::Customer(key)),
-                _ => Err(cannot_encrypt()),
+                key => Err(cannot_encrypt(key.map(Arc::as_ref))),
             },
         }
     }
@@ -181,6 +183,7 @@ pub(super) fn make_default_key(namespace: &Namespace, ctx: &RequestContext<'_>) 
 fn is_pending_deletion(key: &EncryptionKey, namespace: &Namespace) -> ApiError {
     let arn = key_arn(namespace, key.id);
     ApiError::new(ErrorCode::PreconditionNotMet, format!("{INVALID_KEY}{arn} is pending deletion."))
+        .with_reason(Reason::KeyPendingDeletion)
 }
 
 fn no_such_key(given: &str, namespace: &Namespace) -> ApiError {

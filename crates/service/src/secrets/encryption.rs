@@ -232,7 +232,7 @@ pub(super) fn may_use_own_key(
     let Some(key) = &secret.kms_key_id else { return Ok(()) };
     match customer_key(key, ctx.state()) {
         Some(key) if key.is_enabled() => may_decrypt(key.id, arn, version, ctx),
-        _ => Err(cannot_decrypt()),
+        key => Err(cannot_decrypt(key.map(Arc::as_ref))),
     }
 }
 

@@ -355,7 +355,10 @@ fn rewrap_replica(
         let can_be_opened = || opened_by(&wrap.version).is_some_and(|key| state.encryption_key(&key).is_some());
         wrap.wrapped_key.is_none() && replica.is_labelled(&wrap.version) && can_be_opened()
     };
-    if wraps.versions.iter().any(is_lost) { Err(cannot_decrypt()) } else { Ok(wraps) }
+    match wraps.versions.iter().find(|wrap| is_lost(wrap)) {
+        Some(lost) => Err(cannot_decrypt(state.encryption_key(&lost.from.key).map(AsRef::as_ref))),
+        None => Ok(wraps),
+    }
 }
 
 /// Plans a change of a replica's key, creating the new key first if necessary.

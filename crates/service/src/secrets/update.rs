@@ -58,9 +58,13 @@ impl Write for UpdateSecret {
         };
         let rewrap = key.filter(|_| asked.is_some()).map(|key| rewrap(secret, key, ctx));
         let is_other_key = || key.map(|key| key.id) != key_of(secret, ctx.state()).map(|key| key.id);
-        if rewrap.is_some() && value.is_none() && is_other_key() && has_unusable_keys(secret, ctx) {
+        if rewrap.is_some()
+            && value.is_none()
+            && is_other_key()
+            && let Some(unusable) = unusable_key(secret, ctx)
+        {
             // Otherwise the secret would report a key that its values are not encrypted with.
-            return Err(cannot_decrypt());
+            return Err(cannot_decrypt(Some(unusable)));
         }
         let namespace = secret.namespace_of_token(&request.token);
         let of = VersionRef { namespace: &namespace, name: &secret.name, arn: &secret.arn, version: &request.token };
@@ -98,11 +102,11 @@ impl Write for UpdateSecret {
     }
 }
 
-/// Returns whether any labelled version is encrypted with a key that exists but is not enabled.
-fn has_unusable_keys(secret: &Secret, ctx: &RequestContext<'_>) -> bool {
+/// Returns a key that encrypts a labelled version, and that exists but is not enabled.
+fn unusable_key<'a>(secret: &Secret, ctx: &'a RequestContext<'_>) -> Option<&'a EncryptionKey> {
     let labelled = secret.versions.iter().map(|entry| &entry.version).filter(|version| secret.is_labelled(&version.id));
     let mut keys = labelled.filter_map(|version| ctx.state().encryption_key(&version.value.as_ref()?.key));
-    keys.any(|key| !key.is_enabled())
+    keys.find(|key| !key.is_enabled()).map(Arc::as_ref)
 }
 
 /// Rewraps the data keys of a secret's labelled versions under another key. As on AWS, a version keeps its old key if

@@ -1,6 +1,10 @@
 //! Audit records for batch reads. Each secret gets its own record, as if it had been requested individually.
 
 use api::{Output, Value, Writer};
+use audit::Failure;
+use types::Reason;
+
+use super::failure;
 
 /// The result for one secret in a batch.
 #[derive(Debug, PartialEq, Eq)]
@@ -10,8 +14,7 @@ pub(super) struct BatchItem {
     /// The secret's name, if it was read.
     pub(super) name: Option<String>,
     pub(super) version_id: Option<String>,
-    /// Error code and message.
-    pub(super) failure: Option<(String, String)>,
+    pub(super) failure: Option<Failure>,
 }
 
 /// Lists the secrets in a `BatchGetSecretValue` response.
@@ -36,7 +39,10 @@ impl Writer for Batch {
             let mut texts = Texts::default();
             entry.members(&mut texts);
             let Some(secret) = texts.take("ARN").or_else(|| texts.take("SecretId")) else { return };
-            let failure = texts.take("ErrorCode").map(|code| (code, texts.take("Message").unwrap_or_default()));
+            let failure = texts.take("ErrorCode").map(|code| {
+                let reason = texts.take("Reason").as_deref().and_then(Reason::from_name);
+                failure(&code, &texts.take("Message").unwrap_or_default(), reason)
+            });
             self.0.push(BatchItem { secret, name: texts.take("Name"), version_id: texts.take("VersionId"), failure });
         });
     }
@@ -55,7 +61,7 @@ impl Texts {
 
 impl Writer for Texts {
     fn is_aws(&self) -> bool {
-        true
+        false
     }
 
     fn member(&mut self, name: &'static str, value: Value<'_>) {

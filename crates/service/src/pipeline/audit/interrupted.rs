@@ -31,7 +31,7 @@ impl Recording {
             }
             record.account = record.actor.account.or(Some(cluster.account));
             record.resources = secrets_of(&record, state);
-            record.failure = Some(Failure { code: UNKNOWN.to_owned(), message: UNKNOWN_TEXT.to_owned() });
+            record.failure = Some(Failure { code: UNKNOWN.to_owned(), message: UNKNOWN_TEXT.to_owned(), reason: None });
             drop(self.trail.add(record));
         }
     }

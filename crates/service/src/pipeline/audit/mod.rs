@@ -34,7 +34,7 @@ use std::time::{Duration, Instant};
 use api::{Input, Operation, Output, RequestInput};
 use audit::{Decided, Failure, Kind, MIN_INTENT_LIFETIME, Resource, Ticket, Unavailable, Value};
 use futures_util::FutureExt;
-use types::{AccountId, ApiError, ErrorCode, KeyId, Principal, Region, limits};
+use types::{AccountId, ApiError, ErrorCode, KeyId, Principal, Reason, Region, limits};
 
 use super::authenticate::Authenticated;
 use super::authenticate::session::{Federation, Session};
@@ -436,9 +436,9 @@ impl<'a> OpenRecord<'a> {
         }
         let failure = match ending {
             RequestOutcome::Abandoned => {
-                Some(Failure { code: ABANDONED.to_owned(), message: ABANDONED_TEXT.to_owned() })
+                Some(Failure { code: ABANDONED.to_owned(), message: ABANDONED_TEXT.to_owned(), reason: None })
             }
-            _ => error.map(|error| failure(error.code.aws_name(), &error.message)),
+            _ => error.map(failure_of),
         };
         let trail = &self.recording.trail;
         let mut record = self.record(failure);
@@ -517,7 +517,7 @@ impl<'a> OpenRecord<'a> {
             audit::Record {
                 action: Action::GetSecretValue.name().to_owned(),
                 parameters: vec![("secretId".to_owned(), Value::Text(asked.secret))],
-                failure: asked.failure.map(|(code, message)| failure(&code, &message)),
+                failure: asked.failure,
                 resources: vec![resource],
                 decision: decision.map(decided),
                 version_id: asked.version_id,
@@ -571,9 +571,13 @@ fn issued_resource(arn: String) -> Resource {
 }
 
 /// Builds a failure with CloudTrail's error code. For denials, this code is shorter than the one in the API response.
-fn failure(code: &str, message: &str) -> Failure {
+fn failure(code: &str, message: &str, reason: Option<Reason>) -> Failure {
     let code = if code == ErrorCode::AccessDenied.aws_name() { ACCESS_DENIED } else { code };
-    Failure { code: code.to_owned(), message: shortened(message) }
+    Failure { code: code.to_owned(), message: shortened(message), reason }
+}
+
+fn failure_of(error: &ApiError) -> Failure {
+    failure(error.code.aws_name(), &error.message, error.reason())
 }
 
 fn decided(decision: Decision) -> Decided {
@@ -642,7 +646,7 @@ mod tests {
     pub(super) fn record() -> audit::Record {
         let mut record = audit::Record::new(Timestamp::ZERO, Kind::Call, "secretsmanager:GetSecretValue".to_owned());
         record.actor.access_key = Some("AKIAOTHER".to_owned());
-        record.failure = Some(failure(ErrorCode::UnrecognizedClient.aws_name(), ""));
+        record.failure = Some(failure(ErrorCode::UnrecognizedClient.aws_name(), "", None));
         record
     }
 

@@ -14,7 +14,7 @@ use types::{AccountId, ApiError, Namespace, NodeId, Region, SecretArn, Timestamp
 use super::request_fields::Members;
 use super::rotation_event::RotationEvent;
 use super::unauthenticated::UnauthenticatedLimiter;
-use super::{IS_AUDITED, LOG_TARGET, Recorder, failure, is_read_only, issued_resource, shortened};
+use super::{IS_AUDITED, LOG_TARGET, Recorder, failure_of, is_read_only, issued_resource, shortened};
 use crate::pipeline::Pipeline;
 use crate::pipeline::authorize::Action;
 use crate::pipeline::caller::{Caller, Credential};
@@ -162,7 +162,7 @@ impl Recording {
             user_agent: request.user_agent.map(shortened),
             tls: request.tls,
             host: request.host.map(shortened),
-            failure: Some(failure(error.code.aws_name(), &error.message)),
+            failure: Some(failure_of(error)),
             ..self.record(Kind::Call, [service, ":", name].concat(), account, actor)
         };
         drop(self.add_unauthenticated(record));
@@ -173,7 +173,8 @@ impl Recording {
         let mut record = self.secret_event(event.kind.name(), event.secret);
         record.request_id = format!("Rotation-{}-{}", event.secret.as_str(), event.version);
         // AWS reports the function and the step, but no error code.
-        record.failure = event.reason.map(|reason| Failure { code: String::new(), message: shortened(reason) });
+        record.failure =
+            event.reason.map(|reason| Failure { code: String::new(), message: shortened(reason), reason: None });
         drop(self.trail.add(record));
     }
 

@@ -125,7 +125,7 @@ impl Second {
             let is_new = !self.summaries.contains_key(&group);
             if is_new && self.source_summaries >= SOURCE_SUMMARIES {
                 (record.action, record.address, record.read_only) = (MIXED.0.to_owned(), None, true);
-                record.failure = Some(Failure { code: MIXED.1.to_owned(), message: String::new() });
+                record.failure = Some(Failure { code: MIXED.1.to_owned(), message: String::new(), reason: None });
                 group = Group::of(&record);
             } else {
                 self.source_summaries += usize::from(is_new);
@@ -146,7 +146,7 @@ fn anonymous(record: Record) -> Record {
         actor: Actor::new(ActorKind::Unknown),
         request_id,
         address,
-        failure: failure.map(|failure| Failure { message: String::new(), ..failure }),
+        failure: failure.map(|failure| Failure { message: String::new(), reason: None, ..failure }),
         count,
         ..Record::new(time, kind, action)
     }

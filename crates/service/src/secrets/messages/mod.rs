@@ -13,7 +13,7 @@ pub use resource_policies::{
 pub use watch::{ChangedSecret, UnseenSecret, WatchEvent, WatchMessage, WatchSecretsInput};
 
 use api::{Entries, Output, ToValue, Value, Writer, omit_if_empty, responses};
-use types::{ApiError, Plaintext, Region, SecretArn, SecretName, StagingLabel, Tag, Timestamp, VersionId};
+use types::{ApiError, Plaintext, Reason, Region, SecretArn, SecretName, StagingLabel, Tag, Timestamp, VersionId};
 
 use crate::pipeline::encryption::SecretValue;
 use crate::rotation::messages::RotationDescription;
@@ -175,6 +175,7 @@ responses! {
         "SecretId": entry.secret_id,
         "ErrorCode": entry.error.code.aws_name(),
         "Message": entry.error.message,
+        ours "Reason": entry.error.reason().map(Reason::name),
     }
     PutSecretValueOutput: |put| {
         "ARN": put.arn,
