@@ -39,6 +39,7 @@ mod tests;
 pub use cloudtrail::cloudtrail;
 pub use record::caller::caller_name;
 pub use record::error_names::matches_error_name;
+pub use record::secret_read::{OUTCOME_UNKNOWN, READ_EVENTS, is_read_of};
 pub use record::{
     Actor, ActorKind, Decided, Failure, Federation, IN_BATCH, Kind, Record, Resource, Session, SessionIssuer, Value,
 };

@@ -237,6 +237,12 @@ pub struct SecretDescription {
     pub rotation: Option<RotationDescription>,
     /// The staging labels of each labeled version, by version ID.
     pub version_ids_to_stages: BTreeMap<String, Vec<String>>,
+    /// The UTC date of the last read in any of the secret's regions. Servers before 0.4.0 report only this region.
+    pub last_read_date: Option<SystemTime>,
+    /// True if a rotator or the backup schedule needs the secret.
+    pub has_dependents: bool,
+    /// Descriptions of those dependents, for display. Not included in listings.
+    pub dependents: Vec<String>,
 }
 
 /// A request to list secrets.
@@ -323,6 +329,8 @@ pub struct DeletedSecret {
     pub name: String,
     /// The end of the recovery window, or the current time for a forced deletion.
     pub deletion_date: SystemTime,
+    /// Descriptions of the rotators and the backup schedule that needed the secret, for display.
+    pub dependents: Vec<String>,
     /// The log index of the write, or a later index.
     pub applied_index: u64,
 }
@@ -607,8 +615,14 @@ impl Client {
     /// unknown.
     pub async fn delete_secret(&self, request: impl Into<DeleteSecret>) -> Result<DeletedSecret, Error> {
         let response = self.cluster.call(RetryPolicy::Never, request.into().0).await?;
-        let pb::DeleteSecretResponse { arn, name, deletion_date, applied_index } = response;
-        Ok(DeletedSecret { arn, name, deletion_date: time("deletion_date", deletion_date.as_ref())?, applied_index })
+        let pb::DeleteSecretResponse { arn, name, deletion_date, dependents, applied_index } = response;
+        Ok(DeletedSecret {
+            arn,
+            name,
+            deletion_date: time("deletion_date", deletion_date.as_ref())?,
+            dependents,
+            applied_index,
+        })
     }
 
     /// Updates a secret's metadata, its value, or both.
@@ -746,6 +760,9 @@ pub(crate) fn description(mut entry: pb::SecretEntry) -> Result<SecretDescriptio
         created_date: time("created_date", entry.created_date.as_ref())?,
         last_changed_date: time("last_changed_date", entry.last_changed_date.as_ref())?,
         last_accessed_date: optional_time(entry.last_accessed_date.as_ref()),
+        last_read_date: optional_time(entry.last_read_date.or(entry.last_accessed_date).as_ref()),
+        has_dependents: entry.has_dependents.unwrap_or_default(),
+        dependents: entry.dependents,
         deleted_date: optional_time(entry.deleted_date.as_ref()),
         arn: entry.arn,
         name: entry.name,

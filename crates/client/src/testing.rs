@@ -260,7 +260,13 @@ impl TestCluster {
             (name.to_owned(), stored.date)
         };
         let applied_index = self.change(|state| drop(state.secrets.remove(&name)));
-        Ok(pb::DeleteSecretResponse { arn: arn(&name), name, deletion_date: Some(date), applied_index })
+        Ok(pb::DeleteSecretResponse {
+            arn: arn(&name),
+            name,
+            deletion_date: Some(date),
+            dependents: Vec::new(),
+            applied_index,
+        })
     }
 
     fn assume_role(&self) -> Result<AssumeRoleResponse, ErrorCode> {

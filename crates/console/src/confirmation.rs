@@ -44,6 +44,7 @@ pub(crate) struct Confirmation {
     title: String,
     effect: String,
     notes: Vec<String>,
+    warnings: Vec<String>,
     secrets: Vec<AffectedSecret>,
     /// The number of affected secrets that are not listed.
     unlisted: u64,
@@ -72,6 +73,19 @@ impl Confirmation {
     pub(crate) fn secrets(mut self, secrets: impl IntoIterator<Item = AffectedSecret>) -> Self {
         self.secrets.extend(secrets);
         self.secrets.sort_by_key(|secret| std::cmp::Reverse(secret.last_read));
+        self
+    }
+
+    /// Warns about what needs a secret, given the `Secret` field of its `DescribeSecret` response.
+    pub(crate) fn dependents_of(mut self, secret: &Doc) -> Self {
+        let name = &secret["Name"];
+        let warning = |dependent| format!("{name} is needed by {dependent}, which will fail without it.");
+        self.warnings.extend(secret["Dependents"].list().iter().map(warning));
+        self
+    }
+
+    pub(crate) fn warning(mut self, text: String) -> Self {
+        self.warnings.push(text);
         self
     }
 
@@ -137,7 +151,8 @@ pub(crate) struct AffectedSecret {
 impl AffectedSecret {
     /// Builds a row from the `Secret` field of a `DescribeSecret` response, or from a `SearchSecrets` result.
     pub(crate) fn described(secret: &Doc) -> Self {
-        Self::new(secret["Name"].text(), secret["LastAccessedDate"].timestamp())
+        let last_read = secret["LastReadDate"].timestamp().or(secret["LastAccessedDate"].timestamp());
+        Self::new(secret["Name"].text(), last_read)
     }
 
     /// Builds a row for a secret that was last read on the day `last_read`, or never.

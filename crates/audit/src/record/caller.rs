@@ -14,7 +14,11 @@ pub fn caller_name(event: &Value) -> String {
         Some("AssumedRole") => format!("role/{}", text("arn").split_once('/').map_or("-", |(_, session)| session)),
         Some("WebIdentityUser") => format!("web-identity/{}", text("principalId")),
         Some("AWSAccount") => format!("account/{}/{}", text("accountId"), text("principalId")),
-        None => format!("service/{}", text("invokedBy")),
+        None => match event["additionalEventData"]["usedBy"].as_str().and_then(|arn| arn.rsplit_once(':')) {
+            Some((prefix, name)) if prefix.ends_with(":function") => format!("service/rotator/{name}"),
+            Some((_, name)) => format!("service/{name}"),
+            None => format!("service/{}", text("invokedBy")),
+        },
         Some(_) => {
             let claims =
                 [&identity["accessKeyId"], &event["additionalEventData"]["certificate"], &event["sourceIPAddress"]];

@@ -6,6 +6,7 @@ pub(crate) mod encode;
 pub(crate) mod error_names;
 pub(crate) mod event_id;
 pub(crate) mod schema;
+pub(crate) mod secret_read;
 
 use std::net::IpAddr;
 

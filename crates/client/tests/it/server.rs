@@ -490,6 +490,7 @@ impl Secrets for Script {
             arn: ARN.to_owned(),
             name: format!("{:?}", request.get_ref().force_delete_without_recovery),
             deletion_date: Some(CREATED),
+            dependents: Vec::new(),
             applied_index: 7,
         }))
     }

@@ -105,6 +105,7 @@ impl Fake {
 
     pub(super) fn description(&self) -> SecretDescription {
         SecretDescription {
+            usage: service::api::SecretUsage::default(),
             arn: arn(),
             name: name(),
             description: None,
@@ -158,7 +159,12 @@ impl Fake {
         } else if input.is::<ListSecretsInput>() {
             Box::new(ListSecretsOutput { secrets: vec![self.description()], next_token: Some("next".to_owned()) })
         } else if input.is::<DeleteSecretInput>() {
-            Box::new(DeleteSecretOutput { arn: "a".to_owned(), name: "n".to_owned(), deletion_date: date(3_000) })
+            Box::new(DeleteSecretOutput {
+                dependents: Vec::new(),
+                arn: "a".to_owned(),
+                name: "n".to_owned(),
+                deletion_date: date(3_000),
+            })
         } else if input.is::<UpdateSecretInput>() {
             Box::new(UpdateSecretOutput { arn: arn(), name: name(), version_id: Some(version()) })
         } else if input.is::<ListSecretVersionIdsInput>() {

@@ -21,6 +21,7 @@ use crate::pipeline::macros::{no_resource, use_case};
 use crate::pipeline::validate::Constraints;
 use crate::pipeline::{Read, RequestContext};
 use crate::rotation::rotate_secret::describe as describe_rotation;
+use crate::secrets::usage::{has_dependents, last_read};
 use crate::secrets::{key_of, key_of_current, name_bounds};
 
 const WORDS: usize = 8;
@@ -195,7 +196,7 @@ impl Search {
         let Some(index) = state.namespace(home) else { return Ok(SearchResults::default()) };
         let Page { total, offset, secrets, folders: matching_folders } =
             if self.needs_only_names() { self.list(index, state) } else { self.scan(index, state, now, steps)? };
-        let token = |secret: &&Arc<Secret>| format!("{}:{}", self.rank(secret), secret.name);
+        let token = |secret: &&Arc<Secret>| format!("{}:{}", self.rank(secret, state), secret.name);
         let rows = secrets.get(offset.min(1)..).unwrap_or_default();
         Ok(SearchResults {
             previous_token: secrets.first().filter(|_| offset > 0).map(token),
@@ -251,7 +252,7 @@ impl Search {
         for secret in candidates.filter_map(|uid| state.secret(*uid)) {
             steps.take(STEPS_PER_SECRET);
             if self.matches_filters(secret, state, now, steps) {
-                matches.push(((self.rank(secret), &secret.name), secret));
+                matches.push(((self.rank(secret, state), &secret.name), secret));
             }
             if steps.is_exhausted() {
                 return Err(budget_exceeded());
@@ -274,12 +275,12 @@ impl Search {
         Ok(Page { total, offset, secrets: matches.into_iter().map(|(_, secret)| secret).collect(), folders })
     }
 
-    fn rank(&self, secret: &Secret) -> u64 {
+    fn rank(&self, secret: &Secret, state: &State) -> u64 {
         let date = match self.order {
             Order::Name => return 0,
             Order::Created => secret.created,
             Order::Changed => secret.last_changed,
-            Order::Read => secret.last_accessed.unwrap_or_default(),
+            Order::Read => last_read(secret, state).unwrap_or_default(),
         };
         u64::MAX - date.as_millis()
     }
@@ -313,8 +314,10 @@ impl Search {
             (_, found) => found == wanted,
         };
         // Only the day of the last access is recorded, not the time.
-        let is_unread =
-            |days: u32| secret.last_accessed.map_or(secret.created, |day| day.plus_days(1)).plus_days(days) <= now;
+        let is_unread = |days: u32| {
+            last_read(secret, state).map_or(secret.created, |day| day.plus_days(1)).plus_days(days) <= now
+                && !has_dependents(secret, state)
+        };
         // The current value can still be encrypted under a key that the secret is no longer configured with.
         let uses_key = |id: &String| {
             let Ok(id) = id.parse::<KeyId>() else { return false };
@@ -412,6 +415,8 @@ pub(crate) struct Folder {
 
 pub(crate) struct Row {
     pub(crate) secret: Arc<Secret>,
+    last_read: Option<Timestamp>,
+    has_dependents: bool,
     next_rotation: Option<Timestamp>,
     rotation_state: &'static str,
     primary_region: Option<Region>,
@@ -421,6 +426,8 @@ impl Row {
     fn of(secret: &Arc<Secret>, state: &State, now: Timestamp) -> Self {
         Self {
             secret: secret.clone(),
+            last_read: last_read(secret, state),
+            has_dependents: has_dependents(secret, state),
             next_rotation: describe_rotation(secret).and_then(|rotation| rotation.next_rotation_date),
             rotation_state: rotation_state(secret, state, now),
             primary_region: state.primary_region(secret).filter(|_| state.is_replica(secret)).cloned(),
@@ -447,10 +454,11 @@ responses! {
         "Description": row.secret.description,
         "Tags": row.secret.tags,
         "LastChangedDate": row.secret.last_changed,
-        "LastAccessedDate": row.secret.last_accessed,
+        "LastAccessedDate": row.last_read,
         "DeletionDate": row.secret.deletion.as_ref().map(|deletion| deletion.due),
         "NextRotationDate": row.next_rotation,
         "RotationState": row.rotation_state,
         "PrimaryRegion": row.primary_region,
+        "HasDependents": row.has_dependents.then_some(true),
     }
 }

@@ -14,9 +14,9 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Instant;
 
 use consensus::{Proposal, Receipt};
-use state::{Access, Applied, Command, Secret, Touch, VersionEntry};
+use state::{Access, Applied, Command, Secret, Touch, Version, VersionEntry};
 use tokio::sync::watch;
-use types::{Principal, ProposalId, Timestamp, limits};
+use types::{Principal, ProposalId, SecretArn, Timestamp, limits};
 
 use super::RequestContext;
 use super::replicated::{Propose, Replicated, proposer};
@@ -149,6 +149,13 @@ impl RequestContext<'_> {
         let day = self.now.start_of_day();
         if secret.last_accessed < Some(day) || entry.last_accessed < Some(day) {
             self.access_dates.record(day, Access { secret: secret.uid, part: entry.version.part });
+        }
+    }
+
+    /// Like [`Self::touch`], for a version that was read from a backup. Neither it nor its secret need exist any more.
+    pub(crate) fn touch_recovered(&self, arn: &SecretArn, version: &Version) {
+        if let Some(secret) = self.state().secret_by_arn(arn) {
+            self.access_dates.record(self.now.start_of_day(), Access { secret: secret.uid, part: version.part });
         }
     }
 }

@@ -26,6 +26,7 @@ pub(crate) trait RotationFunctions: Debug + Send + Sync {
 /// A rotation function that can be invoked.
 #[derive(Clone, Debug)]
 pub(crate) struct Function {
+    pub(crate) arn: Arc<str>,
     /// The rotator that executes the steps.
     pub(crate) rotator: Arc<dyn Rotator>,
     /// True for a built-in rotator. It accesses the secret only through the engine, so it can be invoked again after
@@ -86,17 +87,14 @@ fn make(
     callees: Option<&Arc<dyn RotatorEgress>>,
 ) -> Result<Function, rotators::InvalidConfig> {
     let terms = &registered.terms;
-    let (is_built_in, master_secrets) = match &terms.kind {
-        RotatorKind::BuiltIn { reach, .. } => (true, reach.master_secrets.clone()),
-        RotatorKind::Lambda { .. } | RotatorKind::Grpc { .. } => (false, Vec::new()),
-    };
     Ok(Function {
+        arn: registered.arn().into(),
         rotator: match callees {
             Some(callees) => rotators::rotator_with_egress(&config(terms), helper, callees)?,
             None => rotators::rotator(&config(terms), helper)?,
         },
-        is_built_in,
-        master_secrets,
+        is_built_in: matches!(terms.kind, RotatorKind::BuiltIn { .. }),
+        master_secrets: registered.master_secrets().to_vec(),
         timeout: Duration::from_millis(terms.timeout_ms),
         at_once: usize::try_from(terms.at_once).unwrap_or(usize::MAX),
     })

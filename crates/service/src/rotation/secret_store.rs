@@ -19,6 +19,7 @@ use crate::pipeline::replicated::Replicated;
 use crate::pipeline::{Pipeline, Plan, RequestContext};
 use crate::secrets;
 use crate::secrets::messages::GetRandomPasswordInput;
+use crate::secrets::usage::{Consumer, read_for};
 
 /// Gives a rotator access to one secret, the version being created, and the master secrets.
 pub(crate) struct SecretStore<R> {
@@ -32,6 +33,7 @@ pub(crate) struct SecretStore<R> {
     token: VersionId,
     /// True for a rollback, which applies AWSCURRENT instead of the rotation's version.
     goes_back: bool,
+    rotator_arn: Arc<str>,
     master_secrets: Vec<Arc<str>>,
 }
 
@@ -62,6 +64,7 @@ impl<R: Replicated + 'static> SecretStore<R> {
             arn: secret.arn.clone(),
             token: token.clone(),
             goes_back: false,
+            rotator_arn: function.arn.clone(),
             master_secrets: function.master_secrets.clone(),
         }
     }
@@ -72,7 +75,7 @@ impl<R: Replicated + 'static> SecretStore<R> {
         let secret = self.secret_in(&published.state)?;
         let current = secret.version_with_label(&StagingLabel::Current);
         let value = match current {
-            Some(current) => self.read(&published, secret, current)?,
+            Some(current) => self.read(&published, secret, current).await?,
             None => None,
         };
         self.write(value.ok_or_else(|| Failure::new("the secret has no value to test with"))?).await
@@ -91,13 +94,14 @@ impl<R: Replicated + 'static> SecretStore<R> {
         self.pipeline.system_view(&self.caller, published.clone(), secret.namespace.clone())
     }
 
-    fn read(
+    async fn read(
         &self,
         published: &Arc<Published>,
         secret: &Secret,
         version: &VersionId,
     ) -> Result<Option<SecretValue>, Failure> {
-        secrets::value_of(secret, version, &self.context(published, secret)).map_err(api_failure)
+        let ctx = self.context(published, secret);
+        read_for(Consumer::Rotator(&self.rotator_arn), secret, version, &ctx).await.map_err(api_failure)
     }
 
     async fn write(&self, value: SecretValue) -> Result<(), Failure> {
@@ -167,7 +171,7 @@ impl<R: Replicated + 'static> Store for SecretStore<R> {
             let published = self.published().await?;
             let secret = self.secret_in(&published.state)?;
             let Some(version) = self.version(secret, which) else { return Ok(None) };
-            let value = self.read(&published, secret, &version)?;
+            let value = self.read(&published, secret, &version).await?;
             Ok(value.map(SecretValue::into_plaintext))
         })
     }
@@ -180,11 +184,12 @@ impl<R: Replicated + 'static> Store for SecretStore<R> {
             }
             let published = self.published().await?;
             let master = published.state.secret_by_arn(&SecretArn::from_stored(&arn));
-            let master = master.filter(|master| !master.is_scheduled_for_deletion());
             let none = || Failure::new(format_args!("the master secret {arn:?} has no value"));
             let master = master.ok_or_else(none)?;
             let current = master.version_with_label(&StagingLabel::Current).ok_or_else(none)?;
-            self.read(&published, master, current)?.map(SecretValue::into_plaintext).ok_or_else(none)
+            let unreadable = |failure| Failure::new(format_args!("cannot read the master secret {arn:?}: {failure}"));
+            let value = self.read(&published, master, current).await.map_err(unreadable)?;
+            value.map(SecretValue::into_plaintext).ok_or_else(none)
         })
     }
 

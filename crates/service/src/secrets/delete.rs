@@ -5,6 +5,7 @@ use types::{ApiError, ErrorCode, SecretId};
 
 use super::messages::{DeleteSecretInput, DeleteSecretOutput};
 use super::new_arn;
+use super::usage::describe_dependents;
 use super::validate::{self, DeleteSecretRequest};
 use crate::pipeline::audit::DeletionEvent;
 use crate::pipeline::authorize::Authorized;
@@ -38,15 +39,17 @@ impl Write for DeleteSecret {
 
     fn output(applied: Applied, request: &Self::Request, ctx: &RequestContext<'_>) -> Option<Self::Output> {
         let Applied::Deleted { arn, name, deletion_date } = applied else { return None };
+        let mut dependents = Vec::new();
         // The request context still holds the state from before the write.
         if let Ok(secret) = ctx.secret(&request.secret) {
+            dependents = describe_dependents(secret, ctx);
             match request.mode {
                 DeleteMode::Force => ctx.recording.versions(DeletionEvent::End, secret),
                 DeleteMode::Window { .. } if secret.is_scheduled_for_deletion() => {}
                 DeleteMode::Window { .. } => ctx.recording.versions(DeletionEvent::Start, secret),
             }
         }
-        Some(DeleteSecretOutput { arn: arn.to_string(), name: name.to_string(), deletion_date })
+        Some(DeleteSecretOutput { arn: arn.to_string(), name: name.to_string(), deletion_date, dependents })
     }
 }
 
@@ -56,5 +59,5 @@ fn nothing_deleted(target: &SecretTarget, ctx: &RequestContext<'_>) -> DeleteSec
         SecretId::Name(name) => (new_arn(&ctx.namespace, name).to_string(), name.to_string()),
         SecretId::Arn(_) | SecretId::Unresolvable => (target.given.clone(), target.given.clone()),
     };
-    DeleteSecretOutput { arn, name, deletion_date: ctx.now }
+    DeleteSecretOutput { arn, name, deletion_date: ctx.now, dependents: Vec::new() }
 }

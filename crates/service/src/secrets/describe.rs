@@ -4,8 +4,8 @@ use state::{Secret, State};
 use types::ApiError;
 
 use super::messages::{DescribeSecretInput, SecretDescription};
-use super::replication;
 use super::validate::{self, DescribeSecretRequest};
+use super::{replication, usage};
 use crate::pipeline::authorize::Authorized;
 use crate::pipeline::macros::use_case;
 use crate::pipeline::{Read, RequestContext};
@@ -22,12 +22,14 @@ impl Read for DescribeSecret {
 
     async fn act(request: Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Self::Output, ApiError> {
         let secret = ctx.secret(&request.secret)?;
-        let replication_status = replication::describe(&secret.name, ctx.state().replication(secret));
-        Ok(SecretDescription { replication_status, ..describe(secret, ctx.state()) })
+        let mut description = describe(secret, ctx.state());
+        description.replication_status = replication::describe(&secret.name, ctx.state().replication(secret));
+        description.usage.dependents = usage::describe_dependents(secret, ctx);
+        Ok(description)
     }
 }
 
-/// Describes a secret as listings do, without its replication status.
+/// Describes a secret as listings do, without its replication status and the names of its dependents.
 pub(crate) fn describe(secret: &Secret, state: &State) -> SecretDescription {
     // Start from the labels: a secret may have many versions, but few are labelled.
     let holders = secret.labels.iter().filter_map(|(_, holder)| secret.version(holder));
@@ -51,5 +53,6 @@ pub(crate) fn describe(secret: &Secret, state: &State) -> SecretDescription {
             .into_iter()
             .map(|version| (version.id.clone(), secret.stages_of(&version.id)))
             .collect(),
+        usage: usage::summary(secret, state),
     }
 }

@@ -48,6 +48,7 @@ pub(super) fn current<'a>(
 }
 
 /// Returns the value of a version, regardless of its labels, or `None` if the version does not exist or has no value.
+/// This does not count as a read, so the value must not be returned or used. See [`super::usage::read_for`].
 ///
 /// # Errors
 /// AccessDenied, DecryptionFailure.

@@ -21,6 +21,7 @@ mod restore;
 mod tags;
 pub(crate) mod targets;
 mod update;
+pub(crate) mod usage;
 pub(crate) mod validate;
 mod version_stage;
 mod versions;

@@ -228,6 +228,8 @@ pub struct Rotations {
     /// The current or most recent job of each secret that has had one.
     pub(crate) jobs: Table<RotationJob>,
     pub(crate) rotators: Table<RegisteredRotator>,
+    /// The rotators that may use each master secret, by its ARN, in key order. Derived, not persisted.
+    pub(crate) by_master: OrdMap<Arc<str>, Vec<<RegisteredRotator as Stored>::Key>>,
 }
 
 impl Rotations {

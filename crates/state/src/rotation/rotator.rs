@@ -5,9 +5,10 @@
 
 use std::sync::Arc;
 
-use types::{AccountId, ApiError, ErrorCode, Namespace, Timestamp, TlsMode, limits};
+use types::{AccountId, ApiError, ErrorCode, Namespace, SecretArn, Timestamp, TlsMode, limits};
 
 use crate::outcome::{Applied, Outcome, Refusal};
+use crate::rotation::job::Rotations;
 use crate::state::State;
 use crate::store::table::{Check, Stored, ensure};
 
@@ -96,6 +97,44 @@ impl RegisteredRotator {
         let Namespace { account, region } = &self.namespace;
         format!("arn:aws:lambda:{region}:{account}:function:{}", self.name)
     }
+
+    /// Returns the ARNs of the secrets that the rotator may read in addition to the one being rotated.
+    pub fn master_secrets(&self) -> &[Arc<str>] {
+        match &self.terms.kind {
+            RotatorKind::BuiltIn { reach, .. } => &reach.master_secrets,
+            RotatorKind::Lambda { .. } | RotatorKind::Grpc { .. } => &[],
+        }
+    }
+}
+
+impl Rotations {
+    pub(crate) fn index_master_secrets(&mut self) {
+        self.by_master.clear();
+        let rotators = self.rotators.clone();
+        rotators.values().for_each(|rotator| self.index_rotator(rotator));
+    }
+
+    fn index_rotator(&mut self, rotator: &RegisteredRotator) {
+        let key = rotator.key();
+        for arn in rotator.master_secrets() {
+            let keys = self.by_master.entry(arn.clone()).or_default();
+            if let Err(position) = keys.binary_search(&key) {
+                keys.insert(position, key.clone());
+            }
+        }
+    }
+
+    fn remove_rotator(&mut self, key: &(Namespace, Arc<str>)) -> Option<Arc<RegisteredRotator>> {
+        let rotator = self.rotators.remove(key)?;
+        for arn in rotator.master_secrets() {
+            let Some(keys) = self.by_master.get_mut(arn) else { continue };
+            keys.retain(|known| known != key);
+            if keys.is_empty() {
+                self.by_master.remove(arn);
+            }
+        }
+        Some(rotator)
+    }
 }
 
 impl State {
@@ -115,6 +154,12 @@ impl State {
         all.map(|(_, rotator)| rotator)
     }
 
+    /// Returns the rotators, in any account and region, that were granted this master secret.
+    pub fn rotators_with_master(&self, arn: &SecretArn) -> impl Iterator<Item = &RegisteredRotator> {
+        let keys = self.rotations.by_master.get(arn.as_str()).into_iter().flatten();
+        keys.filter_map(|key| self.rotations.rotators.get(key)).map(Arc::as_ref)
+    }
+
     pub(crate) fn create_rotator(&mut self, command: CreateRotator) -> Outcome {
         let CreateRotator { namespace, name, terms } = command;
         if self.cluster.is_none() {
@@ -129,6 +174,7 @@ impl State {
             return Err(too_many().into());
         }
         let rotator = RegisteredRotator { uid: self.allocate_uid(), namespace, name, terms, created: self.time };
+        self.rotations.index_rotator(&rotator);
         self.rotations.rotators.put(rotator);
         Ok(Applied::RotatorChanged)
     }
@@ -136,12 +182,12 @@ impl State {
     /// Removes all of an account's rotators. There are at most [`limits::ROTATORS`].
     pub(crate) fn purge_rotators_of(&mut self, account: AccountId) {
         let own: Vec<_> = self.rotations.rotators.keys().filter(|(of, _)| of.account == account).cloned().collect();
-        own.iter().for_each(|key| _ = self.rotations.rotators.remove(key));
+        own.iter().for_each(|key| _ = self.rotations.remove_rotator(key));
     }
 
     pub(crate) fn delete_rotator(&mut self, command: DeleteRotator) -> Outcome {
         let DeleteRotator { namespace, name } = command;
-        match self.rotations.rotators.remove(&(namespace, name.clone())) {
+        match self.rotations.remove_rotator(&(namespace, name.clone())) {
             Some(_) => Ok(Applied::RotatorChanged),
             None => Err(no_rotator(&name).into()),
         }

@@ -148,6 +148,13 @@ impl State {
         self.replicas_of(primary.uid).filter_map(|replica| self.replicas.shown.get(&replica.uid))
     }
 
+    /// Returns the primary and all in-sync replicas of a secret, which may itself be any of them.
+    pub fn regional_copies<'a>(&'a self, secret: &'a Secret) -> impl Iterator<Item = &'a Secret> {
+        let replica = self.replicas.by_uid.get(&secret.uid);
+        let primary = replica.and_then(|replica| self.secrets.get(&replica.primary)).map_or(secret, Arc::as_ref);
+        std::iter::once(primary).chain(self.materialized_replicas(primary).map(Arc::as_ref))
+    }
+
     /// Returns whether the secret is a replica. Replicas are read-only.
     pub fn is_replica(&self, secret: &Secret) -> bool {
         self.replicas.by_uid.contains_key(&secret.uid)

@@ -150,6 +150,7 @@ impl State {
         self.index_grants()?;
         self.identities.index = IdentityIndex::of(self);
         self.changes.index();
+        self.rotations.index_master_secrets();
         self.index_replicas()
     }
 }

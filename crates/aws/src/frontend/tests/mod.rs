@@ -109,6 +109,7 @@ fn version() -> VersionId {
 
 fn description() -> SecretDescription {
     SecretDescription {
+        usage: service::api::SecretUsage::default(),
         arn: arn(),
         name: name(),
         description: None,
@@ -219,7 +220,12 @@ fn scripted(input: &dyn Any) -> Box<dyn Output> {
         Box::new(ListSecretsOutput { secrets: vec![description()], next_token: None })
     } else if let Some(input) = input.downcast_ref::<DeleteSecretInput>() {
         named(&input.secret_id);
-        Box::new(DeleteSecretOutput { arn: ARN.to_owned(), name: "prod/db".to_owned(), deletion_date: NOW })
+        Box::new(DeleteSecretOutput {
+            dependents: Vec::new(),
+            arn: ARN.to_owned(),
+            name: "prod/db".to_owned(),
+            deletion_date: NOW,
+        })
     } else if let Some(input) = input.downcast_ref::<UpdateSecretInput>() {
         named(&input.secret_id);
         Box::new(UpdateSecretOutput { arn: arn(), name: name(), version_id: Some(version()) })

@@ -46,6 +46,7 @@ fn value(value: SecretValue, version_stages: Vec<StagingLabel>) -> String {
 
 fn description() -> SecretDescription {
     SecretDescription {
+        usage: service::api::SecretUsage::default(),
         arn: SecretArn::from_stored(ARN),
         name: name(),
         description: None,
@@ -95,6 +96,7 @@ fn responses_match_aws() {
         r#"{"ARN":"<arn>","Name":"prod/db","VersionId":"<version>","VersionStages":["AWSPENDING","blue"]}"#
     );
     let deleted = DeleteSecretOutput {
+        dependents: Vec::new(),
         arn: ARN.to_owned(),
         name: "prod/db".to_owned(),
         deletion_date: Timestamp::from_millis(1_729_768_691_900),

@@ -5,7 +5,7 @@ use std::time::{Duration, SystemTime};
 
 use client::audit::Event;
 use client::{Client, ListSecrets};
-use serde_json::json;
+use serde_json::{Value, json};
 
 use crate::commands::audit::args::EventArgs;
 use crate::commands::audit::{check_coverage, for_each_event, record_fields};
@@ -28,34 +28,17 @@ struct Reader {
 /// are flagged, because invalidating the old password would lock them out.
 pub(crate) async fn access(client: &Client, secret_id: &str, since: Duration, output: Output) -> anyhow::Result<()> {
     let described = client.describe_secret(secret_id).await?;
-    let events = |event: &str, resource: &str| EventArgs {
-        event: Some(event.to_owned()),
-        resource: Some(resource.to_owned()),
-        since: Some(since),
-        ..EventArgs::default()
-    };
     let mut readers = BTreeMap::new();
-    for_each_event(client, &events("GetSecretValue", &described.arn), |event| count(&mut readers, &event)).await?;
-    // A replica serves the same values, and its reads are recorded in its own region.
-    let replicas = described.replication_status.iter().map(|replica| &replica.region);
-    for region in replicas.chain(&described.primary_region) {
-        let arn = in_region(&described.arn, region);
-        if arn != described.arn {
-            for_each_event(&client.with_region(region)?, &events("GetSecretValue", &arn), |event| {
-                count(&mut readers, &event)
-            })
-            .await?;
-        }
+    // A search covers all regions, and a secret has the same name in each.
+    for event_name in audit::READ_EVENTS {
+        let search = EventArgs {
+            event: Some(event_name.to_owned()),
+            resource: Some(described.name.clone()),
+            since: Some(since),
+            ..EventArgs::default()
+        };
+        for_each_event(client, &search, |event| count(&mut readers, &event, &described.arn)).await?;
     }
-    // A backup may hold the secret under an earlier ARN, which differs in its random suffix.
-    let stem = described.arn.rsplit_once('-').map_or(described.arn.as_str(), |(stem, _)| stem);
-    let recovered = |event: Event| {
-        let is_source = |name: &str| name.starts_with(stem) || name == described.name;
-        if event.resources.first().is_some_and(|source| is_source(&source.resource_name)) {
-            count(&mut readers, &event);
-        }
-    };
-    for_each_event(client, &events("RecoverSecret", &described.name), recovered).await?;
     let complete = check_coverage(client, since).await?;
     let is_held = |labels: &[String]| labels.iter().any(|label| label == "AWSCURRENT");
     let current = described.version_ids_to_stages.iter().find(|(_, labels)| is_held(labels)).map(|(id, _)| id);
@@ -93,17 +76,18 @@ pub(crate) async fn access(client: &Client, secret_id: &str, since: Duration, ou
     )
 }
 
-/// Returns `arn` with its region replaced.
-fn in_region(arn: &str, region: &str) -> String {
-    let parts = arn.splitn(5, ':').enumerate().map(|(index, part)| if index == 3 { region } else { part });
-    parts.collect::<Vec<_>>().join(":")
+/// Returns whether an event recovered a deleted secret of the same name, whose ARN differs in its random suffix. The
+/// secret `arn` may be the result of that recovery.
+fn recovers_predecessor(event: &Value, arn: &str) -> bool {
+    let source = event["resources"][0]["ARN"].as_str().unwrap_or_default();
+    let [one, other] = [source, arn].map(|arn| arn.rsplit_once('-').map(|(stem, _)| stem));
+    event["eventName"] == "RecoverSecret" && one == other && audit::is_read_of(event, source)
 }
 
-/// Counts an event as a read if the caller received, or may have received, the value. Each search yields events newest
-/// first.
-fn count(readers: &mut BTreeMap<String, Reader>, event: &Event) {
+/// Counts an event if it is a read of the secret `arn`. Each search yields events newest first.
+fn count(readers: &mut BTreeMap<String, Reader>, event: &Event, arn: &str) {
     let members = record_fields(event);
-    if members["errorCode"].as_str().is_some_and(|code| code != "OutcomeUnknown") {
+    if !audit::is_read_of(&members, arn) && !recovers_predecessor(&members, arn) {
         return;
     }
     let (name, details) = (audit::caller_name(&members), &members["additionalEventData"]);
@@ -119,7 +103,8 @@ fn count(readers: &mut BTreeMap<String, Reader>, event: &Event) {
     reader.reads += details["count"].as_u64().unwrap_or(1);
 }
 
-/// Lists secrets that have not been read for `days` days. Secrets created more recently count as used.
+/// Lists secrets that have not been read in any region for `days` days. Secrets created more recently count as used,
+/// and so do those that a rotator or the backup schedule needs.
 pub(crate) async fn unused(client: &Client, days: u32, output: Output) -> anyhow::Result<()> {
     let age = Duration::from_secs(u64::from(days) * 86_400);
     let limit = SystemTime::now().checked_sub(age).unwrap_or(SystemTime::UNIX_EPOCH);
@@ -131,8 +116,10 @@ pub(crate) async fn unused(client: &Client, days: u32, output: Output) -> anyhow
             request = request.next_token(token);
         }
         let page = client.list_secrets(request).await?;
-        let unused =
-            page.secrets.into_iter().filter(|secret| secret.last_accessed_date.unwrap_or(secret.created_date) < limit);
+        let unused = page
+            .secrets
+            .into_iter()
+            .filter(|secret| !secret.has_dependents && secret.last_read_date.unwrap_or(secret.created_date) < limit);
         found.extend(unused);
         next_token = page.next_token;
         if next_token.is_none() {
@@ -140,13 +127,13 @@ pub(crate) async fn unused(client: &Client, days: u32, output: Output) -> anyhow
         }
     }
     let json = found.iter().map(|secret| {
-        json!({ "name": secret.name, "arn": secret.arn, "last_accessed_date": secret.last_accessed_date.map(date) })
+        json!({ "name": secret.name, "arn": secret.arn, "last_accessed_date": secret.last_read_date.map(date) })
     });
     output.print_table(
         &json!({ "secrets": json.collect::<Vec<_>>() }),
         || {
             let last = |at: Option<SystemTime>| at.map_or_else(|| "never".to_owned(), format_seconds);
-            let rows = found.iter().map(|secret| [secret.name.clone(), last(secret.last_accessed_date)]);
+            let rows = found.iter().map(|secret| [secret.name.clone(), last(secret.last_read_date)]);
             Table::new(["NAME", "LAST READ"]).with(rows)
         },
         |out| found.iter().try_for_each(|secret| writeln!(out, "{}", secret.name)),
@@ -159,6 +146,7 @@ mod tests {
 
     #[test]
     fn read_counts_unless_it_certainly_failed() {
+        const ARN: &str = "arn:aws:secretsmanager:us-east-1:123456789012:secret:db-AbCdEf";
         let mut readers = BTreeMap::new();
         for (time, error, version) in [
             ("2", None, Some("v2")),
@@ -168,11 +156,13 @@ mod tests {
         ] {
             let record = json!({
                 "userIdentity": {"type": "Root", "arn": "arn"},
+                "eventName": "GetSecretValue",
+                "resources": [{"ARN": ARN}],
                 "eventTime": time,
                 "errorCode": error,
                 "additionalEventData": {"versionId": version},
             });
-            count(&mut readers, &Event { cloud_trail_event: record.to_string(), ..Event::default() });
+            count(&mut readers, &Event { cloud_trail_event: record.to_string(), ..Event::default() }, ARN);
         }
         let Reader { version_id, last_read, reads, .. } = &readers["arn"];
         assert_eq!((version_id.as_str(), last_read.as_str(), *reads), ("v2", "2", 3));

@@ -17,6 +17,7 @@ pub(super) async fn schedule(
         request = request.recovery_window_in_days(days);
     }
     let deleted = client.delete_secret(request).await?;
+    warn_about_dependents(&deleted.name, &deleted.dependents);
     let (name, date) = (&deleted.name, date(deleted.deletion_date));
     let sentence = format!(
         "{name}: scheduled for deletion and unreadable from now on; to undo, run `conclave secret restore {name}` \
@@ -38,6 +39,7 @@ pub(super) async fn force(client: &Client, secret_id: String, output: Output) ->
         Err(error) => return Err(error.into()),
     };
     let deleted = client.delete_secret(DeleteSecret::new(secret_id).force_without_recovery()).await?;
+    warn_about_dependents(&deleted.name, &deleted.dependents);
     let outcome = match existed {
         Some(true) => "permanently deleted",
         Some(false) => "no such secret, so there was nothing to delete",
@@ -54,8 +56,29 @@ pub(super) async fn force(client: &Client, secret_id: String, output: Output) ->
     output.print_done(&json, &sentence, &line(&deleted))
 }
 
+/// Returns what depends on a secret, or nothing if the secret does not exist or the caller may not describe it.
+pub(super) async fn dependents(client: &Client, secret_id: &str) -> anyhow::Result<Vec<String>> {
+    match client.describe_secret(secret_id).await {
+        Ok(secret) => Ok(secret.dependents),
+        Err(error) if matches!(error.code(), Some(ErrorCode::ResourceNotFound | ErrorCode::AccessDenied)) => {
+            Ok(Vec::new())
+        }
+        Err(error) => Err(error.into()),
+    }
+}
+
+pub(super) fn warn_about_dependents(secret: &str, dependents: &[String]) {
+    for dependent in dependents {
+        warn(&stdio::escape(&format!("{secret} is needed by {dependent}, which will fail without it")));
+    }
+}
+
 fn to_json(deleted: &DeletedSecret) -> Value {
-    json!({ "ARN": deleted.arn, "Name": deleted.name, "DeletionDate": date(deleted.deletion_date) })
+    let mut json = json!({ "ARN": deleted.arn, "Name": deleted.name, "DeletionDate": date(deleted.deletion_date) });
+    if !deleted.dependents.is_empty() {
+        json["Dependents"] = json!(deleted.dependents);
+    }
+    json
 }
 
 fn line(deleted: &DeletedSecret) -> String {

@@ -43,6 +43,7 @@ pub(super) fn description_json(secret: &SecretDescription) -> Value {
     member("Tags", tags);
     member("CreatedDate", Some(json!(date(secret.created_date))));
     member("LastChangedDate", Some(json!(date(secret.last_changed_date))));
+    member("Dependents", secret.dependents.first().map(|_| json!(secret.dependents)));
     member("LastAccessedDate", secret.last_accessed_date.map(|at| json!(date(at))));
     member("DeletedDate", secret.deleted_date.map(|at| json!(date(at))));
     member("PrimaryRegion", secret.primary_region.as_ref().map(|region| json!(region)));

@@ -170,6 +170,10 @@ fn execute(command: SecretCommand, output: Output) -> Pin<Box<dyn Future<Output 
             }
             SecretCommand::Delete { secret_id, recovery_window_in_days, force, yes, connection } => {
                 if force && !yes {
+                    if prompt::is_interactive() {
+                        let dependents = delete::dependents(&connect(&connection)?, &secret_id).await?;
+                        delete::warn_about_dependents(&secret_id, &dependents);
+                    }
                     prompt::confirm(&format!("This permanently deletes {secret_id} and cannot be undone."), "delete")?;
                 }
                 let client = connect(&connection)?;
@@ -565,9 +569,12 @@ fn describe(out: &mut dyn Write, secret: &SecretDescription) -> io::Result<()> {
     }
     writeln!(out, "created      {}", date(secret.created_date))?;
     writeln!(out, "changed      {}", date(secret.last_changed_date))?;
-    writeln!(out, "last read    {}", secret.last_accessed_date.map_or_else(|| "never".to_owned(), day))?;
+    writeln!(out, "last read    {}", secret.last_read_date.map_or_else(|| "never".to_owned(), day))?;
+    for dependent in &secret.dependents {
+        writeln!(out, "needed by    {dependent}")?;
+    }
     if let Some(deleted) = secret.deleted_date {
-        writeln!(out, "deletion     {}", date(deleted))?;
+        writeln!(out, "deletion     requested {}", date(deleted))?;
     }
     if let Some(region) = &secret.primary_region {
         writeln!(out, "primary      {region}")?;

@@ -3,6 +3,7 @@
 use client::{Client, ReplicateSecretToRegions, ReplicatedSecret, ReplicationStatus};
 use serde_json::{Value, json};
 
+use super::delete::{dependents, warn_about_dependents};
 use crate::output::Output;
 use crate::output::format::date;
 
@@ -29,7 +30,16 @@ pub(crate) async fn remove(
     regions: Vec<String>,
     output: Output,
 ) -> anyhow::Result<()> {
-    print(&client.remove_regions_from_replication(secret_id, regions).await?, output)
+    let before = dependents(client, &secret_id).await?;
+    let replicated = client.remove_regions_from_replication(secret_id.clone(), regions).await?;
+    print(&replicated, output)?;
+    if !before.is_empty() {
+        // A primary's dependents include those of its replicas.
+        let after = dependents(client, &secret_id).await?;
+        let lost: Vec<String> = before.into_iter().filter(|dependent| !after.contains(dependent)).collect();
+        warn_about_dependents("a removed replica", &lost);
+    }
+    Ok(())
 }
 
 /// Promotes a replica to a standalone secret.

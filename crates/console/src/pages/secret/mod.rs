@@ -3,6 +3,7 @@
 mod editor;
 pub(super) mod invisible;
 mod readers;
+mod regions;
 mod settings;
 pub(super) mod tabs;
 mod upload;

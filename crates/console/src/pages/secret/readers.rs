@@ -1,10 +1,11 @@
 //! Summarizes who read a secret most recently, from the audit trail.
 
+use std::cmp::Reverse;
 use std::time::Duration;
 
 use api::audit::{LookupAttributeInput, SearchEventsInput};
 use service::Action;
-use types::ApiError;
+use types::{ApiError, Timestamp};
 
 use crate::request::{Visit, inline_error, input};
 use crate::response_tree::Doc;
@@ -36,39 +37,46 @@ pub(super) struct Reader {
 impl Readers {
     pub(super) async fn load(visit: &Visit<'_>, secret: &Doc) -> Result<Self, ApiError> {
         let unavailable = |reason: &str| Ok(Self { list: Vec::new(), obstacle: Some(reason.to_owned()) });
-        let Some(last_read) = secret["LastAccessedDate"].timestamp() else { return Ok(Self::default()) };
+        let Some(last_read) = secret["LastReadDate"].timestamp() else { return Ok(Self::default()) };
         if !visit.can(Action::LookupEvents) {
             return unavailable("Listing the readers requires cloudtrail:LookupEvents.");
         }
-        let filters = [("EventName", "GetSecretValue"), ("ResourceName", secret["ARN"].text())];
-        let filters =
-            filters.map(|(key, value)| input!(LookupAttributeInput { attribute_key: key, attribute_value: value }));
-        let search = visit.call(input!(SearchEventsInput {
-            lookup_attributes: Vec::from(filters),
-            start_time: types::Timestamp::from_millis(last_read.as_millis().saturating_sub(WINDOW_MILLIS)),
-            max_results: MAX_EVENTS,
-        }));
-        let Ok(found) = tokio::time::timeout(TIMEOUT, search).await else {
-            return unavailable("The audit trail did not respond in time.");
-        };
-        let found = inline_error(found)?;
-        match (found.error(), distinct_readers(found["Events"].list())) {
-            (Some(error), _) => unavailable(error),
-            (None, list) if list.is_empty() => unavailable("A short search of the audit trail found no reads."),
-            (None, list) => Ok(Self { list, obstacle: None }),
+        let from = Timestamp::from_millis(last_read.as_millis().saturating_sub(WINDOW_MILLIS));
+        let (deadline, mut events) = (tokio::time::Instant::now() + TIMEOUT, Vec::new());
+        // A search covers all regions, and a secret has the same name in each.
+        for event_name in service::READ_EVENTS {
+            let filters = [("EventName", event_name), ("ResourceName", secret["Name"].text())];
+            let filters =
+                filters.map(|(key, value)| input!(LookupAttributeInput { attribute_key: key, attribute_value: value }));
+            let search = visit.call(input!(SearchEventsInput {
+                lookup_attributes: Vec::from(filters),
+                start_time: from,
+                max_results: MAX_EVENTS,
+            }));
+            let Ok(found) = tokio::time::timeout_at(deadline, search).await else {
+                return unavailable("The audit trail did not respond in time.");
+            };
+            let found = inline_error(found)?;
+            if let Some(error) = found.error() {
+                return unavailable(error);
+            }
+            events.extend_from_slice(found["Events"].list());
+        }
+        events.sort_by_key(|event| Reverse(event["EventTime"].timestamp()));
+        match distinct_readers(&events, secret["ARN"].text()) {
+            list if list.is_empty() => unavailable("A short search of the audit trail found no reads."),
+            list => Ok(Self { list, obstacle: None }),
         }
     }
 }
 
-/// Returns the latest successful read of each caller. `events` are sorted newest first.
-fn distinct_readers(events: &[Doc]) -> Vec<Reader> {
+/// Returns each caller's latest read of the secret `arn`. `events` are sorted newest first.
+fn distinct_readers(events: &[Doc], arn: &str) -> Vec<Reader> {
     let mut readers: Vec<Reader> = Vec::new();
     for event in events {
         let Ok(record) = serde_json::from_str::<serde_json::Value>(event["CloudTrailEvent"].text()) else { continue };
         let name = service::caller_name(&record);
-        // After an unknown outcome, the caller may have received the value.
-        let has_failed = record["errorCode"].as_str().is_some_and(|code| code != "OutcomeUnknown");
-        if has_failed || readers.iter().any(|reader| reader.name == name) {
+        if !service::is_read_of(&record, arn) || readers.iter().any(|reader| reader.name == name) {
             continue;
         }
         let text = |field: &serde_json::Value| field.as_str().unwrap_or_default().to_owned();

@@ -120,7 +120,7 @@ async fn confirm(visit: &Visit<'_>) -> Result<Response, ApiError> {
             "Remove tag",
         )
         .secrets([head.affected()]),
-        "remove-replica" => confirm_replica_removal(&head, form.get("from"))?,
+        "remove-replica" => confirm_replica_removal(visit, &head, form.get("from")).await?,
         _ => Confirmation::new(
             "Promote this replica?",
             "It keeps its current value, but no longer receives new values or rotated passwords from the primary.",
@@ -163,12 +163,17 @@ fn confirm_key_change(head: &Head, key: &str) -> Confirmation {
         .secrets([head.affected()])
 }
 
-fn confirm_replica_removal(head: &Head, region: &str) -> Result<Confirmation, ApiError> {
+async fn confirm_replica_removal(visit: &Visit<'_>, head: &Head, region: &str) -> Result<Confirmation, ApiError> {
     let replica = head.secret["ReplicationStatus"].list().iter().find(|replica| replica["Region"].text() == region);
     let replica = replica.ok_or_else(|| form_error("The secret has no replica in this region."))?;
     let affected = AffectedSecret::new(head.secret["Name"].text(), replica["LastAccessedDate"].timestamp());
+    let described = match visit.regions().iter().find(|served| served.as_str() == region) {
+        Some(region) => visit.secret_in_region(head.secret["Name"].text(), region).await?,
+        None => Doc::Absent,
+    };
     let effect = format!("The replica is deleted, and reads in {region} fail immediately.");
     Ok(Confirmation::new(format!("Remove the replica in {region}?"), effect, "Remove replica")
+        .dependents_of(&described)
         .secrets([affected.remark(format!("Replica in {region}"))]))
 }
 
@@ -182,6 +187,7 @@ async fn delete(visit: &Visit<'_>) -> Result<Response, ApiError> {
         return Confirmation::new("Delete this secret?", effect, "Schedule deletion")
             .note(format!("You can restore it for {days} days. After that, it is permanently deleted."))
             .secrets([head.affected()])
+            .dependents_of(&head.secret)
             .keep(visit, &["days"])
             .require_typing(name)
             .show(visit);

@@ -31,6 +31,7 @@ pub(super) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
     }
     let plan = Plan::load(visit).await?;
     if let Some(confirmation) = plan.confirmation(visit) {
+        let confirmation = plan.warn_about_dependents(visit, confirmation).await?;
         return confirmation.keep(visit, &["chosen", "key", "value", "to"]).cancel_to(list_url).show(visit);
     }
     let (receipt, failures) = plan.run(visit).await;
@@ -124,6 +125,19 @@ impl Plan {
             0 => confirmation,
             count => confirmation.note(format!("Skipping {}: already in this state.", count_secrets(count as u64))),
         })
+    }
+
+    async fn warn_about_dependents(&self, visit: &Visit<'_>, mut page: Confirmation) -> Result<Confirmation, ApiError> {
+        for step in &self.steps {
+            if self.action == BulkAction::Delete && step.secret["HasDependents"].is_present() {
+                let described = visit.secret_in_region(&step.name, &visit.region).await?;
+                page = match described.is_present() {
+                    true => page.dependents_of(&described),
+                    false => page.warning(format!("{} is needed by a rotator or backup schedule.", step.name)),
+                };
+            }
+        }
+        Ok(page)
     }
 
     async fn run(self, visit: &Visit<'_>) -> (Receipt, Vec<Failure>) {

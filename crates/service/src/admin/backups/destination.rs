@@ -14,7 +14,7 @@ use super::{BackupState, store};
 use crate::pipeline::Pipeline;
 use crate::pipeline::caller::Caller;
 use crate::pipeline::encryption::SecretValue;
-use crate::secrets;
+use crate::secrets::usage::{Consumer, read_for};
 
 /// Object store credentials, as stored in a secret. Accepts the field names of AWS's various tools.
 #[derive(Deserialize)]
@@ -63,13 +63,14 @@ pub(super) async fn unlisted_versions(place: &BackupDestination) -> Result<Optio
 async fn credentials(pipeline: &Pipeline<Replica>, arn: &SecretArn) -> Result<Credentials, String> {
     let published = pipeline.replicated.read_barrier(Instant::now() + limits::REQUEST_DEADLINE).await;
     let published = published.map_err(|error| error.to_string())?;
-    let gone = || format!("the secret {arn} with the credentials is gone, or scheduled for deletion");
-    let secret = published.state.secret_by_arn(arn).filter(|secret| !secret.is_scheduled_for_deletion());
-    let secret = secret.ok_or_else(gone)?;
+    let gone = || format!("the secret {arn} with the credentials is gone");
+    let secret = published.state.secret_by_arn(arn).ok_or_else(gone)?;
     let caller = Caller::cluster(secret.namespace.region.clone());
     let ctx = pipeline.system_view(&caller, published.clone(), secret.namespace.clone());
     let value = match secret.version_with_label(&StagingLabel::Current) {
-        Some(current) => secrets::value_of(secret, current, &ctx).map_err(|error| error.to_string())?,
+        Some(current) => read_for(Consumer::BackupSchedule, secret, current, &ctx)
+            .await
+            .map_err(|error| format!("cannot read the secret {arn} with the credentials: {}", error.message))?,
         None => None,
     };
     let Some(SecretValue::String(value) | SecretValue::Binary(value)) = value else {

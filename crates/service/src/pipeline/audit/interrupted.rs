@@ -4,7 +4,7 @@
 //! An intent record contains the caller's credential and the request parameters. The principal and the secret are
 //! resolved from the state after the restart.
 
-use audit::{Actor, ActorKind, Failure, Record, Resource, Value};
+use audit::{Actor, ActorKind, Failure, OUTCOME_UNKNOWN, Record, Resource, Value};
 use state::{CertificateName, State};
 use types::{AccessKeyId, Namespace, Principal, Region};
 
@@ -13,8 +13,6 @@ use super::{SECRET, actor};
 use crate::pipeline::authorize::Action;
 use crate::pipeline::resource_id::secret_target;
 
-/// Error code for a request whose outcome is unknown.
-const UNKNOWN: &str = "OutcomeUnknown";
 const UNKNOWN_TEXT: &str = "The node or the disk of its audit trail failed before the end was recorded. The caller may \
                             have the answer, and a change may have been made.";
 
@@ -31,7 +29,8 @@ impl Recording {
             }
             record.account = record.actor.account.or(Some(cluster.account));
             record.resources = secrets_of(&record, state);
-            record.failure = Some(Failure { code: UNKNOWN.to_owned(), message: UNKNOWN_TEXT.to_owned(), reason: None });
+            record.failure =
+                Some(Failure { code: OUTCOME_UNKNOWN.to_owned(), message: UNKNOWN_TEXT.to_owned(), reason: None });
             drop(self.trail.add(record));
         }
     }

@@ -398,8 +398,7 @@ impl<'a> OpenRecord<'a> {
         drop(self);
         for ticket in beginning.into_iter().chain(of_end).filter(|_| must_wait) {
             let ticket = if has_changed { ticket.without_witness() } else { ticket };
-            let recorded = tokio::time::timeout_at(until.into(), ticket.durable()).await;
-            match recorded.unwrap_or_else(|_| Err(Unavailable(TOO_SLOW.to_owned()))) {
+            match durable_by(ticket, until).await {
                 Ok(()) => {}
                 Err(reason) if may_go_without => {
                     tracing::error!(target: LOG_TARGET, %reason, "failed to write a command to the audit trail")
@@ -537,6 +536,12 @@ impl Drop for OpenRecord<'_> {
     }
 }
 
+/// Waits until a record is durable, but not beyond `deadline`.
+pub(crate) async fn durable_by(ticket: Ticket, deadline: Instant) -> Result<(), Unavailable> {
+    let recorded = tokio::time::timeout_at(deadline.into(), ticket.durable()).await;
+    recorded.unwrap_or_else(|_| Err(Unavailable(TOO_SLOW.to_owned())))
+}
+
 /// Returns a copy of the record for the resource's owner, if the owner is another account and access was not denied.
 /// Neither account sees the other's policies.
 fn copy_for_owner(record: &mut audit::Record) -> Option<audit::Record> {
@@ -623,7 +628,7 @@ fn is_read_only(name: &str) -> bool {
     name != "GetSessionToken" && READS.iter().any(begins_with)
 }
 
-fn not_recordable(reason: &Unavailable) -> ApiError {
+pub(crate) fn not_recordable(reason: &Unavailable) -> ApiError {
     let text = format!("This node cannot serve requests because it cannot record them: {reason}.");
     ApiError::new(ErrorCode::ServiceUnavailable, text)
 }

@@ -9,7 +9,7 @@ use api::Operation;
 use audit::{Actor, ActorKind, Failure, Kind, Record, Resource, Ticket, Trail, Value};
 use consensus::{Clock, Published, Purged, Replica};
 use state::{EncryptionKey, Secret};
-use types::{AccountId, ApiError, Namespace, NodeId, Region, SecretArn, Timestamp, TlsDetails};
+use types::{AccountId, ApiError, KeyId, Namespace, NodeId, Region, SecretArn, Timestamp, TlsDetails, VersionId};
 
 use super::request_fields::Members;
 use super::rotation_event::RotationEvent;
@@ -18,6 +18,7 @@ use super::{IS_AUDITED, LOG_TARGET, Recorder, failure_of, is_read_only, issued_r
 use crate::pipeline::Pipeline;
 use crate::pipeline::authorize::Action;
 use crate::pipeline::caller::{Caller, Credential};
+use crate::pipeline::request_id::new_uuid;
 use crate::pipeline::resource_id::key_arn;
 
 /// The region in which AWS shows the events of global services. If the cluster does not serve it, the first served
@@ -176,6 +177,22 @@ impl Recording {
         record.failure =
             event.reason.map(|reason| Failure { code: String::new(), message: shortened(reason), reason: None });
         drop(self.trail.add(record));
+    }
+
+    /// Records the cluster's own attempt to read a secret. `consumer` says which part of the cluster needs the value.
+    pub(crate) fn internal_read(
+        &self,
+        secret: &SecretArn,
+        consumer: &str,
+        outcome: Result<&VersionId, &ApiError>,
+    ) -> Ticket {
+        let mut record = self.secret_event("GetSecretValue", secret);
+        record.request_id = KeyId(new_uuid()).to_string();
+        record.parameters = vec![("secretId".to_owned(), Value::Text(secret.to_string()))];
+        record.details.push(("usedBy".to_owned(), Value::Text(consumer.to_owned())));
+        record.version_id = outcome.ok().map(ToString::to_string);
+        record.failure = outcome.err().map(failure_of);
+        self.trail.add(record)
     }
 
     /// Records the permanent deletion of a secret or key.

@@ -92,6 +92,18 @@ pub struct SecretDescription {
     pub rotation: Option<RotationDescription>,
     /// Versions that have staging labels, in creation order. Omitted on the wire if empty.
     pub version_ids_to_stages: Vec<(VersionId, Vec<StagingLabel>)>,
+    pub usage: SecretUsage,
+}
+
+/// Whether a secret is in use. The AWS API does not return this.
+#[derive(Clone, Debug, Default)]
+pub struct SecretUsage {
+    /// The UTC day of the last read in any of the secret's regions.
+    pub last_read_date: Option<Timestamp>,
+    /// True if a rotator or the backup schedule needs the secret.
+    pub has_dependents: bool,
+    /// Descriptions of those dependents. Omitted from listings.
+    pub dependents: Vec<String>,
 }
 
 #[derive(Clone, Debug)]
@@ -106,6 +118,8 @@ pub struct DeleteSecretOutput {
     pub name: String,
     /// The end of the recovery window, or the current time for a forced deletion.
     pub deletion_date: Timestamp,
+    /// See [`SecretUsage::dependents`].
+    pub dependents: Vec<String>,
 }
 
 #[derive(Clone, Debug)]
@@ -191,6 +205,7 @@ responses! {
         "ARN": deleted.arn,
         "Name": deleted.name,
         "DeletionDate": deleted.deletion_date,
+        ours "Dependents": omit_if_empty(&deleted.dependents),
     }
     UpdateSecretOutput: |updated| {
         "ARN": updated.arn,
@@ -247,6 +262,9 @@ responses! {
         "Tags": described.secret.tags,
         aws "VersionIdsToStages": described.versions(!described.is_listed),
         ours "VersionIdsToStages": described.versions(true),
+        ours "LastReadDate": described.secret.usage.last_read_date,
+        ours "HasDependents": described.secret.usage.has_dependents.then_some(true),
+        ours "Dependents": omit_if_empty(&described.secret.usage.dependents),
     }
 }
 

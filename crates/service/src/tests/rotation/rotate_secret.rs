@@ -30,6 +30,7 @@ struct SingleFunction;
 impl RotationFunctions for SingleFunction {
     fn function(&self, _: &State, namespace: &Namespace, arn: &str) -> Option<Function> {
         (*namespace == home() && arn == FUNCTION).then(|| Function {
+            arn: FUNCTION.into(),
             rotator: Arc::new(Self),
             is_built_in: false,
             master_secrets: Vec::new(),

@@ -214,6 +214,7 @@ impl RotationFixture {
         let leader = Leader::new(Mutex::new((1, 1)));
         let rotator = Arc::new(ScriptedRotator { leader: leader.clone(), ..ScriptedRotator::default() });
         let functions = Arc::new(SingleFunction(Function {
+            arn: FUNCTION.into(),
             rotator: rotator.clone(),
             is_built_in: true,
             master_secrets: Vec::new(),
@@ -228,6 +229,7 @@ impl RotationFixture {
             let mut pipeline =
                 new_pipeline(member, world.barrier.clone(), regions, clock, events.clone(), limits.0, limits.1);
             pipeline.extensions.insert(RotationState::new(functions.clone()));
+            pipeline.recording.trail = world.trail.clone();
             let pipeline = Arc::new(pipeline);
             pipeline.extension::<RotationState>().settings.store(settings.clone());
             tokio::spawn(crate::rotation::run(Arc::downgrade(&pipeline)));

@@ -72,6 +72,9 @@ pub(crate) fn plan(
         }
         None => Destination::new(name, protection, ctx)?,
     };
+    if let Some(version) = saved.current() {
+        ctx.touch_recovered(&secret.arn, version);
+    }
     Ok(Recovery { value, token: request.token, destination })
 }
 
