@@ -41,7 +41,8 @@ pub use record::caller::caller_name;
 pub use record::error_names::matches_error_name;
 pub use record::secret_read::{OUTCOME_UNKNOWN, READ_EVENTS, is_read_of};
 pub use record::{
-    Actor, ActorKind, Decided, Failure, Federation, IN_BATCH, Kind, Record, Resource, Session, SessionIssuer, Value,
+    Actor, ActorKind, Decided, Failure, Federation, IN_BATCH, Kind, Record, Resource, Session, SessionIssuer,
+    UNAUTHENTICATED, Value, is_global_service,
 };
 pub use replication::copies::{Parcel, ParcelError};
 pub use search::query::{Attribute, LocatedRecord, Page, RecordPosition, Search};

@@ -27,6 +27,7 @@ mod filter_policy;
 #[cfg(any(test, fuzzing))]
 pub mod fuzz;
 mod gauges;
+pub mod presets;
 mod state_change;
 mod statistics;
 mod usage_report;

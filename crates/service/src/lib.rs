@@ -46,7 +46,7 @@ mod sts;
 #[cfg(test)]
 mod tests;
 
-pub use ::cloudwatch::{Prices, TrialKind};
+pub use ::cloudwatch::{Prices, TrialKind, presets as alarm_presets};
 pub use admin::backups::{
     BackupDownload, BackupStatus, DescribeBackupsOutput, ListBackupsOutput, RecoverSecretOutput, RewrapBackupOutput,
 };

@@ -15,6 +15,14 @@ use types::{AccountId, ErrorCode, Reason, Timestamp, TlsDetails};
 /// The detail key that marks the per-secret records of a batch request. The batch itself has a separate record.
 pub const IN_BATCH: &str = "inBatch";
 
+/// The error code of a record that summarizes unauthenticated requests with different errors.
+pub const UNAUTHENTICATED: &str = "Unauthenticated";
+
+/// Returns whether a service's events belong to no region, as those of IAM, STS, sign-in and the cluster do.
+pub fn is_global_service(service: &str) -> bool {
+    !["secretsmanager", "kms", "cloudtrail", "cloudwatch", "sns", "logs"].contains(&service)
+}
+
 /// An audit record of a completed request or of an action by the cluster itself.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Record {
@@ -208,6 +216,11 @@ impl Record {
     pub fn is_unauthenticated(&self) -> bool {
         let (kind, code) = (self.actor.kind, self.failure.as_ref().map(|failure| failure.code.as_str()));
         kind == ActorKind::Unknown || is_unauthenticated(kind == ActorKind::WebIdentity, &self.action, code)
+    }
+
+    /// Returns whether the event concerns all regions, although it is recorded in one.
+    pub fn is_global(&self) -> bool {
+        self.action.split_once(':').is_some_and(|(service, _)| is_global_service(service))
     }
 
     /// Returns the action name without its service prefix.

@@ -8,16 +8,17 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
-use audit::LocatedRecord;
+use audit::Record;
 use serde_json::Value;
 use state::{Dimension, Metric, MetricFilter, Point, State};
-use types::{AccountId, Decimal, Namespace, Steps, Timestamp};
+use types::{AccountId, Decimal, Namespace, Region, Steps, Timestamp};
 
 use super::ENTRY_BYTES;
 use crate::api_names::NO_UNIT;
 use crate::budget::{OverBudget, charge};
 use crate::decimal::decimal;
 use crate::filter_pattern::{Pattern, Selector, Text};
+use crate::presets::watched_secret;
 use crate::statistics::series_of;
 
 /// Steps that each record adds to its account's budget: about the cost of serving a request.
@@ -64,11 +65,13 @@ pub(super) struct Filtered {
 pub(super) struct Filters<'a> {
     state: &'a State,
     budgets: &'a mut FilterBudgets,
-    parsed: BTreeMap<Namespace, Arc<[Filter]>>,
+    parsed: BTreeMap<AccountId, Arc<ByRegion>>,
     /// The number of series that each account may still create, or `None` if it cannot store any more points.
     spare_series: HashMap<AccountId, Option<usize>>,
     new_series: BTreeSet<(Namespace, Metric, Arc<str>)>,
 }
+
+type ByRegion = BTreeMap<Region, Vec<Filter>>;
 
 enum Dropped {
     Budget,
@@ -86,27 +89,44 @@ impl<'a> Filters<'a> {
         Self { state, budgets, parsed: BTreeMap::new(), spare_series: HashMap::new(), new_series: BTreeSet::new() }
     }
 
-    /// Returns the parsed filters of a region.
-    pub(super) fn of(&mut self, home: &Namespace) -> Arc<[Filter]> {
-        let parse = || self.state.monitoring().filters_from(home, "").filter_map(Filter::parse).collect();
-        self.parsed.entry(home.clone()).or_insert_with(parse).clone()
+    /// Returns an account's parsed filters. Regions without filters are left out.
+    pub(super) fn of(&mut self, account: AccountId, regions: &[Region]) -> Arc<ByRegion> {
+        let parse = |region: &Region| {
+            let home = Namespace { account, region: region.clone() };
+            let filters: Vec<_> = self.state.monitoring().filters_from(&home, "").filter_map(Filter::parse).collect();
+            (!filters.is_empty()).then_some((home.region, filters))
+        };
+        self.parsed.entry(account).or_insert_with(|| Arc::new(regions.iter().filter_map(parse).collect())).clone()
+    }
+
+    /// Returns the budget for one record: the allowance and the account's reserve.
+    pub(super) fn withdraw(&mut self, account: AccountId, time: Timestamp) -> Steps {
+        Steps::new(self.budgets.reserve(account, time).steps + RECORD_STEPS)
+    }
+
+    /// Keeps what remains of a record's budget as the account's reserve.
+    pub(super) fn deposit(&mut self, account: AccountId, time: Timestamp, steps: &Steps) {
+        self.budgets.reserve(account, time).steps = steps.left().min(RESERVE_STEPS);
     }
 
     /// Applies `filters` to an audit record in the minute `at`. Returns the number of bytes by which the report grows.
     pub(super) fn apply(
         &mut self,
         filters: &[Filter],
-        located: &LocatedRecord,
+        (record, text): (&Record, &Text<'_>),
         at: Timestamp,
         results: &mut Filtered,
+        steps: &Steps,
     ) -> usize {
-        let Some(account) = filters.first().map(|filter| filter.stored.home.account) else { return 0 };
-        let (record, text, mut bytes) = (&located.record, Text::from_record(located), 0);
-        let steps = Steps::new(self.budgets.reserve(account, record.time).steps + RECORD_STEPS);
-        for filter in filters.iter().filter(|filter| filter.stored.created <= record.time) {
-            let added = filter.point_of(&text, &steps).map_err(Dropped::from).and_then(|found| {
+        let is_local = filters.first().is_some_and(|filter| filter.stored.home.region.as_str() == record.region);
+        let (concerns_all, mut bytes) = (is_local || record.is_global(), 0);
+        let applies = |filter: &&Filter| {
+            (concerns_all || matches!(filter.matcher, Matcher::ReadsOf(_))) && filter.stored.created <= record.time
+        };
+        for filter in filters.iter().filter(applies) {
+            let added = filter.point_of(record, text, steps).map_err(Dropped::from).and_then(|found| {
                 let Some((metric, value)) = found else { return Ok(0) };
-                self.add(filter, metric, Point::of(at, value, record.count), results, &steps)
+                self.add(filter, metric, Point::of(at, value, record.count), results, steps)
             });
             match added {
                 Ok(more) => bytes += more,
@@ -118,7 +138,6 @@ impl<'a> Filters<'a> {
                 }
             }
         }
-        self.budgets.reserve(account, record.time).steps = steps.left().min(RESERVE_STEPS);
         bytes
     }
 
@@ -186,11 +205,18 @@ impl FilterBudgets {
 #[derive(Debug)]
 pub(super) struct Filter {
     stored: Arc<MetricFilter>,
-    pattern: Pattern,
+    matcher: Matcher,
     value: ValueSource,
     default_value: Option<Decimal>,
     dimensions: Vec<(Arc<str>, Selector)>,
     unit: Arc<str>,
+}
+
+#[derive(Debug)]
+enum Matcher {
+    Pattern(Pattern),
+    /// The reads of the secret with this ARN, in any region.
+    ReadsOf(String),
 }
 
 #[derive(Debug)]
@@ -206,7 +232,10 @@ impl Filter {
         let dimension = |one: &Dimension| Some((one.name.clone(), Selector::parse_stored(&one.value)?));
         Some(Self {
             stored: stored.clone(),
-            pattern: Pattern::parse_stored(&terms.pattern)?,
+            matcher: match watched_secret(terms) {
+                Some(arn) => Matcher::ReadsOf(arn.to_owned()),
+                None => Matcher::Pattern(Pattern::parse_stored(&terms.pattern)?),
+            },
             value: constant.or_else(|| Selector::parse_stored(&terms.value).map(ValueSource::Field))?,
             default_value: terms.default_value.as_deref().and_then(Decimal::parse),
             dimensions: terms.metric.dimensions.iter().map(dimension).collect::<Option<_>>()?,
@@ -215,8 +244,20 @@ impl Filter {
     }
 
     /// Returns the metric and value that a record contributes, if any.
-    fn point_of(&self, text: &Text<'_>, steps: &Steps) -> Result<Option<(Metric, Decimal)>, OverBudget> {
-        let value = match (self.pattern.matches(text, steps)?, &self.value) {
+    fn point_of(
+        &self,
+        record: &Record,
+        text: &Text<'_>,
+        steps: &Steps,
+    ) -> Result<Option<(Metric, Decimal)>, OverBudget> {
+        let is_match = match &self.matcher {
+            Matcher::Pattern(pattern) => pattern.matches(text, steps)?,
+            Matcher::ReadsOf(arn) => {
+                charge(steps, arn.len())?;
+                record.is_read_of(arn)
+            }
+        };
+        let value = match (is_match, &self.value) {
             (false, _) => self.default_value,
             (true, ValueSource::Constant(value)) => Some(*value),
             (true, ValueSource::Field(selector)) => {

@@ -3,22 +3,27 @@
 //! Each request is counted once, on the node that served it, after the response is sent.
 
 mod filters;
+mod security;
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
 use audit::{ActorKind, IN_BATCH, Kind, LocatedRecord, Record};
-use state::{CountRecords, CountedCalls, Datum, Dimension, Metric, Point, SeriesKind, State, UsageGroup};
-use types::{AccountId, Decimal, ErrorCode, Month, Namespace, NodeId, Region, SecretArn, Timestamp};
+use state::{CountRecords, CountedCalls, Datum, Dimension, Metric, Point, Secret, SeriesKind, State, UsageGroup};
+use types::{AccountId, Decimal, ErrorCode, Month, Namespace, NodeId, Region, SecretArn, Steps, Timestamp};
 
 pub use self::filters::FilterBudgets;
-use self::filters::{Filter, Filtered, Filters};
+use self::filters::{Filtered, Filters};
+use self::security::Scope;
 use crate::api_names::NO_UNIT;
+use crate::filter_pattern::Text;
 
 /// The namespace of Conclave's own metrics, which AWS does not have.
-pub(crate) const SECURITY: &str = "Conclave/Security";
-/// Size at which a report stops accepting records. A single record adds at most 300 KiB.
+pub const SECURITY: &str = "Conclave/Security";
+/// Size at which a report stops accepting records. A single record adds at most 500 KiB.
 const REPORT_BYTES: usize = 384 << 10;
+/// Once filters have added this much for one record, those of further regions are treated as over budget.
+const OTHER_REGIONS_BYTES: usize = 48 << 10;
 /// Size of a report entry, excluding its strings.
 const ENTRY_BYTES: usize = 160;
 const MINUTE_MS: u64 = 60_000;
@@ -34,15 +39,6 @@ pub(crate) const SERVICES: [(&str, &str); 8] = [
     ("sns", "SNS"),
     ("logs", "Logs"),
 ];
-/// Error codes that indicate failed authentication.
-const AUTHENTICATION_ERRORS: [ErrorCode; 6] = [
-    ErrorCode::UnrecognizedClient,
-    ErrorCode::InvalidSignature,
-    ErrorCode::IncompleteSignature,
-    ErrorCode::MissingAuthenticationToken,
-    ErrorCode::ExpiredToken,
-    ErrorCode::InvalidIdentityToken,
-];
 /// Error codes of calls that are not billed.
 const UNBILLED_ERRORS: [ErrorCode; 4] =
     [ErrorCode::Throttling, ErrorCode::ServiceUnavailable, ErrorCode::InternalService, ErrorCode::KeyUnavailable];
@@ -52,21 +48,23 @@ const UNBILLED_ERRORS: [ErrorCode; 4] =
 pub struct Tally<'a> {
     state: &'a State,
     regions: &'a [Region],
-    minutes: HashMap<(AccountId, u64), Vec<Minute>>,
+    minutes: Minutes,
     filters: Filters<'a>,
     bytes: usize,
 }
+
+/// The aggregates of each region, by account and start time in milliseconds.
+type Minutes = HashMap<(AccountId, u64), Vec<Minute>>;
 
 /// Aggregates for one minute in one region of an account.
 #[derive(Debug)]
 struct Minute {
     home: Namespace,
     at: Timestamp,
-    filters: Arc<[Filter]>,
     /// Call counts by action.
     calls: HashMap<String, u64>,
-    /// [`SECURITY`] event counts by metric and service.
-    events: BTreeMap<(&'static str, &'static str), u64>,
+    /// [`SECURITY`] event counts by metric, service and the region that they count in. `None` means all regions.
+    events: BTreeMap<(&'static str, &'static str, Option<Region>), u64>,
     filtered: Filtered,
     charged: u64,
     by_principal: HashMap<String, u64>,
@@ -99,7 +97,7 @@ impl<'a> Tally<'a> {
     /// Adds an audit record.
     ///
     /// A rejected request can specify any region, so only regions that the cluster serves are used as keys. A request
-    /// for any other region counts only towards the default region's security events.
+    /// for any other region counts only as a security event of the default region.
     pub fn add(&mut self, located: &LocatedRecord) {
         let (record, state) = (&located.record, self.state);
         let served = self.regions.iter().find(|region| region.as_str() == record.region);
@@ -107,30 +105,39 @@ impl<'a> Tally<'a> {
         if !state.is_open(account) && !is_charged(record) {
             return;
         }
-        let start = record.time.as_millis() / MINUTE_MS * MINUTE_MS;
-        let minutes = self.minutes.entry((account, start)).or_default();
-        let position = minutes.iter().position(|minute| minute.home.region == *region).unwrap_or_else(|| {
-            let home = Namespace { account, region: region.clone() };
-            minutes.push(Minute::new(self.filters.of(&home), home, Timestamp::from_millis(start)));
-            self.bytes += ENTRY_BYTES;
-            minutes.len() - 1
-        });
-        let minute = &mut minutes[position];
-        self.bytes += minute.add_events(record);
+        let minute = Minute::of(&mut self.minutes, (account, region), record.time, &mut self.bytes);
+        self.bytes += minute.add_events(record, state, self.regions);
         if served.is_none() {
             return;
         }
         let is_own_call = record.kind == Kind::Call
             && record.actor.kind != ActorKind::OtherAccount
             && !record.details.iter().any(|(name, _)| name == IN_BATCH);
-        let mut bytes = self.filters.apply(&minute.filters, located, minute.at, &mut minute.filtered);
         if is_own_call {
-            bytes += count(&mut minute.calls, &record.action, record.count);
+            self.bytes += count(&mut minute.calls, &record.action, record.count);
             if is_charged(record) {
-                bytes += minute.charge(record, state);
+                self.bytes += minute.charge(record, state);
             }
         }
-        self.bytes += bytes;
+        self.apply_filters(located, account, region);
+    }
+
+    /// Applies the filters of the record's region, and then those of other regions that the record concerns.
+    fn apply_filters(&mut self, located: &LocatedRecord, account: AccountId, region: &Region) {
+        let (record, by_region) = (&located.record, self.filters.of(account, self.regions));
+        if by_region.is_empty() {
+            return;
+        }
+        let (text, steps) = (Text::from_record(located), self.filters.withdraw(account, record.time));
+        let (limit, no_steps) = (self.bytes + OTHER_REGIONS_BYTES, Steps::new(0));
+        let is_shared = record.is_global() || record.is_read_attempt();
+        let others = by_region.iter().filter(|(home, _)| is_shared && *home != region);
+        for (home, filters) in by_region.get_key_value(region).into_iter().chain(others) {
+            let steps = if self.bytes < limit { &steps } else { &no_steps };
+            let minute = Minute::of(&mut self.minutes, (account, home), record.time, &mut self.bytes);
+            self.bytes += self.filters.apply(filters, (record, &text), minute.at, &mut minute.filtered, steps);
+        }
+        self.filters.deposit(account, record.time, &steps);
     }
 
     /// Builds the report for the audit records of `node` in the range `(after, through]`.
@@ -138,18 +145,34 @@ impl<'a> Tally<'a> {
         let mut minutes: Vec<Minute> = self.minutes.into_values().flatten().collect();
         minutes.sort_by(|one, other| (&one.home, one.at).cmp(&(&other.home, other.at)));
         let mut report = CountRecords { node, after, through, data: Vec::new(), calls: Vec::new() };
-        minutes.into_iter().for_each(|minute| minute.add_to(&mut report));
+        minutes.into_iter().for_each(|minute| minute.add_to(&mut report, self.regions));
         report
     }
 }
 
 /// The methods that add data return the number of bytes by which the report grows.
 impl Minute {
-    fn new(filters: Arc<[Filter]>, home: Namespace, at: Timestamp) -> Self {
+    /// Returns the minute that contains `time`. If it is new, its size is added to `bytes`.
+    fn of<'m>(
+        all: &'m mut Minutes,
+        (account, region): (AccountId, &Region),
+        time: Timestamp,
+        bytes: &mut usize,
+    ) -> &'m mut Self {
+        let start = time.as_millis() / MINUTE_MS * MINUTE_MS;
+        let minutes = all.entry((account, start)).or_default();
+        let position = minutes.iter().position(|minute| minute.home.region == *region).unwrap_or_else(|| {
+            minutes.push(Self::new(Namespace { account, region: region.clone() }, Timestamp::from_millis(start)));
+            *bytes += ENTRY_BYTES;
+            minutes.len() - 1
+        });
+        &mut minutes[position]
+    }
+
+    fn new(home: Namespace, at: Timestamp) -> Self {
         Self {
             home,
             at,
-            filters,
             calls: HashMap::new(),
             events: BTreeMap::new(),
             filtered: Filtered::default(),
@@ -159,24 +182,25 @@ impl Minute {
         }
     }
 
-    fn add_events(&mut self, record: &Record) -> usize {
-        let (name, known) = (record.name(), self.events.len());
-        let (code, message) = record.failure.as_ref().map_or(("", ""), |failure| (&failure.code, &failure.message));
-        let is_change = record.kind == Kind::Call && !record.read_only && record.failure.is_none();
-        let is_unproved = !code.is_empty() && AUTHENTICATION_ERRORS.iter().any(|known| known.aws_name() == code);
-        let events = [
-            ("AccessDenied", code == "AccessDenied"),
-            ("FailedAuthentication", is_unproved || record.is_failed_sign_in()),
-            ("DeletedSecretAccess", name == "GetSecretValue" && message.ends_with("it was marked for deletion.")),
-            ("PendingDeletionKeyUse", message.ends_with("is pending deletion.")),
-            ("RotationFailed", name == "RotationFailed"),
-            ("RootActivity", record.actor.kind == ActorKind::Root),
-            ("PolicyChange", is_change && ["Policy", "Boundary", "Grant"].iter().any(|word| name.contains(word))),
-        ];
-        for (metric, _) in events.into_iter().filter(|(_, has_happened)| *has_happened) {
-            *self.events.entry((metric, service_of(&record.action).unwrap_or("Conclave"))).or_default() += record.count;
+    fn add_events(&mut self, record: &Record, state: &State, served: &[Region]) -> usize {
+        let mut bytes = 0;
+        for (metric, scope) in security::events(record) {
+            let service = service_of(&record.action).unwrap_or("Conclave");
+            let mut add = |region: Option<&Region>| {
+                let count = self.events.entry((metric, service, region.cloned())).or_default();
+                bytes += if *count == 0 { 2 * ENTRY_BYTES * region.map_or(served.len(), |_| 1) } else { 0 };
+                *count += record.count;
+            };
+            match scope {
+                Scope::Account => add(None),
+                Scope::Resource => {
+                    let copies = own_secret(record, state).into_iter().flat_map(|secret| state.regional_copies(secret));
+                    let others = copies.map(|copy| &copy.namespace.region).filter(|other| **other != self.home.region);
+                    others.chain([&self.home.region]).map(Some).for_each(add);
+                }
+            }
         }
-        2 * ENTRY_BYTES * (self.events.len() - known)
+        bytes
     }
 
     fn charge(&mut self, record: &Record, state: &State) -> usize {
@@ -184,10 +208,7 @@ impl Minute {
         let role = record.actor.session.as_ref().and_then(|session| session.issuer.as_ref()).map(|role| &role.arn);
         let principal = role.or(record.actor.arn.as_ref());
         let mut bytes = principal.map_or(0, |arn| count(&mut self.by_principal, arn, record.count));
-        // The usage is billed to the caller, who must not learn another account's tags.
-        let own = record.resources.first().filter(|object| object.account == record.account);
-        let secret = own.and_then(|object| state.secret_by_arn(&SecretArn::from_stored(&object.arn)));
-        for tag in secret.into_iter().flat_map(|secret| secret.tags.iter().flatten()) {
+        for tag in own_secret(record, state).into_iter().flat_map(|secret| secret.tags.iter().flatten()) {
             let calls = self.by_tag.entry((tag.key.clone(), tag.value.clone())).or_default();
             bytes += if *calls == 0 { ENTRY_BYTES + tag.key.len() + tag.value.len() } else { 0 };
             *calls += record.count;
@@ -195,8 +216,20 @@ impl Minute {
         bytes
     }
 
-    fn add_to(self, report: &mut CountRecords) {
+    fn add_to(self, report: &mut CountRecords, served: &[Region]) {
         let Self { home, at, calls, events, filtered, charged, by_principal, by_tag, .. } = self;
+        for ((name, service, region), count) in events {
+            for region in region.as_ref().map_or(served, std::slice::from_ref) {
+                report.data.extend([&[][..], &[("Service", service)]].map(|dimensions| Datum {
+                    home: Namespace { account: home.account, region: region.clone() },
+                    metric: metric(SECURITY, name, dimensions),
+                    unit: "Count".into(),
+                    kind: SeriesKind::Counter,
+                    is_fine: false,
+                    point: Point::of(at, Decimal::ONE, count),
+                }));
+            }
+        }
         let mut add = |metric: Metric, unit: Arc<str>, kind, point| {
             report.data.push(Datum { home: home.clone(), metric: metric.sorted(), unit, kind, is_fine: false, point });
         };
@@ -205,12 +238,6 @@ impl Minute {
             let dimensions = [("Service", service), ("Type", "API"), ("Resource", name), ("Class", "None")];
             let point = Point::of(at, Decimal::ONE, calls);
             add(metric("AWS/Usage", "CallCount", &dimensions), NO_UNIT.into(), SeriesKind::Counter, point);
-        }
-        for ((name, service), count) in events {
-            for dimensions in [&[][..], &[("Service", service)]] {
-                let point = Point::of(at, Decimal::ONE, count);
-                add(metric(SECURITY, name, dimensions), "Count".into(), SeriesKind::Counter, point);
-            }
         }
         for (reason, count) in filtered.dropped {
             for dimensions in [&[][..], &[("Reason", reason)]] {
@@ -227,6 +254,13 @@ impl Minute {
             |(group, name, calls)| CountedCalls { home: home.clone(), month: Month::of(at), group, name, calls };
         report.calls.extend(all.into_iter().chain(principals).chain(tags).map(counted));
     }
+}
+
+/// Returns the record's secret if it belongs to the record's account, which must not learn another account's tags or
+/// regions.
+fn own_secret<'a>(record: &Record, state: &'a State) -> Option<&'a Arc<Secret>> {
+    let own = record.resources.first().filter(|resource| resource.account == record.account)?;
+    state.secret_by_arn(&SecretArn::from_stored(&own.arn))
 }
 
 /// Returns whether a call is billable: an authenticated Secrets Manager call that was not throttled and did not fail

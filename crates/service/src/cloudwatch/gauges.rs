@@ -66,7 +66,7 @@ async fn sealed_nodes(replica: &Replica) -> u64 {
     said.into_iter().flatten().map(|status| u64::from(status.sealed)).sum()
 }
 
-fn state_gauges(state: &State, now: Timestamp) -> Gauges {
+pub(crate) fn state_gauges(state: &State, now: Timestamp) -> Gauges {
     let mut gauges = Gauges::default();
     let counts = state
         .namespaces()
@@ -76,7 +76,9 @@ fn state_gauges(state: &State, now: Timestamp) -> Gauges {
     let mut overdue: BTreeMap<&Namespace, u64> = BTreeMap::new();
     for secret in state.auto_rotating_from(SecretUid(0)).filter(|secret| !secret.is_scheduled_for_deletion()) {
         let due = describe_rotation(secret).and_then(|rotation| rotation.next_rotation_date);
-        *overdue.entry(&secret.namespace).or_default() += u64::from(due.is_some_and(|due| due < now));
+        for copy in state.regional_copies(secret) {
+            *overdue.entry(&copy.namespace).or_default() += u64::from(due.is_some_and(|due| due < now));
+        }
     }
     gauges.measure(
         "RotationOverdue",

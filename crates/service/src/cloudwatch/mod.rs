@@ -51,6 +51,8 @@ pub(crate) use self::alarms::{
 pub(crate) use self::audit_metrics::count;
 pub(crate) use self::describe_alarms::{DescribeAlarmHistory, DescribeAlarms, DescribeAlarmsForMetric};
 pub use self::email::{MailServer, MailTls};
+#[cfg(test)]
+pub(crate) use self::gauges::state_gauges;
 pub(crate) use self::log_group::{DescribeLogGroups, DescribeLogStreams, FilterLogEvents};
 pub(crate) use self::metric_filters::{DeleteMetricFilter, DescribeMetricFilters, PutMetricFilter, TestMetricFilter};
 pub(crate) use self::metric_queries::{GetMetricData, GetMetricStatistics, ListMetrics};

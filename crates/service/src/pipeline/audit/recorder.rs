@@ -135,8 +135,7 @@ impl Recording {
 
     /// Returns the region in which an event of `service` appears.
     pub(super) fn region_of(&self, service: &str, region: &Region) -> String {
-        let is_regional = ["secretsmanager", "kms", "cloudtrail", "cloudwatch", "sns", "logs"].contains(&service);
-        let global = if is_regional { None } else { self.global_region() };
+        let global = if audit::is_global_service(service) { self.global_region() } else { None };
         global.as_ref().unwrap_or(region).as_str().to_owned()
     }
 

@@ -26,7 +26,7 @@ const SOURCE_SUMMARIES: usize = 100;
 /// Size limit for each sender-controlled string.
 const TEXT_BYTES: usize = 256;
 /// Action and error code of a per-account summary.
-const MIXED: (&str, &str) = ("conclave:UnauthenticatedRequests", "Unauthenticated");
+const MIXED: (&str, &str) = ("conclave:UnauthenticatedRequests", audit::UNAUTHENTICATED);
 
 /// The unauthenticated requests of the current second.
 #[derive(Default)]

@@ -3,17 +3,16 @@
 use std::collections::BTreeSet;
 
 use api::monitoring::{DimensionInput, ListMetricsInput, PutMetricAlarmInput};
-use api::secrets::DescribeSecretInput;
 use askama::Template;
 use axum::response::Response;
+use service::alarm_presets::{PRESETS, Preset, SECRET_READS, SECURITY, Source, secret_read_pattern};
 use service::{Action, Request};
-use types::{ApiError, ErrorCode};
+use types::{ApiError, ErrorCode, Region};
 
-use super::presets::{PRESETS, Preset, SECURITY, Source};
 use super::subscriptions::{Endpoint, Topic, list_topics};
 use super::undo::Created;
 use super::{Alarm, COMPARISONS, MISSING_DATA, can_create, secret_filter};
-use crate::request::{Visit, call, call_optional, form_error, input, redirect_to};
+use crate::request::{Visit, call_optional, form_error, input, redirect_to};
 use crate::response_tree::Doc;
 
 const MAX_NAME_CHARS: usize = 255;
@@ -94,6 +93,14 @@ impl FormPage<'_> {
         let mut values: BTreeSet<&str> = built_in.collect();
         values.extend(self.metrics["Metrics"].list().iter().map(|metric| metric[field].text()));
         values
+    }
+
+    /// Returns the regions whose secrets and keys the alarm does not watch.
+    fn missed_regions(&self) -> Option<String> {
+        let regions = self.visit.regions();
+        let others: Vec<&str> =
+            regions.iter().filter(|region| **region != self.visit.region).map(Region::as_str).collect();
+        (self.preset.is_regional && !others.is_empty()).then(|| others.join(", "))
     }
 
     fn is_custom(&self) -> bool {
@@ -188,9 +195,8 @@ impl<'a> Plan<'a> {
 
     async fn add_secret_filter(&mut self, visit: &Visit<'_>) -> Result<(), ApiError> {
         let secret = visit.form.non_empty("secret").ok_or_else(|| form_error("Enter the name of the secret."))?;
-        let described = call!(visit, DescribeSecretInput { secret_id: secret })?;
-        let secret = &described["Secret"];
-        let pattern = secret_filter::pattern(secret["ARN"].text());
+        let secret = secret_filter::find_secret(visit, &secret).await?;
+        let pattern = secret_read_pattern(secret["ARN"].text());
         let metric = secret_filter::metric_name(self.name, secret["ARN"].text());
         self.alarm.metric_name = Some(metric.clone());
         self.filter = (!secret_filter::exists(visit, &metric, &pattern).await?).then_some((metric, pattern));
@@ -221,7 +227,7 @@ fn condition(visit: &Visit<'_>, preset: &Preset) -> Result<PutMetricAlarmInput, 
     let (namespace, metric, dimensions, statistic) = match preset.source {
         Source::Security { metric, dimensions, statistic } => (SECURITY, metric, dimensions, statistic),
         // The metric depends on the secret, which is looked up later.
-        Source::SecretReads => (secret_filter::NAMESPACE, "", "", "Sum"),
+        Source::SecretReads => (SECRET_READS, "", "", "Sum"),
         Source::Custom => (field("namespace"), field("metric"), field("dimensions"), field("statistic")),
     };
     let (comparison, periods, missing_data) = match preset.source {

@@ -7,10 +7,10 @@ use api::topics::ListSubscriptionsByTopicInput;
 use askama::Template;
 use axum::response::Response;
 use service::Action;
+use service::alarm_presets::{SECRET_READS, SECURITY};
 use types::shell::quoted;
 use types::{ApiError, ErrorCode};
 
-use super::presets::SECURITY;
 use super::{Alarm, secret_filter};
 use crate::confirmation::Confirmation;
 use crate::layout::status_of;
@@ -52,7 +52,7 @@ impl Page<'_> {
             (SECURITY, "RotationFailed") => ("event", "RotationFailed"),
             (SECURITY, "RootActivity") => ("user", "root"),
             (SECURITY, "PolicyChange") => ("show", "changes"),
-            (secret_filter::NAMESPACE, _) => ("show", "reads"),
+            (SECRET_READS, _) => ("show", "reads"),
             _ => return None,
         };
         self.visit.can_open("audit").then(|| self.visit.page_url("audit", &[filter]))

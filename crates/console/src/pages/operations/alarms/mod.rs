@@ -3,7 +3,6 @@
 pub(super) mod create;
 pub(super) mod details;
 pub(super) mod list;
-mod presets;
 mod secret_filter;
 pub(super) mod subscriptions;
 mod undo;

@@ -6,14 +6,16 @@
 
 use api::logs::{DeleteMetricFilterInput, DescribeMetricFiltersInput, MetricTransformationInput, PutMetricFilterInput};
 use api::monitoring::DescribeAlarmsForMetricInput;
+use api::secrets::DescribeSecretInput;
 use service::Action;
+use service::alarm_presets::SECRET_READS;
 use sha2::{Digest, Sha256};
-use types::{ApiError, ErrorCode};
+use types::{ApiError, ErrorCode, SecretArn};
 
 use super::Alarm;
 use crate::request::{Visit, call, form_error, input};
+use crate::response_tree::Doc;
 
-pub(super) const NAMESPACE: &str = "SecretReads";
 const LOG_GROUP: &str = "conclave/cloudtrail";
 /// Leaves room for the suffix in a metric name of 255 characters.
 const MAX_PREFIX_CHARS: usize = 246;
@@ -38,9 +40,28 @@ fn filter_name(metric: &str) -> String {
     format!("secret-reads/{metric}")
 }
 
-/// Returns the pattern that matches successful reads of a secret. A secret's ARN contains no quotes or wildcards.
-pub(super) fn pattern(secret_arn: &str) -> String {
-    format!(r#"{{ $.eventName = "GetSecretValue" && $.errorCode NOT EXISTS && $.resources[0].ARN = "{secret_arn}" }}"#)
+/// Describes the secret that an alarm is to watch. If it is in another region, the error names that region.
+pub(super) async fn find_secret(visit: &Visit<'_>, id: &str) -> Result<Doc, ApiError> {
+    let use_region = |region| form_error(format!("This secret is in {region}. Create the alarm in that region."));
+    if let Some(home) = SecretArn::from_stored(id).namespace() {
+        if home.account != visit.visitor.account {
+            return Err(form_error("Only the account that owns a secret sees all its reads. Create the alarm there."));
+        }
+        if home.region != visit.region {
+            return Err(use_region(home.region));
+        }
+    }
+    match call!(visit, DescribeSecretInput { secret_id: id }) {
+        Err(error) if error.code == ErrorCode::ResourceNotFound => {
+            for region in visit.regions() {
+                if region != visit.region && visit.secret_in_region(id, &region).await?.is_present() {
+                    return Err(use_region(region));
+                }
+            }
+            Err(error)
+        }
+        described => Ok(described?["Secret"].clone()),
+    }
 }
 
 /// Returns whether the metric's filter already exists with this pattern. Fails if it exists with another one.
@@ -61,7 +82,7 @@ pub(super) async fn exists(visit: &Visit<'_>, metric: &str, pattern: &str) -> Re
 
 pub(super) async fn create(visit: &Visit<'_>, metric: &str, pattern: &str) -> Result<(), ApiError> {
     let transformation =
-        input!(MetricTransformationInput { metric_namespace: NAMESPACE, metric_name: metric, metric_value: "1" });
+        input!(MetricTransformationInput { metric_namespace: SECRET_READS, metric_name: metric, metric_value: "1" });
     call!(
         visit,
         PutMetricFilterInput {
@@ -85,11 +106,11 @@ pub(super) async fn delete(visit: &Visit<'_>, metric: &str) -> Result<(), ApiErr
 pub(super) async fn removable_with<'a>(visit: &Visit<'_>, alarm: &'a Alarm) -> Result<Option<&'a str>, ApiError> {
     let metric = alarm.at("MetricName").text();
     let is_own = metric.rsplit_once('-').is_some_and(|(prefix, _)| prefix == metric_prefix(alarm.name()));
-    let has_filter = is_own && alarm.at("Namespace").text() == NAMESPACE;
+    let has_filter = is_own && alarm.at("Namespace").text() == SECRET_READS;
     if !(has_filter && visit.can(Action::DeleteMetricFilter) && visit.can(Action::DescribeAlarmsForMetric)) {
         return Ok(None);
     }
-    let found = call!(visit, DescribeAlarmsForMetricInput { namespace: NAMESPACE, metric_name: metric })?;
+    let found = call!(visit, DescribeAlarmsForMetricInput { namespace: SECRET_READS, metric_name: metric })?;
     let is_unshared = found["MetricAlarms"].list().iter().all(|other| other["AlarmName"].text() == alarm.name());
     Ok(is_unshared.then_some(metric))
 }
