@@ -1,19 +1,22 @@
 //! Operations that list alarms and their history.
 
+use std::collections::HashMap;
+use std::collections::hash_map::Entry;
 use std::sync::{Arc, OnceLock};
 
 use ::cloudwatch::{COMPARISONS, MISSING_DATA, OverBudget, RuleCache, STATES, Statistic, api_name_of};
 use api::monitoring::{DescribeAlarmHistoryInput, DescribeAlarmsForMetricInput, DescribeAlarmsInput};
 use api::{Output, ToValue, Writer, responses};
 use state::{Alarm, AlarmEvent, AlarmEventKind, AlarmState, Metric, MetricWatch, Watched};
-use types::{ApiError, Namespace, Steps, Timestamp};
+use types::{ApiError, ErrorCode, Namespace, Steps, Timestamp};
 
 use super::Monitor;
 use super::alarms::NAMES;
+use super::targets::{ResourceRequest, Subject};
 use super::validate::{
     self, NAME, bad_token, dimensions_output, metric_bytes, over_budget, page, page_length, page_size, validation_error,
 };
-use crate::pipeline::authorize::Authorized;
+use crate::pipeline::authorize::{Action, Authorized, Object, also_allowed, must_be_allowed};
 use crate::pipeline::macros::{no_resource, use_case};
 use crate::pipeline::validate::Constraints;
 use crate::pipeline::{Read, RequestContext};
@@ -35,13 +38,32 @@ const EVENT_KINDS: [(&str, AlarmEventKind); 3] = [
 pub(super) const ORDERS: [(&str, bool); 2] = [("TimestampDescending", false), ("TimestampAscending", true)];
 
 use_case! {
-    DescribeAlarms(DescribeAlarmsInput => AlarmsQuery) -> Alarms = alarms_query;
+    DescribeAlarms(DescribeAlarmsInput => ResourceRequest<AlarmsQuery>) -> Alarms = alarms_query;
     DescribeAlarmsForMetric(DescribeAlarmsForMetricInput => MetricQuery) -> AlarmsOfMetric = metric_query;
     /// Lists alarm history, including that of deleted alarms.
-    DescribeAlarmHistory(DescribeAlarmHistoryInput => HistoryQuery) -> History = history_query;
+    DescribeAlarmHistory(DescribeAlarmHistoryInput => ResourceRequest<HistoryQuery>) -> History = history_query;
 }
 
-no_resource!(AlarmsQuery, MetricQuery, HistoryQuery);
+no_resource!(MetricQuery);
+
+/// Returns the target of a request: the alarm that it names or, as on AWS, `alarm:*` for a listing.
+fn target(home: &Namespace, name: Option<&String>) -> Subject {
+    Subject::alarm(home, name.map_or("*", String::as_str))
+}
+
+/// Returns whether a response may include an alarm, so that a listing does not bypass a Deny on the alarm. As on AWS, a
+/// composite alarm also needs the permission on `*`, because its rule names other alarms.
+fn is_visible(ctx: &RequestContext<'_>, action: Action, name: &str, is_composite: bool) -> Result<bool, ApiError> {
+    ctx.work.steps.take(ALARM_STEPS);
+    let mut decided = also_allowed(ctx, action, &Subject::alarm(&ctx.namespace, name));
+    if is_composite && decided.is_ok() {
+        decided = must_be_allowed(ctx, action, &Object::Any, None).map(drop);
+    }
+    match decided {
+        Err(error) if error.code == ErrorCode::AccessDenied => Ok(false),
+        other => other.map(|()| true),
+    }
+}
 
 pub(crate) struct AlarmsQuery {
     names: Vec<String>,
@@ -64,9 +86,10 @@ fn types(constraints: &mut Constraints, given: Option<Vec<String>>, default: &[b
     [false, true].into_iter().filter(|is_composite| named.contains(is_composite)).collect()
 }
 
-fn alarms_query(input: DescribeAlarmsInput, _: &Namespace) -> Result<AlarmsQuery, ApiError> {
+fn alarms_query(input: DescribeAlarmsInput, home: &Namespace) -> Result<ResourceRequest<AlarmsQuery>, ApiError> {
     let (mut constraints, names) = (Constraints::default(), input.alarm_names.unwrap_or_default());
     constraints.list_length("alarmNames", Some(names.len()), 0..=NAMES);
+    constraints.each("alarmNames", &names, 0..=*NAME.end(), None);
     let is_of_family = input.children_of_alarm_name.is_some() || input.parents_of_alarm_name.is_some();
     let query = AlarmsQuery {
         names,
@@ -79,7 +102,7 @@ fn alarms_query(input: DescribeAlarmsInput, _: &Namespace) -> Result<AlarmsQuery
         size: page_size(&mut constraints, "maxRecords", input.max_records, PAGE),
         from: input.next_token.map(|token| validate::decode_token(&token)).transpose()?.unwrap_or_default(),
     };
-    constraints.finish().map(|()| query)
+    constraints.finish().map(|()| target(home, query.names.first()).with(query))
 }
 
 impl AlarmsQuery {
@@ -114,7 +137,12 @@ fn alarm_bytes(alarm: &Alarm) -> usize {
 }
 
 impl Read for DescribeAlarms {
-    async fn act(query: Authorized<'_, AlarmsQuery>, ctx: &RequestContext<'_>) -> Result<Alarms, ApiError> {
+    async fn act(request: Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Alarms, ApiError> {
+        let query = &request.asked;
+        for name in query.names.iter().skip(1).chain(&query.children_of) {
+            also_allowed(ctx, Action::DescribeAlarms, &Subject::alarm(&ctx.namespace, name))?;
+            ctx.work.yield_if_needed().await?;
+        }
         let (all, steps, empty) = (ctx.state().monitoring(), &ctx.work.steps, RuleCache::default());
         let rules = ctx.extension::<OnceLock<Monitor>>().get().map_or(&empty, |monitor| &monitor.rules);
         let parent = query.children_of.as_ref().and_then(|name| all.alarm(&ctx.namespace, name));
@@ -125,7 +153,10 @@ impl Read for DescribeAlarms {
                 Some(rule) => rule.has_child(&alarm.name, steps).map_err(over_budget)?,
                 None => query.children_of.is_none(),
             };
-            if is_child && query.selects(alarm, rules, steps).map_err(over_budget)? {
+            if is_child
+                && query.selects(alarm, rules, steps).map_err(over_budget)?
+                && is_visible(ctx, Action::DescribeAlarms, &alarm.name, alarm.is_composite())?
+            {
                 wanted.push(alarm);
             }
             if wanted.len() > query.size {
@@ -196,7 +227,10 @@ pub(crate) struct HistoryQuery {
     from: Option<u64>,
 }
 
-fn history_query(input: DescribeAlarmHistoryInput, _: &Namespace) -> Result<HistoryQuery, ApiError> {
+fn history_query(
+    input: DescribeAlarmHistoryInput,
+    home: &Namespace,
+) -> Result<ResourceRequest<HistoryQuery>, ApiError> {
     let mut constraints = Constraints::default();
     let default: &[bool] = if input.alarm_name.is_some() { &[false, true] } else { &[false] };
     let query = HistoryQuery {
@@ -208,11 +242,12 @@ fn history_query(input: DescribeAlarmHistoryInput, _: &Namespace) -> Result<Hist
         size: page_size(&mut constraints, "maxRecords", input.max_records, PAGE),
         from: input.next_token.map(|token| token.parse().map_err(|_| bad_token())).transpose()?,
     };
-    constraints.finish().map(|()| query)
+    constraints.finish().map(|()| target(home, query.alarm.as_ref()).with(query))
 }
 
 impl Read for DescribeAlarmHistory {
-    async fn act(query: Authorized<'_, HistoryQuery>, ctx: &RequestContext<'_>) -> Result<History, ApiError> {
+    async fn act(request: Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<History, ApiError> {
+        let query = &request.asked;
         let is_left = |sequence: u64, from: u64| if query.is_ascending { sequence >= from } else { sequence <= from };
         let is_wanted = |event: &&Arc<AlarmEvent>| {
             ctx.work.steps.take(32);
@@ -222,10 +257,25 @@ impl Read for DescribeAlarmHistory {
                 && query.times.contains(&event.at)
                 && query.from.is_none_or(|from| is_left(event.sequence, from))
         };
-        let wanted = ctx.state().monitoring().alarm_events(&ctx.namespace).filter(is_wanted).cloned().map(Item);
-        let token = |item: &Item| item.0.sequence.to_string();
-        let (items, next_token) =
-            if query.is_ascending { page(wanted, query.size, token) } else { page(wanted.rev(), query.size, token) };
+        let mut events: Vec<_> = ctx.state().monitoring().alarm_events(&ctx.namespace).filter(is_wanted).collect();
+        if !query.is_ascending {
+            events.reverse();
+        }
+        let (mut visible, mut decisions) = (Vec::new(), HashMap::new());
+        for event in events {
+            let is_shown = match decisions.entry((&event.alarm, event.is_composite)) {
+                Entry::Occupied(known) => *known.get(),
+                Entry::Vacant(new) => {
+                    *new.insert(is_visible(ctx, Action::DescribeAlarmHistory, &event.alarm, event.is_composite)?)
+                }
+            };
+            visible.extend(is_shown.then(|| Item(event.clone())));
+            ctx.work.yield_if_needed().await?;
+            if visible.len() > query.size {
+                break;
+            }
+        }
+        let (items, next_token) = page(visible.into_iter(), query.size, |item| item.0.sequence.to_string());
         Ok(History { items, next_token })
     }
 }

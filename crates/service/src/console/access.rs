@@ -12,7 +12,9 @@ use types::{AccountId, ApiError, ErrorCode, Namespace, Principal, SessionName, l
 use super::AnyCaller;
 use super::secret_history::SecretQuery;
 use crate::pipeline::authorize::access_analysis::{AccessConditions, access_conditions, cross_account_conditions};
-use crate::pipeline::authorize::{Action, Authorized, Object, SecretObject, also_allowed, may_use_key};
+use crate::pipeline::authorize::{
+    Action, Authorized, Object, SecretObject, also_allowed, may_use_key, must_be_allowed,
+};
 use crate::pipeline::macros::{no_resource, use_case};
 use crate::pipeline::resource_id::secret_target;
 use crate::pipeline::validate::Constraints;
@@ -97,6 +99,9 @@ impl Read for ListAllowedPrincipals {
         let mut allowed = Vec::new();
         for (principal, arn, kind, name) in own {
             let terms = access_conditions(ctx, &ctx.as_principal(principal, &ctx.namespace), question.action, &object);
+            if terms.is_some() {
+                may_simulate(ctx, &arn)?;
+            }
             allowed.extend(terms.map(|terms| Allowed { arn, kind, name, terms }));
             ctx.work.steps.take(STEPS_PER_PRINCIPAL);
             ctx.work.yield_if_needed().await?;
@@ -113,6 +118,17 @@ impl Read for ListAllowedPrincipals {
         }
         Ok(Principals(allowed))
     }
+}
+
+/// Checks that the caller may simulate the policies of a listed principal. A denial fails the whole request, because a
+/// list with omissions would understate who has access.
+fn may_simulate(ctx: &RequestContext<'_>, arn: &str) -> Result<(), ApiError> {
+    let state = ctx.state();
+    let tags = state.id_of_arn(arn).and_then(|id| {
+        state.user(&id).map(|user| user.tags.as_slice()).or_else(|| state.role(&id).map(|role| role.tags.as_slice()))
+    });
+    let object = Object::Named { arn: arn.into(), tags: tags.unwrap_or_default() };
+    must_be_allowed(ctx, Action::SimulatePrincipalPolicy, &object, None).map(drop)
 }
 
 /// Returns the `AWS` principals in a policy. Each entry has the principal as written, its account and its ARN. `*` is

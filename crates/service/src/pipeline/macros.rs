@@ -78,6 +78,11 @@ macro_rules! no_resource {
             fn object<'v>(&'v self, _: &'v $crate::pipeline::RequestContext<'_>) -> $crate::pipeline::authorize::Object<'v> {
                 $crate::pipeline::authorize::Object::Any
             }
+
+            #[cfg(test)]
+            fn has_no_resource() -> bool {
+                true
+            }
         })+
     };
 }

@@ -93,6 +93,11 @@ impl Target for Probe<'_> {
 }
 
 fn is_capable_anywhere(ctx: &RequestContext<'_>, action: Action) -> bool {
+    if action == Action::DescribeAlarms {
+        // The pages list alarms, for which a permission on some of them is not enough.
+        let all = Object::Named { arn: state::Alarm::arn_of(&ctx.namespace, "*").into(), tags: &[] };
+        return is_possible(ctx, action, &all, is_request_key);
+    }
     if !has_resource(action) {
         return is_possible(ctx, action, &Object::Any, is_request_key);
     }
@@ -110,8 +115,6 @@ fn has_resource(action: Action) -> bool {
         || matches!(
             action,
             Action::LookupEvents
-                | Action::DescribeAlarms
-                | Action::DescribeAlarmHistory
                 | Action::GetMetricData
                 | Action::GetMetricStatistics
                 | Action::ListMetrics

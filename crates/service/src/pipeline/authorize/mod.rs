@@ -117,6 +117,15 @@ pub(crate) trait Target {
     fn owner(&self) -> Option<AccountId> {
         None
     }
+
+    /// Returns whether requests of this type are always authorized against `*`.
+    #[cfg(test)]
+    fn has_no_resource() -> bool
+    where
+        Self: Sized,
+    {
+        false
+    }
 }
 
 /// A request that has passed authorization.

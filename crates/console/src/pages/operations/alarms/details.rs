@@ -69,7 +69,7 @@ pub(crate) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
         };
         topics.push(Topic { name: arn.last_part().to_owned(), states: states.join(", "), subscriptions });
     }
-    let history = match visit.can(Action::DescribeAlarmHistory) {
+    let history = match visit.can_on_arn(Action::DescribeAlarmHistory, alarm.at("AlarmArn").text()) {
         true => call_optional!(
             visit,
             DescribeAlarmHistoryInput {
