@@ -172,6 +172,39 @@ fn secret_access_counts_replica_reads() {
 
 #[ignore = "needs `cargo xtask test`"]
 #[test]
+fn master_secret_is_not_unused_and_its_deletion_warns() {
+    let cluster = Cluster::start(1).unwrap();
+    for name in ["idle", "master"] {
+        cluster.conclave(["secret", "create", name]).stdin("value").run().unwrap().success().unwrap();
+    }
+    let described = json_of(&cluster, &["secret", "describe", "master"]);
+    let arn = described["ARN"].as_str().unwrap();
+    json_of(
+        &cluster,
+        &[
+            "rotator",
+            "create",
+            "pg",
+            "--builtin",
+            "postgres",
+            "--allow-host=127.0.0.1",
+            "--allow-user=app",
+            "--master-secret",
+            arn,
+        ],
+    );
+    let run = |line: &str| cluster.conclave(line.split(' ')).run().unwrap();
+    assert_eq!(run("secret unused --days 0").stdout, "idle\n");
+    for line in ["secret delete master", "secret delete master --force"] {
+        let deleted = run(line);
+        assert!(deleted.code == Some(0) && deleted.stderr.contains("needed by the rotator pg"), "{}", deleted.stderr);
+    }
+    assert_eq!(run("secret delete idle").stderr, "");
+    assert!(run("secret describe idle").stdout.contains("deletion     requested 2"));
+}
+
+#[ignore = "needs `cargo xtask test`"]
+#[test]
 fn rejected_url_password_never_leaks() {
     let cluster = Cluster::start(1).unwrap();
     for (to, endpoint) in

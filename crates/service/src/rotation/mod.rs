@@ -20,7 +20,7 @@ mod rate_limit;
 pub(crate) mod rotate_secret;
 pub(crate) mod rotators;
 pub(crate) mod runtime;
-mod secret_store;
+pub(crate) mod secret_store;
 mod targets;
 pub(crate) mod validate;
 

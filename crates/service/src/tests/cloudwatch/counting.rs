@@ -17,7 +17,7 @@ use crate::tests::support::world::{ROOT_URI, START, World, account, caller, cert
 
 const DESCRIBES: &str = "{ $.eventName = DescribeSecret }";
 
-async fn count_trail(world: &World) {
+pub(super) async fn count_trail(world: &World) {
     let (node, end) = world.trail.last_sequences().pop_first().unwrap();
     count(&world.pipeline, node, end).await;
 }
@@ -77,8 +77,8 @@ async fn unserved_region_becomes_no_key() {
     let state = world.state();
     let rows: Vec<_> = state.monitoring().usage_of(Month::of(START)).flat_map(|usage| &usage.rows).collect();
     assert!(!rows.is_empty() && rows.iter().all(|row| row.region == home().region && row.amounts.calls == 1));
-    assert!(state.monitoring().all_series().all(|series| series.home == home()));
-    assert_eq!(sum(&world, "RootActivity"), 3.0);
+    assert!(state.monitoring().all_series().all(|series| world.pipeline.regions().contains(&series.home.region)));
+    assert_eq!(sum(&world, "RootActivity"), 6.0, "three requests, in each of two regions");
 }
 
 #[tokio::test]

@@ -4,19 +4,36 @@ mod budgets;
 mod cis;
 mod counting;
 mod history;
+mod presets;
 mod topic_policies;
 mod usage;
 mod validation;
 
 use ::cloudwatch::{Statistic, periods};
 use api::logs::FilterLogEventsInput;
-use api::monitoring::{ListMetricsInput, MetricDatumInput, PutMetricDataInput};
+use api::monitoring::{ListMetricsInput, MetricDatumInput, PutMetricAlarmInput, PutMetricDataInput};
 use api::{Output, Value, Writer};
 use state::{Command, TidyMonitoring};
 use types::{ErrorCode, Steps, Timestamp};
 
 use super::support::world::{START, World, text};
 use crate::cloudwatch::{FilterLogEvents, ListMetrics, PutMetricData};
+
+/// Returns an alarm that fires if a metric's sum over five minutes is at least 1.
+pub(super) fn alarm_on(name: &str, namespace: &str, metric: &str) -> PutMetricAlarmInput {
+    PutMetricAlarmInput {
+        alarm_name: text(name),
+        namespace: text(namespace),
+        metric_name: text(metric),
+        statistic: text("Sum"),
+        comparison_operator: text("GreaterThanOrEqualToThreshold"),
+        threshold: Some(1.0),
+        period: Some(300),
+        evaluation_periods: Some(1),
+        treat_missing_data: text("notBreaching"),
+        ..Default::default()
+    }
+}
 
 #[tokio::test]
 async fn downsampling_preserves_sums_until_expiry() {

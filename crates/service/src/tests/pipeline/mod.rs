@@ -9,4 +9,5 @@ mod consistency;
 mod cross_account;
 mod privileges;
 mod requests;
+mod resource_types;
 mod throttle;

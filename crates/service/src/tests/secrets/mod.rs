@@ -12,5 +12,6 @@ mod random_requests;
 mod replication;
 mod resource_policies;
 mod update;
+pub(crate) mod usage;
 mod versions;
 mod watch;
