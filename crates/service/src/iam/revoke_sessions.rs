@@ -40,11 +40,11 @@ changes! {
 fn current_or_deleted_id(entity: &Entity, ctx: &RequestContext<'_>) -> Result<UniqueId, ApiError> {
     id_of(entity, ctx).or_else(|missing| {
         let (kind, name) = match entity {
-            Entity::User(name) => (IdentityKind::User, name.folded()),
-            Entity::Role(name) => (IdentityKind::Role, name.folded()),
+            Entity::User(name) => (IdentityKind::User, name.as_str()),
+            Entity::Role(name) => (IdentityKind::Role, name.as_str()),
             _ => return Err(missing),
         };
-        ctx.state().deleted_identities_named(ctx.namespace.account, kind, &name).find_map(|it| it.id).ok_or(missing)
+        ctx.state().deleted_identities_named(ctx.namespace.account, kind, name).find_map(|it| it.id).ok_or(missing)
     })
 }
 

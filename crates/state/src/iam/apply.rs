@@ -152,7 +152,7 @@ impl State {
             return Err(types::ApiError::USER_HAS_PASSWORD.into());
         }
         self.check_identity_deletable(id, &user.permissions)?;
-        self.record_deletion(user.account, Some(*id), user.name.folded(), user.sessions_revoked_at);
+        self.record_deletion(user.account, Some(*id), user.name.as_str().into(), user.sessions_revoked_at);
         self.identities.remove_user(id);
         Ok(())
     }
@@ -250,7 +250,7 @@ impl State {
     fn delete_role(&mut self, id: &UniqueId) -> ChangeResult {
         let role = self.role(id).ok_or(Refusal::Conflict)?;
         self.check_identity_deletable(id, &role.permissions)?;
-        self.record_deletion(role.account, Some(*id), role.name.folded(), role.sessions_revoked_at);
+        self.record_deletion(role.account, Some(*id), role.name.as_str().into(), role.sessions_revoked_at);
         self.identities.remove_role(id);
         Ok(())
     }
@@ -532,10 +532,10 @@ impl State {
             (None, IdentityKind::User) => {
                 let user = self.user(of).ok_or(Refusal::Conflict)?.clone();
                 self.replace_user(index, User { sessions_revoked_at: index, ..user.as_ref().clone() });
-                user.name.folded()
+                user.name.as_str().into()
             }
             (None, IdentityKind::Role) => {
-                let name = self.role(of).ok_or(Refusal::Conflict)?.name.folded();
+                let name = self.role(of).ok_or(Refusal::Conflict)?.name.as_str().into();
                 self.change_role(index, of, |role| role.sessions_revoked_at = index)?;
                 name
             }

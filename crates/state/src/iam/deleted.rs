@@ -19,7 +19,7 @@ pub struct DeletedIdentity {
     pub account: AccountId,
     /// `None` for an identity provider.
     pub id: Option<UniqueId>,
-    /// The case-folded name of a user or role, or the ARN of a provider.
+    /// The name of a user or role, or the ARN of a provider.
     pub name: Arc<str>,
     /// Sessions that were derived from the user or role before this log index are invalid.
     pub sessions_revoked_at: u64,
@@ -36,7 +36,7 @@ impl State {
         revoked_at.is_some_and(|at| at <= since) && self.is_open(account)
     }
 
-    /// Returns the deleted users or roles that had this case-folded name.
+    /// Returns the deleted users or roles that had this name.
     pub fn deleted_identities_named(
         &self,
         account: AccountId,
@@ -81,7 +81,7 @@ impl State {
         }
     }
 
-    /// Revokes the sessions that were derived from any deleted user or role with this case-folded name.
+    /// Revokes the sessions that were derived from any deleted user or role with this name.
     pub(super) fn revoke_deleted(&mut self, index: u64, account: AccountId, kind: IdentityKind, name: &str) {
         let namesakes: Vec<_> = self.deleted_identities_named(account, kind, name).cloned().collect();
         for deleted in namesakes {

@@ -87,7 +87,9 @@ async fn revocation_and_deletion_work_in_any_order() {
             }
             let later = assume(&people, &assume(&people, &people.ann, "first").await, "second").await;
             assert!(is_valid(&people, &later).await);
-            assert_eq!(code(revoke_user(&people, "first").await), Some(ErrorCode::NoSuchEntity));
+            for unknown in ["first", "ANN"] {
+                assert_eq!(code(revoke_user(&people, unknown).await), Some(ErrorCode::NoSuchEntity));
+            }
         }
     }
 }
