@@ -3,7 +3,11 @@
 //! A condition is *open* if its key depends on the request, as the MFA and source IP keys do. The analysis assumes the
 //! most favourable request: an Allow with open conditions applies, and a Deny with open conditions does not.
 
-use crate::compiled::{MatchStrength, Request};
+use types::Steps;
+
+use crate::analysis_limits::{COPY_STEPS, SCAN_STEPS, TooComplex, capped, charge, summarize};
+use crate::compiled::{DecisionBudget, MatchStrength, Request};
+use crate::condition::Condition;
 use crate::context::{Context, KeyLookup};
 use crate::decision::{Cause, Layer};
 use crate::document::Effect;
@@ -29,7 +33,18 @@ pub struct Access<'a> {
 struct Candidate<'a> {
     matched: Matched<'a>,
     strength: MatchStrength,
-    open: Vec<String>,
+    open: Vec<&'a Condition>,
+    /// The size of the statement.
+    size: usize,
+}
+
+impl Candidate<'_> {
+    fn describe_conditions(&self) -> String {
+        let describe = |Condition { operator, key, values }: &Condition| {
+            format!("{key} {operator} {}", format_values(values.iter().map(String::as_str)))
+        };
+        summarize(self.open.iter().copied(), describe).join(" and ")
+    }
 }
 
 /// Returns the conditions under which `subject` may perform `action`, or `None` if it is never allowed.
@@ -37,13 +52,25 @@ struct Candidate<'a> {
 /// `context` holds the keys common to all requests. `is_open` returns whether a request could supply a key that
 /// `context` lacks.
 pub fn access<'a>(
+    steps: &Steps,
     subject: &Subject<'_>,
     (action, resource): (&str, Option<&str>),
     (context, is_open): (&Context<'_>, fn(&str) -> bool),
     layers: &Layers<'a>,
-) -> Option<Access<'a>> {
-    let request = request(subject, action, resource, context, layers)?;
-    let of_resource = resource_policy(subject, layers);
+) -> Result<Option<Access<'a>>, TooComplex> {
+    let Some(request) = request(subject, action, resource, context, layers) else { return Ok(None) };
+    capped(steps, |steps| {
+        analyze(steps, &Request { effort: DecisionBudget::of(steps.left()), ..request }, layers, is_open)
+    })
+}
+
+fn analyze<'a>(
+    steps: &Steps,
+    request: &Request<'_>,
+    layers: &Layers<'a>,
+    is_open: fn(&str) -> bool,
+) -> Result<Option<Access<'a>>, TooComplex> {
+    let of_resource = resource_policy(request.subject, layers);
     let policies = [
         (Layer::Identity, layers.identity),
         (Layer::Boundary, layers.boundary.as_slice()),
@@ -52,14 +79,23 @@ pub fn access<'a>(
         (Layer::Guardrail, layers.guardrails),
     ];
     let policies = policies.into_iter().flat_map(|(layer, policies)| policies.iter().map(move |named| (layer, named)));
-    let (denies, mut allows): (Vec<_>, Vec<_>) = policies
-        .flat_map(|(layer, named)| candidates(&request, layer, named, is_open))
-        .partition(|candidate| candidate.matched.effect == Effect::Deny);
+    let mut found = Vec::new();
+    for (layer, named) in policies {
+        found.extend(candidates(steps, request, layer, named, is_open)?);
+    }
+    request.effort.settle(steps)?;
+    let (denies, mut allows): (Vec<_>, Vec<_>) =
+        found.into_iter().partition(|candidate| candidate.matched.effect == Effect::Deny);
+    if denies.iter().any(|deny| deny.open.is_empty()) {
+        return Ok(None);
+    }
     // Discard an Allow if some Deny applies whenever the Allow does.
+    let comparisons = allows.iter().map(|allow| allow.open.len().max(1)).sum();
+    charge(steps, comparisons, denies.iter().map(|deny| SCAN_STEPS * deny.size as u64).sum())?;
     allows.retain(|allow| !denies.iter().any(|deny| deny.open.iter().all(|open| allow.open.contains(open))));
-    let is_allowed = |verdicts: &Verdicts<'a>| conclude(&request, layers, verdicts).is_allowed();
-    if denies.iter().any(|deny| deny.open.is_empty()) || !is_allowed(&verdicts_of(&allows)) {
-        return None;
+    let is_allowed = |verdicts: &Verdicts<'a>| conclude(request, layers, verdicts).is_allowed();
+    if !is_allowed(&verdicts_of(&allows)) {
+        return Ok(None);
     }
 
     let mut conditions = Vec::new();
@@ -73,30 +109,34 @@ pub fn access<'a>(
             let (enough, others): (Vec<_>, Vec<_>) =
                 open.into_iter().partition(|allow| is_allowed(&add_allow(without, allow)));
             let (needed, joint) = if enough.is_empty() { (others, " and ") } else { (enough, ", or ") };
-            let mut words: Vec<_> = needed.iter().map(|allow| allow.open.join(" and ")).collect();
+            let mut words = summarize(&needed, Candidate::describe_conditions);
             words.dedup();
             conditions.push(words.join(joint));
             allows.extend(needed);
         }
     }
-    conditions.extend(denies.iter().map(|deny| format!("not ({})", deny.open.join(" and "))));
+    conditions.extend(summarize(&denies, |deny| format!("not ({})", deny.describe_conditions())));
     conditions.dedup();
-    let decision = conclude(&request, layers, &verdicts_of(&allows));
+    let decision = conclude(request, layers, &verdicts_of(&allows));
     let decides = |matched: &Matched<'a>| matched.layer == decision.layer && Some(matched.statement) == decision.cause;
-    Some(Access { by: allows.into_iter().map(|allow| allow.matched).find(decides), conditions })
+    Ok(Some(Access { by: allows.into_iter().map(|allow| allow.matched).find(decides), conditions }))
 }
 
 /// Returns the statements of a policy that apply if their open conditions hold.
 fn candidates<'a>(
+    steps: &Steps,
     request: &Request<'_>,
     layer: Layer,
     named: &Named<'a>,
     is_open: fn(&str) -> bool,
-) -> Vec<Candidate<'a>> {
-    let statements = named.policy.compiled.statements().iter().zip(&named.policy.statements);
-    let about = statements.enumerate().filter(|(_, (statement, _))| statement.actions.has(&request.action));
-    let candidates = about.filter(|(_, (statement, _))| statement.matches_resource(request));
-    let candidates = candidates.filter_map(|(number, (statement, source))| {
+) -> Result<Vec<Candidate<'a>>, TooComplex> {
+    let summary = request.summary();
+    let statements: Vec<_> = named.policy.compiled.candidates(&summary, &request.effort).collect();
+    charge(steps, statements.iter().map(|(_, statement)| statement.size).sum(), COPY_STEPS)?;
+    let about = statements.into_iter().filter(|(_, statement)| statement.matches_action(request));
+    let candidates = about.filter(|(_, statement)| statement.matches_resource(request));
+    let candidates = candidates.filter_map(|(number, statement)| {
+        let source = named.policy.statements.get(number)?;
         let strength = match layer {
             Layer::Resource => statement.principal_match(request)?,
             _ => statement.applies_in_identity_policy().then_some(MatchStrength::Direct)?,
@@ -104,17 +144,16 @@ fn candidates<'a>(
         let mut open = Vec::new();
         for (condition, written) in statement.conditions.iter().zip(&source.conditions) {
             if matches!(request.context.find(&condition.key), KeyLookup::Absent) && is_open(&written.key) {
-                let values = format_values(written.values.iter().map(String::as_str));
-                open.push(format!("{} {} {values}", written.key, written.operator));
+                open.push(written);
             } else if !condition.holds(request, statement.indeterminate_result()) {
                 return None;
             }
         }
         let cause = Cause { policy: named.name, statement: number, sid: source.sid.as_deref() };
         let matched = Matched { layer, effect: statement.effect, statement: cause, position: source.span.start };
-        Some(Candidate { matched, strength, open })
+        Some(Candidate { matched, strength, open, size: statement.size })
     });
-    candidates.collect()
+    Ok(candidates.collect())
 }
 
 fn verdicts_of<'a>(allows: &[Candidate<'a>]) -> Verdicts<'a> {
@@ -170,7 +209,9 @@ mod tests {
         let mut context = Context::new();
         context.set("aws:username", "ann");
         let asked = ("secretsmanager:ListSecrets", None);
-        access(&subject, asked, (&context, |key| !key.contains("Tag/")), &layers).map(|access| access.conditions)
+        access(&Steps::default(), &subject, asked, (&context, |key| !key.contains("Tag/")), &layers)
+            .unwrap()
+            .map(|access| access.conditions)
     }
 
     #[test]

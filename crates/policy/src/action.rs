@@ -505,7 +505,7 @@ mod tests {
         for action in Action::ALL {
             let text = format!(r#"{{"Statement":{{"Effect":"Deny","Action":"{}","Resource":"*"}}}}"#, action.name());
             let policy = Policy::parse(&text, Kind::Identity).unwrap();
-            let found = crate::lint(&policy, Kind::Identity);
+            let found = crate::lint(&types::Steps::default(), &policy, Kind::Identity);
             assert!(found.iter().all(|lint| lint.code != "UNKNOWN_ACTION"), "{found:?}");
         }
     }

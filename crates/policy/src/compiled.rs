@@ -20,6 +20,7 @@ pub(crate) use resource::{RequestResource, ResourceSet};
 
 use std::iter;
 
+use crate::analysis_limits::SCAN_STEPS;
 use crate::context::Context;
 use crate::document::{Effect, Statement, Version};
 use crate::subject::Subject;
@@ -43,6 +44,8 @@ pub(crate) struct CompiledStatement {
     /// `None` in a trust policy, whose resource is implicitly the role.
     pub(crate) resources: Option<ResourceSet>,
     pub(crate) conditions: Box<[CompiledCondition]>,
+    /// See [`Statement::size`].
+    pub(crate) size: usize,
 }
 
 /// A request, prepared once for evaluation against all statements.
@@ -70,9 +73,15 @@ impl Compiled {
     }
 
     /// Returns the statements that may apply to a request, with their indexes.
-    pub(crate) fn candidates(&self, request: &RequestSummary) -> impl Iterator<Item = (usize, &CompiledStatement)> {
+    pub(crate) fn candidates(
+        &self,
+        request: &RequestSummary,
+        effort: &DecisionBudget,
+    ) -> impl Iterator<Item = (usize, &CompiledStatement)> {
+        effort.record_scan(self.hints.len() as u64);
         let hinted = self.hints.iter().enumerate().filter(|(_, hint)| hint.may_match(request));
-        hinted.filter_map(|(number, _)| Some((number, self.statements.get(number)?)))
+        let candidates = hinted.filter_map(|(number, _)| Some((number, self.statements.get(number)?)));
+        candidates.inspect(|(_, statement)| effort.record_scan(SCAN_STEPS * statement.size as u64))
     }
 
     pub(crate) const fn uses_context(&self) -> bool {
@@ -104,6 +113,7 @@ impl CompiledStatement {
             actions: ActionSet::new(&statement.actions),
             resources: statement.resources.as_ref().map(|set| ResourceSet::new(set, version)).transpose()?,
             conditions: statement.conditions.iter().map(condition).collect::<Result<_, _>>()?,
+            size: statement.size(),
         })
     }
 
@@ -133,7 +143,7 @@ impl CompiledStatement {
         self.matches_action(request) && self.matches_resource(request) && self.conditions_hold(request)
     }
 
-    fn matches_action(&self, request: &Request<'_>) -> bool {
+    pub(crate) fn matches_action(&self, request: &Request<'_>) -> bool {
         let steps = self.actions.steps(&request.action);
         // Most statements have no patterns that consume the budget.
         if steps > 0 && !request.effort.try_charge(steps) {

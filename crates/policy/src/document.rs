@@ -149,6 +149,25 @@ pub struct Statement {
     pub span: Span,
 }
 
+impl Statement {
+    /// Returns a size that is proportional to the cost of reading the statement once: one unit for each string, and one
+    /// for every 16 bytes.
+    pub(crate) fn size(&self) -> usize {
+        use PrincipalPattern::{Account, Anyone, Arn, Federated, Service, UniqueId};
+        let (Actions::Are(actions) | Actions::AreNot(actions)) = &self.actions;
+        let actions = actions.iter().map(|action| action.name.len() + action.service.as_ref().map_or(0, String::len));
+        let resources = self.resources.iter().flat_map(|(Resources::Are(all) | Resources::AreNot(all))| all);
+        let principals = self.principals.iter().flat_map(|(Principals::Are(all) | Principals::AreNot(all))| all);
+        let principals = principals.map(|principal| match principal {
+            Anyone | Account(_) => 0,
+            Arn(text) | UniqueId(text) | Service(text) | Federated(text) => text.len(),
+        });
+        let conditions = self.conditions.iter().flat_map(|condition| condition.values.iter().chain([&condition.key]));
+        let texts = resources.map(|resource| &resource.text).chain(conditions).map(String::len);
+        actions.chain(principals).chain(texts).map(|bytes| 1 + bytes / 16).sum()
+    }
+}
+
 /// A half-open range in a document.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Span {

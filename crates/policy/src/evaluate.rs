@@ -156,7 +156,7 @@ pub(crate) fn resource_policy<'a>(subject: &Subject<'_>, layers: &Layers<'a>) ->
 fn verdict<'a>(request: &Request<'_>, policies: &[Named<'a>]) -> Verdict<'a> {
     let (mut verdict, traits) = (Verdict::default(), request.summary());
     for policy in policies {
-        for (number, statement) in policy.policy.compiled.candidates(&traits) {
+        for (number, statement) in policy.policy.compiled.candidates(&traits, &request.effort) {
             if statement.applies_in_identity_policy() && statement.matches_request(request) {
                 let cause = || cause(policy, number);
                 match statement.effect {
@@ -171,7 +171,7 @@ fn verdict<'a>(request: &Request<'_>, policies: &[Named<'a>]) -> Verdict<'a> {
 
 fn resource_verdict<'a>(request: &Request<'_>, policy: &Named<'a>) -> ResourceVerdict<'a> {
     let mut verdict = ResourceVerdict::default();
-    for (number, statement) in policy.policy.compiled.candidates(&request.summary()) {
+    for (number, statement) in policy.policy.compiled.candidates(&request.summary(), &request.effort) {
         let Some(strength) = statement.principal_match(request) else { continue };
         if !statement.matches_request(request) {
             continue;

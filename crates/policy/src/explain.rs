@@ -3,15 +3,23 @@
 use std::collections::BTreeSet;
 
 use serde::Serialize;
+use types::Steps;
 
-use crate::compiled::{CompiledStatement, MatchStrength, Request};
+use crate::analysis_limits::{
+    COPY_STEPS, MAX_QUOTED_BYTES, SCAN_STEPS, TooComplex, capped, charge, shorten, summarize,
+};
+use crate::compiled::{CompiledCondition, CompiledStatement, DecisionBudget, MatchStrength, Request};
+use crate::condition::Condition;
 use crate::context::{Context, ContextKey, KeyLookup};
 use crate::decision::{Cause, Decision, Layer};
-use crate::document::{Effect, Policy, Position};
+use crate::document::{Effect, Position};
 use crate::evaluate::{Verdicts, conclude, request, resource_policy};
 use crate::layers::{Layers, Named};
 use crate::subject::Subject;
 use crate::template::Template;
+
+/// The maximum number of near misses in an explanation.
+const MAX_NEAR_MISSES: usize = 100;
 
 /// A decision with the details that led to it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -22,6 +30,9 @@ pub struct Explanation<'a> {
     pub matched: Vec<Matched<'a>>,
     /// Allow statements that match the action but do not apply, with the reasons.
     pub near_misses: Vec<NearMiss<'a>>,
+    /// The number of further near misses, which are not listed.
+    #[serde(skip)]
+    pub omitted_near_misses: usize,
     /// Condition keys and variables that the statements for this action and resource reference, but that the request
     /// does not provide.
     pub missing_keys: Vec<String>,
@@ -52,57 +63,68 @@ pub struct NearMiss<'a> {
 
 /// Like [`evaluate`](crate::evaluate()), but also explains the decision.
 pub fn explain<'a>(
+    steps: &Steps,
     subject: &Subject<'_>,
     action: &str,
     resource: Option<&str>,
     context: &Context<'_>,
     layers: &Layers<'a>,
-) -> Explanation<'a> {
+) -> Result<Explanation<'a>, TooComplex> {
     let Some(request) = request(subject, action, resource, context, layers) else {
         let decision = crate::evaluate(subject, action, resource, context, layers);
         let needed = vec![format!("{action:?} must be a valid action name, such as secretsmanager:GetSecretValue.")];
-        return Explanation { decision, matched: vec![], near_misses: vec![], missing_keys: vec![], needed };
+        let (matched, near_misses, missing_keys) = Default::default();
+        return Ok(Explanation { decision, matched, near_misses, omitted_near_misses: 0, missing_keys, needed });
     };
     let verdicts = Verdicts::of(&request, layers);
-    let mut findings =
-        Findings { request: &request, matched: vec![], near_misses: vec![], missing: Missing::default() };
-    findings.inspect_layer(Layer::Identity, layers.identity);
-    findings.inspect_layer(Layer::Boundary, layers.boundary.as_slice());
-    findings.inspect_layer(Layer::Session, layers.session.unwrap_or_default());
-    findings.inspect_layer(Layer::Resource, resource_policy(subject, layers).as_slice());
-    findings.inspect_layer(Layer::Guardrail, layers.guardrails);
-    let asked = ExplainedRequest { subject, action, resource };
-    let needed = required_changes(&asked, &request, layers, verdicts, &findings.matched);
-    Explanation {
-        decision: conclude(&request, layers, &verdicts),
-        matched: findings.matched,
-        near_misses: findings.near_misses,
-        missing_keys: findings.missing.keys,
-        needed,
+    let decision = conclude(&request, layers, &verdicts);
+    charge(steps, 1, request.effort.consumed())?;
+    // As for a real request, a denial that may be due to the budget is an error.
+    if !decision.is_allowed() && !request.effort.is_within_budget() {
+        return Err(TooComplex);
     }
+    capped(steps, |steps| {
+        let request = Request { effort: DecisionBudget::of(steps.left()), ..request };
+        let (matched, near_misses, missing) = Default::default();
+        let mut findings = Findings { steps, request: &request, matched, near_misses, omitted_near_misses: 0, missing };
+        findings.inspect_layer(Layer::Identity, layers.identity)?;
+        findings.inspect_layer(Layer::Boundary, layers.boundary.as_slice())?;
+        findings.inspect_layer(Layer::Session, layers.session.unwrap_or_default())?;
+        findings.inspect_layer(Layer::Resource, resource_policy(subject, layers).as_slice())?;
+        findings.inspect_layer(Layer::Guardrail, layers.guardrails)?;
+        request.effort.settle(steps)?;
+        let Findings { matched, near_misses, omitted_near_misses, missing, .. } = findings;
+        let asked = ExplainedRequest { subject, action, resource };
+        let needed = required_changes(&asked, &request, layers, verdicts, &matched);
+        Ok(Explanation { decision, matched, near_misses, omitted_near_misses, missing_keys: missing.keys, needed })
+    })
 }
 
 struct Findings<'r, 'a> {
+    steps: &'r Steps,
     request: &'r Request<'r>,
     matched: Vec<Matched<'a>>,
     near_misses: Vec<NearMiss<'a>>,
+    omitted_near_misses: usize,
     missing: Missing,
 }
 
 impl<'a> Findings<'_, 'a> {
-    fn inspect_layer(&mut self, layer: Layer, policies: &[Named<'a>]) {
+    fn inspect_layer(&mut self, layer: Layer, policies: &[Named<'a>]) -> Result<(), TooComplex> {
         for named in policies {
             for (number, statement) in named.policy.compiled.statements().iter().enumerate() {
-                self.inspect_statement(layer, named, number, statement);
+                charge(self.steps, statement.size, SCAN_STEPS)?;
+                if statement.matches_action(self.request) {
+                    charge(self.steps, statement.size, COPY_STEPS)?;
+                    self.inspect_statement(layer, named, number, statement);
+                }
             }
         }
+        Ok(())
     }
 
     fn inspect_statement(&mut self, layer: Layer, named: &Named<'a>, number: usize, statement: &CompiledStatement) {
         let request = self.request;
-        if !statement.actions.has(&request.action) {
-            return;
-        }
         let Some(source) = named.policy.statements.get(number) else { return };
         let cause = Cause { policy: named.name, statement: number, sid: source.sid.as_deref() };
         let is_about = match layer {
@@ -123,11 +145,17 @@ impl<'a> Findings<'_, 'a> {
         if !is_on {
             because.push("it does not apply to this resource".to_owned());
         }
-        because.extend(failed_conditions(statement, named.policy, number, request));
+        let conditions = statement.conditions.iter().zip(&source.conditions);
+        let mut failed =
+            conditions.filter(|(condition, _)| !condition.holds(request, statement.indeterminate_result())).peekable();
         let position = source.span.start;
-        match (because.is_empty(), statement.effect) {
+        match (because.is_empty() && failed.peek().is_none(), statement.effect) {
             (true, effect) => self.matched.push(Matched { layer, effect, statement: cause, position }),
+            (false, Effect::Allow) if self.near_misses.len() == MAX_NEAR_MISSES => self.omitted_near_misses += 1,
             (false, Effect::Allow) => {
+                because.extend(summarize(failed, |(condition, source)| describe_failure(condition, source, request)));
+                // The sentences quote the request, so the statement's size does not cover them.
+                self.steps.take(because.iter().map(|sentence| SCAN_STEPS * sentence.len() as u64).sum());
                 self.near_misses.push(NearMiss { layer, statement: cause, position, because });
             }
             (false, Effect::Deny) => {}
@@ -135,33 +163,18 @@ impl<'a> Findings<'_, 'a> {
     }
 }
 
-/// Describes each condition that does not hold.
-fn failed_conditions(
-    statement: &CompiledStatement,
-    policy: &Policy,
-    number: usize,
-    request: &Request<'_>,
-) -> Vec<String> {
-    let Some(source) = policy.statements.get(number) else { return Vec::new() };
-    let pairs = statement.conditions.iter().zip(&source.conditions);
-    let failed = pairs.filter(|(condition, _)| !condition.holds(request, statement.indeterminate_result()));
-    failed
-        .map(|(condition, source)| {
-            let what = match request.context.find(&condition.key) {
-                KeyLookup::Absent => "the request does not have the key".to_owned(),
-                KeyLookup::Ambiguous => {
-                    "the key is ambiguous in the request (for example, it appears twice with different \
-                     capitalization)"
-                        .to_owned()
-                }
-                KeyLookup::Values(values) => {
-                    format!("the request has {}", format_values(values.iter().map(AsRef::as_ref)))
-                }
-            };
-            let wanted = format_values(source.values.iter().map(String::as_str));
-            format!("{} requires {} to be {wanted}, but {what}", source.operator, source.key)
-        })
-        .collect()
+/// Describes a condition that does not hold.
+fn describe_failure(condition: &CompiledCondition, source: &Condition, request: &Request<'_>) -> String {
+    let what = match request.context.find(&condition.key) {
+        KeyLookup::Absent => "the request does not have the key".to_owned(),
+        KeyLookup::Ambiguous => {
+            "the key is ambiguous in the request (for example, it appears twice with different capitalization)"
+                .to_owned()
+        }
+        KeyLookup::Values(values) => format!("the request has {}", format_values(values.iter().map(AsRef::as_ref))),
+    };
+    let wanted = format_values(source.values.iter().map(String::as_str));
+    format!("{} requires {} to be {wanted}, but {what}", source.operator, source.key)
 }
 
 /// The maximum number of values quoted in a message.
@@ -169,7 +182,8 @@ const SHOWN_VALUES: usize = 5;
 
 pub(crate) fn format_values<'v>(values: impl ExactSizeIterator<Item = &'v str>) -> String {
     let more = values.len().saturating_sub(SHOWN_VALUES);
-    let shown: Vec<String> = values.take(SHOWN_VALUES).map(|value| format!("{value:?}")).collect();
+    let shown: Vec<String> =
+        values.take(SHOWN_VALUES).map(|value| format!("{:?}", shorten(value, MAX_QUOTED_BYTES))).collect();
     let end = if more > 0 { format!(" or one of {more} more") } else { String::new() };
     format!("{}{end}", shown.join(" or "))
 }
@@ -232,7 +246,7 @@ fn required_changes<'a>(
         return Vec::new();
     }
     let denials = matched.iter().filter(|matched| matched.effect == Effect::Deny);
-    let mut needed: Vec<String> = denials.map(without_denial).collect();
+    let mut needed = summarize(denials, without_denial);
     for verdict in [&mut verdicts.identity, &mut verdicts.boundary, &mut verdicts.session, &mut verdicts.guardrails] {
         verdict.denied = None;
     }

@@ -5,6 +5,8 @@
 //! because AWS returns a policy exactly as it was stored. Parsing also compiles the policy, so evaluation does not
 //! allocate and spends a few nanoseconds per statement.
 //!
+//! Analyses take a step budget and have bounded output: see [`TooComplex`].
+//!
 //! The grammar follows "Grammar of the IAM JSON policy language" in the IAM user guide.
 //!
 //! The crate is pure: it has no clock and does no I/O. It does not know which policies a principal has (see `state`) or
@@ -14,6 +16,7 @@
 
 mod access_analysis;
 mod action;
+mod analysis_limits;
 mod arn;
 mod compiled;
 mod condition;
@@ -39,6 +42,7 @@ mod web_identity;
 
 pub use access_analysis::{Access, access};
 pub use action::{Action, Tier};
+pub use analysis_limits::{ANALYSIS_STEPS, TooComplex};
 pub use condition::{Condition, Family, Operator, Order, Quantifier};
 pub use context::Context;
 pub use decision::{Cause, Decision, Layer, Outcome};
@@ -57,4 +61,5 @@ pub use simulate::{
 };
 pub use subject::{Subject, SubjectKind};
 pub use topic::AlarmMessage;
+pub use types::Steps;
 pub use web_identity::{is_github_issuer, is_reserved_issuer};

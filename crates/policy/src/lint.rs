@@ -10,14 +10,23 @@ use std::collections::BTreeSet;
 pub use catalog::has_resource;
 pub(crate) use catalog::is_service_namespace;
 use serde::Serialize;
+use types::Steps;
 
-use crate::compiled::{ActionSet, RequestAction};
+use crate::analysis_limits::{
+    COPY_STEPS, MAX_QUOTED_BYTES, MAX_SENTENCE_BYTES, SCAN_STEPS, TooComplex, charge, shorten,
+};
+use crate::compiled::{ActionSet, CompiledStatement, RequestAction};
 use crate::condition::{Condition, Family, Operator, Quantifier};
 use crate::document::{Actions, Effect, Kind, Policy, Position, Principals, Resources, Statement, Version};
 use crate::pattern::{ActionPattern, ResourcePattern};
 use crate::principal::PrincipalPattern;
 use crate::public_access::is_public;
 use crate::web_identity::{open_github_trust, open_issuers};
+
+/// The maximum number of findings, excluding the one that reports an incomplete check.
+const MAX_FINDINGS: usize = 500;
+/// The cost of looking up a condition key in the catalogs.
+const LOOKUP_STEPS: u64 = 2_048;
 
 /// A linter finding.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -51,46 +60,82 @@ pub enum Severity {
 use Severity::{Error, SecurityWarning, Suggestion, Warning};
 
 /// Checks a policy statement by statement and returns the findings.
-pub fn lint(policy: &Policy, kind: Kind) -> Vec<Lint> {
-    let mut findings = Findings { place: None, lints: Vec::new() };
+///
+/// If the check runs out of `steps` or finds too much, the last finding is the security warning `CHECK_INCOMPLETE`.
+pub fn lint(steps: &Steps, policy: &Policy, kind: Kind) -> Vec<Lint> {
+    let mut findings = Findings::default();
     if policy.version == Version::V2008 {
         findings.add(Suggestion, "OLD_VERSION", "Policy variables require \"Version\": \"2012-10-17\".");
     }
-    for (number, statement) in policy.statements.iter().enumerate() {
-        findings.place = Some((number, statement.sid.clone(), statement.span.start));
-        check_actions(&mut findings, statement, kind);
-        check_resources(&mut findings, statement);
-        check_principals(&mut findings, statement, kind);
-        check_variables(&mut findings, policy, number, statement);
-        check_never_present_keys(&mut findings, policy, number, statement, kind);
-        if kind == Kind::Trust {
-            check_web_identity(&mut findings, statement);
-        }
-        for condition in &statement.conditions {
-            check_absent_keys(&mut findings, statement, condition);
-            check_values(&mut findings, condition);
-            check_keys(&mut findings, statement, condition);
-        }
+    for (number, (statement, compiled)) in policy.statements.iter().zip(policy.compiled.statements()).enumerate() {
+        let sid = statement.sid.as_deref().map(|sid| shorten(sid, MAX_QUOTED_BYTES));
+        findings.place = Some((number, sid, statement.span.start));
+        let cause = match check_statement(&mut findings, steps, policy, (statement, compiled), kind) {
+            Err(TooComplex) => "exceeds the work limit",
+            Ok(()) if findings.has_overflowed => "has too many findings",
+            Ok(()) => continue,
+        };
+        let message =
+            format!("The policy {cause}, so the check stopped at this statement. Simplify or split the policy.");
+        findings.push(SecurityWarning, "CHECK_INCOMPLETE", &message);
+        break;
     }
     findings.lints
 }
 
+#[derive(Default)]
 struct Findings {
     place: Option<(usize, Option<String>, Position)>,
     lints: Vec<Lint>,
+    has_overflowed: bool,
 }
 
 impl Findings {
-    fn add(&mut self, severity: Severity, code: &'static str, message: impl Into<String>) {
+    fn add(&mut self, severity: Severity, code: &'static str, message: impl AsRef<str>) {
+        if self.lints.len() < MAX_FINDINGS {
+            self.push(severity, code, message.as_ref());
+        } else {
+            self.has_overflowed = true;
+        }
+    }
+
+    fn push(&mut self, severity: Severity, code: &'static str, message: &str) {
         let (statement, sid, position) = match &self.place {
             Some((number, sid, position)) => (Some(*number), sid.clone(), *position),
             None => (None, None, Position { line: 1, column: 1 }),
         };
-        self.lints.push(Lint { severity, code, statement, sid, position, message: message.into() });
+        let message = shorten(message, MAX_SENTENCE_BYTES);
+        self.lints.push(Lint { severity, code, statement, sid, position, message });
     }
 }
 
-fn check_actions(findings: &mut Findings, statement: &Statement, kind: Kind) {
+fn check_statement(
+    findings: &mut Findings,
+    steps: &Steps,
+    policy: &Policy,
+    (statement, compiled): (&Statement, &CompiledStatement),
+    kind: Kind,
+) -> Result<(), TooComplex> {
+    // This pays for the checks that read the statement once. The others take the budget.
+    charge(steps, compiled.size, 4 * COPY_STEPS)?;
+    check_actions(findings, steps, statement, kind)?;
+    check_resources(findings, statement);
+    check_principals(findings, statement, kind);
+    check_variables(findings, policy.version, statement, compiled);
+    check_never_present_keys(findings, steps, statement, compiled, kind)?;
+    if kind == Kind::Trust {
+        check_web_identity(findings, steps, statement)?;
+    }
+    for condition in &statement.conditions {
+        charge(steps, 1, LOOKUP_STEPS + SCAN_STEPS * compiled.size as u64)?;
+        check_absent_keys(findings, statement, condition);
+        check_values(findings, condition);
+        check_keys(findings, steps, (statement, compiled), condition)?;
+    }
+    Ok(())
+}
+
+fn check_actions(findings: &mut Findings, steps: &Steps, statement: &Statement, kind: Kind) -> Result<(), TooComplex> {
     let allows = statement.effect == Effect::Allow;
     let (Actions::Are(patterns) | Actions::AreNot(patterns)) = &statement.actions;
     let is_not = matches!(statement.actions, Actions::AreNot(_));
@@ -99,9 +144,10 @@ fn check_actions(findings: &mut Findings, statement: &Statement, kind: Kind) {
              instead.";
         findings.add(SecurityWarning, "ALLOW_WITH_NOT_ACTION", message);
     }
-    for pattern in patterns {
-        check_action(findings, pattern, kind);
-        if patterns.iter().any(|other| other != pattern && covers(other, pattern)) {
+    let compiled: Vec<_> = patterns.iter().map(|pattern| (pattern, ActionSet::of_pattern(pattern))).collect();
+    for (pattern, set) in &compiled {
+        check_action(findings, steps, (pattern, set), kind)?;
+        if is_redundant(steps, pattern, &compiled)? {
             findings.add(
                 Suggestion,
                 "REDUNDANT_ACTION",
@@ -115,9 +161,8 @@ fn check_actions(findings: &mut Findings, statement: &Statement, kind: Kind) {
         || !statement.conditions.is_empty()
         || kind == Kind::Resource
     {
-        return;
+        return Ok(());
     }
-    let escalating = catalog::ESCALATING.iter().copied();
     if patterns.iter().any(|pattern| pattern.service.is_none()) {
         findings.add(SecurityWarning, "ALLOWS_EVERYTHING", "The statement allows every action on every resource.");
     } else if let Some(pattern) = patterns.iter().find(|pattern| pattern.name == "*") {
@@ -126,20 +171,24 @@ fn check_actions(findings: &mut Findings, statement: &Statement, kind: Kind) {
             format_pattern(pattern)
         );
         findings.add(SecurityWarning, "ALLOWS_A_WHOLE_SERVICE", message);
-    } else if let Some(action) =
-        escalating.into_iter().find(|action| patterns.iter().any(|p| matches_action(p, action)))
-    {
+    } else if let Some(action) = ActionSet::new(&statement.actions).find(steps, catalog::ESCALATING)? {
         let message = format!(
             "{action} on every resource allows privilege escalation: the principal can grant itself any permission."
         );
         findings.add(SecurityWarning, "ALLOWS_ESCALATION", message);
     }
+    Ok(())
 }
 
-fn check_action(findings: &mut Findings, pattern: &ActionPattern, kind: Kind) {
+fn check_action(
+    findings: &mut Findings,
+    steps: &Steps,
+    (pattern, set): (&ActionPattern, &ActionSet),
+    kind: Kind,
+) -> Result<(), TooComplex> {
     let service = pattern.service.as_deref();
     if let Some(names) = service.and_then(catalog::actions)
-        && !names.iter().any(|name| matches_action(pattern, &format!("{}:{name}", service.unwrap_or_default())))
+        && set.find(steps, names.iter().map(|name| format!("{}:{name}", service.unwrap_or_default())))?.is_none()
     {
         findings.add(Error, "UNKNOWN_ACTION", format!("There is no action {}.", format_pattern(pattern)));
     }
@@ -151,6 +200,7 @@ fn check_action(findings: &mut Findings, pattern: &ActionPattern, kind: Kind) {
             format!("A trust policy applies only to sts actions, so {} has no effect.", format_pattern(pattern));
         findings.add(Error, "ACTION_NOT_OF_A_ROLE", message);
     }
+    Ok(())
 }
 
 fn check_service(findings: &mut Findings, service: &str, pattern: &ActionPattern) {
@@ -175,9 +225,7 @@ fn check_resources(findings: &mut Findings, statement: &Statement) {
         check_resource(findings, &pattern.text);
     }
     if let (Actions::Are(actions), false) = (&statement.actions, patterns.iter().any(|pattern| pattern.text == "*")) {
-        let listing = |action: &&ActionPattern| {
-            catalog::WITHOUT_RESOURCE.iter().any(|name| format_pattern(action).eq_ignore_ascii_case(name))
-        };
+        let listing = |action: &&ActionPattern| !has_resource(&format_pattern(action));
         for action in actions.iter().filter(listing) {
             let message = format!(
                 "{} does not support resource-level permissions. Use a statement whose Resource is *.",
@@ -251,33 +299,37 @@ fn check_principals(findings: &mut Findings, statement: &Statement, kind: Kind) 
     }
 }
 
-fn check_web_identity(findings: &mut Findings, statement: &Statement) {
-    if let Some(message) = open_github_trust(statement, &[]) {
+fn check_web_identity(findings: &mut Findings, steps: &Steps, statement: &Statement) -> Result<(), TooComplex> {
+    if let Some(message) = open_github_trust(steps, statement, &[])? {
         findings.add(SecurityWarning, "ALLOWS_EVERY_GITHUB_REPOSITORY", message);
     }
-    for issuer in open_issuers(statement) {
+    for issuer in open_issuers(steps, statement)? {
         let message = format!(
             "Any subject with a token from {issuer} can assume the role; on Kubernetes, that is every pod. Add a \
              condition on {issuer}:sub or on another claim that identifies the caller."
         );
         findings.add(SecurityWarning, "ALLOWS_EVERY_SUBJECT", message);
     }
+    Ok(())
 }
 
 fn check_never_present_keys(
     findings: &mut Findings,
-    policy: &Policy,
-    number: usize,
+    steps: &Steps,
     statement: &Statement,
+    compiled: &CompiledStatement,
     kind: Kind,
-) {
-    let Some(compiled) = policy.compiled.statements().get(number) else { return };
+) -> Result<(), TooComplex> {
+    // Each key reads the principals and, in a trust policy, compiles the actions.
+    let unit_steps = if kind == Kind::Trust { 4 * COPY_STEPS } else { SCAN_STEPS };
     let severity = if statement.effect == Effect::Deny { SecurityWarning } else { Warning };
     for key in compiled.context_keys().collect::<BTreeSet<_>>() {
+        charge(steps, 1, LOOKUP_STEPS + unit_steps * compiled.size as u64)?;
         if let Some(reason) = condition_keys::why_absent(key, statement, kind) {
             findings.add(severity, "CONDITION_KEY_NEVER_PRESENT", format!("{key} is never present: {reason}."));
         }
     }
+    Ok(())
 }
 
 /// Checks a Deny with `NotPrincipal`. Every principal involved in a request is compared with the list.
@@ -296,8 +348,8 @@ fn check_not_principal(findings: &mut Findings, patterns: &[PrincipalPattern]) {
     }
 }
 
-fn check_variables(findings: &mut Findings, policy: &Policy, number: usize, statement: &Statement) {
-    if policy.version == Version::V2008 {
+fn check_variables(findings: &mut Findings, version: Version, statement: &Statement, compiled: &CompiledStatement) {
+    if version == Version::V2008 {
         let resources = match &statement.resources {
             Some(Resources::Are(patterns) | Resources::AreNot(patterns)) => patterns.as_slice(),
             None => &[],
@@ -312,8 +364,7 @@ fn check_variables(findings: &mut Findings, policy: &Policy, number: usize, stat
         }
         return;
     }
-    let Some(statement) = policy.compiled.statements().get(number) else { return };
-    if let Some(key) = statement.context_keys().find(|key| !key.contains(':')) {
+    if let Some(key) = compiled.context_keys().find(|key| !key.contains(':')) {
         let message = format!("There is no variable {key:?}: variable names contain a colon.");
         findings.add(Error, "UNKNOWN_VARIABLE", message);
     }
@@ -377,7 +428,12 @@ fn check_values(findings: &mut Findings, condition: &Condition) {
     }
 }
 
-fn check_keys(findings: &mut Findings, statement: &Statement, condition: &Condition) {
+fn check_keys(
+    findings: &mut Findings,
+    steps: &Steps,
+    (statement, compiled): (&Statement, &CompiledStatement),
+    condition: &Condition,
+) -> Result<(), TooComplex> {
     let Condition { operator: Operator { family, quantifier, .. }, key, .. } = condition;
     let has_many = catalog::is_multivalued(key);
     if has_many && quantifier.is_none() && *family != Family::Null {
@@ -388,21 +444,20 @@ fn check_keys(findings: &mut Findings, statement: &Statement, condition: &Condit
         let message = format!("{key} is single-valued, so it needs neither ForAnyValue nor ForAllValues.");
         findings.add(Suggestion, "SET_OPERATOR_WITH_SINGLE_VALUED_KEY", message);
     }
-    let Some(name) = catalog::secrets_manager_key_name(key) else { return };
+    let Some(name) = catalog::secrets_manager_key_name(key) else { return Ok(()) };
     if !catalog::is_secrets_manager_key(name) {
         findings.add(Error, "UNKNOWN_CONDITION_KEY", format!("There is no condition key {key}."));
-        return;
+        return Ok(());
     }
-    let Actions::Are(patterns) = &statement.actions else { return };
+    let Actions::Are(patterns) = &statement.actions else { return Ok(()) };
     let all = catalog::actions("secretsmanager").unwrap_or_default();
-    let mut meant = all
-        .iter()
-        .filter(|action| patterns.iter().any(|pattern| matches_action(pattern, &format!("secretsmanager:{action}"))));
+    let supporting = all.iter().filter(|action| catalog::action_has_key(action, name));
     let is_own = patterns.iter().all(|pattern| pattern.service.as_deref() == Some("secretsmanager"));
-    if is_own && !meant.any(|action| catalog::action_has_key(action, name)) {
+    if is_own && compiled.actions.find(steps, supporting.map(|action| format!("secretsmanager:{action}")))?.is_none() {
         let message = format!("None of these actions supports the condition key {key}.");
         findings.add(Warning, "CONDITION_KEY_NOT_OF_ACTION", message);
     }
+    Ok(())
 }
 
 fn has_wildcard_resource(statement: &Statement) -> bool {
@@ -417,19 +472,22 @@ fn format_pattern(pattern: &ActionPattern) -> String {
     }
 }
 
-fn matches_action(pattern: &ActionPattern, action: &str) -> bool {
-    let set = ActionSet::new(&Actions::Are(vec![pattern.clone()]));
-    RequestAction::parse(action).is_some_and(|action| set.has(&action))
-}
-
-/// Returns whether `outer` matches everything that `inner` matches. If `inner` has wildcards, only `*` and `service:*`
-/// are recognized as covering it.
-fn covers(outer: &ActionPattern, inner: &ActionPattern) -> bool {
-    let is_every = |pattern: &ActionPattern| pattern.service.is_none() || pattern.name == "*";
-    if is_every(outer) && (outer.service.is_none() || outer.service == inner.service) {
-        return true;
+/// Returns whether another pattern matches everything that `inner` matches. If `inner` has wildcards, only `*` and
+/// `service:*` are recognized as covering it.
+fn is_redundant(
+    steps: &Steps,
+    inner: &ActionPattern,
+    patterns: &[(&ActionPattern, ActionSet)],
+) -> Result<bool, TooComplex> {
+    let action = RequestAction::parse(&format_pattern(inner));
+    for (outer, set) in patterns {
+        charge(steps, 1, 2 * SCAN_STEPS + action.as_ref().map_or(0, |action| set.steps(action)))?;
+        let covers_service = outer.service.is_none() || outer.name == "*" && outer.service == inner.service;
+        if *outer != inner && (covers_service || action.as_ref().is_some_and(|action| set.has(action))) {
+            return Ok(true);
+        }
     }
-    !inner.name.contains(['*', '?']) && inner.service.is_some() && matches_action(outer, &format_pattern(inner))
+    Ok(false)
 }
 
 #[cfg(test)]

@@ -1,5 +1,8 @@
 //! Detects policies that grant public access, which BlockPublicPolicy rejects.
 
+use types::Steps;
+
+use crate::analysis_limits::{COPY_STEPS, TooComplex, charge};
 use crate::condition::{Condition, Family};
 use crate::document::{Effect, Policy, Principals, Statement};
 use crate::principal::PrincipalPattern;
@@ -32,8 +35,9 @@ const NARROW_BITS: u8 = 8;
 
 impl Policy {
     /// Returns whether any statement allows access to everyone without a condition that restricts the callers.
-    pub fn grants_public_access(&self) -> bool {
-        self.statements.iter().any(is_public)
+    pub fn grants_public_access(&self, steps: &Steps) -> Result<bool, TooComplex> {
+        charge(steps, self.statements.iter().map(Statement::size).sum(), COPY_STEPS)?;
+        Ok(self.statements.iter().any(is_public))
     }
 }
 
@@ -89,7 +93,7 @@ mod tests {
         let text = format!(
             r#"{{"Statement":{{"Effect":"Allow",{principal},"Action":"secretsmanager:GetSecretValue","Resource":"*"{condition}}}}}"#
         );
-        Policy::parse(&text, Kind::Resource).unwrap().grants_public_access()
+        Policy::parse(&text, Kind::Resource).unwrap().grants_public_access(&Steps::default()).unwrap()
     }
 
     #[test]
@@ -143,6 +147,6 @@ mod tests {
     #[test]
     fn deny_is_never_public() {
         let text = r#"{"Statement":{"Effect":"Deny","Principal":"*","Action":"*","Resource":"*"}}"#;
-        assert!(!Policy::parse(text, Kind::Resource).unwrap().grants_public_access());
+        assert!(!Policy::parse(text, Kind::Resource).unwrap().grants_public_access(&Steps::default()).unwrap());
     }
 }

@@ -2,12 +2,14 @@
 //!
 //! Everything is matched textually. Source: SimulateCustomPolicy and SimulatePrincipalPolicy in the IAM API reference.
 
+use std::collections::BTreeMap;
 use std::ops::Range;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use types::AccountId;
+use types::{AccountId, Steps};
 
+use crate::analysis_limits::{COPY_STEPS, TooComplex, charge};
 use crate::arn::Arn;
 use crate::compiled::RequestAction;
 use crate::context::Context;
@@ -125,6 +127,8 @@ pub enum SimulationError {
     DuplicateKey(String),
     #[error("the simulation exceeds the limit of {} action-resource pairs", Simulation::MAX_PAIRS)]
     TooMany,
+    #[error(transparent)]
+    TooComplex(#[from] TooComplex),
 }
 
 /// The result for one action on one resource.
@@ -171,8 +175,8 @@ impl Simulation<'_> {
 }
 
 /// Simulates every action on every resource. Results are in input order, grouped by action.
-pub fn simulate<'a>(simulation: &Simulation<'a>) -> Result<Vec<EvaluationResult<'a>>, SimulationError> {
-    Ok(simulate_pairs(simulation, 0..Simulation::MAX_PAIRS)?.collect())
+pub fn simulate<'a>(steps: &Steps, simulation: &Simulation<'a>) -> Result<Vec<EvaluationResult<'a>>, SimulationError> {
+    Ok(simulate_pairs(steps, simulation, 0..Simulation::MAX_PAIRS)?.collect::<Result<_, _>>()?)
 }
 
 /// Like [`simulate`], but lazily evaluates only the action-resource pairs with the given zero-based indexes.
@@ -180,9 +184,10 @@ pub fn simulate<'a>(simulation: &Simulation<'a>) -> Result<Vec<EvaluationResult<
 /// # Errors
 /// Fails if any part of the simulation is invalid, even outside the requested range.
 pub fn simulate_pairs<'s, 'a>(
+    steps: &'s Steps,
     simulation: &'s Simulation<'a>,
     numbers: Range<usize>,
-) -> Result<impl Iterator<Item = EvaluationResult<'a>> + use<'s, 'a>, SimulationError> {
+) -> Result<impl Iterator<Item = Result<EvaluationResult<'a>, TooComplex>> + use<'s, 'a>, SimulationError> {
     let resources = if simulation.resources.is_empty() { &["*"] } else { simulation.resources };
     if simulation.actions.len().saturating_mul(resources.len()) > Simulation::MAX_PAIRS {
         return Err(SimulationError::TooMany);
@@ -197,10 +202,14 @@ pub fn simulate_pairs<'s, 'a>(
         context,
         owner,
         identity: simulation.policies.iter().map(Source::named).collect(),
+        sources: simulation.policies.iter().rev().map(|source| (source.id, *source)).collect(),
     };
     let pairs =
         simulation.actions.iter().flat_map(move |action| resources.iter().map(move |resource| (action, resource)));
-    Ok(pairs.skip(numbers.start).take(numbers.len()).map(move |(action, resource)| stage.result(action, resource)))
+    Ok(pairs
+        .skip(numbers.start)
+        .take(numbers.len())
+        .map(move |(action, resource)| stage.result(steps, action, resource)))
 }
 
 fn check_names(actions: &[&str], resources: &[&str]) -> Result<(), SimulationError> {
@@ -266,10 +275,12 @@ struct PreparedSimulation<'s, 'a> {
     context: Context<'a>,
     owner: Option<AccountId>,
     identity: Vec<Named<'a>>,
+    /// The first identity policy with each ID.
+    sources: BTreeMap<&'a str, Source<'a>>,
 }
 
 impl<'a> PreparedSimulation<'_, 'a> {
-    fn result(&self, action: &'a str, resource: &'a str) -> EvaluationResult<'a> {
+    fn result(&self, steps: &Steps, action: &'a str, resource: &'a str) -> Result<EvaluationResult<'a>, TooComplex> {
         // For a KMS key, the key policy rule applies only if the simulation provides a key policy.
         let is_key = action.to_ascii_lowercase().starts_with("kms:") && self.simulation.resource_policy.is_some();
         let layers = Layers {
@@ -283,22 +294,24 @@ impl<'a> PreparedSimulation<'_, 'a> {
             ..Layers::default()
         };
         let asked = Some(resource).filter(|resource| *resource != "*");
-        let reason = explain(&self.subject, action, asked, &self.context, &layers);
+        let reason = explain(steps, &self.subject, action, asked, &self.context, &layers)?;
         let allowed_by_boundary = self.simulation.boundary.map(|_| {
             let request = request(&self.subject, action, asked, &self.context, &layers);
             request.is_some_and(|request| {
                 let boundary = Verdicts::of(&request, &layers).boundary;
+                steps.take(request.effort.consumed());
                 boundary.allowed.is_some() && boundary.denied.is_none()
             })
         });
-        EvaluationResult {
+        charge(steps, reason.matched.len(), COPY_STEPS)?;
+        Ok(EvaluationResult {
             action,
             resource,
             decision: self.reborrow_decision(&reason.decision),
             matched: self.deciding_statements(&reason),
             missing_context_values: reason.missing_keys,
             allowed_by_boundary,
-        }
+        })
     }
 
     fn deciding_statements(&self, reason: &Explanation<'_>) -> Vec<MatchedStatement<'a>> {
@@ -335,7 +348,7 @@ impl<'a> PreparedSimulation<'_, 'a> {
         match layer {
             Layer::Boundary => self.simulation.boundary,
             Layer::Resource => self.simulation.resource_policy,
-            _ => self.simulation.policies.iter().find(|source| source.id == id).copied(),
+            _ => self.sources.get(id).copied(),
         }
     }
 }

@@ -2,7 +2,8 @@
 
 use types::{AccountId, Steps};
 
-use crate::compiled::{ActionSet, RequestAction};
+use crate::analysis_limits::{COPY_STEPS, TooComplex, charge};
+use crate::compiled::ActionSet;
 use crate::condition::{Condition, Family};
 use crate::context::Context;
 use crate::document::{Actions, Effect, Policy, Principals, Statement};
@@ -11,7 +12,7 @@ use crate::layers::{Layers, Named, ResourceLayer, Rule};
 use crate::principal::PrincipalPattern;
 use crate::public_access::is_public;
 use crate::subject::{Subject, SubjectKind};
-use crate::web_identity::{covers, is_listed};
+use crate::web_identity::is_listed;
 use crate::{Action, ActionPattern};
 
 /// The service principal of alarms.
@@ -84,13 +85,16 @@ impl Policy {
     /// Checks that the cluster can enforce every statement on a topic of `owner`.
     ///
     /// # Errors
-    /// Describes the first unenforceable statement and the cause.
-    pub fn check_for_topic(&self, owner: AccountId) -> Result<(), String> {
+    /// Describes the first unenforceable statement and the cause, or the statement at which `steps` ran out.
+    pub fn check_for_topic(&self, steps: &Steps, owner: AccountId) -> Result<(), String> {
         for (number, (statement, compiled)) in (1..).zip(self.statements.iter().zip(self.compiled.statements())) {
+            let action = charge(steps, compiled.size, COPY_STEPS)
+                .and_then(|()| unsupported_action(steps, statement, &compiled.actions))
+                .map_err(|TooComplex| format!("statement {number} exceeds the work limit for checking a policy"))?;
             let unknown_key = compiled.context_keys().find(|key| !is_listed(key, CONDITION_KEYS));
             let cause = unknown_key
                 .map(|key| format!("uses the condition key {key}, which is never present in requests on a topic"))
-                .or_else(|| unsupported_action(statement))
+                .or(action)
                 .or_else(|| unsupported_grant(statement, owner));
             if let Some(cause) = cause {
                 return Err(format!("statement {number} {cause}"));
@@ -121,18 +125,16 @@ impl Policy {
     }
 }
 
-fn unsupported_action(statement: &Statement) -> Option<String> {
+fn unsupported_action(steps: &Steps, statement: &Statement, actions: &ActionSet) -> Result<Option<String>, TooComplex> {
     let (Actions::Are(patterns) | Actions::AreNot(patterns)) = &statement.actions;
-    let is_known = |pattern: &ActionPattern| {
-        let matched = ActionSet::new(&Actions::Are(vec![pattern.clone()]));
-        let known = ENFORCED_ACTIONS.into_iter().map(Action::name).chain(UNUSED_ACTIONS);
-        known.filter_map(RequestAction::parse).any(|action| matched.has(&action))
-    };
-    if let Some(ActionPattern { service, name }) = patterns.iter().find(|pattern| !is_known(pattern)) {
-        return Some(format!("names {}:{name}, which is not an action on topics", service.as_deref().unwrap_or("*")));
+    let enforced = ENFORCED_ACTIONS.map(Action::name);
+    for pattern @ ActionPattern { service, name } in patterns {
+        if ActionSet::of_pattern(pattern).find(steps, enforced.into_iter().chain(UNUSED_ACTIONS))?.is_none() {
+            let service = service.as_deref().unwrap_or("*");
+            return Ok(Some(format!("names {service}:{name}, which is not an action on topics")));
+        }
     }
-    let has_effect = ENFORCED_ACTIONS.iter().any(|action| covers(statement, action.name()));
-    (!has_effect).then(|| "covers no action that Conclave supports".to_owned())
+    Ok(actions.find(steps, enforced)?.is_none().then(|| "covers no action that Conclave supports".to_owned()))
 }
 
 /// Finds an Allow for callers that can never reach a topic. A Deny for such callers is trivially enforced, so it is

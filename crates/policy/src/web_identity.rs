@@ -4,6 +4,9 @@
 //! policy is therefore safe only if each Allow statement pins a claim that names an owner or a repository. The analysis
 //! is conservative: it ignores Deny statements, and a condition that it cannot prove restrictive does not count.
 
+use types::Steps;
+
+use crate::analysis_limits::{COPY_STEPS, SCAN_STEPS, TooComplex, capped, charge};
 use crate::compiled::{ActionSet, RequestAction};
 use crate::condition::{Condition, Family, Order, Quantifier};
 use crate::document::{Effect, Policy, Principals, Statement};
@@ -49,8 +52,13 @@ impl Policy {
     /// if the policy does not allow that.
     ///
     /// `aliases` are the names of providers that accept GitHub's tokens under another URL, without the scheme.
-    pub fn open_github_trust(&self, aliases: &[&str]) -> Option<String> {
-        self.statements.iter().find_map(|statement| open_github_trust(statement, aliases))
+    pub fn open_github_trust(&self, steps: &Steps, aliases: &[&str]) -> Result<Option<String>, TooComplex> {
+        capped(steps, |steps| {
+            self.statements
+                .iter()
+                .find_map(|statement| open_github_trust(steps, statement, aliases).transpose())
+                .transpose()
+        })
     }
 }
 
@@ -71,39 +79,53 @@ pub fn is_reserved_issuer(issuer: &str) -> bool {
     is_service_namespace(host) && !rest.starts_with(|c: char| c.is_ascii_digit())
 }
 
-pub(crate) fn open_github_trust(statement: &Statement, aliases: &[&str]) -> Option<String> {
+/// Pays for testing a statement against `issuers` issuers. For each of them, every condition reads all the others.
+fn charge_issuers(steps: &Steps, statement: &Statement, issuers: usize) -> Result<(), TooComplex> {
+    let each = COPY_STEPS + SCAN_STEPS * statement.conditions.len() as u64;
+    charge(steps, statement.size().saturating_mul(issuers), each)
+}
+
+pub(crate) fn open_github_trust(
+    steps: &Steps,
+    statement: &Statement,
+    aliases: &[&str],
+) -> Result<Option<String>, TooComplex> {
     if !allows_web_identity(statement) {
-        return None;
+        return Ok(None);
     }
+    charge_issuers(steps, statement, providers(statement).count() + aliases.len() + 1)?;
     let is_pinned =
         |issuer: &str| statement.conditions.iter().any(|condition| pins_owner(statement, condition, issuer));
     let is_github = |issuer: &str| is_github_issuer(issuer) || aliases.contains(&issuer);
     if let Some((principal, issuer)) = providers(statement).find(|(_, issuer)| is_github(issuer) && !is_pinned(issuer))
     {
         // The first sentence matches AWS's error message.
-        return Some(format!(
+        return Ok(Some(format!(
             "Trust policy with trusted principal {principal} must evaluate, using StringEquals, StringLike or \
              StringEqualsIgnoreCase, {issuer}:sub or {issuer}:job_workflow_ref which is not scoped to all. Every value \
              must name an owner in full, such as \"repo:OWNER/*\". A condition on repository, repository_id, \
              repository_owner or repository_owner_id is accepted too."
-        ));
+        )));
     }
     let is_open = |issuer: &str| !is_pinned(issuer) && is_satisfiable(statement, issuer);
-    (has_wildcard_principal(statement) && (is_open(GITHUB) || aliases.iter().any(|alias| is_open(alias)))).then(|| {
+    Ok((has_wildcard_principal(statement) && (is_open(GITHUB) || aliases.iter().any(|alias| is_open(alias)))).then(|| {
         "Trust policy allows sts:AssumeRoleWithWebIdentity to every principal, which includes every GitHub repository \
          once GitHub is an identity provider of the account. Name a Federated principal, or allow only sts:AssumeRole."
             .to_owned()
-    })
+    }))
 }
 
 /// Returns the issuers, other than GitHub, for which the statement allows every subject.
-pub(crate) fn open_issuers(statement: &Statement) -> impl Iterator<Item = &str> {
+pub(crate) fn open_issuers<'s>(steps: &Steps, statement: &'s Statement) -> Result<Vec<&'s str>, TooComplex> {
+    if !allows_web_identity(statement) {
+        return Ok(Vec::new());
+    }
+    charge_issuers(steps, statement, providers(statement).count())?;
     let is_open = |issuer: &&str| {
-        allows_web_identity(statement)
-            && !is_github_issuer(issuer)
+        !is_github_issuer(issuer)
             && !statement.conditions.iter().any(|condition| restricts_subject(statement, condition, issuer))
     };
-    providers(statement).map(|(_, issuer)| issuer).filter(is_open)
+    Ok(providers(statement).map(|(_, issuer)| issuer).filter(is_open).collect())
 }
 
 /// The statement's `Federated` principals, each with the issuer that prefixes its condition keys.
@@ -164,7 +186,7 @@ fn is_satisfiable(statement: &Statement, issuer: &str) -> bool {
     statement.conditions.iter().all(|condition| may_be_present(&condition.key) || !fails_without_key(condition))
 }
 
-fn fails_without_key(condition: &Condition) -> bool {
+pub(crate) fn fails_without_key(condition: &Condition) -> bool {
     let operator = condition.operator;
     match (operator.family, operator.quantifier) {
         (Family::Null, _) => condition.values.iter().all(|value| value.eq_ignore_ascii_case("false")),

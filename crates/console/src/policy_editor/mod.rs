@@ -161,8 +161,10 @@ impl Visit<'_> {
 fn policy_kind(editor: &str) -> PolicyKind {
     match editor {
         "trust" => PolicyKind::Trust,
-        "key" | "resource" => PolicyKind::Resource,
-        _ => PolicyKind::Identity,
+        "key" => PolicyKind::Key,
+        "resource" => PolicyKind::Secret,
+        "managed" => PolicyKind::Managed,
+        _ => PolicyKind::Inline,
     }
 }
 

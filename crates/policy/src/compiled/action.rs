@@ -1,5 +1,8 @@
 //! Matching of a statement's `Action` and `NotAction` elements.
 
+use types::Steps;
+
+use crate::analysis_limits::{COPY_STEPS, SCAN_STEPS, TooComplex, charge};
 use crate::document::{Actions, Version};
 use crate::pattern::ActionPattern;
 use crate::template::{Template, Token, Wildcards, looks_per_byte, matches_without_variables};
@@ -101,6 +104,26 @@ impl ActionSet {
         let patterns: Box<[_]> = patterns.iter().map(CompiledAction::new).collect();
         let looks_per_byte = patterns.iter().map(|pattern| pattern.name.looks_per_byte()).sum();
         Self { is_not, patterns, looks_per_byte }
+    }
+
+    pub(crate) fn of_pattern(pattern: &ActionPattern) -> Self {
+        Self::new(&Actions::Are(vec![pattern.clone()]))
+    }
+
+    /// Returns the first of the named actions that is in the set.
+    pub(crate) fn find<N: AsRef<str>>(
+        &self,
+        steps: &Steps,
+        names: impl IntoIterator<Item = N>,
+    ) -> Result<Option<N>, TooComplex> {
+        for name in names {
+            let Some(action) = RequestAction::parse(name.as_ref()) else { continue };
+            charge(steps, 1, COPY_STEPS + SCAN_STEPS * self.patterns.len() as u64 + self.steps(&action))?;
+            if self.has(&action) {
+                return Ok(Some(name));
+            }
+        }
+        Ok(None)
     }
 
     /// Returns the worst-case number of steps to match `action` against the patterns, excluding whole-name comparisons.

@@ -9,6 +9,7 @@ use std::cell::Cell;
 
 use types::{Steps, limits};
 
+use crate::analysis_limits::{TooComplex, charge};
 use crate::template::BYTES_PER_COMPARISON;
 
 /// Tracks the remaining steps for one decision.
@@ -16,6 +17,7 @@ use crate::template::BYTES_PER_COMPARISON;
 pub(crate) struct DecisionBudget {
     given: u64,
     left: Cell<u64>,
+    scanned: Cell<u64>,
     has_sufficed: Cell<bool>,
 }
 
@@ -31,12 +33,24 @@ impl DecisionBudget {
         Self::of(limits::DECISION_STEPS.min(request.left()))
     }
 
-    const fn of(steps: u64) -> Self {
-        Self { given: steps, left: Cell::new(steps), has_sufficed: Cell::new(true) }
+    pub(crate) const fn of(steps: u64) -> Self {
+        Self { given: steps, left: Cell::new(steps), scanned: Cell::new(0), has_sufficed: Cell::new(true) }
     }
 
     pub(crate) const fn consumed(&self) -> u64 {
-        self.given - self.left.get()
+        self.given - self.left.get() + self.scanned.get()
+    }
+
+    /// Records the cost of reading statements. The quotas on policies bound it for one decision, so it counts only
+    /// towards the request's budget and never makes a match indeterminate.
+    pub(crate) fn record_scan(&self, steps: u64) {
+        self.scanned.set(self.scanned.get() + steps);
+    }
+
+    /// Charges the consumed steps to an analysis, which fails if any match was indeterminate.
+    pub(crate) fn settle(&self, analysis: &Steps) -> Result<(), TooComplex> {
+        charge(analysis, 1, self.consumed())?;
+        if self.is_within_budget() { Ok(()) } else { Err(TooComplex) }
     }
 
     /// Returns `true` if the budget has never been exceeded. Otherwise, at least one match was indeterminate.

@@ -7,7 +7,7 @@ const REST: &str =
 fn codes(members: &str, kind: Kind) -> Vec<&'static str> {
     let text = format!(r#"{{"Version":"2012-10-17","Statement":{{{members}}}}}"#);
     let policy = Policy::parse(&text, kind).unwrap_or_else(|error| panic!("{error}: {text}"));
-    lint(&policy, kind).into_iter().map(|lint| lint.code).collect()
+    lint(&Steps::default(), &policy, kind).into_iter().map(|lint| lint.code).collect()
 }
 
 #[test]
@@ -135,7 +135,7 @@ fn principal_problems_are_reported() {
 fn old_version_and_its_variables_are_reported() {
     let text = r#"{"Statement":[{"Effect":"Deny","Action":"kms:*","Resource":"*"},
 {"Sid":"own","Effect":"Deny","Action":"kms:*","Resource":"arn:aws:kms:*:*:key/${aws:username}"}]}"#;
-    let lints = lint(&Policy::parse(text, Kind::Identity).unwrap(), Kind::Identity);
+    let lints = lint(&Steps::default(), &Policy::parse(text, Kind::Identity).unwrap(), Kind::Identity);
     let shown: Vec<_> = lints.iter().map(|lint| (lint.code, lint.statement, lint.position.line)).collect();
     assert_eq!(shown, [("OLD_VERSION", None, 1), ("VARIABLE_IN_OLD_VERSION", Some(1), 2)]);
     assert_eq!(lints[1].sid.as_deref(), Some("own"));

@@ -32,7 +32,7 @@ fn each_pair_reports_matched_statements() {
         resources: &["*", SECRET],
         ..Simulation::default()
     };
-    let results = simulate(&simulation).unwrap();
+    let results = simulate(&Steps::default(), &simulation).unwrap();
     let shown: Vec<_> = results
         .iter()
         .map(|result| {
@@ -56,7 +56,7 @@ fn each_pair_reports_matched_statements() {
     assert_eq!((span.start.line, span.start.column, span.end.line), (2, 14, 2));
 
     let insecure = [entry("aws:securetransport", "boolean", &["FALSE"])];
-    let results = simulate(&Simulation { context: &insecure, ..simulation }).unwrap();
+    let results = simulate(&Steps::default(), &Simulation { context: &insecure, ..simulation }).unwrap();
     assert!(results.iter().all(|result| {
         result.decision.effect == Outcome::ExplicitDeny
             && result.missing_context_values.is_empty()
@@ -80,7 +80,7 @@ fn username_defaults_to_caller() {
         ..Simulation::default()
     };
     let outcome = |simulation: Simulation<'_>| {
-        let result = simulate(&simulation).unwrap().remove(0);
+        let result = simulate(&Steps::default(), &simulation).unwrap().remove(0);
         (result.decision.effect, result.missing_context_values)
     };
     assert_eq!(outcome(simulation), (Outcome::ImplicitDeny, vec!["aws:username".to_owned()]));
@@ -110,7 +110,7 @@ fn boundary_and_resource_policy_apply() {
         ..Simulation::default()
     };
     let one = |simulation: Simulation<'_>| {
-        let result = simulate(&simulation).unwrap().remove(0);
+        let result = simulate(&Steps::default(), &simulation).unwrap().remove(0);
         (result.decision.effect, result.decision.layer, result.allowed_by_boundary, result.matched.len())
     };
     assert_eq!(one(simulation), (Outcome::ImplicitDeny, Layer::Boundary, Some(false), 0));
@@ -150,11 +150,11 @@ fn invalid_simulations_are_rejected() {
         (Simulation { context: &twice, ..plain }, SimulationError::DuplicateKey("A:B".to_owned())),
         (Simulation { actions: &many, resources: &resources, ..plain }, SimulationError::TooMany),
     ] {
-        assert_eq!(simulate(&simulation).unwrap_err(), error);
+        assert_eq!(simulate(&Steps::default(), &simulation).unwrap_err(), error);
     }
     let root = Simulation { caller: Some("arn:aws:iam::111122223333:root"), ..plain };
-    assert!(matches!(simulate(&root), Err(SimulationError::Caller(_))));
-    assert!(simulate(&plain).is_ok());
+    assert!(matches!(simulate(&Steps::default(), &root), Err(SimulationError::Caller(_))));
+    assert!(simulate(&Steps::default(), &plain).is_ok());
 }
 
 #[test]

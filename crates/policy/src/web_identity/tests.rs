@@ -31,11 +31,11 @@ fn parse(statements: &Value, kind: Kind) -> Policy {
 }
 
 fn is_open(statements: &Value) -> bool {
-    parse(statements, Kind::Trust).open_github_trust(&["ci.example"]).is_some()
+    parse(statements, Kind::Trust).open_github_trust(&Steps::default(), &["ci.example"]).unwrap().is_some()
 }
 
 fn has_finding(statement: &Value, kind: Kind, code: &str) -> bool {
-    lint(&parse(statement, kind), kind).iter().any(|finding| finding.code == code)
+    lint(&Steps::default(), &parse(statement, kind), kind).iter().any(|finding| finding.code == code)
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! Exercises every policy operation on arbitrary input. Also a target of `tests/fuzz`.
 
-use policy::{Context, Kind, Layers, Named, Policy, ResourceLayer, Rule, Subject, evaluate, explain, lint};
+use policy::{Context, Kind, Layers, Named, Policy, ResourceLayer, Rule, Steps, Subject, evaluate, explain, lint};
 
 /// Parses `text` as every kind of policy and evaluates those that parse. Nothing may panic, and the results must be
 /// consistent.
@@ -23,8 +23,13 @@ pub(crate) fn use_it(text: &str) {
         for statement in policy.statements() {
             assert!(statement.span.start.line >= 1 && statement.span.start != statement.span.end, "{statement:?}");
         }
-        let _ =
-            (lint(&policy, kind), policy.context_keys(), policy.principals_to_resolve(), policy.grants_public_access());
+        let steps = Steps::default();
+        let _ = (
+            lint(&steps, &policy, kind),
+            policy.context_keys(),
+            policy.principals_to_resolve(),
+            policy.grants_public_access(&steps),
+        );
         let named = [Named { name: "policy", policy: &policy }];
         let owner = "111122223333".parse().unwrap();
         let resource = ResourceLayer { owner, rule: Rule::KeyPolicy, policy: Some(named[0]) };
@@ -35,7 +40,9 @@ pub(crate) fn use_it(text: &str) {
         for resource in [None, Some("arn:aws:secretsmanager:eu-west-1:111122223333:secret:prod/db-AbCdEf")] {
             for action in ["secretsmanager:GetSecretValue", "kms:Decrypt", "sts:AssumeRole"] {
                 let decision = evaluate(&subject, action, resource, &context, &layers);
-                assert_eq!(explain(&subject, action, resource, &context, &layers).decision, decision);
+                if let Ok(explanation) = explain(&steps, &subject, action, resource, &context, &layers) {
+                    assert_eq!(explanation.decision, decision);
+                }
                 if !layers.uses_context() {
                     assert_eq!(evaluate(&subject, action, resource, &Context::new(), &layers), decision);
                 }

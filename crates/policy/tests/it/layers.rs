@@ -99,7 +99,7 @@ fn decided_on(subject: Subject<'_>, action: &str, given: Given<'_>) -> (Outcome,
     let context = Context::new();
     let decision = evaluate(&subject, action, Some(SECRET), &context, &layers);
     // `explain` must always agree with `evaluate`.
-    let reason = explain(&subject, action, Some(SECRET), &context, &layers);
+    let reason = explain(&types::Steps::default(), &subject, action, Some(SECRET), &context, &layers).unwrap();
     assert_eq!(reason.decision, decision);
     assert_eq!(reason.needed.is_empty(), decision.is_allowed(), "{reason:#?}");
     (decision.effect, decision.layer)
@@ -385,7 +385,7 @@ fn explanation_reports_what_is_missing() {
     let mut context = Context::new();
     context.set("secretsmanager:VersionStage", "AWSPREVIOUS");
     context.set("aws:PrincipalTag/team", "db");
-    let reason = explain(&alice(), ACTION, Some(SECRET), &context, &layers);
+    let reason = explain(&types::Steps::default(), &alice(), ACTION, Some(SECRET), &context, &layers).unwrap();
     assert_eq!((reason.decision.effect, reason.decision.layer), (LACKS, Layer::Identity));
     assert!(reason.matched.is_empty());
     assert_eq!(reason.missing_keys, ["aws:SecureTransport"]);
@@ -406,7 +406,7 @@ fn explanation_reports_what_is_missing() {
         ]
     );
     context.remove("aws:PrincipalTag/team");
-    let reason = explain(&alice(), ACTION, Some(SECRET), &context, &layers);
+    let reason = explain(&types::Steps::default(), &alice(), ACTION, Some(SECRET), &context, &layers).unwrap();
     assert_eq!(reason.missing_keys, ["aws:PrincipalTag/team"]);
     let shown = serde_json::to_value(&reason).unwrap();
     assert_eq!(shown["decision"]["effect"], "implicitDeny");

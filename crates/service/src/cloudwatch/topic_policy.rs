@@ -42,7 +42,7 @@ impl TopicPolicy {
         if serde_json::from_str::<Value>(text).is_ok_and(|given| given == default_policy(topic_arn, owner)) {
             return Ok(None);
         }
-        policy.check_for_topic(owner).map_err(|cause| rejected(&cause))?;
+        policy.check_for_topic(&Steps::new(policy::ANALYSIS_STEPS), owner).map_err(|cause| rejected(&cause))?;
         Ok(Some(Self { text: text.into(), policy }))
     }
 

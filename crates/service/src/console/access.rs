@@ -25,9 +25,12 @@ use crate::secrets::targets::CurrentValue;
 use crate::secrets::validate::malformed;
 
 const OWN_ACTIONS: usize = 50;
-/// Cost of explaining one decision.
+/// Cost of loading the policies and condition keys of one principal.
 const STEPS_PER_PRINCIPAL: u64 = 1 << 14;
+/// Total size of the conditions in a response. Later principals are listed without theirs.
+const CONDITION_BYTES: usize = 1 << 20;
 const THEIR_ACCOUNT: &str = "its own account allows it too";
+const OMITTED: &str = "the request meets conditions that do not fit in this response";
 
 use_case! {
     /// Lists the principals that may perform an action on a secret, under its current policy or a draft.
@@ -96,13 +99,20 @@ impl Read for ListAllowedPrincipals {
             .map(|role| (role.session(session.clone()), role.arn(), "role", role.name.to_string()));
         let own: Vec<_> =
             [(root.clone(), root.arn(), "root", "root".to_owned())].into_iter().chain(users).chain(roles).collect();
-        let mut allowed = Vec::new();
+        let (mut allowed, mut bytes) = (Vec::new(), 0);
+        let mut fit = |mut terms: AccessConditions| {
+            bytes += terms.conditions.iter().map(String::len).sum::<usize>();
+            if bytes > CONDITION_BYTES && !terms.conditions.is_empty() {
+                terms.conditions = vec![OMITTED.to_owned()];
+            }
+            terms
+        };
         for (principal, arn, kind, name) in own {
             let terms = access_conditions(ctx, &ctx.as_principal(principal, &ctx.namespace), question.action, &object);
             if terms.is_some() {
                 may_simulate(ctx, &arn)?;
             }
-            allowed.extend(terms.map(|terms| Allowed { arn, kind, name, terms }));
+            allowed.extend(terms.map(|terms| Allowed { arn, kind, name, terms: fit(terms) }));
             ctx.work.steps.take(STEPS_PER_PRINCIPAL);
             ctx.work.yield_if_needed().await?;
         }
@@ -111,7 +121,7 @@ impl Read for ListAllowedPrincipals {
             if let Some(mut terms) = cross_account_conditions(ctx, question.action, (&object, &policy), (owner, &arn)) {
                 terms.conditions.push(THEIR_ACCOUNT.to_owned());
                 let arn = if name == "*" { name.clone() } else { arn };
-                allowed.push(Allowed { arn, kind: "other account", name, terms });
+                allowed.push(Allowed { arn, kind: "other account", name, terms: fit(terms) });
             }
             ctx.work.steps.take(STEPS_PER_PRINCIPAL);
             ctx.work.yield_if_needed().await?;
@@ -176,7 +186,12 @@ impl Read for ExplainOwnAccess {
             let decided = decided.and_then(|()| may_use_keys(*action, of, ctx));
             decided.err().map(|error| (action.name().to_owned(), error.message.into_owned()))
         };
-        Ok(Denials(actions.iter().filter_map(denial).collect()))
+        let mut denials = BTreeMap::new();
+        for action in actions {
+            denials.extend(denial(action));
+            ctx.work.yield_if_needed().await?;
+        }
+        Ok(Denials(denials))
     }
 }
 

@@ -95,6 +95,10 @@ impl Permissions {
         if account != home.account.to_string() || !["", home.region.as_str()].contains(&region) {
             return false;
         }
+        // The prediction that the user may open the page was then only a guess.
+        if self.work.steps.is_exhausted() {
+            return false;
+        }
         let state = &self.published.state;
         match (service, resource.split_once([':', '/'])) {
             ("secretsmanager", Some(("secret", _))) => state.secret_by_arn(&SecretArn::from_stored(arn)).is_some(),

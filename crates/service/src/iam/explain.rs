@@ -45,7 +45,7 @@ impl Read for ExplainDecision {
         if let Some(provider) = ctx.state().oidc_provider(arn).filter(|found| found.account == ctx.namespace.account) {
             return match &object {
                 Object::Role(role) if request.action != Action::AssumeRole => {
-                    Ok(role.explain_web_identity(&own, provider, request.action, &request.entries))
+                    role.explain_web_identity(&own, provider, request.action, &request.entries)
                 }
                 _ => Err(ApiError::new(ErrorCode::InvalidInput, PROVIDER_NEEDS_ROLE)),
             };

@@ -1,16 +1,47 @@
 //! The findings of `conclave policy lint`, for the console's policy editors.
 
-use policy::{Actions, Kind, Policy, Severity, Statement};
-use types::limits;
+use policy::{ANALYSIS_STEPS, Kind, Policy, Severity};
+use types::{Steps, limits};
 
-/// Size limit for parsing: the longest resource policy, if every character takes four bytes.
-const TEXT_BYTES: usize = 4 * limits::RESOURCE_POLICY_CHARS;
-/// Maximum number of pattern comparisons per policy. The lint is quadratic in a statement's actions.
-const COMPARISONS: usize = 50_000;
-/// Upper estimate of the number of known actions. The lint compares each pattern with them once, plus once per
-/// condition.
-const KNOWN_ACTIONS: usize = 64;
-const TOO_LARGE: &str = "This policy is too large to check here. Run `conclave policy lint` on it.";
+/// What a policy is attached to, which determines its grammar and its size limit.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum PolicyKind {
+    Managed,
+    Inline,
+    Trust,
+    Secret,
+    Key,
+}
+
+impl PolicyKind {
+    const fn grammar(self) -> Kind {
+        match self {
+            Self::Managed | Self::Inline => Kind::Identity,
+            Self::Trust => Kind::Trust,
+            Self::Secret | Self::Key => Kind::Resource,
+        }
+    }
+
+    /// Rejects a document that is too large to be stored.
+    fn check_size(self, text: &str) -> Result<(), String> {
+        let check = |size: usize, limit: usize, unit: &str| match size <= limit {
+            true => Ok(()),
+            false => Err(format!("The policy has {size} {unit}, and the limit is {limit}.")),
+        };
+        let check_iam = |limit| {
+            check(text.chars().filter(|c| !c.is_ascii_whitespace()).count(), limit, "characters excluding whitespace")?;
+            check(text.len(), limits::IAM_POLICY_BYTES, "bytes")
+        };
+        match self {
+            Self::Managed => check_iam(limits::MANAGED_POLICY_CHARS),
+            // Roles have the largest quota for inline policies.
+            Self::Inline => check_iam(limits::ROLE_INLINE_CHARS),
+            Self::Trust => check_iam(limits::TRUST_POLICY_CHARS),
+            Self::Secret => check(text.chars().count(), limits::RESOURCE_POLICY_CHARS, "characters"),
+            Self::Key => check(text.len(), limits::KEY_POLICY_BYTES, "bytes"),
+        }
+    }
+}
 
 /// A problem in a policy.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -24,7 +55,7 @@ pub struct PolicyFinding {
 /// How serious a [`PolicyFinding`] is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FindingKind {
-    /// The policy is malformed and cannot be saved.
+    /// The policy is malformed or too large, and cannot be saved.
     Malformed,
     /// The policy can be saved, but probably does not do what its author intended.
     Warning,
@@ -32,32 +63,26 @@ pub enum FindingKind {
 }
 
 /// Checks a policy. A malformed policy yields only its first error.
-pub fn policy_findings(text: &str, kind: Kind) -> Vec<PolicyFinding> {
-    let too_large = || vec![PolicyFinding { kind: FindingKind::Warning, line: 1, message: TOO_LARGE.to_owned() }];
-    if text.len() > TEXT_BYTES {
-        return too_large();
+pub fn policy_findings(text: &str, kind: PolicyKind) -> Vec<PolicyFinding> {
+    // Browsers send CRLF line endings, which are stored as LF.
+    let text = text.replace("\r\n", "\n");
+    if let Err(message) = kind.check_size(&text) {
+        return vec![PolicyFinding { kind: FindingKind::Malformed, line: 1, message }];
     }
-    let policy = match Policy::parse(text, kind) {
+    let policy = match Policy::parse(&text, kind.grammar()) {
         Ok(policy) => policy,
         Err(error) => {
             let message = format!("{}.", error.what);
             return vec![PolicyFinding { kind: FindingKind::Malformed, line: error.line, message }];
         }
     };
-    if policy.statements().iter().map(comparisons).fold(0, usize::saturating_add) > COMPARISONS {
-        return too_large();
-    }
-    let findings = policy::lint(&policy, kind).into_iter().map(|lint| PolicyFinding {
-        kind: if lint.severity == Severity::Suggestion { FindingKind::Suggestion } else { FindingKind::Warning },
-        line: lint.position.line,
-        message: lint.message,
-    });
+    let findings =
+        policy::lint(&Steps::new(ANALYSIS_STEPS), &policy, kind.grammar()).into_iter().map(|lint| PolicyFinding {
+            kind: if lint.severity == Severity::Suggestion { FindingKind::Suggestion } else { FindingKind::Warning },
+            line: lint.position.line,
+            message: lint.message,
+        });
     findings.collect()
-}
-
-fn comparisons(statement: &Statement) -> usize {
-    let (Actions::Are(patterns) | Actions::AreNot(patterns)) = &statement.actions;
-    patterns.len().saturating_mul(patterns.len() + KNOWN_ACTIONS * (1 + statement.conditions.len()))
 }
 
 #[cfg(test)]
@@ -67,7 +92,7 @@ mod tests {
     fn warnings(actions: &[String]) -> Vec<String> {
         let statement = serde_json::json!({ "Effect": "Deny", "Action": actions, "Resource": "*" });
         let policy = serde_json::json!({ "Version": "2012-10-17", "Statement": statement });
-        policy_findings(&policy.to_string(), Kind::Identity).into_iter().map(|finding| finding.message).collect()
+        policy_findings(&policy.to_string(), PolicyKind::Inline).into_iter().map(|finding| finding.message).collect()
     }
 
     #[test]
@@ -78,7 +103,7 @@ mod tests {
 
     #[test]
     fn syntax_error_is_reported_with_its_line() {
-        let found = policy_findings("{\n\"Version\": \"2012-10-17\",\n]", Kind::Identity);
+        let found = policy_findings("{\n\"Version\": \"2012-10-17\",\n]", PolicyKind::Inline);
         assert_eq!(
             found.iter().map(|found| (found.kind, found.line)).collect::<Vec<_>>(),
             [(FindingKind::Malformed, 3)]
@@ -86,8 +111,17 @@ mod tests {
     }
 
     #[test]
-    fn expensive_policy_is_not_linted() {
-        let actions: Vec<_> = (0..1_000).map(|number| format!("kms:A{number}")).collect();
-        assert_eq!(warnings(&actions), [TOO_LARGE]);
+    fn expensive_policy_is_reported_as_unchecked() {
+        let found = warnings(&vec!["*".to_owned(); 2_000]);
+        assert!(found.last().unwrap().contains("exceeds the work limit"), "{found:?}");
+    }
+
+    #[test]
+    fn document_above_the_limit_of_its_kind_is_refused() {
+        use PolicyKind::{Inline, Key, Managed, Secret, Trust};
+        for (kind, limit) in [(Trust, 2_048), (Managed, 6_144), (Inline, 10_240), (Secret, 20_480), (Key, 32_768)] {
+            let is_refused = |length| policy_findings(&"a".repeat(length), kind)[0].message.contains("the limit is");
+            assert!(!is_refused(limit) && is_refused(limit + 1), "{kind:?}");
+        }
     }
 }

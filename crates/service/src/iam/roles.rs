@@ -57,14 +57,14 @@ fn check_trust_policy(trust: &str, role: &Entity, ctx: &RequestContext<'_>) -> R
     if let Some(id) = ctx.state().unknown_principal_id(&policy) {
         return Err(malformed(format!("Invalid principal in policy: \"AWS\":\"{id}\"")));
     }
-    // The state machine enforces this quota too. Checking it first bounds the analysis below, which is quadratic.
+    // The state machine enforces this quota too. It takes precedence over the work limit of the analysis below.
     if trust.chars().filter(|c| !c.is_ascii_whitespace()).count() > limits::TRUST_POLICY_CHARS {
         return Err(refusal(IdentityRefusal::TrustPolicyTooLong, role));
     }
     let providers = ctx.state().oidc_providers(ctx.namespace.account).map(|provider| &provider.facts);
     let github = providers.filter(|facts| policy::is_github_issuer(facts.token_issuer()));
     let aliases: Vec<&str> = github.map(|facts| facts.issuer()).collect();
-    policy.open_github_trust(&aliases).map_or(Ok(()), |reason| Err(malformed(reason)))
+    policy.open_github_trust(&ctx.work.steps, &aliases)?.map_or(Ok(()), |reason| Err(malformed(reason)))
 }
 
 impl Write for CreateRole {

@@ -28,8 +28,6 @@ const INPUT_BOUNDARY_TYPE: &str = "IAM Permissions Boundary Policy";
 const RESOURCE_POLICY_TYPE: &str = "Resource Policy";
 /// Cost per byte of policy parsed.
 const STEPS_PER_BYTE_READ: u64 = 64;
-/// Cost of matching one statement against an action and a resource.
-const STEPS_PER_STATEMENT: u64 = 64;
 /// XML overhead of a matched statement and of a missing condition key, respectively.
 const STATEMENT_MARKUP_BYTES: usize = 256;
 const KEY_MARKUP_BYTES: usize = 32;
@@ -145,18 +143,19 @@ async fn simulate(
     let all = || (0..actions.len() * resources.len()).map(|number| (format!("{number:010}"), number));
     let (numbers, _) = page(ctx, listing, &asked.page, all())?;
     let first = numbers.first().copied().unwrap_or_default();
-    let results = policy::simulate_pairs(&simulation, first..first + numbers.len());
-    let steps =
-        STEPS_PER_STATEMENT * policies.iter().map(|source| source.policy.statements().len() as u64).sum::<u64>();
+    let results = policy::simulate_pairs(&ctx.work.steps, &simulation, first..first + numbers.len());
     let (mut evaluation_results, mut bytes) = (Vec::new(), 0);
     for result in results.map_err(|error| invalid(error.to_string()))? {
+        let result = result?;
         let size = encoded_size(&result);
         bytes += size;
-        if bytes > limits::PAGE_BYTES && !evaluation_results.is_empty() {
+        // A short page lets the client continue with a new budget.
+        let is_full = bytes > limits::PAGE_BYTES || ctx.work.steps.left() < 2 * policy::ANALYSIS_STEPS;
+        if is_full && !evaluation_results.is_empty() {
             break;
         }
         evaluation_results.push(described(&result));
-        ctx.work.steps.take(steps + size as u64);
+        ctx.work.steps.take(size as u64);
         ctx.work.yield_if_needed().await?;
         // One result can involve thousands of statements, so let other tasks run.
         tokio::task::yield_now().await;

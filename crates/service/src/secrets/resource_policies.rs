@@ -38,7 +38,7 @@ impl Write for PutResourcePolicy {
         let target = ctx.live_primary(&request.secret)?.arn.clone();
         ensure_default_policy_name(request.is_default)?;
         let read = request.policy.as_ref().map_err(ApiError::clone)?;
-        if request.block_public_policy && read.policy.grants_public_access() {
+        if request.block_public_policy && read.policy.grants_public_access(&ctx.work.steps)? {
             return Err(ApiError::new(ErrorCode::PublicPolicy, PUBLIC));
         }
         if let Some(id) = ctx.state().unknown_principal_id(&read.policy) {
@@ -112,7 +112,7 @@ impl Read for ValidateResourcePolicy {
         authorize(ctx, Action::PutResourcePolicy, &*request, &mut None)?;
         let policy = &request.policy.as_ref().map_err(ApiError::clone)?.policy;
         let findings = [
-            policy.grants_public_access().then_some(PUBLIC_ACCESS),
+            policy.grants_public_access(&ctx.work.steps)?.then_some(PUBLIC_ACCESS),
             request.secret.as_ref().is_some_and(|secret| locks_out(ctx, secret, policy)).then_some(LOCK_OUT),
         ];
         Ok(ValidateResourcePolicyOutput { validation_errors: findings.into_iter().flatten().collect() })

@@ -134,7 +134,7 @@ fn lint(kind: PolicyKindArg, text: &str, output: Output) -> anyhow::Result<()> {
         PolicyKindArg::Trust => Kind::Trust,
     };
     let policy = Policy::parse(text, kind)?;
-    let lints = policy::lint(&policy, kind);
+    let lints = policy::lint(&types::Steps::default(), &policy, kind);
     output.print(&json!({ "findings": lints }), |out| {
         lints.iter().try_for_each(|lint| writeln!(out, "{}", line(lint)))
     })?;
@@ -148,7 +148,9 @@ fn lint(kind: PolicyKindArg, text: &str, output: Output) -> anyhow::Result<()> {
 
 /// Prints lint warnings for a policy that is about to be stored. Parse errors are left for the server to report.
 pub(super) fn print_lint_warnings(text: &str, kind: Kind) {
-    let lints = Policy::parse(text, kind).map(|policy| policy::lint(&policy, kind)).unwrap_or_default();
+    let lints = Policy::parse(text, kind)
+        .map(|policy| policy::lint(&types::Steps::default(), &policy, kind))
+        .unwrap_or_default();
     lints.iter().for_each(|lint| warn(&line(lint)));
 }
 

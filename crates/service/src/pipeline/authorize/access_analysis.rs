@@ -3,7 +3,9 @@
 //!
 //! An action that needs the secret's KMS key is also subject to the conditions on that key.
 
-use policy::{Access, Context, Kind, Layer, Layers, Named, Policy, ResourceLayer, Rule, Subject, SubjectKind};
+use policy::{
+    Access, Context, Kind, Layer, Layers, Named, Policy, ResourceLayer, Rule, Subject, SubjectKind, TooComplex,
+};
 use state::{BuiltInPolicy, KeyManager};
 use types::AccountId;
 
@@ -15,7 +17,9 @@ use super::{
 use crate::pipeline::RequestContext;
 use crate::secrets::KeyUse;
 
+const PARSE_STEPS_PER_BYTE: u64 = 64;
 const AS_ROOT: &str = "account root user";
+const NOT_ANALYZED: &str = "its policies allow it (they exceed the work limit of this analysis)";
 
 /// The conditions under which a principal is allowed.
 pub(crate) struct AccessConditions {
@@ -71,8 +75,7 @@ fn access_conditions_on(ctx: &RequestContext<'_>, action: Action, object: &Objec
     let (identity, resource) = (named(&policies.identity), resource_layer(ctx, object));
     let (layers, context) = (layers(&identity, &policies, resource.as_ref()), shared_keys(ctx, action, object));
     let layers = Layers { granted: is_granted(ctx, action, object) == Granted::Yes, ..layers };
-    policy::access(&subject, (action.name(), object.arn()), (&context, depends_on_request), &layers)
-        .map(describe_access)
+    analyze(ctx, &subject, (action.name(), object.arn()), (&context, depends_on_request), &layers)
 }
 
 /// Returns the conditions that a secret's policy imposes on a principal in another account, assuming that the
@@ -92,7 +95,7 @@ pub(crate) fn cross_account_conditions(
     let resource = Some(ResourceLayer { owner: ctx.namespace.account, rule: Rule::Ordinary, policy });
     let layers = Layers { identity: &everything, resource, ..Layers::default() };
     let subject = Subject { account: Some(account), arn, kind };
-    let access = policy::access(&subject, (action.name(), object.arn()), (&context, |_| true), &layers)?;
+    let access = analyze(ctx, &subject, (action.name(), object.arn()), (&context, |_| true), &layers)?;
     let mut terms = AccessConditions { conditions: access.conditions, reason: "resource policy".to_owned() };
     for used in required_key_uses(ctx, action, object) {
         terms.add_key(ctx, &used, cross_account_key_conditions(ctx, &used, &subject)?);
@@ -109,6 +112,7 @@ fn cross_account_key_conditions(
 ) -> Option<Vec<String>> {
     let document = used.key.policy.as_ref().filter(|_| used.key.manager == KeyManager::Customer)?;
     // The subject has no ID, so principals are compared by their ARNs.
+    ctx.work.steps.take(PARSE_STEPS_PER_BYTE * document.text().len() as u64);
     let written = Policy::parse(document.text(), Kind::Resource).ok()?;
     let key = key_via_secrets(used.key, &used.context, ctx);
     let grantee = || Grantee { names: vec![subject.arn.to_owned()], number: None };
@@ -121,7 +125,7 @@ fn cross_account_key_conditions(
     };
     let mut context = Context::new();
     condition_keys::add(&mut context, |keys| keys.set_time_keys(ctx.now));
-    let access = policy::access(subject, (used.action.name(), key.arn()), (&context, |_| true), &layers)?;
+    let access = analyze(ctx, subject, (used.action.name(), key.arn()), (&context, |_| true), &layers)?;
     Some(access.conditions)
 }
 
@@ -130,6 +134,22 @@ fn cross_account_key_conditions(
 fn depends_on_request(key: &str) -> bool {
     let key = key.to_ascii_lowercase();
     !key.contains(":resourcetag/") && !key.contains(":principaltag/") && !key.starts_with("kms:")
+}
+
+/// Runs the analysis. A review must not overlook anyone, so a subject that cannot be analyzed counts as having access.
+fn analyze(
+    ctx: &RequestContext<'_>,
+    subject: &Subject<'_>,
+    request: (&str, Option<&str>),
+    keys: (&Context<'_>, fn(&str) -> bool),
+    layers: &Layers<'_>,
+) -> Option<AccessConditions> {
+    match policy::access(&ctx.work.steps, subject, request, keys, layers) {
+        Ok(access) => access.map(describe_access),
+        Err(TooComplex) => {
+            Some(AccessConditions { conditions: vec![NOT_ANALYZED.to_owned()], reason: "not analyzed".to_owned() })
+        }
+    }
 }
 
 fn describe_access(access: Access<'_>) -> AccessConditions {

@@ -8,16 +8,16 @@ use types::{AccountId, ErrorCode, Principal};
 
 use super::explain::required_key_uses;
 use super::{
-    Action, KeyObject, Object, RoleObject, SecretObject, Target, condition_keys, decide, layers, may_use_key, named,
-    resource_layer, sessions, subject,
+    Action, KeyObject, Object, RoleObject, SecretObject, Target, condition_keys, cross_account, decide, layers,
+    may_use_key, named, resource_layer, sessions, subject,
 };
 use crate::pipeline::RequestContext;
 use crate::pipeline::resource_id::{KeyTarget, SecretTarget, secret_target};
 
 /// Maximum number of resource patterns that are tried for [`Resource::Any`].
 const MAX_PATTERNS: usize = 64;
-/// Cost of analyzing the open conditions of one decision.
-const ANALYSIS_STEPS: u64 = 1 << 12;
+/// Cost of deriving an example ARN from a resource pattern.
+const STEPS_PER_PATTERN: u64 = 256;
 /// Prefixes of the condition keys that depend on a request's parameters, in lowercase.
 const REQUEST_KEYS: [&str; 8] =
     ["aws:requesttag/", "aws:tagkeys", "secretsmanager:", "kms:", "iam:", "sts:", "sns:", "conclave:"];
@@ -49,9 +49,9 @@ pub(crate) fn is_capable(ctx: &RequestContext<'_>, action: Action, resource: Res
     let ctx = owners.as_ref().unwrap_or(ctx);
     let object = probe.object(ctx);
     is_possible(ctx, action, &object, is_request_key)
-        && required_key_uses(ctx, action, &object)
-            .into_iter()
-            .all(|used| may_use_key(ctx, used.action, used.key, || used.context).is_ok())
+        && required_key_uses(ctx, action, &object).into_iter().all(|used| {
+            ctx.work.steps.is_exhausted() || may_use_key(ctx, used.action, used.key, || used.context).is_ok()
+        })
 }
 
 enum Probe<'a> {
@@ -104,9 +104,10 @@ fn is_capable_anywhere(ctx: &RequestContext<'_>, action: Action) -> bool {
     // The resource is hypothetical, so it could have any tags.
     let is_open = |key: &str| is_request_key(key) || key.to_ascii_lowercase().contains(":resourcetag/");
     is_possible(ctx, action, &Object::Any, is_open)
-        || example_arns(ctx, action)
-            .into_iter()
-            .any(|arn| is_possible(ctx, action, &Object::Named { arn: arn.into(), tags: &[] }, is_open))
+        || !ctx.work.steps.is_exhausted()
+            && example_arns(ctx, action)
+                .into_iter()
+                .any(|arn| is_possible(ctx, action, &Object::Named { arn: arn.into(), tags: &[] }, is_open))
 }
 
 /// Returns whether a statement on a specific ARN can allow the action.
@@ -145,6 +146,7 @@ fn example_arns(ctx: &RequestContext<'_>, action: Action) -> Vec<String> {
             Some(Resources::AreNot(_)) | None => &[],
         }
     });
+    let patterns = patterns.inspect(|_| ctx.work.steps.take(STEPS_PER_PATTERN));
     let arns = patterns.filter_map(|pattern| example_arn(&pattern.text, [service, region, &account], user));
     arns.take(MAX_PATTERNS).collect()
 }
@@ -167,6 +169,10 @@ fn is_request_key(key: &str) -> bool {
 
 /// Returns whether the action is allowed for some values of the absent condition keys that `is_open` accepts.
 fn is_possible(ctx: &RequestContext<'_>, action: Action, object: &Object<'_>, is_open: fn(&str) -> bool) -> bool {
+    if ctx.work.steps.is_exhausted() {
+        return cross_account::denied(ctx, action, object, None).is_none()
+            && sessions::check_session_restrictions(ctx, action).is_ok();
+    }
     let Err(denied) = decide(ctx, action, object, None, &|_| ()) else { return true };
     if denied.decision.layer == policy::Layer::Guardrail || sessions::check_session_restrictions(ctx, action).is_err() {
         return false;
@@ -184,9 +190,8 @@ fn is_possible(ctx: &RequestContext<'_>, action: Action, object: &Object<'_>, is
     if !layers.uses_context() {
         return false;
     }
-    ctx.work.steps.take(ANALYSIS_STEPS);
     let context = condition_keys::of(ctx, object);
-    policy::access(&subject, (action.name(), object.arn()), (&context, is_open), &layers).is_some()
+    policy::access(&ctx.work.steps, &subject, (action.name(), object.arn()), (&context, is_open), &layers) != Ok(None)
 }
 
 #[cfg(test)]

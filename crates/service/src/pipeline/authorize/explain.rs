@@ -23,7 +23,7 @@ use crate::secrets::{KeyUse, key_uses};
 /// override the defaults. `asker` is the context of the caller who requested the explanation.
 ///
 /// # Errors
-/// InternalService for a principal that cannot make requests.
+/// InternalService for a principal that cannot make requests, and Validation if the policies exceed the work limit.
 pub(crate) fn explain(
     asker: &RequestContext<'_>,
     ctx: &RequestContext<'_>,
@@ -109,12 +109,12 @@ fn explain_one(
     let policies = ctx.state().principal_policies(&ctx.principal).unwrap_or_default();
     let (identity, resource) = (named(&policies.identity), resource_layer(ctx, object));
     let layers = layers(&identity, &policies, resource.as_ref());
-    let explain = |layers| policy::explain(&subject, action.name(), object.arn(), &context, layers);
-    let by_policies = explain(&layers);
+    let explain = |layers| policy::explain(&ctx.work.steps, &subject, action.name(), object.arn(), &context, layers);
+    let by_policies = explain(&layers)?;
     if by_policies.decision.effect != Outcome::ImplicitDeny || is_granted(ctx, action, object) != Granted::Yes {
         return Ok(to_explain_output(&by_policies, action));
     }
-    Ok(to_explain_output(&explain(&Layers { granted: true, ..layers }), action))
+    Ok(to_explain_output(&explain(&Layers { granted: true, ..layers })?, action))
 }
 
 /// Returns the condition keys common to all requests by the principal of `ctx`.
@@ -169,7 +169,10 @@ pub(super) fn to_explain_output(why: &Explanation<'_>, action: Action) -> Explai
     ExplainDecisionOutput {
         decision: decision.effect.eval_decision(),
         layer: decision.layer.display_name(),
-        reason: decision.reason(action.name()),
+        reason: match (decision.reason(action.name()), why.omitted_near_misses) {
+            (reason, 0) => reason,
+            (reason, omitted) => format!("{reason} ({omitted} more statements that do not apply are not shown)"),
+        },
         decided_by: why.matched.iter().find(decides).map(applies),
         matched: why.matched.iter().map(applies).collect(),
         near_misses: near

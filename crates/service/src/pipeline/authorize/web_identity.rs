@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use policy::{Context, Layers, Named, Policy, ResourceLayer, Rule, Subject, SubjectKind};
 use state::{OidcProvider, Role, State};
-use types::{AccountId, Steps, Timestamp};
+use types::{AccountId, ApiError, Steps, Timestamp};
 
 use super::explain::to_explain_output;
 use super::sessions::RoleObject;
@@ -71,7 +71,7 @@ impl RoleObject<'_> {
         provider: &OidcProvider,
         action: Action,
         given: &[(String, Vec<String>)],
-    ) -> ExplainDecisionOutput {
+    ) -> Result<ExplainDecisionOutput, ApiError> {
         let mut context = Context::new();
         let mut keys = Conditions::new(&mut context);
         keys.flag("aws:SecureTransport", true);
@@ -84,10 +84,9 @@ impl RoleObject<'_> {
         }
         let trust = self.role.map(|role| role.trust.parsed());
         let layers = trust_layers(provider.account, trust.as_deref());
-        to_explain_output(
-            &policy::explain(&subject(provider), action.name(), Some(&*self.arn), &context, &layers),
-            action,
-        )
+        let explanation =
+            policy::explain(&ctx.work.steps, &subject(provider), action.name(), Some(&*self.arn), &context, &layers)?;
+        Ok(to_explain_output(&explanation, action))
     }
 }
 

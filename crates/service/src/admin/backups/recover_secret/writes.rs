@@ -111,7 +111,9 @@ fn may_complete(name: &SecretName, protection: &Protection, ctx: &RequestContext
 
 fn policy_input(arn: &SecretArn, text: String) -> PutResourcePolicyInput {
     // Some callers may attach policies only with `BlockPublicPolicy` set, so set it whenever the policy is not public.
-    let is_private = policy::Policy::parse(&text, policy::Kind::Resource).is_ok_and(|it| !it.grants_public_access());
+    let steps = types::Steps::new(policy::ANALYSIS_STEPS);
+    let is_private = policy::Policy::parse(&text, policy::Kind::Resource)
+        .is_ok_and(|it| it.grants_public_access(&steps) == Ok(false));
     PutResourcePolicyInput {
         secret_id: Some(arn.as_str().to_owned()),
         resource_policy: Some(text),

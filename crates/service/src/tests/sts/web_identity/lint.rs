@@ -30,7 +30,8 @@ fn lint_knows_every_key_that_the_service_sets() {
     for key in keys {
         let statement = json!({"Effect": "Deny", "Action": "*", "Resource": "*", "Condition": {"Null": {&key: true}}});
         let document = json!({"Version": "2012-10-17", "Statement": statement}).to_string();
-        let findings = policy::lint(&Policy::parse(&document, Kind::Identity).unwrap(), Kind::Identity);
+        let findings =
+            policy::lint(&types::Steps::default(), &Policy::parse(&document, Kind::Identity).unwrap(), Kind::Identity);
         let is_unknown = findings.iter().any(|finding| finding.code == "CONDITION_KEY_NEVER_PRESENT");
         assert!(!is_unknown, "add {key} to policy/src/lint/condition_keys.rs");
     }
