@@ -21,7 +21,7 @@ use crate::document::{Actions, Effect, Kind, Policy, Position, Principals, Resou
 use crate::pattern::{ActionPattern, ResourcePattern};
 use crate::principal::PrincipalPattern;
 use crate::public_access::is_public;
-use crate::web_identity::{open_github_trust, open_issuers};
+use crate::web_identity::{fails_without_key, open_github_trust, open_issuers};
 
 /// The maximum number of findings, excluding the one that reports an incomplete check.
 const MAX_FINDINGS: usize = 500;
@@ -132,7 +132,7 @@ fn check_statement(
         check_values(findings, condition);
         check_keys(findings, steps, (statement, compiled), condition)?;
     }
-    Ok(())
+    check_version_stage(findings, steps, policy, (statement, compiled))
 }
 
 fn check_actions(findings: &mut Findings, steps: &Steps, statement: &Statement, kind: Kind) -> Result<(), TooComplex> {
@@ -368,6 +368,33 @@ fn check_variables(findings: &mut Findings, version: Version, statement: &Statem
         let message = format!("There is no variable {key:?}: variable names contain a colon.");
         findings.add(Error, "UNKNOWN_VARIABLE", message);
     }
+}
+
+/// Checks for a Deny on a staging label. The key describes the request, which can name the same version by its ID.
+fn check_version_stage(
+    findings: &mut Findings,
+    steps: &Steps,
+    policy: &Policy,
+    (statement, compiled): (&Statement, &CompiledStatement),
+) -> Result<(), TooComplex> {
+    let names_stage = |condition: &Condition| {
+        condition.key.eq_ignore_ascii_case("secretsmanager:VersionStage")
+            && condition.operator.family != Family::Null
+            && fails_without_key(condition)
+    };
+    let denies_stage = statement.effect == Effect::Deny && statement.conditions.iter().any(names_stage);
+    if !denies_stage || compiled.actions.find(steps, ["secretsmanager:GetSecretValue"])?.is_none() {
+        return Ok(());
+    }
+    charge(steps, policy.compiled.statements().iter().map(|other| other.size).sum(), SCAN_STEPS)?;
+    let denies_ids =
+        |other: &Statement| other.effect == Effect::Deny && requires_key(other, "secretsmanager:VersionId");
+    if !policy.statements.iter().any(denies_ids) {
+        let message = "A request that selects the version by VersionId has no secretsmanager:VersionStage, so this Deny does \
+             not apply to it. Use StringNotEquals with the permitted stages, such as AWSCURRENT.";
+        findings.add(SecurityWarning, "STAGE_DENY_AVOIDED_BY_VERSION_ID", message);
+    }
+    Ok(())
 }
 
 const MFA: &str = "aws:MultiFactorAuthPresent";

@@ -155,3 +155,25 @@ fn secrets_manager_keys_match_aws() {
         }
     }
 }
+
+#[test]
+fn deny_on_a_stage_is_reported_if_a_version_id_avoids_it() {
+    let deny = |operator: &str, key: &str, value: &str| {
+        format!(r#"{{"Effect":"Deny",{REST},"Condition":{{"{operator}":{{"secretsmanager:{key}":"{value}"}}}}}}"#)
+    };
+    let is_reported = |statements: &str| {
+        let policy = Policy::parse(&format!(r#"{{"Statement":[{statements}]}}"#), Kind::Identity).unwrap();
+        lint(&Steps::default(), &policy, Kind::Identity)
+            .iter()
+            .any(|lint| lint.code == "STAGE_DENY_AVOIDED_BY_VERSION_ID")
+    };
+    for operator in ["StringEquals", "StringLike", "ForAnyValue:StringEquals", "ForAnyValue:StringNotEquals"] {
+        assert!(is_reported(&deny(operator, "VersionStage", "AWSPREVIOUS")), "{operator}");
+    }
+    for operator in ["StringNotEquals", "StringEqualsIfExists"] {
+        assert!(!is_reported(&deny(operator, "VersionStage", "AWSCURRENT")), "{operator}");
+    }
+    let previous = deny("StringEquals", "VersionStage", "AWSPREVIOUS");
+    assert!(!is_reported(&previous.replace("GetSecretValue", "UpdateSecretVersionStage")));
+    assert!(!is_reported(&format!("{previous},{}", deny("Null", "VersionId", "false"))));
+}
