@@ -30,6 +30,7 @@ use client::Client;
 use inject::follow::RenderedFile;
 
 pub use crate::config::Config;
+pub use crate::server::routes;
 pub use crate::status::{State, Status};
 
 use crate::cache::Cache;

@@ -23,6 +23,10 @@ const SCRIPT: &str = concat!(
     include_str!("../assets/scripts/setup.js"),
 );
 
+/// Each asset's name, media type and content.
+const ASSETS: [(&str, &str, &str); 2] =
+    [("/console.css", "text/css; charset=utf-8", STYLE), ("/console.js", "text/javascript; charset=utf-8", SCRIPT)];
+
 static URL_PREFIX: LazyLock<String> =
     LazyLock::new(|| format!("/assets/{}", hex::encode(&Sha256::digest([STYLE, SCRIPT].concat())[..8])));
 
@@ -31,13 +35,14 @@ pub(crate) fn folder() -> &'static str {
     &URL_PREFIX
 }
 
+pub(crate) fn paths() -> impl Iterator<Item = String> {
+    ASSETS.into_iter().map(|(name, ..)| [folder(), name].concat())
+}
+
 /// Returns the response for `path` if it refers to an asset.
 pub(crate) fn serve(path: &str) -> Option<Response> {
-    let (media_type, content) = match path.strip_prefix(folder())? {
-        "/console.css" => ("text/css; charset=utf-8", STYLE),
-        "/console.js" => ("text/javascript; charset=utf-8", SCRIPT),
-        _ => return None,
-    };
+    let requested = path.strip_prefix(folder())?;
+    let (_, media_type, content) = ASSETS.into_iter().find(|(name, ..)| *name == requested)?;
     Some(([(CONTENT_TYPE, media_type), (CACHE_CONTROL, "max-age=31536000, immutable")], content).into_response())
 }
 

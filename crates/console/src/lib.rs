@@ -40,6 +40,8 @@ use axum::Router;
 use axum::extract::Request;
 use service::{Service, SessionTimeouts};
 
+pub use crate::pages::routes;
+
 /// The console's configuration.
 #[derive(Clone, Debug)]
 pub struct Settings {

@@ -28,6 +28,7 @@ use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::time::{sleep, timeout};
 
 pub(crate) use self::routes::Routes;
+pub use self::routes::routes;
 
 use self::connections::{Connections, Slot};
 

@@ -44,6 +44,30 @@ const READ_ONLY: &str = "The agent serves only GetSecretValue, BatchGetSecretVal
 
 type Response = http::Response<Full<Bytes>>;
 
+#[derive(Clone, Copy)]
+enum Page {
+    Ping,
+    Readiness,
+    Metrics,
+    Credentials,
+    Secret,
+}
+
+/// The routes for GET requests. A path that ends with a slash is a prefix.
+const PAGES: [(&str, Page); 6] = [
+    ("/ping", Page::Ping),
+    ("/readyz", Page::Readiness),
+    ("/metrics", Page::Metrics),
+    ("/credentials", Page::Credentials),
+    (query::PATH, Page::Secret),
+    (query::PATH_PREFIX, Page::Secret),
+];
+
+/// Returns the agent's routes: the paths for GET requests, and the `X-Amz-Target` values for POST requests.
+pub fn routes() -> impl Iterator<Item = &'static str> {
+    PAGES.into_iter().map(|(path, _)| path).chain(Operation::TARGETS.map(|(target, _)| target))
+}
+
 pub(crate) struct Routes {
     cache: Arc<Cache>,
     token: Token,
@@ -123,25 +147,29 @@ impl Routes {
             return Err(RouteError::Forbidden(READ_ONLY));
         }
         let text = |status, text: &'static str| Ok(response(status, TEXT, text.into()));
-        match request.uri.path() {
-            "/ping" => text(StatusCode::OK, "healthy"),
-            "/readyz" => {
+        let path = request.uri.path();
+        let found =
+            PAGES.into_iter().find(|(route, _)| path == *route || route.ends_with('/') && path.starts_with(route));
+        let Some((_, page)) = found else {
+            self.require_token(request, &TOKEN_HEADERS, slot)?;
+            return text(StatusCode::NOT_FOUND, "Unknown path. Use /secretsmanager/get?secretId=ID or /v1/ID.");
+        };
+        match page {
+            Page::Ping => text(StatusCode::OK, "healthy"),
+            Page::Readiness => {
                 let status = self.readiness.status(&self.cache);
                 let code = if status.state == State::Ready { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE };
                 Ok(response(code, TEXT, status.to_string().into()))
             }
-            "/metrics" => {
+            Page::Metrics => {
                 Ok(response(StatusCode::OK, "text/plain; version=0.0.4", self.metrics.render(&self.cache).into()))
             }
-            "/credentials" => {
+            Page::Credentials => {
                 self.require_token(request, &[AUTHORIZATION.as_str()], slot)?;
                 Ok(self.credentials()?)
             }
-            path => {
+            Page::Secret => {
                 self.require_token(request, &TOKEN_HEADERS, slot)?;
-                if path != query::PATH && !path.starts_with(query::PATH_PREFIX) {
-                    return text(StatusCode::NOT_FOUND, "Unknown path. Use /secretsmanager/get?secretId=ID or /v1/ID.");
-                }
                 let reply = query::get(&self.cache, path, request.uri.query().unwrap_or_default()).await?;
                 Ok(self.reply_response(reply, Protocol::Query))
             }

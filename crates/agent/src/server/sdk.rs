@@ -77,14 +77,15 @@ struct Batch {
 }
 
 impl Operation {
+    pub(super) const TARGETS: [(&str, Self); 3] = [
+        ("secretsmanager.GetSecretValue", Self::GetSecretValue),
+        ("secretsmanager.BatchGetSecretValue", Self::BatchGetSecretValue),
+        ("secretsmanager.DescribeSecret", Self::DescribeSecret),
+    ];
+
     /// Parses the `X-Amz-Target` header. Returns `None` for every operation that the agent does not serve.
     pub(super) fn from_target(target: &[u8]) -> Option<Self> {
-        match target {
-            b"secretsmanager.GetSecretValue" => Some(Self::GetSecretValue),
-            b"secretsmanager.BatchGetSecretValue" => Some(Self::BatchGetSecretValue),
-            b"secretsmanager.DescribeSecret" => Some(Self::DescribeSecret),
-            _ => None,
-        }
+        Self::TARGETS.into_iter().find(|(name, _)| name.as_bytes() == target).map(|(_, operation)| operation)
     }
 }
 

@@ -12,6 +12,7 @@ mod secrets;
 mod setup;
 mod sign_in;
 
+use std::pin::Pin;
 use std::sync::atomic::AtomicBool;
 
 use axum::body::Body;
@@ -33,6 +34,28 @@ const MAX_FORM_BYTES: usize = 512 << 10;
 const SEALED: &str = "The node is sealed or still starting. Run `conclave operator seal-status` to see why, and `conclave operator \
      unseal` to unseal it. Then reload this page. If you were submitting a form, reloading sends it again.";
 
+const SIGN_OUT: &str = "/sign-out";
+
+type PageFuture<'a> = Pin<Box<dyn Future<Output = Result<Response, ApiError>> + Send + 'a>>;
+type Handler = for<'a> fn(&'a Visit<'a>) -> PageFuture<'a>;
+/// A method, a path that may start with `/{region}`, and their handler.
+type Route = (Method, &'static str, Handler);
+
+/// The routes that need a session.
+const SECTIONS: [&[Route]; 7] =
+    [REDIRECTS, home::ROUTES, iam::ROUTES, operations::ROUTES, secret::ROUTES, secrets::ROUTES, setup::ROUTES];
+const REDIRECTS: &[Route] =
+    &[(Method::GET, "/", TO_START), (Method::GET, "/{region}/", TO_START), (Method::GET, SIGN_OUT, TO_START)];
+const TO_START: Handler = |visit| Box::pin(async { Ok(Redirect::to(&visit.start_url()).into_response()) });
+
+/// Returns the method and path of every route. In a path, `{region}` stands for a served region.
+pub fn routes() -> Vec<(Method, String)> {
+    let pages = SECTIONS.into_iter().flatten().map(|(method, path, _)| (method.clone(), *path));
+    let pages = sign_in::routes().chain(pages).chain([(Method::POST, SIGN_OUT)]);
+    let assets = assets::paths().map(|path| (Method::GET, path));
+    assets.chain(pages.map(|(method, path)| (method, path.to_owned()))).collect()
+}
+
 pub(crate) async fn handle(console: &Console, request: Request) -> Response {
     let (head, body) = request.into_parts();
     if let Some(asset) = assets::serve(head.uri.path()) {
@@ -53,7 +76,7 @@ pub(crate) async fn handle(console: &Console, request: Request) -> Response {
                 Err(error) => failure::without_session(&head, &Fields::default(), &error),
             }
         }
-        "/sign-out" if head.method == Method::POST => {
+        SIGN_OUT if head.method == Method::POST => {
             Box::pin(home::role_switch::sign_out(&console.settings, service, &head)).await
         }
         _ => handle_signed_in(&console.settings, service, &head, body).await,
@@ -112,46 +135,25 @@ async fn identify<'a>(settings: &'a Settings, service: &'a Service, head: &'a Pa
 
 /// Runs the page's handler. If a form fails, renders its page again with the error.
 async fn dispatch(visit: &mut Visit<'_>) -> Result<Response, ApiError> {
-    let route = match split_path(visit.head) {
-        (None, page) => (false, page),
-        (Some(region), page) if region == visit.region.as_str() => (true, page),
-        (Some(_), _) => (false, "unknown"),
+    let path = match split_path(visit.head) {
+        (None, page) => Some(format!("/{page}")),
+        (Some(region), page) => (region == visit.region.as_str()).then(|| format!("/{{region}}/{page}")),
     };
+    let [show, submit] = [Method::GET, Method::POST].map(|method| find_handler(&method, path.as_deref()?));
     if visit.is_post() && !visit.is_returning_to_form() {
-        match submit(visit, route).await {
+        let result = match submit {
+            Some(submit) => submit(visit).await,
+            None => Err(unknown_action()),
+        };
+        match result {
             Err(error) if !is_signed_out(&error) => visit.failure = Some(validation::reword(error)),
             result => return result,
         }
     }
-    show(visit, route).await
+    let show = show.ok_or_else(|| ApiError::new(ErrorCode::NotFound, "This page does not exist."))?;
+    show(visit).await
 }
 
-/// A route: whether the path starts with a region, and the page name.
-type Route<'a> = (bool, &'a str);
-
-/// Returns the result of the first section that handles the route.
-macro_rules! first_section {
-    ($handler:ident, $visit:expr, $route:expr) => {
-        first_section!($handler, $visit, $route; home, iam, operations, secret, secrets, setup)
-    };
-    ($handler:ident, $visit:expr, $route:expr; $($section:ident),*) => {
-        'found: {
-            $(if let Some(result) = $section::$handler($visit, $route).await {
-                break 'found Some(result);
-            })*
-            None
-        }
-    };
-}
-
-async fn show(visit: &Visit<'_>, route: Route<'_>) -> Result<Response, ApiError> {
-    if matches!(route, (_, "") | (false, "sign-out")) {
-        return Ok(Redirect::to(&visit.start_url()).into_response());
-    }
-    first_section!(show, visit, route)
-        .unwrap_or_else(|| Err(ApiError::new(ErrorCode::NotFound, "This page does not exist.")))
-}
-
-async fn submit(visit: &Visit<'_>, route: Route<'_>) -> Result<Response, ApiError> {
-    first_section!(submit, visit, route).unwrap_or_else(|| Err(unknown_action()))
+fn find_handler(method: &Method, path: &str) -> Option<Handler> {
+    SECTIONS.into_iter().flatten().find(|route| route.0 == *method && route.1 == path).map(|route| route.2)
 }

@@ -3,7 +3,6 @@
 use std::future::ready;
 use std::sync::Arc;
 
-use axum::Router;
 use axum::extract::Request;
 use axum::middleware::from_fn_with_state;
 use axum::routing::get;
@@ -15,6 +14,7 @@ use tokio_util::sync::CancellationToken;
 use types::{ApiError, ErrorCode};
 
 use super::non_member::{self, Unjoined};
+use super::probes::{self, Probe};
 use super::unavailable::error_response;
 use crate::health::rate_limit::{self, ProbeLimiter};
 use crate::health::{self, Readiness, grpc_service};
@@ -37,10 +37,12 @@ pub(crate) fn app(
         move || unjoined.advice().is_none() && readiness.failure().is_none()
     };
     let frontends = api_handler(service, unjoined.clone());
-    let router = Router::new()
-        .route("/healthz", get(health::live).with_state(service.replica().clone()))
-        .route("/metrics", get(metrics::serve_on_client_port).with_state(metrics.clone()))
-        .route("/readyz", get(health::ready).with_state(readiness).layer(not_in_a_cluster))
+    let handler = move |probe| match probe {
+        Probe::Liveness => get(health::live).with_state(service.replica().clone()),
+        Probe::Readiness => get(health::ready).with_state(readiness.clone()).layer(not_in_a_cluster.clone()),
+        Probe::Metrics => get(metrics::serve_on_client_port).with_state(metrics.clone()),
+    };
+    let router = probes::router(|probe| Some(handler(probe)))
         .merge(grpc_service::routes(is_ready, stopping))
         .layer(from_fn_with_state(Arc::<ProbeLimiter>::default(), rate_limit::throttle))
         .fallback_service(frontends.clone());

@@ -4,6 +4,7 @@ pub(crate) mod client;
 pub(crate) mod console;
 pub(crate) mod non_member;
 pub(crate) mod peer;
+pub(crate) mod probes;
 pub(crate) mod unavailable;
 
 use std::net::SocketAddr;

@@ -28,6 +28,7 @@ use tokio_util::sync::CancellationToken;
 
 use self::collectors::basic_metrics;
 use self::health::LatestHealth;
+use crate::listeners::probes::{self, Probe};
 
 pub(crate) use self::collectors::MetricSources;
 pub(crate) use self::exposition::MetricSet;
@@ -88,7 +89,9 @@ impl MetricsPort {
     }
 
     fn app(&self) -> Router {
-        Router::new().route("/metrics", get(serve_on_dedicated_port).with_state(self.metrics.clone()))
+        probes::router(|probe| {
+            (probe == Probe::Metrics).then(|| get(serve_on_dedicated_port).with_state(self.metrics.clone()))
+        })
     }
 }
 

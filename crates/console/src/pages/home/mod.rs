@@ -5,27 +5,14 @@ pub(super) mod mfa;
 pub(super) mod role_switch;
 mod start;
 
-use axum::response::Response;
-use types::ApiError;
+use http::Method;
 
 use super::Route;
-use crate::request::Visit;
 
-/// Renders the page at `route`, if it belongs to this section.
-pub(super) async fn show(visit: &Visit<'_>, route: Route<'_>) -> Option<Result<Response, ApiError>> {
-    Some(match route {
-        (false, "home") => start::show(visit),
-        (false, "me") => Box::pin(credentials::show(visit)).await,
-        (false, "mfa") => mfa::show(visit),
-        _ => return None,
-    })
-}
-
-/// Processes a form sent to `route`, if it belongs to this section.
-pub(super) async fn submit(visit: &Visit<'_>, route: Route<'_>) -> Option<Result<Response, ApiError>> {
-    Some(match route {
-        (false, "me") => Box::pin(credentials::submit(visit)).await,
-        (false, "mfa") => Box::pin(mfa::submit(visit)).await,
-        _ => return None,
-    })
-}
+pub(super) const ROUTES: &[Route] = &[
+    (Method::GET, "/home", |visit| Box::pin(async { start::show(visit) })),
+    (Method::GET, "/me", |visit| Box::pin(credentials::show(visit))),
+    (Method::GET, "/mfa", |visit| Box::pin(async { mfa::show(visit) })),
+    (Method::POST, "/me", |visit| Box::pin(credentials::submit(visit))),
+    (Method::POST, "/mfa", |visit| Box::pin(mfa::submit(visit))),
+];

@@ -18,7 +18,7 @@ mod trust;
 
 use api::{OPERATIONS, RequestInput};
 use axum::response::Response;
-use http::StatusCode;
+use http::{Method, StatusCode};
 use service::{Action, Request};
 use types::ApiError;
 
@@ -28,30 +28,23 @@ use crate::policy_editor::Findings;
 use crate::request::{Visit, inline_error};
 use crate::response_tree::Doc;
 
-/// Renders the page at `route`, if it belongs to this section.
-pub(super) async fn show(visit: &Visit<'_>, route: Route<'_>) -> Option<Result<Response, ApiError>> {
-    Some(match route {
-        (true, "grant") => Box::pin(grant_access::show(visit)).await,
-        (false, "people") if visit.query.has("create") || visit.is_post() => Box::pin(create::show(visit)).await,
-        (false, "people") => Box::pin(identities::show(visit)).await,
-        (false, "person") => Box::pin(identity::show(visit)).await,
-        (false, "accounts") => Box::pin(accounts::show(visit)).await,
-        _ => return None,
-    })
-}
+pub(super) const ROUTES: &[Route] = &[
+    (Method::GET, "/{region}/grant", |visit| Box::pin(grant_access::show(visit))),
+    (Method::GET, "/people", |visit| match visit.query.has("create") || visit.is_post() {
+        true => Box::pin(create::show(visit)),
+        false => Box::pin(identities::show(visit)),
+    }),
+    (Method::GET, "/person", |visit| Box::pin(identity::show(visit))),
+    (Method::GET, "/accounts", |visit| Box::pin(accounts::show(visit))),
+    (Method::POST, "/{region}/grant", |visit| Box::pin(grant_access::submit(visit))),
+    (Method::POST, "/people", |visit| Box::pin(create::submit(visit))),
+    (Method::POST, "/person", |visit| Box::pin(identity::submit(visit))),
+    (Method::POST, "/accounts", |visit| Box::pin(accounts::submit(visit))),
+    (Method::POST, "/policy-check", |visit| Box::pin(async { Ok(check_policy(visit)) })),
+];
 
-/// Processes a form sent to `route`, if it belongs to this section.
-pub(super) async fn submit(visit: &Visit<'_>, route: Route<'_>) -> Option<Result<Response, ApiError>> {
-    Some(match route {
-        (true, "grant") => Box::pin(grant_access::submit(visit)).await,
-        (false, "people") => Box::pin(create::submit(visit)).await,
-        (false, "person") => Box::pin(identity::submit(visit)).await,
-        (false, "accounts") => Box::pin(accounts::submit(visit)).await,
-        (false, "policy-check") => {
-            Ok(render_page(StatusCode::OK, &Findings::new(visit, visit.form.get("editor"), visit.form.get("policy"))))
-        }
-        _ => return None,
-    })
+fn check_policy(visit: &Visit<'_>) -> Response {
+    render_page(StatusCode::OK, &Findings::new(visit, visit.form.get("editor"), visit.form.get("policy")))
 }
 
 /// Calls an operation on the resource `arn`, or on none, for one section of a page. A call that is certain to be denied

@@ -9,41 +9,29 @@ mod overview;
 mod status;
 mod usage;
 
-use axum::response::Response;
-use types::ApiError;
+use http::Method;
 
 use super::Route;
 use crate::form::query;
 use crate::request::Visit;
 
-/// Renders the page at `route`, if it belongs to this section.
-pub(super) async fn show(visit: &Visit<'_>, route: Route<'_>) -> Option<Result<Response, ApiError>> {
-    Some(match route {
-        (false, "overview") => Box::pin(overview::show(visit)).await,
-        (false, "alarms") => Box::pin(alarms::list::show(visit)).await,
-        (false, "alarm") => Box::pin(alarms::details::show(visit)).await,
-        (false, "new-alarm") => Box::pin(alarms::create::show(visit)).await,
-        (false, "subscriptions") => Box::pin(alarms::subscriptions::show(visit)).await,
-        (false, "audit") => Box::pin(audit::show(visit)).await,
-        (false, "event") => Box::pin(audit::details::show(visit)).await,
-        (false, "usage") => Box::pin(usage::show(visit)).await,
-        (false, "cluster") => Box::pin(cluster::show(visit)).await,
-        (false, "health") => Box::pin(health::show(visit)).await,
-        (false, "ca.pem") => Ok(ca::download(visit)),
-        _ => return None,
-    })
-}
-
-/// Processes a form sent to `route`, if it belongs to this section.
-pub(super) async fn submit(visit: &Visit<'_>, route: Route<'_>) -> Option<Result<Response, ApiError>> {
-    Some(match route {
-        (false, "alarm") => Box::pin(alarms::details::submit(visit)).await,
-        (false, "new-alarm") => Box::pin(alarms::create::submit(visit)).await,
-        (false, "subscriptions") => Box::pin(alarms::subscriptions::submit(visit)).await,
-        (false, "cluster") => Box::pin(cluster::submit(visit)).await,
-        _ => return None,
-    })
-}
+pub(super) const ROUTES: &[Route] = &[
+    (Method::GET, "/overview", |visit| Box::pin(overview::show(visit))),
+    (Method::GET, "/alarms", |visit| Box::pin(alarms::list::show(visit))),
+    (Method::GET, "/alarm", |visit| Box::pin(alarms::details::show(visit))),
+    (Method::GET, "/new-alarm", |visit| Box::pin(alarms::create::show(visit))),
+    (Method::GET, "/subscriptions", |visit| Box::pin(alarms::subscriptions::show(visit))),
+    (Method::GET, "/audit", |visit| Box::pin(audit::show(visit))),
+    (Method::GET, "/event", |visit| Box::pin(audit::details::show(visit))),
+    (Method::GET, "/usage", |visit| Box::pin(usage::show(visit))),
+    (Method::GET, "/cluster", |visit| Box::pin(cluster::show(visit))),
+    (Method::GET, "/health", |visit| Box::pin(health::show(visit))),
+    (Method::GET, "/ca.pem", |visit| Box::pin(async { Ok(ca::download(visit)) })),
+    (Method::POST, "/alarm", |visit| Box::pin(alarms::details::submit(visit))),
+    (Method::POST, "/new-alarm", |visit| Box::pin(alarms::create::submit(visit))),
+    (Method::POST, "/subscriptions", |visit| Box::pin(alarms::subscriptions::submit(visit))),
+    (Method::POST, "/cluster", |visit| Box::pin(cluster::submit(visit))),
+];
 
 impl Visit<'_> {
     /// Returns the URL of a page that has no region in its path. Empty parameters are omitted, and the region stays

@@ -10,24 +10,11 @@ mod upload;
 mod value;
 mod versions;
 
-use axum::response::Response;
-use types::ApiError;
+use http::Method;
 
 use super::Route;
-use crate::request::Visit;
 
-/// Renders the page at `route`, if it belongs to this section.
-pub(super) async fn show(visit: &Visit<'_>, route: Route<'_>) -> Option<Result<Response, ApiError>> {
-    Some(match route {
-        (true, "secret") => Box::pin(tabs::show(visit)).await,
-        _ => return None,
-    })
-}
-
-/// Processes a form sent to `route`, if it belongs to this section.
-pub(super) async fn submit(visit: &Visit<'_>, route: Route<'_>) -> Option<Result<Response, ApiError>> {
-    Some(match route {
-        (true, "secret") => Box::pin(tabs::submit(visit)).await,
-        _ => return None,
-    })
-}
+pub(super) const ROUTES: &[Route] = &[
+    (Method::GET, "/{region}/secret", |visit| Box::pin(tabs::show(visit))),
+    (Method::POST, "/{region}/secret", |visit| Box::pin(tabs::submit(visit))),
+];

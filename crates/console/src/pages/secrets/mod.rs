@@ -7,28 +7,15 @@ pub(super) mod keys;
 mod list;
 mod receipt;
 
-use axum::response::Response;
-use types::ApiError;
+use http::Method;
 
 use super::Route;
-use crate::request::Visit;
 
-/// Renders the page at `route`, if it belongs to this section.
-pub(super) async fn show(visit: &Visit<'_>, route: Route<'_>) -> Option<Result<Response, ApiError>> {
-    Some(match route {
-        (true, "secrets") => Box::pin(list::show(visit)).await,
-        (true, "keys") => Box::pin(keys::show(visit)).await,
-        (true, "key") => Box::pin(key::show(visit)).await,
-        _ => return None,
-    })
-}
-
-/// Processes a form sent to `route`, if it belongs to this section.
-pub(super) async fn submit(visit: &Visit<'_>, route: Route<'_>) -> Option<Result<Response, ApiError>> {
-    Some(match route {
-        (true, "secrets") => Box::pin(bulk::submit(visit)).await,
-        (true, "keys") => Box::pin(keys::submit(visit)).await,
-        (true, "key") => Box::pin(key::submit(visit)).await,
-        _ => return None,
-    })
-}
+pub(super) const ROUTES: &[Route] = &[
+    (Method::GET, "/{region}/secrets", |visit| Box::pin(list::show(visit))),
+    (Method::GET, "/{region}/keys", |visit| Box::pin(keys::show(visit))),
+    (Method::GET, "/{region}/key", |visit| Box::pin(key::show(visit))),
+    (Method::POST, "/{region}/secrets", |visit| Box::pin(bulk::submit(visit))),
+    (Method::POST, "/{region}/keys", |visit| Box::pin(keys::submit(visit))),
+    (Method::POST, "/{region}/key", |visit| Box::pin(key::submit(visit))),
+];

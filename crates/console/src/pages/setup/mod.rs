@@ -12,30 +12,17 @@ mod rotators;
 mod schedule;
 mod wizard;
 
-use axum::response::Response;
-use types::ApiError;
+use http::Method;
 
 use super::Route;
-use crate::request::Visit;
 
-/// Renders the page at `route`, if it belongs to this section.
-pub(super) async fn show(visit: &Visit<'_>, route: Route<'_>) -> Option<Result<Response, ApiError>> {
-    Some(match route {
-        (true, "store") => Box::pin(wizard::show(visit)).await,
-        (true, "name-check") => Box::pin(name_lookup::check(visit)).await,
-        (true, "name-suggestions") => Box::pin(name_lookup::suggest(visit)).await,
-        (true, "schedule-check") => Box::pin(schedule::show_preview(visit)).await,
-        (true, "rotators") => Box::pin(rotators::show(visit)).await,
-        _ => return None,
-    })
-}
-
-/// Processes a form sent to `route`, if it belongs to this section.
-pub(super) async fn submit(visit: &Visit<'_>, route: Route<'_>) -> Option<Result<Response, ApiError>> {
-    Some(match route {
-        (true, "store") => Box::pin(wizard::submit(visit)).await,
-        (true, "rotators") => Box::pin(rotators::submit(visit)).await,
-        (true, "paste") => Ok(paste::submit(visit)),
-        _ => return None,
-    })
-}
+pub(super) const ROUTES: &[Route] = &[
+    (Method::GET, "/{region}/store", |visit| Box::pin(wizard::show(visit))),
+    (Method::GET, "/{region}/name-check", |visit| Box::pin(name_lookup::check(visit))),
+    (Method::GET, "/{region}/name-suggestions", |visit| Box::pin(name_lookup::suggest(visit))),
+    (Method::GET, "/{region}/schedule-check", |visit| Box::pin(schedule::show_preview(visit))),
+    (Method::GET, "/{region}/rotators", |visit| Box::pin(rotators::show(visit))),
+    (Method::POST, "/{region}/store", |visit| Box::pin(wizard::submit(visit))),
+    (Method::POST, "/{region}/rotators", |visit| Box::pin(rotators::submit(visit))),
+    (Method::POST, "/{region}/paste", |visit| Box::pin(async { Ok(paste::submit(visit)) })),
+];

@@ -14,6 +14,7 @@ use service::{Caller, Service, UseCases};
 use types::{ApiError, ErrorCode};
 
 use self::intent::Intent;
+use super::PageFuture;
 use crate::Settings;
 use crate::form::Fields;
 use crate::layout::{render_page, status_of};
@@ -21,6 +22,31 @@ use crate::request::{caller, read_form};
 
 /// Maximum form size for an unauthenticated client. A single sign-on grant takes up to 12 KiB of it.
 const MAX_FORM_BYTES: usize = 16 << 10;
+
+type Handler = for<'a> fn(&'a Attempt<'a>) -> PageFuture<'a>;
+
+/// A HEAD request must not begin or complete a single sign-on, so it has its own routes.
+const ROUTES: &[(Method, &str, Handler)] = &[
+    (Method::GET, "/sign-in", SHOW_FORM),
+    (Method::HEAD, "/sign-in", SHOW_FORM),
+    (Method::POST, "/sign-in", |attempt| Box::pin(credentials::submit(attempt))),
+    (Method::GET, "/sign-in/sso", |attempt| Box::pin(sso::begin(attempt))),
+    (Method::GET, sso::CALLBACK_PATH, |attempt| Box::pin(sso::callback(attempt))),
+    (Method::GET, "/sign-in/role", START_AGAIN),
+    (Method::HEAD, "/sign-in/role", START_AGAIN),
+    (Method::POST, "/sign-in/role", |attempt| Box::pin(sso::choose_role(attempt))),
+    (Method::GET, "/sign-in/device", SHOW_DEVICE),
+    (Method::HEAD, "/sign-in/device", SHOW_DEVICE),
+    (Method::POST, "/sign-in/device", |attempt| Box::pin(device::approve(attempt))),
+];
+const SHOW_FORM: Handler = |attempt| Box::pin(async { Ok(credentials::show(attempt, None)) });
+const SHOW_DEVICE: Handler = |attempt| Box::pin(async { Ok(device::show(attempt)) });
+/// The role choice cannot be reloaded, because its grant is only in the form.
+const START_AGAIN: Handler = |_| Box::pin(async { Ok(Redirect::to("/sign-in").into_response()) });
+
+pub(super) fn routes() -> impl Iterator<Item = (Method, &'static str)> {
+    ROUTES.iter().map(|(method, path, _)| (method.clone(), *path))
+}
 
 /// A request from a browser that need not have a session.
 struct Attempt<'a> {
@@ -50,17 +76,11 @@ pub(super) async fn handle(
     let is_post = head.method == Method::POST;
     let form = if is_post { read_form(service, head, body, MAX_FORM_BYTES).await? } else { Fields::default() };
     let attempt = Attempt { settings, service, head, query, form };
-    match (head.uri.path(), &head.method) {
-        ("/sign-in", &Method::POST) => credentials::submit(&attempt).await,
-        ("/sign-in", _) => Ok(credentials::show(&attempt, None)),
-        ("/sign-in/sso", &Method::GET) => sso::begin(&attempt).await,
-        (path, &Method::GET) if path.starts_with(sso::CALLBACK_PATH) => sso::callback(&attempt).await,
-        ("/sign-in/role", &Method::POST) => sso::choose_role(&attempt).await,
-        // The role choice cannot be reloaded, because its grant is only in the form.
-        ("/sign-in/role", _) => Ok(Redirect::to("/sign-in").into_response()),
-        ("/sign-in/device", &Method::POST) => device::approve(&attempt).await,
-        ("/sign-in/device", _) => Ok(device::show(&attempt)),
-        _ => Ok(failed(&ApiError::new(ErrorCode::NotFound, "This page does not exist."), &Intent::default())),
+    // A callback's path can have a suffix that identifies the provider.
+    let requested = if head.uri.path().starts_with(sso::CALLBACK_PATH) { sso::CALLBACK_PATH } else { head.uri.path() };
+    match ROUTES.iter().find(|(method, path, _)| *method == head.method && *path == requested) {
+        Some((_, _, handler)) => handler(&attempt).await,
+        None => Ok(failed(&ApiError::new(ErrorCode::NotFound, "This page does not exist."), &Intent::default())),
     }
 }
 

@@ -47,6 +47,7 @@ use super::providers::{self, AvailableProviders};
 use super::{keyring, known_peers, root_certificates, term_usage};
 use crate::config::Config;
 use crate::listeners::client::{SEAL_SERVICE, is_grpc};
+use crate::listeners::probes::{self, Probe};
 use crate::listeners::unavailable::error_response;
 use crate::listeners::{Port, client_limits, serve_on, serve_peers_on, stop_serving};
 use crate::signals::Signals;
@@ -504,10 +505,12 @@ impl Seal for SealedService {
 fn app(node: &Arc<SealedNode>, stopping: &CancellationToken) -> Router {
     let seal = SealServer::new(SealedService(node.clone())).max_decoding_message_size(limits::REQUEST_BODY_BYTES);
     let seal = tonic::service::Routes::new(seal).into_axum_router();
-    Router::new()
-        .route("/healthz", get(|| async { "ok\nsealed\n" }))
-        .route("/readyz", get(|| async { (StatusCode::SERVICE_UNAVAILABLE, "sealed\n") }))
-        .route("/metrics", get(|| async { crate::metrics::text(true) }))
+    let handler = |probe| match probe {
+        Probe::Liveness => get(|| async { "ok\nsealed\n" }),
+        Probe::Readiness => get(|| async { (StatusCode::SERVICE_UNAVAILABLE, "sealed\n") }),
+        Probe::Metrics => get(|| async { crate::metrics::text(true) }),
+    };
+    probes::router(|probe| Some(handler(probe)))
         .merge(crate::health::grpc_service::routes(|| false, stopping))
         .fallback(move |request: Request| {
             let seal = seal.clone();
