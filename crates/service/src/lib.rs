@@ -36,6 +36,7 @@ mod cloudwatch;
 mod console;
 mod iam;
 mod kms;
+mod offload;
 mod operations;
 mod pipeline;
 mod rotation;

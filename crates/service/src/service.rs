@@ -7,6 +7,7 @@ use std::sync::atomic::AtomicUsize;
 use consensus::Replica;
 use types::{NodeId, limits};
 
+use crate::offload::Offload;
 use crate::pipeline::Pipeline;
 use crate::pipeline::egress::{Destinations, EgressPolicy};
 use crate::pipeline::intake::Intake;
@@ -19,6 +20,7 @@ pub use consensus::Clock;
 pub struct Service {
     pub(crate) pipeline: Arc<Pipeline<Replica>>,
     pub(crate) intake: Intake,
+    pub(crate) offload: Offload,
 }
 
 impl std::fmt::Debug for Service {

@@ -12,6 +12,7 @@ use crate::admin::seal::{KeyCustody, Providers};
 use crate::admin::settings::SettingsValidator;
 use crate::cloudwatch::Monitor;
 use crate::console::{ConsoleEndpoint, Hashing, Load, Searches};
+use crate::offload::Offload;
 use crate::pipeline::Pipeline;
 use crate::pipeline::audit::Recorder;
 use crate::pipeline::consistency::RelaxedReads;
@@ -56,7 +57,7 @@ impl Service {
         tasks::spawn(AccessDates::propose_periodically(Arc::downgrade(&pipeline.access_dates)));
         tasks::spawn(crate::kms::maintenance::run(Arc::downgrade(&pipeline)));
         tasks::spawn(crate::admin::time_repair::run(Arc::downgrade(&pipeline)));
-        Self { pipeline, intake: Intake::default() }
+        Self { pipeline, intake: Intake::default(), offload: Offload::default() }
     }
 }
 

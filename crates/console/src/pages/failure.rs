@@ -89,14 +89,19 @@ pub(super) fn without_session(head: &Parts, form: &Fields, error: &ApiError) -> 
         }
         (true, false) => redirect_to_sign_in(head, has_expired),
         (false, true) => resend(form, error, None),
-        (false, false) => render_page(
-            status_of(error),
-            &PlainPage { title: "The console cannot handle the request", text: &error.message, reloads: false },
-        ),
+        (false, false) => plain_page(error),
     };
     // A browser that appears signed out must not keep the session that the user switched from.
     let has_original = is_signed_out(error) && ORIGINAL_SESSION.read(head).is_some();
     if has_original { ORIGINAL_SESSION.write(response, None) } else { response }
+}
+
+/// Renders an error without the navigation, which needs a session.
+pub(super) fn plain_page(error: &ApiError) -> Response {
+    render_page(
+        status_of(error),
+        &PlainPage { title: "The console cannot handle the request", text: &error.message, reloads: false },
+    )
 }
 
 fn redirect_to_sign_in(head: &Parts, has_expired: bool) -> Response {

@@ -13,6 +13,7 @@ mod setup;
 mod sign_in;
 
 use std::pin::Pin;
+use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
 use axum::body::Body;
@@ -56,7 +57,7 @@ pub fn routes() -> Vec<(Method, String)> {
     assets.chain(pages.map(|(method, path)| (method, path.to_owned()))).collect()
 }
 
-pub(crate) async fn handle(console: &Console, request: Request) -> Response {
+pub(crate) async fn handle(console: &Arc<Console>, request: Request) -> Response {
     let (head, body) = request.into_parts();
     if let Some(asset) = assets::serve(head.uri.path()) {
         return asset;
@@ -67,19 +68,26 @@ pub(crate) async fn handle(console: &Console, request: Request) -> Response {
             &PlainPage { title: "Sealed", text: SEALED, reloads: false },
         );
     };
+    let Some(region) = service.regions().first().cloned() else {
+        return failure::plain_page(&ErrorCode::InternalService.into());
+    };
+    let (caller, console, shared) = (caller(&head, region), console.clone(), service.clone());
+    let page = Box::pin(async move { handle_page(&console.settings, &shared, &head, body).await });
+    service.offload(&caller, page).await.unwrap_or_else(|error| failure::plain_page(&error))
+}
+
+async fn handle_page(settings: &Settings, service: &Service, head: &Parts, body: Body) -> Response {
     match head.uri.path() {
         path if path == "/sign-in" || path.starts_with("/sign-in/") => {
-            match sign_in::handle(&console.settings, service, &head, body).await {
+            match sign_in::handle(settings, service, head, body).await {
                 // Whoever signs in must not be able to switch back to the session of the browser's previous user.
                 Ok(response) if SESSION.is_written(&response) => ORIGINAL_SESSION.write(response, None),
                 Ok(response) => response,
-                Err(error) => failure::without_session(&head, &Fields::default(), &error),
+                Err(error) => failure::without_session(head, &Fields::default(), &error),
             }
         }
-        SIGN_OUT if head.method == Method::POST => {
-            Box::pin(home::role_switch::sign_out(&console.settings, service, &head)).await
-        }
-        _ => handle_signed_in(&console.settings, service, &head, body).await,
+        SIGN_OUT if head.method == Method::POST => Box::pin(home::role_switch::sign_out(settings, service, head)).await,
+        _ => handle_signed_in(settings, service, head, body).await,
     }
 }
 

@@ -3,11 +3,13 @@
 mod handler;
 mod table;
 
+use std::any::Any;
 use std::fmt;
 use std::future::Future;
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use api::secrets::BatchGetSecretValueInput;
 use api::{Input, Operation, Output};
 use types::{ApiError, Region, Timestamp};
 
@@ -112,16 +114,19 @@ impl UseCases for Service {
         self.pipeline.refuse(operation, action_of(operation), caller, error).await
     }
 
-    async fn call(&self, caller: &Caller, request: Request) -> Result<ServiceResponse<Box<dyn Output>>, ApiError> {
-        let mut handler = request.handler;
-        let ServiceResponse { applied_index, age, .. } = handler.run(self, caller).await?;
-        let output: Box<dyn Output> = handler;
-        Ok(ServiceResponse { output, applied_index, age })
+    async fn call(&self, caller: &Caller, mut request: Request) -> Result<ServiceResponse<Box<dyn Output>>, ApiError> {
+        if request.is_on_fast_path() {
+            return request.run(self, caller).await;
+        }
+        let Caller { arrived, response_timeout, .. } = *caller;
+        let (service, copy) = (self.clone(), Caller { arrived, response_timeout, ..caller.with_fresh_deadline() });
+        Box::pin(self.offload(caller, Box::pin(async move { request.run(&service, &copy).await }))).await?
     }
 }
 
 /// A request for an operation, whose input a frontend fills in.
 pub struct Request {
+    name: &'static str,
     action: Action,
     handler: Box<dyn Handler>,
 }
@@ -129,7 +134,7 @@ pub struct Request {
 impl Request {
     /// Creates a request with an empty input.
     pub fn new(operation: &Operation) -> Self {
-        Self { action: action_of(operation), handler: table::handler_of(operation) }
+        Self { name: operation.name, action: action_of(operation), handler: table::handler_of(operation) }
     }
 
     /// Returns the action that identifies the operation in policies and audit records.
@@ -157,6 +162,28 @@ impl Request {
 
     pub fn input(&mut self) -> &mut dyn Input {
         self.handler.input()
+    }
+
+    /// Returns whether the request runs on the thread of its connection, which may be the thread that runs Raft. That
+    /// is safe only if it makes few policy decisions, parses no policy and searches nothing.
+    fn is_on_fast_path(&mut self) -> bool {
+        match self.name {
+            "GetSecretValue" | "DescribeSecret" | "Encrypt" | "Decrypt" | "GenerateDataKey" => true,
+            "CreateSecret" | "PutSecretValue" | "UpdateSecret" | "UpdateSecretVersionStage" | "DeleteSecret" => true,
+            // Sealing must not wait behind other work.
+            _ if self.action == Action::SealCluster => true,
+            _ => {
+                let batch = (self.input() as &mut dyn Any).downcast_ref::<BatchGetSecretValueInput>();
+                batch.is_some_and(|batch| batch.secret_id_list.is_some() && batch.filters.is_none())
+            }
+        }
+    }
+
+    async fn run(self, service: &Service, caller: &Caller) -> Result<ServiceResponse<Box<dyn Output>>, ApiError> {
+        let mut handler = self.handler;
+        let ServiceResponse { applied_index, age, .. } = handler.run(service, caller).await?;
+        let output: Box<dyn Output> = handler;
+        Ok(ServiceResponse { output, applied_index, age })
     }
 }
 

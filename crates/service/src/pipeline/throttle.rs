@@ -33,7 +33,7 @@ use types::{ApiError, ErrorCode, Principal, limits};
 
 use super::caller::{Caller, Credential};
 
-const BUSY: &str = "The node has too many requests in flight. Nothing was changed. Retry the request.";
+pub(crate) const BUSY: &str = "The node has too many requests in flight. Nothing was changed. Retry the request.";
 /// The cost of one request, in units of progress.
 const REQUEST_COST: u64 = 1 << 20;
 /// Number of lock shards for the buckets.
