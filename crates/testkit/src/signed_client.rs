@@ -53,6 +53,8 @@ const STS: AwsService = AwsService { signing_name: "sts", target_prefix: "", ver
 const KMS: AwsService = AwsService { signing_name: "kms", target_prefix: "TrentService", version: "" };
 const CLOUDWATCH: AwsService = AwsService { signing_name: "monitoring", target_prefix: "", version: "2010-08-01" };
 const SNS: AwsService = AwsService { signing_name: "sns", target_prefix: "", version: "2010-03-31" };
+const CLOUDTRAIL: AwsService =
+    AwsService { signing_name: "cloudtrail", target_prefix: "CloudTrail_20131101", version: "" };
 const LOGS: AwsService = AwsService { signing_name: "logs", target_prefix: "Logs_20140328", version: "" };
 
 impl fmt::Debug for SignedClient {
@@ -158,6 +160,17 @@ impl SignedClient {
     #[must_use]
     pub fn for_sns(&self) -> Self {
         Self { service: SNS, ..self.clone() }
+    }
+
+    /// Returns a client for the service with this signing name.
+    pub fn for_service(&self, name: &str) -> Option<Self> {
+        let services = [SECRETS_MANAGER, KMS, IAM, STS, CLOUDTRAIL, CLOUDWATCH, SNS, LOGS];
+        Some(Self { service: services.into_iter().find(|service| service.signing_name == name)?, ..self.clone() })
+    }
+
+    /// Returns whether the client's service uses the Query protocol instead of JSON.
+    pub const fn uses_forms(&self) -> bool {
+        self.service.target_prefix.is_empty()
     }
 
     #[must_use]

@@ -55,6 +55,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("version", &[]),
     ("files", &["net"]),
     ("tasks", &[]),
+    ("worst-case", &[]),
     ("console", &["api", "service", "net", "diff", "env-file"]),
     ("client", &["proto"]),
     ("agent", &["client", "files", "inject"]),

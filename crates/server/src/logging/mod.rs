@@ -18,10 +18,11 @@ pub(crate) static RAFT_IS_STOPPED: AtomicBool = AtomicBool::new(false);
 
 pub(crate) fn log_to_stderr(format: LogFormat, filter: EnvFilter) {
     let lines = tracing_subscriber::fmt().with_env_filter(filter).with_writer(io::stderr);
-    match format {
-        LogFormat::Text => lines.with_ansi(false).finish().with(until_raft_stops()).init(),
-        LogFormat::Json => lines.json().finish().with(until_raft_stops()).init(),
-    }
+    // This fails only if the process already has a subscriber.
+    let _installed = match format {
+        LogFormat::Text => lines.with_ansi(false).finish().with(until_raft_stops()).try_init(),
+        LogFormat::Json => lines.json().finish().with(until_raft_stops()).try_init(),
+    };
 }
 
 /// Suppresses openraft's log events after Raft has stopped, because it logs every later call as an error.

@@ -1,22 +1,16 @@
-//! The memory allocator and the Tokio runtimes of a node.
-//!
-//! The allocator is mimalloc, because allocations dominate the cost of a put. Huge pages are disabled because they
-//! double a node's memory use.
+//! The Tokio runtimes of a node.
 //!
 //! Consensus, background tasks and all listeners run on the main thread. So do client connections, for as long as that
 //! thread keeps up: a request that crosses threads pays for several wake-ups and ends up in smaller batches. The other
 //! threads form a work-stealing pool, to which [`balance`] moves client connections when that increases throughput.
+//! Open-ended requests run on neither: see [`service::Service::offload`].
 
 mod balance;
 
 use std::io;
 
-use mimalloc::MiMalloc;
 use net::Overflow;
 use tokio::runtime::{Builder, Runtime};
-
-#[global_allocator]
-static ALLOCATOR: MiMalloc = MiMalloc;
 
 pub(crate) struct Runtimes {
     main: Runtime,

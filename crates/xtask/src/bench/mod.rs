@@ -11,8 +11,10 @@ use std::fs;
 use anyhow::Result;
 use clap::Args;
 
+use crate::debug_build;
 use crate::provision::sources;
 use crate::step::{Step, print_status, target};
+use crate::test::nextest;
 use options::Options;
 
 /// The environment variable that tells a benchmark where the server is.
@@ -36,6 +38,8 @@ pub(crate) struct BenchArgs {
     /// (memory and disk space used by policies and deleted secrets), `watch` (the cost of watches), `backup` (the cost
     /// of backups) and `scale` (many secrets).
     ///
+    /// Worst cases: `routes` (the longest CPU time without a yield, and the peak allocation, of every route).
+    ///
     /// Audit: `audit` (lookups in a long audit trail) and `audit-cost` (the standard load, against a build without the
     /// audit trail).
     ///
@@ -52,6 +56,9 @@ pub(crate) struct BenchArgs {
 pub(crate) fn run(args: &BenchArgs) -> Result<()> {
     let options = Options::parse(&args.options)?;
     let name = options.rest.first().and_then(|name| name.to_str()).unwrap_or_default();
+    if name == "routes" {
+        return routes(&options);
+    }
     let (subcommand, leading) = subcommand_of(name);
     let arguments = &options.rest[usize::from(leading.is_some())..];
     let step = Step::new("bench", binaries::bench(&options)?)
@@ -63,6 +70,19 @@ pub(crate) fn run(args: &BenchArgs) -> Result<()> {
         return print_status(BUILD_HELP);
     }
     prepare(name, step, &options)?.run()
+}
+
+/// Runs the worst-case tests one at a time, and shows their reports.
+fn routes(options: &Options) -> Result<()> {
+    if options.has(&HELP) {
+        return print_status(BUILD_HELP);
+    }
+    Step::new("bench routes", nextest::find(&target()?)?)
+        .args(["nextest", "run", "--locked", "--cargo-profile", &options.profile])
+        .args(debug_build::test_targets(&["server", "service"].map(String::from))?)
+        .args(["--run-ignored=all", "--no-capture", "worst_case_"])
+        .env(SERVER, binaries::server(options)?)
+        .run()
 }
 
 /// Returns the subcommand that runs the benchmark `name`, and the arguments that replace the name. `None` means that

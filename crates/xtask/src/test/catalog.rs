@@ -11,7 +11,7 @@ use crate::source_tree::source_files;
 use crate::step::root;
 
 /// The package with the tests that start `conclave` processes.
-pub(super) const CLUSTER_TESTS: &str = "tests";
+const CLUSTER_TESTS: &str = "tests";
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Test {
@@ -21,6 +21,11 @@ pub(super) struct Test {
 }
 
 impl Test {
+    /// Returns whether the test runs the `conclave` binary. Those of `server` use it to create a node's files.
+    pub(super) fn needs_binary(&self) -> bool {
+        [CLUSTER_TESTS, "server"].contains(&self.package.as_str())
+    }
+
     /// A pattern is a prefix of the name, in which one `*` stands for any text. It applies to the cluster tests unless
     /// it starts with `PACKAGE/`.
     pub(super) fn matches(&self, pattern: &str) -> bool {

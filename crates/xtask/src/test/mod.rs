@@ -1,7 +1,7 @@
 //! `cargo xtask test`: selects tests, installs their tools, and builds and runs them.
 
 mod catalog;
-mod nextest;
+pub(crate) mod nextest;
 mod selection;
 mod tools;
 
@@ -18,7 +18,7 @@ use crate::debug_build;
 use crate::provision::sources::OLDER_DATABASES;
 use crate::provision::{Source, ensure_none_missing};
 use crate::step::{Step, in_parallel, print_status, root, target};
-use catalog::{CLUSTER_TESTS, Test};
+use catalog::Test;
 pub(crate) use selection::Scope;
 use selection::Selection;
 use tools::Tool;
@@ -109,7 +109,7 @@ impl Plan {
     fn build(&self) -> Result<()> {
         let programs: &[&str] = if self.args.is_ci {
             &["--all-targets"]
-        } else if self.selection.included.iter().any(|test| test.package == CLUSTER_TESTS) {
+        } else if self.selection.included.iter().any(Test::needs_binary) {
             &["--bin=conclave", "--package=client", "--package=rotators", "--examples"]
         } else if self.args.scope.has_package(ROTATORS) {
             &["--package=rotators", "--example=rotator_helper"]

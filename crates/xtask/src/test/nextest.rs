@@ -20,7 +20,7 @@ const SCALE: &str = "CONCLAVE_TEST_SCALE";
 const THREADS: &str = "NEXTEST_TEST_THREADS";
 
 /// Returns the path of cargo-nextest, installing it if necessary.
-pub(super) fn find(target: &Path) -> Result<PathBuf> {
+pub(crate) fn find(target: &Path) -> Result<PathBuf> {
     match on_path(PROGRAM).filter(|program| version(program).is_some_and(|version| version >= VERSION)) {
         Some(program) => Ok(program),
         None => build_cargo_tool(target, PROGRAM, &VERSION.to_string()),

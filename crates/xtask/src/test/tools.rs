@@ -172,7 +172,7 @@ impl Tool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::test::catalog::{CLUSTER_TESTS, ignored_tests};
+    use crate::test::catalog::ignored_tests;
 
     #[test]
     fn every_pattern_matches_a_test() {
@@ -184,7 +184,7 @@ mod tests {
 
     #[test]
     fn crates_ignore_only_tests_that_need_a_tool() {
-        for test in ignored_tests().unwrap().iter().filter(|test| test.package != CLUSTER_TESTS) {
+        for test in ignored_tests().unwrap().iter().filter(|test| !test.needs_binary()) {
             assert!(TOOLS.iter().any(|tool| tool.is_needed_by(test)), "{test:?} is not in the table");
         }
     }

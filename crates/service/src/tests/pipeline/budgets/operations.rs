@@ -4,12 +4,12 @@
 //! The operations come from the table of use cases, so new ones are covered automatically. Each operation starts from a
 //! small valid request. Optional fields are added, and then lists, strings and numbers grow until the operation rejects
 //! the request or the request exceeds the API limits. For speed, this search uses a small budget, and the largest
-//! request then runs with the real budget. Every attempt runs on the same state. A request must:
+//! request then runs with the real budget. Every attempt runs on the same state. The smallest and the largest request
+//! also run against the largest stored policies. A request must:
 //!
 //! * not succeed after it has spent the real budget;
-//! * yield to other requests at least every [`LONGEST_TURN`] steps.
-//!
-//! Only work that is charged to the budget is visible here.
+//! * yield to other requests at least every [`LONGEST_TURN`] steps;
+//! * stay within the allocation limit of the [`Meter`], which also reports CPU time that the budget does not see.
 
 use std::any::Any;
 use std::collections::BTreeMap;
@@ -22,9 +22,10 @@ use audit::MemoryTrail;
 use futures_util::future::LocalBoxFuture;
 use state::{IdentityChange, NewUser, State};
 use types::{ApiError, ErrorCode, IamPath, IdentityKind, Steps, UniqueId, UserName, limits};
+use worst_case::{Meter, Stretch, Thread, policies};
 
 use super::inputs::{Dimension, Shape};
-use super::samples::Samples;
+use super::samples::{Fields, Samples};
 use crate::operations::{UseCaseVisitor, visit_use_cases};
 use crate::pipeline::authorize::Effect;
 use crate::pipeline::budget::RequestBudget;
@@ -128,19 +129,48 @@ impl Bench {
         let (callers, state) = ([ann, world.caller.with_fresh_deadline()], world.state());
         let mut bench = Self { world, callers, cases, samples: Samples::load(), state };
         for (label, operation, fields) in bench.samples.setup() {
-            let shape = Shape::smallest(operation.request, &fields, &bench.samples);
-            let mut request = bench.prepare(operation, &shape).unwrap();
-            let (_, result) = bench.run(operation, &mut request, &bench.callers[1], limits::REQUEST_STEPS).await;
-            result.unwrap_or_else(|error| panic!("setup of {label}: {error}"));
-            let output = match &request {
-                Prepared::Read(read) => read.output(),
-                Prepared::Write(write) => write.output(),
-                Prepared::Parsed(_) => None,
-            };
-            bench.samples.capture(&label, output.unwrap());
+            bench.set_up(&label, operation, &fields).await;
         }
         bench.state = bench.world.state();
         bench
+    }
+
+    /// Runs a request as root, and stores its output under `label`.
+    async fn set_up(&mut self, label: &str, operation: &Operation, fields: &Fields) {
+        let shape = Shape::smallest(operation.request, fields, &self.samples);
+        let mut request = self.prepare(operation, &shape).unwrap();
+        let (_, result) = self.run(operation, &mut request, &self.callers[1], limits::REQUEST_STEPS).await;
+        result.unwrap_or_else(|error| panic!("setup of {label}: {error}"));
+        let output = match &request {
+            Prepared::Read(read) => read.output(),
+            Prepared::Write(write) => write.output(),
+            Prepared::Parsed(_) => None,
+        };
+        self.samples.capture(label, output.unwrap());
+    }
+
+    /// Gives the user, the secret and the key the largest policies, for all later attempts.
+    async fn store_largest_policies(&mut self) {
+        self.world.cluster.lock().rewind(self.state.clone());
+        let mut call = async |name: &str, fields: &[(&str, &str)]| {
+            let operation = OPERATIONS.iter().find(|operation| operation.name == name).unwrap();
+            let fields = fields.iter().map(|(field, value)| ((*field).to_owned(), (*value).to_owned())).collect();
+            self.set_up("last", operation, &fields).await;
+        };
+        for policies::Group { name, inline, managed } in policies::groups() {
+            let group = ("GroupName", name.as_str());
+            call("CreateGroup", &[group]).await;
+            call("AddUserToGroup", &[group, ("UserName", "ann")]).await;
+            call("PutGroupPolicy", &[group, ("PolicyDocument", &inline)]).await;
+            for (name, document) in managed {
+                call("CreatePolicy", &[("PolicyName", &name), ("PolicyDocument", &document)]).await;
+                call("AttachGroupPolicy", &[group, ("PolicyArn", "${last.Arn}")]).await;
+            }
+        }
+        call("PutResourcePolicy", &[("ResourcePolicy", &policies::resource(limits::RESOURCE_POLICY_CHARS))]).await;
+        call("PutKeyPolicy", &[("PolicyName", "default"), ("Policy", &policies::resource(limits::KEY_POLICY_BYTES))])
+            .await;
+        self.state = self.world.state();
     }
 
     fn prepare(&self, operation: &Operation, shape: &Shape) -> Option<Prepared> {
@@ -169,6 +199,7 @@ impl Bench {
             }
         };
         let result = poll_fn(|context| {
+            let _stretch = Stretch::start(Thread::Other);
             let before = work.steps.left();
             let poll = running.as_mut().poll(context);
             let turn = before - work.steps.left();
@@ -282,9 +313,10 @@ async fn console_queries_stay_within_the_step_budget() {
 }
 
 #[tokio::test]
-async fn largest_inputs_stay_within_the_step_budget() {
+async fn worst_case_operations_are_bounded() {
     let mut bench = Bench::new().await;
     let (mut largest, mut unreached, mut unserved) = (BTreeMap::new(), Vec::new(), Vec::new());
+    let mut meter = Meter::default();
     for operation in bench.cases.0.keys().map(|place| &OPERATIONS[*place]).collect::<Vec<_>>() {
         // Drops the records of the previous operation.
         bench.world.pipeline.recording.trail = Arc::new(MemoryTrail::default());
@@ -301,17 +333,31 @@ async fn largest_inputs_stay_within_the_step_budget() {
         }
         if stage > Stage::Rejected {
             let shape = bench.largest(operation, shape, caller, stage).await;
-            let (stage, result) = bench.attempt(operation, &shape, caller, limits::REQUEST_STEPS).await;
+            let attempt = Box::pin(bench.attempt(operation, &shape, caller, limits::REQUEST_STEPS));
+            let (stage, result) = meter.measure(format!("{}, largest", operation.path), attempt).await;
             assert!(stage > Stage::Rejected, "{} at its largest: {result:?}", operation.path);
-            largest.insert(operation.name, shape);
+            largest.insert(operation.place, shape);
         }
     }
     assert!(unreached.is_empty(), "add valid samples to samples.txt for these operations: {unreached:#?}");
     assert!(unserved.len() <= bench.cases.0.len() / 10, "too many operations fail with their samples: {unserved:#?}");
 
+    bench.store_largest_policies().await;
+    for (operation, shape) in largest.iter().map(|(place, shape)| (&OPERATIONS[*place], shape)) {
+        bench.world.pipeline.recording.trail = Arc::new(MemoryTrail::default());
+        let smallest = Shape::smallest(operation.request, &bench.samples.of(operation), &bench.samples);
+        for (size, shape) in [("smallest", &smallest), ("largest", shape)] {
+            let attempt = Box::pin(bench.attempt(operation, shape, &bench.callers[0], limits::REQUEST_STEPS));
+            let (stage, result) = meter.measure(format!("{}, {size}, largest policies", operation.path), attempt).await;
+            assert!(operation.name != "GetSecretValue" || stage == Stage::Served, "the user is locked out: {result:?}");
+        }
+    }
+    meter.finish();
+
     // Check that the search actually found the limits.
     let mut size = |operation: &str, path: &str, dimension| {
-        *largest.get_mut(operation).unwrap().0.get_mut(path).unwrap().size(dimension).unwrap()
+        let place = Operation::of_aws("secretsmanager", operation).unwrap().place;
+        *largest.get_mut(&place).unwrap().0.get_mut(path).unwrap().size(dimension).unwrap()
     };
     assert_eq!(size("ListSecrets", "Filters", Dimension::Entries), limits::FILTERS);
     assert_eq!(size("ListSecrets", "Filters.Values", Dimension::Entries), limits::FILTER_VALUES);
