@@ -12,6 +12,7 @@ use crate::admin::seal::{KeyCustody, Providers};
 use crate::admin::settings::SettingsValidator;
 use crate::cloudwatch::Monitor;
 use crate::console::{ConsoleEndpoint, Hashing, Load, Searches};
+use crate::iam::SimulationMemory;
 use crate::offload::Offload;
 use crate::pipeline::Pipeline;
 use crate::pipeline::audit::Recorder;
@@ -84,6 +85,7 @@ pub(crate) fn new_pipeline<R: Replicated + Clone + 'static>(
     extensions.insert(OnceLock::<Monitor>::new());
     // Set if the node serves the console.
     extensions.insert(OnceLock::<ConsoleEndpoint>::new());
+    extensions.insert(SimulationMemory::default());
     extensions.insert(Hashing::default());
     extensions.insert(Load::default());
     extensions.insert(Searches::default());

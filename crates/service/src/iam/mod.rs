@@ -80,6 +80,7 @@ pub(crate) use roles::{
 };
 pub(crate) use simulate::{
     GetContextKeysForCustomPolicy, GetContextKeysForPrincipalPolicy, SimulateCustomPolicy, SimulatePrincipalPolicy,
+    SimulationMemory,
 };
 pub(crate) use stubs::OnAbsent;
 pub(crate) use tags::{

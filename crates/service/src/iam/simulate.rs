@@ -6,7 +6,8 @@ use std::time::Instant;
 
 use policy::{ContextEntry, EntryKind, Kind, Policy, Simulation, Source};
 use state::{PolicyRef, State};
-use types::{ApiError, ErrorCode, IdentityKind, UniqueId, limits};
+use tasks::{FairPool, Permit, PoolLimits};
+use types::{AccountId, ApiError, ErrorCode, IdentityKind, UniqueId, limits};
 
 use super::messages::{
     ContextEntryInput, ContextKeysOutput, EvaluationResult, GetContextKeysForCustomPolicyInput,
@@ -32,6 +33,18 @@ const STEPS_PER_BYTE_READ: u64 = 64;
 const STATEMENT_MARKUP_BYTES: usize = 256;
 const KEY_MARKUP_BYTES: usize = 32;
 const TOO_LONG: &str = "The simulation takes too long. Use MaxItems to request fewer results per page.";
+const TOO_MANY: &str = "Too many large policy simulations are in flight. Retry the request.";
+/// Bytes of policy text in all requests in flight. A parsed policy can be 35 times as large as its text.
+const INPUT_BYTES: PoolLimits = PoolLimits { capacity: 3 * limits::REQUEST_BODY_BYTES, share_percent: 50, waiters: 0 };
+
+/// Bounds the memory of the policies that requests supply.
+pub(crate) struct SimulationMemory(FairPool<AccountId>);
+
+impl Default for SimulationMemory {
+    fn default() -> Self {
+        Self(FairPool::new(INPUT_BYTES))
+    }
+}
 
 use_case! {
     /// Evaluates the policies in the request.
@@ -50,7 +63,7 @@ use_case! {
 
 impl Read for GetContextKeysForCustomPolicy {
     async fn act(request: Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Self::Output, ApiError> {
-        let given = read(&request.policies, Kind::Identity, ctx).await?;
+        let (given, _memory) = read(&request.policies, Kind::Identity, ctx).await?;
         Ok(context_keys(given.iter()))
     }
 }
@@ -59,7 +72,7 @@ impl Read for GetContextKeysForPrincipalPolicy {
     async fn act(request: Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Self::Output, ApiError> {
         let Entity::Source(arn) = &request.entity else { return Err(no_such_source("")) };
         let sources = sources(source_of(arn, ctx)?, ctx.state());
-        let given = read(&request.policies, Kind::Identity, ctx).await?;
+        let (given, _memory) = read(&request.policies, Kind::Identity, ctx).await?;
         Ok(context_keys(sources.iter().map(|(_, _, policy)| policy).chain(&given)))
     }
 }
@@ -92,19 +105,22 @@ impl Read for SimulatePrincipalPolicy {
     }
 }
 
-/// Parses the policies in a request, yielding to other tasks after each long one.
+/// Parses the policies in a request, yielding to other tasks after each long one. The permit covers their memory.
 async fn read(
     texts: impl IntoIterator<Item = &String>,
     kind: Kind,
     ctx: &RequestContext<'_>,
-) -> Result<Vec<Arc<Policy>>, ApiError> {
-    let mut policies = Vec::new();
+) -> Result<(Vec<Arc<Policy>>, Permit<AccountId>), ApiError> {
+    let (texts, mut policies) = (Vec::from_iter(texts), Vec::new());
+    let SimulationMemory(pool) = ctx.extension();
+    let memory = pool.try_acquire(ctx.namespace.account, texts.iter().map(|text| text.len()).sum());
+    let memory = memory.map_err(|_| ApiError::new(ErrorCode::Throttling, TOO_MANY))?;
     for text in texts {
         policies.push(Arc::new(parse_simulated_policy(text, kind)?));
         ctx.work.steps.take(STEPS_PER_BYTE_READ * text.len() as u64);
         ctx.work.yield_if_needed().await?;
     }
-    Ok(policies)
+    Ok((policies, memory))
 }
 
 async fn simulate(
@@ -115,9 +131,9 @@ async fn simulate(
     listing: &Listing<'_>,
     ctx: &RequestContext<'_>,
 ) -> Result<SimulatePolicyOutput, ApiError> {
-    let given = read(&asked.policies, Kind::Identity, ctx).await?;
-    let given_boundary = read(&asked.boundary, Kind::Identity, ctx).await?;
-    let given_of_resource = read(&asked.resource_policy, Kind::Resource, ctx).await?;
+    let (given, _memory) = read(&asked.policies, Kind::Identity, ctx).await?;
+    let (given_boundary, _memory) = read(&asked.boundary, Kind::Identity, ctx).await?;
+    let (given_of_resource, _memory) = read(&asked.resource_policy, Kind::Resource, ctx).await?;
     let given = given.into_iter().enumerate();
     sources.extend(given.map(|(at, policy)| (format!("PolicyInputList.{}", at + 1), INPUT_POLICY_TYPE, policy)));
     let boundary = match given_boundary.into_iter().next() {

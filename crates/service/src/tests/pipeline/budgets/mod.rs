@@ -4,3 +4,4 @@ mod inputs;
 mod operations;
 mod samples;
 mod shares;
+mod simulations;
