@@ -13,7 +13,6 @@ use http::uri::Authority;
 use hyper_util::rt::TokioIo;
 use rustls::ClientConfig;
 use rustls::pki_types::ServerName;
-use tokio::net::TcpStream;
 use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
@@ -21,6 +20,7 @@ use tonic::transport::{Channel, Endpoint};
 
 use crate::peer_handshake::{self, ClientExchange, ExchangeError, PeerLink};
 use crate::tls::{CONCLAVE_H2, H2, TlsError};
+use crate::transport::{Executor, Socket};
 
 /// Timeout for each of the two phases of connecting to a peer: DNS and TCP, then TLS. Each phase needs a round trip,
 /// which may take more than a second.
@@ -102,7 +102,7 @@ impl Target {
     }
 
     fn endpoint(&self) -> Endpoint {
-        Endpoint::from(self.dialled.clone()).origin(self.origin.clone())
+        Endpoint::from(self.dialled.clone()).origin(self.origin.clone()).executor(Executor)
     }
 
     fn channel(
@@ -138,9 +138,8 @@ async fn connect(
     name: ServerName<'static>,
     tls: TlsConnector,
     limit: Duration,
-) -> io::Result<TlsStream<TcpStream>> {
-    let socket = timeout(limit, TcpStream::connect(address)).await.map_err(|_| timed_out())??;
-    socket.set_nodelay(true)?;
+) -> io::Result<TlsStream<Socket>> {
+    let socket = timeout(limit, Socket::connect(address)).await.map_err(|_| timed_out())??;
     let stream = timeout(limit, tls.connect(name, socket)).await.map_err(|_| timed_out())??;
     if !stream.get_ref().1.alpn_protocol().is_some_and(|protocol| [H2, CONCLAVE_H2].contains(&protocol)) {
         return Err(io::Error::new(io::ErrorKind::Unsupported, "the server does not support HTTP/2"));

@@ -30,6 +30,7 @@ use zeroize::Zeroizing;
 use crate::peer_handshake::{BINDING_BYTES, binding};
 use crate::peer_tls::{KeyDigest, key_digest, node_of};
 use crate::tls::{PROVIDER, refused};
+use crate::transport::Socket;
 
 /// The ALPN protocol name.
 pub(crate) const JOIN: &[u8] = b"conclave-join";
@@ -137,7 +138,7 @@ impl JoinConnection {
 
 /// Serves the one request of a connection.
 pub(crate) async fn serve(
-    stream: &mut server::TlsStream<TcpStream>,
+    stream: &mut server::TlsStream<Socket>,
     source: SocketAddr,
     handler: &dyn JoinHandler,
 ) -> io::Result<()> {

@@ -20,8 +20,11 @@ mod peer_tls;
 pub mod pki;
 pub mod serve;
 mod server_cert_error;
+#[cfg(feature = "simulation")]
+pub mod simulation;
 mod swappable;
 pub mod tls;
+mod transport;
 
 pub use client_cert::rejected::LogThrottle;
 pub use http_client::buffered::{
@@ -40,3 +43,4 @@ pub use serve::{
     serve_until_retired,
 };
 pub use server_cert_error::WrongServer;
+pub use transport::ListenSocket;

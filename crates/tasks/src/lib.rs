@@ -6,6 +6,8 @@
 
 mod fair_budget;
 mod fair_pool;
+#[cfg(feature = "simulation")]
+pub mod simulation;
 
 use std::any::Any;
 use std::pin::Pin;
@@ -22,7 +24,17 @@ pub fn spawn(task: impl Future<Output = ()> + Send + 'static) -> JoinHandle<()> 
 
 #[inline(never)]
 fn spawn_boxed(task: Pin<Box<dyn Future<Output = ()> + Send>>) -> JoinHandle<()> {
-    tokio::spawn(task)
+    tokio::spawn(on_this_host(task))
+}
+
+/// Prepares a future that is spawned other than through [`spawn`]. In a simulation, this assigns it to the caller's host.
+pub fn on_this_host<F: Future<Output: Send> + Send + 'static>(task: F) -> impl Future<Output = F::Output> + Send {
+    #[cfg(feature = "simulation")]
+    let task: simulation::Task<_> = match simulation::Host::current() {
+        Some(host) => host.adopt(Box::pin(task)),
+        None => Box::pin(task),
+    };
+    task
 }
 
 /// Runs `work` on the blocking thread pool. It starts immediately and continues if the future is dropped.
@@ -43,6 +55,10 @@ type AnyResult = Box<dyn Any + Send>;
 
 #[inline(never)]
 fn blocking_boxed(work: Box<dyn FnOnce() -> AnyResult + Send>) -> JoinHandle<AnyResult> {
+    #[cfg(feature = "simulation")]
+    if let Some(host) = simulation::Host::current() {
+        return host.blocking(work);
+    }
     tokio::task::spawn_blocking(work)
 }
 

@@ -24,7 +24,6 @@ use http::{HeaderValue, Request, Response, StatusCode};
 use hyper::service::Service;
 use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::server::StoresServerSessions;
-use tokio::net::TcpStream;
 use tokio::time::sleep;
 use tokio_rustls::server::TlsStream;
 use tokio_rustls::{Accept, LazyConfigAcceptor, TlsAcceptor};
@@ -33,6 +32,7 @@ use x509_parser::prelude::{ASN1Time, FromDer, X509Certificate};
 use crate::client_cert::rejected::CertificateRejection;
 use crate::join::JOIN;
 use crate::tls::{CONCLAVE_H2, ClientTrust, HTTP_1_1, Port, ServerTls};
+use crate::transport::Socket;
 
 /// Maximum sleep between checks of the wall clock, which may be adjusted in the meantime.
 const CLOCK_CHECK_INTERVAL: Duration = Duration::from_mins(10);
@@ -148,7 +148,7 @@ impl Acceptor {
 
     /// Accepts a connection. A `retired` node does not negotiate standard HTTP/2, so only Conclave's own clients, which
     /// understand the rejection, can use gRPC.
-    pub(crate) fn accept(&self, stream: TcpStream, retired: bool) -> Accept<TcpStream> {
+    pub(crate) fn accept(&self, stream: Socket, retired: bool) -> Accept<Socket> {
         let mut config = self.tls.for_connection(self.notice);
         if let Some(config) = Arc::get_mut(&mut config).filter(|_| retired) {
             config.alpn_protocols = vec![CONCLAVE_H2.to_vec(), HTTP_1_1.to_vec()];
@@ -157,7 +157,7 @@ impl Acceptor {
     }
 
     /// Accepts a connection on a peer port that also serves joining nodes.
-    pub(crate) async fn accept_peer_or_joining(&self, stream: TcpStream) -> std::io::Result<TlsStream<TcpStream>> {
+    pub(crate) async fn accept_peer_or_joining(&self, stream: Socket) -> std::io::Result<TlsStream<Socket>> {
         let start = LazyConfigAcceptor::new(rustls::server::Acceptor::default(), stream).await?;
         let is_joining = start.client_hello().alpn().is_some_and(|mut offered| offered.any(|name| name == JOIN));
         let joining = is_joining.then(|| self.tls.for_joining_node()).flatten();

@@ -9,10 +9,11 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, ReadBuf};
-use tokio::net::TcpStream;
 use tokio::sync::oneshot;
 use tokio::time::timeout;
 use types::limits;
+
+use crate::transport::Socket;
 
 /// How long to wait for more data or EOF from the client.
 const LINGER_TIMEOUT: Duration = Duration::from_secs(2);
@@ -81,7 +82,7 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for ReturnOnDrop<S> {
 }
 
 /// Shuts down the write half, then discards input until the client closes the connection.
-pub(crate) async fn lingering_close(mut socket: TcpStream) {
+pub(crate) async fn lingering_close(mut socket: Socket) {
     let end = async {
         socket.shutdown().await?;
         let mut buffer = vec![0; BUFFER_BYTES];

@@ -37,11 +37,11 @@ use futures_util::stream::FuturesUnordered;
 use http::Request;
 use hyper::body::Incoming;
 use hyper::service::service_fn;
-use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
+use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::server::conn::auto;
 use rustls::pki_types::CertificateDer;
 use tasks::{FairBudget, FairPool, Permit, PoolLimits, Source};
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::TcpListener;
 use tokio::runtime::{self, Handle};
 use tokio::task::{JoinError, JoinHandle, JoinSet};
 use tokio::time::{Instant, sleep, timeout};
@@ -63,6 +63,7 @@ use crate::serve::handler::Handler;
 use crate::serve::lingering_close::{ReturnOnDrop, lingering_close};
 use crate::serve::overflow::{MovableStream, Overflow};
 use crate::tls::{CONCLAVE_H2, ClientTrust, H2, Port, ServerTls};
+use crate::transport::{Executor, ListenSocket, Socket};
 
 pub use plaintext::serve_plaintext;
 
@@ -260,7 +261,7 @@ pub fn serve(
     limits: ListenerLimits,
     shutdown: CancellationToken,
 ) -> ServeHandle {
-    listen(listener, &tls, app.into(), limits, shutdown, Extras::default())
+    listen(listener.into(), &tls, app.into(), limits, shutdown, Extras::default())
 }
 
 /// Like [`serve`], for a node that may be removed from the cluster.
@@ -279,20 +280,27 @@ pub fn serve_until_retired(
     retired: CancellationToken,
     overflow: Option<Overflow>,
 ) -> ServeHandle {
-    listen(listener, tls, app.into(), limits, shutdown, Extras { exchange: None, retired, overflow })
+    listen(listener.into(), tls, app.into(), limits, shutdown, Extras { exchange: None, retired, overflow })
 }
 
 /// Like [`serve`], for the peer port. Each connection first runs `exchange`, and every request also has the resulting
 /// [`PeerAuthentication`] extension.
 pub fn serve_peers(
-    listener: TcpListener,
+    listener: impl Into<ListenSocket>,
     tls: Arc<ServerTls>,
     app: impl Into<Handler>,
     exchange: Arc<dyn ServerExchange>,
     limits: ListenerLimits,
     shutdown: CancellationToken,
 ) -> ServeHandle {
-    listen(listener, &tls, app.into(), limits, shutdown, Extras { exchange: Some(exchange), ..Extras::default() })
+    listen(
+        listener.into(),
+        &tls,
+        app.into(),
+        limits,
+        shutdown,
+        Extras { exchange: Some(exchange), ..Extras::default() },
+    )
 }
 
 /// The features that only some listeners use.
@@ -304,7 +312,7 @@ struct Extras {
 }
 
 fn listen(
-    listener: TcpListener,
+    listener: ListenSocket,
     tls: &ServerTls,
     app: Handler,
     limits: ListenerLimits,
@@ -335,7 +343,7 @@ fn listen(
         runtime: Handle::current().id(),
         overflow,
     };
-    ServeHandle { stats, task: tokio::spawn(accept(listener, Arc::new(port))) }
+    ServeHandle { stats, task: tasks::spawn(accept(listener, Arc::new(port))) }
 }
 
 struct Listener {
@@ -343,7 +351,7 @@ struct Listener {
     port: Port,
     app: Handler,
     exchange: Option<Arc<dyn ServerExchange>>,
-    http: auto::Builder<TokioExecutor>,
+    http: auto::Builder<Executor>,
     limits: ListenerLimits,
     /// Enforces [`ListenerLimits::unsent_bytes`].
     room: FairBudget,
@@ -361,12 +369,12 @@ struct Listener {
 enum Accepted {
     Http(Box<Established>),
     /// A joining node on the peer port.
-    Joining(Box<TlsStream<TcpStream>>),
+    Joining(Box<TlsStream<Socket>>),
 }
 
 /// A connection that has completed its handshake.
 struct Established {
-    stream: TlsStream<TcpStream>,
+    stream: TlsStream<Socket>,
     info: ConnectionInfo,
     proven: Option<PeerAuthentication>,
     /// Set if all requests must be rejected.
@@ -383,7 +391,7 @@ enum CloseMode {
     Abort,
 }
 
-async fn accept(socket: TcpListener, listener: Arc<Listener>) {
+async fn accept(mut socket: ListenSocket, listener: Arc<Listener>) {
     let mut connections = JoinSet::new();
     loop {
         let accepted = tokio::select! {
@@ -400,7 +408,7 @@ async fn accept(socket: TcpListener, listener: Arc<Listener>) {
                     let connection = Box::pin(listener.clone().connection(stream, peer_addr, slot));
                     match &listener.overflow {
                         Some(overflow) => connections.spawn(overflow.clone().run(connection)),
-                        None => connections.spawn(connection),
+                        None => connections.spawn(tasks::on_this_host(connection)),
                     };
                 }
                 Err(_) => {
@@ -443,7 +451,7 @@ fn log_panic(ended: Result<(), JoinError>) {
 }
 
 impl Listener {
-    async fn connection(self: Arc<Self>, stream: TcpStream, peer_addr: SocketAddr, _slot: Permit<Source>) {
+    async fn connection(self: Arc<Self>, stream: Socket, peer_addr: SocketAddr, _slot: Permit<Source>) {
         let (retired, trust) = (self.retired.is_cancelled(), self.acceptor.trust());
         let handshake = timeout(self.limits.handshake_timeout, self.handshake(stream, peer_addr, retired));
         let handshake = tokio::select! {
@@ -472,14 +480,16 @@ impl Listener {
 
     async fn handshake(
         &self,
-        mut stream: TcpStream,
+        mut stream: Socket,
         peer_addr: SocketAddr,
         retired: bool,
     ) -> Result<Accepted, HandshakeError> {
-        stream.set_nodelay(true)?;
-        if tls_required::reject(&mut stream).await? {
-            lingering_close(stream).await;
-            return Err(HandshakeError::PlainHttp);
+        if let Some(tcp) = stream.as_tcp() {
+            tcp.set_nodelay(true)?;
+            if tls_required::reject(tcp).await? {
+                lingering_close(stream).await;
+                return Err(HandshakeError::PlainHttp);
+            }
         }
         let mut stream = match self.join_handler() {
             Some(_) => Box::pin(self.acceptor.accept_peer_or_joining(stream)).await?,
@@ -663,14 +673,14 @@ enum HandshakeError {
 
 /// Header names are case-insensitive, but some AWS clients have their own HTTP parser that accepts only AWS's
 /// capitalization. MongoDB's libmongocrypt, for example, requires `Content-Length`.
-fn https(limits: &ListenerLimits) -> auto::Builder<TokioExecutor> {
+fn https(limits: &ListenerLimits) -> auto::Builder<Executor> {
     let mut http = http(limits);
     http.http1().title_case_headers(true);
     http
 }
 
-fn http(limits: &ListenerLimits) -> auto::Builder<TokioExecutor> {
-    let mut http = auto::Builder::new(TokioExecutor::new());
+fn http(limits: &ListenerLimits) -> auto::Builder<Executor> {
+    let mut http = auto::Builder::new(Executor);
     http.http1()
         .timer(TokioTimer::new())
         .header_read_timeout(limits.idle_timeout)

@@ -19,6 +19,8 @@ use tokio::runtime::{self, Handle};
 use tokio_rustls::server::TlsStream;
 use tokio_util::task::AbortOnDropHandle;
 
+use crate::transport::Socket;
+
 /// A second runtime that serves an adjustable share of a listener's connections. Clones share the setting.
 ///
 /// Connections are assigned to [`Self::GROUPS`] groups in turn. Initially, no group runs on the overflow runtime.
@@ -78,24 +80,24 @@ async fn run_until(mut connection: Connection, must_move: impl Fn() -> bool + Se
 /// A stream that registers its socket with the runtime that polls it. Otherwise, every readiness event of a moved
 /// connection would wake two threads.
 pub(super) struct MovableStream {
-    stream: TlsStream<TcpStream>,
+    stream: TlsStream<Socket>,
     registered_with: runtime::Id,
 }
 
 impl MovableStream {
-    pub(super) const fn new(stream: TlsStream<TcpStream>, registered_with: runtime::Id) -> Self {
+    pub(super) const fn new(stream: TlsStream<Socket>, registered_with: runtime::Id) -> Self {
         Self { stream, registered_with }
     }
 
-    pub(super) fn into_socket(self) -> TcpStream {
+    pub(super) fn into_socket(self) -> Socket {
         self.stream.into_inner().0
     }
 
-    fn stream(self: Pin<&mut Self>) -> Pin<&mut TlsStream<TcpStream>> {
+    fn stream(self: Pin<&mut Self>) -> Pin<&mut TlsStream<Socket>> {
         let this = self.get_mut();
         let current = Handle::current().id();
         if std::mem::replace(&mut this.registered_with, current) != current
-            && let Err(error) = reregister(this.stream.get_mut().0)
+            && let Some(Err(error)) = this.stream.get_mut().0.as_tcp().map(reregister)
         {
             // The previous runtime keeps delivering the socket's events, which is only slower.
             tracing::debug!(%error, "cannot move a socket to another runtime");
