@@ -5,13 +5,14 @@ use std::io;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, Weak};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use openraft::async_runtime::watch::WatchReceiver;
 use state::{Command, Proposal};
 use storage::log::{LogOptions, LogStore, SegmentLog};
 use storage::{Barrier, LogCodec};
 use tokio::sync::Semaphore;
+use tokio::time::Instant;
 use types::{ClusterId, NodeId, Timestamp, limits};
 
 use crate::clock::{Clock, ProbationFile};
@@ -98,7 +99,7 @@ pub(crate) struct ReplicaCore {
     pub(crate) raft: Raft,
     pub(crate) server: ServerMetrics,
     pub(crate) log: Arc<dyn LogStore>,
-    pub(crate) segments: Arc<SegmentLog>,
+    pub(crate) segments: Option<Arc<SegmentLog>>,
     pub(crate) end_recorder: Arc<EndRecorder>,
     pub(crate) dir: Arc<Mutex<DataDir>>,
     pub(crate) refill: Refill,
@@ -346,8 +347,8 @@ impl Replica {
     /// # Errors
     /// [`ProposeError::Unavailable`] means that nothing was appended. After [`ProposeError::Unknown`], the command may
     /// still be applied.
-    pub async fn propose(&self, proposal: Proposal, deadline: Instant) -> Result<Receipt, ProposeError> {
-        self.inner.propose(proposal, deadline).await
+    pub async fn propose(&self, proposal: Proposal, deadline: impl Into<Instant>) -> Result<Receipt, ProposeError> {
+        self.inner.propose(proposal, deadline.into()).await
     }
 
     /// Like [`Self::propose`], but for a system command that is based on the current local state.
@@ -376,8 +377,8 @@ impl Replica {
     ///
     /// # Errors
     /// Returns [`NoQuorum`] if no read index could be obtained before the deadline.
-    pub async fn read_barrier(&self, deadline: Instant) -> Result<Arc<Published>, NoQuorum> {
-        self.inner.read_barrier(deadline).await
+    pub async fn read_barrier(&self, deadline: impl Into<Instant>) -> Result<Arc<Published>, NoQuorum> {
+        self.inner.read_barrier(deadline.into()).await
     }
 
     /// Makes this node the sole member of a new cluster. Does nothing if it already has a membership.

@@ -16,6 +16,7 @@ mod prove;
 mod provision;
 mod release_check;
 mod script_lints;
+mod sim;
 mod source_tree;
 mod step;
 mod test;
@@ -55,6 +56,8 @@ enum Task {
     Bench(bench::BenchArgs),
     /// Check that `conclave chaos run` detects deliberately broken guarantees
     Prove(prove::ProveArgs),
+    /// Run consensus under random faults, in deterministic simulation
+    Sim(sim::SimArgs),
     /// Build the last release, or another revision, for the upgrade test
     Previous(previous_release::PreviousArgs),
     /// Build the release binary, the packages, the container image and the air-gap bundle in `target/dist`
@@ -71,6 +74,7 @@ fn main() -> ExitCode {
         Task::Ci(args) => ci::run(&args),
         Task::ReleaseCheck(args) => release_check::run(&args),
         Task::Bench(args) => bench::run(&args),
+        Task::Sim(args) => sim::run(&args),
         Task::Prove(args) => prove::run(&args),
         Task::Previous(args) => previous_release::run(&args),
         Task::Dist(args) => dist::run(&args),

@@ -12,9 +12,10 @@
 mod probation_file;
 mod timeline;
 
+use std::fmt;
 use std::sync::{Mutex, PoisonError};
-use std::time::Instant;
 
+use tokio::time::Instant;
 use types::Timestamp;
 
 pub(crate) use self::probation_file::ProbationFile;
@@ -47,9 +48,8 @@ pub trait Clock: Send + Sync {
 
 /// Follows a system clock, but continues on the monotonic clock when it jumps. The replica that uses the guard decides
 /// with its peers whether to accept the jump.
-#[derive(Debug)]
 pub struct ClockGuard {
-    system: fn() -> Timestamp,
+    system: Box<dyn Fn() -> Timestamp + Send + Sync>,
     origin: Instant,
     timeline: Mutex<Timeline>,
 }
@@ -62,9 +62,16 @@ pub(crate) struct PeerTime {
     pub(crate) guarded: Timestamp,
 }
 
+impl fmt::Debug for ClockGuard {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.timeline.fmt(f)
+    }
+}
+
 impl ClockGuard {
-    pub fn new(system: fn() -> Timestamp) -> Self {
-        Self { system, origin: Instant::now(), timeline: Mutex::new(Timeline::new(offset(system(), 0))) }
+    pub fn new(system: impl Fn() -> Timestamp + Send + Sync + 'static) -> Self {
+        let timeline = Mutex::new(Timeline::new(offset(system(), 0)));
+        Self { system: Box::new(system), origin: Instant::now(), timeline }
     }
 
     pub fn now(&self) -> Timestamp {

@@ -7,11 +7,12 @@
 use std::io;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Mutex};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use proto::raft::v1 as pb;
 use state::{Command, Level, Levels, UnknownLevel};
 use tokio::sync::watch;
+use tokio::time::Instant;
 
 use crate::data_dir::node_file::DataDir;
 use crate::data_dir::rollback_detection::lock;

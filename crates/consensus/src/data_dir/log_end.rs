@@ -86,7 +86,8 @@ impl ReplicaCore {
         // A node that is being refilled passes through old memberships.
         let membership = (!self.refill.is_pending())
             .then(|| codec::encode(self.server.borrow_watched().membership_config.membership()));
-        let (recorder, log, dir) = (self.end_recorder.clone(), self.segments.clone(), self.dir.clone());
+        let Some(log) = self.segments.clone() else { return Ok(()) };
+        let (recorder, dir) = (self.end_recorder.clone(), self.dir.clone());
         let written = tasks::blocking(move || {
             let boot = if is_final { lock(&dir).boots().map(|boots| boots.last().counter) } else { None };
             recorder.update(&log, membership, boot)

@@ -22,12 +22,13 @@
 use std::collections::BTreeSet;
 use std::io;
 use std::sync::{Mutex, Weak};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use futures_util::future::join_all;
 use proto::raft::v1 as pb;
 use storage::log::LogId;
 use tokio::sync::oneshot;
+use tokio::time::Instant;
 use tonic::Status;
 use types::NodeId;
 

@@ -34,8 +34,8 @@ use crate::restore::recovery_dir;
 pub(crate) struct Stores {
     pub(crate) dir: DataDir,
     pub(crate) log: Arc<dyn LogStore>,
-    /// The log that `log` writes to. Tests wrap only the latter.
-    pub(crate) segments: Arc<SegmentLog>,
+    /// The files that `log` writes to. The simulator has none.
+    pub(crate) segments: Option<Arc<SegmentLog>>,
     pub(crate) state: Arc<dyn StateStore>,
     pub(crate) loaded: Option<(Head, State)>,
     /// The newest membership before any loss.
@@ -77,7 +77,7 @@ impl Stores {
             remove_damaged_files(data_dir)?;
         }
         let segments = Arc::new(log);
-        Ok(Self { dir, log: segments.clone(), segments, state: Arc::new(state), loaded, membership })
+        Ok(Self { dir, log: segments.clone(), segments: Some(segments), state: Arc::new(state), loaded, membership })
     }
 }
 

@@ -17,7 +17,7 @@ use std::fmt;
 use std::future::ready;
 use std::io;
 use std::sync::{Arc, Mutex};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::stream::{self, BoxStream};
@@ -27,6 +27,7 @@ use state::State;
 use storage::Keyring;
 use storage::backup::{BackupWriter, FullBackup};
 use tokio::sync::mpsc;
+use tokio::time::Instant;
 use tonic::Status;
 use types::{NodeId, limits};
 
@@ -134,7 +135,8 @@ impl Backup {
 
 impl Replica {
     /// Starts a backup that contains every write acknowledged before this call.
-    pub async fn backup(&self, series: Series, deadline: Instant) -> Result<Backup, BackupError> {
+    pub async fn backup(&self, series: Series, deadline: impl Into<Instant>) -> Result<Backup, BackupError> {
+        let deadline = deadline.into();
         let index = self.inner.read_barrier(deadline).await?.applied_index;
         let (maker, since) = series.since.map(|full| (full.node, full.index)).unzip();
         let remember_ms = u64::try_from(series.remember.as_millis()).unwrap_or(u64::MAX);
@@ -190,7 +192,7 @@ impl ReplicaCore {
     ) -> Result<Backup, BackupError> {
         let pb::BackupRequest { index, since, remember_ms } = request;
         let turn = self.backups.clone().try_acquire_owned().map_err(|_| BackupError::Busy)?;
-        let reached = tokio::time::timeout_at(deadline.into(), self.publisher.applied_at_least(index)).await;
+        let reached = tokio::time::timeout_at(deadline, self.publisher.applied_at_least(index)).await;
         reached.map_err(|_| NoQuorum)?.ok_or_else(|| aborted("the node is stopping"))?;
         let whole =
             self.raft.with_state_machine::<_, (SnapshotMeta, State)>(|machine| Box::pin(ready(machine.capture())));

@@ -12,9 +12,10 @@
 
 use std::collections::BTreeSet;
 use std::sync::Weak;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use state::{Command, EncryptionKey, Purge, PurgeAccount, PurgeKeys, Secret, SecretUid, State};
+use tokio::time::Instant;
 use types::{AccountId, KeyId, Timestamp, limits};
 
 use crate::maintenance::clock_agreement::Agreement;

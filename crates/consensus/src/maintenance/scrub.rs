@@ -8,9 +8,10 @@
 
 use std::io;
 use std::sync::Weak;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use storage::repairs::{self, Component};
+use tokio::time::Instant;
 
 use crate::data_dir::rollback_detection::lock;
 use crate::replica::ReplicaCore;
@@ -62,7 +63,7 @@ impl ReplicaCore {
     }
 
     async fn scrub_log(&self) -> io::Result<()> {
-        let log = self.segments.clone();
+        let Some(log) = self.segments.clone() else { return Ok(()) };
         let Err(damage) = tasks::blocking(move || log.verify()).await.map_err(io::Error::other)? else { return Ok(()) };
         tracing::warn!(error = &damage as &dyn std::error::Error, "the log is damaged; replacing it with a checkpoint");
         Box::pin(self.compact()).await.map_err(io::Error::other)?;

@@ -25,11 +25,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::{Arc, Weak};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use futures_util::future::join_all;
 use proto::raft::v1 as pb;
 use state::{Command, Level, Levels, Refusal, SetLevel, Touch};
+use tokio::time::Instant;
 use types::{ApiError, NodeId};
 
 use crate::data_dir::level::LevelReport;

@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::error::Error as _;
 use std::future::Future;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use net::WrongServer;
 use openraft::ChangeMembers;
@@ -21,6 +21,7 @@ use openraft::raft::ClientWriteResponse;
 use proto::raft::v1 as pb;
 use proto::raft::v1::change_membership_request::Change;
 use state::Levels;
+use tokio::time::Instant;
 use types::{NodeId, limits};
 
 use crate::data_dir::level::LevelReport;

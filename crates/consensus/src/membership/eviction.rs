@@ -14,13 +14,14 @@
 use std::fmt;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, PoisonError, Weak};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use futures_util::future::join_all;
 use openraft::async_runtime::watch::WatchReceiver;
 use proto::raft::v1 as pb;
 use proto::{status_reason, to_wire_error};
 use tokio::sync::{Notify, watch};
+use tokio::time::Instant;
 use tonic::{Code, Status};
 use types::{ApiError, NodeId, Reason};
 

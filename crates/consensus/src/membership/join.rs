@@ -9,13 +9,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Weak};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use openraft::ChangeMembers;
 use openraft::async_runtime::watch::WatchReceiver;
 use state::{AdvanceJoin, Command, Join, JoinStage};
+use tokio::time::Instant;
 use types::{NodeId, limits};
 
 use crate::membership::change::{MembershipError, change_with_retry};
@@ -138,7 +139,7 @@ impl ReplicaCore {
 
     async fn promote(&self, join: &Join, member: &Member) -> Result<JoinStage, MembershipError> {
         let new = BTreeSet::from([join.node]);
-        if self.is_joint() {
+        if self.voter_sets().len() > 1 {
             // The previous leader did not complete its change, and openraft does not resume it.
             self.change_voters(ChangeMembers::AddVoterIds(BTreeSet::new())).await?;
         }
@@ -175,8 +176,9 @@ impl ReplicaCore {
         change_with_retry(|| self.raft.change_membership(change.clone(), true)).await.map(drop)
     }
 
-    fn is_joint(&self) -> bool {
-        self.server.borrow_watched().membership_config.membership().get_joint_config().len() > 1
+    /// Returns two sets during a joint change, and otherwise one.
+    pub(crate) fn voter_sets(&self) -> Vec<BTreeSet<NodeId>> {
+        self.server.borrow_watched().membership_config.membership().get_joint_config().clone()
     }
 
     /// Records a join's stage. After a failure, the next step starts from whatever the state contains.

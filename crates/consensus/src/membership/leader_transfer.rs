@@ -10,12 +10,13 @@
 
 use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use futures_util::future::join_all;
 use openraft::Instant as _;
 use openraft::async_runtime::watch::WatchReceiver;
 use proto::raft::v1 as pb;
+use tokio::time::Instant;
 use tonic::{Code, Status};
 use types::{NodeId, limits};
 

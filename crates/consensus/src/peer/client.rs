@@ -10,7 +10,7 @@
 use std::collections::{BTreeMap, HashMap};
 use std::future::Future;
 use std::sync::{Arc, OnceLock, Weak};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use futures_util::{Stream, StreamExt, stream};
@@ -26,6 +26,7 @@ use proto::raft::v1 as pb;
 use proto::raft::v1::raft_client::RaftClient;
 use storage::{Barrier, SnapshotSource};
 use tokio::sync::{mpsc, watch};
+use tokio::time::Instant;
 use tonic::metadata::AsciiMetadataValue;
 use tonic::service::Interceptor;
 use tonic::transport::Channel;
@@ -582,14 +583,16 @@ impl SnapshotMessages {
     /// milliseconds to encode and encrypt, which would otherwise block other tasks, including heartbeats.
     fn into_buffered_stream(self) -> impl Stream<Item = pb::SnapshotRequest> + Send + 'static {
         let (created, parts) = mpsc::channel(SNAPSHOT_CHUNKS_AHEAD);
-        drop(tasks::blocking(move || {
-            for part in self {
-                if created.blocking_send(part).is_err() {
-                    // The transfer was aborted.
-                    return;
+        tasks::spawn(async move {
+            let mut messages = self;
+            while let Ok(Some((part, rest))) = tasks::blocking(move || Some((messages.next()?, messages))).await {
+                if created.send(part).await.is_err() {
+                    // The transfer was aborted. Freeing the state can take seconds.
+                    return drop(tasks::blocking(move || drop(rest)));
                 }
+                messages = rest;
             }
-        }));
+        });
         stream::unfold(parts, async |mut parts| parts.recv().await.map(|part| (part, parts)))
     }
 }

@@ -16,7 +16,7 @@
 use std::error::Error;
 use std::fmt;
 use std::sync::{Arc, Mutex, PoisonError};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use net::PeerIdentity;
 use net::peer_handshake::{ClientExchange, ExchangeError, ExchangeFuture, PeerAuthentication, PeerLink};
@@ -24,6 +24,7 @@ use prost::Message;
 use proto::raft::v1 as pb;
 use proto::raft::v1::peer_verdict::Kind;
 use storage::{Barrier, TermPublicKey};
+use tokio::time::Instant;
 use types::{ClusterId, NodeId};
 
 use crate::data_dir::tombstone::NextEpoch;

@@ -11,10 +11,11 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::pin::pin;
 use std::sync::{Mutex, PoisonError, Weak};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use futures_util::future::join_all;
 use proto::raft::v1 as pb;
+use tokio::time::Instant;
 use types::NodeId;
 
 use crate::peer::client::PeerClient;
@@ -314,7 +315,7 @@ async fn with_delay<T>(work: impl Future<Output = T>) -> (T, Duration) {
         let done = tokio::select! {
             biased;
             done = &mut work => Some(done),
-            () = tokio::time::sleep_until(due.into()) => None,
+            () = tokio::time::sleep_until(due) => None,
         };
         worst = worst.max(Instant::now().saturating_duration_since(due));
         if let Some(done) = done {

@@ -20,7 +20,7 @@ use std::future;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use futures_util::{Stream, StreamExt};
 use net::peer_handshake::{ExchangeFuture, PeerAuthentication, PeerLink, ServerExchange};
@@ -31,6 +31,7 @@ use proto::raft::v1::raft_server::{Raft, RaftServer};
 use state::Level;
 use storage::{SnapshotError, SnapshotReceiver};
 use tokio::sync::oneshot;
+use tokio::time::Instant;
 use tonic::service::Routes;
 use tonic::{Request, Response, Status, Streaming};
 use types::{NodeId, limits};

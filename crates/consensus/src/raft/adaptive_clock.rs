@@ -5,7 +5,7 @@
 //! being changed. The slowdown factor is the *pace*: at a pace of 4, one second of Raft time lasts four real seconds.
 //!
 //! openraft gets the time from its runtime, which is a type rather than a value, so the clock is global to the process.
-//! A process has one replica, except in tests, where replicas share the pace.
+//! A process has one replica, except in tests, where each simulated host has its own clock.
 //!
 //! # Correctness
 //! Raft's safety does not depend on clocks, and no read is served from a lease. The clock is monotonic.
@@ -13,15 +13,14 @@
 use std::future::Future;
 use std::ops::{Add, AddAssign, Sub, SubAssign};
 use std::sync::{LazyLock, PoisonError, RwLock};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use openraft::{AsyncRuntime, OptionalSend, TokioRuntime};
+use tokio::time::Instant;
 
 /// The maximum pace, which bounds the time to elect a new leader.
 pub(crate) const MAX_PACE: u32 = 16;
-
-static CLOCK: LazyLock<RwLock<Clock>> = LazyLock::new(|| RwLock::new(Clock::new(Instant::now())));
 
 /// Returns the factor by which Raft's clock is slower than real time. Initially 1.
 pub(crate) fn current() -> u32 {
@@ -34,14 +33,26 @@ pub(crate) fn stretch(duration: Duration) -> Duration {
 }
 
 pub(crate) fn change(pace: u32) {
-    let mut clock = CLOCK.write().unwrap_or_else(PoisonError::into_inner);
-    // Read the time under the lock, so that no reader can observe a later instant at the old pace.
-    let now = Instant::now();
-    clock.change(now, pace);
+    with_lock(|lock| {
+        let mut clock = lock.write().unwrap_or_else(PoisonError::into_inner);
+        // Read the time under the lock, so that no reader can observe a later instant at the old pace.
+        let now = Instant::now();
+        clock.change(now, pace);
+    });
 }
 
 fn with_clock<T>(look: impl FnOnce(&Clock) -> T) -> T {
-    look(&CLOCK.read().unwrap_or_else(PoisonError::into_inner))
+    with_lock(|lock| look(&lock.read().unwrap_or_else(PoisonError::into_inner)))
+}
+
+fn with_lock<T>(work: impl FnOnce(&RwLock<Clock>) -> T) -> T {
+    const START: fn() -> RwLock<Clock> = || RwLock::new(Clock::new(Instant::now()));
+    static CLOCK: LazyLock<RwLock<Clock>> = LazyLock::new(START);
+    #[cfg(test)]
+    if let Some(host) = tasks::simulation::Host::current() {
+        return work(&host.local(START));
+    }
+    work(&CLOCK)
 }
 
 /// A clock that runs slower than real time by an adjustable factor.
@@ -138,7 +149,7 @@ impl AsyncRuntime for PacedRuntime {
     {
         // Box the future, as the `tasks` crate does.
         let future: BoxFuture<'static, T::Output> = Box::pin(future);
-        TokioRuntime::spawn(future)
+        TokioRuntime::spawn(tasks::on_this_host(future))
     }
 
     fn sleep(duration: Duration) -> Self::Sleep {

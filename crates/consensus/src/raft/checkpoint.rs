@@ -7,7 +7,7 @@
 use std::io;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use arc_swap::ArcSwapOption;
 use openraft::RaftSnapshotBuilder;
@@ -17,6 +17,7 @@ use storage::log::LogState;
 use storage::repairs::{self, Component};
 use storage::{Head, StateStore, StateStoreError};
 use tokio::sync::{Mutex, watch};
+use tokio::time::Instant;
 use types::limits;
 use types::report::with_causes;
 
@@ -330,7 +331,7 @@ impl ReplicaCore {
         let target = metrics.borrow_watched().last_applied;
         let mut asked_from = None;
         let mut attempts = self.checkpoints.failure.subscribe();
-        let (is_retry, mut ask_again) = (self.checkpoints.failure().is_some(), tokio::time::Instant::now());
+        let (is_retry, mut ask_again) = (self.checkpoints.failure().is_some(), Instant::now());
         loop {
             let checkpoint = metrics.borrow_watched().snapshot;
             if checkpoint >= target {
@@ -341,7 +342,7 @@ impl ReplicaCore {
             if asked_from != Some(checkpoint) {
                 self.raft.trigger().snapshot().await.map_err(|_| CheckpointError::Stopping)?;
                 asked_from = Some(checkpoint);
-                ask_again = tokio::time::Instant::now() + POLL_INTERVAL;
+                ask_again = Instant::now() + POLL_INTERVAL;
             }
             tokio::select! {
                 changed = metrics.changed() => changed.map_err(|_| CheckpointError::Stopping)?,

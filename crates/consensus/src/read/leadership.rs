@@ -49,7 +49,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use futures_util::stream::FuturesUnordered;
 use futures_util::{Stream, StreamExt};
@@ -59,7 +59,7 @@ use openraft::network::{RPCOption, RaftNetworkFactory};
 use openraft::raft::AppendEntriesResponse;
 use proto::raft::v1 as pb;
 use tokio::sync::oneshot;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 use tonic::{Code, Status};
 use types::NodeId;
 

@@ -6,11 +6,12 @@
 //! down. Each transition is logged once.
 
 use std::sync::{Mutex, PoisonError, Weak};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use openraft::ServerState;
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::raft::VoteRequest;
+use tokio::time::Instant;
 use types::NodeId;
 
 use crate::raft::adaptive_clock;

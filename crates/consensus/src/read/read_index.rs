@@ -12,10 +12,11 @@
 
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex, PoisonError, Weak};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use proto::raft::v1 as pb;
 use tokio::sync::{mpsc, oneshot};
+use tokio::time::Instant;
 use tonic::{Code, Status};
 use types::{NodeId, limits};
 
@@ -109,7 +110,7 @@ impl ReadIndexRounds {
     async fn join<T>(&self, waiter: fn(oneshot::Sender<T>) -> Waiter, deadline: Instant) -> Result<T, NoQuorum> {
         let (done, response) = oneshot::channel();
         self.waiting.try_send(waiter(done)).map_err(|_| NoQuorum)?;
-        tokio::time::timeout_at(deadline.into(), response).await.map_err(|_| NoQuorum)?.map_err(|_| NoQuorum)
+        tokio::time::timeout_at(deadline, response).await.map_err(|_| NoQuorum)?.map_err(|_| NoQuorum)
     }
 }
 

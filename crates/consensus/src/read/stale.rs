@@ -26,11 +26,12 @@
 
 use std::collections::VecDeque;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use crate::raft::state_machine::Published;
 use crate::read::read_index::{NoQuorum, Round};
 use crate::replica::{Replica, ReplicaCore};
+use tokio::time::Instant;
 
 /// Maximum number of rounds retained. Beyond this limit, rounds are thinned out, which makes the computed ages less
 /// precise but never too low.
@@ -56,8 +57,8 @@ impl Replica {
     ///
     /// # Errors
     /// Returns [`NoQuorum`] if the indexes could not be obtained and applied before the deadline.
-    pub async fn read_stale(&self, max_age: Duration, deadline: Instant) -> Result<StaleState, NoQuorum> {
-        self.inner.read_stale(max_age, deadline).await
+    pub async fn read_stale(&self, max_age: Duration, deadline: impl Into<Instant>) -> Result<StaleState, NoQuorum> {
+        self.inner.read_stale(max_age, deadline.into()).await
     }
 }
 
@@ -66,8 +67,7 @@ impl ReplicaCore {
         let round = self.rounds.round(deadline).await?;
         let needed = self.rounds.marks(|marks| marks.needed(round, max_age));
         let applied = self.publisher.applied_at_least(needed.index.max(round.access_index));
-        let published =
-            tokio::time::timeout_at(deadline.into(), applied).await.map_err(|_| NoQuorum)?.ok_or(NoQuorum)?;
+        let published = tokio::time::timeout_at(deadline, applied).await.map_err(|_| NoQuorum)?.ok_or(NoQuorum)?;
         let age = self.rounds.marks(|marks| marks.age(round, needed, published.applied_index));
         Ok(StaleState { published, age })
     }

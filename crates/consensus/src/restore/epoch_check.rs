@@ -19,13 +19,14 @@
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, Weak};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use openraft::async_runtime::watch::WatchReceiver;
 use proto::raft::v1 as pb;
 use state::{INDEXES_PER_EPOCH, State};
+use tokio::time::Instant;
 use tonic::Status;
 use types::{NodeId, Timestamp};
 

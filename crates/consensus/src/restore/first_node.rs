@@ -14,7 +14,7 @@ use storage::log::{LogError, LogId, LogStore, SegmentLog, Vote};
 use storage::{Barrier, Head, SledStateStore, StateStore, StateStoreError};
 use types::NodeId;
 
-use crate::data_dir::node_file::{Claim, DataDirError};
+use crate::data_dir::node_file::{Claim, DataDirError, DataId};
 use crate::membership::codec;
 use crate::raft::type_config::{Member, Membership, Node};
 use crate::raft::wire;
@@ -153,26 +153,39 @@ pub(crate) fn create_node(
     remains: &PriorMembership,
     level: Level,
 ) -> Result<(), FirstNodeError> {
-    let index = state.founding().ok_or(FirstNodeError::NotRestored)?.index;
+    state.founding().ok_or(FirstNodeError::NotRestored)?;
     let cluster = barrier.cluster();
     let log = SegmentLog::open(&dir.join("log"), cluster, node)?;
     let (store, loaded) = SledStateStore::open(&dir.join("state"), barrier.clone())?;
     let mut owner = Claim::check(dir, cluster, node)?.finalize(loaded.is_some())?;
     owner.record_level(level.max(state.level()))?;
 
+    let head = first_head(state, (node, member), owner.id(), remains)?;
+    let last = head.last;
+    store.checkpoint(None, state, head)?;
+    log.purge(last)?;
+    save_vote(&log, Vote { term: last.term, node, committed: false })?;
+    Ok(())
+}
+
+/// Returns the header of the first node's checkpoint.
+pub(crate) fn first_head(
+    state: &State,
+    (node, member): (NodeId, Member),
+    data: DataId,
+    remains: &PriorMembership,
+) -> Result<Head, FirstNodeError> {
+    let index = state.founding().ok_or(FirstNodeError::NotRestored)?.index;
     // A recovered node retires the new epoch's first ID, so that the membership shows which IDs the epoch uses.
     let mut removed = remains.retired_ids();
     removed.insert(remains.next_id());
     removed.remove(&node);
-    let entry = Node { member, data: Some(owner.id()), removed: Arc::new(removed) };
+    let entry = Node { member, data: Some(data), removed: Arc::new(removed) };
     let membership = Membership::new(vec![BTreeSet::from([node])], BTreeMap::from([(node, entry)]));
     let membership = membership.map_err(|_| FirstNodeError::Members)?;
     let last = LogId { term: remains.term.saturating_add(1), leader: node, index };
     let membership = codec::encode(&membership);
-    store.checkpoint(None, state, Head { last, membership_log_id: Some(last), membership })?;
-    log.purge(last)?;
-    save_vote(&log, Vote { term: last.term, node, committed: false })?;
-    Ok(())
+    Ok(Head { last, membership_log_id: Some(last), membership })
 }
 
 /// Persists a vote, which also makes everything submitted to the log earlier durable.

@@ -6,7 +6,7 @@
 
 use std::fmt;
 use std::sync::{Arc, Mutex};
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Duration, SystemTime};
 
 use net::peer_handshake::{ClientExchange, ExchangeError, ExchangeFuture, PeerLink};
 use net::tls::PeerDialer;
@@ -17,6 +17,7 @@ use proto::raft::v1::raft_client::RaftClient;
 use state::{AuthorityRole, State};
 use storage::Barrier;
 use storage::log::LogId;
+use tokio::time::Instant;
 use tonic::{Code, Status};
 use types::{ClusterId, NodeId};
 

@@ -56,7 +56,7 @@ fn trusts_two(node: &Replica) -> bool {
     node.local_state().state.authority(ROLE).is_some_and(|authority| authority.former.is_some())
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn pinned_keys_allow_start_with_expired_certificates() {
     let mut cluster = Cluster::start().await;
     let long_ago = SystemTime::now() - 400 * DAY;
@@ -83,7 +83,7 @@ async fn pinned_keys_allow_start_with_expired_certificates() {
     assert!(cluster.node(1).inner.peer_status_of(NodeId(3)).await.is_err(), "no node has pinned that key");
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn old_ca_is_dropped_after_all_renew() {
     let mut cluster = Cluster::start_with(FAST, Tuning::default()).await;
     let next = CertificateAuthority::create("next node CA", SystemTime::now()).unwrap();

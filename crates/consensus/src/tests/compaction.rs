@@ -25,7 +25,7 @@ fn is_on_disk(path: &Path, part: &[u8]) -> bool {
     })
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn compaction_erases_old_data_on_all_nodes() {
     let cluster = Cluster::start().await;
     let (leader, followers) = cluster.leader_and_followers().await;
@@ -58,7 +58,7 @@ async fn compaction_erases_old_data_on_all_nodes() {
     cluster.converge().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn nodes_restart_and_catch_up_after_compaction() {
     let mut cluster = Cluster::start().await;
     let (leader, followers) = cluster.leader_and_followers().await;
@@ -85,7 +85,7 @@ async fn nodes_restart_and_catch_up_after_compaction() {
     cluster.converge().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn writes_continue_during_compaction() {
     let cluster = Cluster::start().await;
     let (leader, followers) = cluster.leader_and_followers().await;

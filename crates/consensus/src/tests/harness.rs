@@ -1,38 +1,41 @@
-//! In-process test clusters with real logs and checkpoints, mTLS, and network links that can be cut.
+//! Test clusters on simulated hosts, disks and links, with the real peer protocol over mTLS. Tests must start with a
+//! paused clock.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::BTreeMap;
 use std::io;
 use std::net::SocketAddr;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, SystemTime};
 
-use futures_util::future::join_all;
 use net::pki::{CertificateAndKey, CertificateAuthority};
+use net::simulation::MemoryListener;
 use net::tls::PeerDialer;
-use net::{ListenerLimits, ServeHandle};
+use net::{ListenSocket, ListenerLimits, ServeHandle};
 use state::{Bootstrap, Command, CreateSecret, Level, Levels, PutResourcePolicy, Secret, State};
-use storage::log::{IoCallback, LogOptions};
+use storage::log::LogOptions;
 use storage::{Barrier, Keyring, scratch};
+use tasks::simulation::Host;
 use tempfile::TempDir;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::tcp::{ReadHalf, WriteHalf};
-use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::{Mutex, OwnedMutexGuard, watch};
-use tokio_util::sync::{CancellationToken, DropGuard};
+use tokio::sync::OwnedMutexGuard;
+use tokio::time::Instant;
+use tokio_util::sync::CancellationToken;
 use types::{
     AccessKeyId, AccountId, ClusterId, KeyId, Namespace, NodeId, Principal, ProposalId, Region, SecretArn, SecretName,
-    Timestamp, VersionId,
+    VersionId,
 };
 
-use super::intercepted_log::AlteredLog;
-use super::membership::until;
+use super::clock::TestClock;
+use super::disk::{BufferedLog, Disk};
+use super::memory_stores::MemoryStores;
+use super::network::{Network, node_address};
 use crate::data_dir::repair::Stores;
 use crate::raft::type_config::Config;
 use crate::replica::Tuning;
 use crate::{
-    Clock, Custody, Member, Proposal, ProposeError, Receipt, Replica, ReplicaConfig, Role, StartError, Timeouts, Timing,
+    Custody, Member, Proposal, ProposeError, Receipt, Replica, ReplicaConfig, Retention, Role, StartError, Timeouts,
+    Timing,
 };
 
 pub(super) const CLUSTER: ClusterId = ClusterId([7; 16]);
@@ -62,18 +65,10 @@ const SHORT_TIMEOUTS: Timeouts = Timeouts {
     elections: 3,
 };
 
+/// The highest node ID in a simulation.
+pub(super) const SIMULATED_NODES: u64 = 8;
+
 type Metrics = openraft::RaftMetrics<Config>;
-
-/// The system clock, advanced by a number of days.
-#[derive(Default)]
-struct TestClock(AtomicU64);
-
-impl Clock for TestClock {
-    fn now(&self) -> Timestamp {
-        let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_millis().try_into().unwrap();
-        Timestamp::from_millis(now).plus_days(self.0.load(Ordering::Relaxed).try_into().unwrap())
-    }
-}
 
 /// A test implementation that records the calls it receives.
 #[derive(Default)]
@@ -122,76 +117,52 @@ pub(super) fn soon() -> Instant {
     Instant::now() + LIMIT
 }
 
-/// A one-way link between two nodes, through a proxy that can be cut.
-struct Link {
-    address: SocketAddr,
-    open: watch::Sender<bool>,
-    target: watch::Sender<Option<SocketAddr>>,
-    requests: Direction,
-    responses: Direction,
-    _proxy: DropGuard,
-}
-
-/// One direction of a link's connections.
-#[derive(Clone, Default)]
-struct Direction {
-    held: watch::Sender<bool>,
-}
-
-impl Direction {
-    async fn forward(&self, mut from: ReadHalf<'_>, mut to: WriteHalf<'_>) -> io::Result<()> {
-        let (mut buffer, mut held) = (vec![0; 8 << 10], self.held.subscribe());
-        loop {
-            let length = from.read(&mut buffer).await?;
-            held.wait_for(|held| !held).await.unwrap();
-            if length == 0 {
-                return to.shutdown().await;
-            }
-            to.write_all(&buffer[..length]).await?;
-        }
-    }
-}
-
-impl Link {
-    async fn start() -> Self {
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let address = listener.local_addr().unwrap();
-        let (open, target, stop) = (watch::Sender::new(true), watch::Sender::new(None), CancellationToken::new());
-        let (requests, responses) = (Direction::default(), Direction::default());
-        let proxy = Self::run(listener, open.clone(), target.clone(), [requests.clone(), responses.clone()]);
-        tokio::spawn(stop.clone().run_until_cancelled_owned(proxy));
-        Self { address, open, target, requests, responses, _proxy: stop.drop_guard() }
-    }
-
-    async fn run(
-        listener: TcpListener,
-        open: watch::Sender<bool>,
-        target: watch::Sender<Option<SocketAddr>>,
-        directions: [Direction; 2],
-    ) {
-        while let Ok((mut near, _)) = listener.accept().await {
-            let (mut open, target) = (open.subscribe(), *target.borrow());
-            let [requests, responses] = directions.clone();
-            tokio::spawn(async move {
-                let carried = async {
-                    let Ok(mut far) = TcpStream::connect(target?).await else { return None };
-                    let _ = (near.set_nodelay(true), far.set_nodelay(true));
-                    let ((from_near, to_near), (from_far, to_far)) = (near.split(), far.split());
-                    tokio::try_join!(requests.forward(from_near, to_far), responses.forward(from_far, to_near)).ok()
-                };
-                tokio::select! {
-                    _ = carried => {}
-                    _ = open.wait_for(|open| !open) => {}
-                }
-            });
-        }
-    }
-}
-
 struct Node {
+    host: Host,
+    log: Arc<BufferedLog>,
     replica: Replica,
     stop: CancellationToken,
     serving: ServeHandle,
+}
+
+impl Node {
+    async fn start(
+        stores: Stores,
+        config: ReplicaConfig,
+        retention: Retention,
+        disk: Arc<Disk>,
+    ) -> Result<Self, StartError> {
+        let (id, tls, speed) = (config.node.0, Arc::new(config.dialer.server().unwrap()), disk.clone());
+        let host = Host::new(format!("node {id}"), move || speed.latency());
+        let started = host.clone().spawn(async move {
+            let log = BufferedLog::start(stores.log, disk);
+            let replica = Box::pin(Replica::start_on(Stores { log: log.clone(), ..stores }, config, retention)).await;
+            let replica = replica.inspect_err(|_| host.crash())?;
+            let (service, stop) = (replica.peer_service(), CancellationToken::new());
+            let app = service.clone().into_routes().into_axum_router();
+            let socket = ListenSocket::Memory(MemoryListener::bind(&node_address(id)));
+            let limits = ListenerLimits { drain_timeout: Duration::from_millis(20), ..ListenerLimits::peer() };
+            let serving = net::serve_peers(socket, tls, app, Arc::new(service), limits, stop.clone());
+            Ok(Self { host, log, replica, stop, serving })
+        });
+        started.await.unwrap()
+    }
+}
+
+/// Moves this thread to simulated hosts and sockets, and seeds its random choices.
+pub(super) fn enter_simulation() {
+    Host::new("test".to_owned(), Duration::default).enter();
+    fastrand::seed(getrandom::u64().unwrap());
+}
+
+/// Starts a node that is not part of a [`Cluster`].
+pub(super) async fn start_alone(config: ReplicaConfig) -> Replica {
+    let stores = open_files(&config, LogOptions::default()).unwrap();
+    Node::start(stores, config, Retention::default(), Arc::default()).await.unwrap().replica
+}
+
+fn open_files(config: &ReplicaConfig, options: LogOptions) -> Result<Stores, StartError> {
+    Stores::open(&config.data_dir, CLUSTER, config.node, config.barrier.clone(), config.levels, options)
 }
 
 pub(super) struct Cluster {
@@ -202,14 +173,16 @@ pub(super) struct Cluster {
     pub(super) timing: Timing,
     timeouts: Timeouts,
     tuning: Tuning,
-    links: HashMap<(u64, u64), Link>,
-    clocks: BTreeMap<u64, Arc<TestClock>>,
+    pub(super) network: Network,
+    /// Empty if the nodes keep their logs and checkpoints in real files.
+    pub(super) memory: BTreeMap<u64, MemoryStores>,
+    pub(super) clocks: BTreeMap<u64, Arc<TestClock>>,
     pub(super) custody: BTreeMap<u64, Arc<TestCustody>>,
     /// The levels that each node will support when it is next started.
     pub(super) levels: BTreeMap<u64, Levels>,
     /// Each node's certificate, used for both incoming and outgoing connections.
     pub(super) dialers: BTreeMap<u64, PeerDialer>,
-    disks: BTreeMap<u64, Arc<Mutex<()>>>,
+    pub(super) disks: BTreeMap<u64, Arc<Disk>>,
     nodes: BTreeMap<u64, Node>,
 }
 
@@ -237,44 +210,59 @@ impl Cluster {
         Self::start_all(timing, Timeouts::default(), tuning).await
     }
 
-    async fn start_all(timing: Timing, timeouts: Timeouts, mut tuning: Tuning) -> Self {
-        tuning.log = LogOptions { segment_bytes: 1 << 20, ..tuning.log };
-        let authority = CertificateAuthority::create("node CA", SystemTime::now()).unwrap();
-        let mut cluster = Self {
-            dir: scratch::directory(),
-            dialers: (1..=4).map(|id| (id, dialer(&authority, id, SystemTime::now()))).collect(),
+    async fn start_all(timing: Timing, timeouts: Timeouts, tuning: Tuning) -> Self {
+        enter_simulation();
+        // The fourth node is for tests that add one.
+        Self { timing, timeouts, ..Self::new(scratch::directory(), 4, tuning) }.form(3).await
+    }
+
+    /// Starts a cluster for the simulator, with stores in memory and guarded clocks.
+    pub(super) async fn start_in_memory(dir: &Path, size: u64, tuning: Tuning) -> Self {
+        let mut cluster = Self::new(TempDir::new_in(dir).unwrap(), SIMULATED_NODES, tuning);
+        cluster.memory = (1..=SIMULATED_NODES).map(|id| (id, MemoryStores::new(cluster.data_dir(id)))).collect();
+        let cluster = cluster.form(size).await;
+        cluster.bootstrap().await;
+        cluster
+    }
+
+    fn new(dir: TempDir, machines: u64, tuning: Tuning) -> Self {
+        let (authority, ids) = (CertificateAuthority::create("node CA", SystemTime::now()).unwrap(), || 1..=machines);
+        Self {
+            dir,
+            dialers: ids().map(|id| (id, dialer(&authority, id, SystemTime::now()))).collect(),
             authority,
             barrier: Arc::new(Barrier::ephemeral(CLUSTER)),
-            timing,
-            timeouts,
-            tuning,
-            links: HashMap::new(),
-            clocks: (1..=4).map(|id| (id, Arc::default())).collect(),
-            custody: (1..=4).map(|id| (id, Arc::default())).collect(),
-            levels: (1..=4).map(|id| (id, Levels::SUPPORTED)).collect(),
-            disks: (1..=4).map(|id| (id, Arc::default())).collect(),
+            timing: Timing::default(),
+            timeouts: Timeouts::default(),
+            tuning: Tuning { log: LogOptions { segment_bytes: 1 << 20, ..tuning.log }, ..tuning },
+            network: Network::new(machines),
+            memory: BTreeMap::new(),
+            clocks: ids().map(|id| (id, Arc::default())).collect(),
+            custody: ids().map(|id| (id, Arc::default())).collect(),
+            levels: ids().map(|id| (id, Levels::SUPPORTED)).collect(),
+            disks: ids().map(|id| (id, Arc::default())).collect(),
             nodes: BTreeMap::new(),
-        };
-        // The fourth node is for tests that add one.
-        for (from, to) in (1..=4).flat_map(|from| (1..=4).map(move |to| (from, to))).filter(|(from, to)| from != to) {
-            cluster.links.insert((from, to), Link::start().await);
         }
-        let start = |id| {
-            let cluster = &cluster;
-            async move { (id, Box::pin(cluster.run_node(id)).await) }
-        };
-        let started = join_all((1..=3).map(start)).await;
-        cluster.nodes.extend(started);
-        let first = cluster.node(1);
-        first.initialize(member(1)).await.unwrap();
-        wait(&first, "a leader", |m| m.current_leader == Some(NodeId(1))).await;
-        for id in 2..=3 {
-            first.add_node(NodeId(id), member(id)).await.unwrap();
+    }
+
+    /// Starts the nodes 1 to `size`, and makes them voters.
+    async fn form(mut self, size: u64) -> Self {
+        for id in 1..=size {
+            self.start_node(id).await;
         }
-        for node in cluster.all() {
-            wait(&node, "all voters", |m| m.membership_config.voter_ids().count() == 3).await;
+        let first = self.node(1);
+        let formed = self.host(1).spawn(async move {
+            first.initialize(member(1)).await.unwrap();
+            wait(&first, "a leader", |m| m.current_leader == Some(NodeId(1))).await;
+            for id in 2..=size {
+                first.add_node(NodeId(id), member(id)).await.unwrap();
+            }
+        });
+        formed.await.unwrap();
+        for node in self.all() {
+            wait(&node, "all voters", |m| m.membership_config.voter_ids().count() as u64 == size).await;
         }
-        cluster
+        self
     }
 
     /// Creates the root principal and the keys.
@@ -289,7 +277,7 @@ impl Cluster {
 
     /// Blocks all writes to the node's log from completing while the guard is held.
     pub(super) async fn hold_disk(&self, id: u64) -> OwnedMutexGuard<()> {
-        self.disks[&id].clone().lock_owned().await
+        self.disks[&id].hang().await
     }
 
     pub(super) fn node(&self, id: u64) -> Replica {
@@ -314,125 +302,92 @@ impl Cluster {
         }
     }
 
+    pub(super) fn host(&self, id: u64) -> Host {
+        self.nodes[&id].host.clone()
+    }
+
+    pub(super) fn is_syncing(&self, id: u64) -> bool {
+        self.nodes[&id].log.unsynced_changes() > 0
+    }
+
+    pub(super) fn is_running(&self, id: u64) -> bool {
+        self.nodes.contains_key(&id)
+    }
+
     pub(super) async fn start_node(&mut self, id: u64) {
-        let node = Box::pin(self.run_node(id)).await;
+        let node = self.run_node(id).await.unwrap_or_else(|error| panic!("node {id} cannot start: {error:?}"));
         self.nodes.insert(id, node);
     }
 
-    async fn run_node(&self, id: u64) -> Node {
-        let tls = self.dialers[&id].server().unwrap();
-        let replica = self.try_start(id).await.unwrap_or_else(|error| panic!("node {id}: {error:?}"));
-        let service = replica.peer_service();
-        let app = service.clone().into_routes().into_axum_router();
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        for ((_, to), link) in &self.links {
-            if *to == id {
-                link.target.send_replace(Some(listener.local_addr().unwrap()));
-            }
-        }
-        let stop = CancellationToken::new();
-        let limits = ListenerLimits { drain_timeout: Duration::from_millis(20), ..ListenerLimits::peer() };
-        let serving = net::serve_peers(listener, Arc::new(tls), app, Arc::new(service), limits, stop.clone());
-        Node { replica, stop, serving }
-    }
-
     pub(super) async fn try_start(&self, id: u64) -> Result<Replica, StartError> {
-        loop {
-            let config = ReplicaConfig {
-                dial: self.dial(id),
-                timing: self.timing,
-                timeouts: self.timeouts,
-                clock: self.clocks[&id].clone(),
-                custody: self.custody[&id].clone(),
-                levels: self.levels[&id],
-                dialer: self.dialers[&id].clone(),
-                ..config(id, self.data_dir(id), self.barrier.clone(), &self.authority)
-            };
-            match Box::pin(self.start_replica(id, config)).await {
-                // The tasks from the node's previous run exit one by one, and the last one releases the log lock.
-                Err(
-                    StartError::Log(storage::log::LogError::Locked(_))
-                    | StartError::State(storage::StateStoreError::Locked(_)),
-                ) => tokio::task::yield_now().await,
-                started => return started,
-            }
-        }
+        self.run_node(id).await.map(|node| node.replica)
     }
 
-    async fn start_replica(&self, id: u64, config: ReplicaConfig) -> Result<Replica, StartError> {
-        let (dir, barrier, options) = (config.data_dir.clone(), config.barrier.clone(), self.tuning.log);
-        let levels = config.levels;
-        let open = move || Stores::open(&dir, CLUSTER, NodeId(id), barrier, levels, options);
-        let stores = tokio::task::spawn_blocking(open).await.unwrap()?;
-        let disk = self.disks[&id].clone();
-        let when_free = move |done: IoCallback| -> IoCallback {
-            let disk = disk.clone();
-            Box::new(move |result| {
-                result.iter().for_each(|()| drop(disk.blocking_lock()));
-                done(result);
-            })
+    async fn run_node(&self, id: u64) -> Result<Node, StartError> {
+        let (memory, clock) = (self.memory.get(&id), self.clocks[&id].clone());
+        let config = ReplicaConfig {
+            dial: self.network.addresses_for(id),
+            timing: self.timing,
+            timeouts: self.timeouts,
+            clock: if memory.is_some() { clock.guarded() } else { clock },
+            custody: self.custody[&id].clone(),
+            levels: self.levels[&id],
+            dialer: self.dialers[&id].clone(),
+            ..config(id, self.data_dir(id), self.barrier.clone(), &self.authority)
         };
-        let log = Arc::new(AlteredLog::new(stores.log, when_free));
-        Replica::start_on(Stores { log, ..stores }, config, self.tuning.retention).await
+        let stores = memory.map_or_else(|| open_files(&config, self.tuning.log), |memory| memory.open(id))?;
+        Node::start(stores, config, self.tuning.retention, self.disks[&id].clone()).await
     }
 
+    /// Stops a node cleanly. Its data directory is released unless the caller still holds a handle to the node.
     pub(super) async fn stop_node(&mut self, id: u64) {
-        let Node { replica, stop, serving } = self.nodes.remove(&id).unwrap();
-        for ((_, to), link) in &self.links {
-            if *to == id {
-                link.target.send_replace(None);
-            }
-        }
+        let Node { host, log, replica, stop, serving } = self.nodes.remove(&id).unwrap();
         replica.stop().await;
         stop.cancel();
         serving.stopped().await.unwrap();
+        host.crash();
+        log.close();
+        // Time advances once the host's tasks have been dropped.
+        tokio::time::sleep(Duration::from_millis(1)).await;
     }
 
-    /// Stops a node and waits for its background tasks, which can still write to the data directory after
-    /// [`Self::stop_node`] has returned. The caller must not hold a handle to the node.
-    pub(super) async fn stop_and_release(&mut self, id: u64) {
-        let core = Arc::downgrade(&self.node(id).inner);
-        Box::pin(self.stop_node(id)).await;
-        until("the node's tasks have exited", || core.strong_count() == 0).await;
+    /// Cuts a node's power. Any number of its oldest unsynced changes may have reached the disk.
+    pub(super) fn crash(&mut self, id: u64) {
+        let Node { host, log, .. } = self.nodes.remove(&id).unwrap();
+        host.crash();
+        log.sync(fastrand::usize(..=log.unsynced_changes()));
+        if log.unsynced_changes() > 1 {
+            tracing::info!(node = id, "a crash lost unsynced changes");
+        }
     }
 
     pub(super) fn set_days_ahead(&self, id: u64, days: u64) {
-        self.clocks[&id].0.store(days, Ordering::Relaxed);
+        self.clocks[&id].set_ahead_ms((days * 86_400_000).cast_signed());
     }
 
     /// Partitions a node from all others in both directions, or reconnects it.
     pub(super) fn isolate(&self, id: u64, isolated: bool) {
-        for ((from, to), link) in &self.links {
-            if *from == id || *to == id {
-                link.open.send_replace(!isolated);
-            }
-        }
+        self.network.change(|from, to| from == id || to == id, |link| link.is_cut = isolated);
     }
 
     /// Cuts or restores the connections that `from` opens to `to`.
     pub(super) fn cut(&self, from: u64, to: u64, is_cut: bool) {
-        self.links[&(from, to)].open.send_replace(!is_cut);
+        self.network.change(|a, b| (a, b) == (from, to), |link| link.is_cut = is_cut);
     }
 
     /// Holds back or releases what `from` sends on the connections that it opens to `to`.
     pub(super) fn hold_requests(&self, from: u64, to: u64, held: bool) {
-        self.links[&(from, to)].requests.held.send_replace(held);
+        self.network.change(|a, b| (a, b) == (from, to), |link| link.holds_requests = held);
     }
 
     /// Holds back or releases what `from` receives on the connections that it opens to `to`.
     pub(super) fn hold_responses(&self, from: u64, to: u64, held: bool) {
-        self.links[&(from, to)].responses.held.send_replace(held);
+        self.network.change(|a, b| (a, b) == (from, to), |link| link.holds_responses = held);
     }
 
     /// Redirects connections for node `id` to node `to`.
     pub(super) fn redirect(&self, id: u64, to: u64) {
-        let address =
-            self.links.iter().find(|((_, target), _)| *target == to).and_then(|(_, link)| *link.target.borrow());
-        for ((_, target), link) in &self.links {
-            if *target == id {
-                link.target.send_replace(address);
-            }
-        }
+        self.network.change(|_, target| target == id, |link| link.redirect = Some(to));
     }
 
     pub(super) fn data_dir(&self, id: u64) -> PathBuf {
@@ -445,13 +400,7 @@ impl Cluster {
 
     /// Returns the address of a link to `to`.
     pub(super) fn address_of(&self, to: u64) -> String {
-        let (_, link) = self.links.iter().find(|((_, target), _)| *target == to).unwrap();
-        link.address.to_string()
-    }
-
-    fn dial(&self, from: u64) -> BTreeMap<NodeId, String> {
-        let links = self.links.iter().filter(|((source, _), _)| *source == from);
-        links.map(|((_, to), link)| (NodeId(*to), link.address.to_string())).collect()
+        self.network.addresses_for(if to == 4 { 1 } else { 4 })[&NodeId(to)].clone()
     }
 
     pub(super) async fn propose_on(&self, id: u64, proposal: Proposal) -> Result<Receipt, ProposeError> {
@@ -487,7 +436,7 @@ impl Cluster {
                 return;
             }
             assert!(Instant::now() < deadline, "{digests:?}");
-            tokio::task::yield_now().await;
+            tokio::time::sleep(Duration::from_millis(1)).await;
         }
     }
 }
@@ -573,7 +522,7 @@ pub(super) fn put_policy(name: &str, policy: &str, decided_at: u64) -> Proposal 
     Proposal { decided_at, ..proposal(next_number(), command) }
 }
 
-fn next_number() -> u64 {
+pub(super) fn next_number() -> u64 {
     static NEXT: AtomicU64 = AtomicU64::new(1);
     NEXT.fetch_add(1, Ordering::Relaxed)
 }

@@ -18,20 +18,30 @@ async fn run(replica: &Replica, command: Command) {
 
 /// Creates and redeems a token for node 4.
 async fn redeem(replica: &Replica, replaces: Option<u64>) {
-    let (secret_hash, hosts, replaces) = ([7; 32], vec!["node-4.invalid".into()], replaces.map(NodeId));
-    run(
-        replica,
-        Command::CreateJoin(CreateJoin { node: NEW, secret_hash, hosts, replaces, ttl_seconds: 3_600, creator: None }),
-    )
-    .await;
-    let Member { peer_address, client_address } = member(4);
+    for command in token_commands(NEW.0, replaces) {
+        run(replica, command).await;
+    }
+}
+
+/// Returns the commands that create and redeem a token.
+pub(super) fn token_commands(id: u64, replaces: Option<u64>) -> [Command; 2] {
+    let (secret_hash, hosts, replaces) = ([7; 32], vec![format!("node-{id}.invalid").into()], replaces.map(NodeId));
+    let create = Command::CreateJoin(CreateJoin {
+        node: NodeId(id),
+        secret_hash,
+        hosts,
+        replaces,
+        ttl_seconds: 3_600,
+        creator: None,
+    });
+    let Member { peer_address, client_address } = member(id);
     let member = JoiningMember {
         public_key: vec![4],
         peer_address: peer_address.into(),
         client_address: client_address.into(),
         source: "127.0.0.1".into(),
     };
-    run(replica, Command::RedeemJoin(RedeemJoin { node: NEW, secret_hash, member })).await;
+    [create, Command::RedeemJoin(RedeemJoin { node: NodeId(id), secret_hash, member })]
 }
 
 async fn until_stage(replica: &Replica, stage: JoinStage) {
@@ -48,7 +58,7 @@ async fn until_voters(replica: &Replica, ids: impl IntoIterator<Item = u64>) {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn next_leader_promotes_a_node_that_starts_late() {
     let mut cluster = Cluster::start_with_short_timeouts().await;
     let (leader, followers) = cluster.leader_and_followers().await;
@@ -66,7 +76,7 @@ async fn next_leader_promotes_a_node_that_starts_late() {
     assert_eq!(observer.local_state().state.join(NEW).unwrap().problem, None);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn learner_that_cannot_persist_is_not_promoted_and_can_be_revoked() {
     let mut cluster = Cluster::start_with_short_timeouts().await;
     let (leader, followers) = cluster.leader_and_followers().await;
@@ -85,7 +95,7 @@ async fn learner_that_cannot_persist_is_not_promoted_and_can_be_revoked() {
     drop(disk);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn leader_is_replaced() {
     let mut cluster = Cluster::start_with_short_timeouts().await;
     let (leader, followers) = cluster.leader_and_followers().await;
@@ -96,7 +106,7 @@ async fn leader_is_replaced() {
     until_voters(&observer, followers.into_iter().chain([4])).await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn abandoned_joint_change_is_completed() {
     let mut cluster = Cluster::start_with_short_timeouts().await;
     let (leader, followers) = cluster.leader_and_followers().await;
@@ -125,7 +135,7 @@ async fn abandoned_joint_change_is_completed() {
     until_voters(&replica, [leader, followers[1], 4]).await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn learner_without_a_token_stays_a_learner() {
     let mut cluster = Cluster::start_with_short_timeouts().await;
     let (leader, _) = cluster.leader_and_followers().await;

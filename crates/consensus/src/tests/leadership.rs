@@ -1,6 +1,6 @@
 //! Tests of leadership confirmation by votes, and of the request streams that carry them.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use futures_util::stream;
 use openraft::async_runtime::watch::WatchReceiver;
@@ -8,7 +8,7 @@ use openraft::raft::TransferLeaderRequest;
 use proto::raft::v1 as pb;
 use proto::raft::v1::read_index_response::Result as Answer;
 use tokio::sync::mpsc;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 use tonic::Code;
 use types::NodeId;
 
@@ -50,7 +50,7 @@ async fn confirm_by_votes(leader: &Replica) {
     let leadership = leader.inner.leadership().await.unwrap();
     let confirmed = async {
         while !leader.inner.collect_votes(&leadership).await {
-            tokio::task::yield_now().await;
+            tokio::time::sleep(types::limits::LEADER_RETRY_DELAY).await;
         }
     };
     timeout(LIMIT, confirmed).await.expect("the votes did not confirm the leader");
@@ -69,7 +69,7 @@ async fn elect_one_of(cluster: &Cluster, candidates: [u64; 2]) {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn follower_read_needs_no_request_from_leader() {
     let cluster = stable_cluster().await;
     cluster.write(1, "a").await;
@@ -83,7 +83,7 @@ async fn follower_read_needs_no_request_from_leader() {
     assert!(read_fails(&cluster.node(1)).await, "the follower's vote must not confirm the leader's own reads");
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn leader_is_confirmed_by_either_follower_after_restarts() {
     let mut cluster = stable_cluster().await;
     let leader = cluster.node(1);
@@ -98,7 +98,7 @@ async fn leader_is_confirmed_by_either_follower_after_restarts() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn deposed_leader_serves_no_stale_read() {
     let cluster = stable_cluster().await;
     let old = cluster.node(1);
@@ -139,7 +139,7 @@ async fn deposed_leader_serves_no_stale_read() {
 }
 
 /// The followers receive nothing after the read has begun, so they may have elected a successor before it.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn delayed_acknowledgements_do_not_confirm_leader() {
     let cluster = stable_cluster().await;
     let leader = cluster.node(1);
@@ -169,7 +169,7 @@ async fn delayed_acknowledgements_do_not_confirm_leader() {
     assert_eq!(timeout(LIMIT, confirmation).await.unwrap().unwrap(), None);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn fenced_node_confirms_nothing() {
     let cluster = stable_cluster().await;
     let (leader, follower) = (cluster.node(1), cluster.node(2));
@@ -186,7 +186,7 @@ async fn fenced_node_confirms_nothing() {
     assert_eq!(leader.inner.read_index_for(NodeId(2), &vote).await, None);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn open_stream_rejects_removed_node() {
     let cluster = stable_cluster().await;
     let leader = cluster.node(1);

@@ -4,12 +4,13 @@ use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use futures_util::future::{BoxFuture, join_all};
 use proto::raft::v1 as pb;
 use state::{Level, State};
 use tokio::task::JoinSet;
+use tokio::time::Instant;
 use tonic::Code;
 use types::{NodeId, TrailChain};
 
@@ -87,7 +88,7 @@ impl Load {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn no_request_fails_during_leadership_transfer() {
     let cluster = Cluster::start().await;
     let load = Load::start(cluster.all());
@@ -106,7 +107,7 @@ async fn no_request_fails_during_leadership_transfer() {
     cluster.converge().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn leader_shutdown_fails_no_requests_elsewhere() {
     let mut cluster = Cluster::start().await;
     let (leader, followers) = cluster.leader_and_followers().await;
@@ -120,7 +121,7 @@ async fn leader_shutdown_fails_no_requests_elsewhere() {
     cluster.converge().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn leadership_never_goes_to_ineligible_node() {
     let mut cluster = Cluster::start_with(FAST, Tuning::default()).await;
     let (leader, followers) = cluster.leader_and_followers().await;
@@ -140,7 +141,7 @@ async fn leadership_never_goes_to_ineligible_node() {
     assert_eq!(replica.transfer_leader(None).await, Ok(NodeId(followers[1])));
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn removed_node_neither_serves_nor_disrupts() {
     let mut cluster = Cluster::start_with(FAST, Tuning::default()).await;
     let (leader, followers) = cluster.leader_and_followers().await;
@@ -185,7 +186,7 @@ async fn removed_node_neither_serves_nor_disrupts() {
     cluster.converge().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn node_removed_while_offline_does_not_disrupt() {
     let mut cluster = Cluster::start_with(FAST, Tuning::default()).await;
     let (leader, followers) = cluster.leader_and_followers().await;
@@ -201,7 +202,7 @@ async fn node_removed_while_offline_does_not_disrupt() {
     assert_eq!(cluster.node(leader).status().role, Role::Leader);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn leader_can_be_removed_and_replaced() {
     let mut cluster = Cluster::start().await;
     let (leader, followers) = cluster.leader_and_followers().await;
@@ -225,7 +226,7 @@ async fn leader_can_be_removed_and_replaced() {
     cluster.converge().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn removal_that_loses_quorum_is_rejected() {
     let mut cluster = Cluster::start_with_short_timeouts().await;
     let (leader, followers) = cluster.leader_and_followers().await;
@@ -250,7 +251,7 @@ async fn removal_that_loses_quorum_is_rejected() {
 }
 
 /// A certificate was issued for the unused ID and may have been stolen since then.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn removing_unused_id_bans_it_permanently() {
     let mut cluster = Cluster::start().await;
     let (leader, followers) = cluster.leader_and_followers().await;
@@ -273,7 +274,7 @@ async fn removing_unused_id_bans_it_permanently() {
 }
 
 /// The node acknowledges heartbeats but cannot help commit an entry.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn hung_disk_does_not_count_toward_quorum() {
     let cluster = Cluster::start_with_short_timeouts().await;
     let (leader, followers) = cluster.leader_and_followers().await;
@@ -295,13 +296,13 @@ async fn hung_disk_does_not_count_toward_quorum() {
 
 /// The most dangerous mistake that a well-meaning operator can make: starting a node with an empty disk under its old
 /// ID. Such a node could vote twice in one term, and could vote for candidates that lack entries it had acknowledged.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn wiped_node_is_rejected_under_old_id() {
     let mut cluster = Cluster::start_with(FAST, Tuning::default()).await;
     let (leader, followers) = cluster.leader_and_followers().await;
     let lost = followers[0];
     cluster.write(leader, "before").await;
-    cluster.stop_and_release(lost).await;
+    cluster.stop_node(lost).await;
     std::fs::remove_dir_all(cluster.data_dir(lost)).unwrap();
     Box::pin(cluster.start_node(lost)).await;
     let empty = cluster.node(lost);
@@ -317,7 +318,7 @@ async fn wiped_node_is_rejected_under_old_id() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn request_for_other_data_directory_is_rejected() {
     let cluster = Cluster::start().await;
     let mut peer = client(&cluster, 2, 3);
@@ -332,7 +333,7 @@ async fn request_for_other_data_directory_is_rejected() {
     assert_eq!(cluster.node(3).eviction_reason(), None);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn node_is_ready_only_after_catching_up() {
     let mut cluster = Cluster::start_with(FAST, Tuning::default()).await;
     let (leader, followers) = cluster.leader_and_followers().await;
@@ -354,18 +355,18 @@ async fn node_is_ready_only_after_catching_up() {
     assert!(back.status().applied >= applied);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn node_without_log_does_not_start() {
     let mut cluster = Cluster::start().await;
     let (_, followers) = cluster.leader_and_followers().await;
-    cluster.stop_and_release(followers[0]).await;
+    cluster.stop_node(followers[0]).await;
     std::fs::remove_dir_all(cluster.data_dir(followers[0]).join("log")).unwrap();
     let started = cluster.try_start(followers[0]).await;
     assert!(matches!(started, Err(StartError::DataDir(_))), "{started:?}");
     crate::set_aside(&cluster.data_dir(followers[0]), NodeId(4), "now").unwrap().unwrap();
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn unreachable_node_is_not_added() {
     let mut cluster = Cluster::start_with_short_timeouts().await;
     let (leader, followers) = cluster.leader_and_followers().await;
@@ -386,11 +387,12 @@ async fn unreachable_node_is_not_added() {
     assert!(matches!(&misled, Err(MembershipError::NotAllowed(why)) if why.contains(other)), "{misled:?}");
     assert_eq!(cluster.node(leader).status().last_log, before);
     assert_eq!(ids(cluster.node(leader).members().into_keys()), [1, 2, 3]);
+    cluster.redirect(4, 4);
     Box::pin(cluster.start_node(4)).await;
     assert_eq!(ids(cluster.node(leader).add_node(NodeId(4), member(4)).await.unwrap()), [1, 2, 3, 4]);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn lagging_node_stays_learner_until_retry() {
     let mut cluster = Cluster::start_with_short_timeouts().await;
     let (leader, _) = cluster.leader_and_followers().await;
@@ -413,7 +415,7 @@ async fn lagging_node_stays_learner_until_retry() {
     assert_eq!(ids(replica.add_node(NodeId(4), member(4)).await.unwrap()), [1, 2, 3, 4]);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn leadership_is_not_transferred_to_stopping_nodes() {
     let cluster = Cluster::start().await;
     let (leader, followers) = cluster.leader_and_followers().await;
@@ -451,7 +453,7 @@ impl TrailSource for FullTrail {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn leader_with_failed_audit_trail_transfers_leadership() {
     let cluster = Cluster::start().await;
     let (leader, followers) = cluster.leader_and_followers().await;

@@ -1,15 +1,19 @@
-//! Tests of the crate's guarantees, using three-node clusters with mTLS over loopback and openraft's conformance suite.
+//! Tests of the crate's guarantees, using clusters in virtual time and openraft's conformance suite.
 
 mod backup;
 mod certificate_authority;
 mod certificates;
+mod clock;
 mod compaction;
 mod conformance;
+mod disk;
 mod harness;
 mod intercepted_log;
 mod join;
 mod leadership;
 mod membership;
+mod memory_stores;
+mod network;
 mod peer_auth;
 mod peer_unseal;
 mod purge;
@@ -20,6 +24,8 @@ mod repair;
 mod replay;
 mod restore;
 mod rollback_detection;
+#[cfg(target_os = "linux")]
+mod sim;
 mod slow_disk;
 mod stale_commit;
 mod stale_reads;

@@ -40,7 +40,7 @@ pub(super) fn code<T>(result: Result<T, Status>) -> Option<Code> {
     result.err().map(|status| status.code())
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn vote_must_match_certificate() {
     let cluster = Cluster::start().await;
     let term = cluster.node(3).status().term;
@@ -63,7 +63,7 @@ async fn vote_must_match_certificate() {
     assert_eq!(code(as_two.pre_vote(vote(2)).await), None);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn non_member_cannot_send_commands() {
     let cluster = Cluster::start().await;
     let (leader, _) = cluster.leader_and_followers().await;
@@ -84,7 +84,7 @@ async fn non_member_cannot_send_commands() {
     wait(&cluster.node(leader), "still three", |m| m.membership_config.nodes().count() == 3).await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn node_of_another_cluster_is_rejected() {
     let cluster = Cluster::start().await;
     let other = ClusterId([8; 16]);
@@ -96,7 +96,7 @@ async fn node_of_another_cluster_is_rejected() {
     assert!(client.local_status(pb::LocalStatusRequest {}).await.is_err());
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn proof_binds_term_cluster_and_nodes() {
     let cluster = Cluster::start().await;
     let status = async |exchange: UnsealedHandshake| {
@@ -115,7 +115,7 @@ async fn proof_binds_term_cluster_and_nodes() {
 }
 
 /// The caller has a member's certificate but no barrier key term.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn certificate_alone_cannot_propose_or_evict() {
     let cluster = Cluster::start().await;
     let (leader, followers) = cluster.leader_and_followers().await;
@@ -136,7 +136,7 @@ async fn certificate_alone_cannot_propose_or_evict() {
 }
 
 /// The caller holds a key term, but sends a proposal that is unencrypted or was encrypted by another node.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn proposal_must_be_encrypted_by_sender() {
     let cluster = Cluster::start().await;
     let (leader, followers) = cluster.leader_and_followers().await;

@@ -39,7 +39,7 @@ fn allow(cluster: &Cluster, giving: u64, transfers: u64) {
     custody.transfers.store(transfers, Ordering::Relaxed);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn peer_unseal_is_opt_in_and_rate_limited() {
     let mut cluster = Cluster::start().await;
     let (_, followers) = cluster.leader_and_followers().await;
@@ -63,7 +63,7 @@ fn key_kind() -> storage::SealedKind {
     storage::SealedKind::StateRecord
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn peer_unseal_requires_membership_and_quorum() {
     let mut cluster = Cluster::start_with_short_timeouts().await;
     let (leader, followers) = cluster.leader_and_followers().await;
@@ -89,7 +89,7 @@ async fn peer_unseal_requires_membership_and_quorum() {
     assert_eq!(cluster.custody[&leader].transfers.load(Ordering::Relaxed), 9, "nothing was counted");
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn keyring_reaches_current_and_future_nodes() {
     let mut cluster = Cluster::start().await;
     let (leader, _) = cluster.leader_and_followers().await;
@@ -116,7 +116,7 @@ async fn keyring_reaches_current_and_future_nodes() {
     tokio::time::timeout(LIMIT, kept).await.unwrap();
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn seal_all_seals_every_reachable_node() {
     let mut cluster = Cluster::start().await;
     let (leader, followers) = cluster.leader_and_followers().await;

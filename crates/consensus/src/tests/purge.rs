@@ -61,7 +61,7 @@ async fn run_purge_passes(node: &Replica, turns: u32) {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn one_fast_clock_purges_nothing() {
     let cluster = Cluster::start().await;
     cluster.delete("deleted", 7).await;
@@ -85,7 +85,7 @@ async fn one_fast_clock_purges_nothing() {
     cluster.converge().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn no_purge_without_clock_quorum() {
     let cluster = Cluster::start().await;
     cluster.delete("deleted", 7).await;
@@ -99,7 +99,7 @@ async fn no_purge_without_clock_quorum() {
     assert!(has(&leader.local_state().state, "deleted"));
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn purge_needs_repeated_checks_and_survives_failover() {
     let cluster = Cluster::start().await;
     cluster.delete("first", 7).await;
@@ -118,7 +118,7 @@ async fn purge_needs_repeated_checks_and_survives_failover() {
     cluster.converge().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn one_pass_purges_and_reports_everything_due() {
     let cluster = Cluster::start().await;
     // More keys than one command can purge.
@@ -163,7 +163,7 @@ fn change(key: KeyId, change: KeyChange) -> Command {
     Command::ChangeKey(ChangeKey { key, change })
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn key_destruction_requires_clock_agreement() {
     let cluster = Cluster::start().await;
     let key = KeyId([9; 16]);

@@ -1,7 +1,8 @@
 //! Tests of quorum loss and of leadership transfers with an unknown outcome.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
+use tokio::time::Instant;
 use types::NodeId;
 
 use super::harness::{Cluster, FAST, create, soon, wait};
@@ -9,7 +10,7 @@ use super::membership::until;
 use crate::replica::Tuning;
 use crate::{NoQuorum, ProposeError, Replica, Role, TransferError};
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn isolated_leader_steps_down_and_rejoins_quietly() {
     let cluster = Cluster::start_with_short_timeouts().await;
     let (leader, followers) = cluster.leader_and_followers().await;
@@ -39,7 +40,7 @@ async fn isolated_leader_steps_down_and_rejoins_quietly() {
     cluster.converge().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn leader_is_elected_when_quorum_returns() {
     let cluster = Cluster::start_with_short_timeouts().await;
     cluster.write(1, "before").await;
@@ -58,7 +59,7 @@ async fn leader_is_elected_when_quorum_returns() {
     cluster.converge().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn lost_transfer_response_means_unknown_outcome() {
     let cluster = Cluster::start_with(FAST, Tuning::default()).await;
     let (leader, followers) = cluster.leader_and_followers().await;
@@ -80,7 +81,7 @@ async fn lost_transfer_response_means_unknown_outcome() {
     cluster.converge().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn leader_that_cannot_be_called_hands_over() {
     let cluster = Cluster::start().await;
     let (leader, followers) = cluster.leader_and_followers().await;

@@ -2,13 +2,14 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Duration, SystemTime};
 
 use net::pki::CertificateAuthority;
 use state::{Command, DeleteMode, DeleteSecret, Levels, Refusal};
 use storage::log::{IoCallback, LogOptions};
 use storage::{Barrier, scratch};
 use tokio::task::JoinSet;
+use tokio::time::Instant;
 use types::NodeId;
 
 use super::harness::{CLUSTER, Cluster, FAST, LIMIT, RAPID_ELECTIONS, config, create, find, has, member, soon, wait};
@@ -19,7 +20,7 @@ use crate::raft::checkpoint::Retention;
 use crate::replica::Tuning;
 use crate::{ProposeError, Replica, Role, Timing};
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn write_on_any_node_is_visible_everywhere() {
     let cluster = Cluster::start().await;
     for writer in 1..=3 {
@@ -32,7 +33,7 @@ async fn write_on_any_node_is_visible_everywhere() {
     cluster.converge().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn follower_read_sees_prior_acked_writes() {
     let cluster = Cluster::start().await;
     let mut behind = 0;
@@ -49,7 +50,7 @@ async fn follower_read_sees_prior_acked_writes() {
     assert!(behind > 0);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn acked_writes_survive_restarts() {
     let mut cluster = Cluster::start().await;
     let mut acknowledged = Vec::new();
@@ -80,7 +81,7 @@ async fn acked_writes_survive_restarts() {
     cluster.converge().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn acked_writes_survive_leader_partition() {
     let cluster = Arc::new(Cluster::start_with(FAST, Tuning::default()).await);
     let stop = Arc::new(AtomicBool::new(false));
@@ -125,7 +126,7 @@ async fn acked_writes_survive_leader_partition() {
     cluster.converge().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn node_behind_purged_log_gets_snapshot() {
     let retention = Retention { kept_entries: 5, ..Retention::default() };
     let mut cluster = Cluster::start_with(Timing::default(), Tuning { retention, ..Tuning::default() }).await;
@@ -156,7 +157,7 @@ async fn node_behind_purged_log_gets_snapshot() {
     cluster.converge().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn partitioned_node_keeps_its_term() {
     let mut cluster = Cluster::start_with(FAST, Tuning::default()).await;
     let (leader, followers) = cluster.leader_and_followers().await;
@@ -180,7 +181,7 @@ async fn partitioned_node_keeps_its_term() {
     assert_eq!((after.term, after.leader), (undisturbed.term, undisturbed.leader));
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn no_read_or_write_succeeds_without_quorum() {
     let mut cluster = Cluster::start_with(FAST, Tuning::default()).await;
     let (leader, followers) = cluster.leader_and_followers().await;
@@ -215,7 +216,7 @@ async fn no_read_or_write_succeeds_without_quorum() {
 
 /// A proposal that was never sent must not be reported as having an unknown outcome. AWS SDKs retry both errors, but
 /// only an unknown outcome means that the write may have been applied.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn unsent_proposal_fails_as_unavailable() {
     let mut cluster = Cluster::start_with(FAST, Tuning::default()).await;
     let (leader, followers) = cluster.leader_and_followers().await;
@@ -235,7 +236,7 @@ async fn unsent_proposal_fails_as_unavailable() {
     tokio::time::timeout(LIMIT, rejected).await.expect("a proposal that cannot be sent is still unknown");
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn retried_proposal_is_applied_once() {
     let cluster = Cluster::start().await;
     cluster.write(1, "a").await;
@@ -266,7 +267,7 @@ async fn retried_proposal_is_applied_once() {
     cluster.converge().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn add_node_is_idempotent_and_keeps_address() {
     let cluster = Cluster::start().await;
     let (_, followers) = cluster.leader_and_followers().await;
@@ -280,7 +281,7 @@ async fn add_node_is_idempotent_and_keeps_address() {
     assert_eq!(replica.members().len(), 3);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn peers_report_status_and_digest() {
     let cluster = Cluster::start().await;
     cluster.write(2, "a").await;

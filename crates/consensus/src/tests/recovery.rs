@@ -2,12 +2,14 @@
 //!
 //! The recovered node is given no former members, so it sends no notifications: old nodes must find out by themselves.
 
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 use state::{Levels, Lineage, RestoreParams};
 use storage::scratch;
+use tokio::time::Instant;
 use types::{NodeId, Timestamp};
 
+use super::clock::now;
 use super::harness::{CLUSTER, Cluster, FAST, create, has, member, soon};
 use crate::{DataDirError, EvictionReason, RecoveryDir, StoredNode, Tuning, check_data_dir};
 
@@ -52,10 +54,6 @@ async fn stage(cluster: &Cluster, id: u64, at: Timestamp) -> RecoveryDir {
     dir
 }
 
-fn now() -> Timestamp {
-    Timestamp::from_millis(SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_millis().try_into().unwrap())
-}
-
 async fn recover(cluster: &mut Cluster, id: u64, at: Timestamp) {
     let dir = stage(cluster, id, at).await;
     dir.commit().unwrap();
@@ -85,7 +83,7 @@ async fn assert_fenced(cluster: &Cluster, id: u64, epoch: u64) {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn recovery_keeps_uncommitted_entries() {
     let mut cluster = Cluster::start_with(FAST, Tuning::default()).await;
     cluster.write(1, "checkpointed").await;
@@ -104,7 +102,7 @@ async fn recovery_keeps_uncommitted_entries() {
     assert_eq!(cluster.node(leader).members().into_keys().collect::<Vec<_>>(), [NodeId(leader)]);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn returning_majority_is_fenced_after_two_recoveries() {
     let mut cluster = stopped_cluster().await;
     Box::pin(recover(&mut cluster, 3, now())).await;
@@ -117,7 +115,7 @@ async fn returning_majority_is_fenced_after_two_recoveries() {
     assert!(cluster.sees(3, "kept").await);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn partitioned_majority_is_fenced_when_the_network_heals() {
     let mut cluster = Cluster::start_with(FAST, Tuning::default()).await;
     cluster.converge().await;
@@ -129,7 +127,7 @@ async fn partitioned_majority_is_fenced_when_the_network_heals() {
     tokio::join!(assert_fenced(&cluster, 1, 2), assert_fenced(&cluster, 2, 2));
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn node_with_another_id_at_an_old_address_fences() {
     let mut cluster = stopped_cluster().await;
     Box::pin(recover(&mut cluster, 3, now())).await;
@@ -140,7 +138,7 @@ async fn node_with_another_id_at_an_old_address_fences() {
     assert_fenced(&cluster, 1, 2).await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn nodes_with_newer_commands_wait_and_stay_usable() {
     let mut cluster = stopped_cluster().await;
     for id in 1..=2 {
@@ -165,7 +163,7 @@ async fn nodes_with_newer_commands_wait_and_stay_usable() {
     assert!(cluster.sees(1, "kept").await);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn recovery_can_be_interrupted_after_every_step() {
     let cluster = stopped_cluster().await;
     let path = cluster.data_dir(3);

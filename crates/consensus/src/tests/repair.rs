@@ -30,7 +30,7 @@ fn zero_tail(cluster: &Cluster, id: u64) {
 /// Stops a node, and makes that look like a crash.
 async fn crash(cluster: &mut Cluster, id: u64) {
     cluster.node(id).inner.record_log_end().await.unwrap();
-    cluster.stop_and_release(id).await;
+    cluster.stop_node(id).await;
     let dir = cluster.data_dir(id);
     until("the log is closed", || ensure_not_in_use(&dir).is_ok()).await;
     let log = dir.join("log");
@@ -51,7 +51,7 @@ async fn assert_refilled(cluster: &Cluster, id: u64, name: &str) {
     assert!(!cluster.data_dir(id).join("log/damaged").exists());
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn node_that_lost_a_write_does_not_elect_a_lagging_peer() {
     let mut cluster = Box::pin(cluster_with_a_write()).await;
     let (leader, followers) = cluster.leader_and_followers().await;
@@ -79,7 +79,7 @@ async fn node_that_lost_a_write_does_not_elect_a_lagging_peer() {
     assert_refilled(&cluster, damaged, "acknowledged").await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn follower_is_refilled_while_its_leader_runs() {
     let mut cluster = Box::pin(cluster_with_a_write()).await;
     let id = cluster.leader_and_followers().await.1[0];
@@ -98,7 +98,7 @@ async fn follower_is_refilled_while_its_leader_runs() {
     assert_refilled(&cluster, id, "kept").await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn one_intact_node_refills_two_damaged_ones() {
     let mut cluster = Box::pin(cluster_with_a_write()).await;
     let mut ends = Vec::new();
@@ -118,7 +118,7 @@ async fn one_intact_node_refills_two_damaged_ones() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn scrub_repairs_from_memory() {
     let mut cluster = Box::pin(cluster_with_a_write()).await;
     let (dir, node) = (cluster.data_dir(2), cluster.node(2));
@@ -126,7 +126,7 @@ async fn scrub_repairs_from_memory() {
     fs::remove_file(first_segment(&cluster, 2)).unwrap();
     // This fails if the background pass is already compacting.
     let _scrubbed = Box::pin(node.inner.scrub()).await;
-    until("the log is intact", || node.inner.segments.verify().is_ok()).await;
+    until("the log is intact", || node.inner.segments.as_ref().unwrap().verify().is_ok()).await;
     assert!(fs::read_to_string(dir.join("node")).unwrap().starts_with("conclave node"));
     drop(node);
     crash(&mut cluster, 2).await;
@@ -135,7 +135,7 @@ async fn scrub_repairs_from_memory() {
     assert!(!cluster.node(2).is_refilling() && has(&cluster.node(2).local_state().state, "kept"));
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn failed_checkpoint_is_reported_and_retried() {
     let cluster = Box::pin(cluster_with_a_write()).await;
     let (obstacle, node) = (cluster.data_dir(2).join("state/marker.tmp"), cluster.node(2));

@@ -4,7 +4,7 @@ use futures_util::future::join_all;
 
 use super::harness::{Cluster, has};
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn replayed_state_is_published_without_a_leader() {
     let mut cluster = Cluster::start().await;
     // Enough entries for several replay batches.

@@ -1,14 +1,14 @@
 //! Tests of bootstrapping a cluster from another cluster's state, and of fencing the original nodes.
 
 use std::path::Path;
-use std::time::{SystemTime, UNIX_EPOCH};
 
 use openraft::async_runtime::watch::WatchReceiver;
 use state::{Level, Lineage, RestoreParams, State};
 use storage::{Head, log, scratch};
-use types::{NodeId, Timestamp};
+use types::NodeId;
 
-use super::harness::{Cluster, FAST, config, create, has, member, soon, wait};
+use super::clock::now;
+use super::harness::{Cluster, FAST, config, create, has, member, soon, start_alone, wait};
 use crate::membership::codec;
 use crate::{
     DataDirError, EvictionReason, PriorMembership, Replica, ReplicaConfig, StartError, Tuning, create_first_node,
@@ -16,13 +16,8 @@ use crate::{
 
 const FIRST: u64 = 101;
 
-fn now() -> Timestamp {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap();
-    Timestamp::from_millis(since.as_millis().try_into().unwrap())
-}
-
 /// Returns the cluster's membership as a backup would record it.
-fn prior_membership(replica: &Replica) -> PriorMembership {
+pub(super) fn prior_membership(replica: &Replica) -> PriorMembership {
     let server = replica.inner.server.borrow_watched();
     let last = log::LogId { term: server.vote.leader_id.term, leader: NodeId(1), index: 9 };
     let membership = codec::encode(server.membership_config.membership());
@@ -45,7 +40,7 @@ fn restore_first_node(cluster: &Cluster, state: State, remains: &PriorMembership
     assert_eq!(node, NodeId(FIRST));
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn restored_cluster_fences_previous_epoch() {
     let mut cluster = Cluster::start_with(FAST, Tuning::default()).await;
     cluster.write(1, "kept").await;
@@ -57,7 +52,7 @@ async fn restored_cluster_fences_previous_epoch() {
     let dial = (1..=3).map(|id| (NodeId(id), cluster.address_of(id))).collect();
     let own = config(FIRST, dir.path().to_owned(), cluster.barrier.clone(), &cluster.authority);
     let config = ReplicaConfig { dial, timing: FAST, ..own };
-    let first = Box::pin(Replica::start(config, Tuning::default())).await.unwrap();
+    let first = start_alone(config).await;
     wait(&first, "a leader", |m| m.current_leader == Some(NodeId(FIRST))).await;
     let decided_at = first.local_state().applied_index;
     let written = first.propose(crate::Proposal { decided_at, ..create("after") }, soon()).await.unwrap();
@@ -83,7 +78,7 @@ async fn restored_cluster_fences_previous_epoch() {
         assert!(
             matches!(cluster.node(id).eviction_reason(), Some(EvictionReason::Superseded(life)) if life.epoch == 2)
         );
-        let reason = tokio::time::timeout_at(soon().into(), cluster.node(id).tombstoned()).await.unwrap();
+        let reason = tokio::time::timeout_at(soon(), cluster.node(id).tombstoned()).await.unwrap();
         assert!(matches!(reason, DataDirError::Superseded { .. }), "{reason}");
         Box::pin(cluster.stop_node(id)).await;
         let again = cluster.try_start(id).await;
@@ -94,7 +89,7 @@ async fn restored_cluster_fences_previous_epoch() {
     first.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn live_cluster_survives_restored_copy_and_restarts() {
     let mut cluster = Cluster::start_with(FAST, Tuning::default()).await;
     cluster.write(1, "kept").await;
@@ -102,6 +97,8 @@ async fn live_cluster_survives_restored_copy_and_restarts() {
         (cluster.node(1).read_barrier(soon()).await.unwrap().state.clone(), prior_membership(&cluster.node(1)));
     let dir = scratch::directory();
     restore_first_node(&cluster, state, &remains, dir.path());
+    // The write must be dated after the restore.
+    tokio::time::advance(FAST.heartbeat).await;
     cluster.write(1, "goes-on").await;
     for id in 1..=3 {
         cluster.node(id).read_barrier(soon()).await.unwrap();
@@ -113,7 +110,7 @@ async fn live_cluster_survives_restored_copy_and_restarts() {
     let dial = (1..=3).map(|id| (NodeId(id), cluster.address_of(id))).collect();
     let own = config(FIRST, dir.path().to_owned(), cluster.barrier.clone(), &cluster.authority);
     let config = ReplicaConfig { dial, timing: FAST, ..own };
-    let copy = Box::pin(Replica::start(config, Tuning::default())).await.unwrap();
+    let copy = start_alone(config).await;
     wait(&copy, "a leader", |m| m.current_leader == Some(NodeId(FIRST))).await;
     cluster.node(1).read_barrier(soon()).await.unwrap();
     copy.inner.fence_former_members().await;

@@ -63,29 +63,29 @@ impl Cluster {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn copy_from_before_last_start_is_rejected() {
     let mut cluster = Cluster::start_with(FAST, Tuning::default()).await;
     let (leader, followers) = cluster.leader_and_followers().await;
     let (id, saved) = (followers[0], scratch::directory());
     cluster.write(leader, "in-the-copy").await;
     cluster.wait_registered(id).await;
-    cluster.stop_and_release(id).await;
+    cluster.stop_node(id).await;
     copy(&cluster.data_dir(id), saved.path());
     Box::pin(cluster.start_node(id)).await;
     let boot = cluster.wait_registered(id).await;
     cluster.write(leader, "after-the-copy").await;
-    cluster.stop_and_release(id).await;
+    cluster.stop_node(id).await;
 
     restore_copy(saved.path(), &cluster.data_dir(id));
     let term = cluster.node(leader).status().term;
     Box::pin(cluster.start_node(id)).await;
     let back = cluster.node(id);
     until("the node detects its eviction", || back.eviction_reason() == Some(EvictionReason::OlderCopy)).await;
-    let reason = tokio::time::timeout_at(soon().into(), back.tombstoned()).await.unwrap().to_string();
+    let reason = tokio::time::timeout_at(soon(), back.tombstoned()).await.unwrap().to_string();
     assert!(reason.contains("stale copy") && reason.contains("server --rejoin"), "{reason}");
     drop(back);
-    cluster.stop_and_release(id).await;
+    cluster.stop_node(id).await;
 
     // The tombstone persists, and the other nodes are healthy.
     let again = cluster.try_start(id).await;
@@ -116,7 +116,7 @@ async fn copy_from_before_last_start_is_rejected() {
 
 /// The boot counter cannot detect this copy, because the copy contains the registered boot. The leader detects it from
 /// the acknowledged index.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn truncated_log_is_rejected_without_harming_leader() {
     let mut cluster = Cluster::start_with(FAST, Tuning::default()).await;
     let (leader, followers) = cluster.leader_and_followers().await;
@@ -134,7 +134,7 @@ async fn truncated_log_is_rejected_without_harming_leader() {
     let follower = cluster.node(id);
     until("it has acknowledged", || follower.status().last_log >= last).await;
     drop(follower);
-    cluster.stop_and_release(id).await;
+    cluster.stop_node(id).await;
     restore_copy(saved.path(), &cluster.data_dir(id));
     let term = cluster.node(leader).status().term;
     Box::pin(cluster.start_node(id)).await;
@@ -148,7 +148,7 @@ async fn truncated_log_is_rejected_without_harming_leader() {
     drop(state);
 
     // Later leaders reject it too.
-    cluster.stop_and_release(id).await;
+    cluster.stop_node(id).await;
     restore_copy(saved.path(), &cluster.data_dir(id));
     cluster.node(leader).transfer_leader(Some(NodeId(followers[1]))).await.unwrap();
     Box::pin(cluster.start_node(id)).await;
@@ -159,13 +159,13 @@ async fn truncated_log_is_rejected_without_harming_leader() {
     cluster.write(followers[1], "after-the-leader").await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn older_copy_and_lagging_node_elect_no_leader() {
     let mut cluster = Cluster::start_with(FAST, Tuning::default()).await;
     let (leader, followers) = cluster.leader_and_followers().await;
     let (id, lags, saved) = (followers[0], followers[1], scratch::directory());
     cluster.wait_registered(id).await;
-    cluster.stop_and_release(id).await;
+    cluster.stop_node(id).await;
     copy(&cluster.data_dir(id), saved.path());
     Box::pin(cluster.start_node(id)).await;
     cluster.wait_registered(id).await;
@@ -175,7 +175,7 @@ async fn older_copy_and_lagging_node_elect_no_leader() {
     Box::pin(cluster.stop_node(lags)).await;
     cluster.write(leader, "acknowledged").await;
     Box::pin(cluster.stop_node(leader)).await;
-    cluster.stop_and_release(id).await;
+    cluster.stop_node(id).await;
 
     restore_copy(saved.path(), &cluster.data_dir(id));
     Box::pin(cluster.start_node(lags)).await;
@@ -193,7 +193,7 @@ async fn older_copy_and_lagging_node_elect_no_leader() {
 }
 
 /// The accuser is a member and holds a barrier key term, but it is only one of three nodes.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn single_peer_cannot_evict_a_node() {
     let cluster = Cluster::start_with(FAST, Tuning::default()).await;
     let (leader, followers) = cluster.leader_and_followers().await;
@@ -217,7 +217,7 @@ async fn single_peer_cannot_evict_a_node() {
 
 /// A double fault: two nodes have lost the write, and nothing stops them. The node that still has the write must
 /// neither discard it nor exit.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn node_survives_leader_that_lost_acked_writes() {
     let mut cluster = Cluster::start_with(FAST, Tuning::default()).await;
     let (leader, followers) = cluster.leader_and_followers().await;
@@ -232,7 +232,7 @@ async fn node_survives_leader_that_lost_acked_writes() {
     for number in 0..20 {
         cluster.write(leader, &format!("acknowledged-{number}")).await;
     }
-    cluster.stop_and_release(id).await;
+    cluster.stop_node(id).await;
     Box::pin(cluster.stop_node(leader)).await;
 
     restore_copy(saved.path(), &cluster.data_dir(id));
@@ -249,7 +249,7 @@ async fn node_survives_leader_that_lost_acked_writes() {
     assert!(!survivor.inner.has_stopped());
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn normal_restarts_are_never_rejected() {
     let mut cluster = Cluster::start_with(FAST, Tuning::default()).await;
     let (_, followers) = cluster.leader_and_followers().await;
@@ -284,7 +284,7 @@ async fn normal_restarts_are_never_rejected() {
     cluster.converge().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn boots_advance_while_running_and_clear_on_removal() {
     let cluster = Cluster::start_with(FAST, Tuning::default()).await;
     let (leader, followers) = cluster.leader_and_followers().await;
@@ -307,7 +307,7 @@ async fn boots_advance_while_running_and_clear_on_removal() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn only_contradictory_boot_reports_are_rejected() {
     let cluster = Cluster::start_with(FAST, Tuning::default()).await;
     let (leader, followers) = cluster.leader_and_followers().await;

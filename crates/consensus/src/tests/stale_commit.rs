@@ -6,7 +6,7 @@ use super::harness::{Cluster, wait};
 use super::peer_auth::client;
 use crate::raft::wire;
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn follower_ignores_a_later_leaders_commit() {
     let mut cluster = Cluster::start().await;
     cluster.converge().await;

@@ -1,8 +1,9 @@
 //! Tests of what stale reads do and do not wait for.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use openraft::async_runtime::watch::WatchReceiver;
+use tokio::time::Instant;
 use types::NodeId;
 
 use super::harness::{Cluster, LIMIT, create, find, has, put_policy, soon, wait};
@@ -22,7 +23,7 @@ async fn sees_at_once(node: &Replica, name: &str) -> bool {
     has(&node.read_stale(LIMIT, soon()).await.unwrap().published.state, name)
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn lagging_node_serves_only_stale_reads() {
     let cluster = Cluster::start().await;
     let (leader, followers) = cluster.leader_and_followers().await;
@@ -48,7 +49,7 @@ async fn lagging_node_serves_only_stale_reads() {
     assert!(sees_at_once(&cluster.node(leader), "last").await);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn stale_read_waits_for_identity_and_key_changes() {
     let cluster = Cluster::start_empty(Timing::default(), Tuning::default()).await;
     let (leader, followers) = cluster.leader_and_followers().await;
@@ -73,7 +74,7 @@ async fn stale_read_waits_for_identity_and_key_changes() {
 }
 
 /// Followers can confirm their leader without disk I/O.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn reads_do_not_wait_for_unrelated_writes() {
     let cluster = Cluster::start().await;
     let (leader, followers) = cluster.leader_and_followers().await;
@@ -98,7 +99,7 @@ async fn reads_do_not_wait_for_unrelated_writes() {
     let (sender, follower) = (cluster.node(leader).inner, NodeId(followers[0]));
     let leadership = sender.leadership().await.unwrap();
     let heartbeat_round = async || while sender.vote_from_heartbeat(&leadership, follower).await.is_none() {};
-    tokio::time::timeout_at(soon().into(), heartbeat_round()).await.unwrap();
+    tokio::time::timeout_at(soon(), heartbeat_round()).await.unwrap();
     // A hung disk must not accumulate an unbounded number of pending heartbeat responses.
     let kept: Vec<_> = cluster.all().iter().map(|node| node.inner.early_answers.clone()).collect();
     let mut used_up = Vec::new();
@@ -117,7 +118,7 @@ async fn reads_do_not_wait_for_unrelated_writes() {
 }
 
 /// Policies control access, so they must never be stale.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn stale_read_waits_for_policy_changes() {
     let cluster = Cluster::start().await;
     let (leader, followers) = cluster.leader_and_followers().await;
@@ -140,7 +141,7 @@ async fn stale_read_waits_for_policy_changes() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn restart_sets_access_index_to_checkpoint() {
     let mut cluster = Cluster::start().await;
     let (leader, followers) = cluster.leader_and_followers().await;
@@ -162,7 +163,7 @@ async fn restart_sets_access_index_to_checkpoint() {
 }
 
 /// An isolated leader would still authorize a caller whose access has since been revoked.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn isolated_leader_serves_no_stale_reads() {
     let cluster = Cluster::start().await;
     let (leader, followers) = cluster.leader_and_followers().await;

@@ -5,7 +5,7 @@ use types::ErrorCode;
 
 use super::harness::{Cluster, create, soon};
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn quota_applies_on_every_node_once_acknowledged() {
     let cluster = Cluster::start().await;
     for value in [1, 0] {

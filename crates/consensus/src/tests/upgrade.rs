@@ -48,7 +48,7 @@ async fn run_upgrade_check(cluster: &Cluster) -> Replica {
     leader
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn upgrade_and_downgrade_restore_old_binary() {
     let mut cluster = upgraded().await;
     replace_binary(&mut cluster, 3, Levels::LEGACY).await;
@@ -105,7 +105,7 @@ async fn upgrade_and_downgrade_restore_old_binary() {
     cluster.converge().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn unsupported_level_stops_node_with_error() {
     let mut cluster = upgraded().await;
     replace_binary(&mut cluster, 3, Levels::LEGACY).await;
@@ -121,7 +121,7 @@ async fn unsupported_level_stops_node_with_error() {
     cluster.converge().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn hourly_digest_mismatch_blocks_upgrade() {
     let cluster = upgraded().await;
     let (nodes, today) = (cluster.all(), cluster.write(1, "today").await.index);

@@ -9,7 +9,7 @@
 //! the deadline fails with [`ProposeError::Unknown`].
 
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::join_all;
@@ -18,6 +18,7 @@ use proto::raft::v1 as pb;
 use proto::raft::v1::propose_result::Result as Answer;
 use state::{Command, Envelope, Outcome, Proposal, Refusal};
 use storage::{OpenError, codec};
+use tokio::time::Instant;
 use types::{NodeId, Principal, ProposalId, Timestamp, limits};
 
 use crate::raft::type_config::SealedCommand;
@@ -120,7 +121,7 @@ impl ReplicaCore {
             if let Some(rejected) = self.quota_rejection(&pending.envelope.proposal, deadline).await {
                 return if perhaps_appended { Err(ProposeError::Unknown) } else { Ok(rejected) };
             }
-            match tokio::time::timeout_at(deadline.into(), self.attempt(&mut pending)).await {
+            match tokio::time::timeout_at(deadline, self.attempt(&mut pending)).await {
                 Ok(Attempt::Applied(receipt)) => {
                     // The result of the earlier attempt has been garbage collected, so its outcome is unknown.
                     let forgotten = matches!(receipt.outcome, Err(Refusal::Forgotten));

@@ -6,11 +6,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use state::{Envelope, Proposal, State, StorageQuotas, StoredBytes};
 use storage::codec::encoded_record_len;
+use tokio::time::Instant;
 use types::{ApiError, ErrorCode, NodeId, limits};
 
 use crate::replica::{Replica, ReplicaCore};

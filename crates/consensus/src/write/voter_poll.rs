@@ -2,10 +2,11 @@
 //! and their memory.
 
 use std::sync::Weak;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use futures_util::future::join_all;
 use proto::raft::v1 as pb;
+use tokio::time::Instant;
 use types::{NodeId, Timestamp};
 
 use crate::clock::{ClockGuard, PeerTime, ProbationFile};

@@ -1,0 +1,136 @@
+//! The faults that a run can inject, and their repair.
+
+use std::time::Duration;
+
+use tokio::time::sleep;
+use types::NodeId;
+
+use super::scenario::{Nodes, Simulation, await_moment};
+use crate::tests::network::Link;
+
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Fault {
+    Crash,
+    CrashAll,
+    Pause,
+    Isolate,
+    Partition,
+    /// Connections can be opened in one direction only.
+    OneWay,
+    Delay,
+    BrokenConnections,
+    SlowDisk,
+    HungDisk,
+    ClockStep,
+    Checkpoint,
+    Transfer,
+    Membership,
+    StaleDataDirectory,
+}
+
+impl Fault {
+    pub(super) const ALL: [Self; 15] = [
+        Self::Crash,
+        Self::CrashAll,
+        Self::Pause,
+        Self::Isolate,
+        Self::Partition,
+        Self::OneWay,
+        Self::Delay,
+        Self::BrokenConnections,
+        Self::SlowDisk,
+        Self::HungDisk,
+        Self::ClockStep,
+        Self::Checkpoint,
+        Self::Transfer,
+        Self::Membership,
+        Self::StaleDataDirectory,
+    ];
+
+    pub(super) const fn changes_membership(self) -> bool {
+        matches!(self, Self::Membership | Self::StaleDataDirectory)
+    }
+}
+
+impl Simulation {
+    pub(super) async fn inject(&mut self, fault: Fault) {
+        let running: Vec<u64> = self.cluster.all().iter().map(|node| node.id().0).collect();
+        let Some(id) = self.leader().filter(|_| fastrand::bool()).or(fastrand::choice(&running).copied()) else {
+            return self.heal(&self.machines.clone()).await;
+        };
+        if fastrand::bool() {
+            // Strike during a write, or just after it.
+            await_moment(|| self.cluster.is_syncing(id)).await;
+            sleep(Duration::from_millis(fastrand::choice([0, 0, 2, 4]).unwrap())).await;
+        }
+        tracing::info!(?fault, node = id, "inject");
+        let (host, replica) = (self.cluster.host(id), self.cluster.node(id));
+        let touches = |from, to| from == id || to == id;
+        match fault {
+            Fault::Crash => self.cluster.crash(id),
+            Fault::CrashAll => running.into_iter().for_each(|id| self.cluster.crash(id)),
+            Fault::Pause => host.pause(),
+            Fault::Isolate => self.disconnect(touches),
+            Fault::Partition => {
+                // Nodes on side 2 reach both other sides.
+                let sides: Vec<_> = (0..=self.last_id).map(|_| fastrand::choice([0, 0, 1, 1, 2]).unwrap()).collect();
+                let side = |id| sides.get(usize::try_from(id).unwrap()).unwrap_or(&2);
+                tracing::info!(sides = ?&sides[1..]);
+                self.disconnect(|from, to| side(from) + side(to) == 1);
+            }
+            Fault::OneWay => {
+                let is_inbound = fastrand::bool();
+                tracing::info!(is_inbound);
+                self.disconnect(|from, to| id == if is_inbound { to } else { from });
+            }
+            Fault::Delay => {
+                let delay_ms = fastrand::choice([10, 60, 200, 600]).unwrap();
+                tracing::info!(delay_ms);
+                self.cluster.network.change(touches, |link| link.delay_ms = delay_ms);
+            }
+            Fault::BrokenConnections => {
+                self.cluster.isolate(id, true);
+                sleep(Duration::from_millis(2)).await;
+                self.cluster.isolate(id, false);
+            }
+            Fault::SlowDisk => self.cluster.disks[&id].slow_down(fastrand::choice([30, 300, 1_500]).unwrap()),
+            Fault::HungDisk if self.hung_disks.contains_key(&id) => {}
+            Fault::HungDisk => drop(self.hung_disks.insert(id, self.cluster.hold_disk(id).await)),
+            Fault::ClockStep => {
+                let ahead_ms = fastrand::choice([-86_400_000, -600_000, 3_000, 600_000, 400 * 86_400_000]).unwrap();
+                let nodes = if fastrand::bool() { running } else { vec![id] };
+                tracing::info!(ahead_ms, ?nodes);
+                nodes.iter().for_each(|id| self.cluster.clocks[id].set_ahead_ms(ahead_ms));
+            }
+            Fault::Checkpoint => drop(host.spawn(async move { drop(replica.checkpoint().await) })),
+            Fault::Transfer => {
+                let to = fastrand::choice(running).filter(|_| fastrand::bool()).map(NodeId);
+                host.spawn(async move { drop(replica.transfer_leader(to).await) });
+            }
+            Fault::Membership => self.start_change().await,
+            Fault::StaleDataDirectory => self.restore_stale_directory().await,
+        }
+    }
+
+    /// Makes the selected links refuse connections, or drop packets in one or both directions.
+    pub(super) fn disconnect(&self, selects: impl Fn(u64, u64) -> bool) {
+        let modes = [(true, false, false), (false, true, true), (false, true, false), (false, false, true)];
+        let (is_cut, holds_requests, holds_responses) = fastrand::choice(modes).unwrap();
+        tracing::info!(is_cut, holds_requests, holds_responses);
+        self.cluster.network.change(selects, |link| *link = Link { is_cut, holds_requests, holds_responses, ..*link });
+    }
+
+    /// Repairs `nodes` and the links between them.
+    pub(super) async fn heal(&mut self, nodes: &Nodes) {
+        tracing::info!(?nodes, "heal");
+        let is_between = |from, to| nodes.contains(&from) && nodes.contains(&to);
+        self.cluster.network.change(is_between, |link| *link = Link::default());
+        for id in nodes {
+            self.hung_disks.remove(id);
+            self.cluster.disks[id].slow_down(0);
+            self.cluster.clocks[id].set_ahead_ms(0);
+            self.boot(*id).await;
+            self.cluster.host(*id).resume();
+        }
+    }
+}

@@ -1,0 +1,52 @@
+//! `cargo xtask sim`: runs the deterministic simulation, which is part of the tests of `consensus`.
+
+use std::ffi::OsStr;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio, exit};
+
+use anyhow::{Context, Result};
+use cargo_metadata::Message;
+use clap::{Args, value_parser};
+
+use crate::debug_build;
+use crate::step::Step;
+
+const DEFAULT_SEEDS: u64 = 100;
+
+#[derive(Debug, Args)]
+pub(crate) struct SimArgs {
+    /// First seed. Alone, it runs that one seed and prints its events
+    #[arg(long, value_name = "N")]
+    seed: Option<u64>,
+    /// Number of seeds to run [default: 100]
+    #[arg(long, value_name = "COUNT", value_parser = value_parser!(u64).range(1..))]
+    seeds: Option<u64>,
+}
+
+pub(crate) fn run(args: &SimArgs) -> Result<()> {
+    let count = args.seeds.unwrap_or(if args.seed.is_some() { 1 } else { DEFAULT_SEEDS });
+    let binary = build(debug_build::test_targets(&["consensus".to_owned()])?)?;
+    let status = command(&binary, args.seed.unwrap_or(1), count).stderr(io::stdout()).status()?;
+    // The simulator's verdict must remain the last line.
+    exit(i32::from(!status.success()))
+}
+
+/// Builds the tests that the Cargo `arguments` select, and returns the path of the binary that holds the simulator.
+pub(crate) fn build(arguments: impl IntoIterator<Item: AsRef<OsStr>>) -> Result<PathBuf> {
+    let step = Step::cargo("build").args(["test", "--locked", "--no-run"]).args(arguments);
+    let messages = step.args(["--message-format=json-render-diagnostics"]).output()?;
+    let binary = Message::parse_stream(messages.as_bytes()).find_map(|message| match message {
+        Ok(Message::CompilerArtifact(artifact)) if artifact.target.name == "consensus" => artifact.executable,
+        _ => None,
+    });
+    Ok(binary.context("Cargo did not report the test binary")?.into())
+}
+
+/// Returns the command that runs `count` seeds. It writes its report to stderr.
+pub(crate) fn command(binary: &Path, first: u64, count: u64) -> Command {
+    let mut command = Command::new(binary);
+    command.args(["--exact", "tests::sim::seeds_hold_all_guarantees", "--nocapture"]);
+    command.env("CONCLAVE_SIM_SEEDS", format!("{first} {count}")).stdout(Stdio::null());
+    command
+}
