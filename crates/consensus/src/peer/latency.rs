@@ -129,8 +129,12 @@ impl Measurements {
     /// Records one round of probes to all other voters.
     fn record(&mut self, responses: Vec<(NodeId, Option<ProbeResult>)>) {
         self.peers.retain(|id, _| responses.iter().any(|(asked, _)| asked == id));
-        let cut_off = responses.iter().filter(|(_, response)| response.is_some_and(|it| it.sample.cannot_call)).count();
-        let is_unreachable = 2 * cut_off > responses.len() + 1;
+        let (cut_off, callers): (Vec<ProbeResult>, Vec<_>) =
+            responses.iter().filter_map(|(_, response)| *response).partition(|it| it.sample.cannot_call);
+        let is_majority = |nodes: usize| 2 * nodes > responses.len() + 1;
+        // A silent voter may be down. It counts only if a successor could be elected without this node's vote.
+        let has_other_quorum = cut_off.iter().any(|peer| peer.told.is_some());
+        let is_unreachable = is_majority(cut_off.len()) || has_other_quorum && !is_majority(callers.len() + 1);
         self.unreachable_rounds = if is_unreachable { self.unreachable_rounds.saturating_add(1) } else { 0 };
         for (id, answer) in responses {
             self.peers.entry(id).or_default().record(answer);

@@ -107,3 +107,12 @@ async fn links_report_reachability_and_clock_skew() {
     cluster.isolate(3, true);
     until("node 3 is reported as missing", || cluster.node(1).links().get(&NodeId(3)) == Some(&None)).await;
 }
+
+#[tokio::test(start_paused = true)]
+async fn leader_that_nobody_can_call_yields_even_if_it_reaches_only_one_follower() {
+    let cluster = Cluster::start().await;
+    let (leader, followers) = cluster.leader_and_followers().await;
+    cluster.isolate(leader, true);
+    cluster.cut(leader, followers[0], false);
+    cluster.write(followers[0], "served").await;
+}
