@@ -181,6 +181,8 @@ impl ReplicaCore {
         self.ensure_same_address(id, &member)?;
         if self.voters().contains(&id) {
             self.ensure_data_intact(id).await?;
+            let completed = tokio::time::timeout(ADD_TIMEOUT, self.complete_change()).await;
+            completed.map_err(|_| MembershipError::Unfinished(self.describe_add_progress(id)))??;
             return Ok(self.voters());
         }
         let newcomer = self.probe_joining_node(id, &member).await?;
@@ -245,6 +247,19 @@ impl ReplicaCore {
             Some(known) if known.member != *member => Err(MembershipError::IdTaken(id)),
             _ => Ok(()),
         }
+    }
+
+    /// Returns once the membership is committed and has one set of voters. openraft does not resume a joint change that
+    /// the previous leader began. The caller must apply a timeout.
+    pub(super) async fn complete_change(&self) -> Result<(), MembershipError> {
+        let is_committed = {
+            let server = self.server.borrow_watched();
+            server.membership_config.log_id() == server.committed_membership_config.log_id()
+        };
+        if is_committed && self.voter_sets().len() == 1 {
+            return Ok(());
+        }
+        self.change_voters(ChangeMembers::AddVoterIds(BTreeSet::new())).await
     }
 
     /// Describes the progress of an add operation that timed out.
@@ -367,7 +382,7 @@ impl ReplicaCore {
         if !wire::is_node_id(id) {
             return Err(MembershipError::NotAllowed("node IDs start at 1".to_owned()));
         }
-        if self.node(id).is_none() && self.removed().contains(&id) {
+        if self.node(id).is_none() && self.is_removed(id) {
             return Ok(self.voters());
         }
         let removed = async {

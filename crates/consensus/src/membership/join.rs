@@ -139,10 +139,7 @@ impl ReplicaCore {
 
     async fn promote(&self, join: &Join, member: &Member) -> Result<JoinStage, MembershipError> {
         let new = BTreeSet::from([join.node]);
-        if self.voter_sets().len() > 1 {
-            // The previous leader did not complete its change, and openraft does not resume it.
-            self.change_voters(ChangeMembers::AddVoterIds(BTreeSet::new())).await?;
-        }
+        self.complete_change().await?;
         let voters = self.voters();
         if !voters.contains(&join.node) {
             if !self.learner_is_ready(join.node, member).await? {
@@ -171,7 +168,7 @@ impl ReplicaCore {
         Err(MembershipError::NoLeader)
     }
 
-    async fn change_voters(&self, change: ChangeMembers<NodeId, Node>) -> Result<(), MembershipError> {
+    pub(super) async fn change_voters(&self, change: ChangeMembers<NodeId, Node>) -> Result<(), MembershipError> {
         let _turn = self.changing.lock().await;
         change_with_retry(|| self.raft.change_membership(change.clone(), true)).await.map(drop)
     }

@@ -467,3 +467,18 @@ async fn leader_with_failed_audit_trail_transfers_leadership() {
     cluster.write(leader, "through-the-former-one").await;
     assert_eq!(former.status().role, Role::Follower);
 }
+
+#[tokio::test(start_paused = true)]
+async fn repeated_change_does_not_succeed_before_it_is_committed() {
+    let mut cluster = Cluster::start().await;
+    let (leader, followers) = cluster.leader_and_followers().await;
+    cluster.start_node(4).await;
+    let node = cluster.node(leader);
+    let newcomer = node.inner.probe_joining_node(NodeId(4), &member(4)).await.unwrap();
+    node.inner.add_learner(NodeId(4), &member(4), newcomer).await.unwrap();
+    let _hung = [cluster.hold_disk(followers[0]).await, cluster.hold_disk(followers[1]).await];
+    for _ in 0..2 {
+        let added = node.add_node(NodeId(4), member(4)).await;
+        assert!(matches!(added, Err(MembershipError::Unfinished(_))), "{added:?}");
+    }
+}
