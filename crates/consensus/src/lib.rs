@@ -7,8 +7,7 @@
 //!
 //! # Design decisions
 //! * openraft is pinned to an exact version. 0.9 syncs once per write, whereas 0.10 batches. Upgrade it in a separate
-//!   change, which must pass the conformance suites and open an old data directory. The wire conversions guard against
-//!   a replication race that exists in the pinned version and is fixed in 0.10.2.
+//!   change, which must pass the conformance suites and open an old data directory.
 //! * A node is demoted to learner before it is removed, so that it knows not to start elections. A leader transfers
 //!   leadership before it is removed.
 //! * Nothing depends on a leader lease. Reads that would allow one are served like any other.

@@ -13,7 +13,7 @@
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
-use openraft::raft::{StreamAppendError, StreamAppendResult};
+use openraft::raft::{AppendError, AppendResult};
 use types::NodeId;
 
 use crate::data_dir::node_file::DataId;
@@ -78,17 +78,14 @@ impl AppendResponseFilter {
     }
 
     /// Records the next response and returns it, unless it must be withheld.
-    pub(crate) fn check_response(
-        &mut self,
-        response: StreamAppendResult<Config>,
-    ) -> Result<StreamAppendResult<Config>, Withheld> {
+    pub(crate) fn check_response(&mut self, response: AppendResult<Config>) -> Result<AppendResult<Config>, Withheld> {
         match &response {
             Ok(Some(log_id)) => {
                 self.floor = self.floor.max(Some(log_id.index));
                 self.peers.acknowledged.record(self.follower, self.leader, *log_id);
             }
-            Err(StreamAppendError::Conflict(at)) => self.check_conflict(at.index)?,
-            Ok(None) | Err(StreamAppendError::HigherVote(_)) => {}
+            Err(AppendError::Conflict { log_id, .. }) => self.check_conflict(log_id.index)?,
+            Ok(None) | Err(AppendError::HigherVote(_)) => {}
         }
         Ok(response)
     }

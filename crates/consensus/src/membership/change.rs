@@ -429,7 +429,7 @@ impl ReplicaCore {
             return Err(last_voter(id));
         }
         let needed = remaining.len() / 2 + 1;
-        let same = || ChangeMembers::SetNodes(BTreeMap::new());
+        let same = || ChangeMembers::AddVoterIds(BTreeSet::new());
         let shown = change_with_retry(|| self.raft.change_membership(same(), true));
         let shown = tokio::time::timeout(self.timeouts.sign_of_life, shown).await.map_err(|_| {
             let reason = "the cluster has no quorum, and a quorum is required to remove a node. Start another voter";

@@ -19,8 +19,8 @@ use openraft::errors::{NetworkError, ReplicationClosed, StreamingError, Timeout,
 use openraft::network::v2::RaftNetworkV2;
 use openraft::network::{Backoff, RPCOption, RPCTypes, RaftNetworkFactory, stream_append_sequential};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult, TransferLeaderRequest,
-    TransferLeaderResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendError, AppendResult, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse,
+    VoteRequest, VoteResponse,
 };
 use proto::raft::v1 as pb;
 use proto::raft::v1::raft_client::RaftClient;
@@ -428,7 +428,7 @@ impl RaftNetworkV2<Config> for Connection {
         &mut self,
         rpc: AppendEntriesRequest<Config>,
         option: RPCOption,
-    ) -> Result<AppendEntriesResponse<Config>, RpcError> {
+    ) -> Result<AppendResult<Config>, RpcError> {
         let mut client = self.client(Traffic::Control)?;
         let (responses, previous) = (self.response_filter(&rpc.vote), rpc.prev_log_id);
         let (trail_note, answered) = TrailNote::of(self.peers.trail().as_deref());
@@ -443,10 +443,10 @@ impl RaftNetworkV2<Config> for Connection {
         {
             trail.witness(self.target, &response.trail_note);
         }
-        let response = wire::append_response_from(response).map_err(malformed)?;
-        if let (AppendEntriesResponse::Conflict, Some(previous)) = (&response, previous) {
+        let response = wire::heartbeat_response_from(response, previous).map_err(malformed)?;
+        if let Err(AppendError::Conflict { log_id, .. }) = &response {
             // A heartbeat refers to an acknowledged entry, so openraft would treat any conflict as a log reversion.
-            responses.with_data_dir(self.data()).check_conflict(previous.index).map_err(withheld)?;
+            responses.with_data_dir(self.data()).check_conflict(log_id.index).map_err(withheld)?;
             return Err(withheld(Withheld::Reordered));
         }
         Ok(response)
@@ -456,7 +456,7 @@ impl RaftNetworkV2<Config> for Connection {
         &'s mut self,
         mut input: S,
         option: RPCOption,
-    ) -> BoxFuture<'s, Result<BoxStream<'s, Result<StreamAppendResult<Config>, RpcError>>, RpcError>>
+    ) -> BoxFuture<'s, Result<BoxStream<'s, Result<AppendResult<Config>, RpcError>>, RpcError>>
     where
         S: Stream<Item = AppendEntriesRequest<Config>> + Send + Unpin + 'static,
     {
@@ -490,7 +490,7 @@ impl RaftNetworkV2<Config> for Connection {
                     Err(RpcError::Unreachable(Unreachable::from_string("a barrier key term was retired")))
                 }
                 Ok(response) => {
-                    answers.check_response(wire::stream_result_from(response).map_err(malformed)?).map_err(withheld)
+                    answers.check_response(wire::append_response_from(response).map_err(malformed)?).map_err(withheld)
                 }
                 Err(status) => Err(unreachable_peer(&status)),
             });

@@ -49,7 +49,7 @@ use crate::peer::handshake::{Serving, may_stay_open};
 use crate::peer::stream::{self, Responses};
 use crate::peer::unseal;
 use crate::raft::checkpoint::{CheckpointError, meta_of};
-use crate::raft::log_store::to_store;
+use crate::raft::log_store::{latest_vote, to_store};
 use crate::raft::type_config::{AppendRequest, AppendResponse, Config, LogId, Member, Snapshot, Vote};
 use crate::raft::wire::{self, Malformed};
 use crate::replica::ReplicaCore;
@@ -230,7 +230,7 @@ impl ReplicaCore {
                     let _until_then = early;
                     let _unheard = response.await;
                 });
-                Ok(AppendResponse::Success)
+                Ok(Ok(told))
             }
         }
     }
@@ -287,7 +287,7 @@ impl Raft for PeerService {
             future::ready(request.ok())
         });
         let results = self.inner.raft.stream_append(requests).map(|result| match result {
-            Ok(result) => Ok(wire::stream_result_to(result)),
+            Ok(result) => Ok(wire::append_response_to(result)),
             Err(error) => Err(fatal(error)),
         });
         Ok(self.respond(Box::pin(results)))
@@ -318,7 +318,7 @@ impl Raft for PeerService {
     async fn vote(&self, request: Request<pb::VoteRequest>) -> Result<Response<pb::VoteResponse>, Status> {
         let sender = self.sender(&request)?;
         self.inner.ensure_epoch_is_current().await?;
-        let request = wire::vote_request_from(request.into_inner())?;
+        let request = wire::vote_request_from(request.into_inner(), latest_vote(&*self.inner.log))?;
         ensure_vote_from(sender, &request.vote)?;
         self.inner.refill.check_candidate(request.last_log_id.map(to_store))?;
         let response = self.inner.raft.vote(request).await.map_err(fatal)?;
@@ -328,7 +328,7 @@ impl Raft for PeerService {
     async fn pre_vote(&self, request: Request<pb::VoteRequest>) -> Result<Response<pb::VoteResponse>, Status> {
         let sender = self.sender(&request)?;
         self.inner.ensure_epoch_is_current().await?;
-        let request = wire::vote_request_from(request.into_inner())?;
+        let request = wire::vote_request_from(request.into_inner(), None)?;
         ensure_vote_from(sender, &request.vote)?;
         self.inner.refill.check_candidate(request.last_log_id.map(to_store))?;
         let response = self.inner.raft.pre_vote(request).await.map_err(fatal)?;

@@ -13,7 +13,6 @@ use std::ops::{Bound, Range, RangeBounds};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use futures_util::{Stream, TryStreamExt, stream};
 use openraft::entry::EntryPayload;
 use openraft::storage::{IOFlushed, LogState, RaftLogStorage};
 use openraft::{OptionalSend, RaftLogReader};
@@ -132,19 +131,6 @@ impl RaftLogReader<Config> for Log {
         range: RB,
     ) -> Result<Vec<Entry>, io::Error> {
         self.read(half_open(&range), usize::MAX).await
-    }
-
-    /// Streams the entries to apply in batches, so that a node that is far behind does not load them all into memory.
-    async fn entries_stream<RB>(&mut self, range: RB) -> impl Stream<Item = Result<Entry, io::Error>> + OptionalSend
-    where
-        RB: RangeBounds<u64> + Clone + Debug + OptionalSend,
-    {
-        let parts = stream::try_unfold((self.clone(), half_open(&range)), |(log, range)| async move {
-            let entries = log.read(range.clone(), limits::LOG_READ_BYTES).await?;
-            let rest = entries.last().map(|last| last.log_id.index + 1..range.end);
-            io::Result::Ok(rest.map(|rest| (stream::iter(entries.into_iter().map(Ok)), (log, rest))))
-        });
-        parts.try_flatten()
     }
 
     async fn read_vote(&mut self) -> Result<Option<Vote>, io::Error> {

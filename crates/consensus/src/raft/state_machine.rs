@@ -27,7 +27,7 @@ use crate::raft::type_config::{
 /// Maximum number of entries applied before the state is published and their proposers are notified.
 const APPLY_BATCH: usize = 256;
 
-type Payload = EntryPayload<SealedCommand, NodeId, Node>;
+type Payload = EntryPayload<SealedCommand, openraft::Membership<NodeId, Node>>;
 
 /// An immutable state and its log index.
 ///

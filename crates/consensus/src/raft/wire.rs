@@ -8,8 +8,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 use openraft::entry::EntryPayload;
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, StreamAppendError, StreamAppendResult, TransferLeaderError,
-    TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendError, AppendResult, TransferLeaderError, TransferLeaderRequest,
+    TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use proto::raft::v1 as pb;
 use types::{NodeId, Timestamp};
@@ -128,8 +128,8 @@ pub(crate) fn entry_from(entry: pb::Entry) -> Result<Entry, Malformed> {
 /// Before 0.10.2, openraft checks that a replication stream's node is still the leader and only then reads the commit
 /// position. If the thread stalls between these steps while the node is deposed and elected again, the request pairs
 /// the old vote with the new term's commit position, and the follower would apply entries that have been overwritten. A
-/// leader only commits entries of its own term, so comparing the leader IDs identifies exactly these requests. Sender
-/// and receiver both check, because the other side may run release 0.2.0.
+/// leader only commits entries of its own term, so comparing the leader IDs identifies exactly these requests. Release
+/// 0.2.0 sends them.
 fn commit_under(vote: &Vote, commit: Option<LogId>) -> Option<LogId> {
     commit.filter(|commit| commit.leader_id <= vote.leader_id)
 }
@@ -139,7 +139,7 @@ pub(crate) fn append_to(request: AppendEntriesRequest<Config>) -> pb::AppendRequ
         vote: Some(vote_to(&request.vote)),
         previous: request.prev_log_id.map(log_id_to),
         entries: request.entries.into_iter().map(entry_to).collect(),
-        committed: commit_under(&request.vote, request.leader_commit).map(log_id_to),
+        committed: request.leader_commit.map(log_id_to),
         ..Default::default()
     }
 }
@@ -154,66 +154,59 @@ pub(crate) fn append_from(request: pb::AppendRequest) -> Result<AppendEntriesReq
     })
 }
 
-/// Encodes the response to one message of an append stream.
-pub(crate) fn stream_result_to(result: StreamAppendResult<Config>) -> pb::AppendResponse {
+/// Omits the hint of a conflict, so the leader finds the common entry by bisection.
+pub(crate) fn append_response_to(result: AppendResult<Config>) -> pb::AppendResponse {
     use pb::append_response::Kind;
     let (kind, log_id, vote) = match result {
         Ok(log_id) => (Kind::Success, log_id, None),
-        Err(StreamAppendError::Conflict(log_id)) => (Kind::Conflict, Some(log_id), None),
-        Err(StreamAppendError::HigherVote(vote)) => (Kind::HigherVote, None, Some(vote_to(&vote))),
+        Err(AppendError::Conflict { log_id, hint: _ }) => (Kind::Conflict, Some(log_id), None),
+        Err(AppendError::HigherVote(vote)) => (Kind::HigherVote, None, Some(vote_to(&vote))),
     };
     pb::AppendResponse { kind: kind.into(), log_id: log_id.map(log_id_to), vote, ..Default::default() }
 }
 
-pub(crate) fn stream_result_from(response: pb::AppendResponse) -> Result<StreamAppendResult<Config>, Malformed> {
+pub(crate) fn append_response_from(response: pb::AppendResponse) -> Result<AppendResult<Config>, Malformed> {
     use pb::append_response::Kind;
+    let log_id = response.log_id.map(log_id_from);
     match response.kind() {
-        Kind::Success | Kind::Partial => Ok(Ok(response.log_id.map(log_id_from))),
+        Kind::Success | Kind::Partial => Ok(Ok(log_id)),
         Kind::Conflict => {
-            let log_id = response.log_id.ok_or(Malformed("the conflict response has no log ID"))?;
-            Ok(Err(StreamAppendError::Conflict(log_id_from(log_id))))
+            let log_id = log_id.ok_or(Malformed("the conflict response has no log ID"))?;
+            Ok(Err(AppendError::Conflict { log_id, hint: None }))
         }
-        Kind::HigherVote => Ok(Err(StreamAppendError::HigherVote(vote_from(response.vote)?))),
+        Kind::HigherVote => Ok(Err(AppendError::HigherVote(vote_from(response.vote)?))),
         Kind::Unspecified => Err(Malformed("the append response has no kind")),
     }
 }
 
-/// Encodes the response to a unary append (a heartbeat).
-pub(crate) fn append_response_to(response: AppendEntriesResponse<Config>) -> pb::AppendResponse {
-    use pb::append_response::Kind;
-    let (kind, log_id, vote) = match response {
-        AppendEntriesResponse::Success => (Kind::Success, None, None),
-        AppendEntriesResponse::PartialSuccess(log_id) => (Kind::Partial, log_id, None),
-        AppendEntriesResponse::Conflict => (Kind::Conflict, None, None),
-        AppendEntriesResponse::HigherVote(vote) => (Kind::HigherVote, None, Some(vote_to(&vote))),
-    };
-    pb::AppendResponse { kind: kind.into(), log_id: log_id.map(log_id_to), vote, ..Default::default() }
-}
-
-pub(crate) fn append_response_from(response: pb::AppendResponse) -> Result<AppendEntriesResponse<Config>, Malformed> {
-    use pb::append_response::Kind;
-    match response.kind() {
-        Kind::Success => Ok(AppendEntriesResponse::Success),
-        Kind::Partial => Ok(AppendEntriesResponse::PartialSuccess(response.log_id.map(log_id_from))),
-        Kind::Conflict => Ok(AppendEntriesResponse::Conflict),
-        Kind::HigherVote => Ok(AppendEntriesResponse::HigherVote(vote_from(response.vote)?)),
-        Kind::Unspecified => Err(Malformed("the append response has no kind")),
-    }
+/// Decodes the response to a heartbeat that referred to `previous`. Releases up to 0.3.0 do not repeat that log ID.
+pub(crate) fn heartbeat_response_from(
+    response: pb::AppendResponse,
+    previous: Option<LogId>,
+) -> Result<AppendResult<Config>, Malformed> {
+    append_response_from(pb::AppendResponse { log_id: previous.map(log_id_to), ..response })
 }
 
 pub(crate) fn vote_request_to(request: &VoteRequest<Config>) -> pb::VoteRequest {
     pb::VoteRequest {
         vote: Some(vote_to(&request.vote)),
         last: request.last_log_id.map(log_id_to),
-        leadership_transfer: request.leadership_transfer,
+        leadership_transfer: request.leadership_transfer_from.is_some(),
+        transferred_from: request.leadership_transfer_from.as_ref().map(vote_to),
     }
 }
 
-pub(crate) fn vote_request_from(request: pb::VoteRequest) -> Result<VoteRequest<Config>, Malformed> {
+/// Releases up to 0.3.0 do not say who asked for a transfer, so it is attributed to the leader in `own_vote`.
+pub(crate) fn vote_request_from(
+    request: pb::VoteRequest,
+    own_vote: Option<Vote>,
+) -> Result<VoteRequest<Config>, Malformed> {
     Ok(VoteRequest {
         vote: vote_from(request.vote)?,
         last_log_id: request.last.map(log_id_from),
-        leadership_transfer: request.leadership_transfer,
+        leadership_transfer_from: vote_from(request.transferred_from)
+            .ok()
+            .or(own_vote.filter(|_| request.leadership_transfer)),
     })
 }
 
@@ -405,39 +398,26 @@ mod tests {
     }
 
     #[test]
-    fn later_leaders_commit_is_not_sent() {
-        let sent = |commit| {
-            let leader_commit = Some(commit);
-            append_to(AppendEntriesRequest { vote: vote(), prev_log_id: None, entries: vec![], leader_commit })
-        };
-        assert_eq!(sent(log_id(7, 2, 9)).committed, Some(log_id_to(log_id(7, 2, 9))));
-        assert_eq!(sent(log_id(9, 2, 9)).committed, None);
-    }
-
-    #[test]
     fn append_response_round_trips() {
         let id = log_id(7, 2, 9);
-        for result in
-            [Ok(Some(id)), Ok(None), Err(StreamAppendError::Conflict(id)), Err(StreamAppendError::HigherVote(vote()))]
-        {
-            assert_eq!(stream_result_from(stream_result_to(result.clone())), Ok(result));
+        let conflict = Err(AppendError::Conflict { log_id: id, hint: None });
+        for result in [Ok(Some(id)), Ok(None), conflict.clone(), Err(AppendError::HigherVote(vote()))] {
+            assert_eq!(append_response_from(append_response_to(result.clone())), Ok(result));
         }
-        for response in [
-            AppendEntriesResponse::Success,
-            AppendEntriesResponse::PartialSuccess(Some(id)),
-            AppendEntriesResponse::PartialSuccess(None),
-            AppendEntriesResponse::Conflict,
-            AppendEntriesResponse::HigherVote(vote()),
-        ] {
-            assert_eq!(append_response_from(append_response_to(response.clone())), Ok(response));
+        for result in [Ok(Some(id)), conflict] {
+            let released = pb::AppendResponse { log_id: None, ..append_response_to(result.clone()) };
+            assert_eq!(heartbeat_response_from(released, Some(id)), Ok(result));
         }
     }
 
     #[test]
     fn vote_round_trips() {
         for last_log_id in [None, Some(log_id(6, 1, 4))] {
-            let request = VoteRequest { vote: vote(), last_log_id, leadership_transfer: last_log_id.is_some() };
-            assert_eq!(vote_request_from(vote_request_to(&request)), Ok(request));
+            let request =
+                VoteRequest { vote: vote(), last_log_id, leadership_transfer_from: last_log_id.map(|_| vote()) };
+            let released = pb::VoteRequest { transferred_from: None, ..vote_request_to(&request) };
+            assert_eq!(vote_request_from(released, Some(vote())), Ok(request.clone()));
+            assert_eq!(vote_request_from(vote_request_to(&request), None), Ok(request));
             let response = VoteResponse { vote: vote(), vote_granted: last_log_id.is_none(), last_log_id };
             assert_eq!(vote_response_from(vote_response_to(&response)), Ok(response));
         }
@@ -502,10 +482,9 @@ mod tests {
         };
         assert!(append_from(headless).is_err());
         assert!(append_response_from(pb::AppendResponse::default()).is_err());
-        assert!(stream_result_from(pb::AppendResponse::default()).is_err());
         let conflict = pb::AppendResponse { kind: pb::append_response::Kind::Conflict.into(), ..Default::default() };
-        assert!(stream_result_from(conflict).is_err());
-        assert!(vote_request_from(pb::VoteRequest::default()).is_err());
+        assert!(append_response_from(conflict).is_err());
+        assert!(vote_request_from(pb::VoteRequest::default(), None).is_err());
         assert!(vote_response_from(pb::VoteResponse::default()).is_err());
         assert!(transfer_from(pb::TransferLeaderRequest::default()).is_err());
         assert!(transfer_response_from(pb::TransferLeaderResponse::default()).is_err());

@@ -28,11 +28,6 @@
 //! therefore reads its vote after it has collected a round's reads, and that vote counts only for those reads, never
 //! for the leader's or another follower's. The leader counts only responses to requests sent in the current round.
 //!
-//! openraft's own confirmation (`get_read_log_id`, `ensure_linearizable` and the time of the last quorum
-//! acknowledgement) does not have this property and must not be used. It credits an acknowledgement to the newest
-//! request that ends at the same log entry, so a delayed acknowledgement can count for a request that the follower has
-//! never received.
-//!
 //! | Case | Why it is safe |
 //! |---|---|
 //! | One voter | The leader is a quorum by itself. |
@@ -56,7 +51,6 @@ use futures_util::{Stream, StreamExt};
 use openraft::ServerState;
 use openraft::network::v2::RaftNetworkV2;
 use openraft::network::{RPCOption, RaftNetworkFactory};
-use openraft::raft::AppendEntriesResponse;
 use proto::raft::v1 as pb;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout};
@@ -241,7 +235,7 @@ impl ReplicaCore {
         let (done, response) = oneshot::channel();
         // Let the call outlive the round, because a server closes a connection on which many calls are cancelled.
         tasks::spawn(async move { drop(done.send(connection.append_entries(heartbeat, option).await)) });
-        matches!(response.await, Ok(Ok(AppendEntriesResponse::Success))).then_some(vote)
+        matches!(response.await, Ok(Ok(Ok(_)))).then_some(vote)
     }
 }
 

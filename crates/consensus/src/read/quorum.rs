@@ -144,9 +144,10 @@ impl ReplicaCore {
                 leader_id: LeaderId { term: leader_id.term + 1, node_id: PHANTOM_CANDIDATE },
                 committed: false,
             },
-            // Claim to have a longer log than any voter, regardless of any appends in progress.
-            last_log_id: Some(LogId::new(leader_id, u64::MAX)),
-            leadership_transfer: false,
+            // Claim to have a longer log than any voter, regardless of any appends in progress. openraft panics if
+            // it computes the index after `u64::MAX`.
+            last_log_id: Some(LogId::new(leader_id, u64::MAX - 1)),
+            leadership_transfer_from: None,
         };
         match self.raft.vote(request).await {
             Ok(answer) if answer.vote_granted => tracing::warn!("leader lost its quorum and stepped down"),
