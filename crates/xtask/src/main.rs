@@ -54,7 +54,7 @@ enum Task {
     ReleaseCheck(release_check::ReleaseCheckArgs),
     /// Benchmark a local cluster and compare it with etcd
     Bench(bench::BenchArgs),
-    /// Check that `conclave chaos run` detects deliberately broken guarantees
+    /// Check that `conclave chaos run` and the simulator detect deliberately broken guarantees
     Prove(prove::ProveArgs),
     /// Run consensus under random faults, in deterministic simulation
     Sim(sim::SimArgs),

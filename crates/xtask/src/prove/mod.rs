@@ -1,12 +1,14 @@
-//! `cargo xtask prove`: checks that `conclave chaos run` can detect a violation of every guarantee.
+//! `cargo xtask prove`: checks that `conclave chaos run` and the simulator can detect violations of the guarantees.
 //!
 //! Each bug is a patch in `crates/xtask/bugs/`. It is applied to a copy of the source under `target/prove`, which has
 //! its own target directory, so neither the product's source nor its build output ever contains a deliberate bug.
 
 mod patch;
+mod simulator;
 mod source;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ffi::OsString;
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -50,7 +52,7 @@ const PROOFS: [Proof; 11] = [
 #[derive(Debug, Args)]
 pub(crate) struct ProveArgs {
     /// Bugs to inject (default: all)
-    #[arg(value_name = "NAME", value_parser = PossibleValuesParser::new(PROOFS.map(|proof| proof.name)))]
+    #[arg(value_name = "NAME", value_parser = PossibleValuesParser::new(bug_names()))]
     names: Vec<String>,
     /// Seed of the faults and the workload
     #[arg(long, default_value_t = Self::default().seed)]
@@ -66,14 +68,21 @@ impl Default for ProveArgs {
 /// Runs the selected proofs, and fails at the end if any of them did.
 pub(crate) fn run(args: &ProveArgs) -> Result<()> {
     let directory = target()?.join("prove");
-    let is_selected = |proof: &&Proof| args.names.is_empty() || args.names.iter().any(|name| name == proof.name);
+    let is_selected = |name: &&str| args.names.is_empty() || args.names.iter().any(|selected| selected == name);
+    let by_chaos = PROOFS.iter().filter(|proof| is_selected(&proof.name)).map(|proof| {
+        (proof.name, proof.build(&directory).and_then(|binary| proof.detect(&binary, &directory, args.seed)))
+    });
+    let by_simulator = simulator::BUGS
+        .into_iter()
+        .filter(is_selected)
+        .map(|name| (name, simulator::detect(name, &directory, args.seed)));
     let (mut summary, mut failed) = (Vec::new(), Vec::new());
-    for proof in PROOFS.iter().filter(is_selected) {
-        let line = match proof.build(&directory).and_then(|binary| proof.detect(&binary, &directory, args.seed)) {
-            Ok(violation) => format!("{}: detected, {violation}", proof.name),
+    for (name, result) in by_chaos.chain(by_simulator) {
+        let line = match result {
+            Ok(violation) => format!("{name}: detected, {violation}"),
             Err(error) => {
-                failed.push(proof.name);
-                format!("{}: FAILED: {error:#}", proof.name)
+                failed.push(name);
+                format!("{name}: FAILED: {error:#}")
             }
         };
         print_status(&line)?;
@@ -88,24 +97,37 @@ pub(crate) fn run(args: &ProveArgs) -> Result<()> {
     Ok(())
 }
 
-impl Proof {
-    /// Returns the new contents of the files that the patch changes.
-    fn patched_files(&self) -> Result<BTreeMap<PathBuf, String>> {
-        let read = |file: &Path| {
-            fs::read_to_string(root().join(file)).with_context(|| format!("cannot read {}", file.display()))
-        };
-        let file = PathBuf::from(format!("crates/xtask/bugs/{}.patch", self.name));
-        patch::apply(&read(&file)?, read).with_context(|| format!("{} no longer applies", file.display()))
-    }
+fn bug_names() -> BTreeSet<&'static str> {
+    PROOFS.iter().map(|proof| proof.name).chain(simulator::BUGS).collect()
+}
 
+/// Returns the new contents of the files that the patch changes.
+fn patched_files(name: &str) -> Result<BTreeMap<PathBuf, String>> {
+    let read =
+        |file: &Path| fs::read_to_string(root().join(file)).with_context(|| format!("cannot read {}", file.display()));
+    let file = PathBuf::from(format!("crates/xtask/bugs/{name}.patch"));
+    patch::apply(&read(&file)?, read).with_context(|| format!("{} no longer applies", file.display()))
+}
+
+/// Applies a patch to the copy of the source, and returns the Cargo arguments that select the copy.
+fn patched_copy(name: &str, directory: &Path) -> Result<[OsString; 4]> {
+    let copy = directory.join("source");
+    source::synchronize(&copy, &patched_files(name)?)?;
+    Ok([
+        "--manifest-path".into(),
+        copy.join("Cargo.toml").into(),
+        "--target-dir".into(),
+        directory.join("target").into(),
+    ])
+}
+
+impl Proof {
     /// Builds the broken binary and returns its path.
     fn build(&self, directory: &Path) -> Result<PathBuf> {
-        let (copy, output) = (directory.join("source"), directory.join("target"));
-        source::synchronize(&copy, &self.patched_files()?)?;
         let build =
             Step::cargo("broken build").args(["build", "--package", "conclave", "--locked"]).without_debug_info();
-        build.args(["--manifest-path"]).args([copy.join("Cargo.toml")]).args(["--target-dir"]).args([&output]).run()?;
-        Ok(output.join("debug/conclave"))
+        build.args(patched_copy(self.name, directory)?).run()?;
+        Ok(directory.join("target/debug/conclave"))
     }
 
     /// Runs `chaos run` and returns its description of the violation.
@@ -137,10 +159,10 @@ mod tests {
 
     #[test]
     fn every_patch_applies() {
-        for proof in &PROOFS {
-            proof.patched_files().unwrap();
+        for name in bug_names() {
+            patched_files(name).unwrap();
         }
-        assert_eq!(fs::read_dir(root().join("crates/xtask/bugs")).unwrap().count(), PROOFS.len());
+        assert_eq!(fs::read_dir(root().join("crates/xtask/bugs")).unwrap().count(), bug_names().len());
     }
 
     #[test]
