@@ -27,6 +27,10 @@ impl Disk {
         self.available.clone().lock_owned().await
     }
 
+    pub(super) fn is_hung(&self) -> bool {
+        self.available.try_lock().is_err()
+    }
+
     /// Returns how long the next operation takes.
     pub(super) fn latency(&self) -> Duration {
         Duration::from_millis(fastrand::u64(1..=3 + self.slowest_ms.load(Ordering::Relaxed)))

@@ -4,6 +4,7 @@
 //! of variation, except for the TLS library's random generator, which only affects the contents of handshakes.
 //! `cargo xtask sim` starts [`seeds_hold_all_guarantees`] with other seeds.
 
+mod disk_monitor;
 mod faults;
 mod invariants;
 mod operator;

@@ -160,6 +160,8 @@ impl Simulation {
     /// Recovers the cluster on one node while the others are stopped or unreachable. When they return together, they
     /// must not serve, because their writes would be lost.
     pub(super) async fn recover_and_let_old_nodes_return(&mut self) {
+        // Leases are longer until the nodes have noticed that the network is fast again.
+        sleep(FAILOVER).await;
         let (survivor, check_durability) = (self.any_voter(), self.workload.durability_check());
         self.wait_until_one_serves(&Nodes::from([survivor])).await;
         self.cluster.network.change(|_, _| true, |link| link.is_cut = true);

@@ -3,7 +3,7 @@
 use std::fmt;
 
 /// Each path is recognized by the event that it logs. If an event is reworded, its path is reported as never reached.
-const PATHS: [&str; 21] = [
+const PATHS: [&str; 22] = [
     "a crash lost unsynced changes",
     "truncating conflicting entries",
     "snapshot received",
@@ -17,6 +17,7 @@ const PATHS: [&str; 21] = [
     "transferring leadership to=",
     "most voters cannot connect to this node",
     "a voter with much lower latency",
+    "transferred leadership because this node's audit trail",
     "adjusted the raft timeouts",
     "adjusted this node's time",
     "This node was removed from the cluster",

@@ -2,11 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
+use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::OwnedMutexGuard;
 use tokio::time::{Instant, sleep, timeout};
 
+use super::disk_monitor::DiskMonitor;
 use super::faults::Fault;
 use super::invariants::Invariants;
 use super::operator::Change;
@@ -94,6 +96,7 @@ impl Simulation {
 
     fn observe(&self, id: u64) {
         let (host, replica) = (self.cluster.host(id), self.cluster.node(id));
+        replica.register_trail(Arc::new(DiskMonitor(self.cluster.disks[&id].clone())));
         host.spawn(self.invariants.clone().watch(replica.clone()));
         for _ in 0..self.workload.clients_per_node {
             host.spawn(self.workload.clone().run_client(replica.clone()));

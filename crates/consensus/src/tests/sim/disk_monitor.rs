@@ -1,0 +1,36 @@
+//! Stands in for the server's disk monitor, which reports a hung disk through the audit trail's readiness.
+
+use std::collections::BTreeMap;
+use std::future::ready;
+use std::io;
+use std::sync::Arc;
+
+use futures_util::future::BoxFuture;
+use state::{Level, State};
+use types::{NodeId, TrailChain};
+
+use crate::tests::disk::Disk;
+use crate::{TrailParcel, TrailSource};
+
+/// A trail without records.
+pub(super) struct DiskMonitor(pub(super) Arc<Disk>);
+
+impl TrailSource for DiskMonitor {
+    fn is_ready(&self) -> bool {
+        !self.0.is_hung()
+    }
+
+    fn flush_soon(&self) {}
+
+    fn downgrade_to(&self, _: Level) -> BoxFuture<'_, io::Result<()>> {
+        Box::pin(ready(Ok(())))
+    }
+
+    fn parcels_after(&self, _: &BTreeMap<NodeId, u64>, _: bool) -> io::Result<Vec<TrailParcel>> {
+        Ok(Vec::new())
+    }
+
+    fn verify(&self, _: State) -> io::Result<Vec<TrailChain>> {
+        Ok(Vec::new())
+    }
+}
