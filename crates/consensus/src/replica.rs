@@ -32,7 +32,7 @@ use crate::membership::{eviction, join};
 use crate::peer::audit_replication::TrailSource;
 use crate::peer::client::{Network, PeerClient, Peers, Traffic};
 use crate::peer::latency::{self, RoundTrips};
-use crate::peer::server::{MAX_EARLY_RESPONSES, PeerService};
+use crate::peer::server::PeerService;
 use crate::peer::stream::PeerStreams;
 use crate::peer::{audit_replication, trust};
 use crate::raft::checkpoint::{self, CheckpointError, Checkpoints, Retention};
@@ -131,8 +131,6 @@ pub(crate) struct ReplicaCore {
     pub(crate) stopping: AtomicBool,
     /// Set after seeing a leader that is missing entries this node has applied.
     pub(crate) outlived: AtomicBool,
-    /// One permit per heartbeat that may be acknowledged early. See [`MAX_EARLY_RESPONSES`].
-    pub(crate) early_answers: Arc<Semaphore>,
     /// Held while this node transfers its leadership.
     pub(crate) handing_over: tokio::sync::Mutex<()>,
     /// Held while a membership change is computed and applied.
@@ -248,7 +246,6 @@ impl Replica {
             caught_up: AtomicBool::new(false),
             stopping: AtomicBool::new(false),
             outlived: AtomicBool::new(false),
-            early_answers: Arc::new(Semaphore::new(MAX_EARLY_RESPONSES)),
             handing_over: tokio::sync::Mutex::default(),
             changing: tokio::sync::Mutex::default(),
             barrier: config.barrier,

@@ -11,9 +11,6 @@
 //!   acknowledged under its ID;
 //! * requests from a node whose data directory is a stale copy;
 //! * Raft messages while its own directory is suspected of being a stale copy.
-//!
-//! Heartbeats are acknowledged without waiting for the disk. openraft would first sync all earlier entries, so a
-//! read that relies on heartbeats would wait for unrelated writes, and would wait indefinitely if the disk hung.
 
 use std::fmt;
 use std::future;
@@ -30,7 +27,6 @@ use proto::raft::v1 as pb;
 use proto::raft::v1::raft_server::{Raft, RaftServer};
 use state::Level;
 use storage::{SnapshotError, SnapshotReceiver};
-use tokio::sync::oneshot;
 use tokio::time::Instant;
 use tonic::service::Routes;
 use tonic::{Request, Response, Status, Streaming};
@@ -50,13 +46,9 @@ use crate::peer::stream::{self, Responses};
 use crate::peer::unseal;
 use crate::raft::checkpoint::{CheckpointError, meta_of};
 use crate::raft::log_store::{latest_vote, to_store};
-use crate::raft::type_config::{AppendRequest, AppendResponse, Config, LogId, Member, Snapshot, Vote};
+use crate::raft::type_config::{AppendRequest, LogId, Member, Snapshot, Vote};
 use crate::raft::wire::{self, Malformed};
 use crate::replica::ReplicaCore;
-
-/// Maximum number of heartbeats acknowledged while the disk is still busy with earlier writes, enough for several
-/// seconds of reads. Further heartbeats wait for the disk, so that a hung disk cannot exhaust memory.
-pub(crate) const MAX_EARLY_RESPONSES: usize = 16_384;
 
 /// The peer port's gRPC service and connection handshake.
 #[derive(Clone)]
@@ -191,50 +183,6 @@ fn referenced_log_ids(request: &AppendRequest) -> impl Iterator<Item = LogId> {
 }
 
 impl ReplicaCore {
-    /// Handles a heartbeat, responding without waiting for the disk when that is safe.
-    ///
-    /// openraft responds only after all earlier appends are synced. But a leader that is confirming its leadership only
-    /// needs to know that this node has not voted for a successor. That holds as long as this node's vote matches the
-    /// leader's, since every vote is synced before it is granted. Reads therefore never wait for unrelated writes.
-    ///
-    /// As a consequence, a leader stays in place even if its followers' disks hang: reads succeed, and writes fail with
-    /// an unknown outcome.
-    async fn handle_heartbeat(
-        &self,
-        heartbeat: AppendRequest,
-    ) -> Result<AppendResponse, openraft::error::RaftError<Config>> {
-        let (vote, told) = (heartbeat.vote, heartbeat.prev_log_id);
-        let raft = self.raft.clone();
-        let mut response = Box::pin(async move { raft.append_entries(heartbeat).await });
-        // Fast path: with no write in flight, openraft responds as soon as it is scheduled.
-        tokio::select! {
-            biased;
-            response = &mut response => return response,
-            () = tokio::task::yield_now() => {}
-        }
-        let Ok(early) = self.early_answers.clone().try_acquire_owned() else { return response.await };
-        // If the entry that the leader refers to is committed, this node has it. Otherwise openraft must compare the
-        // logs.
-        let (seen, follows) = oneshot::channel();
-        let look = self.raft.external_request(move |state| {
-            // The receiver is gone if openraft responded first.
-            let _ = seen.send(*state.vote_ref() == vote && told.as_ref() <= state.local_committed());
-        });
-        tokio::select! {
-            biased;
-            // The heartbeat is ahead of the state check in openraft's queue, so the check sees the heartbeat's effect.
-            response = &mut response => response,
-            Some(true) = async { look.await.ok()?; follows.await.ok() } => {
-                // openraft holds its own response until the disk has caught up.
-                tasks::spawn(async move {
-                    let _until_then = early;
-                    let _unheard = response.await;
-                });
-                Ok(Ok(told))
-            }
-        }
-    }
-
     /// Rejects a leader whose log lacks an entry that this node has applied.
     ///
     /// Raft rules this out, and openraft would stop the node. However, two nodes that have both lost acknowledged
@@ -302,7 +250,7 @@ impl Raft for PeerService {
         let request = wire::append_from(request)?;
         ensure_vote_from(sender, &request.vote)?;
         self.inner.ensure_applied_entries_kept(sender, referenced_log_ids(&request))?;
-        let response = wire::append_response_to(self.inner.handle_heartbeat(request).await.map_err(fatal)?);
+        let response = wire::append_response_to(self.inner.raft.append_entries(request).await.map_err(fatal)?);
         let is_witness = self.inner.witness(sender, &note);
         let trail_note = self.inner.trail.get().map(|trail| trail.empty_note()).unwrap_or_default();
         Ok(self.respond(pb::AppendResponse { is_witness, trail_note, ..response }))

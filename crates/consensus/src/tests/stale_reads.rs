@@ -8,7 +8,6 @@ use types::NodeId;
 
 use super::harness::{Cluster, LIMIT, create, find, has, put_policy, soon, wait};
 use crate::NoQuorum;
-use crate::peer::server::MAX_EARLY_RESPONSES;
 use crate::replica::Tuning;
 use crate::{Replica, Timing};
 
@@ -100,21 +99,9 @@ async fn reads_do_not_wait_for_unrelated_writes() {
     let leadership = sender.leadership().await.unwrap();
     let heartbeat_round = async || while sender.vote_from_heartbeat(&leadership, follower).await.is_none() {};
     tokio::time::timeout_at(soon(), heartbeat_round()).await.unwrap();
-    // A hung disk must not accumulate an unbounded number of pending heartbeat responses.
-    let kept: Vec<_> = cluster.all().iter().map(|node| node.inner.early_answers.clone()).collect();
-    let mut used_up = Vec::new();
-    for responses in &kept {
-        used_up.extend(std::iter::from_fn(|| responses.clone().try_acquire_owned().ok()));
-    }
-    assert!(tokio::time::timeout_at(brief().into(), heartbeat_round()).await.is_err());
-    drop(used_up);
-    assert!(cluster.sees(leader, "before").await);
     drop(disks);
     writing.await.unwrap().unwrap().outcome.unwrap();
     assert!(cluster.sees(leader, "after").await);
-    for responses in kept {
-        drop(responses.acquire_many(MAX_EARLY_RESPONSES.try_into().unwrap()).await.unwrap());
-    }
 }
 
 /// Policies control access, so they must never be stale.
