@@ -100,6 +100,13 @@ impl Peer {
         self.told = response.and_then(|response| response.told);
     }
 
+    /// Returns the recent round trip, unless a recent probe failed. The first response after a partition has waited
+    /// for its end, and says nothing about the link.
+    fn steady_round_trip(&self) -> Option<Duration> {
+        self.shortest(RECENT, |sample| sample.took)
+            .filter(|_| self.samples.iter().rev().take(RECENT).all(Option::is_some))
+    }
+
     /// Returns the minimum of the last `samples` samples.
     fn shortest(&self, samples: usize, part: fn(Sample) -> Duration) -> Option<Duration> {
         self.samples.iter().rev().take(samples).copied().flatten().map(part).min()
@@ -139,14 +146,14 @@ impl Measurements {
         for (id, answer) in responses {
             self.peers.entry(id).or_default().record(answer);
         }
-        self.own = self.to_quorum(SAMPLES, |sample| sample.distance);
-        self.recent = self.to_quorum(RECENT, |sample| sample.took);
+        self.own = self.to_quorum(|peer| peer.shortest(SAMPLES, |sample| sample.distance));
+        self.recent = self.to_quorum(Peer::steady_round_trip);
     }
 
     /// Returns this node's round trip to a quorum: among the nearest voters that form a quorum with this node, the
     /// round trip to the farthest.
-    fn to_quorum(&self, samples: usize, part: fn(Sample) -> Duration) -> Option<Duration> {
-        let mut others: Vec<Duration> = self.peers.values().filter_map(|peer| peer.shortest(samples, part)).collect();
+    fn to_quorum(&self, round_trip: fn(&Peer) -> Option<Duration>) -> Option<Duration> {
+        let mut others: Vec<Duration> = self.peers.values().filter_map(round_trip).collect();
         others.sort_unstable();
         let needed = self.peers.len().div_ceil(2);
         others.get(needed.checked_sub(1)?).copied()
@@ -418,5 +425,15 @@ mod tests {
             assert_eq!(pace(found, round_trip), found, "{round_trip}");
         }
         assert_eq!([pace(6, 440), pace(6, 360), pace(6, 250), pace(6, 1)], [6, 6, 5, 1]);
+    }
+
+    #[test]
+    fn end_of_a_partition_does_not_change_the_pace() {
+        let mut known = Measurements::default();
+        let recent = [None, Some(1_800), Some(1)].map(|took| {
+            known.record(vec![(NodeId(2), took.map(|took| answer(took, None)))]);
+            known.recent
+        });
+        assert_eq!(recent, [None, None, Some(Duration::from_millis(1))]);
     }
 }
