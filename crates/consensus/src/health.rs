@@ -49,23 +49,23 @@ pub struct ClockReading {
 impl Replica {
     /// Registers the function that encodes this node's report. It runs on every status request and must not block.
     pub fn register_health_report(&self, encode: impl Fn() -> Vec<u8> + Send + Sync + 'static) {
-        let _first = self.inner.health_report.0.set(Box::new(encode));
+        let _first = self.inner.reporter.health_report.0.set(Box::new(encode));
     }
 
     /// Returns the voters. During a membership change, these include both the old and the new ones.
     pub fn voter_ids(&self) -> BTreeSet<NodeId> {
-        self.inner.voters()
+        self.inner.handles.view.voters()
     }
 
     /// Fetches the status, report and clock of a member, which may be this node.
     pub async fn probe_member(&self, id: NodeId) -> Result<MemberProbe, PeerError> {
         if id == self.id() {
             let status = PeerStatus { status: self.status(), version: self.version().to_owned(), sealed: false };
-            let (report, clock) = (self.inner.health_report.encode(), Some(ClockReading::default()));
+            let (report, clock) = (self.inner.reporter.health_report.encode(), Some(ClockReading::default()));
             return Ok(MemberProbe { status, report, clock });
         }
         let request = async move |mut peer: PeerClient| peer.local_status(pb::LocalStatusRequest {}).await;
-        let response = self.inner.call_peer(id, PROBE_TIMEOUT, request).await?;
+        let response = self.inner.handles.calls.call_peer(id, PROBE_TIMEOUT, request).await?;
         let report = response.health_report.clone();
         let status = wire::status_from(response).map_err(|error| PeerError::Failed { id, why: error.to_string() })?;
         let clock = if status.sealed { None } else { self.probe_clock(id).await };
@@ -74,9 +74,9 @@ impl Replica {
 
     async fn probe_clock(&self, id: NodeId) -> Option<ClockReading> {
         let request = async move |mut peer: PeerClient| peer.local_clock(pb::LocalClockRequest {}).await;
-        let before = self.inner.clock.system().as_millis();
-        let theirs = self.inner.call_peer(id, STATUS_TIMEOUT, request).await.ok()?.now_ms;
-        let after = self.inner.clock.system().as_millis();
+        let before = self.inner.handles.clock.system().as_millis();
+        let theirs = self.inner.handles.calls.call_peer(id, STATUS_TIMEOUT, request).await.ok()?.now_ms;
+        let after = self.inner.handles.clock.system().as_millis();
         let ahead_ms = theirs.checked_signed_diff(before.midpoint(after))?;
         Some(ClockReading { ahead_ms, error_ms: after.abs_diff(before).div_ceil(2) })
     }

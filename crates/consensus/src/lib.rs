@@ -15,6 +15,7 @@
 mod clock;
 mod config;
 mod data_dir;
+mod handles;
 mod health;
 mod maintenance;
 mod membership;

@@ -2,57 +2,60 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
-use std::path::PathBuf;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, OnceLock, Weak};
+use std::sync::atomic::Ordering;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use openraft::async_runtime::watch::WatchReceiver;
 use state::{Command, Proposal};
-use storage::log::{LogOptions, LogStore, SegmentLog};
-use storage::{Barrier, LogCodec};
-use tokio::sync::Semaphore;
+use storage::LogCodec;
+use storage::log::LogOptions;
 use tokio::time::Instant;
-use types::{ClusterId, NodeId, Timestamp, limits};
+use types::{ClusterId, NodeId, Timestamp};
 
-use crate::clock::{Clock, ProbationFile};
-use crate::config::{Custody, ReplicaConfig, Timeouts, raft_config};
+use crate::clock::ProbationFile;
+use crate::config::{ReplicaConfig, raft_config};
+use crate::data_dir::LocalStore;
 use crate::data_dir::level::DataLevel;
 use crate::data_dir::log_end::{self, EndRecorder};
-use crate::data_dir::node_file::{DataDir, DataDirError, DataId, LOG};
-use crate::data_dir::refill::{self, Refill};
+use crate::data_dir::node_file::{DataDirError, LOG};
+use crate::data_dir::refill::{self, Refill, Refiller};
 use crate::data_dir::repair::Stores;
-use crate::data_dir::rollback_detection::{self, BootRecords};
-use crate::health::ReportSource;
-use crate::maintenance::backup::RetainedBase;
-use crate::maintenance::{gc, purge, scrub, state_digests, upgrade};
-use crate::membership::change::MembershipError;
-use crate::membership::leader_transfer::TransferError;
+use crate::data_dir::rollback_detection::{self, BootRecords, BootTracker};
+use crate::handles::Handles;
+use crate::maintenance::backup::Backups;
+use crate::maintenance::upgrade::Upgrades;
+use crate::maintenance::{Cleanup, gc, purge, scrub, state_digests, upgrade};
+use crate::membership::change::{MembershipChanges, MembershipError};
+use crate::membership::eviction::EvictionCheck;
+use crate::membership::leader_transfer::{TransferError, Transfers};
 use crate::membership::{eviction, join};
-use crate::peer::audit_replication::TrailSource;
-use crate::peer::client::{Network, PeerClient, Peers, Traffic};
-use crate::peer::latency::{self, RoundTrips};
+use crate::peer::audit_replication::AuditTrail;
+use crate::peer::calls::PeerCalls;
+use crate::peer::client::{Network, Peers};
+use crate::peer::follower::Follower;
+use crate::peer::latency::{self, LatencyMonitor};
 use crate::peer::server::PeerService;
-use crate::peer::stream::PeerStreams;
+use crate::peer::trust::TrustUpdater;
 use crate::peer::{audit_replication, trust};
-use crate::raft::checkpoint::{self, CheckpointError, Checkpoints, Retention};
-use crate::raft::log_store::{Log, from_store};
-use crate::raft::state_machine::{AccessChanges, Published, Publisher, StateMachine};
-use crate::raft::type_config::{Member, Raft, ServerMetrics};
-use crate::read::leadership::Confirmations;
-use crate::read::quorum::{self, Quorum};
+use crate::raft::checkpoint::{self, CheckpointError, Retention};
+use crate::raft::leader_state::LeaderState;
+use crate::raft::log_store::{Log, VoteReader, from_store};
+use crate::raft::state_machine::{AccessChanges, Published, StateMachine};
+use crate::raft::type_config::{Member, Raft};
+use crate::raft::view::RaftView;
+use crate::read::Reads;
+use crate::read::quorum;
 use crate::read::read_index::{self, NoQuorum, ReadIndexRounds};
+use crate::restore::epoch_check::EpochCheck;
+use crate::restore::fencing::Fencing;
 use crate::restore::{epoch_check, fencing};
 use crate::status;
+use crate::status::Reporter;
 use crate::write::forward::{self, Forward};
-use crate::write::propose::{InFlight, ProposeError, Receipt};
-use crate::write::storage_quota::{self, StorageMeter};
-use crate::write::voter_poll;
-
-/// Timeout for one attempt to catch up with the cluster, after which the node checks whether it is stopping.
-const CATCH_UP_ATTEMPT: Duration = Duration::from_secs(1);
-/// Delay between attempts, which fail immediately on a node that has not been added yet.
-const CATCH_UP_PAUSE: Duration = Duration::from_millis(100);
+use crate::write::propose::{ProposeError, Receipt};
+use crate::write::storage_quota;
+use crate::write::{Writes, voter_poll};
 
 /// Why a replica failed to start.
 #[derive(Debug, thiserror::Error)]
@@ -92,72 +95,32 @@ pub struct Replica {
     pub(crate) inner: Arc<ReplicaCore>,
 }
 
+/// The parts of a replica. Each owns its state and depends only on parts above it. Only [`Replica`] and [`PeerService`]
+/// see all of them. Background tasks hold weak references, so they end when this is dropped.
 pub(crate) struct ReplicaCore {
-    pub(crate) id: NodeId,
-    pub(crate) cluster: ClusterId,
-    pub(crate) data: DataId,
-    pub(crate) raft: Raft,
-    pub(crate) server: ServerMetrics,
-    pub(crate) log: Arc<dyn LogStore>,
-    pub(crate) segments: Option<Arc<SegmentLog>>,
-    pub(crate) end_recorder: Arc<EndRecorder>,
-    pub(crate) dir: Arc<Mutex<DataDir>>,
-    pub(crate) refill: Refill,
-    pub(crate) checkpoints: Checkpoints,
-    pub(crate) retention: Retention,
-    /// Held during a compaction.
-    pub(crate) compacting: tokio::sync::Mutex<()>,
-    pub(crate) codec: LogCodec,
-    pub(crate) peers: Arc<Peers>,
-    pub(crate) streams: PeerStreams,
-    pub(crate) publisher: Publisher,
-    pub(crate) rounds: ReadIndexRounds,
-    pub(crate) confirmations: Confirmations,
-    pub(crate) quorum: Quorum,
-    pub(crate) round_trips: RoundTrips,
-    pub(crate) forward: Forward,
-    pub(crate) in_flight: InFlight,
-    pub(crate) storage: StorageMeter,
-    pub(crate) clock: Arc<dyn Clock>,
-    pub(crate) custody: Arc<dyn Custody>,
-    pub(crate) version: &'static str,
-    pub(crate) level: Arc<DataLevel>,
-    /// A peer counts as unavailable after this long without a response.
-    pub(crate) silence: Duration,
-    pub(crate) timeouts: Timeouts,
-    /// Whether this node has caught up with the cluster since it started.
-    pub(crate) caught_up: AtomicBool,
-    /// Set during shutdown, so that no leader transfers leadership to this node.
-    pub(crate) stopping: AtomicBool,
-    /// Set after seeing a leader that is missing entries this node has applied.
-    pub(crate) outlived: AtomicBool,
-    /// Held while this node transfers its leadership.
-    pub(crate) handing_over: tokio::sync::Mutex<()>,
-    /// Held while a membership change is computed and applied.
-    pub(crate) changing: tokio::sync::Mutex<()>,
-    pub(crate) barrier: Arc<Barrier>,
-    /// Directory for incoming snapshots, which are received one at a time.
-    pub(crate) incoming: PathBuf,
-    pub(crate) receiving: tokio::sync::Mutex<()>,
-    /// Limits concurrent backups.
-    pub(crate) backups: Arc<Semaphore>,
-    pub(crate) remembered: RetainedBase,
-    /// The audit trail, once it is open.
-    pub(crate) trail: OnceLock<Arc<dyn TrailSource>>,
-    pub(crate) health_report: ReportSource,
-    /// The purge callback, set once the service has started.
-    pub(crate) purge_witness: OnceLock<purge::PurgeObserver>,
-    /// Client address of a member from the previous epoch that was still serving requests at the last check.
-    pub(crate) rival: Mutex<Option<String>>,
-    /// The settings in effect on this node, as reported to peers.
-    pub(crate) settings_report: Mutex<crate::SettingsReport>,
-    /// Timestamp of the last command in the data directory when this node started.
-    pub(crate) lived_until: Timestamp,
+    pub(crate) handles: Handles,
+    pub(crate) epoch_check: Arc<EpochCheck>,
+    pub(crate) reads: Arc<Reads>,
+    pub(crate) writes: Arc<Writes>,
+    pub(crate) follower: Arc<Follower>,
+    pub(crate) store: Arc<LocalStore>,
+    pub(crate) reporter: Arc<Reporter>,
+    pub(crate) transfers: Arc<Transfers>,
+    pub(crate) changes: Arc<MembershipChanges>,
+    evictions: Arc<EvictionCheck>,
+    boot_tracker: Arc<BootTracker>,
+    refiller: Arc<Refiller>,
+    pub(crate) fencing: Arc<Fencing>,
+    pub(crate) latency: Arc<LatencyMonitor>,
+    trust: Arc<TrustUpdater>,
+    pub(crate) backups: Arc<Backups>,
+    pub(crate) upgrades: Arc<Upgrades>,
+    pub(crate) cleanup: Arc<Cleanup>,
 }
 
 impl std::fmt::Debug for Replica {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "Replica({})", self.inner.id)
+        write!(f, "Replica({})", self.inner.handles.id)
     }
 }
 
@@ -212,80 +175,100 @@ impl Replica {
         }
         let (rounds, waiting) = ReadIndexRounds::channel();
         let (forward, queue) = Forward::channel();
-        let inner = Arc::new(ReplicaCore {
+        let (incoming, view) = (config.data_dir.join("incoming"), RaftView::new(&raft));
+        let end_recorder = EndRecorder::new(config.data_dir.join(LOG), membership.as_ref());
+        let handles = Handles {
             id: config.node,
             cluster: config.cluster,
             data,
-            server: raft.server_metrics(),
+            version: config.version,
+            silence,
+            timeouts: config.timeouts,
+            view: view.clone(),
+            leader_state: LeaderState::new(raft.clone()),
             raft,
+            publisher: publisher.clone(),
+            vote: VoteReader::new(log.clone()),
             log,
-            segments,
-            end_recorder: EndRecorder::new(config.data_dir.join(LOG), membership.as_ref()),
             dir,
-            refill: Refill::new(loss),
-            checkpoints,
-            retention,
-            compacting: tokio::sync::Mutex::default(),
-            codec,
+            level,
+            refill: Arc::new(Refill::new(loss)),
+            calls: PeerCalls::new(peers.clone(), view),
+            dialer: peers.tls.clone(),
+            dial: peers.dial.clone(),
+            standing: peers.standing.clone(),
+            lease: peers.lease.clone(),
+            boots: peers.boots.clone(),
+            commit_delay: peers.commit_delay.clone(),
             peers,
-            streams: PeerStreams::new(),
-            publisher,
-            rounds,
-            confirmations: Confirmations::new(config.timing.heartbeat),
-            quorum: Quorum::new(config.timing.election_max * config.timeouts.elections),
-            round_trips: RoundTrips::new(config.timing.heartbeat),
-            forward,
-            in_flight: InFlight::default(),
-            storage: StorageMeter::new(config.node),
+            trail: Arc::new(AuditTrail::new(publisher)),
+            barrier: config.barrier,
             clock: config.clock,
             custody: config.custody,
-            version: config.version,
-            level,
-            silence: config.timing.election_max,
-            timeouts: config.timeouts,
-            caught_up: AtomicBool::new(false),
-            stopping: AtomicBool::new(false),
-            outlived: AtomicBool::new(false),
-            handing_over: tokio::sync::Mutex::default(),
-            changing: tokio::sync::Mutex::default(),
-            barrier: config.barrier,
-            incoming: config.data_dir.join("incoming"),
-            receiving: tokio::sync::Mutex::default(),
-            backups: Arc::new(Semaphore::new(limits::CONCURRENT_BACKUPS)),
-            remembered: RetainedBase::default(),
-            trail: OnceLock::new(),
-            health_report: ReportSource::default(),
-            settings_report: Mutex::default(),
-            purge_witness: OnceLock::new(),
-            rival: Mutex::default(),
-            lived_until,
+        };
+        let epoch_check = EpochCheck::new(&handles);
+        let reads = Reads::new(&handles, &epoch_check, rounds, config.timing);
+        let writes = Writes::new(&handles, &reads, codec, forward);
+        let follower = Follower::new(&handles);
+        let store = LocalStore::new(&handles, segments, end_recorder, checkpoints, retention, incoming);
+        let reporter = Reporter::new(&handles, &reads);
+        let transfers = Transfers::new(&handles);
+        let changes = MembershipChanges::new(&handles, &writes, &transfers);
+        let evictions = EvictionCheck::new(&handles);
+        let boot_tracker = BootTracker::new(&handles, &writes);
+        let refiller = Refiller::new(&handles, &reads, &store);
+        let fencing = Fencing::new(&handles, &reads, &reporter, lived_until);
+        let latency = LatencyMonitor::new(&handles, &writes, &transfers, config.timing);
+        let trust = TrustUpdater::new(&handles, &reads, &writes);
+        let backups = Backups::new(&handles);
+        let upgrades = Upgrades::new(&handles, &reads, &writes, &store, &reporter);
+        let cleanup = Cleanup::new(&handles, &writes);
+        let inner = Arc::new(ReplicaCore {
+            handles,
+            epoch_check,
+            reads,
+            writes,
+            follower,
+            store,
+            reporter,
+            transfers,
+            changes,
+            evictions,
+            boot_tracker,
+            refiller,
+            fencing,
+            latency,
+            trust,
+            backups,
+            upgrades,
+            cleanup,
         });
-        inner.check_epoch_if_sole_voter().await;
-        tasks::spawn(forward::run(Arc::downgrade(&inner), queue));
-        tasks::spawn(read_index::run_rounds(Arc::downgrade(&inner), waiting));
-        tasks::spawn(detect_catch_up(Arc::downgrade(&inner)));
-        tasks::spawn(quorum::watch(Arc::downgrade(&inner)));
-        tasks::spawn(status::log_changes(inner.server.clone()));
-        tasks::spawn(checkpoint::run(Arc::downgrade(&inner)));
-        tasks::spawn(log_end::run(Arc::downgrade(&inner)));
-        tasks::spawn(scrub::run(Arc::downgrade(&inner)));
+        inner.epoch_check.check_epoch_if_sole_voter().await;
+        tasks::spawn(forward::run(Arc::downgrade(&inner.writes), queue));
+        tasks::spawn(read_index::run_rounds(Arc::downgrade(&inner.reads), waiting));
+        tasks::spawn(read_index::detect_catch_up(Arc::downgrade(&inner.reads)));
+        tasks::spawn(quorum::watch(Arc::downgrade(&inner.reads)));
+        tasks::spawn(status::log_changes(inner.handles.view.server.clone()));
+        tasks::spawn(checkpoint::run(Arc::downgrade(&inner.store)));
+        tasks::spawn(log_end::run(Arc::downgrade(&inner.store)));
+        tasks::spawn(scrub::run(Arc::downgrade(&inner.store)));
         if let Some(loss) = loss {
-            tasks::spawn(refill::run(Arc::downgrade(&inner), loss, membership));
+            tasks::spawn(refill::run(Arc::downgrade(&inner.refiller), loss, membership));
         }
-        tasks::spawn(eviction::run(Arc::downgrade(&inner)));
-        tasks::spawn(join::run(Arc::downgrade(&inner)));
-        tasks::spawn(voter_poll::run(Arc::downgrade(&inner), probation_file));
-        tasks::spawn(storage_quota::run(Arc::downgrade(&inner)));
-        tasks::spawn(purge::run(Arc::downgrade(&inner)));
-        tasks::spawn(gc::run(Arc::downgrade(&inner)));
-        tasks::spawn(rollback_detection::run(Arc::downgrade(&inner)));
-        tasks::spawn(latency::run(Arc::downgrade(&inner)));
-        tasks::spawn(upgrade::run(Arc::downgrade(&inner)));
-        tasks::spawn(state_digests::run(Arc::downgrade(&inner), inner.publisher.digests.clone()));
-        tasks::spawn(audit_replication::transfer_on_trail_failure(Arc::downgrade(&inner)));
-        tasks::spawn(epoch_check::run(Arc::downgrade(&inner)));
-        tasks::spawn(fencing::run(Arc::downgrade(&inner)));
-        tasks::spawn(trust::run(Arc::downgrade(&inner)));
+        tasks::spawn(eviction::run(Arc::downgrade(&inner.evictions)));
+        tasks::spawn(join::run(Arc::downgrade(&inner.changes)));
+        tasks::spawn(voter_poll::run(Arc::downgrade(&inner.writes), probation_file));
+        tasks::spawn(storage_quota::run(Arc::downgrade(&inner.writes)));
+        tasks::spawn(purge::run(Arc::downgrade(&inner.cleanup)));
+        tasks::spawn(gc::run(Arc::downgrade(&inner.cleanup)));
+        tasks::spawn(rollback_detection::run(Arc::downgrade(&inner.boot_tracker)));
+        tasks::spawn(latency::run(Arc::downgrade(&inner.latency)));
+        tasks::spawn(upgrade::run(Arc::downgrade(&inner.upgrades)));
+        tasks::spawn(state_digests::run(Arc::downgrade(&inner.upgrades), inner.handles.publisher.digests.clone()));
+        tasks::spawn(audit_replication::transfer_on_trail_failure(Arc::downgrade(&inner.transfers)));
+        tasks::spawn(epoch_check::run(Arc::downgrade(&inner.epoch_check)));
+        tasks::spawn(fencing::run(Arc::downgrade(&inner.fencing)));
+        tasks::spawn(trust::run(Arc::downgrade(&inner.trust)));
         Ok(Self { inner })
     }
 
@@ -294,15 +277,15 @@ impl Replica {
     }
 
     pub fn id(&self) -> NodeId {
-        self.inner.id
+        self.inner.handles.id
     }
 
     pub fn cluster(&self) -> ClusterId {
-        self.inner.cluster
+        self.inner.handles.cluster
     }
 
     pub fn version(&self) -> &'static str {
-        self.inner.version
+        self.inner.handles.version
     }
 
     /// Waits until this node's state is at least as recent as before it was stopped: a leader is known, and all
@@ -310,33 +293,33 @@ impl Replica {
     ///
     /// This is for readiness checks. Linearizable reads do not depend on it.
     pub async fn recovered(&self, timeout: Duration) -> bool {
-        self.inner.raft.wait_for_recovery(Some(timeout)).await.is_ok()
+        self.inner.handles.raft.wait_for_recovery(Some(timeout)).await.is_ok()
     }
 
     /// Returns whether this node has caught up since it started, that is, whether at some point its state contained
     /// every write acknowledged up to that point.
     pub fn has_caught_up(&self) -> bool {
-        self.inner.caught_up.load(Ordering::Relaxed)
+        self.inner.reads.has_caught_up()
     }
 
     /// Returns `false` once this node has been unable to reach a leader with a quorum for several election timeouts.
     pub fn has_quorum(&self) -> bool {
-        !self.inner.quorum.is_lost()
+        self.inner.reads.has_quorum()
     }
 
     /// Returns whether this node has lost synced data and has not been refilled yet.
     pub fn is_refilling(&self) -> bool {
-        self.inner.refill.is_pending()
+        self.inner.handles.refill.is_pending()
     }
 
     /// Returns whether this node has applied entries that a leader has lost. It may hold their only copy.
     pub fn has_writes_leader_lost(&self) -> bool {
-        self.inner.outlived.load(Ordering::Relaxed)
+        self.inner.follower.outlived.load(Ordering::Relaxed)
     }
 
     /// Returns why the last attempt to write a checkpoint failed, if it did.
     pub fn checkpoint_failure(&self) -> Option<String> {
-        self.inner.checkpoints.failure()
+        self.inner.store.checkpoints.failure()
     }
 
     /// Proposes a command and waits for its outcome.
@@ -345,29 +328,29 @@ impl Replica {
     /// [`ProposeError::Unavailable`] means that nothing was appended. After [`ProposeError::Unknown`], the command may
     /// still be applied.
     pub async fn propose(&self, proposal: Proposal, deadline: impl Into<Instant>) -> Result<Receipt, ProposeError> {
-        self.inner.propose(proposal, deadline.into()).await
+        self.inner.writes.propose(proposal, deadline.into()).await
     }
 
     /// Like [`Self::propose`], but for a system command that is based on the current local state.
     pub async fn propose_as_system(&self, command: Command, timeout: Duration) -> Result<Receipt, ProposeError> {
-        let decided_at = self.inner.publisher.current().applied_index;
-        self.inner.propose_as_system(command, decided_at, timeout).await
+        let decided_at = self.inner.handles.publisher.current().applied_index;
+        self.inner.writes.propose_as_system(command, decided_at, timeout).await
     }
 
     /// Returns the time that this node and a quorum agree on, if this node is the leader. Use it for actions that must
     /// not be triggered by an incorrect clock.
     pub async fn agreed_time(&self) -> Option<Timestamp> {
-        self.inner.agreed_time().await
+        self.inner.cleanup.agreed_time().await
     }
 
     /// Returns the local state, which may be stale.
     pub fn local_state(&self) -> Arc<Published> {
-        self.inner.publisher.current()
+        self.inner.handles.publisher.current()
     }
 
     /// Subscribes to changes of identities, policies and keys on this node, starting with their current state.
     pub fn access_changes(&self) -> AccessChanges {
-        self.inner.publisher.access_changes()
+        self.inner.handles.publisher.access_changes()
     }
 
     /// Returns a state that contains every write acknowledged by any node before this call.
@@ -375,12 +358,12 @@ impl Replica {
     /// # Errors
     /// Returns [`NoQuorum`] if no read index could be obtained before the deadline.
     pub async fn read_barrier(&self, deadline: impl Into<Instant>) -> Result<Arc<Published>, NoQuorum> {
-        self.inner.read_barrier(deadline.into()).await
+        self.inner.reads.read_barrier(deadline.into()).await
     }
 
     /// Makes this node the sole member of a new cluster. Does nothing if it already has a membership.
     pub async fn initialize(&self, member: Member) -> Result<(), MembershipError> {
-        self.inner.initialize(member).await
+        self.inner.changes.initialize(member).await
     }
 
     /// Adds a node and promotes it to voter once it has caught up. Returns the new set of voters. Idempotent.
@@ -388,7 +371,7 @@ impl Replica {
     /// # Errors
     /// Fails if there is no leader, the ID belongs to another address, or the node does not catch up.
     pub async fn add_node(&self, id: NodeId, member: Member) -> Result<BTreeSet<NodeId>, MembershipError> {
-        Box::pin(self.inner.add_node(id, member)).await
+        Box::pin(self.inner.changes.add_node(id, member)).await
     }
 
     /// Permanently removes a node and returns the new set of voters. Idempotent. Removing an ID that was never added
@@ -397,7 +380,7 @@ impl Replica {
     /// # Errors
     /// Fails if there is no leader, or if too few of the remaining voters respond to form a quorum.
     pub async fn remove_node(&self, id: NodeId) -> Result<BTreeSet<NodeId>, MembershipError> {
-        Box::pin(self.inner.remove_node(id)).await
+        Box::pin(self.inner.changes.remove_node(id)).await
     }
 
     /// Transfers leadership to `to`, or to the most up-to-date voter if `to` is `None`, and returns the new leader. Can
@@ -407,27 +390,27 @@ impl Replica {
     /// Fails if there is no leader or no such voter takes over. After [`TransferError::Unknown`], the transfer may
     /// still complete.
     pub async fn transfer_leader(&self, to: Option<NodeId>) -> Result<NodeId, TransferError> {
-        Box::pin(self.inner.transfer_leader(to)).await
+        Box::pin(self.inner.transfers.transfer_leader(to)).await
     }
 
     /// Prepares for shutdown: transfers leadership if this node is the leader, and makes this node ineligible as a
     /// transfer target. Takes a few seconds at most, and returns early if no other node can lead.
     pub async fn resign(&self) {
-        self.inner.resign().await;
+        self.inner.transfers.resign().await;
     }
 
     pub fn members(&self) -> BTreeMap<NodeId, Member> {
-        self.inner.members()
+        self.inner.handles.view.members()
     }
 
     /// Writes a checkpoint on this node and purges the log behind it. Returns the checkpoint's log index.
     pub async fn checkpoint(&self) -> Result<u64, CheckpointError> {
-        self.inner.checkpoint_now().await
+        self.inner.store.checkpoint_now().await
     }
 
     /// Returns the applied index and digest of the local state.
     pub async fn digest(&self) -> (u64, [u8; 32]) {
-        self.inner.digest().await
+        self.inner.reporter.digest().await
     }
 
     /// Resolves with the reason when Raft or its storage fails fatally, the cluster reaches a level that this binary
@@ -435,10 +418,10 @@ impl Replica {
     pub async fn failed(&self) -> String {
         tokio::select! {
             biased;
-            unknown = self.inner.level.wait_unsupported() => return unknown.to_string(),
-            () = self.inner.stopped() => {}
+            unknown = self.inner.handles.level.wait_unsupported() => return unknown.to_string(),
+            () = self.inner.handles.view.stopped() => {}
         }
-        match &self.inner.raft.metrics().borrow_watched().running_state {
+        match &self.inner.handles.raft.metrics().borrow_watched().running_state {
             Err(fatal) => fatal.to_string(),
             Ok(()) => "raft has stopped".to_owned(),
         }
@@ -446,67 +429,10 @@ impl Replica {
 
     /// Stops Raft and waits for any checkpoint in progress. Acknowledged writes are already durable.
     pub async fn stop(&self) {
-        if let Err(error) = self.inner.raft.shutdown().await {
+        if let Err(error) = self.inner.handles.raft.shutdown().await {
             tracing::warn!(%error, "raft did not stop cleanly");
         }
-        self.inner.record_final_log_end().await;
-        self.inner.checkpoints.close().await;
-    }
-}
-
-/// Retries a linearizable read until it succeeds, so that an idle node also notices when it has caught up. openraft's
-/// own recovery finishes earlier, as soon as the node has the entries that it had before it stopped.
-async fn detect_catch_up(inner: Weak<ReplicaCore>) {
-    while let Some(inner) = inner.upgrade().filter(|inner| !inner.has_stopped()) {
-        if inner.read_barrier(Instant::now() + CATCH_UP_ATTEMPT).await.is_ok() {
-            return;
-        }
-        drop(inner);
-        tokio::time::sleep(CATCH_UP_PAUSE).await;
-    }
-}
-
-impl ReplicaCore {
-    pub(crate) fn has_stopped(&self) -> bool {
-        self.raft.metrics().borrow_watched().running_state.is_err()
-    }
-
-    /// Resolves when Raft has stopped.
-    pub(crate) async fn stopped(&self) {
-        // The server metrics channel closes when Raft stops and, unlike the full metrics, is not updated for every
-        // entry.
-        let mut server = self.server.clone();
-        while !self.has_stopped() && server.changed().await.is_ok() {}
-    }
-
-    /// Returns the leader known to this node.
-    pub(crate) fn leader(&self) -> Option<NodeId> {
-        self.server.borrow_watched().current_leader
-    }
-
-    /// Runs a call to `leader`. Returns `None` as soon as another node is known to lead, because a partitioned leader
-    /// would not respond until the call times out.
-    pub(crate) async fn unless_replaced<T>(&self, leader: NodeId, call: impl Future<Output = T>) -> Option<T> {
-        let mut server = self.server.clone();
-        let replaced =
-            async { while self.leader().is_none_or(|current| current == leader) && server.changed().await.is_ok() {} };
-        tokio::select! {
-            biased;
-            response = call => Some(response),
-            () = replaced => None,
-        }
-    }
-
-    /// Returns a client for node `id`, or `None` if it is not a member or its address cannot be dialled.
-    pub(crate) fn peer_client(&self, id: NodeId, traffic: Traffic) -> Option<PeerClient> {
-        let server = self.server.borrow_watched();
-        let node = server.membership_config.get_node(&id)?;
-        match self.peers.client(id, node, traffic) {
-            Ok(client) => Some(client),
-            Err(error) => {
-                tracing::warn!(%id, %error, "cannot dial member");
-                None
-            }
-        }
+        self.inner.store.record_final_log_end().await;
+        self.inner.store.checkpoints.close().await;
     }
 }

@@ -2,21 +2,28 @@
 
 use std::collections::BTreeMap;
 use std::io;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use futures_util::future::join_all;
 use openraft::ServerState;
 use openraft::async_runtime::watch::WatchReceiver;
 use proto::raft::v1 as pb;
+use storage::log::LogStore;
 use types::NodeId;
 
-use crate::data_dir::level::LevelReport;
+use crate::data_dir::level::{DataLevel, LevelReport};
+use crate::data_dir::refill::Refill;
+use crate::handles::Handles;
+use crate::health::ReportSource;
 use crate::maintenance::state_digests::HourlyDigest;
-use crate::membership::eviction;
-use crate::peer::client::{PeerClient, Traffic};
-use crate::raft::type_config::{LogId, ServerMetrics};
-use crate::raft::wire;
-use crate::replica::{Replica, ReplicaCore};
+use crate::membership::eviction::EvictionState;
+use crate::peer::settings_report::SettingsReport;
+use crate::raft::state_machine::Publisher;
+use crate::raft::type_config::{LogId, Raft, ServerMetrics};
+use crate::raft::view::RaftView;
+use crate::read::Reads;
+use crate::replica::Replica;
 
 /// Timeout for lightweight peer RPCs.
 pub(crate) const STATUS_TIMEOUT: Duration = Duration::from_secs(1);
@@ -85,18 +92,20 @@ pub enum PeerError {
 
 impl Replica {
     pub fn status(&self) -> LocalStatus {
-        self.inner.status()
+        self.inner.reporter.status()
     }
 
     /// Fetches a peer's status, with a timeout of one second.
     pub async fn peer_status(&self, id: NodeId) -> Result<PeerStatus, PeerError> {
-        self.inner.peer_status_of(id).await
+        self.inner.handles.calls.peer_status_of(id).await
     }
 
     /// Writes a checkpoint on a peer and returns its log index.
     pub async fn peer_checkpoint(&self, id: NodeId) -> Result<u64, PeerError> {
         let response = self
             .inner
+            .handles
+            .calls
             .call_peer(id, LONG_COMMAND_TIMEOUT, async move |mut peer| {
                 peer.local_checkpoint(pb::LocalCheckpointRequest::default()).await
             })
@@ -108,6 +117,8 @@ impl Replica {
     pub async fn peer_digest(&self, id: NodeId) -> Result<(u64, [u8; 32]), PeerError> {
         let response = self
             .inner
+            .handles
+            .calls
             .call_peer(id, LONG_COMMAND_TIMEOUT, async move |mut peer| {
                 peer.local_digest(pb::LocalDigestRequest {}).await
             })
@@ -123,7 +134,7 @@ impl Replica {
     /// peers that do not respond. A sealed peer reports 0.
     pub async fn peer_access_indexes(&self) -> BTreeMap<NodeId, u64> {
         let peers = self.members().into_keys().filter(|id| *id != self.id()).map(|id| async move {
-            let asked = self.inner.call_peer(id, STATUS_TIMEOUT, async move |mut peer| {
+            let asked = self.inner.handles.calls.call_peer(id, STATUS_TIMEOUT, async move |mut peer| {
                 peer.local_status(pb::LocalStatusRequest {}).await
             });
             asked.await.ok().map(|status| (id, status.access_index.unwrap_or(status.applied)))
@@ -142,11 +153,13 @@ impl Replica {
             }
             let asked = self
                 .inner
+                .handles
+                .calls
                 .call_peer(id, SEAL_TIMEOUT, async move |mut peer| peer.local_seal(pb::LocalSealRequest {}).await);
             (id, asked.await.map(|_| ()).map_err(|error| error.to_string()))
         });
         let mut nodes = join_all(others).await;
-        let custody = self.inner.custody.clone();
+        let custody = self.inner.handles.custody.clone();
         let own = tasks::blocking(move || custody.seal()).await.map_err(io::Error::other).flatten();
         nodes.push((self.id(), own.map_err(|error| error.to_string())));
         nodes.sort_by_key(|(id, _)| *id);
@@ -184,12 +197,48 @@ fn role_of(state: ServerState) -> Role {
     }
 }
 
-impl ReplicaCore {
+/// Reports on this node, to its own callers and to peers.
+pub(crate) struct Reporter {
+    pub(crate) health_report: ReportSource,
+    /// The settings in effect on this node, as reported to peers.
+    pub(crate) settings_report: Mutex<SettingsReport>,
+
+    // Shared with other parts.
+    pub(crate) view: RaftView,
+    raft: Raft,
+    publisher: Publisher,
+    pub(crate) log: Arc<dyn LogStore>,
+    level: Arc<DataLevel>,
+    pub(crate) refill: Arc<Refill>,
+    pub(crate) standing: Arc<EvictionState>,
+    pub(crate) reads: Arc<Reads>,
+}
+
+impl Reporter {
+    pub(crate) fn new(handles: &Handles, reads: &Arc<Reads>) -> Arc<Self> {
+        Arc::new(Self {
+            health_report: ReportSource::default(),
+            settings_report: Mutex::default(),
+            view: handles.view.clone(),
+            raft: handles.raft.clone(),
+            publisher: handles.publisher.clone(),
+            log: handles.log.clone(),
+            level: handles.level.clone(),
+            refill: handles.refill.clone(),
+            standing: handles.standing.clone(),
+            reads: reads.clone(),
+        })
+    }
+
+    pub(crate) fn level_report(&self) -> LevelReport {
+        self.level.report(self.publisher.current().state.level())
+    }
+
     pub(crate) fn status(&self) -> LocalStatus {
         let metrics = self.raft.metrics();
         let metrics = metrics.borrow_watched();
         let index = |id: Option<LogId>| id.map_or(0, |id| id.index);
-        let quorum = !self.quorum.is_lost();
+        let quorum = self.reads.has_quorum();
         LocalStatus {
             role: role_of(metrics.state),
             term: metrics.current_term,
@@ -201,38 +250,6 @@ impl ReplicaCore {
             quorum,
             levels: self.level_report(),
             digest: self.publisher.digests.last(),
-        }
-    }
-
-    pub(crate) async fn peer_status_of(&self, id: NodeId) -> Result<PeerStatus, PeerError> {
-        let response = self
-            .call_peer(id, STATUS_TIMEOUT, async move |mut peer| peer.local_status(pb::LocalStatusRequest {}).await)
-            .await?;
-        wire::status_from(response).map_err(|error| PeerError::Failed { id, why: error.to_string() })
-    }
-
-    pub(crate) async fn call_peer<T>(
-        &self,
-        id: NodeId,
-        timeout: Duration,
-        call: impl AsyncFnOnce(PeerClient) -> Result<tonic::Response<T>, tonic::Status>,
-    ) -> Result<T, PeerError> {
-        let peer = self.peer_client(id, Traffic::Command).ok_or(PeerError::NotAMember(id))?;
-        match tokio::time::timeout(timeout, call(peer)).await {
-            Ok(Ok(response)) => Ok(response.into_inner()),
-            Ok(Err(status)) => {
-                self.peers.inspect_response(&status);
-                Err(match status.code() {
-                    _ if eviction::is_removed_status(&status) => PeerError::CallerRemoved(id),
-                    tonic::Code::Unavailable => PeerError::NoResponse(id),
-                    // The connection broke during the request. A status sent by the peer has no source error.
-                    tonic::Code::Unknown | tonic::Code::Cancelled if std::error::Error::source(&status).is_some() => {
-                        PeerError::NoResponse(id)
-                    }
-                    _ => PeerError::Failed { id, why: status.message().to_owned() },
-                })
-            }
-            Err(_) => Err(PeerError::NoResponse(id)),
         }
     }
 

@@ -10,14 +10,13 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use proto::raft::v1 as pb;
-use state::{Command, Level, Levels, UnknownLevel};
+use state::{Level, Levels, UnknownLevel};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
 use crate::data_dir::node_file::DataDir;
 use crate::data_dir::rollback_detection::lock;
-use crate::replica::{Replica, ReplicaCore};
-use crate::write::propose::Receipt;
+use crate::replica::Replica;
 
 pub(crate) struct DataLevel {
     known: Levels,
@@ -89,7 +88,7 @@ impl DataLevel {
         }
     }
 
-    fn report(&self, state: Level) -> LevelReport {
+    pub(crate) fn report(&self, state: Level) -> LevelReport {
         let in_files = Level(self.in_files.load(Ordering::Relaxed));
         LevelReport { known: self.known, state, in_files, steady: lock(&self.steady_since).elapsed() }
     }
@@ -131,28 +130,7 @@ impl LevelReport {
 impl Replica {
     /// Returns the levels that this binary supports.
     pub fn known_levels(&self) -> Levels {
-        self.inner.level.known()
-    }
-}
-
-impl ReplicaCore {
-    pub(crate) fn level_report(&self) -> LevelReport {
-        self.level.report(self.publisher.current().state.level())
-    }
-
-    /// Returns a rejection if the command requires a higher level than the cluster's, or `None` if the command may be
-    /// proposed. Also returns `None` if there is no quorum: the level is then unknown, but the command cannot be
-    /// appended either.
-    pub(crate) async fn level_rejection(&self, command: &Command, deadline: Instant) -> Option<Receipt> {
-        // The level may have been raised by an entry that this node has not applied yet.
-        let current = self.read_barrier(deadline).await.ok()?;
-        let rejection = current.state.check_level(command).err()?;
-        Some(Receipt { index: current.applied_index, outcome: Err(rejection) })
-    }
-
-    /// Returns whether the level of the local state allows `command`.
-    pub(crate) fn allows(&self, command: &Command) -> bool {
-        command.level() == Level::FIRST || self.publisher.current().state.check_level(command).is_ok()
+        self.inner.handles.level.known()
     }
 }
 

@@ -9,10 +9,10 @@ use openraft::async_runtime::watch::WatchReceiver;
 use storage::log::{EndRecord, LogError, SegmentLog};
 use storage::repairs::{self, Component};
 
+use crate::data_dir::LocalStore;
 use crate::data_dir::rollback_detection::lock;
 use crate::membership::codec;
 use crate::raft::type_config::Membership;
-use crate::replica::ReplicaCore;
 
 /// How often a growing log's end is recorded. A new vote or membership is recorded at once.
 const RECORD_INTERVAL: Duration = Duration::from_millis(500);
@@ -54,12 +54,12 @@ impl EndRecorder {
 }
 
 /// Records the end of the log until Raft stops.
-pub(crate) async fn run(inner: Weak<ReplicaCore>) {
-    let Some(mut server) = inner.upgrade().map(|inner| inner.server.clone()) else { return };
+pub(crate) async fn run(store: Weak<LocalStore>) {
+    let Some(mut server) = store.upgrade().map(|store| store.view.server.clone()) else { return };
     let mut was_failing = false;
-    while let Some(inner) = inner.upgrade().filter(|inner| !inner.has_stopped()) {
-        let failure = inner.record_log_end().await.err();
-        drop(inner);
+    while let Some(store) = store.upgrade().filter(|store| !store.view.has_stopped()) {
+        let failure = store.record_log_end().await.err();
+        drop(store);
         if let Some(error) = failure.as_ref().filter(|_| !was_failing) {
             tracing::warn!(%error, "cannot record the end of the log; will retry");
         }
@@ -70,7 +70,7 @@ pub(crate) async fn run(inner: Weak<ReplicaCore>) {
     }
 }
 
-impl ReplicaCore {
+impl LocalStore {
     pub(crate) async fn record_log_end(&self) -> io::Result<()> {
         self.write_end_record(false).await
     }
@@ -85,7 +85,7 @@ impl ReplicaCore {
     async fn write_end_record(&self, is_final: bool) -> io::Result<()> {
         // A node that is being refilled passes through old memberships.
         let membership = (!self.refill.is_pending())
-            .then(|| codec::encode(self.server.borrow_watched().membership_config.membership()));
+            .then(|| codec::encode(self.view.server.borrow_watched().membership_config.membership()));
         let Some(log) = self.segments.clone() else { return Ok(()) };
         let (recorder, dir) = (self.end_recorder.clone(), self.dir.clone());
         let written = tasks::blocking(move || {

@@ -21,24 +21,28 @@
 
 use std::collections::BTreeSet;
 use std::io;
-use std::sync::{Mutex, Weak};
+use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
 use futures_util::future::join_all;
 use proto::raft::v1 as pb;
-use storage::log::LogId;
+use storage::log::{LogId, LogStore};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 use tonic::Status;
 use types::NodeId;
 
+use crate::data_dir::LocalStore;
+use crate::data_dir::node_file::DataDir;
 use crate::data_dir::repair::remove_damaged_files;
 use crate::data_dir::rollback_detection::lock;
-use crate::peer::client::Traffic;
+use crate::handles::Handles;
+use crate::peer::client::{Peers, Traffic};
 use crate::raft::log_store::to_store;
-use crate::raft::type_config::{Membership, Node};
+use crate::raft::type_config::{Membership, Node, Raft};
+use crate::raft::view::RaftView;
 use crate::raft::{adaptive_clock, wire};
-use crate::replica::ReplicaCore;
+use crate::read::Reads;
 use crate::status::STATUS_TIMEOUT;
 
 /// Far more Raft terms than can pass between two records of the log's end. Each takes a pre-vote round and a sync.
@@ -105,29 +109,56 @@ pub(crate) fn refilling() -> Status {
 }
 
 /// Runs until the node has been refilled. `membership` is the newest one before the loss.
-pub(crate) async fn run(inner: Weak<ReplicaCore>, loss: Loss, membership: Option<Membership>) {
+pub(crate) async fn run(refiller: Weak<Refiller>, loss: Loss, membership: Option<Membership>) {
     tracing::warn!("this node has lost synced data, and will not stand for election until it has been refilled");
     let mut has_warned = false;
-    while let Some(inner) = inner.upgrade().filter(|inner| !inner.has_stopped()) {
+    while let Some(refiller) = refiller.upgrade().filter(|refiller| !refiller.view.has_stopped()) {
         // The vote is committed only once the node follows a leader that was elected after the loss.
-        let has_leader = inner.log.state().vote.is_some_and(|vote| vote.committed);
-        if has_leader && inner.read_barrier(Instant::now() + BARRIER_TIMEOUT).await.is_ok() {
-            let Err(error) = inner.finish_refill().await else { return };
+        let has_leader = refiller.log.state().vote.is_some_and(|vote| vote.committed);
+        if has_leader && refiller.reads.read_barrier(Instant::now() + BARRIER_TIMEOUT).await.is_ok() {
+            let Err(error) = refiller.finish_refill().await else { return };
             if !std::mem::replace(&mut has_warned, true) {
                 tracing::warn!(%error, "cannot record that this node has been refilled; will retry");
             }
         } else if let Some(membership) = membership.as_ref().filter(|_| !loss.is_exact)
-            && let Some(ends) = inner.survey_voters(membership).await
+            && let Some(ends) = refiller.survey_voters(membership).await
         {
             let last = ends.into_iter().fold(loss.last, Ord::max);
-            *lock(&inner.refill.0) = Some(Loss { last, is_exact: true });
+            *lock(&refiller.refill.0) = Some(Loss { last, is_exact: true });
         }
-        drop(inner);
+        drop(refiller);
         tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
-impl ReplicaCore {
+/// Lifts the restriction on votes as the lost data returns.
+pub(crate) struct Refiller {
+    id: NodeId,
+    view: RaftView,
+    raft: Raft,
+    log: Arc<dyn LogStore>,
+    dir: Arc<Mutex<DataDir>>,
+    refill: Arc<Refill>,
+    peers: Arc<Peers>,
+    reads: Arc<Reads>,
+    store: Arc<LocalStore>,
+}
+
+impl Refiller {
+    pub(crate) fn new(handles: &Handles, reads: &Arc<Reads>, store: &Arc<LocalStore>) -> Arc<Self> {
+        Arc::new(Self {
+            id: handles.id,
+            view: handles.view.clone(),
+            raft: handles.raft.clone(),
+            log: handles.log.clone(),
+            dir: handles.dir.clone(),
+            refill: handles.refill.clone(),
+            peers: handles.peers.clone(),
+            reads: reads.clone(),
+            store: store.clone(),
+        })
+    }
+
     /// Returns the last log entries of all other voters. Returns `None` if one of them does not respond, or knows of a
     /// voter that was not asked.
     async fn survey_voters(&self, membership: &Membership) -> Option<Vec<Option<LogId>>> {
@@ -164,7 +195,7 @@ impl ReplicaCore {
         let flush = tasks::blocking(move || log.append(Vec::new(), Box::new(move |result| drop(done.send(result)))));
         flush.await.map_err(io::Error::other)?;
         durable.await.map_err(io::Error::other)??;
-        self.record_log_end().await?;
+        self.store.record_log_end().await?;
         let dir = self.dir.clone();
         let finish = tasks::blocking(move || {
             let mut dir = lock(&dir);

@@ -30,11 +30,15 @@ use tonic::Status;
 use tonic::metadata::{AsciiMetadataValue, MetadataMap};
 use types::{NodeId, Timestamp};
 
+use crate::clock::Clock;
 use crate::data_dir::node_file::{DataDir, DataDirError};
 use crate::data_dir::tombstone::Tombstone;
-use crate::membership::eviction::EvictionReason;
+use crate::handles::Handles;
+use crate::membership::eviction::{EvictionReason, EvictionState};
 use crate::raft::state_machine::Publisher;
-use crate::replica::{Replica, ReplicaCore};
+use crate::raft::view::RaftView;
+use crate::replica::Replica;
+use crate::write::Writes;
 
 /// Metadata key for the sender's data directory ID and boots.
 pub(crate) const BOOTS_METADATA: &str = "conclave-boots";
@@ -167,7 +171,7 @@ pub(crate) struct BootRecords {
     own: ArcSwap<OwnReport>,
     publisher: Publisher,
     heard: Mutex<PeerReports>,
-    news: Notify,
+    news: Arc<Notify>,
     /// Set after the attempt to write this directory's tombstone, whether or not it succeeded.
     condemned: watch::Sender<Option<Tombstone>>,
 }
@@ -190,7 +194,7 @@ impl BootRecords {
             own: ArcSwap::new(own),
             publisher,
             heard: Mutex::default(),
-            news: Notify::new(),
+            news: Arc::default(),
             condemned: watch::Sender::new(None),
         })
     }
@@ -305,9 +309,9 @@ impl BootRecords {
         known.proves_rollback(&self.own.load().report)
     }
 
-    /// Wakes the background task.
-    pub(crate) fn wake(&self) {
-        self.news.notify_one();
+    /// Returns what wakes the background task.
+    pub(crate) fn waker(&self) -> Arc<Notify> {
+        self.news.clone()
     }
 
     /// Updates the `node` file first, and only then the report sent to peers.
@@ -359,31 +363,31 @@ impl Replica {
     /// Resolves when this node's data directory must never be used again, because it is a stale copy or because the
     /// cluster was restored from a backup without this node. Returns the error that the process should exit with.
     pub async fn tombstoned(&self) -> DataDirError {
-        let mut condemned = self.inner.peers.boots.condemned.subscribe();
+        let mut condemned = self.inner.handles.boots.condemned.subscribe();
         let reason = condemned.wait_for(Option::is_some).await.ok().and_then(|reason| *reason);
         match reason {
-            Some(reason) => lock(&self.inner.peers.boots.dir).startup_error(reason),
+            Some(reason) => lock(&self.inner.handles.boots.dir).startup_error(reason),
             None => std::future::pending().await,
         }
     }
 }
 
 /// Records and registers boots until the replica is dropped.
-pub(crate) async fn run(inner: Weak<ReplicaCore>) {
-    let Some(records) = inner.upgrade().map(|inner| inner.peers.clone()) else { return };
+pub(crate) async fn run(boot_tracker: Weak<BootTracker>) {
+    let Some(records) = boot_tracker.upgrade().map(|boot_tracker| boot_tracker.boots.clone()) else { return };
     let mut turns = BootTaskState::default();
     loop {
         tokio::select! {
-            () = records.boots.news.notified() => {}
+            () = records.news.notified() => {}
             () = tokio::time::sleep(POLL_INTERVAL) => {}
         }
-        let Some(inner) = inner.upgrade() else { return };
-        if inner.has_stopped() {
+        let Some(boot_tracker) = boot_tracker.upgrade() else { return };
+        if boot_tracker.view.has_stopped() {
             return;
         }
-        inner.maintain_boots(&mut turns).await;
-        if inner.eviction_reason().is_some() {
-            inner.write_tombstone().await;
+        boot_tracker.maintain_boots(&mut turns).await;
+        if boot_tracker.standing.current().is_some() {
+            boot_tracker.write_tombstone().await;
             return;
         }
     }
@@ -405,23 +409,48 @@ impl BootTaskState {
     }
 }
 
-impl ReplicaCore {
+/// Records this node's boots and, on the leader, registers those of all members.
+pub(crate) struct BootTracker {
+    id: NodeId,
+    data: DataId,
+    view: RaftView,
+    publisher: Publisher,
+    standing: Arc<EvictionState>,
+    boots: Arc<BootRecords>,
+    clock: Arc<dyn Clock>,
+    writes: Arc<Writes>,
+}
+
+impl BootTracker {
+    pub(crate) fn new(handles: &Handles, writes: &Arc<Writes>) -> Arc<Self> {
+        Arc::new(Self {
+            id: handles.id,
+            data: handles.data,
+            view: handles.view.clone(),
+            publisher: handles.publisher.clone(),
+            standing: handles.standing.clone(),
+            boots: handles.boots.clone(),
+            clock: handles.clock.clone(),
+            writes: writes.clone(),
+        })
+    }
+
     async fn maintain_boots(&self, turns: &mut BootTaskState) {
         let now = self.clock.now();
         let mine = self.publisher.current().state.node_boot(self.id).map(|known| KnownBoot::from(&**known));
-        if mine.is_some_and(|mine| self.peers.boots.is_contradicted_by(mine)) {
-            self.peers.evict(EvictionReason::OlderCopy);
+        if mine.is_some_and(|mine| self.boots.is_contradicted_by(mine)) {
+            self.standing.evict(EvictionReason::OlderCopy);
         }
-        if self.eviction_reason().is_some() {
+        if self.standing.current().is_some() {
             return;
         }
         let raise = turns.is_due(now);
         let registered = mine.filter(|mine| mine.data == self.data).map(|mine| mine.boot);
-        let is_behind = registered.is_some_and(|boot| self.peers.boots.own.load().report.boots.first() != boot);
+        let is_behind = registered.is_some_and(|boot| self.boots.own.load().report.boots.first() != boot);
         if raise || is_behind {
-            let peers = self.peers.clone();
+            let boots = self.boots.clone();
             let written = tasks::blocking(move || {
-                peers.boots.write(|dir| {
+                boots.write(|dir| {
                     registered.map_or(Ok(()), |boot| dir.mark_registered(boot))?;
                     if raise { dir.record_boot() } else { Ok(()) }
                 })
@@ -439,18 +468,18 @@ impl ReplicaCore {
                 Ok(Err(_)) | Err(_) => {}
             }
         }
-        if self.leader() == Some(self.id) {
+        if self.view.leader() == Some(self.id) {
             self.register_boots().await;
         }
     }
 
     /// Registers new boots in the replicated state. Failures are retried by the next poll or the next leader.
     async fn register_boots(&self) {
-        let members: Vec<NodeId> = self.members().into_keys().collect();
-        for command in self.peers.boots.pending_commands(&members) {
+        let members: Vec<NodeId> = self.view.members().into_keys().collect();
+        for command in self.boots.pending_commands(&members) {
             let kind = command.kind();
             let decided_at = self.publisher.current().applied_index;
-            match self.propose_as_system(command, decided_at, REGISTER_TIMEOUT).await {
+            match self.writes.propose_as_system(command, decided_at, REGISTER_TIMEOUT).await {
                 Ok(receipt) if receipt.outcome.is_ok() => tracing::debug!(kind, "boot registered"),
                 Ok(_) => tracing::warn!(kind, "a node's boot report contradicts the replicated state"),
                 Err(error) => tracing::debug!(kind, %error, "boot not registered yet"),
@@ -460,17 +489,17 @@ impl ReplicaCore {
 
     /// Writes a tombstone if the eviction reason means that this directory must never be used again.
     async fn write_tombstone(&self) {
-        let reason = match self.eviction_reason() {
+        let reason = match self.standing.current() {
             Some(EvictionReason::OlderCopy) => Tombstone::OlderCopy,
             Some(EvictionReason::Superseded(life)) => Tombstone::Superseded(life),
             Some(EvictionReason::Removed | EvictionReason::OtherData) | None => return,
         };
-        let peers = self.peers.clone();
-        let condemned = tasks::blocking(move || peers.boots.write(|dir| dir.write_tombstone(reason))).await;
+        let boots = self.boots.clone();
+        let condemned = tasks::blocking(move || boots.write(|dir| dir.write_tombstone(reason))).await;
         if !matches!(condemned, Ok(Ok(()))) {
             tracing::warn!("cannot mark the data directory as permanently unusable");
         }
-        self.peers.boots.condemned.send_replace(Some(reason));
+        self.boots.condemned.send_replace(Some(reason));
     }
 }
 

@@ -24,20 +24,24 @@ use futures_util::stream::{self, BoxStream};
 use futures_util::{Stream, StreamExt};
 use proto::raft::v1 as pb;
 use state::State;
-use storage::Keyring;
 use storage::backup::{BackupWriter, FullBackup};
-use tokio::sync::mpsc;
+use storage::{Barrier, Keyring};
+use tokio::sync::{Semaphore, mpsc};
 use tokio::time::Instant;
 use tonic::Status;
 use types::{NodeId, limits};
 
+use crate::clock::Clock;
 use crate::config::Custody;
 use crate::data_dir::rollback_detection::lock;
+use crate::handles::Handles;
+use crate::peer::calls::PeerCalls;
 use crate::peer::client::Traffic;
 use crate::raft::checkpoint::head_of;
-use crate::raft::type_config::SnapshotMeta;
+use crate::raft::state_machine::Publisher;
+use crate::raft::type_config::{Raft, SnapshotMeta};
 use crate::read::read_index::NoQuorum;
-use crate::replica::{Replica, ReplicaCore};
+use crate::replica::Replica;
 
 /// Number of chunks buffered ahead of the reader.
 const BUFFERED_CHUNKS: usize = 4;
@@ -137,35 +141,65 @@ impl Replica {
     /// Starts a backup that contains every write acknowledged before this call.
     pub async fn backup(&self, series: Series, deadline: impl Into<Instant>) -> Result<Backup, BackupError> {
         let deadline = deadline.into();
-        let index = self.inner.read_barrier(deadline).await?.applied_index;
+        let index = self.inner.reads.read_barrier(deadline).await?.applied_index;
         let (maker, since) = series.since.map(|full| (full.node, full.index)).unzip();
         let remember_ms = u64::try_from(series.remember.as_millis()).unwrap_or(u64::MAX);
         let request = pb::BackupRequest { index, since, remember_ms };
-        let mut followers = self.inner.responsive_voters().unwrap_or_default();
-        followers.retain(|follower| follower.id != self.inner.id);
+        let mut followers = self.inner.transfers.responsive_voters().unwrap_or_default();
+        followers.retain(|follower| follower.id != self.inner.handles.id);
         followers.sort_by_key(|follower| (Some(follower.id) != maker, Reverse(follower.matched)));
         for follower in followers {
-            match self.inner.start_remote_backup(follower.id, request).await {
+            match self.inner.backups.start_remote_backup(follower.id, request).await {
                 Ok(backup) => return Ok(backup),
                 Err(error) => {
                     tracing::info!(follower = %follower.id, %error, "follower cannot create the backup; trying another node")
                 }
             }
         }
-        self.inner.start_local_backup(request, deadline).await
+        self.inner.backups.start_local_backup(request, deadline).await
     }
 
     /// Returns the cluster's keyring from the local state, falling back to the keyring file. May block.
     pub fn keyring(&self) -> io::Result<Keyring> {
-        keyring_of(&self.inner.publisher.current().state, &*self.inner.custody)
+        keyring_of(&self.inner.handles.publisher.current().state, &*self.inner.handles.custody)
     }
 }
 
-impl ReplicaCore {
+/// Creates backups, here or on a follower.
+pub(crate) struct Backups {
+    /// Limits concurrent backups.
+    pub(crate) permits: Arc<Semaphore>,
+    remembered: RetainedBase,
+
+    // Shared with other parts.
+    id: NodeId,
+    raft: Raft,
+    publisher: Publisher,
+    calls: PeerCalls,
+    barrier: Arc<Barrier>,
+    clock: Arc<dyn Clock>,
+    custody: Arc<dyn Custody>,
+}
+
+impl Backups {
+    pub(crate) fn new(handles: &Handles) -> Arc<Self> {
+        Arc::new(Self {
+            permits: Arc::new(Semaphore::new(limits::CONCURRENT_BACKUPS)),
+            remembered: RetainedBase::default(),
+            id: handles.id,
+            raft: handles.raft.clone(),
+            publisher: handles.publisher.clone(),
+            calls: handles.calls.clone(),
+            barrier: handles.barrier.clone(),
+            clock: handles.clock.clone(),
+            custody: handles.custody.clone(),
+        })
+    }
+
     /// Starts a backup on `follower`.
     async fn start_remote_backup(&self, follower: NodeId, request: pb::BackupRequest) -> Result<Backup, BackupError> {
         let mut peer =
-            self.peer_client(follower, Traffic::Backup).ok_or_else(|| aborted("the node is not a member"))?;
+            self.calls.peer_client(follower, Traffic::Backup).ok_or_else(|| aborted("the node is not a member"))?;
         let begin = async {
             let mut messages = peer.backup(request).await?.into_inner();
             let first = messages.message().await?;
@@ -174,7 +208,7 @@ impl ReplicaCore {
         let started =
             tokio::time::timeout(BEGIN_TIMEOUT, begin).await.map_err(|_| aborted("the node did not respond"))?;
         let started = started
-            .inspect_err(|status| self.peers.inspect_response(status))
+            .inspect_err(|status| self.calls.inspect_response(status))
             .map_err(|status| aborted_by_peer(&status))?;
         let (first, messages) = started.ok_or_else(|| aborted("the node sent an empty response"))?;
         let secrets = first.secrets;
@@ -191,7 +225,7 @@ impl ReplicaCore {
         deadline: Instant,
     ) -> Result<Backup, BackupError> {
         let pb::BackupRequest { index, since, remember_ms } = request;
-        let turn = self.backups.clone().try_acquire_owned().map_err(|_| BackupError::Busy)?;
+        let turn = self.permits.clone().try_acquire_owned().map_err(|_| BackupError::Busy)?;
         let reached = tokio::time::timeout_at(deadline, self.publisher.applied_at_least(index)).await;
         reached.map_err(|_| NoQuorum)?.ok_or_else(|| aborted("the node is stopping"))?;
         let whole =

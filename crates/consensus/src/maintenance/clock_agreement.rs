@@ -12,8 +12,9 @@ use futures_util::future::join_all;
 use proto::raft::v1 as pb;
 use types::{NodeId, Timestamp, limits};
 
+use crate::maintenance::Cleanup;
 use crate::peer::client::PeerClient;
-use crate::replica::{Replica, ReplicaCore};
+use crate::replica::Replica;
 
 /// Timeout for reading a peer's clock. A peer that takes longer counts as disagreeing, because it is too uncertain when
 /// its clock was read.
@@ -57,23 +58,27 @@ impl Agreement {
 impl Replica {
     /// Returns the current time if this node's time agrees with its own system clock and with those of a quorum.
     pub async fn quorum_time(&self) -> Option<Timestamp> {
-        let clock = &self.inner.clock;
-        self.inner.quorum_time().await.filter(|_| clock.now().abs_diff(clock.system()) <= limits::PURGE_CLOCK_SKEW)
+        let clock = &self.inner.handles.clock;
+        self.inner
+            .cleanup
+            .quorum_time()
+            .await
+            .filter(|_| clock.now().abs_diff(clock.system()) <= limits::PURGE_CLOCK_SKEW)
     }
 }
 
-impl ReplicaCore {
+impl Cleanup {
     /// Runs one check. Returns a time that has passed according to this node and a quorum, or `None` if they disagree
     /// or this node is not the leader.
     pub(crate) async fn agreed_time(&self) -> Option<Timestamp> {
-        if self.leader() != Some(self.id) {
+        if self.view.leader() != Some(self.id) {
             return None;
         }
         Some(self.quorum_time().await?.min(self.clock.earliest()))
     }
 
     async fn quorum_time(&self) -> Option<Timestamp> {
-        let voters = self.voters();
+        let voters = self.view.voters();
         // A learner's own clock does not count.
         let needed = voters.len() / 2 + 1 + usize::from(!voters.contains(&self.id));
         let own = self.clock.now();
@@ -84,7 +89,7 @@ impl ReplicaCore {
     async fn read_clock(&self, id: NodeId) -> Option<Reading> {
         let before = self.clock.now();
         let call = async |mut peer: PeerClient| peer.local_clock(pb::LocalClockRequest {}).await;
-        let response = self.call_peer(id, CLOCK_TIMEOUT, call).await.ok()?;
+        let response = self.calls.call_peer(id, CLOCK_TIMEOUT, call).await.ok()?;
         Some(Reading { before, peer: Timestamp::from_millis(response.now_ms), after: self.clock.now() })
     }
 }

@@ -16,9 +16,9 @@ use storage::log::{LogStore, Payload};
 use storage::{RetainedData as StateHoldings, payload_term};
 use types::{NodeId, limits};
 
-use crate::data_dir::node_file;
+use crate::data_dir::{LocalStore, node_file};
 use crate::raft::checkpoint::CheckpointError;
-use crate::replica::{Replica, ReplicaCore};
+use crate::replica::Replica;
 use crate::status::PeerError;
 
 /// Timeout for compacting one node.
@@ -63,7 +63,7 @@ impl Replica {
     pub async fn holdings(&self) -> BTreeMap<NodeId, Result<Holdings, String>> {
         let asked = self.members().into_keys().map(|id| async move {
             let said = if id == self.id() {
-                self.inner.holdings().await.map_err(|error| error.to_string())
+                self.inner.store.holdings().await.map_err(|error| error.to_string())
             } else {
                 self.peer_holdings(id).await.map_err(|error| error.to_string())
             };
@@ -75,6 +75,8 @@ impl Replica {
     async fn peer_holdings(&self, id: NodeId) -> Result<Holdings, PeerError> {
         let said = self
             .inner
+            .handles
+            .calls
             .call_peer(id, HOLDINGS_TIMEOUT, async move |mut peer| {
                 peer.local_holdings(pb::LocalHoldingsRequest {}).await
             })
@@ -84,11 +86,13 @@ impl Replica {
 
     pub async fn compact(&self, id: NodeId) -> Result<(), String> {
         if id == self.id() {
-            return self.inner.compact().await.map_err(|error| error.to_string());
+            return self.inner.store.compact().await.map_err(|error| error.to_string());
         }
         let request = pb::LocalCheckpointRequest { compact: true, level: 0 };
         let asked = self
             .inner
+            .handles
+            .calls
             .call_peer(id, COMPACTION_TIMEOUT, async move |mut peer| peer.local_checkpoint(request).await)
             .await;
         asked.map(|_| ()).map_err(|error| error.to_string())
@@ -104,7 +108,7 @@ impl Replica {
     }
 }
 
-impl ReplicaCore {
+impl LocalStore {
     pub(crate) async fn holdings(&self) -> io::Result<Holdings> {
         let (log, checkpoints, dir) = (self.log.clone(), self.checkpoints.clone(), self.incoming.clone());
         let is_receiving = self.receiving.try_lock().is_err() || self.refill.is_pending();
@@ -151,7 +155,7 @@ impl ReplicaCore {
         self.checkpoints.rewrite().await?;
         self.raft.trigger().purge_log(checkpoint).await.map_err(|_| CheckpointError::Stopping)?;
         while self.log.on_disk_from() <= must_go.min(checkpoint) {
-            if self.has_stopped() {
+            if self.view.has_stopped() {
                 return Err(CheckpointError::Stopping.into());
             }
             tokio::time::sleep(POLL_INTERVAL).await;

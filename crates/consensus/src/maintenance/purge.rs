@@ -18,8 +18,9 @@ use state::{Command, EncryptionKey, Purge, PurgeAccount, PurgeKeys, Secret, Secr
 use tokio::time::Instant;
 use types::{AccountId, KeyId, Timestamp, limits};
 
+use crate::maintenance::Cleanup;
 use crate::maintenance::clock_agreement::Agreement;
-use crate::replica::{Replica, ReplicaCore};
+use crate::replica::Replica;
 use crate::write::propose::ProposeError;
 
 /// How often the leader checks for expired windows.
@@ -45,20 +46,20 @@ impl Replica {
     /// closed accounts.
     pub fn on_purge(&self, witness: impl Fn(Purged<'_>) + Send + Sync + 'static) {
         // A node has only one service, so this is set once.
-        let _first = self.inner.purge_witness.set(Box::new(witness));
+        let _first = self.inner.cleanup.purge_witness.set(Box::new(witness));
     }
 }
 
 /// Runs purges periodically until the replica is dropped.
-pub(crate) async fn run(inner: Weak<ReplicaCore>) {
+pub(crate) async fn run(cleanup: Weak<Cleanup>) {
     let (mut agreement, mut pause) = (Agreement::default(), POLL_INTERVAL);
     loop {
         tokio::time::sleep(pause).await;
-        let Some(inner) = inner.upgrade() else { return };
-        if inner.has_stopped() || inner.eviction_reason().is_some() {
+        let Some(cleanup) = cleanup.upgrade() else { return };
+        if cleanup.view.has_stopped() || cleanup.standing.current().is_some() {
             return;
         }
-        pause = if inner.purge_due(&mut agreement).await { PAUSE } else { POLL_INTERVAL };
+        pause = if cleanup.purge_due(&mut agreement).await { PAUSE } else { POLL_INTERVAL };
     }
 }
 
@@ -85,14 +86,14 @@ pub(crate) fn plan(state: &State, now: Timestamp) -> PurgePlan {
     PurgePlan { secrets, keys, account: state.accounts_due(now).next() }
 }
 
-impl ReplicaCore {
+impl Cleanup {
     /// Runs one purge pass, which does nothing unless this node is the leader. Returns whether more resources are due
     /// and can be purged immediately.
     pub(crate) async fn purge_due(&self, agreement: &mut Agreement) -> bool {
         let published = self.publisher.current();
         let is_due =
             !published.state.is_paused_after_restore() && !plan(&published.state, self.clock.earliest()).is_empty();
-        if self.leader() != Some(self.id) || !is_due {
+        if self.view.leader() != Some(self.id) || !is_due {
             *agreement = Agreement::default();
             return false;
         }
@@ -159,7 +160,7 @@ impl ReplicaCore {
             account.map(|account| Command::PurgeAccount(PurgeAccount { account, not_after })),
         ];
         for command in commands.into_iter().flatten() {
-            if self.propose_as_system(command, decided_at, limits::REQUEST_DEADLINE).await?.outcome.is_err() {
+            if self.writes.propose_as_system(command, decided_at, limits::REQUEST_DEADLINE).await?.outcome.is_err() {
                 return Err(PurgeError::Refused);
             }
         }

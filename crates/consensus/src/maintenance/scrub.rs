@@ -13,8 +13,8 @@ use std::time::Duration;
 use storage::repairs::{self, Component};
 use tokio::time::Instant;
 
+use crate::data_dir::LocalStore;
 use crate::data_dir::rollback_detection::lock;
-use crate::replica::ReplicaCore;
 
 /// The delay before the first pass, and after a pass that failed.
 const SHORT_PAUSE: Duration = Duration::from_secs(5);
@@ -26,19 +26,19 @@ const MAX_PAUSE: Duration = Duration::from_hours(1);
 const QUIET_PERIOD: Duration = Duration::from_secs(3);
 
 /// Scrubs until Raft stops.
-pub(crate) async fn run(inner: Weak<ReplicaCore>) {
+pub(crate) async fn run(store: Weak<LocalStore>) {
     let (mut pause, mut postponed, mut was_failing) = (SHORT_PAUSE, Duration::ZERO, false);
     loop {
         tokio::time::sleep(pause).await;
-        let Some(inner) = inner.upgrade().filter(|inner| !inner.has_stopped()) else { return };
-        if postponed < PAUSE && !inner.checkpoints.is_idle_for(QUIET_PERIOD) {
+        let Some(store) = store.upgrade().filter(|store| !store.view.has_stopped()) else { return };
+        if postponed < PAUSE && !store.checkpoints.is_idle_for(QUIET_PERIOD) {
             (pause, postponed) = (QUIET_PERIOD, postponed + QUIET_PERIOD);
             continue;
         }
         let began = Instant::now();
         let failure = tokio::select! {
-            scrubbed = Box::pin(inner.scrub()) => scrubbed.err(),
-            () = inner.stopped() => return,
+            scrubbed = Box::pin(store.scrub()) => scrubbed.err(),
+            () = store.view.stopped() => return,
         };
         if let Some(error) = &failure {
             tracing::warn!(%error, "cannot check or repair the data directory; will retry");
@@ -49,7 +49,7 @@ pub(crate) async fn run(inner: Weak<ReplicaCore>) {
     }
 }
 
-impl ReplicaCore {
+impl LocalStore {
     /// Runs one pass. A failure in one part does not skip the others.
     pub(crate) async fn scrub(&self) -> io::Result<()> {
         let checkpoint = self.checkpoints.scrub().await;

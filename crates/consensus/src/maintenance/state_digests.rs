@@ -16,7 +16,8 @@ use tokio::sync::Notify;
 use types::{NodeId, Timestamp};
 
 use crate::data_dir::rollback_detection::lock;
-use crate::replica::{Replica, ReplicaCore};
+use crate::maintenance::upgrade::Upgrades;
+use crate::replica::Replica;
 
 const HOUR_MS: u64 = 60 * 60 * 1_000;
 /// Interval between comparisons. Peers finish computing their digests at different times.
@@ -76,33 +77,34 @@ impl Digests {
 impl Replica {
     /// Returns the members whose state differed from this node's at the last comparison.
     pub fn differing_members(&self) -> BTreeSet<NodeId> {
-        lock(&self.inner.publisher.digests.differing).clone()
+        lock(&self.inner.handles.publisher.digests.differing).clone()
     }
 }
 
 /// Computes and compares digests until the replica is dropped.
-pub(crate) async fn run(inner: Weak<ReplicaCore>, digests: Arc<Digests>) {
+pub(crate) async fn run(upgrades: Weak<Upgrades>, digests: Arc<Digests>) {
     loop {
         let is_due = tokio::time::timeout(COMPARE_INTERVAL, digests.is_due.notified()).await.is_ok();
         if is_due {
             digests.compute().await;
             continue;
         }
-        let Some(inner) = inner.upgrade().filter(|inner| !inner.has_stopped()) else { return };
-        inner.compare_digests().await;
+        let Some(upgrades) = upgrades.upgrade().filter(|upgrades| !upgrades.view.has_stopped()) else { return };
+        upgrades.compare_digests().await;
     }
 }
 
-impl ReplicaCore {
+impl Upgrades {
     /// Compares this node's last digest with each member that has a digest for the same index, and returns the members
     /// that differ. For the other members, the result of the previous comparison is kept.
     pub(crate) async fn compare_digests(&self) -> BTreeSet<NodeId> {
         let digests = &self.publisher.digests;
         let Some(own) = digests.last() else { return BTreeSet::new() };
-        let members = self.members();
+        let members = self.view.members();
         let others = members.keys().copied().filter(|id| *id != self.id);
-        let told =
-            join_all(others.map(|id| async move { Some((id, self.peer_status_of(id).await.ok()?.status.digest?)) }));
+        let told = join_all(
+            others.map(|id| async move { Some((id, self.calls.peer_status_of(id).await.ok()?.status.digest?)) }),
+        );
         let told = told.await.into_iter().flatten();
         let mut differing = lock(&digests.differing);
         differing.retain(|id| members.contains_key(id));

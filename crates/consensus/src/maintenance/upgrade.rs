@@ -33,9 +33,20 @@ use state::{Command, Level, Levels, Refusal, SetLevel, Touch};
 use tokio::time::Instant;
 use types::{ApiError, NodeId};
 
-use crate::data_dir::level::LevelReport;
+use crate::clock::Clock;
+use crate::data_dir::LocalStore;
+use crate::data_dir::level::{DataLevel, LevelReport};
+use crate::handles::Handles;
 use crate::maintenance::compaction::CompactionError;
-use crate::replica::{Replica, ReplicaCore};
+use crate::membership::eviction::EvictionState;
+use crate::peer::audit_replication::AuditTrail;
+use crate::peer::calls::PeerCalls;
+use crate::raft::state_machine::Publisher;
+use crate::raft::view::RaftView;
+use crate::read::Reads;
+use crate::replica::Replica;
+use crate::status::Reporter;
+use crate::write::Writes;
 use crate::write::propose::ProposeError;
 
 /// How long every member must have been running before the level is raised automatically.
@@ -135,7 +146,7 @@ impl UpgradeStatus {
 
 impl Replica {
     pub async fn upgrade_status(&self) -> UpgradeStatus {
-        self.inner.upgrade_status().await
+        self.inner.upgrades.upgrade_status().await
     }
 
     /// Immediately raises the level to the newest one that any member supports, and releases any hold.
@@ -145,19 +156,19 @@ impl Replica {
     pub async fn finalize_upgrade(&self) -> Result<UpgradeStatus, UpgradeError> {
         let deadline = Instant::now() + CHANGE_TIMEOUT;
         loop {
-            let status = self.inner.current_levels(deadline).await?;
+            let status = self.inner.upgrades.current_levels(deadline).await?;
             let newest = status.newest();
             if status.level == newest && status.held {
-                self.inner.set_level(SetLevel { from: newest, to: newest, held: false }, deadline).await?;
+                self.inner.upgrades.set_level(SetLevel { from: newest, to: newest, held: false }, deadline).await?;
                 continue;
             }
             if status.level == newest {
-                return Ok(self.inner.wait_for_level_on_disk(newest).await);
+                return Ok(self.inner.upgrades.wait_for_level_on_disk(newest).await);
             }
             status.ensure_all_support(newest)?;
             status.ensure_states_match()?;
             let rise = SetLevel { from: status.level, to: status.level.next(), held: false };
-            self.inner.set_level(rise, deadline).await?;
+            self.inner.upgrades.set_level(rise, deadline).await?;
         }
     }
 
@@ -168,7 +179,7 @@ impl Replica {
     pub async fn hold_upgrade(&self) -> Result<UpgradeStatus, UpgradeError> {
         let deadline = Instant::now() + CHANGE_TIMEOUT;
         loop {
-            let status = self.inner.current_levels(deadline).await?;
+            let status = self.inner.upgrades.current_levels(deadline).await?;
             let level = status.level;
             if status.held {
                 return Ok(status);
@@ -180,7 +191,7 @@ impl Replica {
                         .to_owned(),
                 ));
             }
-            self.inner.set_level(SetLevel { from: level, to: level, held: true }, deadline).await?;
+            self.inner.upgrades.set_level(SetLevel { from: level, to: level, held: true }, deadline).await?;
         }
     }
 
@@ -193,7 +204,7 @@ impl Replica {
     /// identifies an unreachable member.
     pub async fn revert_upgrade(&self, from: Level) -> Result<UpgradeStatus, UpgradeError> {
         let deadline = Instant::now() + CHANGE_TIMEOUT;
-        let status = self.inner.current_levels(deadline).await?;
+        let status = self.inner.upgrades.current_levels(deadline).await?;
         let Some(lower) = from.previous() else {
             return Err(UpgradeError::NotAllowed(
                 "cluster version 1 is the lowest version and cannot be reverted. Nothing was changed".to_owned(),
@@ -205,29 +216,33 @@ impl Replica {
         }
         status.ensure_all_support(lower)?;
         if status.level == from {
-            let now = self.inner.clock.now();
-            self.inner.publisher.current().state.check_downgrade(lower, now).map_err(UpgradeError::Refused)?;
-            self.inner.set_level(SetLevel { from, to: lower, held: true }, deadline).await?;
+            let now = self.inner.handles.clock.now();
+            self.inner.handles.publisher.current().state.check_downgrade(lower, now).map_err(UpgradeError::Refused)?;
+            self.inner.upgrades.set_level(SetLevel { from, to: lower, held: true }, deadline).await?;
         }
-        let fallen = self.inner.current_levels(deadline).await?;
+        let fallen = self.inner.upgrades.current_levels(deadline).await?;
         if fallen.level != lower {
             return Ok(fallen);
         }
-        self.inner.drain_in_flight_proposals(deadline).await?;
+        self.inner.upgrades.drain_in_flight_proposals(deadline).await?;
         let members = status.nodes.into_keys().map(|id| self.downgrade_files(id, lower, deadline));
         join_all(members).await;
-        self.inner.current_levels(deadline).await
+        self.inner.upgrades.current_levels(deadline).await
     }
 
     /// Makes a member erase its data above `level`. A failure is visible in the upgrade status.
     async fn downgrade_files(&self, id: NodeId, level: Level, deadline: Instant) {
         let left = deadline.saturating_duration_since(Instant::now());
         let done = if id == self.id() {
-            let forgotten = tokio::time::timeout(left, downgrade_files(self.inner.clone(), level)).await;
+            let forgotten = tokio::time::timeout(left, downgrade_files(self.inner.upgrades.clone(), level)).await;
             forgotten.map_or(Ok(()), |forgotten| forgotten.map_err(|error| error.to_string()))
         } else {
             let request = pb::LocalCheckpointRequest { compact: true, level: level.0 };
-            let asked = self.inner.call_peer(id, left, async move |mut peer| peer.local_checkpoint(request).await);
+            let asked = self
+                .inner
+                .handles
+                .calls
+                .call_peer(id, left, async move |mut peer| peer.local_checkpoint(request).await);
             asked.await.map(drop).map_err(|error| error.to_string())
         };
         if let Err(error) = done {
@@ -238,14 +253,14 @@ impl Replica {
 
 /// Compacts this node and then allows binaries that support only up to `level` to start on it. The work continues even
 /// if the caller is cancelled.
-pub(crate) async fn downgrade_files(inner: Arc<ReplicaCore>, level: Level) -> Result<(), CompactionError> {
+pub(crate) async fn downgrade_files(upgrades: Arc<Upgrades>, level: Level) -> Result<(), CompactionError> {
     let work = tokio::spawn(async move {
-        if inner.level_report().in_files > level {
-            if let Some(trail) = inner.trail.get() {
+        if upgrades.reporter.level_report().in_files > level {
+            if let Some(trail) = upgrades.trail.get() {
                 trail.downgrade_to(level).await?;
             }
-            Box::pin(inner.compact()).await?;
-            let noted = tasks::blocking(move || inner.level.mark_clean_above(level));
+            Box::pin(upgrades.store.compact()).await?;
+            let noted = tasks::blocking(move || upgrades.level.mark_clean_above(level));
             noted.await.map_err(io::Error::other)??;
         }
         Ok::<(), CompactionError>(())
@@ -254,15 +269,15 @@ pub(crate) async fn downgrade_files(inner: Arc<ReplicaCore>, level: Level) -> Re
 }
 
 /// Raises the level automatically when possible, until the replica is dropped.
-pub(crate) async fn run(inner: Weak<ReplicaCore>) {
+pub(crate) async fn run(upgrades: Weak<Upgrades>) {
     let mut reports = BTreeMap::new();
     loop {
         tokio::time::sleep(POLL_INTERVAL).await;
-        let Some(inner) = inner.upgrade() else { return };
-        if inner.has_stopped() || inner.eviction_reason().is_some() {
+        let Some(upgrades) = upgrades.upgrade() else { return };
+        if upgrades.view.has_stopped() || upgrades.standing.current().is_some() {
             return;
         }
-        inner.raise_after(MIN_UPTIME, &mut reports).await;
+        upgrades.raise_after(MIN_UPTIME, &mut reports).await;
     }
 }
 
@@ -281,14 +296,55 @@ impl LastLevelReport {
     }
 }
 
-impl ReplicaCore {
+/// Changes the cluster version, and compares the members' states.
+pub(crate) struct Upgrades {
+    pub(super) id: NodeId,
+    version: &'static str,
+    pub(super) view: RaftView,
+    pub(super) publisher: Publisher,
+    level: Arc<DataLevel>,
+    pub(super) calls: PeerCalls,
+    standing: Arc<EvictionState>,
+    trail: Arc<AuditTrail>,
+    clock: Arc<dyn Clock>,
+    reads: Arc<Reads>,
+    writes: Arc<Writes>,
+    store: Arc<LocalStore>,
+    reporter: Arc<Reporter>,
+}
+
+impl Upgrades {
+    pub(crate) fn new(
+        handles: &Handles,
+        reads: &Arc<Reads>,
+        writes: &Arc<Writes>,
+        store: &Arc<LocalStore>,
+        reporter: &Arc<Reporter>,
+    ) -> Arc<Self> {
+        Arc::new(Self {
+            id: handles.id,
+            version: handles.version,
+            view: handles.view.clone(),
+            publisher: handles.publisher.clone(),
+            level: handles.level.clone(),
+            calls: handles.calls.clone(),
+            standing: handles.standing.clone(),
+            trail: handles.trail.clone(),
+            clock: handles.clock.clone(),
+            reads: reads.clone(),
+            writes: writes.clone(),
+            store: store.clone(),
+            reporter: reporter.clone(),
+        })
+    }
+
     /// Runs one automatic upgrade check. `reports` holds the level reports received so far, and is cleared if this node
     /// is not the leader.
     pub(crate) async fn raise_after(&self, steady_time: Duration, reports: &mut BTreeMap<NodeId, LastLevelReport>) {
         let published = self.publisher.current();
         let (state, level) = (&published.state, published.state.level());
         let can_rise = self.level.known().newest > level && state.cluster().is_some();
-        if self.leader() != Some(self.id) || !can_rise {
+        if self.view.leader() != Some(self.id) || !can_rise {
             reports.clear();
             return;
         }
@@ -316,7 +372,7 @@ impl ReplicaCore {
     async fn set_level(&self, change: SetLevel, deadline: Instant) -> Result<(), UpgradeError> {
         let decided_at = self.publisher.current().applied_index;
         let timeout = deadline.saturating_duration_since(Instant::now());
-        let receipt = self.propose_as_system(Command::SetLevel(change), decided_at, timeout).await?;
+        let receipt = self.writes.propose_as_system(Command::SetLevel(change), decided_at, timeout).await?;
         match receipt.outcome {
             Ok(_) => {
                 let SetLevel { from, to, held } = change;
@@ -330,12 +386,12 @@ impl ReplicaCore {
 
     /// Returns the upgrade status after passing the read barrier.
     async fn current_levels(&self, deadline: Instant) -> Result<UpgradeStatus, UpgradeError> {
-        self.read_barrier(deadline).await.map_err(|_| ProposeError::Unavailable)?;
+        self.reads.read_barrier(deadline).await.map_err(|_| ProposeError::Unavailable)?;
         Ok(self.upgrade_status().await)
     }
 
     async fn upgrade_status(&self) -> UpgradeStatus {
-        let nodes = self.members().into_keys().map(|id| async move { (id, self.levels_of(id).await) });
+        let nodes = self.view.members().into_keys().map(|id| async move { (id, self.levels_of(id).await) });
         let (nodes, differing) = tokio::join!(join_all(nodes), self.compare_digests());
         let nodes = nodes.into_iter().collect();
         let published = self.publisher.current();
@@ -344,9 +400,9 @@ impl ReplicaCore {
 
     async fn levels_of(&self, id: NodeId) -> Result<NodeLevels, String> {
         if id == self.id {
-            return Ok(NodeLevels { version: self.version.to_owned(), report: self.level_report() });
+            return Ok(NodeLevels { version: self.version.to_owned(), report: self.reporter.level_report() });
         }
-        let peer = self.peer_status_of(id).await.map_err(|error| error.to_string())?;
+        let peer = self.calls.peer_status_of(id).await.map_err(|error| error.to_string())?;
         if peer.sealed {
             return Err(format!("node {id} is sealed"));
         }
@@ -372,7 +428,7 @@ impl ReplicaCore {
         self.wait_applied_everywhere(now, deadline).await?;
         let nothing = Command::Touch(Touch { day: self.clock.now(), entries: Vec::new() });
         let timeout = deadline.saturating_duration_since(Instant::now());
-        let after = self.propose_as_system(nothing, now, timeout).await?;
+        let after = self.writes.propose_as_system(nothing, now, timeout).await?;
         self.wait_applied_everywhere(after.index, deadline).await
     }
 
@@ -381,12 +437,12 @@ impl ReplicaCore {
         if id == self.id {
             return self.publisher.current().applied_index;
         }
-        self.peer_status_of(id).await.map_or(0, |peer| peer.status.applied)
+        self.calls.peer_status_of(id).await.map_or(0, |peer| peer.status.applied)
     }
 
     /// Waits until every member has applied `index`.
     async fn wait_applied_everywhere(&self, index: u64, deadline: Instant) -> Result<(), UpgradeError> {
-        let applied = self.members().into_keys().map(|id| async move {
+        let applied = self.view.members().into_keys().map(|id| async move {
             while self.applied_on(id).await < index {
                 if Instant::now() >= deadline {
                     return Err(UpgradeError::NotAllowed(format!(

@@ -24,13 +24,20 @@ use state::Levels;
 use tokio::time::Instant;
 use types::{NodeId, limits};
 
+use crate::clock::Clock;
+use crate::config::Timeouts;
 use crate::data_dir::level::LevelReport;
 use crate::data_dir::node_file::DataId;
+use crate::handles::Handles;
 use crate::membership::eviction::{self, id_reuse_message};
-use crate::peer::client::Traffic;
-use crate::raft::type_config::{Config, Member, Node};
+use crate::membership::leader_transfer::Transfers;
+use crate::peer::calls::PeerCalls;
+use crate::peer::client::{Peers, Traffic};
+use crate::raft::state_machine::Publisher;
+use crate::raft::type_config::{Config, Member, Node, Raft};
+use crate::raft::view::RaftView;
 use crate::raft::wire;
-use crate::replica::ReplicaCore;
+use crate::write::Writes;
 
 /// Timeout for one attempt to contact a node that is being added.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
@@ -72,7 +79,43 @@ pub(crate) struct JoiningNode {
     known: Levels,
 }
 
-impl ReplicaCore {
+/// Adds and removes members.
+pub(crate) struct MembershipChanges {
+    /// Held while a membership change is computed and applied.
+    pub(crate) changing: tokio::sync::Mutex<()>,
+
+    // Shared with other parts.
+    pub(super) id: NodeId,
+    data: DataId,
+    timeouts: Timeouts,
+    pub(super) view: RaftView,
+    pub(super) raft: Raft,
+    pub(super) publisher: Publisher,
+    calls: PeerCalls,
+    peers: Arc<Peers>,
+    pub(super) clock: Arc<dyn Clock>,
+    pub(super) writes: Arc<Writes>,
+    pub(super) transfers: Arc<Transfers>,
+}
+
+impl MembershipChanges {
+    pub(crate) fn new(handles: &Handles, writes: &Arc<Writes>, transfers: &Arc<Transfers>) -> Arc<Self> {
+        Arc::new(Self {
+            changing: tokio::sync::Mutex::default(),
+            id: handles.id,
+            data: handles.data,
+            timeouts: handles.timeouts,
+            view: handles.view.clone(),
+            raft: handles.raft.clone(),
+            publisher: handles.publisher.clone(),
+            calls: handles.calls.clone(),
+            peers: handles.peers.clone(),
+            clock: handles.clock.clone(),
+            writes: writes.clone(),
+            transfers: transfers.clone(),
+        })
+    }
+
     /// Makes this node the sole member of a new cluster. Does nothing if it already has a membership.
     pub(crate) async fn initialize(&self, member: Member) -> Result<(), MembershipError> {
         let node = Node { member, data: Some(self.data), removed: Arc::default() };
@@ -86,8 +129,8 @@ impl ReplicaCore {
     /// Waits until the membership appears in Raft's metrics, which lag slightly behind initialization. Until then, the
     /// node rejects proposals immediately.
     async fn wait_for_membership(&self) -> Result<(), MembershipError> {
-        let mut server = self.server.clone();
-        while self.members().is_empty() {
+        let mut server = self.view.server.clone();
+        while self.view.members().is_empty() {
             server.changed().await.map_err(|_| MembershipError::NoLeader)?;
         }
         Ok(())
@@ -95,7 +138,7 @@ impl ReplicaCore {
 
     /// Adds a node as a voter, forwarding to the leader if necessary. Returns the new set of voters.
     pub(crate) async fn add_node(&self, id: NodeId, member: Member) -> Result<BTreeSet<NodeId>, MembershipError> {
-        let leader = self.leader().ok_or(MembershipError::NoLeader)?;
+        let leader = self.view.leader().ok_or(MembershipError::NoLeader)?;
         if leader == self.id {
             return self.add_node_here(id, member).await;
         }
@@ -123,14 +166,14 @@ impl ReplicaCore {
     }
 
     async fn try_remove_node(&self, id: NodeId) -> Result<BTreeSet<NodeId>, MembershipError> {
-        let leader = self.leader().ok_or(MembershipError::NoLeader)?;
+        let leader = self.view.leader().ok_or(MembershipError::NoLeader)?;
         if leader == id {
-            let voters = self.voters();
+            let voters = self.view.voters();
             if voters.len() == 1 {
                 return Err(last_voter(id));
             }
             // The retry goes to the new leader, which checks that the remaining voters have a quorum.
-            return match self.transfer_leader(None).await {
+            return match self.transfers.transfer_leader(None).await {
                 Ok(_) => Err(MembershipError::NoLeader),
                 Err(error) => {
                     Err(MembershipError::NotAllowed(format!("cannot remove node {id} while it is the leader: {error}")))
@@ -152,10 +195,10 @@ impl ReplicaCore {
         change: Change,
     ) -> Result<BTreeSet<NodeId>, MembershipError> {
         use pb::change_membership_response::Result as Answer;
-        let mut client = self.peer_client(leader, Traffic::Command).ok_or(MembershipError::NoLeader)?;
+        let mut client = self.calls.peer_client(leader, Traffic::Command).ok_or(MembershipError::NoLeader)?;
         let request = pb::ChangeMembershipRequest { change: Some(change) };
         let response = client.change_membership(request).await.map_err(|status| {
-            self.peers.inspect_response(&status);
+            self.calls.inspect_response(&status);
             let reason = status.message().to_owned();
             match status.code() {
                 tonic::Code::AlreadyExists => MembershipError::IdTaken(id),
@@ -174,16 +217,16 @@ impl ReplicaCore {
         if !wire::is_node_id(id) {
             return Err(MembershipError::NotAllowed("node IDs start at 1".to_owned()));
         }
-        if self.removed().contains(&id) {
+        if self.view.removed().contains(&id) {
             return Err(MembershipError::NotAllowed(id_reuse_message(id)));
         }
         self.ensure_not_reserved(id)?;
         self.ensure_same_address(id, &member)?;
-        if self.voters().contains(&id) {
+        if self.view.voters().contains(&id) {
             self.ensure_data_intact(id).await?;
             let completed = tokio::time::timeout(ADD_TIMEOUT, self.complete_change()).await;
             completed.map_err(|_| MembershipError::Unfinished(self.describe_add_progress(id)))??;
-            return Ok(self.voters());
+            return Ok(self.view.voters());
         }
         let newcomer = self.probe_joining_node(id, &member).await?;
         let added = tokio::time::timeout(ADD_TIMEOUT, self.make_voter(id, member, newcomer));
@@ -199,12 +242,12 @@ impl ReplicaCore {
         newcomer: JoiningNode,
     ) -> Result<BTreeSet<NodeId>, MembershipError> {
         self.add_learner(id, &member, newcomer).await?;
-        if !self.voters().contains(&id) {
+        if !self.view.voters().contains(&id) {
             self.wait_for_learner(id).await?;
             let voter = || ChangeMembers::AddVoterIds(BTreeSet::from([id]));
             change_with_retry(|| self.raft.change_membership(voter(), true)).await?;
         }
-        Ok(self.voters())
+        Ok(self.view.voters())
     }
 
     /// Adds a successfully probed node as a learner, unless it is a member already.
@@ -214,10 +257,10 @@ impl ReplicaCore {
         member: &Member,
         newcomer: JoiningNode,
     ) -> Result<(), MembershipError> {
-        if self.node(id).is_none() {
+        if self.view.node(id).is_none() {
             let _turn = self.changing.lock().await;
             self.ensure_node_supports_level(id, newcomer.known)?;
-            let removed = Arc::new(self.removed());
+            let removed = Arc::new(self.view.removed());
             // The node may have been removed since it was probed.
             if removed.contains(&id) {
                 return Err(MembershipError::NotAllowed(id_reuse_message(id)));
@@ -243,7 +286,7 @@ impl ReplicaCore {
     /// Checks the requested address against the membership. The recorded address takes precedence over an address from
     /// a concurrent request.
     pub(super) fn ensure_same_address(&self, id: NodeId, member: &Member) -> Result<(), MembershipError> {
-        match self.node(id) {
+        match self.view.node(id) {
             Some(known) if known.member != *member => Err(MembershipError::IdTaken(id)),
             _ => Ok(()),
         }
@@ -253,10 +296,10 @@ impl ReplicaCore {
     /// the previous leader began. The caller must apply a timeout.
     pub(super) async fn complete_change(&self) -> Result<(), MembershipError> {
         let is_committed = {
-            let server = self.server.borrow_watched();
+            let server = self.view.server.borrow_watched();
             server.membership_config.log_id() == server.committed_membership_config.log_id()
         };
-        if is_committed && self.voter_sets().len() == 1 {
+        if is_committed && self.view.voter_sets().len() == 1 {
             return Ok(());
         }
         self.change_voters(ChangeMembers::AddVoterIds(BTreeSet::new())).await
@@ -264,9 +307,9 @@ impl ReplicaCore {
 
     /// Describes the progress of an add operation that timed out.
     pub(crate) fn describe_add_progress(&self, id: NodeId) -> String {
-        if self.voters().contains(&id) {
+        if self.view.voters().contains(&id) {
             format!("node {id} was promoted to voter, but no quorum has confirmed the change yet. {}", retry_advice(id))
-        } else if self.node(id).is_some() {
+        } else if self.view.node(id).is_some() {
             format!(
                 "node {id} was added as a learner but has not caught up within {} s. It remains a non-voting \
                  learner and continues to catch up. Run the same command again to promote it, or remove it with \
@@ -284,7 +327,7 @@ impl ReplicaCore {
         if id == self.id {
             return Ok(());
         }
-        let Some(mut client) = self.peer_client(id, Traffic::Command) else { return Ok(()) };
+        let Some(mut client) = self.calls.peer_client(id, Traffic::Command) else { return Ok(()) };
         match tokio::time::timeout(PROBE_TIMEOUT, client.local_status(pb::LocalStatusRequest {})).await {
             Ok(Err(status)) if eviction::is_other_data_status(&status) => Err(MembershipError::NotAllowed(format!(
                 "node {id} is a member that has lost its data, so it cannot rejoin under this ID. Remove it with \
@@ -311,7 +354,7 @@ impl ReplicaCore {
                  authority rotate node` first. A node that joins with a new token always gets the current CA"
             ),
             Some(WrongServer::OtherNode) => {
-                let members = self.members();
+                let members = self.view.members();
                 let owner = members.iter().find(|(_, member)| member.peer_address == address);
                 let owner = owner.map_or_else(|| "another node".to_owned(), |(owner, _)| format!("node {owner}"));
                 format!("that address belongs to {owner}, according to its certificate")
@@ -341,11 +384,12 @@ impl ReplicaCore {
             MembershipError::NotAllowed(format!("cannot reach node {id} at {address}: {reason}"))
         };
         // A learner that has lost its data directory rejects a request that names the directory.
-        let node = Node { member: member.clone(), data: self.node(id).and_then(|known| known.data), ..Node::default() };
+        let node =
+            Node { member: member.clone(), data: self.view.node(id).and_then(|known| known.data), ..Node::default() };
         let mut client = self.peers.client(id, &node, Traffic::Command).map_err(|error| refused(&error.to_string()))?;
         let deadline = Instant::now() + self.timeouts.newcomer;
         loop {
-            if self.leader() != Some(self.id) {
+            if self.view.leader() != Some(self.id) {
                 return Err(MembershipError::NoLeader);
             }
             let call = client.local_status(pb::LocalStatusRequest {});
@@ -376,29 +420,29 @@ impl ReplicaCore {
     }
 
     pub(crate) async fn remove_node_here(&self, id: NodeId) -> Result<BTreeSet<NodeId>, MembershipError> {
-        if self.leader() != Some(self.id) || id == self.id {
+        if self.view.leader() != Some(self.id) || id == self.id {
             return Err(MembershipError::NoLeader);
         }
         if !wire::is_node_id(id) {
             return Err(MembershipError::NotAllowed("node IDs start at 1".to_owned()));
         }
-        if self.node(id).is_none() && self.is_removed(id) {
-            return Ok(self.voters());
+        if self.view.node(id).is_none() && self.view.is_removed(id) {
+            return Ok(self.view.voters());
         }
         let removed = async {
             let _turn = self.changing.lock().await;
-            if self.removed().len() >= MAX_REMOVED_NODES {
+            if self.view.removed().len() >= MAX_REMOVED_NODES {
                 return Err(MembershipError::NotAllowed(format!(
                     "the limit of {MAX_REMOVED_NODES} removed nodes has been reached"
                 )));
             }
-            if self.voters().contains(&id) {
+            if self.view.voters().contains(&id) {
                 self.ensure_quorum_without(id).await?;
                 let learner = || ChangeMembers::RemoveVoters(BTreeSet::from([id]));
                 change_with_retry(|| self.raft.change_membership(learner(), true)).await?;
             }
             change_with_retry(|| self.raft.change_membership(self.removal_change(id), true)).await?;
-            Ok(self.voters())
+            Ok(self.view.voters())
         };
         tokio::time::timeout(REMOVE_TIMEOUT, removed).await.map_err(|_| MembershipError::NoLeader)?
     }
@@ -406,7 +450,7 @@ impl ReplicaCore {
     /// Builds the change that drops a learner and records its ID as removed. An ID that was never added is recorded
     /// too, which invalidates any certificate issued for it.
     fn removal_change(&self, id: NodeId) -> ChangeMembers<NodeId, Node> {
-        let server = self.server.borrow_watched();
+        let server = self.view.server.borrow_watched();
         let mut removed = wire::removed_ids(server.membership_config.membership());
         removed.insert(id);
         let removed = Arc::new(removed);
@@ -424,7 +468,7 @@ impl ReplicaCore {
     /// A node with a hung disk still acknowledges heartbeats, so this commits a no-op entry to see which nodes can
     /// write.
     async fn ensure_quorum_without(&self, id: NodeId) -> Result<(), MembershipError> {
-        let remaining: Vec<NodeId> = self.voters().into_iter().filter(|voter| *voter != id).collect();
+        let remaining: Vec<NodeId> = self.view.voters().into_iter().filter(|voter| *voter != id).collect();
         if remaining.is_empty() {
             return Err(last_voter(id));
         }
@@ -438,7 +482,7 @@ impl ReplicaCore {
         let mut metrics = self.raft.metrics();
         let enough = async {
             loop {
-                let answering = self.responsive_voters().ok_or(MembershipError::NoLeader)?;
+                let answering = self.transfers.responsive_voters().ok_or(MembershipError::NoLeader)?;
                 let able = answering.iter().filter(|voter| remaining.contains(&voter.id) && voter.matched >= shown);
                 if able.count() >= needed {
                     return Ok(());
@@ -471,36 +515,6 @@ impl ReplicaCore {
             }
             metrics.changed().await.map_err(|_| MembershipError::NoLeader)?;
         }
-    }
-
-    pub(crate) fn members(&self) -> BTreeMap<NodeId, Member> {
-        let server = self.server.borrow_watched();
-        server.membership_config.nodes().map(|(id, node)| (*id, node.member.clone())).collect()
-    }
-
-    /// Returns whether node `id` may send proposals and cluster commands. This is allowed if it is a member, or if this
-    /// node has no membership yet.
-    pub(crate) fn accepts_commands_from(&self, id: NodeId) -> bool {
-        let server = self.server.borrow_watched();
-        server.membership_config.get_node(&id).is_some() || server.membership_config.nodes().next().is_none()
-    }
-
-    /// Returns whether node `id` was removed. Uses only the committed membership, which cannot be rolled back.
-    pub(crate) fn is_removed(&self, id: NodeId) -> bool {
-        let server = self.server.borrow_watched();
-        server.committed_membership_config.nodes().any(|(_, node)| node.removed.contains(&id))
-    }
-
-    pub(super) fn removed(&self) -> BTreeSet<NodeId> {
-        wire::removed_ids(self.server.borrow_watched().membership_config.membership())
-    }
-
-    fn node(&self, id: NodeId) -> Option<Node> {
-        self.server.borrow_watched().membership_config.get_node(&id).cloned()
-    }
-
-    pub(crate) fn voters(&self) -> BTreeSet<NodeId> {
-        self.server.borrow_watched().membership_config.voter_ids().collect()
     }
 }
 

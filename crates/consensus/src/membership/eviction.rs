@@ -13,7 +13,7 @@
 
 use std::fmt;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, PoisonError, Weak};
+use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::time::Duration;
 
 use futures_util::future::join_all;
@@ -25,11 +25,15 @@ use tokio::time::Instant;
 use tonic::{Code, Status};
 use types::{ApiError, NodeId, Reason};
 
+use crate::data_dir::rollback_detection::BootRecords;
 use crate::data_dir::tombstone::NextEpoch;
+use crate::handles::Handles;
+use crate::peer::calls::PeerCalls;
 use crate::peer::client::Traffic;
 use crate::peer::handshake::PeerHandshakeError;
-use crate::replica::{Replica, ReplicaCore};
-use crate::status::{Role, STATUS_TIMEOUT};
+use crate::raft::view::RaftView;
+use crate::replica::Replica;
+use crate::status::STATUS_TIMEOUT;
 
 /// How often a learner, or a node suspected of a rollback, polls the voters. After a suspicion is refuted, new claims
 /// are ignored for the same interval.
@@ -101,21 +105,39 @@ pub(crate) struct EvictionState {
     /// ID.
     is_other: AtomicBool,
     asked: Notify,
+    /// Wakes the task that writes the tombstone.
+    on_eviction: Arc<Notify>,
 }
 
 impl EvictionState {
-    pub(crate) fn new() -> Self {
+    pub(crate) fn new(on_eviction: Arc<Notify>) -> Self {
         Self {
             expelled: watch::Sender::new(None),
             doubt: AtomicBool::new(false),
             refuted: Mutex::default(),
             is_other: AtomicBool::new(false),
             asked: Notify::new(),
+            on_eviction,
         }
     }
 
     pub(crate) fn current(&self) -> Option<EvictionReason> {
         *self.expelled.borrow()
+    }
+
+    /// Returns whether this node must not participate in Raft because it may have lost votes or acknowledged entries.
+    pub(crate) fn is_fenced(&self) -> bool {
+        self.is_suspected() || self.current().is_some_and(EvictionReason::is_fenced)
+    }
+
+    pub(crate) fn is_superseded(&self) -> bool {
+        matches!(self.current(), Some(EvictionReason::Superseded(_)))
+    }
+
+    /// Returns whether this node has been added to a cluster and has not been evicted. If not, there is no point in
+    /// waiting for a leader.
+    pub(crate) fn is_in_cluster(&self, view: &RaftView) -> bool {
+        self.current().is_none() && view.server.borrow_watched().membership_config.nodes().next().is_some()
     }
 
     /// Records the eviction. The first reason is kept, unless `why` fences the node and the first reason does not.
@@ -130,6 +152,7 @@ impl EvictionState {
         if is_new {
             tracing::error!(reason = %why, "this node no longer belongs to the cluster");
         }
+        self.on_eviction.notify_one();
     }
 
     /// Triggers a poll of the voters.
@@ -201,72 +224,81 @@ pub(crate) fn removed() -> Status {
 impl Replica {
     /// Returns why this node cannot serve requests, if it has found that it does not belong to its cluster.
     pub fn eviction_reason(&self) -> Option<EvictionReason> {
-        let is_other = self.inner.peers.standing.is_other.load(Ordering::Relaxed);
-        let other = (is_other && self.inner.members().is_empty()).then_some(EvictionReason::OtherData);
-        self.inner.eviction_reason().or(other)
+        let is_other = self.inner.handles.standing.is_other.load(Ordering::Relaxed);
+        let other = (is_other && self.inner.handles.view.members().is_empty()).then_some(EvictionReason::OtherData);
+        self.inner.handles.standing.current().or(other)
     }
 }
 
-impl ReplicaCore {
-    /// Returns why this node was permanently evicted, if it was.
-    pub(crate) fn eviction_reason(&self) -> Option<EvictionReason> {
-        self.peers.standing.current()
-    }
+/// Asks the voters whether this node still belongs to the cluster.
+pub(crate) struct EvictionCheck {
+    id: NodeId,
+    view: RaftView,
+    calls: PeerCalls,
+    standing: Arc<EvictionState>,
+    boots: Arc<BootRecords>,
+}
 
-    /// Returns whether this node has been added to a cluster and has not been evicted. If not, there is no point in
-    /// waiting for a leader.
-    pub(crate) fn is_in_cluster(&self) -> bool {
-        self.eviction_reason().is_none() && self.server.borrow_watched().membership_config.nodes().next().is_some()
+impl EvictionCheck {
+    pub(crate) fn new(handles: &Handles) -> Arc<Self> {
+        Arc::new(Self {
+            id: handles.id,
+            view: handles.view.clone(),
+            calls: handles.calls.clone(),
+            standing: handles.standing.clone(),
+            boots: handles.boots.clone(),
+        })
     }
 
     /// Polls all other voters and acts on the majority verdict.
     async fn poll_voters(&self) {
-        let voters = self.voters();
+        let voters = self.view.voters();
         let others = voters.iter().filter(|id| **id != self.id);
         let words = join_all(others.map(|id| self.poll_voter(*id))).await;
         // With two voters, the other voter decides.
         let says = |word: VoterVerdict| words.iter().filter(|said| **said == word).count() > words.len() / 2;
         if says(VoterVerdict::Removed) {
-            self.peers.evict(EvictionReason::Removed);
+            self.standing.evict(EvictionReason::Removed);
         } else if says(VoterVerdict::OlderCopy) {
-            self.peers.evict(EvictionReason::OlderCopy);
+            self.standing.evict(EvictionReason::OlderCopy);
         } else if says(VoterVerdict::Belongs) {
-            self.peers.standing.clear_suspicion();
+            self.standing.clear_suspicion();
         }
     }
 
     async fn poll_voter(&self, voter: NodeId) -> VoterVerdict {
-        let Some(mut client) = self.peer_client(voter, Traffic::Command) else { return VoterVerdict::None };
+        let Some(mut client) = self.calls.peer_client(voter, Traffic::Command) else { return VoterVerdict::None };
         match tokio::time::timeout(STATUS_TIMEOUT, client.local_status(pb::LocalStatusRequest {})).await {
             Ok(Ok(status)) if !status.get_ref().sealed => VoterVerdict::Belongs,
             Ok(Err(status)) if is_removed_status(&status) => VoterVerdict::Removed,
-            Ok(Err(status)) if self.peers.boots.peer_reports_rollback(status.metadata()) => VoterVerdict::OlderCopy,
+            Ok(Err(status)) if self.boots.peer_reports_rollback(status.metadata()) => VoterVerdict::OlderCopy,
             _ => VoterVerdict::None,
         }
     }
 
     fn may_be_removed(&self) -> bool {
-        self.status().role == Role::Learner && self.members().contains_key(&self.id)
+        self.view.server.borrow_watched().state == openraft::ServerState::Learner
+            && self.view.members().contains_key(&self.id)
     }
 }
 
 /// Checks for eviction until the replica is dropped.
-pub(crate) async fn run(inner: Weak<ReplicaCore>) {
-    let Some(peers) = inner.upgrade().map(|inner| inner.peers.clone()) else { return };
+pub(crate) async fn run(evictions: Weak<EvictionCheck>) {
+    let Some(standing) = evictions.upgrade().map(|evictions| evictions.standing.clone()) else { return };
     loop {
         let was_told = tokio::select! {
-            () = peers.standing.asked.notified() => true,
+            () = standing.asked.notified() => true,
             () = tokio::time::sleep(POLL_INTERVAL) => false,
         };
-        let Some(inner) = inner.upgrade() else { return };
-        if inner.has_stopped() || inner.eviction_reason().is_some() {
+        let Some(evictions) = evictions.upgrade() else { return };
+        if evictions.view.has_stopped() || evictions.standing.current().is_some() {
             return;
         }
-        if inner.is_removed(inner.id) {
-            peers.evict(EvictionReason::Removed);
-        } else if was_told || peers.standing.is_suspected() || inner.may_be_removed() {
-            inner.poll_voters().await;
-            drop(inner);
+        if evictions.view.is_removed(evictions.id) {
+            standing.evict(EvictionReason::Removed);
+        } else if was_told || standing.is_suspected() || evictions.may_be_removed() {
+            evictions.poll_voters().await;
+            drop(evictions);
             tokio::time::sleep(POLL_PAUSE).await;
         }
     }
@@ -295,7 +327,7 @@ mod tests {
             (superseded, EvictionReason::OlderCopy, superseded),
             (EvictionReason::Removed, superseded, superseded),
         ] {
-            let state = EvictionState::new();
+            let state = EvictionState::new(Arc::default());
             state.evict(first);
             state.evict(second);
             assert_eq!(state.current(), Some(expected), "{first:?}, then {second:?}");

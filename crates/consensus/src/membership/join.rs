@@ -14,14 +14,13 @@ use std::time::Duration;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use openraft::ChangeMembers;
-use openraft::async_runtime::watch::WatchReceiver;
 use state::{AdvanceJoin, Command, Join, JoinStage};
 use tokio::time::Instant;
 use types::{NodeId, limits};
 
-use crate::membership::change::{MembershipError, change_with_retry};
+use crate::membership::change::{MembershipChanges, MembershipError, change_with_retry};
 use crate::raft::type_config::{Member, Node};
-use crate::replica::{Replica, ReplicaCore};
+use crate::replica::Replica;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// Timeout for one step, after which the step is planned again.
@@ -44,7 +43,8 @@ pub struct Roster {
 
 impl Replica {
     pub fn roster(&self) -> Roster {
-        let (members, voters, removed) = (self.inner.members(), self.inner.voters(), self.inner.removed());
+        let (members, voters, removed) =
+            (self.inner.handles.view.members(), self.inner.handles.view.voters(), self.inner.handles.view.removed());
         let highest_id = members.keys().chain(&removed).max().map_or(0, |id| id.0);
         Roster { members, voters, highest_id }
     }
@@ -53,23 +53,23 @@ impl Replica {
     pub fn encoded_keyring(&self, state: &state::State) -> std::io::Result<(Vec<u8>, u64)> {
         match state.keyring() {
             Some(keyring) => Ok((keyring.sealed.to_vec(), keyring.revision)),
-            None => Ok((self.inner.custody.read_keyring_file()?.encode(), 0)),
+            None => Ok((self.inner.handles.custody.read_keyring_file()?.encode(), 0)),
         }
     }
 }
 
 /// Advances joins while this node is the leader, until the replica is dropped. Joins run concurrently, so that a node
 /// that never starts delays no other.
-pub(crate) async fn run(weak: Weak<ReplicaCore>) {
+pub(crate) async fn run(weak: Weak<MembershipChanges>) {
     let (mut active, mut drivers) = (BTreeSet::new(), FuturesUnordered::new());
     loop {
         tokio::select! {
             Some(node) = drivers.next() => drop(active.remove(&node)),
             () = tokio::time::sleep(POLL_INTERVAL) => {}
         }
-        let Some(inner) = weak.upgrade().filter(|inner| !inner.has_stopped()) else { return };
-        if inner.leader() == Some(inner.id) {
-            let published = inner.publisher.current();
+        let Some(changes) = weak.upgrade().filter(|changes| !changes.view.has_stopped()) else { return };
+        if changes.view.leader() == Some(changes.id) {
+            let published = changes.publisher.current();
             let joins = published.state.joins().filter(|join| join.stage.is_in_progress() && active.insert(join.node));
             drivers.extend(joins.map(|join| drive(weak.clone(), join.node)));
         }
@@ -77,15 +77,17 @@ pub(crate) async fn run(weak: Weak<ReplicaCore>) {
 }
 
 /// Advances one join until it has finished or this node is no longer the leader. Returns `node`.
-async fn drive(weak: Weak<ReplicaCore>, node: NodeId) -> NodeId {
+async fn drive(weak: Weak<MembershipChanges>, node: NodeId) -> NodeId {
     let mut reported: Option<Instant> = None;
-    while let Some(inner) = weak.upgrade().filter(|inner| !inner.has_stopped() && inner.leader() == Some(inner.id)) {
-        let join = inner.publisher.current().state.join(node).cloned();
+    while let Some(changes) =
+        weak.upgrade().filter(|changes| !changes.view.has_stopped() && changes.view.leader() == Some(changes.id))
+    {
+        let join = changes.publisher.current().state.join(node).cloned();
         let Some(join) = join.filter(|join| join.stage.is_in_progress()) else { break };
-        let step = tokio::time::timeout(STEP_TIMEOUT, Box::pin(inner.step(&join))).await;
+        let step = tokio::time::timeout(STEP_TIMEOUT, Box::pin(changes.step(&join))).await;
         let timed_out = || MembershipError::Unfinished("no quorum has confirmed the membership change".to_owned());
         match step.unwrap_or_else(|_| Err(timed_out())) {
-            Ok(stage) if stage != join.stage || join.problem.is_some() => inner.record(&join, stage, None).await,
+            Ok(stage) if stage != join.stage || join.problem.is_some() => changes.record(&join, stage, None).await,
             Ok(_) | Err(MembershipError::NoLeader) => {}
             Err(error) => {
                 let problem = error.to_string();
@@ -93,17 +95,17 @@ async fn drive(weak: Weak<ReplicaCore>, node: NodeId) -> NodeId {
                 let is_due = reported.is_none_or(|at| at.elapsed() >= PROBLEM_INTERVAL);
                 if is_due && join.problem.as_deref() != Some(problem) {
                     reported = Some(Instant::now());
-                    inner.record(&join, join.stage, Some(problem.into())).await;
+                    changes.record(&join, join.stage, Some(problem.into())).await;
                 }
             }
         }
-        drop(inner);
+        drop(changes);
         tokio::time::sleep(POLL_INTERVAL).await;
     }
     node
 }
 
-impl ReplicaCore {
+impl MembershipChanges {
     /// Performs the next step of a join and returns the stage that the join has reached.
     async fn step(&self, join: &Join) -> Result<JoinStage, MembershipError> {
         let (id, Some(joining)) = (join.node, &join.member) else { return Ok(join.stage) };
@@ -111,7 +113,7 @@ impl ReplicaCore {
             peer_address: joining.peer_address.to_string(),
             client_address: joining.client_address.to_string(),
         };
-        if self.is_removed(id) {
+        if self.view.is_removed(id) {
             return Ok(JoinStage::Revoked);
         }
         // `add-node` may have given the ID to another machine while the token was being created.
@@ -140,7 +142,7 @@ impl ReplicaCore {
     async fn promote(&self, join: &Join, member: &Member) -> Result<JoinStage, MembershipError> {
         let new = BTreeSet::from([join.node]);
         self.complete_change().await?;
-        let voters = self.voters();
+        let voters = self.view.voters();
         if !voters.contains(&join.node) {
             if !self.learner_is_ready(join.node, member).await? {
                 return Ok(JoinStage::CatchingUp);
@@ -164,7 +166,7 @@ impl ReplicaCore {
     async fn yield_to_successor(&self) -> Result<JoinStage, MembershipError> {
         let id = self.id;
         let stays = |error| MembershipError::NotAllowed(format!("node {id} cannot hand over its leadership: {error}"));
-        Box::pin(self.hand_over(None)).await.map_err(stays)?;
+        Box::pin(self.transfers.hand_over(None)).await.map_err(stays)?;
         Err(MembershipError::NoLeader)
     }
 
@@ -173,17 +175,12 @@ impl ReplicaCore {
         change_with_retry(|| self.raft.change_membership(change.clone(), true)).await.map(drop)
     }
 
-    /// Returns two sets during a joint change, and otherwise one.
-    pub(crate) fn voter_sets(&self) -> Vec<BTreeSet<NodeId>> {
-        self.server.borrow_watched().membership_config.membership().get_joint_config().clone()
-    }
-
     /// Records a join's stage. After a failure, the next step starts from whatever the state contains.
     async fn record(&self, join: &Join, to: JoinStage, problem: Option<Arc<str>>) {
         let (node, from) = (join.node, join.stage);
         let command = Command::AdvanceJoin(AdvanceJoin { node, from, to, problem: problem.clone() });
         let decided_at = self.publisher.current().applied_index;
-        let receipt = self.propose_as_system(command, decided_at, limits::REQUEST_DEADLINE).await;
+        let receipt = self.writes.propose_as_system(command, decided_at, limits::REQUEST_DEADLINE).await;
         if receipt.is_ok_and(|receipt| receipt.outcome.is_ok()) {
             let replaces = join.replaces.map(|old| old.0);
             tracing::info!(%node, replaces, stage = to.name(), problem = problem.as_deref(), "join");
@@ -194,7 +191,7 @@ impl ReplicaCore {
     pub(crate) fn ensure_not_reserved(&self, id: NodeId) -> Result<(), MembershipError> {
         let published = self.publisher.current();
         let is_reserved = |join: &Arc<Join>| join.stage.is_in_progress() || join.is_pending(self.clock.now());
-        if self.voters().contains(&id) || !published.state.join(id).is_some_and(is_reserved) {
+        if self.view.voters().contains(&id) || !published.state.join(id).is_some_and(is_reserved) {
             return Ok(());
         }
         Err(MembershipError::NotAllowed(format!(

@@ -9,7 +9,8 @@
 //! swap roles would wait for each other.
 
 use std::collections::BTreeSet;
-use std::sync::atomic::Ordering;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use futures_util::future::join_all;
@@ -20,10 +21,15 @@ use tokio::time::Instant;
 use tonic::{Code, Status};
 use types::{NodeId, limits};
 
+use crate::config::Timeouts;
+use crate::handles::Handles;
+use crate::membership::eviction::EvictionState;
+use crate::peer::audit_replication::AuditTrail;
+use crate::peer::calls::PeerCalls;
 use crate::peer::client::Traffic;
 use crate::raft::adaptive_clock;
-use crate::raft::type_config::Metrics;
-use crate::replica::ReplicaCore;
+use crate::raft::type_config::{Metrics, Raft};
+use crate::raft::view::RaftView;
 use crate::status::{PeerError, STATUS_TIMEOUT};
 use crate::write::forward::was_sent;
 
@@ -116,10 +122,43 @@ fn check_elected(to: Option<NodeId>, leader: NodeId) -> Result<NodeId, TransferE
     }
 }
 
-impl ReplicaCore {
+/// Transfers leadership.
+pub(crate) struct Transfers {
+    /// Set during shutdown, so that no leader transfers leadership to this node.
+    stopping: AtomicBool,
+    /// Held while this node transfers its leadership.
+    pub(crate) handing_over: tokio::sync::Mutex<()>,
+
+    // Shared with other parts.
+    pub(crate) id: NodeId,
+    silence: Duration,
+    timeouts: Timeouts,
+    pub(crate) view: RaftView,
+    raft: Raft,
+    calls: PeerCalls,
+    pub(crate) standing: Arc<EvictionState>,
+    pub(crate) trail: Arc<AuditTrail>,
+}
+
+impl Transfers {
+    pub(crate) fn new(handles: &Handles) -> Arc<Self> {
+        Arc::new(Self {
+            stopping: AtomicBool::new(false),
+            handing_over: tokio::sync::Mutex::default(),
+            id: handles.id,
+            silence: handles.silence,
+            timeouts: handles.timeouts,
+            view: handles.view.clone(),
+            raft: handles.raft.clone(),
+            calls: handles.calls.clone(),
+            standing: handles.standing.clone(),
+            trail: handles.trail.clone(),
+        })
+    }
+
     /// Transfers leadership to `to`, or to a voter that the leader chooses. Returns the new leader.
     pub(crate) async fn transfer_leader(&self, to: Option<NodeId>) -> Result<NodeId, TransferError> {
-        let leader = self.leader().ok_or(TransferError::NoLeader)?;
+        let leader = self.view.leader().ok_or(TransferError::NoLeader)?;
         if leader == self.id {
             return self.hand_over(to).await;
         }
@@ -136,7 +175,7 @@ impl ReplicaCore {
 
     async fn forward_transfer(&self, leader: NodeId, to: Option<NodeId>) -> Result<NodeId, TransferError> {
         use pb::hand_over_response::Result as Answer;
-        let mut client = self.peer_client(leader, Traffic::Command).ok_or(TransferError::NoLeader)?;
+        let mut client = self.calls.peer_client(leader, Traffic::Command).ok_or(TransferError::NoLeader)?;
         let call = client.hand_over(pb::HandOverRequest { to: to.map_or(0, |id| id.0) });
         match tokio::time::timeout(FORWARDED_TIMEOUT, call).await {
             Ok(Ok(response)) => match response.into_inner().result {
@@ -144,7 +183,7 @@ impl ReplicaCore {
                 Some(Answer::NotLeader(_)) | None => Err(TransferError::NoLeader),
             },
             Ok(Err(status)) => {
-                self.peers.inspect_response(&status);
+                self.calls.inspect_response(&status);
                 Err(TransferError::from_status(&status, leader, to))
             }
             Err(_) => Err(TransferError::Unknown(format!("node {leader}, the last known leader, is not responding"))),
@@ -155,10 +194,10 @@ impl ReplicaCore {
     pub(crate) async fn hand_over(&self, to: Option<NodeId>) -> Result<NodeId, TransferError> {
         let _only = self.handing_over.lock().await;
         if let Some(to) = to {
-            if !self.voters().contains(&to) {
+            if !self.view.voters().contains(&to) {
                 return Err(TransferError::NotAVoter(to));
             }
-            if to == self.id && self.leader() == Some(to) {
+            if to == self.id && self.view.leader() == Some(to) {
                 return Ok(to);
             }
         }
@@ -196,7 +235,7 @@ impl ReplicaCore {
     /// Resolves when `to` is unable to take over. If `to` is `None`, resolves when no other voter can take over.
     async fn wait_until_no_successor(&self, to: Option<NodeId>) {
         loop {
-            let others = self.voters().into_iter().filter(|id| *id != self.id && to.is_none_or(|to| to == *id));
+            let others = self.view.voters().into_iter().filter(|id| *id != self.id && to.is_none_or(|to| to == *id));
             if !join_all(others.map(|id| self.readiness(id))).await.contains(&Readiness::Ready) {
                 return;
             }
@@ -220,6 +259,7 @@ impl ReplicaCore {
     /// Asks a peer whether it can take over as leader.
     async fn readiness(&self, id: NodeId) -> Readiness {
         let status = self
+            .calls
             .call_peer(id, STATUS_TIMEOUT, async move |mut peer| peer.local_status(pb::LocalStatusRequest {}).await);
         match status.await {
             Ok(status) if status.stopping => Readiness::Stopping,
@@ -260,7 +300,7 @@ impl ReplicaCore {
 
     /// Waits for a leader other than `before`. Returns `None` if Raft has stopped.
     async fn leader_after(&self, before: NodeId) -> Option<NodeId> {
-        let mut server = self.server.clone();
+        let mut server = self.view.server.clone();
         loop {
             if let Some(leader) = server.borrow_watched().current_leader.filter(|leader| *leader != before) {
                 return Some(leader);
@@ -283,7 +323,7 @@ impl ReplicaCore {
     /// Transfers leadership before shutdown, if this node is the leader and another voter can take over.
     pub(crate) async fn resign(&self) {
         self.stopping.store(true, Ordering::Relaxed);
-        if self.leader() != Some(self.id) || self.voters().len() <= 1 {
+        if self.view.leader() != Some(self.id) || self.view.voters().len() <= 1 {
             return;
         }
         let began = Instant::now();

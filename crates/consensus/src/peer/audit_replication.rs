@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::io;
-use std::sync::{Arc, Weak};
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -12,8 +12,10 @@ use state::{Level, State};
 use tonic::Status;
 use types::{NodeId, Timestamp, TrailChain, TrailFault};
 
+use crate::membership::leader_transfer::Transfers;
 use crate::peer::stub::PeerClient;
-use crate::replica::{Replica, ReplicaCore};
+use crate::raft::state_machine::Publisher;
+use crate::replica::Replica;
 use crate::status::PeerError;
 
 /// Timeout for a peer to return a few megabytes of audit records.
@@ -112,8 +114,8 @@ impl Replica {
     /// Registers this node's audit trail, so that other members can replicate it.
     pub fn register_trail(&self, source: Arc<dyn TrailSource>) {
         // A node has only one trail, so this is set once.
-        let _first = self.inner.peers.trail.set(Arc::downgrade(&source));
-        let _first = self.inner.trail.set(source);
+        let _first = self.inner.handles.peers.trail.set(Arc::downgrade(&source));
+        let _first = self.inner.handles.trail.source.set(source);
     }
 
     /// Fetches a member's audit records that follow `known`. The result is empty if there are none.
@@ -125,8 +127,12 @@ impl Replica {
     ) -> Result<Vec<TrailParcel>, PeerError> {
         let known = known.iter().map(|(node, sequence)| pb::TrailEnd { node: node.0, sequence: *sequence }).collect();
         let request = pb::ReadTrailRequest { known, packed };
-        let response =
-            self.inner.call_peer(id, TRAIL_TIMEOUT, async move |mut peer| peer.read_trail(request).await).await?;
+        let response = self
+            .inner
+            .handles
+            .calls
+            .call_peer(id, TRAIL_TIMEOUT, async move |mut peer| peer.read_trail(request).await)
+            .await?;
         let parcel = |parcel: pb::TrailParcel| TrailParcel {
             node: NodeId(parcel.node),
             first: parcel.first,
@@ -140,17 +146,18 @@ impl Replica {
     /// Verifies the audit hash chains stored on a member.
     pub async fn verify_trail(&self, id: NodeId) -> Result<Vec<TrailChain>, String> {
         if id == self.id() {
-            return self.inner.verify_trail().await.map_err(|error| error.to_string());
+            return self.inner.handles.trail.verify_trail().await.map_err(|error| error.to_string());
         }
         let verify = async move |mut peer: PeerClient| peer.verify_trail(pb::VerifyTrailRequest {}).await;
-        let response = self.inner.call_peer(id, VERIFY_TIMEOUT, verify).await.map_err(|error| error.to_string())?;
+        let response =
+            self.inner.handles.calls.call_peer(id, VERIFY_TIMEOUT, verify).await.map_err(|error| error.to_string())?;
         Ok(response.chains.into_iter().map(chain_from).collect())
     }
 
     /// Signs `line` with the newest barrier key term. Appends the term number, the Ed25519 public key derived from the
     /// term, and the signature of `line`.
     pub fn sign_line(&self, line: &str) -> String {
-        let barrier = &self.inner.barrier;
+        let barrier = &self.inner.handles.barrier;
         let term = barrier.active_term();
         let key = barrier.public_key(term).map(|key| key.to_string()).unwrap_or_default();
         let signature = barrier.sign(term, line.as_bytes()).unwrap_or_default();
@@ -161,20 +168,22 @@ impl Replica {
 
 /// Transfers leadership away whenever this node's audit trail is not accepting records, until the replica is dropped. A
 /// full or failed audit disk usually affects the Raft log too.
-pub(crate) async fn transfer_on_trail_failure(inner: Weak<ReplicaCore>) {
+pub(crate) async fn transfer_on_trail_failure(transfers: Weak<Transfers>) {
     let (mut was_without, mut pause) = (false, POLL_INTERVAL);
     loop {
         tokio::time::sleep(std::mem::replace(&mut pause, POLL_INTERVAL)).await;
-        let Some(inner) = inner.upgrade() else { return };
-        if inner.has_stopped() || inner.eviction_reason().is_some() {
+        let Some(transfers) = transfers.upgrade() else { return };
+        if transfers.view.has_stopped() || transfers.standing.current().is_some() {
             return;
         }
-        let is_without = inner.leader() == Some(inner.id) && !inner.is_trail_ready() && inner.voters().len() > 1;
+        let is_without = transfers.view.leader() == Some(transfers.id)
+            && !transfers.trail.is_trail_ready()
+            && transfers.view.voters().len() > 1;
         // Require two consecutive failures, since a disk can be slow for a moment.
         if !std::mem::replace(&mut was_without, is_without) || !is_without {
             continue;
         }
-        match inner.hand_over(None).await {
+        match transfers.hand_over(None).await {
             Ok(leader) => {
                 tracing::warn!(%leader, "transferred leadership because this node's audit trail is not accepting records");
             }
@@ -183,36 +192,6 @@ pub(crate) async fn transfer_on_trail_failure(inner: Weak<ReplicaCore>) {
                 pause = FAILED_PAUSE;
             }
         }
-    }
-}
-
-impl ReplicaCore {
-    /// Returns whether this node can write audit records.
-    pub(crate) fn is_trail_ready(&self) -> bool {
-        self.trail.get().is_none_or(|trail| trail.is_ready())
-    }
-
-    /// Passes a member's note to the audit trail. Returns whether the trail now holds the note.
-    pub(crate) fn witness(&self, node: NodeId, note: &[u8]) -> bool {
-        !note.is_empty() && self.trail.get().is_some_and(|trail| trail.witness(node, note))
-    }
-
-    pub(crate) async fn verify_trail(&self) -> io::Result<Vec<TrailChain>> {
-        let source = self.trail.get().cloned().ok_or_else(|| io::Error::other(NOT_OPEN))?;
-        let state = self.publisher.current().state.clone();
-        tasks::blocking(move || source.verify(state)).await.map_err(io::Error::other)?
-    }
-
-    /// Serves a member's request to replicate the trail.
-    pub(crate) async fn trail_after(&self, request: pb::ReadTrailRequest) -> Result<pb::ReadTrailResponse, Status> {
-        let Some(source) = self.trail.get().cloned() else {
-            return Err(Status::failed_precondition(NOT_OPEN));
-        };
-        let known = request.known.iter().map(|end| (NodeId(end.node), end.sequence)).collect();
-        let read = tasks::blocking(move || source.parcels_after(&known, request.packed)).await;
-        let read = read.map_err(io::Error::other).flatten().map_err(|error| Status::aborted(error.to_string()))?;
-        let parcel = |TrailParcel { node, first, sealed }| pb::TrailParcel { node: node.0, first, sealed };
-        Ok(pb::ReadTrailResponse { parcels: read.into_iter().map(parcel).collect() })
     }
 }
 
@@ -240,4 +219,48 @@ fn chain_from(chain: pb::TrailChain) -> TrailChain {
     });
     let (first, last, anchors) = (chain.first, chain.last, chain.anchors);
     TrailChain { node: NodeId(chain.node), first, last, anchors, fault }
+}
+
+/// The node's audit trail, which opens after the replica has started.
+pub(crate) struct AuditTrail {
+    source: OnceLock<Arc<dyn TrailSource>>,
+    publisher: Publisher,
+}
+
+impl AuditTrail {
+    pub(crate) const fn new(publisher: Publisher) -> Self {
+        Self { source: OnceLock::new(), publisher }
+    }
+
+    pub(crate) fn get(&self) -> Option<&Arc<dyn TrailSource>> {
+        self.source.get()
+    }
+
+    /// Returns whether this node can write audit records.
+    pub(crate) fn is_trail_ready(&self) -> bool {
+        self.get().is_none_or(|trail| trail.is_ready())
+    }
+
+    /// Passes a member's note to the audit trail. Returns whether the trail now holds the note.
+    pub(crate) fn witness(&self, node: NodeId, note: &[u8]) -> bool {
+        !note.is_empty() && self.get().is_some_and(|trail| trail.witness(node, note))
+    }
+
+    pub(crate) async fn verify_trail(&self) -> io::Result<Vec<TrailChain>> {
+        let source = self.get().cloned().ok_or_else(|| io::Error::other(NOT_OPEN))?;
+        let state = self.publisher.current().state.clone();
+        tasks::blocking(move || source.verify(state)).await.map_err(io::Error::other)?
+    }
+
+    /// Serves a member's request to replicate the trail.
+    pub(crate) async fn trail_after(&self, request: pb::ReadTrailRequest) -> Result<pb::ReadTrailResponse, Status> {
+        let Some(source) = self.get().cloned() else {
+            return Err(Status::failed_precondition(NOT_OPEN));
+        };
+        let known = request.known.iter().map(|end| (NodeId(end.node), end.sequence)).collect();
+        let read = tasks::blocking(move || source.parcels_after(&known, request.packed)).await;
+        let read = read.map_err(io::Error::other).flatten().map_err(|error| Status::aborted(error.to_string()))?;
+        let parcel = |TrailParcel { node, first, sealed }| pb::TrailParcel { node: node.0, first, sealed };
+        Ok(pb::ReadTrailResponse { parcels: read.into_iter().map(parcel).collect() })
+    }
 }

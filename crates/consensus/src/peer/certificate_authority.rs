@@ -128,10 +128,10 @@ impl Replica {
         lifetime: Duration,
         now: SystemTime,
     ) -> Result<CertificateAndKey, AuthorityError> {
-        let (inner, published) = (&self.inner, self.inner.publisher.current());
-        let authority = OpenedAuthority::open(&published.state, &inner.barrier, role)?;
+        let (inner, published) = (&self.inner, self.inner.handles.publisher.current());
+        let authority = OpenedAuthority::open(&published.state, &inner.handles.barrier, role)?;
         match role {
-            AuthorityRole::Node => authority.issue_node(inner.cluster, inner.id, hosts, lifetime, now),
+            AuthorityRole::Node => authority.issue_node(inner.handles.cluster, inner.handles.id, hosts, lifetime, now),
             AuthorityRole::Server => authority.issue_server(hosts, lifetime, now),
         }
     }

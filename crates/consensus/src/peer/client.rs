@@ -35,7 +35,7 @@ use types::{NodeId, limits};
 use crate::data_dir::node_file::DataId;
 use crate::data_dir::rollback_detection::{BOOTS_METADATA, BootRecords, KNOWN_METADATA};
 use crate::membership::acked_index::{Acknowledged, AppendResponseFilter, Withheld};
-use crate::membership::eviction::{self, DATA_METADATA, EvictionReason, EvictionState};
+use crate::membership::eviction::{self, DATA_METADATA, EvictionState};
 use crate::peer::audit_replication::{TrailNote, TrailSource};
 use crate::peer::handshake::UnsealedHandshake;
 use crate::peer::stub::PeerRpcClient;
@@ -45,7 +45,7 @@ use crate::raft::commit_delay::CommitDelay;
 use crate::raft::state_machine::Publisher;
 use crate::raft::type_config::{Config, Node, RpcError, Snapshot, SnapshotState, Vote};
 use crate::raft::wire::{self, Malformed};
-use crate::restore::epoch_check::EpochCheck;
+use crate::restore::epoch_lease::EpochLease;
 use crate::restore::fencing::LINEAGE_METADATA;
 
 /// Delay before retrying an unreachable peer.
@@ -136,11 +136,11 @@ pub(crate) struct Peers {
     /// A peer is reported as unresponsive after this long without a response.
     silence: Duration,
     dialled: ArcSwap<HashMap<(NodeId, Traffic), Dialled>>,
-    pub(crate) standing: EvictionState,
-    pub(crate) epoch_check: EpochCheck,
-    pub(crate) boots: BootRecords,
+    pub(crate) standing: Arc<EvictionState>,
+    pub(crate) lease: Arc<EpochLease>,
+    pub(crate) boots: Arc<BootRecords>,
     pub(crate) acknowledged: Acknowledged,
-    pub(crate) commit_delay: CommitDelay,
+    pub(crate) commit_delay: Arc<CommitDelay>,
     /// The audit trail, whose notes are piggybacked on heartbeats.
     pub(crate) trail: OnceLock<Weak<dyn TrailSource>>,
 }
@@ -155,9 +155,9 @@ impl Peers {
         silence: Duration,
         boots: BootRecords,
     ) -> Self {
-        let (standing, acknowledged) = (EvictionState::new(), Acknowledged::default());
+        let (standing, acknowledged) = (Arc::new(EvictionState::new(boots.waker())), Acknowledged::default());
         let (dialled, trail) = (ArcSwap::default(), OnceLock::new());
-        let epoch_check = EpochCheck::new(silence);
+        let lease = Arc::new(EpochLease::new(silence));
         Self {
             this,
             tls,
@@ -167,10 +167,10 @@ impl Peers {
             silence,
             dialled,
             standing,
-            epoch_check,
-            boots,
+            lease,
+            boots: Arc::new(boots),
             acknowledged,
-            commit_delay: CommitDelay::default(),
+            commit_delay: Arc::default(),
             trail,
         }
     }
@@ -263,17 +263,6 @@ impl Peers {
         }
     }
 
-    /// Records that this node no longer belongs to its cluster.
-    pub(crate) fn evict(&self, reason: EvictionReason) {
-        self.standing.evict(reason);
-        self.boots.wake();
-    }
-
-    /// Returns whether this node must not participate in Raft because it may have lost votes or acknowledged entries.
-    pub(crate) fn is_fenced(&self) -> bool {
-        self.standing.is_suspected() || self.standing.current().is_some_and(EvictionReason::is_fenced)
-    }
-
     fn dial(&self, target: NodeId, address: &str, traffic: Traffic) -> Result<Channel, net::connect::ConnectError> {
         let own = UnsealedHandshake::new(self.barrier.clone(), self.this, target);
         let own = if traffic == Traffic::Sealed { own.allow_sealed() } else { own };
@@ -346,7 +335,7 @@ impl PeerLiveness {
 
 impl Connection {
     fn client(&self, traffic: Traffic) -> Result<PeerClient, RpcError> {
-        if self.peers.is_fenced() {
+        if self.peers.standing.is_fenced() {
             return Err(RpcError::Unreachable(Unreachable::from_string(eviction::SUSPECTED_ROLLBACK)));
         }
         self.peers
@@ -436,7 +425,7 @@ impl RaftNetworkV2<Config> for Connection {
         let response = self.call(RPCTypes::AppendEntries, &option, call).await;
         self.log_change(response.as_ref().err());
         let response = response?;
-        self.peers.epoch_check.renew();
+        self.peers.lease.renew();
         answered(response.is_witness);
         if !response.trail_note.is_empty()
             && let Some(trail) = self.peers.trail()

@@ -38,17 +38,17 @@ impl Replica {
     /// Returns the peers and key terms that this node needs to know while sealed. Public keys are reused from `before`
     /// where possible, because deriving a key takes tens of microseconds and there may be hundreds of them.
     pub fn known_peers(&self, before: &KnownPeers) -> KnownPeers {
-        let barrier = &self.inner.barrier;
+        let barrier = &self.inner.handles.barrier;
         let key = |term| before.terms.get(&term).copied().or_else(|| barrier.public_key(term));
         let members = self.members();
         KnownPeers {
             clients: members.iter().map(|(id, member)| (*id, member.client_address.clone())).collect(),
             members: members.into_iter().map(|(id, member)| (id, member.peer_address)).collect(),
             terms: barrier.terms().into_iter().filter_map(|term| Some((term, key(term)?))).collect(),
-            epoch: self.inner.epoch(),
+            epoch: self.inner.fencing.epoch(),
             trust: match self.has_caught_up() {
-                true => PeerTrust::from_state(&self.inner.publisher.current().state),
-                false => PeerTrust::from_dialer(&self.inner.peers.tls),
+                true => PeerTrust::from_state(&self.inner.handles.publisher.current().state),
+                false => PeerTrust::from_dialer(&self.inner.handles.dialer),
             },
         }
     }

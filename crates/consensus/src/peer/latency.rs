@@ -10,7 +10,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 use std::pin::pin;
-use std::sync::{Mutex, PoisonError, Weak};
+use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::time::Duration;
 
 use futures_util::future::join_all;
@@ -18,9 +18,16 @@ use proto::raft::v1 as pb;
 use tokio::time::Instant;
 use types::NodeId;
 
+use crate::clock::Clock;
+use crate::config::Timing;
+use crate::handles::Handles;
+use crate::membership::leader_transfer::Transfers;
+use crate::peer::calls::PeerCalls;
 use crate::peer::client::PeerClient;
 use crate::raft::adaptive_clock;
-use crate::replica::{Replica, ReplicaCore};
+use crate::raft::view::RaftView;
+use crate::replica::Replica;
+use crate::write::Writes;
 
 const MEASURE_INTERVAL: Duration = Duration::from_millis(500);
 /// Timeout for a measurement. A slower peer is treated as unavailable.
@@ -59,6 +66,7 @@ impl Replica {
             Some(Link { round_trip: took, clock_ahead_ms, sync_delay })
         };
         self.inner
+            .latency
             .round_trips
             .with_measurements(|known| known.peers.iter().map(|(id, peer)| (*id, link(peer))).collect())
     }
@@ -230,24 +238,54 @@ impl RoundTrips {
 }
 
 /// Measures round trips until the replica is dropped.
-pub(crate) async fn run(inner: Weak<ReplicaCore>) {
-    while let Some(inner) = inner.upgrade().filter(|inner| !inner.has_stopped()) {
-        inner.measure().await;
-        inner.round_trips.adapt();
-        inner.transfer_if_unreachable().await;
-        inner.transfer_to_closer_leader().await;
-        drop(inner);
+pub(crate) async fn run(latency: Weak<LatencyMonitor>) {
+    while let Some(latency) = latency.upgrade().filter(|latency| !latency.view.has_stopped()) {
+        latency.measure().await;
+        latency.round_trips.adapt();
+        latency.transfer_if_unreachable().await;
+        latency.transfer_to_closer_leader().await;
+        drop(latency);
         tokio::time::sleep(MEASURE_INTERVAL).await;
     }
 }
 
-impl ReplicaCore {
+/// Probes the other voters, and acts on the measurements.
+pub(crate) struct LatencyMonitor {
+    round_trips: RoundTrips,
+
+    // Shared with other parts.
+    id: NodeId,
+    view: RaftView,
+    calls: PeerCalls,
+    clock: Arc<dyn Clock>,
+    writes: Arc<Writes>,
+    transfers: Arc<Transfers>,
+}
+
+impl LatencyMonitor {
+    pub(crate) fn new(
+        handles: &Handles,
+        writes: &Arc<Writes>,
+        transfers: &Arc<Transfers>,
+        timing: Timing,
+    ) -> Arc<Self> {
+        Arc::new(Self {
+            round_trips: RoundTrips::new(timing.heartbeat),
+            id: handles.id,
+            view: handles.view.clone(),
+            calls: handles.calls.clone(),
+            clock: handles.clock.clone(),
+            writes: writes.clone(),
+            transfers: transfers.clone(),
+        })
+    }
+
     /// Responds to a peer's probe.
     pub(crate) fn probe_response(&self, caller: NodeId) -> pb::LocalClockResponse {
         pb::LocalClockResponse {
             now_ms: self.clock.system().as_millis(),
             guarded_ms: Some(self.clock.now().as_millis()),
-            memory_bytes: self.storage.memory_of(self.id),
+            memory_bytes: self.writes.own_memory(),
             quorum_round_trip_us: self.round_trips.reported_micros(),
             sync_delay_ms: storage::log::sync_delay().latest.as_millis().try_into().unwrap_or(u64::MAX),
             cannot_call_you: self.round_trips.cannot_call(caller),
@@ -255,20 +293,20 @@ impl ReplicaCore {
     }
 
     async fn transfer_if_unreachable(&self) {
-        let is_leader = self.leader() == Some(self.id);
+        let is_leader = self.view.leader() == Some(self.id);
         if !is_leader || self.round_trips.with_measurements(|known| known.unreachable_rounds) < UNREACHABLE_ROUNDS {
             return;
         }
         self.round_trips.with_measurements(|known| known.unreachable_rounds = 0);
         tracing::warn!("transferring leadership, because most voters cannot connect to this node's peer port");
         // The new leader cannot call this node either, so the outcome is normally unknown here.
-        if let Err(error) = self.hand_over(None).await {
+        if let Err(error) = self.transfers.hand_over(None).await {
             tracing::info!(%error, "the transfer of leadership was not confirmed");
         }
     }
 
     async fn measure(&self) {
-        let voters = self.voters();
+        let voters = self.view.voters();
         let others = voters.into_iter().filter(|id| *id != self.id);
         let calls = join_all(others.map(async |id| (id, self.measure_to(id).await)));
         let (mut responses, delay) = with_delay(calls).await;
@@ -282,7 +320,7 @@ impl ReplicaCore {
     async fn measure_to(&self, id: NodeId) -> Option<ProbeResult> {
         let (began, asked_at) = (Instant::now(), self.clock.system());
         let call = async |mut peer: PeerClient| peer.local_clock(pb::LocalClockRequest {}).await;
-        let response = self.call_peer(id, PROBE_TIMEOUT, call).await.ok()?;
+        let response = self.calls.call_peer(id, PROBE_TIMEOUT, call).await.ok()?;
         let told = Some(response.quorum_round_trip_us).filter(|told| *told > 0).map(Duration::from_micros);
         let took = began.elapsed();
         let clock_ahead_ms = response.now_ms.wrapping_sub(asked_at.plus(took / 2).as_millis()).cast_signed();
@@ -293,7 +331,7 @@ impl ReplicaCore {
     /// Transfers leadership to a voter that is much closer to a quorum, if this node is the leader and has not
     /// attempted a transfer recently.
     async fn transfer_to_closer_leader(&self) {
-        if self.leader() != Some(self.id) || self.is_stopping() {
+        if self.view.leader() != Some(self.id) || self.transfers.is_stopping() {
             return;
         }
         let better = self.round_trips.with_measurements(|known| {
@@ -311,7 +349,7 @@ impl ReplicaCore {
             its_round_trip = ?its,
             "transferring leadership to a voter with much lower latency to a quorum"
         );
-        if let Err(error) = self.hand_over(Some(to)).await {
+        if let Err(error) = self.transfers.hand_over(Some(to)).await {
             tracing::warn!(%error, "cannot transfer leadership to the voter with lower latency");
         }
     }

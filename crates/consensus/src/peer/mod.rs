@@ -3,8 +3,10 @@
 
 pub(crate) mod audit_replication;
 pub(crate) mod auth_gate;
+pub(crate) mod calls;
 pub(crate) mod certificate_authority;
 pub(crate) mod client;
+pub(crate) mod follower;
 pub(crate) mod handshake;
 pub(crate) mod known_peers;
 pub(crate) mod latency;

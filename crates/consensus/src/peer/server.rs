@@ -22,7 +22,6 @@ use std::time::Duration;
 use futures_util::{Stream, StreamExt};
 use net::peer_handshake::{ExchangeFuture, PeerAuthentication, PeerLink, ServerExchange};
 use net::{ConnectionInfo, PeerIdentity};
-use openraft::async_runtime::watch::WatchReceiver;
 use proto::raft::v1 as pb;
 use proto::raft::v1::raft_server::{Raft, RaftServer};
 use state::Level;
@@ -58,7 +57,7 @@ pub struct PeerService {
 
 impl fmt::Debug for PeerService {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "PeerService({})", self.inner.id)
+        write!(f, "PeerService({})", self.inner.handles.id)
     }
 }
 
@@ -78,18 +77,22 @@ impl PeerService {
     /// Authenticates the sender of a Raft message. Fails if this node's directory may be a stale copy.
     fn sender<T>(&self, request: &Request<T>) -> Result<NodeId, Status> {
         let sender = self.caller(request)?;
-        if self.inner.peers.is_fenced() { Err(Status::permission_denied(SUSPECTED_ROLLBACK)) } else { Ok(sender) }
+        if self.inner.handles.standing.is_fenced() {
+            Err(Status::permission_denied(SUSPECTED_ROLLBACK))
+        } else {
+            Ok(sender)
+        }
     }
 
     /// Returns the node named in the connection's certificate, which must belong to this cluster and epoch.
     fn caller<T>(&self, request: &Request<T>) -> Result<NodeId, Status> {
         let node = self.node(request)?;
-        if self.inner.is_removed(node) {
+        if self.inner.handles.view.is_removed(node) {
             return Err(eviction::removed());
         }
-        self.inner.ensure_same_epoch(request.metadata())?;
+        self.inner.fencing.ensure_same_epoch(request.metadata())?;
         self.ensure_addressed_to_self(request)?;
-        self.inner.peers.boots.observe_report(node, request.metadata())?;
+        self.inner.handles.boots.observe_report(node, request.metadata())?;
         Ok(node)
     }
 
@@ -97,7 +100,7 @@ impl PeerService {
     fn node<T>(&self, request: &Request<T>) -> Result<NodeId, Status> {
         let identity = request.extensions().get::<ConnectionInfo>().and_then(|info| info.peer_identity.as_ref());
         let identity = identity.ok_or_else(|| Status::unauthenticated("no node certificate"))?;
-        if identity.cluster == self.inner.cluster {
+        if identity.cluster == self.inner.handles.cluster {
             Ok(identity.node)
         } else {
             Err(Status::permission_denied("the caller belongs to another cluster"))
@@ -105,19 +108,19 @@ impl PeerService {
     }
 
     fn ensure_addressed_to_self<T>(&self, request: &Request<T>) -> Result<(), Status> {
-        if self.inner.peers.boots.peer_reports_rollback(request.metadata()) {
-            self.inner.peers.standing.suspect_rollback();
+        if self.inner.handles.boots.peer_reports_rollback(request.metadata()) {
+            self.inner.handles.standing.suspect_rollback();
         }
-        if self.inner.eviction_reason().is_some_and(EvictionReason::is_fenced) {
+        if self.inner.handles.standing.current().is_some_and(EvictionReason::is_fenced) {
             return Err(Status::permission_denied(SUSPECTED_ROLLBACK));
         }
         let named = request.metadata().get(DATA_METADATA).map(|named| named.to_str().unwrap_or_default());
-        if eviction::matches_data_dir(named, self.inner.data) {
+        if eviction::matches_data_dir(named, self.inner.handles.data) {
             return Ok(());
         }
         // If this node has a membership, it still has its data and the caller is mistaken.
-        if self.inner.members().is_empty() {
-            self.inner.peers.standing.record_data_mismatch();
+        if self.inner.handles.view.members().is_empty() {
+            self.inner.handles.standing.record_data_mismatch();
         }
         Err(eviction::other_data())
     }
@@ -125,14 +128,14 @@ impl PeerService {
     /// Wraps `message` in a response that carries this node's boot report.
     fn respond<T>(&self, message: T) -> Response<T> {
         let mut response = Response::new(message);
-        response.metadata_mut().insert(BOOTS_METADATA, self.inner.peers.boots.own_text());
+        response.metadata_mut().insert(BOOTS_METADATA, self.inner.handles.boots.own_text());
         response
     }
 
     /// Authenticates the caller, which must be a member unless this node has no membership yet.
     fn member<T>(&self, request: &Request<T>) -> Result<NodeId, Status> {
         let sender = self.caller(request)?;
-        if self.inner.accepts_commands_from(sender) {
+        if self.inner.handles.view.accepts_commands_from(sender) {
             Ok(sender)
         } else {
             Err(Status::permission_denied("not a member"))
@@ -159,13 +162,17 @@ impl PeerService {
 
 impl ServerExchange for PeerService {
     fn run<'a>(&'a self, caller: &'a PeerIdentity, link: PeerLink<'a>) -> ExchangeFuture<'a, PeerAuthentication> {
-        let caller_is_removed = self.inner.is_removed(caller.node);
-        let serving = Serving::Open { barrier: &self.inner.barrier, caller_is_removed, epoch: self.inner.epoch() };
-        Box::pin(serving.run(self.inner.id, caller, link))
+        let caller_is_removed = self.inner.handles.view.is_removed(caller.node);
+        let serving = Serving::Open {
+            barrier: &self.inner.handles.barrier,
+            caller_is_removed,
+            epoch: self.inner.fencing.epoch(),
+        };
+        Box::pin(serving.run(self.inner.handles.id, caller, link))
     }
 
     fn may_stay_open(&self, proven: PeerAuthentication, age: Duration) -> bool {
-        may_stay_open(proven, age, self.inner.barrier.oldest_term())
+        may_stay_open(proven, age, self.inner.handles.barrier.oldest_term())
     }
 }
 
@@ -180,23 +187,6 @@ fn ensure_vote_from(sender: NodeId, vote: &Vote) -> Result<(), Status> {
 /// Returns the log IDs that a request refers to.
 fn referenced_log_ids(request: &AppendRequest) -> impl Iterator<Item = LogId> {
     request.prev_log_id.into_iter().chain(request.entries.iter().map(|entry| entry.log_id))
-}
-
-impl ReplicaCore {
-    /// Rejects a leader whose log lacks an entry that this node has applied.
-    ///
-    /// Raft rules this out, and openraft would stop the node. However, two nodes that have both lost acknowledged
-    /// entries can elect each other, and then this node is the one that still has the acknowledged data.
-    fn ensure_applied_entries_kept(&self, sender: NodeId, told: impl IntoIterator<Item = LogId>) -> Result<(), Status> {
-        let Some(applied) = self.raft.metrics().borrow_watched().last_applied else { return Ok(()) };
-        if told.into_iter().all(|id| id.index > applied.index || id <= applied) {
-            return Ok(());
-        }
-        if !self.outlived.swap(true, Ordering::Relaxed) {
-            tracing::error!(%sender, applied = applied.index, "the leader has lost entries that this node has applied");
-        }
-        Err(Status::failed_precondition("the sender has lost entries that the cluster acknowledged"))
-    }
 }
 
 fn fatal(error: impl fmt::Display) -> Status {
@@ -216,17 +206,20 @@ impl Raft for PeerService {
         request: Request<Streaming<pb::AppendRequest>>,
     ) -> Result<Response<Self::AppendStream>, Status> {
         let sender = self.sender(&request)?;
-        self.inner.ensure_epoch_is_current().await?;
+        self.inner.epoch_check.ensure_epoch_is_current().await?;
         // End the stream at the first message that is malformed or carries another node's vote.
         let (inner, draining) = (self.inner.clone(), stream::draining(&request));
         let requests = request.into_inner().take_until(draining).scan((), move |(), message| {
-            if inner.peers.is_fenced() || inner.peers.boots.is_reverted(sender) || !inner.peers.epoch_check.extend() {
+            if inner.handles.standing.is_fenced()
+                || inner.handles.boots.is_reverted(sender)
+                || !inner.handles.lease.extend()
+            {
                 return future::ready(None);
             }
             let request = message.and_then(|message| {
                 let request = wire::append_from(message)?;
                 ensure_vote_from(sender, &request.vote)?;
-                inner.ensure_applied_entries_kept(sender, referenced_log_ids(&request))?;
+                inner.follower.ensure_applied_entries_kept(sender, referenced_log_ids(&request))?;
                 Ok(request)
             });
             if let Err(status) = &request {
@@ -234,7 +227,7 @@ impl Raft for PeerService {
             }
             future::ready(request.ok())
         });
-        let results = self.inner.raft.stream_append(requests).map(|result| match result {
+        let results = self.inner.handles.raft.stream_append(requests).map(|result| match result {
             Ok(result) => Ok(wire::append_response_to(result)),
             Err(error) => Err(fatal(error)),
         });
@@ -243,16 +236,16 @@ impl Raft for PeerService {
 
     async fn heartbeat(&self, request: Request<pb::AppendRequest>) -> Result<Response<pb::AppendResponse>, Status> {
         let sender = self.sender(&request)?;
-        self.inner.ensure_epoch_is_current().await?;
-        self.inner.peers.epoch_check.extend();
+        self.inner.epoch_check.ensure_epoch_is_current().await?;
+        self.inner.handles.lease.extend();
         let mut request = request.into_inner();
         let note = std::mem::take(&mut request.trail_note);
         let request = wire::append_from(request)?;
         ensure_vote_from(sender, &request.vote)?;
-        self.inner.ensure_applied_entries_kept(sender, referenced_log_ids(&request))?;
-        let response = wire::append_response_to(self.inner.raft.append_entries(request).await.map_err(fatal)?);
-        let is_witness = self.inner.witness(sender, &note);
-        let trail_note = self.inner.trail.get().map(|trail| trail.empty_note()).unwrap_or_default();
+        self.inner.follower.ensure_applied_entries_kept(sender, referenced_log_ids(&request))?;
+        let response = wire::append_response_to(self.inner.handles.raft.append_entries(request).await.map_err(fatal)?);
+        let is_witness = self.inner.handles.trail.witness(sender, &note);
+        let trail_note = self.inner.handles.trail.get().map(|trail| trail.empty_note()).unwrap_or_default();
         Ok(self.respond(pb::AppendResponse { is_witness, trail_note, ..response }))
     }
 
@@ -260,26 +253,28 @@ impl Raft for PeerService {
         &self,
         request: Request<Streaming<pb::ConfirmLeaderRequest>>,
     ) -> Result<Response<Self::ConfirmLeaderStream>, Status> {
-        self.serve_stream(request, Self::sender, ReplicaCore::serve_confirmation)
+        self.serve_stream(request, Self::sender, |inner, caller, request| {
+            inner.reads.clone().serve_confirmation(caller, request)
+        })
     }
 
     async fn vote(&self, request: Request<pb::VoteRequest>) -> Result<Response<pb::VoteResponse>, Status> {
         let sender = self.sender(&request)?;
-        self.inner.ensure_epoch_is_current().await?;
-        let request = wire::vote_request_from(request.into_inner(), latest_vote(&*self.inner.log))?;
+        self.inner.epoch_check.ensure_epoch_is_current().await?;
+        let request = wire::vote_request_from(request.into_inner(), latest_vote(&*self.inner.handles.log))?;
         ensure_vote_from(sender, &request.vote)?;
-        self.inner.refill.check_candidate(request.last_log_id.map(to_store))?;
-        let response = self.inner.raft.vote(request).await.map_err(fatal)?;
+        self.inner.handles.refill.check_candidate(request.last_log_id.map(to_store))?;
+        let response = self.inner.handles.raft.vote(request).await.map_err(fatal)?;
         Ok(self.respond(wire::vote_response_to(&response)))
     }
 
     async fn pre_vote(&self, request: Request<pb::VoteRequest>) -> Result<Response<pb::VoteResponse>, Status> {
         let sender = self.sender(&request)?;
-        self.inner.ensure_epoch_is_current().await?;
+        self.inner.epoch_check.ensure_epoch_is_current().await?;
         let request = wire::vote_request_from(request.into_inner(), None)?;
         ensure_vote_from(sender, &request.vote)?;
-        self.inner.refill.check_candidate(request.last_log_id.map(to_store))?;
-        let response = self.inner.raft.pre_vote(request).await.map_err(fatal)?;
+        self.inner.handles.refill.check_candidate(request.last_log_id.map(to_store))?;
+        let response = self.inner.handles.raft.pre_vote(request).await.map_err(fatal)?;
         Ok(self.respond(wire::vote_response_to(&response)))
     }
 
@@ -290,11 +285,12 @@ impl Raft for PeerService {
         use pb::snapshot_request::Part;
         let sender = self.sender(&request)?;
         // A snapshot past the applied index would erase the only copy of the writes that the leader has lost.
-        if self.inner.outlived.load(Ordering::Relaxed) {
+        if self.inner.follower.outlived.load(Ordering::Relaxed) {
             return Err(Status::failed_precondition("this node holds entries that a leader has lost"));
         }
         let _only = self
             .inner
+            .store
             .receiving
             .try_lock()
             .map_err(|_| Status::resource_exhausted("another snapshot is already being received"))?;
@@ -308,9 +304,9 @@ impl Raft for PeerService {
         if snapshot.meta.last_log_id.is_some_and(|last| last.leader_id > vote.leader_id) {
             return Err(Malformed("the snapshot is newer than the sender's Raft term").into());
         }
-        self.inner.ensure_applied_entries_kept(sender, snapshot.meta.last_log_id)?;
+        self.inner.follower.ensure_applied_entries_kept(sender, snapshot.meta.last_log_id)?;
         tracing::info!(%sender, index = snapshot.meta.last_log_id.map(|id| id.index), "snapshot received");
-        let response = Box::pin(self.inner.raft.install_full_snapshot(vote, snapshot)).await.map_err(fatal)?;
+        let response = Box::pin(self.inner.handles.raft.install_full_snapshot(vote, snapshot)).await.map_err(fatal)?;
         Ok(self.respond(pb::SnapshotResponse { vote: Some(wire::vote_to(&response.vote)) }))
     }
 
@@ -322,16 +318,16 @@ impl Raft for PeerService {
         let request = wire::transfer_from(request.into_inner())?;
         ensure_vote_from(sender, request.from_leader())?;
         // A transfer starts an election even if elections are disabled.
-        if *request.to_node_id() == self.inner.id && self.inner.refill.is_pending() {
+        if *request.to_node_id() == self.inner.handles.id && self.inner.handles.refill.is_pending() {
             return Err(refilling());
         }
-        let response = self.inner.raft.handle_transfer_leader(request).await.map_err(fatal)?;
+        let response = self.inner.handles.raft.handle_transfer_leader(request).await.map_err(fatal)?;
         Ok(self.respond(wire::transfer_response_to(response)))
     }
 
     async fn propose(&self, request: Request<pb::ProposeRequest>) -> Result<Response<pb::ProposeResponse>, Status> {
         let follower = self.member(&request)?;
-        Ok(self.respond(self.inner.append_forwarded(follower, request.get_ref()).await))
+        Ok(self.respond(self.inner.writes.append_forwarded(follower, request.get_ref()).await))
     }
 
     async fn propose_batches(
@@ -339,7 +335,7 @@ impl Raft for PeerService {
         request: Request<Streaming<pb::ProposeRequest>>,
     ) -> Result<Response<Self::ProposeBatchesStream>, Status> {
         self.serve_stream(request, Self::member, |inner, follower, request| async move {
-            Ok(inner.append_forwarded(follower, &request).await)
+            Ok(inner.writes.append_forwarded(follower, &request).await)
         })
     }
 
@@ -348,19 +344,21 @@ impl Raft for PeerService {
         request: Request<pb::ReadIndexRequest>,
     ) -> Result<Response<pb::ReadIndexResponse>, Status> {
         let follower = self.member(&request)?;
-        Ok(self.respond(self.inner.clone().serve_read_index(follower, request.into_inner()).await?))
+        Ok(self.respond(self.inner.reads.clone().serve_read_index(follower, request.into_inner()).await?))
     }
 
     async fn read_indexes(
         &self,
         request: Request<Streaming<pb::ReadIndexRequest>>,
     ) -> Result<Response<Self::ReadIndexesStream>, Status> {
-        self.serve_stream(request, Self::member, ReplicaCore::serve_read_index)
+        self.serve_stream(request, Self::member, |inner, caller, request| {
+            inner.reads.clone().serve_read_index(caller, request)
+        })
     }
 
     async fn survey(&self, request: Request<pb::SurveyRequest>) -> Result<Response<pb::SurveyResponse>, Status> {
         self.node(&request)?;
-        Ok(Response::new(Box::pin(self.inner.handle_survey(request.into_inner())).await))
+        Ok(Response::new(Box::pin(self.inner.reporter.handle_survey(request.into_inner())).await))
     }
 
     async fn supersede(
@@ -369,7 +367,7 @@ impl Raft for PeerService {
     ) -> Result<Response<pb::SupersedeResponse>, Status> {
         self.node(&request)?;
         let told = request.into_inner();
-        Ok(Response::new(Box::pin(self.inner.handle_supersede(&told)).await))
+        Ok(Response::new(Box::pin(self.inner.fencing.handle_supersede(&told)).await))
     }
 
     async fn local_status(
@@ -379,15 +377,17 @@ impl Raft for PeerService {
         self.member(&request)?;
         // Peers use this RPC to check whether they have been evicted, and an evicted node's view of its peers is no
         // longer updated.
-        if self.inner.eviction_reason().is_some() {
+        if self.inner.handles.standing.current().is_some() {
             return Err(Status::failed_precondition("this node no longer belongs to the cluster"));
         }
-        let status = wire::status_to(&self.inner.status(), self.inner.version, self.inner.data);
-        let (stopping, without_trail) = (self.inner.is_stopping(), !self.inner.is_trail_ready());
+        let status =
+            wire::status_to(&self.inner.reporter.status(), self.inner.handles.version, self.inner.handles.data);
+        let (stopping, without_trail) =
+            (self.inner.transfers.is_stopping(), !self.inner.handles.trail.is_trail_ready());
         // Leaders of every release avoid a successor that is stopping.
-        let stopping = stopping || self.inner.refill.is_pending();
-        let health_report = self.inner.health_report.encode();
-        let access_index = Some(self.inner.publisher.current().access_index);
+        let stopping = stopping || self.inner.handles.refill.is_pending();
+        let health_report = self.inner.reporter.health_report.encode();
+        let access_index = Some(self.inner.handles.publisher.current().access_index);
         Ok(self.respond(pb::LocalStatusResponse { stopping, without_trail, health_report, access_index, ..status }))
     }
 
@@ -396,7 +396,7 @@ impl Raft for PeerService {
         request: Request<pb::LocalClockRequest>,
     ) -> Result<Response<pb::LocalClockResponse>, Status> {
         let caller = self.member(&request)?;
-        Ok(self.respond(self.inner.probe_response(caller)))
+        Ok(self.respond(self.inner.latency.probe_response(caller)))
     }
 
     async fn local_checkpoint(
@@ -407,11 +407,11 @@ impl Raft for PeerService {
         let (compact, level) = (request.get_ref().compact, request.get_ref().level);
         let compacted = match (compact, level) {
             (false, _) => Ok(()),
-            (true, 0) => Box::pin(self.inner.compact()).await,
-            (true, level) => upgrade::downgrade_files(self.inner.clone(), Level(level)).await,
+            (true, 0) => Box::pin(self.inner.store.compact()).await,
+            (true, level) => upgrade::downgrade_files(self.inner.upgrades.clone(), Level(level)).await,
         };
         compacted.map_err(|error| Status::aborted(error.to_string()))?;
-        let checkpoint = self.inner.checkpoint_now().await.map_err(|error| match error {
+        let checkpoint = self.inner.store.checkpoint_now().await.map_err(|error| match error {
             CheckpointError::Failed(_) => Status::aborted(error.to_string()),
             CheckpointError::Stopping | CheckpointError::Timeout => fatal(error),
         })?;
@@ -423,7 +423,7 @@ impl Raft for PeerService {
         request: Request<pb::LocalHoldingsRequest>,
     ) -> Result<Response<pb::LocalHoldingsResponse>, Status> {
         self.member(&request)?;
-        let holdings = self.inner.holdings().await.map_err(fatal)?;
+        let holdings = self.inner.store.holdings().await.map_err(fatal)?;
         Ok(self.respond(compaction::holdings_to(&holdings)))
     }
 
@@ -432,7 +432,7 @@ impl Raft for PeerService {
         request: Request<pb::LocalDigestRequest>,
     ) -> Result<Response<pb::LocalDigestResponse>, Status> {
         self.member(&request)?;
-        let (applied, digest) = self.inner.digest().await;
+        let (applied, digest) = self.inner.reporter.digest().await;
         Ok(self.respond(pb::LocalDigestResponse { applied, digest: digest.to_vec().into() }))
     }
 
@@ -446,13 +446,13 @@ impl Raft for PeerService {
         let changed = match request.into_inner().change.ok_or(Malformed("the request has no membership change"))? {
             Change::Add(add) => {
                 let member = Member { peer_address: add.peer_address, client_address: add.client_address };
-                Box::pin(self.inner.add_node_here(NodeId(add.id), member)).await
+                Box::pin(self.inner.changes.add_node_here(NodeId(add.id), member)).await
             }
-            Change::Remove(id) => Box::pin(self.inner.remove_node_here(NodeId(id))).await,
+            Change::Remove(id) => Box::pin(self.inner.changes.remove_node_here(NodeId(id))).await,
         };
         let response = match changed {
             Ok(voters) => Answer::Voters(pb::VoterSet { ids: voters.into_iter().map(|id| id.0).collect() }),
-            Err(MembershipError::NoLeader) => Answer::NotLeader(wire::not_leader_to(self.inner.leader())),
+            Err(MembershipError::NoLeader) => Answer::NotLeader(wire::not_leader_to(self.inner.handles.view.leader())),
             Err(error @ MembershipError::IdTaken(_)) => return Err(Status::already_exists(error.to_string())),
             Err(MembershipError::NotAllowed(why)) => return Err(Status::failed_precondition(why)),
             Err(MembershipError::Refused(why)) => return Err(Status::aborted(why)),
@@ -464,9 +464,9 @@ impl Raft for PeerService {
     async fn hand_over(&self, request: Request<pb::HandOverRequest>) -> Result<Response<pb::HandOverResponse>, Status> {
         use pb::hand_over_response::Result as Answer;
         self.member(&request)?;
-        let response = match self.inner.hand_over(wire::nonzero_node_id(request.into_inner().to)).await {
+        let response = match self.inner.transfers.hand_over(wire::nonzero_node_id(request.into_inner().to)).await {
             Ok(leader) | Err(TransferError::OtherNodeElected { leader, .. }) => Answer::Leader(leader.0),
-            Err(TransferError::NoLeader) => Answer::NotLeader(wire::not_leader_to(self.inner.leader())),
+            Err(TransferError::NoLeader) => Answer::NotLeader(wire::not_leader_to(self.inner.handles.view.leader())),
             Err(error) => return Err(error.into()),
         };
         Ok(self.respond(pb::HandOverResponse { result: Some(response) }))
@@ -475,7 +475,7 @@ impl Raft for PeerService {
     async fn backup(&self, request: Request<pb::BackupRequest>) -> Result<Response<Self::BackupStream>, Status> {
         self.member(&request)?;
         let backup =
-            self.inner.start_local_backup(request.into_inner(), Instant::now() + limits::FORWARD_TIMEOUT).await;
+            self.inner.backups.start_local_backup(request.into_inner(), Instant::now() + limits::FORWARD_TIMEOUT).await;
         let backup = backup.map_err(|error| Status::aborted(error.to_string()))?;
         Ok(self.respond(Box::pin(backup.into_messages())))
     }
@@ -485,7 +485,7 @@ impl Raft for PeerService {
         request: Request<pb::ReadTrailRequest>,
     ) -> Result<Response<pb::ReadTrailResponse>, Status> {
         self.member(&request)?;
-        Ok(self.respond(self.inner.trail_after(request.into_inner()).await?))
+        Ok(self.respond(self.inner.handles.trail.trail_after(request.into_inner()).await?))
     }
 
     async fn local_settings(
@@ -493,7 +493,7 @@ impl Raft for PeerService {
         request: Request<pb::LocalSettingsRequest>,
     ) -> Result<Response<pb::LocalSettingsResponse>, Status> {
         self.member(&request)?;
-        Ok(self.respond(self.inner.own_settings_report()))
+        Ok(self.respond(self.inner.reporter.own_settings_report()))
     }
 
     async fn verify_trail(
@@ -501,7 +501,8 @@ impl Raft for PeerService {
         request: Request<pb::VerifyTrailRequest>,
     ) -> Result<Response<pb::VerifyTrailResponse>, Status> {
         self.member(&request)?;
-        let chains = self.inner.verify_trail().await.map_err(|error| Status::aborted(error.to_string()))?;
+        let chains =
+            self.inner.handles.trail.verify_trail().await.map_err(|error| Status::aborted(error.to_string()))?;
         Ok(self.respond(pb::VerifyTrailResponse { chains: chains.iter().map(audit_replication::chain_to).collect() }))
     }
 
@@ -511,7 +512,7 @@ impl Raft for PeerService {
     ) -> Result<Response<pb::LocalSealResponse>, Status> {
         let sender = self.member(&request)?;
         tracing::warn!(%sender, "sealing this node at a peer's request");
-        let custody = self.inner.custody.clone();
+        let custody = self.inner.handles.custody.clone();
         tasks::blocking(move || custody.seal()).await.map_err(fatal)?.map_err(fatal)?;
         Ok(self.respond(pb::LocalSealResponse {}))
     }
@@ -543,69 +544,69 @@ impl PeerService {
         let identity = connection.peer_identity.ok_or_else(|| Status::unauthenticated("no node certificate"))?;
         let leaf = connection.leaf.ok_or_else(|| Status::unauthenticated("no node certificate"))?;
         let asking = identity.node;
-        if identity.cluster != self.inner.cluster {
+        if identity.cluster != self.inner.handles.cluster {
             return Err(Status::permission_denied("the caller belongs to another cluster"));
         }
-        if !self.inner.custody.allows_peer_unseal() {
+        if !self.inner.handles.custody.allows_peer_unseal() {
             return Err(Status::failed_precondition("peer unseal is disabled on this node"));
         }
-        if self.inner.peers.is_fenced() || self.inner.peers.standing.current().is_some() {
+        if self.inner.handles.standing.is_fenced() || self.inner.handles.standing.current().is_some() {
             return Err(Status::permission_denied("this node does not belong to the cluster"));
         }
-        let binding = unseal::binding(asking, self.inner.id);
-        let message = unseal::message_to_sign(self.inner.cluster, &binding, &request.public_key);
+        let binding = unseal::binding(asking, self.inner.handles.id);
+        let message = unseal::message_to_sign(self.inner.handles.cluster, &binding, &request.public_key);
         if !net::tls::verify_node_signature(&leaf, &message, &request.signature) {
             return Err(Status::permission_denied("the transfer key's signature does not match the node certificate"));
         }
         // Pass the read barrier to see any removals that this node has not applied yet.
         let deadline = Instant::now() + limits::FORWARD_TIMEOUT;
-        self.inner.read_barrier(deadline).await.map_err(|error| Status::unavailable(error.to_string()))?;
-        if self.inner.is_removed(asking) {
+        self.inner.reads.read_barrier(deadline).await.map_err(|error| Status::unavailable(error.to_string()))?;
+        if self.inner.handles.view.is_removed(asking) {
             return Err(eviction::removed());
         }
-        if !self.inner.members().contains_key(&asking) {
+        if !self.inner.handles.view.members().contains_key(&asking) {
             return Err(Status::permission_denied("not a member"));
         }
-        let (custody, address) = (self.inner.custody.clone(), connection.peer_addr);
+        let (custody, address) = (self.inner.handles.custody.clone(), connection.peer_addr);
         let recorded = tasks::blocking(move || custody.record_transfer(asking, address));
         if !recorded.await.map_err(fatal)?.map_err(fatal)? {
             return Err(Status::resource_exhausted(
                 "the barrier key terms have been sent to this node too many times recently",
             ));
         }
-        let transfer = self.inner.barrier.seal_for(&request.public_key, &binding);
+        let transfer = self.inner.handles.barrier.seal_for(&request.public_key, &binding);
         let transfer = transfer.map_err(|error| Status::invalid_argument(error.to_string()))?.into();
         tracing::warn!(%asking, %address, "sending the barrier key terms to a sealed peer");
         // Read the keyring after the terms, because a new keyring may have been applied since the read barrier. The
         // caller may still receive a term that this keyring lacks, if the command that adds the term is still being
         // applied. In that case, the caller retries.
-        let keyring = self.inner.publisher.current().state.keyring().map(|keyring| wire::keyring_to(keyring));
+        let keyring = self.inner.handles.publisher.current().state.keyring().map(|keyring| wire::keyring_to(keyring));
         let keyring = if keyring.is_some() { keyring } else { self.first_keyring().await };
         Ok(pb::GiveTermsResponse { transfer, keyring })
     }
 
     /// Returns the keyring file as revision 0. The first keyring is not in the state, and a caller may have lost its copy.
     async fn first_keyring(&self) -> Option<pb::Keyring> {
-        let custody = self.inner.custody.clone();
+        let custody = self.inner.handles.custody.clone();
         let file = tasks::blocking(move || custody.read_keyring_file()).await.ok()?.ok()?;
         Some(pb::Keyring { sealed: file.encode().into(), ..pb::Keyring::default() })
     }
 
     /// Installs the key terms that the following chunks may be encrypted under.
     async fn install_keyring(&self, keyring: pb::Keyring) -> Result<(), Status> {
-        if !self.inner.barrier.lacks_chain_tip(&keyring.terms).map_err(receive_failed)? {
+        if !self.inner.handles.barrier.lacks_chain_tip(&keyring.terms).map_err(receive_failed)? {
             return Ok(());
         }
-        let (custody, keyring) = (self.inner.custody.clone(), wire::keyring_from(keyring));
+        let (custody, keyring) = (self.inner.handles.custody.clone(), wire::keyring_from(keyring));
         let kept = tasks::blocking(move || custody.persist_keyring(&keyring));
         kept.await.map_err(fatal)?.map_err(receive_failed)
     }
 
     /// Receives a snapshot, decrypting and writing each chunk on a blocking thread.
     async fn receive(&self, mut parts: Streaming<pb::SnapshotRequest>) -> Result<Snapshot, Status> {
-        let (directory, barrier) = (self.inner.incoming.clone(), self.inner.barrier.clone());
+        let (directory, barrier) = (self.inner.store.incoming.clone(), self.inner.handles.barrier.clone());
         let receiver = tasks::blocking(move || SnapshotReceiver::new(&directory, barrier)).await.map_err(fatal)?;
-        let mut receiver = receiver.map_err(receive_failed)?.with_supported_levels(self.inner.level.known());
+        let mut receiver = receiver.map_err(receive_failed)?.with_supported_levels(self.inner.handles.level.known());
         while let Some(part) = next_part(&mut parts).await? {
             let chunk = match part {
                 pb::snapshot_request::Part::Chunk(chunk) => chunk,
@@ -618,7 +619,7 @@ impl PeerService {
             let pushed = tasks::blocking(move || receiver.push(&chunk).map(|()| receiver));
             receiver = pushed.await.map_err(fatal)?.map_err(|error| {
                 if let SnapshotError::Level(unknown) = error {
-                    self.inner.level.fail_unsupported(unknown);
+                    self.inner.handles.level.fail_unsupported(unknown);
                 }
                 receive_failed(error)
             })?;

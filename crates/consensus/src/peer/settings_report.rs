@@ -9,13 +9,13 @@ use tonic::{Code, Response};
 use types::NodeId;
 
 use crate::peer::stub::PeerClient;
-use crate::replica::{Replica, ReplicaCore};
-use crate::status::{PeerError, STATUS_TIMEOUT};
+use crate::replica::Replica;
+use crate::status::{PeerError, Reporter, STATUS_TIMEOUT};
 
 impl Replica {
     /// Replaces the report that this node returns to its peers.
     pub fn publish_settings_report(&self, report: SettingsReport) {
-        *self.inner.settings_report.lock().unwrap_or_else(PoisonError::into_inner) = report;
+        *self.inner.reporter.settings_report.lock().unwrap_or_else(PoisonError::into_inner) = report;
     }
 
     /// Fetches every member's report, ordered by node ID. A member whose release has no reports yields `Ok(None)`.
@@ -25,17 +25,17 @@ impl Replica {
 
     async fn settings_report_of(&self, id: NodeId) -> Result<Option<SettingsReport>, PeerError> {
         if id == self.id() {
-            return Ok(Some(self.inner.own_settings_report()));
+            return Ok(Some(self.inner.reporter.own_settings_report()));
         }
         let fetch = async move |mut peer: PeerClient| match peer.local_settings(pb::LocalSettingsRequest {}).await {
             Err(status) if status.code() == Code::Unimplemented => Ok(Response::new(None)),
             response => response.map(|response| response.map(Some)),
         };
-        self.inner.call_peer(id, STATUS_TIMEOUT, fetch).await
+        self.inner.handles.calls.call_peer(id, STATUS_TIMEOUT, fetch).await
     }
 }
 
-impl ReplicaCore {
+impl Reporter {
     pub(crate) fn own_settings_report(&self) -> SettingsReport {
         self.settings_report.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }

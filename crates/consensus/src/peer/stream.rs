@@ -36,10 +36,10 @@ use tonic::{Code, Request, Response, Status, Streaming};
 use types::{NodeId, limits};
 
 use crate::data_dir::rollback_detection::lock;
+use crate::peer::calls::PeerCalls;
 use crate::peer::client::{CallContext, Traffic};
 use crate::peer::stub::PeerRpcClient;
 use crate::raft::adaptive_clock;
-use crate::replica::ReplicaCore;
 
 /// Maximum number of requests without a response on one stream. Further requests fail immediately.
 const MAX_IN_FLIGHT: usize = 64;
@@ -57,26 +57,31 @@ type Open<Q, R> = fn(PeerRpcClient, Requests<Q>) -> BoxFuture<'static, Result<Re
 /// A response with the metadata of its stream, or the status that ended the stream.
 type Reply<R> = Result<(R, Arc<MetadataMap>), Status>;
 
-/// This node's outgoing streams.
-pub(crate) struct PeerStreams {
-    pub(crate) confirm_leader: StreamingRpc<pb::ConfirmLeaderRequest, pb::ConfirmLeaderResponse>,
-    pub(crate) read_index: StreamingRpc<pb::ReadIndexRequest, pb::ReadIndexResponse>,
-    pub(crate) propose: StreamingRpc<pb::ProposeRequest, pb::ProposeResponse>,
+pub(crate) type ConfirmLeaderStream = StreamingRpc<pb::ConfirmLeaderRequest, pb::ConfirmLeaderResponse>;
+
+impl Default for ConfirmLeaderStream {
+    fn default() -> Self {
+        Self::new(Traffic::Control, |mut client, requests| {
+            Box::pin(async move { client.confirm_leader(requests).await })
+        })
+    }
 }
 
-impl PeerStreams {
-    pub(crate) fn new() -> Self {
-        Self {
-            confirm_leader: StreamingRpc::new(Traffic::Control, |mut client, requests| {
-                Box::pin(async move { client.confirm_leader(requests).await })
-            }),
-            read_index: StreamingRpc::new(Traffic::Forward, |mut client, requests| {
-                Box::pin(async move { client.read_indexes(requests).await })
-            }),
-            propose: StreamingRpc::new(Traffic::Forward, |mut client, requests| {
-                Box::pin(async move { client.propose_batches(requests).await })
-            }),
-        }
+pub(crate) type ReadIndexStream = StreamingRpc<pb::ReadIndexRequest, pb::ReadIndexResponse>;
+
+impl Default for ReadIndexStream {
+    fn default() -> Self {
+        Self::new(Traffic::Forward, |mut client, requests| Box::pin(async move { client.read_indexes(requests).await }))
+    }
+}
+
+pub(crate) type ProposeStream = StreamingRpc<pb::ProposeRequest, pb::ProposeResponse>;
+
+impl Default for ProposeStream {
+    fn default() -> Self {
+        Self::new(Traffic::Forward, |mut client, requests| {
+            Box::pin(async move { client.propose_batches(requests).await })
+        })
     }
 }
 
@@ -101,19 +106,19 @@ impl<Q: Send + 'static, R: Send + 'static> StreamingRpc<Q, R> {
     ///
     /// # Errors
     /// Fails with `Unimplemented` if the peer lacks the RPC. See also [`was_not_accepted`].
-    pub(crate) async fn call(&self, replica: &ReplicaCore, target: NodeId, request: Q) -> Result<R, Status> {
+    pub(crate) async fn call(&self, calls: &PeerCalls, target: NodeId, request: Q) -> Result<R, Status> {
         if self.is_unsupported_by(target) {
             return Err(Status::unimplemented("the peer runs an older release"));
         }
-        let reply = self.submit(replica, target, request)?.await.unwrap_or_else(|_| Err(closed()));
+        let reply = self.submit(calls, target, request)?.await.unwrap_or_else(|_| Err(closed()));
         let (response, metadata) = reply.inspect_err(|status| {
-            replica.peers.inspect_response(status);
+            calls.peers.inspect_response(status);
             if status.code() == Code::Unimplemented {
                 lock(&self.unsupported).insert(target, Instant::now());
             }
         })?;
         // The peer has processed the request, so the error must not look like a rejection.
-        let report = replica.peers.boots.observe_report(target, &metadata);
+        let report = calls.peers.boots.observe_report(target, &metadata);
         report.map_err(|status| Status::unavailable(status.message()))?;
         Ok(response)
     }
@@ -124,10 +129,10 @@ impl<Q: Send + 'static, R: Send + 'static> StreamingRpc<Q, R> {
     }
 
     /// Queues a request on the current stream to `target`, or on a new one.
-    fn submit(&self, replica: &ReplicaCore, target: NodeId, request: Q) -> Result<oneshot::Receiver<Reply<R>>, Status> {
-        let membership = replica.server.borrow_watched().membership_config.clone();
+    fn submit(&self, calls: &PeerCalls, target: NodeId, request: Q) -> Result<oneshot::Receiver<Reply<R>>, Status> {
+        let membership = calls.view.server.borrow_watched().membership_config.clone();
         let node = membership.get_node(&target).ok_or_else(|| not_accepted("the peer is not a member"))?;
-        let context = replica.peers.call_context(target, node);
+        let context = calls.peers.call_context(target, node);
         let mut streams = lock(&self.streams);
         if let Some((opened_in, queue)) = streams.get_mut(&target)
             && *opened_in == context
@@ -135,7 +140,7 @@ impl<Q: Send + 'static, R: Send + 'static> StreamingRpc<Q, R> {
         {
             return queue.push(request);
         }
-        let client = replica.peers.calls(target, node, self.traffic).map_err(|error| {
+        let client = calls.peers.calls(target, node, self.traffic).map_err(|error| {
             tracing::warn!(id = %target, %error, "cannot dial member");
             not_accepted("the peer cannot be dialled")
         })?;

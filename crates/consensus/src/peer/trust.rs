@@ -5,17 +5,20 @@
 //!
 //! The leader drops the previous CA once every member has a certificate from the new CA.
 
-use std::sync::Weak;
-use std::sync::atomic::Ordering;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use net::tls::{PeerDialer, Pins, TlsError};
 use state::{AuthorityRole, Command, DropAuthority, State};
 use types::NodeId;
 
+use crate::handles::Handles;
+use crate::membership::eviction::EvictionState;
 use crate::peer::certificate_authority::trusted_authorities;
-use crate::raft::state_machine::Published;
-use crate::replica::ReplicaCore;
+use crate::raft::state_machine::{Published, Publisher};
+use crate::raft::view::RaftView;
+use crate::read::Reads;
+use crate::write::Writes;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Timeout for dropping the previous CA. The next poll retries.
@@ -73,24 +76,24 @@ pub(crate) fn initialize_trust(state: &State, dialer: &PeerDialer) {
 
 /// Once this node has caught up, takes its trust roots only from the replicated state and keeps them in sync. Runs
 /// until the replica is dropped.
-pub(crate) async fn run(inner: Weak<ReplicaCore>) {
+pub(crate) async fn run(trust: Weak<TrustUpdater>) {
     let mut given = None;
     loop {
         tokio::time::sleep(POLL_INTERVAL).await;
-        let Some(inner) = inner.upgrade() else { return };
-        if inner.has_stopped() || inner.eviction_reason().is_some() {
+        let Some(trust) = trust.upgrade() else { return };
+        if trust.view.has_stopped() || trust.standing.current().is_some() {
             return;
         }
-        if !inner.caught_up.load(Ordering::Relaxed) {
+        if !trust.reads.has_caught_up() {
             continue;
         }
-        let published = inner.publisher.current();
-        let trust = PeerTrust::from_state(&published.state);
-        if given.as_ref() != Some(&trust) {
-            apply_trust(&trust, &inner.peers.tls);
-            given = Some(trust);
+        let published = trust.publisher.current();
+        let roots = PeerTrust::from_state(&published.state);
+        if given.as_ref() != Some(&roots) {
+            apply_trust(&roots, &trust.dialer);
+            given = Some(roots);
         }
-        inner.drop_former_authority(&published).await;
+        trust.drop_former_authority(&published).await;
     }
 }
 
@@ -103,7 +106,30 @@ fn apply_trust(trust: &PeerTrust, to: &PeerDialer) {
     }
 }
 
-impl ReplicaCore {
+/// Keeps the trust roots in step with the replicated state.
+pub(crate) struct TrustUpdater {
+    id: NodeId,
+    view: RaftView,
+    publisher: Publisher,
+    dialer: PeerDialer,
+    standing: Arc<EvictionState>,
+    reads: Arc<Reads>,
+    writes: Arc<Writes>,
+}
+
+impl TrustUpdater {
+    pub(crate) fn new(handles: &Handles, reads: &Arc<Reads>, writes: &Arc<Writes>) -> Arc<Self> {
+        Arc::new(Self {
+            id: handles.id,
+            view: handles.view.clone(),
+            publisher: handles.publisher.clone(),
+            dialer: handles.dialer.clone(),
+            standing: handles.standing.clone(),
+            reads: reads.clone(),
+            writes: writes.clone(),
+        })
+    }
+
     /// Drops the previous node CA if this node is the leader and no member still needs it.
     async fn drop_former_authority(&self, published: &Published) {
         let role = AuthorityRole::Node;
@@ -111,15 +137,20 @@ impl ReplicaCore {
         let Some(number) = authority.map(|authority| authority.number) else { return };
         // A member that has just joined may not be in the state yet, so check both the membership and the state.
         let has_next = |id: &NodeId| published.state.certificates_of(*id).is_some_and(|it| it.peer.authority == number);
-        let all_have = self.members().keys().all(has_next);
-        if self.leader() != Some(self.id)
+        let all_have = self.view.members().keys().all(has_next);
+        if self.view.leader() != Some(self.id)
             || !all_have
             || published.state.nodes_missing_certificate(role).next().is_some()
         {
             return;
         }
         let end = Command::DropAuthority(DropAuthority { role, number });
-        match self.propose_as_system(end, published.applied_index, DROP_TIMEOUT).await.map(|receipt| receipt.outcome) {
+        match self
+            .writes
+            .propose_as_system(end, published.applied_index, DROP_TIMEOUT)
+            .await
+            .map(|receipt| receipt.outcome)
+        {
             Ok(Ok(_)) => tracing::info!(
                 number,
                 "all nodes have certificates from the new CA; the previous CA is no longer trusted"

@@ -22,10 +22,10 @@ use types::limits;
 use types::report::with_causes;
 
 use crate::config::Custody;
+use crate::data_dir::LocalStore;
 use crate::membership::codec;
 use crate::raft::log_store::{from_store, to_store};
 use crate::raft::type_config::{Config, Snapshot, SnapshotMeta, SnapshotState, StoredMembership};
-use crate::replica::ReplicaCore;
 
 /// How often log growth is checked.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -304,7 +304,7 @@ impl RaftSnapshotBuilder<Config> for Builder {
     }
 }
 
-impl ReplicaCore {
+impl LocalStore {
     /// Writes a checkpoint that covers at least the currently applied entries, then purges the log behind it. Returns
     /// the checkpoint's log index.
     pub(crate) async fn checkpoint_now(&self) -> Result<u64, CheckpointError> {
@@ -369,15 +369,15 @@ fn stagger_percent() -> u32 {
 }
 
 /// Takes checkpoints based on log size and age, until the replica is dropped.
-pub(crate) async fn run(inner: Weak<ReplicaCore>) {
+pub(crate) async fn run(store: Weak<LocalStore>) {
     let mut last = None;
     let mut last_at = Instant::now();
     let (mut percent, mut retry_pause) = (stagger_percent(), RETRY_PAUSE);
     loop {
         tokio::time::sleep(POLL_INTERVAL).await;
-        let Some(inner) = inner.upgrade() else { return };
+        let Some(store) = store.upgrade() else { return };
         let (checkpoint, applied, stopped) = {
-            let metrics = inner.raft.metrics();
+            let metrics = store.raft.metrics();
             let metrics = metrics.borrow_watched();
             (metrics.snapshot, metrics.last_applied, metrics.running_state.is_err())
         };
@@ -387,22 +387,22 @@ pub(crate) async fn run(inner: Weak<ReplicaCore>) {
         if checkpoint != last {
             (last, last_at, percent) = (checkpoint, Instant::now(), stagger_percent());
         }
-        let records = inner.checkpoints.last().map_or(0, |last| last.records);
-        let log = inner.log.state();
+        let records = store.checkpoints.last().map_or(0, |last| last.records);
+        let log = store.log.state();
         let log = LogState { bytes: log.bytes * 100 / u64::from(percent), ..log };
-        let is_due = if inner.checkpoints.failure().is_some() {
-            inner.checkpoints.is_idle_for(retry_pause)
+        let is_due = if store.checkpoints.failure().is_some() {
+            store.checkpoints.is_idle_for(retry_pause)
         } else {
             let has_grown =
-                inner.retention.is_due(checkpoint.map(|id| id.index), records * u64::from(percent) / 100, &log);
-            applied > checkpoint && (has_grown || last_at.elapsed() >= inner.retention.age / 100 * percent)
+                store.retention.is_due(checkpoint.map(|id| id.index), records * u64::from(percent) / 100, &log);
+            applied > checkpoint && (has_grown || last_at.elapsed() >= store.retention.age / 100 * percent)
         };
         if is_due {
             let began = Instant::now();
             // A failed write has already been logged.
             if applied <= checkpoint {
-                let _logged = inner.checkpoints.rewrite().await;
-            } else if inner.checkpoint_now().await == Err(CheckpointError::Timeout) {
+                let _logged = store.checkpoints.rewrite().await;
+            } else if store.checkpoint_now().await == Err(CheckpointError::Timeout) {
                 tracing::warn!("timed out writing a checkpoint");
             }
             retry_pause = (began.elapsed() * RETRY_PAUSE_FACTOR).clamp(RETRY_PAUSE, CHECKPOINT_TIMEOUT);

@@ -90,6 +90,21 @@ impl Log {
     }
 }
 
+/// Read access to this node's vote, and to nothing else in its log.
+#[derive(Clone)]
+pub(crate) struct VoteReader(Arc<dyn LogStore>);
+
+impl VoteReader {
+    pub(crate) fn new(store: Arc<dyn LogStore>) -> Self {
+        Self(store)
+    }
+
+    /// See [`latest_vote`].
+    pub(crate) fn latest(&self) -> Option<Vote> {
+        latest_vote(&*self.0)
+    }
+}
+
 /// Returns the last vote passed to `store`, which may not be durable yet. No higher vote has been granted.
 pub(crate) fn latest_vote(store: &dyn LogStore) -> Option<Vote> {
     store.state().vote.map(vote_from_store)

@@ -4,7 +4,9 @@
 pub(crate) mod adaptive_clock;
 pub(crate) mod checkpoint;
 pub(crate) mod commit_delay;
+pub(crate) mod leader_state;
 pub(crate) mod log_store;
 pub(crate) mod state_machine;
 pub(crate) mod type_config;
+pub(crate) mod view;
 pub(crate) mod wire;

@@ -49,8 +49,8 @@ use std::time::Duration;
 use futures_util::stream::FuturesUnordered;
 use futures_util::{Stream, StreamExt};
 use openraft::ServerState;
+use openraft::network::RPCOption;
 use openraft::network::v2::RaftNetworkV2;
-use openraft::network::{RPCOption, RaftNetworkFactory};
 use proto::raft::v1 as pb;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout};
@@ -59,10 +59,9 @@ use types::NodeId;
 
 use crate::data_dir::rollback_detection::lock;
 use crate::peer::audit_replication::TrailNote;
-use crate::peer::client::Network;
 use crate::raft::type_config::{AppendRequest, LeaderId, StoredMembership, Vote};
-use crate::raft::{adaptive_clock, log_store, wire};
-use crate::replica::ReplicaCore;
+use crate::raft::{adaptive_clock, wire};
+use crate::read::Reads;
 
 /// How long the leader waits for the preferred followers before it also asks the others.
 const HEDGE_DELAY: Duration = Duration::from_millis(5);
@@ -145,7 +144,7 @@ impl Confirmations {
     }
 }
 
-impl ReplicaCore {
+impl Reads {
     /// Confirms that this node is the leader, and returns a read index for the reads that began before this call.
     pub(crate) async fn confirm_leadership(&self) -> Option<u64> {
         let leadership = self.leadership().await?;
@@ -161,8 +160,8 @@ impl ReplicaCore {
 
     /// Returns this node's vote, unless the node must not confirm a leader.
     pub(crate) fn confirming_vote(&self) -> Option<Vote> {
-        let may_confirm = !self.peers.is_fenced() && self.peers.epoch_check.has_lease() && !self.has_stopped();
-        log_store::latest_vote(&*self.log).filter(|_| may_confirm)
+        let may_confirm = !self.standing.is_fenced() && self.epoch_check.has_lease() && !self.view.has_stopped();
+        self.vote.latest().filter(|_| may_confirm)
     }
 
     /// Serves a leader's request for this node's vote.
@@ -171,26 +170,26 @@ impl ReplicaCore {
         leader: NodeId,
         request: pb::ConfirmLeaderRequest,
     ) -> Result<pb::ConfirmLeaderResponse, Status> {
-        self.ensure_epoch_is_current().await?;
+        self.epoch_check.ensure_epoch_is_current().await?;
         Ok(pb::ConfirmLeaderResponse {
             vote: self.confirming_vote().as_ref().map(wire::vote_to),
-            is_witness: self.witness(leader, &request.trail_note),
+            is_witness: self.trail.witness(leader, &request.trail_note),
             trail_note: self.trail.get().map(|trail| trail.empty_note()).unwrap_or_default(),
         })
     }
 
     /// Returns `None` unless this node is a leader that has committed an entry in its term.
     pub(crate) async fn leadership(&self) -> Option<Leadership> {
-        if self.peers.is_fenced() || self.eviction_reason().is_some() {
+        if self.standing.is_fenced() || self.standing.current().is_some() {
             return None;
         }
-        let leadership = self.raft.with_raft_state(|state| {
+        let leadership = self.leader_state.inspect(|state| {
             let (leader, committed) = (state.vote_ref().leader_id, state.local_committed()?);
             let is_established = state.server_state == ServerState::Leader && committed.leader_id == leader;
             let membership = state.membership_state.effective().clone();
             is_established.then_some(Leadership { leader, read_index: committed.index, membership })
         });
-        leadership.await.ok()?
+        leadership.await?
     }
 
     /// Asks followers for their votes, and returns whether they confirm `leadership`.
@@ -214,21 +213,21 @@ impl ReplicaCore {
     async fn request_vote_of(&self, leadership: &Leadership, follower: NodeId) -> Option<(NodeId, Vote)> {
         let (trail_note, answered) = TrailNote::of(self.trail.get().map(Arc::as_ref));
         let request = pb::ConfirmLeaderRequest { trail_note };
-        let response = match self.streams.confirm_leader.call(self, follower, request).await {
+        let response = match self.confirm_leader_stream.call(&self.calls, follower, request).await {
             Err(status) if status.code() == Code::Unimplemented => {
                 return Some((follower, self.vote_from_heartbeat(leadership, follower).await?));
             }
             response => response.ok()?,
         };
         answered(response.is_witness);
-        self.witness(follower, &response.trail_note);
+        self.trail.witness(follower, &response.trail_note);
         Some((follower, wire::vote_from(response.vote).ok()?))
     }
 
     /// Sends one heartbeat to `follower`, and returns the leader's vote if the follower accepts it.
     pub(crate) async fn vote_from_heartbeat(&self, leadership: &Leadership, follower: NodeId) -> Option<Vote> {
         let node = leadership.membership.get_node(&follower)?;
-        let mut connection = Network(self.peers.clone()).new_heartbeat_client(follower, node).await;
+        let mut connection = self.calls.heartbeat_connection(follower, node).await;
         let vote = Vote { leader_id: leadership.leader, committed: true };
         let heartbeat = AppendRequest { vote, prev_log_id: None, entries: Vec::new(), leader_commit: None };
         let option = RPCOption::new(self.confirmations.timeout);

@@ -8,15 +8,10 @@
 use std::sync::{Mutex, PoisonError, Weak};
 use std::time::Duration;
 
-use openraft::ServerState;
-use openraft::async_runtime::watch::WatchReceiver;
-use openraft::raft::VoteRequest;
 use tokio::time::Instant;
-use types::NodeId;
 
 use crate::raft::adaptive_clock;
-use crate::raft::type_config::{LeaderId, LogId, Vote};
-use crate::replica::ReplicaCore;
+use crate::read::Reads;
 
 /// Probe if the last successful round is older than this.
 const PROBE_INTERVAL: Duration = Duration::from_secs(1);
@@ -27,9 +22,6 @@ const RETRY_PAUSE: Duration = Duration::from_millis(100);
 /// Overshooting a deadline by more than this means that the node itself was suspended, which says nothing about the
 /// quorum.
 const SUSPEND_THRESHOLD: Duration = Duration::from_secs(1);
-/// The fictitious candidate that a leader votes for in order to step down. No node has this ID, and all real IDs are
-/// higher.
-const PHANTOM_CANDIDATE: NodeId = NodeId(0);
 
 /// This node's view of the quorum.
 pub(crate) struct Quorum {
@@ -89,18 +81,18 @@ impl Quorum {
 }
 
 /// Monitors the quorum until the replica is dropped.
-pub(crate) async fn watch(inner: Weak<ReplicaCore>) {
-    while let Some(inner) = inner.upgrade().filter(|inner| !inner.has_stopped()) {
-        let pause = inner.probe_quorum().await;
-        drop(inner);
+pub(crate) async fn watch(reads: Weak<Reads>) {
+    while let Some(reads) = reads.upgrade().filter(|reads| !reads.view.has_stopped()) {
+        let pause = reads.probe_quorum().await;
+        drop(reads);
         tokio::time::sleep(pause).await;
     }
 }
 
-impl ReplicaCore {
+impl Reads {
     /// Runs a round unless a recent round succeeded. Returns the delay until the next probe.
     async fn probe_quorum(&self) -> Duration {
-        if !self.is_in_cluster() {
+        if !self.standing.is_in_cluster(&self.view) {
             // A node that is not in a cluster has no quorum to lose.
             self.quorum.confirm(Instant::now());
             return PROBE_INTERVAL;
@@ -120,40 +112,9 @@ impl ReplicaCore {
             self.quorum.with_state(|seen| seen.confirmed = now);
         } else if now >= last {
             self.quorum.mark_lost();
-            self.step_down().await;
+            self.leader_state.step_down().await;
         }
         RETRY_PAUSE
-    }
-
-    /// Steps down if this node is the leader.
-    ///
-    /// openraft keeps a leader in place until it sees a higher vote, so this node votes for a nonexistent candidate in
-    /// the next Raft term. It then has no leader, its followers stop receiving heartbeats and can hold an election, and
-    /// any leader of that term or a later one has a higher vote still. openraft rejects the vote while a quorum is
-    /// acknowledging this leader.
-    async fn step_down(&self) {
-        let Vote { leader_id, .. } = {
-            let server = self.server.borrow_watched();
-            if server.state != ServerState::Leader {
-                return;
-            }
-            server.vote
-        };
-        let request = VoteRequest {
-            vote: Vote {
-                leader_id: LeaderId { term: leader_id.term + 1, node_id: PHANTOM_CANDIDATE },
-                committed: false,
-            },
-            // Claim to have a longer log than any voter, regardless of any appends in progress. openraft panics if
-            // it computes the index after `u64::MAX`.
-            last_log_id: Some(LogId::new(leader_id, u64::MAX - 1)),
-            leadership_transfer_from: None,
-        };
-        match self.raft.vote(request).await {
-            Ok(answer) if answer.vote_granted => tracing::warn!("leader lost its quorum and stepped down"),
-            Ok(_) => tracing::debug!("not stepping down: a quorum acknowledged this leader after all"),
-            Err(error) => tracing::debug!(%error, "raft has stopped"),
-        }
     }
 }
 

@@ -24,8 +24,8 @@ use crate::peer::audit_replication::TrailNote;
 use crate::peer::client::Traffic;
 use crate::raft::state_machine::{Published, Publisher};
 use crate::raft::{adaptive_clock, wire};
+use crate::read::Reads;
 use crate::read::stale::Marks;
-use crate::replica::ReplicaCore;
 
 /// The read barrier was not passed before the deadline, because there was no leader or no quorum.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -38,6 +38,10 @@ const ROUND_TIMEOUT: Duration = Duration::from_secs(2);
 const NO_QUORUM_TIMEOUT: Duration = Duration::from_secs(1);
 /// Delay after a failed round, so that a node without a leader does not spin.
 const FAILED_ROUND_PAUSE: Duration = Duration::from_millis(20);
+/// Timeout for one attempt to catch up with the cluster, after which the node checks whether it is stopping.
+const CATCH_UP_ATTEMPT: Duration = Duration::from_secs(1);
+/// Delay between attempts, which fail immediately on a node that has not been added yet.
+const CATCH_UP_PAUSE: Duration = Duration::from_millis(100);
 /// Maximum number of reads dequeued in one call.
 const DEQUEUE_BATCH: usize = 1_024;
 
@@ -115,7 +119,7 @@ impl ReadIndexRounds {
 }
 
 /// Runs rounds until the replica is dropped.
-pub(crate) async fn run_rounds(inner: Weak<ReplicaCore>, WaiterQueue(mut queue): WaiterQueue) {
+pub(crate) async fn run_rounds(reads: Weak<Reads>, WaiterQueue(mut queue): WaiterQueue) {
     let mut waiters = Vec::new();
     while queue.recv_many(&mut waiters, DEQUEUE_BATCH).await > 0 {
         // Yield so that requests that arrived at the same time as the first one can share its round.
@@ -123,20 +127,20 @@ pub(crate) async fn run_rounds(inner: Weak<ReplicaCore>, WaiterQueue(mut queue):
         while let Ok(waiter) = queue.try_recv() {
             waiters.push(waiter);
         }
-        let Some(inner) = inner.upgrade() else { return };
-        if let Some(trail) = inner.trail.get() {
+        let Some(reads) = reads.upgrade() else { return };
+        if let Some(trail) = reads.trail.get() {
             trail.flush_soon();
         }
         let first = Instant::now();
-        while inner.has_waiters(&mut waiters) {
+        while reads.has_waiters(&mut waiters) {
             let access = waiters.iter().any(|waiter| matches!(waiter, Waiter::Stale(_)));
-            if let Some(round) = inner.read_index_round(access).await {
-                inner.quorum.confirm(round.began);
-                inner.rounds.marks(|marks| marks.add(round, inner.publisher.current().applied_index));
-                complete_waiters(&inner.publisher, round, std::mem::take(&mut waiters));
+            if let Some(round) = reads.read_index_round(access).await {
+                reads.quorum.confirm(round.began);
+                reads.rounds.marks(|marks| marks.add(round, reads.publisher.current().applied_index));
+                complete_waiters(&reads.publisher, round, std::mem::take(&mut waiters));
                 break;
             }
-            if inner.quorum.is_lost() && first.elapsed() >= NO_QUORUM_TIMEOUT {
+            if reads.quorum.is_lost() && first.elapsed() >= NO_QUORUM_TIMEOUT {
                 // Fail the reads now, while clients still have time to try another node.
                 waiters.clear();
                 break;
@@ -178,14 +182,18 @@ fn complete_waiters(publisher: &Publisher, round: Round, waiters: Vec<Waiter>) {
     });
 }
 
-impl ReplicaCore {
-    /// Passes the read barrier and returns one state to use for the whole request.
-    pub(crate) async fn read_barrier(&self, deadline: Instant) -> Result<Arc<Published>, NoQuorum> {
-        self.linearizable_state(deadline).await
+impl Reads {
+    /// Returns whether a read barrier has succeeded since this node started.
+    pub(crate) fn has_caught_up(&self) -> bool {
+        self.caught_up.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn has_quorum(&self) -> bool {
+        !self.quorum.is_lost()
     }
 
     /// Returns a state that contains every write acknowledged before this call.
-    pub(crate) async fn linearizable_state(&self, deadline: Instant) -> Result<Arc<Published>, NoQuorum> {
+    pub(crate) async fn read_barrier(&self, deadline: Instant) -> Result<Arc<Published>, NoQuorum> {
         let state = self.rounds.state(deadline).await?;
         if !self.caught_up.load(Ordering::Relaxed) && !self.caught_up.swap(true, Ordering::Relaxed) {
             tracing::info!(applied = state.applied_index, "the node has caught up");
@@ -198,10 +206,10 @@ impl ReplicaCore {
     /// Only the leader serves followers. If this node has lost leadership, the follower must retry: it may be the next
     /// leader, and would otherwise wait for itself.
     fn has_waiters(&self, waiters: &mut Vec<Waiter>) -> bool {
-        if !self.is_in_cluster() || self.has_stopped() {
+        if !self.standing.is_in_cluster(&self.view) || self.view.has_stopped() {
             waiters.clear();
         }
-        let leads = self.leader() == Some(self.id);
+        let leads = self.view.leader() == Some(self.id);
         waiters.retain(|waiter| match waiter {
             Waiter::Index(_) => leads && !waiter.is_closed(),
             Waiter::State(_) | Waiter::Stale(_) => !waiter.is_closed(),
@@ -216,7 +224,7 @@ impl ReplicaCore {
     }
 
     async fn request_read_index(&self, access: bool) -> Option<Round> {
-        let leader = self.leader()?;
+        let leader = self.view.leader()?;
         let began = Instant::now();
         if leader == self.id {
             let index = self.confirm_leadership().await?;
@@ -228,7 +236,7 @@ impl ReplicaCore {
         // The vote confirms the leader only for reads that began before this point.
         let vote = self.confirming_vote().as_ref().map(wire::vote_to);
         let call = self.call_read_index(leader, pb::ReadIndexRequest { access, trail_note, vote });
-        let response = self.unless_replaced(leader, call).await??;
+        let response = self.view.unless_replaced(leader, call).await??;
         answered(response.is_witness);
         match response.result? {
             pb::read_index_response::Result::Index(index) => {
@@ -241,10 +249,10 @@ impl ReplicaCore {
     }
 
     async fn call_read_index(&self, leader: NodeId, request: pb::ReadIndexRequest) -> Option<pb::ReadIndexResponse> {
-        match self.streams.read_index.call(self, leader, request.clone()).await {
+        match self.read_index_stream.call(&self.calls, leader, request.clone()).await {
             Err(status) if status.code() == Code::Unimplemented => {
-                let response = self.peer_client(leader, Traffic::Forward)?.read_index(request).await;
-                Some(response.inspect_err(|status| self.peers.inspect_response(status)).ok()?.into_inner())
+                let response = self.calls.peer_client(leader, Traffic::Forward)?.read_index(request).await;
+                Some(response.inspect_err(|status| self.calls.inspect_response(status)).ok()?.into_inner())
             }
             response => response.ok(),
         }
@@ -257,7 +265,7 @@ impl ReplicaCore {
         request: pb::ReadIndexRequest,
     ) -> Result<pb::ReadIndexResponse, Status> {
         use pb::read_index_response::Result as Answer;
-        let leader = self.leader();
+        let leader = self.view.leader();
         if leader != Some(self.id) {
             let result = Some(Answer::NotLeader(wire::not_leader_to(leader)));
             return Ok(pb::ReadIndexResponse { result, ..Default::default() });
@@ -270,9 +278,21 @@ impl ReplicaCore {
             let deadline = Instant::now() + limits::FORWARD_TIMEOUT;
             self.rounds.read_index(deadline).await.map_err(|error| Status::unavailable(error.to_string()))?
         };
-        self.peers.commit_delay.expedite(follower, index);
+        self.commit_delay.expedite(follower, index);
         let access_index = if request.access { self.access_index(index).await } else { 0 };
-        let is_witness = self.witness(follower, &request.trail_note);
+        let is_witness = self.trail.witness(follower, &request.trail_note);
         Ok(pb::ReadIndexResponse { result: Some(Answer::Index(index)), access_index, is_witness })
+    }
+}
+
+/// Retries a linearizable read until it succeeds, so that an idle node also notices when it has caught up. openraft's
+/// own recovery finishes earlier, as soon as the node has the entries that it had before it stopped.
+pub(crate) async fn detect_catch_up(reads: Weak<Reads>) {
+    while let Some(reads) = reads.upgrade().filter(|reads| !reads.view.has_stopped()) {
+        if reads.read_barrier(Instant::now() + CATCH_UP_ATTEMPT).await.is_ok() {
+            return;
+        }
+        drop(reads);
+        tokio::time::sleep(CATCH_UP_PAUSE).await;
     }
 }

@@ -29,8 +29,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::raft::state_machine::Published;
+use crate::read::Reads;
 use crate::read::read_index::{NoQuorum, Round};
-use crate::replica::{Replica, ReplicaCore};
+use crate::replica::Replica;
 use tokio::time::Instant;
 
 /// Maximum number of rounds retained. Beyond this limit, rounds are thinned out, which makes the computed ages less
@@ -58,11 +59,11 @@ impl Replica {
     /// # Errors
     /// Returns [`NoQuorum`] if the indexes could not be obtained and applied before the deadline.
     pub async fn read_stale(&self, max_age: Duration, deadline: impl Into<Instant>) -> Result<StaleState, NoQuorum> {
-        self.inner.read_stale(max_age, deadline.into()).await
+        self.inner.reads.read_stale(max_age, deadline.into()).await
     }
 }
 
-impl ReplicaCore {
+impl Reads {
     async fn read_stale(&self, max_age: Duration, deadline: Instant) -> Result<StaleState, NoQuorum> {
         let round = self.rounds.round(deadline).await?;
         let needed = self.rounds.marks(|marks| marks.needed(round, max_age));

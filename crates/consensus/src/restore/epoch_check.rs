@@ -17,78 +17,36 @@
 //! the end of a partition. A sole voter receives no messages and checks once at startup. A follower that confirms its
 //! leader for a read receives no message either, so it offers its vote only while it holds a lease.
 
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, Weak};
+use std::collections::BTreeMap;
+use std::sync::atomic::Ordering;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
+use net::tls::PeerDialer;
 use openraft::async_runtime::watch::WatchReceiver;
 use proto::raft::v1 as pb;
 use state::{INDEXES_PER_EPOCH, State};
-use tokio::time::Instant;
+use storage::Barrier;
 use tonic::Status;
 use types::{NodeId, Timestamp};
 
-use crate::data_dir::rollback_detection::lock;
-use crate::membership::eviction::EvictionReason;
-use crate::peer::client::Peers;
-use crate::raft::adaptive_clock;
-use crate::replica::ReplicaCore;
+use crate::clock::Clock;
+use crate::handles::Handles;
+use crate::membership::eviction::{EvictionReason, EvictionState};
+use crate::raft::state_machine::Publisher;
+use crate::raft::view::RaftView;
+use crate::restore::epoch_lease::EpochLease;
 use crate::restore::survey::{Finding, Surveyor};
 
-/// The length of a lease in maximum election timeouts. An ordinary failover takes two, and therefore needs no survey.
-const LEASE_ELECTIONS: u32 = 4;
-const MIN_LEASE: Duration = Duration::from_secs(3);
 /// Interval between surveys by a node that has no lease and receives no Raft messages.
 const SURVEY_INTERVAL: Duration = Duration::from_secs(5);
 
-/// This node's lease.
-pub(crate) struct EpochCheck {
-    length: Duration,
-    /// When the lease was last renewed.
-    renewed: Mutex<Option<Instant>>,
-    /// Held during a survey that can grant the lease.
-    surveying: Arc<tokio::sync::Mutex<()>>,
-    is_waiting: AtomicBool,
-}
-
-impl EpochCheck {
-    pub(crate) fn new(election_max: Duration) -> Self {
-        let length = (election_max * LEASE_ELECTIONS).max(MIN_LEASE);
-        Self { length, renewed: Mutex::default(), surveying: Arc::default(), is_waiting: AtomicBool::new(false) }
-    }
-
-    /// Renews the lease even if it has expired. A leader calls this when a follower, which has a lease, responds.
-    pub(crate) fn renew(&self) {
-        *lock(&self.renewed) = Some(Instant::now());
-    }
-
-    /// Extends the lease and returns `true`, unless it has expired.
-    pub(crate) fn extend(&self) -> bool {
-        let (mut renewed, now) = (lock(&self.renewed), Instant::now());
-        let is_valid = self.is_valid_at(*renewed, now);
-        *renewed = is_valid.then_some(now);
-        is_valid
-    }
-
-    /// Returns whether the last survey found a later epoch that this node must wait for.
-    pub(crate) fn is_waiting(&self) -> bool {
-        self.is_waiting.load(Ordering::Relaxed)
-    }
-
-    pub(crate) fn has_lease(&self) -> bool {
-        self.is_valid_at(*lock(&self.renewed), Instant::now())
-    }
-
-    fn is_valid_at(&self, renewed: Option<Instant>, now: Instant) -> bool {
-        renewed.is_some_and(|at| now.saturating_duration_since(at) < adaptive_clock::stretch(self.length))
-    }
-}
-
 /// One survey of the members' addresses. It does not keep the replica alive.
 struct Round {
-    peers: Arc<Peers>,
+    standing: Arc<EvictionState>,
+    lease: Arc<EpochLease>,
     surveyor: Surveyor,
     addresses: Vec<(NodeId, String)>,
     /// The time of the last command that this node has applied.
@@ -106,12 +64,12 @@ impl Round {
         while let Some((address, finding)) = surveys.next().await {
             let Finding::LaterEpoch { epoch, is_proven } = finding else { continue };
             if is_proven && !super::fencing::wrote_after(self.applied_at, epoch.at, self.now) {
-                self.peers.evict(EvictionReason::Superseded(epoch));
+                self.standing.evict(EvictionReason::Superseded(epoch));
                 return false;
             }
             found = Some((address, epoch));
         }
-        let was_waiting = self.peers.epoch_check.is_waiting.swap(found.is_some(), Ordering::Relaxed);
+        let was_waiting = self.lease.is_waiting.swap(found.is_some(), Ordering::Relaxed);
         if let Some((address, epoch)) = found.filter(|_| !was_waiting) {
             tracing::error!(
                 address,
@@ -130,10 +88,13 @@ impl Round {
 
 /// Surveys the members' addresses while this node has no lease, so that a node that comes back alone also finds out.
 /// Runs until the replica is dropped.
-pub(crate) async fn run(inner: Weak<ReplicaCore>) {
-    while let Some(inner) = inner.upgrade().filter(|inner| !inner.has_stopped() && !inner.peers.is_superseded()) {
-        let round = (!inner.peers.epoch_check.has_lease()).then(|| inner.epoch_round());
-        drop(inner);
+pub(crate) async fn run(epoch_check: Weak<EpochCheck>) {
+    while let Some(epoch_check) = epoch_check
+        .upgrade()
+        .filter(|epoch_check| !epoch_check.view.has_stopped() && !epoch_check.standing.is_superseded())
+    {
+        let round = (!epoch_check.lease.has_lease()).then(|| epoch_check.epoch_round());
+        drop(epoch_check);
         if let Some(round) = round {
             round.run().await;
         }
@@ -141,19 +102,44 @@ pub(crate) async fn run(inner: Weak<ReplicaCore>) {
     }
 }
 
-impl Peers {
-    fn is_superseded(&self) -> bool {
-        matches!(self.standing.current(), Some(EvictionReason::Superseded(_)))
-    }
+/// Grants the lease. Apart from the lease, it changes only `standing`, when it evicts this node.
+pub(crate) struct EpochCheck {
+    id: NodeId,
+    view: RaftView,
+    publisher: Publisher,
+    dialer: PeerDialer,
+    dial: BTreeMap<NodeId, String>,
+    standing: Arc<EvictionState>,
+    lease: Arc<EpochLease>,
+    barrier: Arc<Barrier>,
+    clock: Arc<dyn Clock>,
 }
 
-impl ReplicaCore {
+impl EpochCheck {
+    pub(crate) fn new(handles: &Handles) -> Arc<Self> {
+        Arc::new(Self {
+            id: handles.id,
+            view: handles.view.clone(),
+            publisher: handles.publisher.clone(),
+            dialer: handles.dialer.clone(),
+            dial: handles.dial.clone(),
+            standing: handles.standing.clone(),
+            lease: handles.lease.clone(),
+            barrier: handles.barrier.clone(),
+            clock: handles.clock.clone(),
+        })
+    }
+
+    pub(crate) fn has_lease(&self) -> bool {
+        self.lease.has_lease()
+    }
+
     /// Waits until this node has a lease.
     ///
     /// # Errors
     /// Fails if a later epoch exists.
     pub(crate) async fn ensure_epoch_is_current(&self) -> Result<(), Status> {
-        let check = &self.peers.epoch_check;
+        let check = &self.lease;
         if check.has_lease() {
             return Ok(());
         }
@@ -162,7 +148,7 @@ impl ReplicaCore {
             let round = self.epoch_round();
             tasks::spawn(async move {
                 if round.run().await {
-                    round.peers.epoch_check.renew();
+                    round.lease.renew();
                 }
                 drop(surveying);
             });
@@ -173,22 +159,22 @@ impl ReplicaCore {
 
     /// Surveys the learners if this node is the only voter. The cluster may have been recovered on one of them.
     pub(crate) async fn check_epoch_if_sole_voter(&self) {
-        if self.voters().into_iter().eq([self.id]) {
+        if self.view.voters().into_iter().eq([self.id]) {
             self.epoch_round().run().await;
         }
     }
 
     fn epoch_round(&self) -> Round {
-        let (published, peers) = (self.publisher.current(), self.peers.clone());
-        let members = self.members();
+        let (published, standing, lease) = (self.publisher.current(), self.standing.clone(), self.lease.clone());
+        let members = self.view.members();
         // Read after the members, so that the index is at least as new as they are.
-        let index = self.server.borrow_watched().membership_config.log_id().as_ref().map_or(0, |id| id.index);
+        let index = self.view.server.borrow_watched().membership_config.log_id().as_ref().map_or(0, |id| id.index);
         let can_compare = !awaits_first_snapshot(&published.state, index);
         let others = members.into_iter().filter(|(id, _)| can_compare && *id != self.id);
-        let addresses = others.map(|(id, member)| (id, peers.dial.get(&id).cloned().unwrap_or(member.peer_address)));
+        let addresses = others.map(|(id, member)| (id, self.dial.get(&id).cloned().unwrap_or(member.peer_address)));
         let addresses = addresses.collect();
-        let surveyor = Surveyor::new(self.barrier.clone(), peers.tls.clone(), &published.state);
-        Round { peers, surveyor, addresses, applied_at: published.state.time(), now: self.clock.latest() }
+        let surveyor = Surveyor::new(self.barrier.clone(), self.dialer.clone(), &published.state);
+        Round { standing, lease, surveyor, addresses, applied_at: published.state.time(), now: self.clock.latest() }
     }
 }
 
@@ -208,15 +194,5 @@ mod tests {
     fn only_a_node_that_joins_a_later_epoch_skips_the_survey() {
         assert!(awaits_first_snapshot(&State::default(), INDEXES_PER_EPOCH));
         assert!(!awaits_first_snapshot(&State::default(), 7), "an old node may not have applied its log yet");
-    }
-
-    #[test]
-    fn expired_lease_cannot_be_extended() {
-        let check = EpochCheck::new(Duration::from_secs(60));
-        assert!(!check.extend() && !check.has_lease());
-        check.renew();
-        assert!(check.extend() && check.has_lease());
-        let now = Instant::now();
-        assert!(!check.is_valid_at(Some(now), now + Duration::from_hours(24)));
     }
 }

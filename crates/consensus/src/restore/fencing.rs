@@ -17,7 +17,7 @@
 //! A majority of former nodes that cannot reach the new epoch, and is not reached by it, serves its own clients.
 
 use std::collections::BTreeSet;
-use std::sync::{PoisonError, Weak};
+use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::time::Duration;
 
 use futures_util::future::join_all;
@@ -25,14 +25,21 @@ use proto::raft::v1 as pb;
 use state::{FormerMember, Founding, Lineage};
 use tonic::Status;
 use tonic::metadata::MetadataMap;
-use types::{Timestamp, limits};
+use types::{NodeId, Timestamp, limits};
 
+use crate::clock::Clock;
 use crate::data_dir::tombstone::NextEpoch;
-use crate::membership::eviction::EvictionReason;
-use crate::peer::client::Traffic;
+use crate::handles::Handles;
+use crate::membership::eviction::{EvictionReason, EvictionState};
+use crate::peer::calls::PeerCalls;
+use crate::peer::client::{Peers, Traffic};
+use crate::raft::state_machine::Publisher;
 use crate::raft::type_config::{Member, Node};
-use crate::replica::{Replica, ReplicaCore};
-use crate::status::STATUS_TIMEOUT;
+use crate::raft::view::RaftView;
+use crate::read::Reads;
+use crate::replica::Replica;
+use crate::restore::epoch_lease::EpochLease;
+use crate::status::{Reporter, STATUS_TIMEOUT};
 
 /// Metadata key for the sender's lineage, which identifies its cluster epoch. Absent in the first epoch.
 pub(crate) const LINEAGE_METADATA: &str = "conclave-lineage";
@@ -43,19 +50,19 @@ const NOTIFY_INTERVAL: Duration = Duration::from_secs(5);
 impl Replica {
     /// Returns the client address of a node from the previous epoch that is still serving, if one was found.
     pub fn split_brain_peer(&self) -> Option<String> {
-        self.inner.rival.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.inner.fencing.rival.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 }
 
 /// Notifies former members that they have been superseded, until the replica is dropped.
-pub(crate) async fn run(inner: Weak<ReplicaCore>) {
+pub(crate) async fn run(fencing: Weak<Fencing>) {
     loop {
-        let Some(inner) = inner.upgrade() else { return };
-        if inner.has_stopped() || inner.eviction_reason().is_some() {
+        let Some(fencing) = fencing.upgrade() else { return };
+        if fencing.view.has_stopped() || fencing.standing.current().is_some() {
             return;
         }
-        inner.fence_former_members().await;
-        drop(inner);
+        fencing.fence_former_members().await;
+        drop(fencing);
         tokio::time::sleep(NOTIFY_INTERVAL).await;
     }
 }
@@ -66,7 +73,49 @@ pub(super) fn wrote_after(log_time: Timestamp, moment: Timestamp, now: Timestamp
     log_time > moment && (log_time.since(now) <= limits::LOG_TIME_LEAD || now < moment)
 }
 
-impl ReplicaCore {
+/// Sends and handles the notifications that an epoch is over.
+pub(crate) struct Fencing {
+    /// Client address of a member from the previous epoch that was still serving requests at the last check.
+    rival: Mutex<Option<String>>,
+    /// Timestamp of the last command in the data directory when this node started.
+    lived_until: Timestamp,
+
+    // Shared with other parts.
+    id: NodeId,
+    view: RaftView,
+    publisher: Publisher,
+    calls: PeerCalls,
+    standing: Arc<EvictionState>,
+    lease: Arc<EpochLease>,
+    peers: Arc<Peers>,
+    clock: Arc<dyn Clock>,
+    reads: Arc<Reads>,
+    reporter: Arc<Reporter>,
+}
+
+impl Fencing {
+    pub(crate) fn new(
+        handles: &Handles,
+        reads: &Arc<Reads>,
+        reporter: &Arc<Reporter>,
+        lived_until: Timestamp,
+    ) -> Arc<Self> {
+        Arc::new(Self {
+            rival: Mutex::default(),
+            lived_until,
+            id: handles.id,
+            view: handles.view.clone(),
+            publisher: handles.publisher.clone(),
+            calls: handles.calls.clone(),
+            standing: handles.standing.clone(),
+            lease: handles.lease.clone(),
+            peers: handles.peers.clone(),
+            clock: handles.clock.clone(),
+            reads: reads.clone(),
+            reporter: reporter.clone(),
+        })
+    }
+
     /// Returns this node's cluster epoch, or `None` for the first epoch.
     pub(crate) fn epoch(&self) -> Option<NextEpoch> {
         NextEpoch::of(&self.publisher.current().state)
@@ -82,7 +131,7 @@ impl ReplicaCore {
             _ => false,
         };
         // A joining node learns its epoch from the leader.
-        if is_same || self.members().is_empty() {
+        if is_same || self.view.members().is_empty() {
             return Ok(());
         }
         Err(Status::permission_denied(
@@ -92,9 +141,9 @@ impl ReplicaCore {
 
     pub(crate) async fn fence_former_members(&self) {
         let published = self.publisher.current();
-        let Some(founding) = published.state.founding().filter(|_| !self.quorum.is_lost()) else { return };
+        let Some(founding) = published.state.founding().filter(|_| self.reads.has_quorum()) else { return };
         // A new node may have reused a former node's address.
-        let own: BTreeSet<String> = self.members().into_values().map(|member| member.peer_address).collect();
+        let own: BTreeSet<String> = self.view.members().into_values().map(|member| member.peer_address).collect();
         let mut calls = Vec::new();
         for former in founding.former.iter().filter(|former| !own.contains(&*former.peer_address)) {
             calls.push(self.fence_former_member(founding, former));
@@ -139,27 +188,27 @@ impl ReplicaCore {
         }
         let now = self.clock.latest().max(life.at.plus(Duration::from_millis(told.age_ms)));
         // The epoch check is what denies a waiting node its quorum, so the missing quorum proves nothing.
-        let has_outlasted = if self.peers.epoch_check.is_waiting() {
+        let has_outlasted = if self.lease.is_waiting() {
             wrote_after(published.state.time(), life.at, now)
         } else {
-            wrote_after(self.lived_until, life.at, now) && self.status().quorum
+            wrote_after(self.lived_until, life.at, now) && self.reporter.status().quorum
         };
         if has_outlasted || self.has_run_for(Duration::from_millis(told.age_ms)).await {
-            let own = self.members().remove(&self.id).unwrap_or_default();
+            let own = self.view.members().remove(&self.id).unwrap_or_default();
             return pb::SupersedeResponse { serves_at: own.client_address };
         }
-        self.peers.evict(EvictionReason::Superseded(life));
+        self.standing.evict(EvictionReason::Superseded(life));
         pb::SupersedeResponse::default()
     }
 
     /// Returns whether this node or a reachable voter has a quorum and has been running for at least `age`.
     async fn has_run_for(&self, age: Duration) -> bool {
-        let own = self.status();
+        let own = self.reporter.status();
         if !own.quorum {
             return false;
         }
-        let others = self.voters().into_iter().filter(|id| *id != self.id);
-        let others = join_all(others.map(|id| self.peer_status_of(id))).await;
+        let others = self.view.voters().into_iter().filter(|id| *id != self.id);
+        let others = join_all(others.map(|id| self.calls.peer_status_of(id))).await;
         let others = others.into_iter().flatten().map(|peer| peer.status);
         others.chain([own]).any(|status| status.quorum && status.levels.steady >= age)
     }

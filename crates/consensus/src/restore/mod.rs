@@ -4,6 +4,7 @@
 //! The `state` crate decides what the new epoch's state contains.
 
 pub(crate) mod epoch_check;
+pub(crate) mod epoch_lease;
 pub(crate) mod fencing;
 pub(crate) mod first_node;
 pub(crate) mod incomplete_dir;

@@ -29,7 +29,7 @@ use crate::peer::trust::PeerTrust;
 use crate::raft::log_store::{from_store, to_store};
 use crate::raft::type_config::Membership;
 use crate::raft::wire;
-use crate::replica::ReplicaCore;
+use crate::status::Reporter;
 
 /// Timeout for a whole survey. Connecting to an unresponsive address fails much sooner.
 const SURVEY_TIMEOUT: Duration = Duration::from_secs(8);
@@ -224,17 +224,17 @@ impl ClientExchange for SurveyHandshake {
     }
 }
 
-impl ReplicaCore {
+impl Reporter {
     pub(crate) async fn handle_survey(&self, request: pb::SurveyRequest) -> pb::SurveyResponse {
         let former_last = self.refill.former_last().map(|last| wire::log_id_to(from_store(last)));
-        if !self.is_in_cluster() {
+        if !self.standing.is_in_cluster(&self.view) {
             return pb::SurveyResponse { former_last, ..pb::SurveyResponse::default() };
         }
         let quorum = request.check_quorum
-            && !self.quorum.is_lost()
-            && self.linearizable_state(Instant::now() + QUORUM_TIMEOUT).await.is_ok();
+            && self.reads.has_quorum()
+            && self.reads.read_barrier(Instant::now() + QUORUM_TIMEOUT).await.is_ok();
         let last = self.log.state().last.map(|last| wire::log_id_to(from_store(last)));
-        let membership = wire::membership_to(self.server.borrow_watched().membership_config.membership());
+        let membership = wire::membership_to(self.view.server.borrow_watched().membership_config.membership());
         pb::SurveyResponse {
             last,
             membership: Some(membership),

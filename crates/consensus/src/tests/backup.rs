@@ -46,7 +46,7 @@ async fn backup_is_complete_and_offloaded_from_leader() {
     let all = u32::try_from(limits::CONCURRENT_BACKUPS).unwrap();
     let mut busy = Vec::new();
     for follower in followers {
-        busy.push(cluster.node(follower).inner.backups.clone().acquire_many_owned(all).await.unwrap());
+        busy.push(cluster.node(follower).inner.backups.permits.clone().acquire_many_owned(all).await.unwrap());
     }
     backup(&cluster, leader).await;
     assert_eq!(backup_sources(&cluster), [leader]);

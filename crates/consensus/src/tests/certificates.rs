@@ -80,7 +80,10 @@ async fn pinned_keys_allow_start_with_expired_certificates() {
     let outsider = dialer(&cluster.authority, 3, long_ago);
     cluster.dialers.insert(3, outsider);
     restart(&mut cluster, 3).await;
-    assert!(cluster.node(1).inner.peer_status_of(NodeId(3)).await.is_err(), "no node has pinned that key");
+    assert!(
+        cluster.node(1).inner.handles.calls.peer_status_of(NodeId(3)).await.is_err(),
+        "no node has pinned that key"
+    );
 }
 
 #[tokio::test(start_paused = true)]

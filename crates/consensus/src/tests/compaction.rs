@@ -9,7 +9,7 @@ use super::harness::*;
 
 /// Returns the stored bytes of the log entry at `index`.
 fn payload(cluster: &Cluster, id: u64, index: u64) -> Vec<u8> {
-    let entries = cluster.node(id).inner.log.read(index..index + 1, usize::MAX).unwrap();
+    let entries = cluster.node(id).inner.handles.log.read(index..index + 1, usize::MAX).unwrap();
     entries[0].payload.bytes().to_vec()
 }
 

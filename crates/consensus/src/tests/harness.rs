@@ -272,7 +272,7 @@ impl Cluster {
 
     /// Pauses or resumes a node's state machine. A paused node receives entries but does not apply them.
     pub(super) fn hold_state(&self, id: u64, held: bool) {
-        self.node(id).inner.publisher.held.send_replace(held);
+        self.node(id).inner.handles.publisher.held.send_replace(held);
     }
 
     /// Blocks all writes to the node's log from completing while the guard is held.
@@ -471,7 +471,7 @@ pub(super) fn config(
 }
 
 pub(super) async fn wait(replica: &Replica, what: &str, reached: impl Fn(&Metrics) -> bool + Send) -> Metrics {
-    replica.inner.raft.wait(Some(LIMIT)).metrics(reached, what).await.unwrap()
+    replica.inner.handles.raft.wait(Some(LIMIT)).metrics(reached, what).await.unwrap()
 }
 
 /// The addresses are placeholders. Nodes connect through the proxy links instead.

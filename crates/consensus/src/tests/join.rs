@@ -117,12 +117,12 @@ async fn abandoned_joint_change_is_completed() {
     until_stage(&replica, JoinStage::CatchingUp).await;
 
     // Start the swap as the leader would, and abandon it between its two entries.
-    let turn = replica.inner.changing.lock().await;
+    let turn = replica.inner.changes.changing.lock().await;
     let (from, to) = (JoinStage::CatchingUp, JoinStage::Promoting);
     let stall = cluster.hold_disk(followers[1]).await;
     let voters = BTreeSet::from([NodeId(leader), NodeId(followers[1]), NEW]);
     tokio::select! {
-        _ = replica.inner.raft.change_membership(ChangeMembers::ReplaceAllVoters(voters), true) => unreachable!(),
+        _ = replica.inner.handles.raft.change_membership(ChangeMembers::ReplaceAllVoters(voters), true) => unreachable!(),
         _ = wait(&replica, "a joint configuration", |m| m.membership_config.voter_ids().count() == 4) => {}
     }
     drop((disk, stall));
@@ -141,8 +141,8 @@ async fn learner_without_a_token_stays_a_learner() {
     let (leader, _) = cluster.leader_and_followers().await;
     let replica = cluster.node(leader);
     cluster.start_node(4).await;
-    let newcomer = replica.inner.probe_joining_node(NEW, &member(4)).await.unwrap();
-    replica.inner.add_learner(NEW, &member(4), newcomer).await.unwrap();
+    let newcomer = replica.inner.changes.probe_joining_node(NEW, &member(4)).await.unwrap();
+    replica.inner.changes.add_learner(NEW, &member(4), newcomer).await.unwrap();
 
     // Give the leader's task a join to work on. Its node does not exist.
     let (node, secret_hash, hosts) = (NodeId(5), [7; 32], vec!["127.0.0.1".into()]);

@@ -42,14 +42,14 @@ async fn read_fails(node: &Replica) -> bool {
 /// Returns the node's vote. `confirming_vote` would return `None` on a new leader, which has no epoch lease until a
 /// follower responds to its first heartbeat.
 fn vote_of(node: &Replica) -> Vote {
-    log_store::latest_vote(&*node.inner.log).unwrap()
+    log_store::latest_vote(&*node.inner.handles.log).unwrap()
 }
 
 /// Returns once `leader` has been confirmed by votes.
 async fn confirm_by_votes(leader: &Replica) {
-    let leadership = leader.inner.leadership().await.unwrap();
+    let leadership = leader.inner.reads.leadership().await.unwrap();
     let confirmed = async {
-        while !leader.inner.collect_votes(&leadership).await {
+        while !leader.inner.reads.collect_votes(&leadership).await {
             tokio::time::sleep(types::limits::LEADER_RETRY_DELAY).await;
         }
     };
@@ -60,7 +60,7 @@ async fn confirm_by_votes(leader: &Replica) {
 async fn elect_one_of(cluster: &Cluster, candidates: [u64; 2]) {
     let deadline = soon();
     for id in candidates.into_iter().cycle() {
-        let raft = cluster.node(id).inner.raft.clone();
+        let raft = cluster.node(id).inner.handles.raft.clone();
         raft.trigger().elect(false).await.unwrap();
         if raft.wait(Some(Duration::from_secs(2))).current_leader(NodeId(id), "a successor").await.is_ok() {
             return;
@@ -78,7 +78,7 @@ async fn follower_read_needs_no_request_from_leader() {
     cluster.cut(1, 2, true);
     let follower = cluster.node(2);
     // The leader may have committed a system command that the follower cannot receive, so do not wait for the state.
-    let round = follower.inner.rounds.round(soon()).await.unwrap();
+    let round = follower.inner.reads.rounds.round(soon()).await.unwrap();
     assert!(round.index >= follower.local_state().applied_index);
     assert!(read_fails(&cluster.node(1)).await, "the follower's vote must not confirm the leader's own reads");
 }
@@ -102,7 +102,7 @@ async fn leader_is_confirmed_by_either_follower_after_restarts() {
 async fn deposed_leader_serves_no_stale_read() {
     let cluster = stable_cluster().await;
     let old = cluster.node(1);
-    let (leadership, old_vote) = (old.inner.leadership().await.unwrap(), vote_of(&old));
+    let (leadership, old_vote) = (old.inner.reads.leadership().await.unwrap(), vote_of(&old));
     confirm_by_votes(&old).await;
 
     // Elect a successor behind the leader's back.
@@ -110,30 +110,38 @@ async fn deposed_leader_serves_no_stale_read() {
     for id in [2, 3] {
         // A transfer to the absent leader only makes the followers willing to vote.
         let transfer = TransferLeaderRequest::new(old_vote, NodeId(1), None);
-        cluster.node(id).inner.raft.handle_transfer_leader(transfer).await.unwrap().unwrap();
+        cluster.node(id).inner.handles.raft.handle_transfer_leader(transfer).await.unwrap().unwrap();
     }
     let follower = cluster.node(2);
-    let unanswered = follower.inner.unless_replaced(NodeId(1), std::future::pending::<()>());
+    let unanswered = follower.inner.handles.view.unless_replaced(NodeId(1), std::future::pending::<()>());
     let (abandoned, ()) = tokio::join!(timeout(LIMIT, unanswered), elect_one_of(&cluster, [2, 3]));
     assert_eq!(abandoned, Ok(None), "a call to the old leader must end when the new one is known");
     cluster.write(2, "newer").await;
     assert_eq!(old.status().role, Role::Leader);
     assert!(read_fails(&old).await);
     for id in [2, 3] {
-        let vote = cluster.node(id).inner.confirming_vote().unwrap();
-        assert_eq!(old.inner.read_index_for(NodeId(id), &vote).await, None);
+        let vote = cluster.node(id).inner.reads.confirming_vote().unwrap();
+        assert_eq!(old.inner.reads.read_index_for(NodeId(id), &vote).await, None);
     }
 
     cluster.isolate(1, false);
     for id in [2, 3] {
         let request = pb::ConfirmLeaderRequest::default;
-        let responds =
-            async { while old.inner.streams.confirm_leader.call(&old.inner, NodeId(id), request()).await.is_err() {} };
+        let responds = async {
+            while old
+                .inner
+                .reads
+                .confirm_leader_stream
+                .call(&old.inner.handles.calls, NodeId(id), request())
+                .await
+                .is_err()
+            {}
+        };
         timeout(LIMIT, responds).await.unwrap();
     }
-    assert!(!old.inner.collect_votes(&leadership).await);
+    assert!(!old.inner.reads.collect_votes(&leadership).await);
     for id in [2, 3] {
-        assert_eq!(old.inner.vote_from_heartbeat(&leadership, NodeId(id)).await, None);
+        assert_eq!(old.inner.reads.vote_from_heartbeat(&leadership, NodeId(id)).await, None);
     }
     assert!(has(&old.read_barrier(soon()).await.unwrap().state, "newer"));
 }
@@ -143,7 +151,7 @@ async fn deposed_leader_serves_no_stale_read() {
 async fn delayed_acknowledgements_do_not_confirm_leader() {
     let cluster = stable_cluster().await;
     let leader = cluster.node(1);
-    let last = leader.inner.raft.metrics().borrow_watched().last_log_index;
+    let last = leader.inner.handles.raft.metrics().borrow_watched().last_log_index;
     for id in [2, 3] {
         cluster.hold_responses(1, id, true);
     }
@@ -159,7 +167,7 @@ async fn delayed_acknowledgements_do_not_confirm_leader() {
         cluster.hold_requests(1, id, true);
     }
 
-    let reader = leader.inner.clone();
+    let reader = leader.inner.reads.clone();
     let confirmation = tokio::spawn(async move { reader.confirm_leadership().await });
     assert!(read_fails(&leader).await);
     // The first acknowledgement commits the entry, which queues a new request for the other follower.
@@ -175,15 +183,15 @@ async fn fenced_node_confirms_nothing() {
     let (leader, follower) = (cluster.node(1), cluster.node(2));
     cluster.isolate(3, true);
     confirm_by_votes(&leader).await;
-    let vote = follower.inner.confirming_vote().unwrap();
-    assert!(leader.inner.read_index_for(NodeId(2), &vote).await.is_some());
-    assert_eq!(leader.inner.read_index_for(NodeId(4), &vote).await, None, "node 4 is not a voter");
+    let vote = follower.inner.reads.confirming_vote().unwrap();
+    assert!(leader.inner.reads.read_index_for(NodeId(2), &vote).await.is_some());
+    assert_eq!(leader.inner.reads.read_index_for(NodeId(4), &vote).await, None, "node 4 is not a voter");
 
-    follower.inner.peers.evict(EvictionReason::OlderCopy);
-    assert_eq!(follower.inner.confirming_vote(), None);
+    follower.inner.handles.standing.evict(EvictionReason::OlderCopy);
+    assert_eq!(follower.inner.reads.confirming_vote(), None);
     assert!(read_fails(&leader).await, "the stream was open before the follower was fenced");
-    leader.inner.peers.evict(EvictionReason::OlderCopy);
-    assert_eq!(leader.inner.read_index_for(NodeId(2), &vote).await, None);
+    leader.inner.handles.standing.evict(EvictionReason::OlderCopy);
+    assert_eq!(leader.inner.reads.read_index_for(NodeId(2), &vote).await, None);
 }
 
 #[tokio::test(start_paused = true)]
@@ -201,7 +209,7 @@ async fn open_stream_rejects_removed_node() {
     assert!(matches!(read_index().await.unwrap().unwrap().result, Some(Answer::Index(_))));
 
     leader.remove_node(NodeId(3)).await.unwrap();
-    until("the leader knows of the removal", || leader.inner.is_removed(NodeId(3))).await;
+    until("the leader knows of the removal", || leader.inner.handles.view.is_removed(NodeId(3))).await;
     assert_eq!(code(read_index().await), Some(Code::PermissionDenied));
     assert_eq!(code(client(&cluster, 3, 1).propose_batches(stream::empty()).await), Some(Code::PermissionDenied));
     assert_eq!(code(client(&cluster, 3, 1).confirm_leader(stream::empty()).await), Some(Code::PermissionDenied));

@@ -239,8 +239,10 @@ async fn removal_that_loses_quorum_is_rejected() {
 
     // With one of three nodes down, only that node may be removed.
     Box::pin(cluster.stop_node(followers[0])).await;
-    wait(&replica, "silence", |_| replica.inner.responsive_voters().is_some_and(|answering| answering.len() == 2))
-        .await;
+    wait(&replica, "silence", |_| {
+        replica.inner.transfers.responsive_voters().is_some_and(|answering| answering.len() == 2)
+    })
+    .await;
     refused(replica.remove_node(NodeId(followers[1])).await, "no quorum");
     refused(cluster.node(followers[1]).remove_node(NodeId(followers[1])).await, "no quorum");
     cluster.write(leader, "unharmed").await;
@@ -265,7 +267,7 @@ async fn removing_unused_id_bans_it_permanently() {
     }
     assert_eq!(ids(cluster.node(leader).members().into_keys()), [1, 2, 3]);
     for node in cluster.all() {
-        wait(&node, "the id to be known", |_| node.inner.is_removed(NodeId(4))).await;
+        wait(&node, "the id to be known", |_| node.inner.handles.view.is_removed(NodeId(4))).await;
     }
     assert_eq!(code(issued.pre_vote(vote()).await), Some(Code::PermissionDenied));
     Box::pin(cluster.start_node(4)).await;
@@ -327,7 +329,7 @@ async fn request_for_other_data_directory_is_rejected() {
         request.metadata_mut().insert(DATA_METADATA, data.to_string().parse().unwrap());
         code(peer.local_status(request).await)
     };
-    assert_eq!(ask(cluster.node(3).inner.data).await, None);
+    assert_eq!(ask(cluster.node(3).inner.handles.data).await, None);
     assert_eq!(ask(DataId([5; 16])).await, Some(Code::PermissionDenied));
     // Node 3 still has its data, so a caller that specifies a different directory is mistaken.
     assert_eq!(cluster.node(3).eviction_reason(), None);
@@ -348,7 +350,7 @@ async fn node_is_ready_only_after_catching_up() {
     let back = cluster.node(followers[0]);
     // The node has recovered everything it had before it stopped, but that is not enough.
     assert!(back.status().applied < applied);
-    assert!(back.inner.linearizable_state(Instant::now() + Duration::from_millis(500)).await.is_err());
+    assert!(back.inner.reads.read_barrier(Instant::now() + Duration::from_millis(500)).await.is_err());
     assert!(!back.has_caught_up());
     cluster.isolate(followers[0], false);
     until("it has caught up", || back.has_caught_up()).await;
@@ -399,14 +401,14 @@ async fn lagging_node_stays_learner_until_retry() {
     Box::pin(cluster.start_node(4)).await;
     let replica = cluster.node(leader);
     let inner = &replica.inner;
-    let newcomer = inner.probe_joining_node(NodeId(4), &member(4)).await.unwrap();
-    assert!(inner.describe_add_progress(NodeId(4)).contains("was not added"));
+    let newcomer = inner.changes.probe_joining_node(NodeId(4), &member(4)).await.unwrap();
+    assert!(inner.changes.describe_add_progress(NodeId(4)).contains("was not added"));
 
     cluster.isolate(4, true);
-    let added = inner.make_voter(NodeId(4), member(4), newcomer);
+    let added = inner.changes.make_voter(NodeId(4), member(4), newcomer);
     assert!(tokio::time::timeout(Duration::from_millis(500), added).await.is_err());
-    assert_eq!(ids(inner.voters()), [1, 2, 3]);
-    let said = inner.describe_add_progress(NodeId(4));
+    assert_eq!(ids(inner.handles.view.voters()), [1, 2, 3]);
+    let said = inner.changes.describe_add_progress(NodeId(4));
     assert!(said.contains("node 4 was added as a learner") && said.contains("remove-node 4"), "{said}");
 
     // An immediate retry is rejected. Once the node is reachable again, a retry completes the change.
@@ -474,8 +476,8 @@ async fn repeated_change_does_not_succeed_before_it_is_committed() {
     let (leader, followers) = cluster.leader_and_followers().await;
     cluster.start_node(4).await;
     let node = cluster.node(leader);
-    let newcomer = node.inner.probe_joining_node(NodeId(4), &member(4)).await.unwrap();
-    node.inner.add_learner(NodeId(4), &member(4), newcomer).await.unwrap();
+    let newcomer = node.inner.changes.probe_joining_node(NodeId(4), &member(4)).await.unwrap();
+    node.inner.changes.add_learner(NodeId(4), &member(4), newcomer).await.unwrap();
     let _hung = [cluster.hold_disk(followers[0]).await, cluster.hold_disk(followers[1]).await];
     for _ in 0..2 {
         let added = node.add_node(NodeId(4), member(4)).await;

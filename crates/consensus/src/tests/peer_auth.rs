@@ -127,11 +127,11 @@ async fn certificate_alone_cannot_propose_or_evict() {
     let proposals = vec![proposal.into()];
     assert_eq!(code(thief.propose(pb::ProposeRequest { proposals, ..Default::default() }).await), rejected);
     let mut request = tonic::Request::new(pb::LocalStatusRequest {});
-    let known = format!("{} 9 {:016x} reverted", node.inner.data, 1);
+    let known = format!("{} 9 {:016x} reverted", node.inner.handles.data, 1);
     request.metadata_mut().insert(KNOWN_METADATA, known.parse().unwrap());
     assert_eq!(code(thief.local_status(request).await), rejected);
     assert!(!cluster.sees(leader, "stolen").await);
-    assert!(!node.inner.peers.is_fenced());
+    assert!(!node.inner.handles.standing.is_fenced());
     assert_eq!(node.eviction_reason(), None);
 }
 

@@ -57,7 +57,7 @@ impl Cluster {
 async fn run_purge_passes(node: &Replica, turns: u32) {
     let mut agreement = Agreement::default();
     for _ in 0..turns {
-        Box::pin(node.inner.purge_due(&mut agreement)).await;
+        Box::pin(node.inner.cleanup.purge_due(&mut agreement)).await;
     }
 }
 

@@ -70,7 +70,7 @@ async fn lost_transfer_response_means_unknown_outcome() {
     let replica = cluster.node(asked);
     let transfer = tokio::spawn(async move { replica.transfer_leader(Some(NodeId(next))).await });
     let old = cluster.node(leader);
-    until("the leader has been asked", || old.inner.handing_over.try_lock().is_err()).await;
+    until("the leader has been asked", || old.inner.transfers.handing_over.try_lock().is_err()).await;
     cluster.isolate(asked, true);
     drop(disk);
     let response = transfer.await.unwrap();

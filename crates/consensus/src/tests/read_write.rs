@@ -42,7 +42,7 @@ async fn follower_read_sees_prior_acked_writes() {
         let name = format!("round-{round}");
         cluster.write(leader, &name).await;
         let reader = followers[round % followers.len()];
-        behind += usize::from(!has(&cluster.node(reader).inner.publisher.current().state, &name));
+        behind += usize::from(!has(&cluster.node(reader).inner.handles.publisher.current().state, &name));
         assert!(cluster.sees(reader, &name).await, "round {round}: node {reader} does not see it");
     }
     // An acknowledgement needs only a quorum, so this follower learns of the commit later. If it had never lagged, the
@@ -259,7 +259,7 @@ async fn retried_proposal_is_applied_once() {
     }
     let (leader, _) = cluster.leader_and_followers().await;
     let leader = cluster.node(leader);
-    leader.inner.collect_garbage(leader.local_state().applied_index).await;
+    leader.inner.cleanup.collect_garbage(leader.local_state().applied_index).await;
     assert!(leader.local_state().state.proposals().len() < 20);
     let late = cluster.propose_on(1, delete).await.unwrap();
     assert_eq!(late.outcome, Err(Refusal::Forgotten));

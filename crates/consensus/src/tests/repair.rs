@@ -29,7 +29,7 @@ fn zero_tail(cluster: &Cluster, id: u64) {
 
 /// Stops a node, and makes that look like a crash.
 async fn crash(cluster: &mut Cluster, id: u64) {
-    cluster.node(id).inner.record_log_end().await.unwrap();
+    cluster.node(id).inner.store.record_log_end().await.unwrap();
     cluster.stop_node(id).await;
     let dir = cluster.data_dir(id);
     until("the log is closed", || ensure_not_in_use(&dir).is_ok()).await;
@@ -70,7 +70,7 @@ async fn node_that_lost_a_write_does_not_elect_a_lagging_peer() {
     assert!(cluster.node(damaged).is_refilling());
     let survey = client(&cluster, lagging, damaged).survey(pb::SurveyRequest::default()).await.unwrap().into_inner();
     assert!(survey.former_last.map(wire::log_id_from) > survey.last.map(wire::log_id_from), "{survey:?}");
-    let last = cluster.node(lagging).inner.log.state().last.map(from_store).map(wire::log_id_to);
+    let last = cluster.node(lagging).inner.handles.log.state().last.map(from_store).map(wire::log_id_to);
     let vote = Some(pb::Ballot { term: 1 << 20, node: lagging, committed: false });
     let request = pb::VoteRequest { vote, last, leadership_transfer: true, transferred_from: None };
     assert_eq!(code(client(&cluster, lagging, damaged).vote(request).await), Some(Code::Unavailable));
@@ -90,7 +90,7 @@ async fn follower_is_refilled_while_its_leader_runs() {
 
     // Without the start of any log, only a snapshot can replace the checkpoint.
     for node in cluster.all() {
-        Box::pin(node.inner.compact()).await.unwrap();
+        Box::pin(node.inner.store.compact()).await.unwrap();
     }
     crash(&mut cluster, id).await;
     fs::remove_dir_all(cluster.data_dir(id).join("state")).unwrap();
@@ -125,8 +125,8 @@ async fn scrub_repairs_from_memory() {
     fs::write(dir.join("node"), "damaged").unwrap();
     fs::remove_file(first_segment(&cluster, 2)).unwrap();
     // This fails if the background pass is already compacting.
-    let _scrubbed = Box::pin(node.inner.scrub()).await;
-    until("the log is intact", || node.inner.segments.as_ref().unwrap().verify().is_ok()).await;
+    let _scrubbed = Box::pin(node.inner.store.scrub()).await;
+    until("the log is intact", || node.inner.store.segments.as_ref().unwrap().verify().is_ok()).await;
     assert!(fs::read_to_string(dir.join("node")).unwrap().starts_with("conclave node"));
     drop(node);
     crash(&mut cluster, 2).await;

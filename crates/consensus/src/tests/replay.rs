@@ -21,6 +21,6 @@ async fn replayed_state_is_published_without_a_leader() {
     cluster.start_node(1).await;
     let node = cluster.node(1);
     let published = node.local_state();
-    assert_eq!(Some(published.applied_index), node.inner.log.committed().map(|id| id.index));
+    assert_eq!(Some(published.applied_index), node.inner.handles.log.committed().map(|id| id.index));
     assert!(names.iter().all(|name| has(&published.state, name)));
 }

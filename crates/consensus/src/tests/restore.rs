@@ -18,7 +18,7 @@ const FIRST: u64 = 101;
 
 /// Returns the cluster's membership as a backup would record it.
 pub(super) fn prior_membership(replica: &Replica) -> PriorMembership {
-    let server = replica.inner.server.borrow_watched();
+    let server = replica.inner.handles.view.server.borrow_watched();
     let last = log::LogId { term: server.vote.leader_id.term, leader: NodeId(1), index: 9 };
     let membership = codec::encode(server.membership_config.membership());
     PriorMembership::from_head(&Head { last, membership_log_id: None, membership }).unwrap()
@@ -62,7 +62,7 @@ async fn restored_cluster_fences_previous_epoch() {
     assert!(restored.applied_index > 1 << 40);
 
     // The old nodes have been running for longer than the new epoch has existed, which indicates operator error.
-    first.inner.fence_former_members().await;
+    first.inner.fencing.fence_former_members().await;
     assert!(first.split_brain_peer().is_some_and(|at| at.ends_with(".invalid:2")), "{:?}", first.split_brain_peer());
     cluster.node(1).read_barrier(soon()).await.unwrap();
 
@@ -73,7 +73,7 @@ async fn restored_cluster_fences_previous_epoch() {
     for id in 1..=3 {
         Box::pin(cluster.start_node(id)).await;
         while cluster.node(id).eviction_reason().is_none() {
-            first.inner.fence_former_members().await;
+            first.inner.fencing.fence_former_members().await;
         }
         assert!(
             matches!(cluster.node(id).eviction_reason(), Some(EvictionReason::Superseded(life)) if life.epoch == 2)
@@ -84,7 +84,7 @@ async fn restored_cluster_fences_previous_epoch() {
         let again = cluster.try_start(id).await;
         assert!(matches!(again, Err(StartError::DataDir(DataDirError::Superseded { .. }))), "{again:?}");
     }
-    first.inner.fence_former_members().await;
+    first.inner.fencing.fence_former_members().await;
     assert_eq!((first.split_brain_peer(), first.members().len()), (None, 1));
     first.stop().await;
 }
@@ -113,7 +113,7 @@ async fn live_cluster_survives_restored_copy_and_restarts() {
     let copy = start_alone(config).await;
     wait(&copy, "a leader", |m| m.current_leader == Some(NodeId(FIRST))).await;
     cluster.node(1).read_barrier(soon()).await.unwrap();
-    copy.inner.fence_former_members().await;
+    copy.inner.fencing.fence_former_members().await;
     assert!(copy.split_brain_peer().is_some());
     cluster.write(1, "still").await;
     assert!((1..=3).all(|id| cluster.node(id).eviction_reason().is_none()));

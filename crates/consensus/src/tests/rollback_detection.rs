@@ -40,7 +40,7 @@ fn known(at: &Replica, node: u64) -> Option<Boot> {
 }
 
 fn own(node: &Replica) -> Boot {
-    node.inner.peers.boots.own_last()
+    node.inner.handles.boots.own_last()
 }
 
 impl Cluster {
@@ -181,7 +181,7 @@ async fn older_copy_and_lagging_node_elect_no_leader() {
     Box::pin(cluster.start_node(lags)).await;
     Box::pin(cluster.start_node(id)).await;
     // One peer's claim is not enough to evict the node, but it does stop the node from participating in Raft.
-    until("the copy is suspected", || cluster.node(id).inner.peers.is_fenced()).await;
+    until("the copy is suspected", || cluster.node(id).inner.handles.standing.is_fenced()).await;
     cluster.assert_healthy(id);
     assert_ne!(cluster.node(lags).status().role, Role::Leader);
     Box::pin(cluster.start_node(leader)).await;
@@ -200,7 +200,7 @@ async fn single_peer_cannot_evict_a_node() {
     for accused in [leader, followers[0]] {
         let node = cluster.node(accused);
         let mut accuser = client(&cluster, followers[1], accused);
-        let claim = format!("{} 99 {:016x} reverted", node.inner.data, 1);
+        let claim = format!("{} 99 {:016x} reverted", node.inner.handles.data, 1);
         let mut accuse = async || {
             let mut request = tonic::Request::new(pb::LocalStatusRequest {});
             request.metadata_mut().insert(KNOWN_METADATA, claim.parse().unwrap());
@@ -208,7 +208,7 @@ async fn single_peer_cannot_evict_a_node() {
         };
         assert_eq!(code(accuse().await), None);
         // All voters are polled, including the accuser, and their states do not support the claim.
-        until("the suspicion is cleared", || !node.inner.peers.is_fenced()).await;
+        until("the suspicion is cleared", || !node.inner.handles.standing.is_fenced()).await;
         cluster.assert_healthy(accused);
         cluster.write(accused, &format!("after-the-claim-{accused}")).await;
     }
@@ -244,9 +244,9 @@ async fn node_survives_leader_that_lost_acked_writes() {
     .await;
     Box::pin(cluster.start_node(leader)).await;
     let survivor = cluster.node(leader);
-    until("it sees what they have lost", || survivor.inner.outlived.load(Ordering::Relaxed)).await;
+    until("it sees what they have lost", || survivor.inner.follower.outlived.load(Ordering::Relaxed)).await;
     assert!(has(&survivor.local_state().state, "acknowledged-19"));
-    assert!(!survivor.inner.has_stopped());
+    assert!(!survivor.inner.handles.view.has_stopped());
 }
 
 #[tokio::test(start_paused = true)]
@@ -278,7 +278,7 @@ async fn normal_restarts_are_never_rejected() {
     for id in 1..=3 {
         let boot = cluster.wait_registered(id).await;
         let node = cluster.node(id);
-        until("what is known is forgotten", || node.inner.peers.boots.own_first() == boot).await;
+        until("what is known is forgotten", || node.inner.handles.boots.own_first() == boot).await;
         cluster.assert_healthy(id);
     }
     cluster.converge().await;
@@ -313,7 +313,7 @@ async fn only_contradictory_boot_reports_are_rejected() {
     let (leader, followers) = cluster.leader_and_followers().await;
     let (id, voter) = (followers[0], followers[1]);
     let boot = cluster.wait_registered(id).await;
-    let data = cluster.node(id).inner.data;
+    let data = cluster.node(id).inner.handles.data;
     let mut as_node = client(&cluster, id, voter);
     let mut ask = async |boots: String| {
         let vote = Some(pb::Ballot { term: 1, node: id, committed: false });

@@ -31,7 +31,7 @@ async fn follower_ignores_a_later_leaders_commit() {
         let requests = futures_util::stream::iter([request(committed)]);
         let response = sender.append(requests).await.unwrap().into_inner().message().await.unwrap().unwrap();
         assert_eq!(response.log_id, Some(entry));
-        follower.inner.raft.with_raft_state(|state| state.local_committed().copied()).await.unwrap()
+        follower.inner.handles.raft.with_raft_state(|state| state.local_committed().copied()).await.unwrap()
     };
 
     // In term 1,002 the sender has committed a different entry at the same index.

@@ -82,7 +82,7 @@ async fn reads_do_not_wait_for_unrelated_writes() {
         assert!(cluster.sees(id, "before").await);
     }
     let node = cluster.node(leader);
-    let last = node.inner.raft.metrics().borrow_watched().last_log_index;
+    let last = node.inner.handles.raft.metrics().borrow_watched().last_log_index;
     let mut disks = Vec::new();
     for id in 1..=3 {
         disks.push(cluster.hold_disk(id).await);
@@ -95,7 +95,7 @@ async fn reads_do_not_wait_for_unrelated_writes() {
         assert!(cluster.sees(id, "before").await && !cluster.sees(id, "after").await, "{id}");
     }
     // The same holds for heartbeats, on which a leader that runs release 0.2.0 relies.
-    let (sender, follower) = (cluster.node(leader).inner, NodeId(followers[0]));
+    let (sender, follower) = (cluster.node(leader).inner.reads.clone(), NodeId(followers[0]));
     let leadership = sender.leadership().await.unwrap();
     let heartbeat_round = async || while sender.vote_from_heartbeat(&leadership, follower).await.is_none() {};
     tokio::time::timeout_at(soon(), heartbeat_round()).await.unwrap();

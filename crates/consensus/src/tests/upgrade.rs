@@ -44,7 +44,7 @@ async fn until_all_have(cluster: &Cluster, level: Level) {
 async fn run_upgrade_check(cluster: &Cluster) -> Replica {
     let (leader, _) = cluster.leader_and_followers().await;
     let leader = cluster.node(leader);
-    leader.inner.raise_after(Duration::ZERO, &mut BTreeMap::new()).await;
+    leader.inner.upgrades.raise_after(Duration::ZERO, &mut BTreeMap::new()).await;
     leader
 }
 
@@ -133,10 +133,10 @@ async fn hourly_digest_mismatch_blocks_upgrade() {
     assert!(nodes.iter().all(|node| digest(node) == Some(right)));
 
     let tell = async |digest, differing: &[NodeId]| {
-        *lock(&cluster.node(3).inner.publisher.digests.last) = Some(digest);
+        *lock(&cluster.node(3).inner.handles.publisher.digests.last) = Some(digest);
         let node = cluster.node(1);
         // A peer may respond too late for a given comparison.
-        let compared = async { while !node.inner.compare_digests().await.iter().eq(differing) {} };
+        let compared = async { while !node.inner.upgrades.compare_digests().await.iter().eq(differing) {} };
         tokio::time::timeout(LIMIT, compared).await.expect("the digests are compared");
     };
     tell(HourlyDigest { digest: [0; 32], ..right }, &[NodeId(3)]).await;

@@ -12,9 +12,8 @@ use types::{NodeId, limits};
 
 use crate::peer::client::Traffic;
 use crate::peer::stream;
-use crate::replica::ReplicaCore;
-use crate::write::batch;
 use crate::write::propose::Attempt;
+use crate::write::{Writes, batch};
 
 /// Maximum number of concurrent requests to the leader. While this many are in flight, proposals accumulate for the
 /// next one.
@@ -73,23 +72,23 @@ impl Queue {
 }
 
 /// Forwards proposals until the replica is dropped.
-pub(crate) async fn run(inner: Weak<ReplicaCore>, mut queue: Queue) {
+pub(crate) async fn run(writes: Weak<Writes>, mut queue: Queue) {
     let calls = Arc::new(Semaphore::new(MAX_CONCURRENT_CALLS));
     while let Ok(call) = calls.clone().acquire_owned().await {
         let Some(batch) = queue.next().await else { return };
         if batch.is_empty() {
             continue;
         }
-        let Some(inner) = inner.upgrade() else { return };
+        let Some(writes) = writes.upgrade() else { return };
         tasks::spawn(async move {
             let (proposals, waiting) = batch.into_iter().map(|w| (w.proposal, w.attempt)).unzip();
-            inner.forward_all(proposals, waiting).await;
+            writes.forward_all(proposals, waiting).await;
             drop(call);
         });
     }
 }
 
-impl ReplicaCore {
+impl Writes {
     async fn forward_all(&self, proposals: Vec<Bytes>, waiting: Vec<oneshot::Sender<Attempt>>) {
         let answer = match self.call_leader(proposals).await {
             Ok(response) => response.results,
@@ -108,8 +107,10 @@ impl ReplicaCore {
     /// Sends one batch to the leader. On failure, the error is a function that returns the result for each proposal in
     /// the batch.
     async fn call_leader(&self, proposals: Vec<Bytes>) -> Result<pb::ProposeResponse, fn() -> Attempt> {
-        let Some(leader) = self.leader().filter(|leader| *leader != self.id) else { return Err(|| Attempt::NotLeader) };
-        let call = self.unless_replaced(leader, self.send_batch(leader, &proposals));
+        let Some(leader) = self.view.leader().filter(|leader| *leader != self.id) else {
+            return Err(|| Attempt::NotLeader);
+        };
+        let call = self.view.unless_replaced(leader, self.send_batch(leader, &proposals));
         match tokio::time::timeout(limits::FORWARD_TIMEOUT, call).await {
             Ok(Some(Ok(response))) => Ok(response),
             Ok(Some(Err(status))) => {
@@ -125,11 +126,11 @@ impl ReplicaCore {
     /// previous one.
     async fn send_batch(&self, leader: NodeId, proposals: &[Bytes]) -> Result<pb::ProposeResponse, Status> {
         let request = batch::encrypt(&self.barrier, self.id, proposals);
-        match self.streams.propose.call(self, leader, request).await {
+        match self.propose_stream.call(&self.calls, leader, request).await {
             Err(status) if status.code() == Code::Unimplemented => {
-                let mut client = self.peer_client(leader, Traffic::Forward).ok_or(status)?;
+                let mut client = self.calls.peer_client(leader, Traffic::Forward).ok_or(status)?;
                 let response = client.propose(batch::encrypt_separately(&self.barrier, self.id, proposals)).await;
-                Ok(response.inspect_err(|status| self.peers.inspect_response(status))?.into_inner())
+                Ok(response.inspect_err(|status| self.calls.inspect_response(status))?.into_inner())
             }
             response => response,
         }

@@ -6,3 +6,62 @@ mod memory_limit;
 pub(crate) mod propose;
 pub(crate) mod storage_quota;
 pub(crate) mod voter_poll;
+
+use std::sync::Arc;
+
+use storage::{Barrier, LogCodec};
+use types::NodeId;
+
+use crate::clock::Clock;
+use crate::handles::Handles;
+use crate::membership::eviction::EvictionState;
+use crate::peer::calls::PeerCalls;
+use crate::peer::stream::ProposeStream;
+use crate::raft::state_machine::Publisher;
+use crate::raft::type_config::Raft;
+use crate::raft::view::RaftView;
+use crate::read::Reads;
+use crate::write::forward::Forward;
+use crate::write::propose::InFlight;
+use crate::write::storage_quota::StorageMeter;
+
+/// The write path.
+pub(crate) struct Writes {
+    codec: LogCodec,
+    forward: Forward,
+    in_flight: InFlight,
+    storage: StorageMeter,
+    propose_stream: ProposeStream,
+
+    // Shared with other parts.
+    id: NodeId,
+    view: RaftView,
+    raft: Raft,
+    publisher: Publisher,
+    calls: PeerCalls,
+    standing: Arc<EvictionState>,
+    barrier: Arc<Barrier>,
+    clock: Arc<dyn Clock>,
+    reads: Arc<Reads>,
+}
+
+impl Writes {
+    pub(crate) fn new(handles: &Handles, reads: &Arc<Reads>, codec: LogCodec, forward: Forward) -> Arc<Self> {
+        Arc::new(Self {
+            codec,
+            forward,
+            in_flight: InFlight::default(),
+            storage: StorageMeter::new(handles.id),
+            propose_stream: ProposeStream::default(),
+            id: handles.id,
+            view: handles.view.clone(),
+            raft: handles.raft.clone(),
+            publisher: handles.publisher.clone(),
+            calls: handles.calls.clone(),
+            standing: handles.standing.clone(),
+            barrier: handles.barrier.clone(),
+            clock: handles.clock.clone(),
+            reads: reads.clone(),
+        })
+    }
+}

@@ -16,14 +16,14 @@ use futures_util::future::join_all;
 use openraft::errors::{ClientWriteError, RaftError};
 use proto::raft::v1 as pb;
 use proto::raft::v1::propose_result::Result as Answer;
-use state::{Command, Envelope, Outcome, Proposal, Refusal};
+use state::{Command, Envelope, Level, Outcome, Proposal, Refusal};
 use storage::{OpenError, codec};
 use tokio::time::Instant;
 use types::{NodeId, Principal, ProposalId, Timestamp, limits};
 
 use crate::raft::type_config::SealedCommand;
 use crate::raft::wire;
-use crate::replica::ReplicaCore;
+use crate::write::Writes;
 use crate::write::batch::{self, DecryptError};
 
 /// A proposal that was committed and applied.
@@ -91,7 +91,7 @@ impl Pending {
     }
 }
 
-impl ReplicaCore {
+impl Writes {
     /// Proposes a command as the system principal. `decided_at` is the log index of the state that the command is based
     /// on.
     pub(crate) async fn propose_as_system(
@@ -137,14 +137,14 @@ impl ReplicaCore {
                 return Err(give_up_error(perhaps_appended));
             }
             tokio::time::sleep(limits::LEADER_RETRY_DELAY).await;
-            if !self.is_in_cluster() {
+            if !self.standing.is_in_cluster(&self.view) {
                 return Err(give_up_error(perhaps_appended));
             }
         }
     }
 
     async fn attempt(&self, pending: &mut Pending) -> Attempt {
-        match self.leader() {
+        match self.view.leader() {
             Some(leader) if leader == self.id => self.append(&mut pending.envelope).await,
             Some(_) => self.forward.send(pending.encoded()).await,
             None => Attempt::NotLeader,
@@ -219,7 +219,7 @@ impl ReplicaCore {
                 index: receipt.index,
                 outcome: codec::encode_outcome(&receipt.outcome).into(),
             }),
-            Attempt::NotLeader => Answer::NotLeader(wire::not_leader_to(self.leader())),
+            Attempt::NotLeader => Answer::NotLeader(wire::not_leader_to(self.view.leader())),
             Attempt::Busy => Answer::Busy(pb::Busy {}),
             Attempt::Unknown => Answer::Unknown(pb::Unknown {}),
         };
@@ -246,6 +246,23 @@ impl From<pb::ProposeResult> for Attempt {
 
 fn give_up_error(perhaps_appended: bool) -> ProposeError {
     if perhaps_appended { ProposeError::Unknown } else { ProposeError::Unavailable }
+}
+
+impl Writes {
+    /// Returns a rejection if the command requires a higher level than the cluster's, or `None` if the command may be
+    /// proposed. Also returns `None` if there is no quorum: the level is then unknown, but the command cannot be
+    /// appended either.
+    async fn level_rejection(&self, command: &Command, deadline: Instant) -> Option<Receipt> {
+        // The level may have been raised by an entry that this node has not applied yet.
+        let current = self.reads.read_barrier(deadline).await.ok()?;
+        let rejection = current.state.check_level(command).err()?;
+        Some(Receipt { index: current.applied_index, outcome: Err(rejection) })
+    }
+
+    /// Returns whether the level of the local state allows `command`.
+    fn allows(&self, command: &Command) -> bool {
+        command.level() == Level::FIRST || self.publisher.current().state.check_level(command).is_ok()
+    }
 }
 
 #[cfg(test)]

@@ -14,9 +14,9 @@ use storage::codec::encoded_record_len;
 use tokio::time::Instant;
 use types::{ApiError, ErrorCode, NodeId, limits};
 
-use crate::replica::{Replica, ReplicaCore};
-use crate::write::memory_limit;
+use crate::replica::Replica;
 use crate::write::propose::Receipt;
+use crate::write::{Writes, memory_limit};
 
 const COUNT_INTERVAL: Duration = Duration::from_millis(500);
 /// How often the memory limits are read again, since a container can be resized while it runs.
@@ -45,14 +45,14 @@ impl StorageStatus {
 impl Replica {
     /// Returns the quotas and the latest count, which is normally less than a second old.
     pub fn storage_status(&self) -> StorageStatus {
-        let meter = &self.inner.storage;
+        let meter = &self.inner.writes.storage;
         let (bytes, default_quota) = (meter.count.load().bytes.clone(), meter.default_quota());
         StorageStatus { bytes, quotas: self.local_state().state.storage_quotas(default_quota), default_quota }
     }
 
     /// Returns the memory that this node may use, if it is known.
     pub fn memory_bytes(&self) -> Option<u64> {
-        self.inner.storage.memory_of(self.id())
+        self.inner.writes.own_memory()
     }
 }
 
@@ -107,29 +107,33 @@ impl StorageMeter {
 }
 
 /// Keeps the count and this node's memory limit up to date until the replica is dropped.
-pub(crate) async fn run(inner: Weak<ReplicaCore>) {
+pub(crate) async fn run(writes: Weak<Writes>) {
     let mut measured = Instant::now();
-    while let Some(inner) = inner.upgrade().filter(|inner| !inner.has_stopped()) {
-        if inner.storage.count.load().applied_index != inner.publisher.current().applied_index {
-            inner.recount(None).await;
+    while let Some(writes) = writes.upgrade().filter(|writes| !writes.view.has_stopped()) {
+        if writes.storage.count.load().applied_index != writes.publisher.current().applied_index {
+            writes.recount(None).await;
         }
         if measured.elapsed() >= MEMORY_INTERVAL {
             let bytes = tasks::blocking(memory_limit::available_bytes).await;
-            inner.storage.record_memory(inner.id, bytes.ok().flatten());
+            writes.storage.record_memory(writes.id, bytes.ok().flatten());
             measured = Instant::now();
         }
-        drop(inner);
+        drop(writes);
         tokio::time::sleep(COUNT_INTERVAL).await;
     }
 }
 
-impl ReplicaCore {
+impl Writes {
+    pub(crate) fn own_memory(&self) -> Option<u64> {
+        self.storage.memory_of(self.id)
+    }
+
     /// Returns the rejection of a proposal that exceeds a quota.
     pub(crate) async fn quota_rejection(&self, proposal: &Proposal, deadline: Instant) -> Option<Receipt> {
         self.quota_error(proposal).await?;
         // Space may have been freed by an entry that this node has not applied yet. Without a quorum, the local state
         // decides.
-        let current = Box::pin(self.read_barrier(deadline)).await;
+        let current = Box::pin(self.reads.read_barrier(deadline)).await;
         let index = current.unwrap_or_else(|_| self.publisher.current()).applied_index;
         Some(Receipt { index, outcome: Err(self.quota_error(proposal).await?.into()) })
     }

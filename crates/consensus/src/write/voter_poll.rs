@@ -11,19 +11,19 @@ use types::{NodeId, Timestamp};
 
 use crate::clock::{ClockGuard, PeerTime, ProbationFile};
 use crate::peer::client::PeerClient;
-use crate::replica::ReplicaCore;
+use crate::write::Writes;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Half of this is the largest error of a clock reading.
 const POLL_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Polls until the replica is dropped.
-pub(crate) async fn run(inner: Weak<ReplicaCore>, file: ProbationFile) {
+pub(crate) async fn run(writes: Weak<Writes>, file: ProbationFile) {
     let mut was_failing = false;
-    while let Some(inner) = inner.upgrade().filter(|inner| !inner.has_stopped()) {
-        inner.exchange_readings().await;
-        let probation = inner.clock.guard().map(ClockGuard::probation);
-        drop(inner);
+    while let Some(writes) = writes.upgrade().filter(|writes| !writes.view.has_stopped()) {
+        writes.exchange_readings().await;
+        let probation = writes.clock.guard().map(ClockGuard::probation);
+        drop(writes);
         if let Some(probation) = probation {
             let file = file.clone();
             let failure = tasks::blocking(move || file.update(probation)).await.ok().and_then(Result::err);
@@ -36,7 +36,7 @@ pub(crate) async fn run(inner: Weak<ReplicaCore>, file: ProbationFile) {
     }
 }
 
-impl ReplicaCore {
+impl Writes {
     /// Returns whether this node may timestamp commands. It may have started with a wrong clock, so it must first have
     /// compared it with the others. This only waits if the node leads right after its start.
     pub(crate) async fn may_timestamp(&self) -> bool {
@@ -46,7 +46,7 @@ impl ReplicaCore {
     }
 
     async fn exchange_readings(&self) {
-        let voters = self.voters();
+        let voters = self.view.voters();
         if voters.is_empty() {
             return;
         }
@@ -64,7 +64,7 @@ impl ReplicaCore {
     async fn read_voter(&self, id: NodeId) -> Option<PeerTime> {
         let sent = Instant::now();
         let call = async |mut peer: PeerClient| peer.local_clock(pb::LocalClockRequest {}).await;
-        let response = self.call_peer(id, POLL_TIMEOUT, call).await.ok()?;
+        let response = self.calls.call_peer(id, POLL_TIMEOUT, call).await.ok()?;
         self.storage.record_memory(id, response.memory_bytes);
         let system = Timestamp::from_millis(response.now_ms);
         let guarded = response.guarded_ms.map_or(system, Timestamp::from_millis);

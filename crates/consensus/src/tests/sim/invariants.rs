@@ -25,7 +25,7 @@ struct Observed {
 
 impl Invariants {
     pub(super) async fn watch(self, replica: Replica) {
-        let (mut changes, mut led) = (replica.inner.raft.metrics(), None);
+        let (mut changes, mut led) = (replica.inner.handles.raft.metrics(), None);
         while changes.changed().await.is_ok() {
             let (metrics, mut observed) = (changes.borrow_watched(), self.0.lock().unwrap());
             let term = metrics.vote.leader_id;

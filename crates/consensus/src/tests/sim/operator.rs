@@ -86,7 +86,7 @@ impl Simulation {
             self.cluster.host(id).spawn(change.request(self.cluster.node(id)));
         }
         let Some(leader) = self.leader().filter(|_| fastrand::bool()) else { return };
-        let voter_sets = || self.cluster.node(leader).inner.voter_sets();
+        let voter_sets = || self.cluster.node(leader).inner.handles.view.voter_sets();
         let before = voter_sets();
         if await_moment(|| voter_sets() != before).await {
             sleep(Duration::from_millis(fastrand::u64(..4))).await;
@@ -111,7 +111,7 @@ impl Simulation {
             self.wait_until_one_serves(&Nodes::from([*id])).await;
         }
         let expected = [self.voters.iter().copied().map(NodeId).collect()];
-        let has_voters = |id: &u64| self.cluster.node(*id).inner.voter_sets() == expected;
+        let has_voters = |id: &u64| self.cluster.node(*id).inner.handles.view.voter_sets() == expected;
         until("progress: the membership is as requested", || self.voters.iter().all(has_voters)).await;
     }
 
@@ -128,7 +128,7 @@ impl Simulation {
         // A copy is recognized once the cluster has registered a later boot.
         self.cluster.crash(stale);
         self.boot(stale).await;
-        let boot = self.cluster.node(stale).inner.peers.boots.own_last();
+        let boot = self.cluster.node(stale).inner.handles.boots.own_last();
         let knows = |id: &u64| {
             self.cluster
                 .node(*id)

@@ -1,0 +1,61 @@
+//! The settings and resources that several parts of a replica share.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use net::tls::PeerDialer;
+use storage::Barrier;
+use storage::log::LogStore;
+use types::{ClusterId, NodeId};
+
+use crate::clock::Clock;
+use crate::config::{Custody, Timeouts};
+use crate::data_dir::level::DataLevel;
+use crate::data_dir::node_file::{DataDir, DataId};
+use crate::data_dir::refill::Refill;
+use crate::data_dir::rollback_detection::BootRecords;
+use crate::membership::eviction::EvictionState;
+use crate::peer::audit_replication::AuditTrail;
+use crate::peer::calls::PeerCalls;
+use crate::peer::client::Peers;
+use crate::raft::commit_delay::CommitDelay;
+use crate::raft::leader_state::LeaderState;
+use crate::raft::log_store::VoteReader;
+use crate::raft::state_machine::Publisher;
+use crate::raft::type_config::Raft;
+use crate::raft::view::RaftView;
+use crate::restore::epoch_lease::EpochLease;
+
+/// Each part's constructor clones the handles that the part uses. No part keeps the whole set.
+pub(crate) struct Handles {
+    pub(crate) id: NodeId,
+    pub(crate) cluster: ClusterId,
+    pub(crate) data: DataId,
+    pub(crate) version: &'static str,
+    /// A peer counts as unavailable after this long without a response.
+    pub(crate) silence: Duration,
+    pub(crate) timeouts: Timeouts,
+    pub(crate) view: RaftView,
+    pub(crate) leader_state: LeaderState,
+    pub(crate) raft: Raft,
+    pub(crate) publisher: Publisher,
+    pub(crate) vote: VoteReader,
+    pub(crate) log: Arc<dyn LogStore>,
+    pub(crate) dir: Arc<Mutex<DataDir>>,
+    pub(crate) level: Arc<DataLevel>,
+    pub(crate) refill: Arc<Refill>,
+    pub(crate) calls: PeerCalls,
+    pub(crate) dialer: PeerDialer,
+    /// Addresses to dial instead of those in the membership.
+    pub(crate) dial: BTreeMap<NodeId, String>,
+    pub(crate) standing: Arc<EvictionState>,
+    pub(crate) lease: Arc<EpochLease>,
+    pub(crate) boots: Arc<BootRecords>,
+    pub(crate) commit_delay: Arc<CommitDelay>,
+    pub(crate) peers: Arc<Peers>,
+    pub(crate) trail: Arc<AuditTrail>,
+    pub(crate) barrier: Arc<Barrier>,
+    pub(crate) clock: Arc<dyn Clock>,
+    pub(crate) custody: Arc<dyn Custody>,
+}
