@@ -17,7 +17,8 @@ pub(super) fn denied(ctx: &RequestContext<'_>, action: Action, object: &Object<'
         return None;
     }
     let user = ctx.state().id_of_arn(object.arn()?)?;
-    let is_own = ctx.principal.unique_id() == Some(user);
+    let is_own = ctx.principal.unique_id() == Some(user)
+        || ctx.session.as_ref().is_some_and(|session| session.identities().any(|(_, id)| id == user));
     (is_own && ctx.state().mfa_devices_of(user).next().is_some()).then(|| Denied {
         decision: Decision::without_policy(Effect::Deny, policy::Layer::Guardrail),
         error: ApiError::new(ErrorCode::AccessDenied, NEEDS_MFA),

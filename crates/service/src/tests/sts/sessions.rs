@@ -11,9 +11,12 @@ use types::{
 };
 
 use crate::iam::messages::{
-    CreateVirtualMFADeviceInput, EnableMFADeviceInput, ListUsersInput, RevokeRoleSessionsInput, RevokeUserSessionsInput,
+    CreateVirtualMFADeviceInput, DeactivateMFADeviceInput, EnableMFADeviceInput, ListUsersInput,
+    RevokeRoleSessionsInput, RevokeUserSessionsInput,
 };
-use crate::iam::{CreateVirtualMFADevice, EnableMFADevice, ListUsers, RevokeRoleSessions, RevokeUserSessions};
+use crate::iam::{
+    CreateVirtualMFADevice, DeactivateMFADevice, EnableMFADevice, ListUsers, RevokeRoleSessions, RevokeUserSessions,
+};
 use crate::kms::ListKeys;
 use crate::kms::messages::ListKeysInput;
 use crate::pipeline::caller::{Caller, Credential};
@@ -158,7 +161,10 @@ impl People {
         enable(-30, 0).await.unwrap();
         // Once the device is enabled, this operation must not reveal whether a code is correct.
         for second in [30, 300] {
-            assert_eq!(code_of(enable(0, second).await), Some(ErrorCode::EntityAlreadyExists));
+            assert_eq!(
+                code_of(self.world.write::<EnableMFADevice>(input(0, second)).await),
+                Some(ErrorCode::EntityAlreadyExists)
+            );
         }
         device
     }
@@ -529,4 +535,16 @@ async fn policies_can_require_mfa_everywhere() {
     assert_eq!(code_of(people.assume(&strong, assume()).await), Some(ErrorCode::AccessDenied));
     let shown = AssumeRoleInput { serial_number: text(&phone.serial), token_code: phone.code(3_600), ..assume() };
     people.assume(&people.ann, shown).await.unwrap();
+}
+
+#[tokio::test]
+async fn role_assumed_without_mfa_cannot_change_its_users_device() {
+    let people = People::new().await;
+    let device = people.device().await;
+    people.put(people.role, EVERYTHING);
+    let role_arn = Some(format!("arn:aws:iam::{}:role/app", account()));
+    let input = AssumeRoleInput { role_arn, role_session_name: text("ann"), ..Default::default() };
+    let session = people.assume(&people.ann, input).await.unwrap();
+    let input = DeactivateMFADeviceInput { user_name: text("ann"), serial_number: Some(device.serial) };
+    assert_eq!(code_of(people.write::<DeactivateMFADevice>(&session, input).await), Some(ErrorCode::AccessDenied));
 }
