@@ -68,7 +68,8 @@ fn require_mfa(cluster: &Cluster, template: &str) {
     let device = ann.enrol("").unwrap();
     ann.cannot(&[READ]);
     assert!(ann.enrol(" --device-name ann-spare").is_none());
-    let session = ann.session(&format!("sts get-session-token --serial-number {}", device.serial), &device.code());
+    let session =
+        ann.session(&format!("sts get-session-token --serial-number {} --token-code {}", device.serial, device.code()));
     session.can(&[READ]);
     assert!(session.enrol(" --device-name ann-spare").is_some());
 }
@@ -83,7 +84,7 @@ fn trust_with_mfa(cluster: &Cluster, template: &str) {
     let (assume, ann) = (create_role(cluster, template), Actor::user(cluster, "ann", &[&allow("*")]));
     let device = ann.enrol("").unwrap();
     ann.cannot(&[&assume]);
-    ann.session(&format!("{assume} --serial-number {}", device.serial), &device.code()).can(&["whoami"]);
+    ann.session(&format!("{assume} --serial-number {} --token-code {}", device.serial, device.code())).can(&["whoami"]);
 }
 
 fn trust_group(cluster: &Cluster, template: &str) {
@@ -172,7 +173,7 @@ impl<'a> Actor<'a> {
         let trust = json!({"Effect": "Allow", "Action": "sts:AssumeRole", "Principal": {"AWS": "123456789012"}});
         let assume = create_role(cluster, &json!({"Version": "2012-10-17", "Statement": trust}).to_string());
         write(cluster, &format!("iam put-role-policy my-app own --policy-document {}", allow(action)), "");
-        Self::user(cluster, "deployer", &[&allow("sts:AssumeRole")]).session(&assume, "")
+        Self::user(cluster, "deployer", &[&allow("sts:AssumeRole")]).session(&assume)
     }
 
     fn command(&self, line: &str) -> Program {
@@ -186,8 +187,8 @@ impl<'a> Actor<'a> {
         ])
     }
 
-    fn session(&self, line: &str, input: &str) -> Self {
-        let output = self.command(line).args(["-o", "json"]).stdin(input).run().unwrap();
+    fn session(&self, line: &str) -> Self {
+        let output = self.command(line).args(["-o", "json"]).run().unwrap();
         Self { cluster: self.cluster, credentials: output.json().unwrap()["Credentials"].take() }
     }
 
