@@ -62,7 +62,7 @@ enum Waiter {
     Index(oneshot::Sender<Round>),
     /// A local linearizable read.
     State(oneshot::Sender<Arc<Published>>),
-    /// A local stale read, which may not need the index to be applied.
+    /// A local stale read or a quorum probe, which may not need the index to be applied.
     Stale(oneshot::Sender<Round>),
 }
 

@@ -20,7 +20,7 @@
 //! * Ages use the monotonic clock, which does not advance while the machine is suspended.
 //!
 //! # No lease reads
-//! openraft picks the read index before confirming leadership, and a lease would yield the same index. The access index
+//! A leader picks the read index before confirming leadership, and a lease would yield the same index. The access index
 //! needs the quorum's confirmation anyway. A lease would therefore save nothing, and `lease` reads are served by
 //! [`Replica::read_barrier`]. The mode keeps its own name, setting and permission in case that changes.
 

@@ -102,7 +102,8 @@ pub(crate) async fn run(epoch_check: Weak<EpochCheck>) {
     }
 }
 
-/// Grants the lease. Apart from the lease, it changes only `standing`, when it evicts this node.
+/// Grants the lease, or evicts this node through `standing`. If the node's certificate has expired, a survey uses
+/// `barrier` to issue a temporary one.
 pub(crate) struct EpochCheck {
     id: NodeId,
     view: RaftView,
