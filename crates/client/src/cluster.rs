@@ -30,6 +30,8 @@ pub struct ClusterHealth {
     /// True after a restore from a backup, until [`Client::resume_cluster`] is called. Rotations and scheduled
     /// deletions are paused during this time.
     pub held: bool,
+    /// True if the cluster is a restore drill, which has no effect outside itself.
+    pub drill: bool,
     /// The status of scheduled backups according to the responding node, or `None` if there is no schedule.
     pub backups: Option<BackupHealth>,
 }
@@ -253,7 +255,7 @@ impl Client {
             overdue: status.overdue,
         });
         let status = ClusterStatus { cluster_id: response.cluster_id, nodes };
-        Ok(ClusterHealth { status, without_quorum, held: response.held, backups })
+        Ok(ClusterHealth { status, without_quorum, held: response.held, drill: response.drill, backups })
     }
 
     /// Forces a checkpoint on every reachable member.

@@ -19,6 +19,9 @@ pub struct ClusterFacts {
     pub level: Option<u32>,
     /// True from a restore or recovery until `cluster resume`.
     pub awaits_resume: bool,
+    /// True if scheduled backups and audit sinks are not allowed to run.
+    pub defers_backups: bool,
+    pub is_drill: bool,
     /// The client address of a node from before a restore that still serves requests.
     pub rival: Option<String>,
     /// `None` if there is no backup schedule.

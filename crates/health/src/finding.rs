@@ -26,6 +26,7 @@ macro_rules! checks {
 }
 
 checks! {
+    Drill = "drill",
     Quorum = "quorum",
     FaultTolerance = "fault-tolerance",
     NodeDown = "node-down",

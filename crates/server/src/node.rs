@@ -242,6 +242,7 @@ async fn serve(
     tokio::spawn(disk::watch(replica.clone(), trail.clone()));
     tokio::spawn(custody.clone().scrub_periodically());
     let sinks = sinks.start(&config.node.data_dir, &trail)?;
+    sinks.release_when_allowed(replica.clone());
     let shared = trail.clone();
     let service = Service::new(
         replica.clone(),

@@ -136,6 +136,7 @@ pub use kms::{
 };
 pub use outcome::{Applied, Outcome, Refusal};
 pub use proposal_results::{ProposalResult, Proposals};
+pub use restore::effects::{Effect, EffectBlocked};
 pub use restore::epoch::{Ancestor, FormerMember, Founding, INDEXES_PER_EPOCH, Lineage, RestoreParams, Resume};
 pub use restore::revocations::RevocationCounts;
 pub use rotation::config::{CancelRotateSecret, RotateSecret, Rotation, RotationRules, RotationSchedule};

@@ -160,6 +160,7 @@ async fn secret_settings_apply_live_survive_restore_and_never_leak() {
     succeed(&node.restore(&file, &node.keyfile()));
     node.start();
     succeed(&node.conclave(["secret", "create", "after-restore"]).stdin("x"));
+    succeed(&node.conclave(["cluster", "resume", "--yes"]));
     assert_eq!(wait("after-restore").headers["authorization"], TOKEN);
     let settings = settings_when(&node.conclave(GET), |_| true);
     assert_eq!(values(&settings, "cluster.regions"), json!([["cluster", ["eu-west-1", "us-east-1"]]]));

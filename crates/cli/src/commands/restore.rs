@@ -88,6 +88,11 @@ pub struct RestoreArgs {
     /// backups are disabled, so the new cluster cannot affect anything that the original cluster uses.
     #[arg(long)]
     pub as_new_cluster: bool,
+    /// Create a drill: a cluster with the real data and credentials that can run beside production. It never fences
+    /// nodes, takes scheduled backups, sends audit records or notifications, or rotates secrets. A drill cannot become
+    /// a real cluster.
+    #[arg(long, conflicts_with_all = ["as_new_cluster", "rehearse"])]
+    pub drill: bool,
     /// Test the restore: restore to a temporary directory, start an isolated local node, read one secret, clean up and
     /// report the elapsed time.
     #[arg(long, conflicts_with_all = ["check", "as_new_cluster"])]

@@ -229,6 +229,7 @@ const EXAMPLES: &[(&str, &[&str])] = &[
         &[
             "conclave restore /mnt/backup --at 2026-12-24T02:00Z --keyfile root.keyfile --check",
             "conclave restore /mnt/backup --keyfile root.keyfile --host node1.example.com",
+            "conclave restore /mnt/backup --keyfile root.keyfile --host spare.example.com --drill",
         ],
     ),
     (

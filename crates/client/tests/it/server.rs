@@ -617,7 +617,7 @@ impl Cluster for Script {
         let node = |id, facts| cluster_pb::NodeStatus { id, address: format!("host-{id}:7401"), facts };
         let nodes = vec![node(1, Some(facts)), node(2, None)];
         let cluster_id = "c".to_owned();
-        Ok(Response::new(cluster_pb::StatusResponse { cluster_id, nodes, held: true, backups: None }))
+        Ok(Response::new(cluster_pb::StatusResponse { cluster_id, nodes, held: true, drill: false, backups: None }))
     }
 
     async fn checkpoint(

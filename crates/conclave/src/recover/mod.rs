@@ -168,7 +168,7 @@ fn next_epoch(stored: &StoredNode, keys: &Keys, code: u32, options: u32) -> anyh
         former,
         keyring: keys.for_next_epoch(&stored.state)?,
     };
-    stored.state.clone().start_epoch(params).context("the cluster was never bootstrapped")
+    stored.state.clone().start_recovered_epoch(params).context("the cluster was never bootstrapped")
 }
 
 /// Returns the codes of the plan and the options that the node resulted from, unless another node has joined it since.

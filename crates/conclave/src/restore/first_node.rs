@@ -78,7 +78,7 @@ impl RestoredCluster {
             former: remains.former(),
             keyring: Some((keyring.encode().into(), chain.into())),
         };
-        let state = state.start_epoch(found).context("the backup is from a cluster that was never bootstrapped")?;
+        let state = start_epoch(state, found, args.drill)?;
         let (keyfile, token, barrier) = (args.keyfile.clone(), args.token()?, Arc::new(barrier));
         let audit = states.audit.clone();
         Ok(Self { cluster, keyring, barrier, state, remains, clients, keyfile, token, has_new_authority, audit })
@@ -101,6 +101,7 @@ impl RestoredCluster {
         let (keyring, unsealed) = Keyring::create(cluster, providers, now)?;
         let barrier = Arc::new(unsealed.barrier);
         let keys = service::resealed_for(state, &states.unsealed.barrier, &barrier).map_err(anyhow::Error::msg)?;
+        let is_drill = state.is_drill();
         let mut state = state.clone().into_cloned_cluster(keys);
         let has_new_authority = add_missing_authorities(&mut state, &barrier, &clients)?;
         let found = RestoreParams {
@@ -113,7 +114,7 @@ impl RestoredCluster {
             former: Vec::new(),
             keyring: None,
         };
-        let state = state.start_epoch(found).context("the backup is from a cluster that was never bootstrapped")?;
+        let state = start_epoch(state, found, is_drill)?;
         let remains = PriorMembership::default();
         let audit = Arc::new(AuditRestore::for_new_cluster(states, now));
         Ok(Self { cluster, keyring, barrier, state, remains, clients, keyfile, token, has_new_authority, audit })
@@ -196,6 +197,11 @@ impl RestoredCluster {
         };
         Ok((node, server))
     }
+}
+
+fn start_epoch(state: State, params: RestoreParams, is_drill: bool) -> anyhow::Result<State> {
+    let state = if is_drill { state.start_drill(params) } else { state.start_epoch(params) };
+    state.context("the backup is from a cluster that was never bootstrapped")
 }
 
 /// Checks that the node's directories are empty and writable, as [`RestoredCluster::write`] requires, without changing

@@ -37,7 +37,7 @@ pub(super) async fn ensure_stopped(
         let at = &member.client_address;
         match readiness {
             Some(true) => anyhow::bail!(
-                "cluster {} is still serving at {at}. Stop its nodes, or pass --as-new-cluster",
+                "cluster {} is still serving at {at}. Stop its nodes, or pass --drill or --as-new-cluster",
                 BackupName::short(cluster)
             ),
             Some(false) => {}

@@ -6,7 +6,7 @@
 //! 3. Read the audit trail from the files next to the backups, and identify its gaps.
 //! 4. Summarize what is and is not restored, and apply `--revoke-credentials`.
 //! 5. Determine the client CAs to trust.
-//! 6. Check that no member of the old cluster is still serving.
+//! 6. Check that no member of the old cluster is still serving, except for a drill or a clone.
 //! 7. Write the first node of the next epoch to its configuration and data directories.
 
 mod audit_trail;
@@ -60,7 +60,7 @@ async fn restore(args: &RestoreArgs, output: Output) -> anyhow::Result<()> {
     if !args.regions.is_empty() {
         state.override_regions(cli::operator::regions(&args.regions)?);
     }
-    let mut summary = Summary::of(&states, &state, first_node::configured_regions(&state, args)?, args.revive, now);
+    let mut summary = Summary::of(&states, &state, first_node::configured_regions(&state, args)?, args, now);
     if args.revoke_credentials {
         summary.revoked = Some(Revoked::apply(&mut state, &args.kept_root_certificates)?);
     }
@@ -116,6 +116,8 @@ async fn prepare(
         let at_hand = states.keys.available_providers(&states.newest().header.keyring)?;
         let (keyfile, token) = (args.keyfile.clone(), args.token()?);
         (RestoredCluster::as_new_cluster(states, &state, &at_hand.refs(), clients, keyfile, token)?, Ok(Vec::new()))
+    } else if args.drill || state.is_drill() {
+        (RestoredCluster::next_epoch(states, state, sources.last(), clients, args)?, Ok(Vec::new()))
     } else {
         let (cluster, remains) = (states.newest().header.cluster, states.remains()?);
         let silent = former_members::ensure_stopped(cluster, &remains, &state, &clients.trusted).await;

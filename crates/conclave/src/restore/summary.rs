@@ -4,6 +4,7 @@ use std::io::{self, Write};
 use std::sync::Arc;
 
 use backup_store::BackupName;
+use cli::RestoreArgs;
 use jiff::Timestamp as Moment;
 use serde_json::{Value, json};
 use state::{RevocationCounts, State};
@@ -15,6 +16,13 @@ use super::revocation::Revoked;
 
 /// The security-relevant sections of `conclave.toml`. A backup holds no node configuration.
 const NOT_RESTORED: [&str; 6] = ["oidc", "rotation", "audit", "notify", "console", "limits"];
+
+/// The deliveries that wait for `cluster resume`.
+const DEFERRED: &[&str] = &["backups", "audit_sinks", "notifications"];
+const DEFERRED_LINE: &str =
+    "deferred      backups, audit sink deliveries and notifications, until `conclave cluster resume`";
+const DRILL_LINE: &str =
+    "drill         fencing, backups, audit sinks, notifications and rotation are permanently disabled";
 
 /// The effects of a restore.
 pub(super) struct Summary {
@@ -32,6 +40,7 @@ pub(super) struct Summary {
     deletions: usize,
     audit: Option<Arc<AuditRestore>>,
     revives: bool,
+    is_drill: bool,
     /// Present with `--revoke-credentials`.
     pub(super) revoked: Option<Revoked>,
     passed_over: Vec<String>,
@@ -48,7 +57,7 @@ impl Summary {
         states: &RestoreInputs,
         state: &State,
         regions: Vec<String>,
-        revives: bool,
+        args: &RestoreArgs,
         now: Timestamp,
     ) -> Self {
         let (header, chosen) = (&states.chosen.header, &states.chosen.state);
@@ -66,7 +75,8 @@ impl Summary {
             rotations: state.rotations().jobs().filter(|job| job.is_in_progress()).count(),
             deletions: due,
             audit: Some(states.audit.clone()),
-            revives,
+            revives: args.revive,
+            is_drill: args.drill || state.is_drill(),
             revoked: None,
             passed_over: states.passed_over.clone(),
             regions,
@@ -95,6 +105,8 @@ impl Summary {
             "known_until": text(self.ended.map_or(self.at, |(newest, _)| newest)),
             "held_rotations": self.rotations,
             "held_deletions": self.deletions,
+            "drill": self.is_drill,
+            "deferred": if self.is_drill { &[] } else { DEFERRED },
             "audit": self.audit.as_ref().map(|audit| audit.json()),
             "passed_over": self.passed_over,
             "revoked": self.revoked.as_ref().map(Revoked::json),
@@ -145,6 +157,7 @@ impl Summary {
         let (rotations, deletions) = (counted(self.rotations, "rotation"), counted(self.deletions, "deletion"));
         let is = if self.deletions == 1 { "is" } else { "are" };
         writeln!(out, "paused        {rotations} in progress, {deletions} that {is} due")?;
+        writeln!(out, "{}", if self.is_drill { DRILL_LINE } else { DEFERRED_LINE })?;
         let sections = NOT_RESTORED.map(|section| format!("[{section}]")).join(", ");
         writeln!(out, "not restored  node settings: copy {sections} into conclave.toml")?;
         writeln!(
@@ -223,6 +236,7 @@ mod tests {
             deletions: 7,
             audit: None,
             revives: false,
+            is_drill: false,
             revoked: None,
             passed_over: Vec::new(),
             regions: vec!["eu-central-1".to_owned(), "us-east-1".to_owned()],
@@ -240,6 +254,7 @@ lost          changes made after 02:00:07Z
 revoked since 4 access keys, 1 user, 2 certificate bindings, as of the backup taken at 08:10:02Z; they stay revoked
 not known     credentials revoked after 08:10:02Z will work again. To revoke all: --revoke-credentials
 paused        2 rotations in progress, 7 deletions that are due
+deferred      backups, audit sink deliveries and notifications, until `conclave cluster resume`
 not restored  node settings: copy [oidc], [rotation], [audit], [notify], [console], [limits] into conclave.toml
               omit sections that are cluster settings: those are restored, and the file would override them
 regions       the node serves eu-central-1, us-east-1; the first is the default. Change them with --region

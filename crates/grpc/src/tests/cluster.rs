@@ -25,7 +25,7 @@ pub(super) fn output(input: &dyn Any) -> Option<Box<dyn Output>> {
     Some(if input.is::<StatusInput>() {
         let node = |id, facts| NodeStatus { id: NodeId(id), address: format!("host-{id}:7401"), facts };
         let nodes = vec![node(1, Some(facts())), node(2, None)];
-        Box::new(ClusterStatus { cluster: ClusterId([0xab; 16]), nodes, held: true, backups: None })
+        Box::new(ClusterStatus { cluster: ClusterId([0xab; 16]), nodes, held: true, drill: false, backups: None })
     } else if input.is::<CheckpointInput>() {
         let node = |id, result| NodeCheckpoint { id: NodeId(id), result };
         Box::new(CheckpointOutput { nodes: vec![node(1, Ok(0)), node(2, Err(unreached()))] })
@@ -137,7 +137,8 @@ fn every_role_maps_to_its_enum_value() {
         (None, cluster_pb::Role::Unspecified),
     ] {
         let node = NodeStatus { id: NodeId(1), address: String::new(), facts: Some(NodeFacts { role, ..facts() }) };
-        let status = ClusterStatus { cluster: ClusterId([1; 16]), nodes: vec![node], held: false, backups: None };
+        let status =
+            ClusterStatus { cluster: ClusterId([1; 16]), nodes: vec![node], held: false, drill: false, backups: None };
         let message: cluster_pb::StatusResponse = encoded::<StatusInput, _>(status);
         assert_eq!(message.nodes[0].facts.as_ref().unwrap().role(), expected);
     }

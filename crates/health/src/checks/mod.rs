@@ -7,6 +7,7 @@ mod backups;
 mod certificates;
 mod durability;
 mod joins;
+mod paused;
 mod replication;
 mod resources;
 mod settings;
@@ -37,6 +38,7 @@ const CHECKS: &[fn(&ClusterFacts) -> Vec<Finding>] = &[
     replication::digests,
     replication::versions,
     replication::resume,
+    paused::drill,
     resources::missing_reports,
     resources::disks,
     resources::slow_disks,
@@ -65,6 +67,7 @@ const JOIN_LEVEL: u32 = 3;
 /// Runs every check, and returns the findings with the most urgent first.
 pub fn evaluate(facts: &ClusterFacts) -> Vec<Finding> {
     let mut findings: Vec<Finding> = CHECKS.iter().flat_map(|check| check(facts)).collect();
+    paused::omit_consequences(facts, &mut findings);
     durability::protect_survivors(facts, &mut findings);
     sort(&mut findings);
     findings

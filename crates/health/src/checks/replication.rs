@@ -102,7 +102,7 @@ pub(super) fn resume(facts: &ClusterFacts) -> Vec<Finding> {
         Finding::problem(Check::Resume, message, "Stop the old nodes").run("systemctl disable --now conclave")
     });
     let paused = facts.awaits_resume.then(|| {
-        let message = "rotations, scheduled deletions and alarm notifications are paused after a restore or recovery";
+        let message = super::paused::describe(facts);
         Finding::problem(Check::Resume, message, "Check the data, and resume them").run("conclave cluster resume")
     });
     rival.chain(paused).collect()

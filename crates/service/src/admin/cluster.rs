@@ -24,6 +24,8 @@ pub struct ClusterStatus {
     pub nodes: Vec<NodeStatus>,
     /// True after a restore, until the cluster is resumed.
     pub held: bool,
+    /// True for a restore drill.
+    pub drill: bool,
     /// This node's view of the status of scheduled backups. `None` if there is no schedule.
     pub backups: Option<BackupStatus>,
 }
@@ -115,6 +117,7 @@ responses! {
         "ClusterId": status.cluster,
         "Nodes": status.nodes,
         "Held": status.held,
+        "Drill": status.drill,
         "Backups": status.backups,
     }
     NodeStatus: |node| {
@@ -233,7 +236,7 @@ impl Administration for DescribeCluster {
         };
         let (cluster, held) = (replica.cluster(), replica.local_state().state.is_paused_after_restore());
         let nodes = nodes.into_iter().map(node).collect();
-        Ok(ClusterStatus { cluster, nodes, held, backups: service.backup_status() })
+        Ok(ClusterStatus { cluster, nodes, held, drill: service.is_drill(), backups: service.backup_status() })
     }
 }
 

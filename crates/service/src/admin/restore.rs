@@ -11,7 +11,7 @@ use api::cluster::{DescribeHoldInput, ResumeInput, TryRotationsInput};
 use api::responses;
 use consensus::{Proposal, Replica};
 use futures_util::future::join_all;
-use state::{Applied, Command, Refusal, Resume, RotateSecret, Secret, SecretUid, State};
+use state::{Applied, Command, Effect, Refusal, Resume, RotateSecret, Secret, SecretUid, State};
 use types::{
     ApiError, ErrorCode, KeyId, Namespace, Principal, ProposalId, SecretArn, StagingLabel, Timestamp, VersionId,
 };
@@ -107,6 +107,13 @@ responses! {
     }
 }
 
+impl Service {
+    /// Returns `true` if the cluster is a restore drill.
+    pub fn is_drill(&self) -> bool {
+        self.replica().local_state().state.is_drill()
+    }
+}
+
 fn hold_of(replica: &Replica, state: &State, now: Timestamp) -> HoldOutput {
     let shown = |kind, name, due| DueDeletion { kind, name, due };
     let secrets = state.due(now).filter_map(|uid| {
@@ -181,6 +188,9 @@ impl Administration for TryRotations {
     ) -> Result<TryRotationsOutput, ApiError> {
         let published = service.replica().local_state();
         let state = &published.state;
+        if !state.allows(Effect::RotatorTest) {
+            return Ok(TryRotationsOutput { tried: 0, failures: Vec::new(), next: None });
+        }
         let mut secrets: Vec<_> = state.auto_rotating_from(request.from).take(TEST_BATCH_SIZE + 1).collect();
         let next = if secrets.len() > TEST_BATCH_SIZE { secrets.pop().map(|secret| secret.uid.0) } else { None };
         let mut trials = Vec::with_capacity(secrets.len());
@@ -236,6 +246,9 @@ impl Administration for ResumeCluster {
         let (replica, deadline) = (service.replica(), Instant::now() + KEYRING_CHANGE_TIMEOUT);
         if let Some(at) = replica.split_brain_peer() {
             return Err(ApiError::new(ErrorCode::InvalidRequest, still_serves(&at)));
+        }
+        if !request.rotate.is_empty() {
+            replica.local_state().state.check_effect(Effect::RotationRequest)?;
         }
         let command = Command::Resume(Resume { epoch: request.epoch });
         match propose(replica, principal.clone(), command, deadline).await? {

@@ -9,10 +9,10 @@ use std::time::{Duration, Instant};
 
 use ::cloudwatch::Gauge;
 use consensus::Replica;
-use state::{Command, NoteDeliveries, PutPoints, State};
+use state::{Command, Effect, NoteDeliveries, PutPoints, State};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
-use types::limits;
+use types::{Timestamp, limits};
 
 use super::delivery_worker::{DeliveryWorkers, Report, Route};
 use super::propose;
@@ -30,6 +30,7 @@ const DISPATCHES_PER_TURN: usize = 64;
 /// Runs until the service is dropped. Delivers only while this node is the leader.
 pub(super) async fn run(pipeline: Weak<Pipeline<Replica>>, receivers: Arc<Live<Receivers>>) {
     let mut current: Option<Dispatcher> = None;
+    let mut resumed_at = Timestamp::ZERO;
     loop {
         match &mut current {
             Some(dispatcher) => dispatcher.wait().await,
@@ -37,8 +38,11 @@ pub(super) async fn run(pipeline: Weak<Pipeline<Replica>>, receivers: Arc<Live<R
         }
         let Some(pipeline) = pipeline.upgrade() else { return };
         let local = pipeline.replicated.local_state();
-        // A restored cluster may contain messages that the original cluster already sent.
-        let has_work = local.state.monitoring().notices().next().is_some() && !local.state.is_paused_after_restore();
+        if !local.state.allows(Effect::Notification) {
+            resumed_at = pipeline.clock.now();
+            continue;
+        }
+        let has_work = local.state.monitoring().notices().next().is_some();
         let term = pipeline.replicated.leading_term().filter(|_| has_work);
         current = current.filter(|dispatcher| Some(dispatcher.term) == term && !dispatcher.has_failed);
         if let Some(dispatcher) = &mut current {
@@ -48,7 +52,8 @@ pub(super) async fn run(pipeline: Weak<Pipeline<Replica>>, receivers: Arc<Live<R
             // The previous leader may have recorded deliveries that this node has not applied yet.
             && let Ok(published) = pipeline.replicated.read_barrier(Instant::now() + limits::REQUEST_DEADLINE).await
         {
-            current.insert(Dispatcher::new(term, &pipeline, receivers.clone())).dispatch(&published.state).await;
+            let dispatcher = Dispatcher::new(term, &pipeline, receivers.clone(), resumed_at);
+            current.insert(dispatcher).dispatch(&published.state).await;
         }
     }
 }
@@ -70,11 +75,16 @@ struct Dispatcher {
 }
 
 impl Dispatcher {
-    fn new(term: u64, pipeline: &Arc<Pipeline<Replica>>, receivers: Arc<Live<Receivers>>) -> Self {
+    fn new(
+        term: u64,
+        pipeline: &Arc<Pipeline<Replica>>,
+        receivers: Arc<Live<Receivers>>,
+        resumed_at: Timestamp,
+    ) -> Self {
         let (sender, reports) = mpsc::channel(BATCH);
         Self {
             term,
-            workers: Arc::new(DeliveryWorkers::new(Arc::downgrade(pipeline), receivers, sender)),
+            workers: Arc::new(DeliveryWorkers::new(Arc::downgrade(pipeline), receivers, sender, resumed_at)),
             tasks: JoinSet::new(),
             running: HashMap::new(),
             next_uid: 0,

@@ -60,6 +60,8 @@ pub(super) struct DeliveryWorkers {
     retries: FairPool<AccountId>,
     workers: Workers,
     reports: mpsc::Sender<Report>,
+    /// When this node saw the pause after a restore end. The pause does not count against a message's retry period.
+    resumed_at: Timestamp,
 }
 
 /// The part of a subscription's delivery progress that is not in the replicated state, keyed by message UID.
@@ -120,9 +122,10 @@ impl DeliveryWorkers {
         pipeline: Weak<Pipeline<Replica>>,
         receivers: Arc<Live<Receivers>>,
         reports: mpsc::Sender<Report>,
+        resumed_at: Timestamp,
     ) -> Self {
         let (attempts, retries) = (FairPool::new(ATTEMPTS), FairPool::new(RETRIES));
-        Self { pipeline, receivers, attempts, retries, workers: Workers::for_leader(), reports }
+        Self { pipeline, receivers, attempts, retries, workers: Workers::for_leader(), reports, resumed_at }
     }
 
     /// Delivers a subscription's messages until none are pending.
@@ -133,7 +136,7 @@ impl DeliveryWorkers {
             let permit = pool.acquire(route.home.account).await;
             let next = self.pipeline.upgrade().map(|pipeline| {
                 let now = pipeline.clock.now();
-                (progress.next(&route, &pipeline.replicated.local_state().state, now), now)
+                (progress.next(&route, &pipeline.replicated.local_state().state, self.resumed_at, now), now)
             });
             let (uid, outcome) = match next {
                 Some((Next::Send(topic, subscription, notice), now)) => {
@@ -208,7 +211,7 @@ impl Progress {
         failures
     }
 
-    fn next(&mut self, route: &Route, state: &State, now: Timestamp) -> Next {
+    fn next(&mut self, route: &Route, state: &State, resumed_at: Timestamp, now: Timestamp) -> Next {
         let all = state.monitoring();
         let is_waiting =
             |notice: &&Arc<Notice>| notice.topic == route.topic && notice.waiting.contains(&route.subscription);
@@ -221,7 +224,7 @@ impl Progress {
             let (failures, reason) =
                 self.failures.get(&notice.uid).map_or((0, ""), |(count, reason)| (*count, reason.as_str()));
             // Always make the first attempt: a previous leader's clock may have made the message look old.
-            if failures > 0 && notice.at.plus_days(RETRY_DAYS) < now {
+            if failures > 0 && notice.at.max(resumed_at).plus_days(RETRY_DAYS) < now {
                 let failure = Failure::permanent(format!("gave up after a day: {reason}"));
                 return Next::Abandon(notice.uid, Outcome::Failed(failure));
             }

@@ -11,7 +11,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use rotation::{ConcurrencyLimits, Entry, Planner, Progress, QueueClass, Step};
-use state::{RotationJob, RotationResult, RotationTask, Rotations, SecretUid, State};
+use state::{Effect, RotationJob, RotationResult, RotationTask, Rotations, SecretUid, State};
 use tokio::task::{AbortHandle, Id, JoinSet};
 use tokio::time::Instant;
 use types::{Namespace, Region, Timestamp, VersionId};
@@ -130,8 +130,7 @@ impl Leadership {
         self.stopped.retain(|_, at| at.elapsed() < rotators::FENCE);
         self.pace.set_rate(settings.per_second);
         let bounds = ConcurrencyLimits { at_once: settings.at_once, taken_up: self.pace.available_starts() };
-        // A restored cluster's databases may have newer passwords than its secrets.
-        let is_held = state.is_paused_after_restore();
+        let is_held = !state.allows(Effect::Rotation);
         let tasks = if is_held { Vec::new() } else { self.planner.plan(now, bounds, at_once) };
         let is_behind = !is_held && self.planner.has_more(now, bounds, at_once);
         self.pace.record_starts(tasks.len(), is_behind);

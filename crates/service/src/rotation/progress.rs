@@ -2,7 +2,9 @@
 
 use std::sync::Arc;
 
-use state::{Applied, ChangeRotation, Command, RotationChange, RotationJob, RotationResult, RotationTask, Secret};
+use state::{
+    Applied, ChangeRotation, Command, Effect, RotationChange, RotationJob, RotationResult, RotationTask, Secret,
+};
 use types::{ApiError, ErrorCode, Namespace, VersionId};
 
 use super::functions::Function;
@@ -65,6 +67,7 @@ fn parse_retry_rotation(
 
 impl Write for RetryRotation {
     fn plan(request: &Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Plan<Self::Output>, ApiError> {
+        ctx.state().check_effect(Effect::RotationRequest)?;
         let secret = ctx.live_primary(&request.secret)?;
         let token = unfinished(secret, ctx)?;
         if function_of(secret, ctx).is_some_and(|function| function.is_built_in) {
@@ -95,6 +98,7 @@ fn parse_roll_back_rotation(
 
 impl Write for RollBackRotation {
     fn plan(request: &Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Plan<Self::Output>, ApiError> {
+        ctx.state().check_effect(Effect::RotationRequest)?;
         let secret = ctx.live_primary(&request.secret)?;
         let token = secret.pending_rotation().cloned().ok_or_else(|| no_unfinished_rotation(secret, ctx))?;
         let job = ctx.state().rotation_job(secret.uid).filter(|job| job.token == token);

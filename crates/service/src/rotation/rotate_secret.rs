@@ -3,7 +3,7 @@
 //! These operations only store the configuration and the rotation's initial version. The background rotation task reads
 //! both from the state and performs the rotation.
 
-use state::{Applied, Command, Secret};
+use state::{Applied, Command, Effect, Secret};
 use types::{ApiError, ErrorCode, VersionId};
 
 use super::messages::{RotationDescription, RotationOutput, RotationRulesDescription};
@@ -29,6 +29,7 @@ use_case! {
 
 impl Write for RotateSecret {
     fn plan(request: &Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Plan<Self::Output>, ApiError> {
+        ctx.state().check_effect(Effect::RotationRequest)?;
         let secret = ctx.live_primary(&request.secret)?;
         let command = Command::RotateSecret(state::RotateSecret {
             target: secret.arn.clone(),

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use rotation::{Invocation, Step};
 use rotators::{Config, Database, InvalidConfig, Kind, RotatorAllowlist};
-use state::{Applied, Command, RegisteredRotator, RotatorKind, RotatorTerms, Secret};
+use state::{Applied, Command, Effect, RegisteredRotator, RotatorKind, RotatorTerms, Secret};
 use types::{AccountId, ApiError, ErrorCode, Namespace, SecretArn, StagingLabel, TlsMode, VersionId, limits};
 
 use super::SecretStore;
@@ -197,6 +197,7 @@ pub(crate) async fn try_function<R: Replicated + 'static>(
     secret: &Secret,
     current: &VersionId,
 ) -> Result<(), String> {
+    pipeline.replicated.local_state().state.check_effect(Effect::RotatorTest).map_err(|reason| reason.to_string())?;
     // A response is useless once the client has given up.
     let timeout = function.timeout.min(limits::REQUEST_DEADLINE);
     let store = SecretStore::for_trial(pipeline.clone(), secret, current, function);

@@ -19,6 +19,7 @@ const NO_TOPIC: &str = "the alarm's account and region have no such topic";
 const DENIED: &str = "the topic policy does not allow this alarm to publish";
 const NO_SUBSCRIPTIONS: &str = "the topic has no subscriptions";
 const HELD: &str = "delivery is paused after a restore, until `conclave cluster resume`";
+const DRILL: &str = "a restore drill delivers no messages";
 const EVICTED: &str = "the message was dropped because too many newer ones are queued";
 /// Markers in [`AlarmEvent::data`].
 const SUCCEEDED: &str = r#"{"actionState":"Succeeded""#;
@@ -61,6 +62,7 @@ impl State {
             Some(topic) if is_tracked && topic.terms.subscriptions.is_empty() => {
                 ActionOutcome::Failed(NO_SUBSCRIPTIONS)
             }
+            Some(_) if self.is_drill() => ActionOutcome::Failed(DRILL),
             Some(_) if is_tracked && self.is_paused_after_restore() => ActionOutcome::Retrying(HELD),
             Some(_) => ActionOutcome::Succeeded,
         };

@@ -251,6 +251,9 @@ impl State {
             RecordKind::BackupSchedule => Some("the backup schedule".to_owned()),
             RecordKind::Settings => Some("the cluster settings (see `conclave cluster config unset`)".to_owned()),
             RecordKind::BackupProgress => Some("the status of scheduled backups".to_owned()),
+            RecordKind::Founding if self.is_drill() => {
+                Some("the restore drill (a drill cannot be downgraded)".to_owned())
+            }
             RecordKind::Founding => Some("the record of the last restore".to_owned()),
             _ => None,
         }

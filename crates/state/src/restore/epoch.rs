@@ -9,7 +9,7 @@
 //!
 //! A restored cluster starts out paused: databases may have newer passwords than the restored secrets, and many
 //! deletion windows may have expired during the outage. No rotation starts and no scheduled deletion runs until
-//! [`Resume`].
+//! [`Resume`]. [`State::check_effect`] lists what else waits.
 
 use std::sync::Arc;
 
@@ -19,6 +19,7 @@ use crate::cluster::keyring::Keyring;
 use crate::cluster::level::Level;
 use crate::outcome::{Applied, Outcome, Refusal};
 use crate::proposal_results::Proposals;
+use crate::restore::effects::Effect;
 use crate::secrets::change_history::ChangeHistory;
 use crate::state::State;
 use crate::store::table::{Check, Stored, Table, ensure};
@@ -30,6 +31,8 @@ pub const INDEXES_PER_EPOCH: u64 = 1 << 40;
 const SINCE: Level = Level(2);
 /// The first level that stores [`Founding::ancestors`].
 const ANCESTORS_SINCE: Level = Level(3);
+/// The first level that stores [`Founding::drill`] and [`Founding::recovered`].
+const DRILLS_SINCE: Level = Level(4);
 /// Maximum length of [`Founding::ancestors`]. The oldest ones are dropped.
 const MAX_ANCESTORS: usize = 1_000;
 
@@ -61,6 +64,11 @@ pub struct Founding {
     /// The epochs before the parent, most recent first. Incomplete if the cluster has since run at level 2, which
     /// cannot store them.
     pub ancestors: Vec<Ancestor>,
+    /// True for a restore drill. Every later epoch inherits this, and it blocks a downgrade.
+    pub drill: bool,
+    /// True if the epoch continues from a surviving node of a cluster that was allowed to take backups. Below level 4,
+    /// a recovery is recorded as a restore.
+    pub recovered: bool,
 }
 
 /// An earlier epoch that a state descends from.
@@ -154,11 +162,14 @@ impl State {
         })
     }
 
-    /// Drops the ancestors if `level` cannot store them.
+    /// Drops the fields that `level` cannot store.
     pub(crate) fn downgrade_founding(&mut self, level: Level) {
         let is_affected = |founding: &Founding| level < ANCESTORS_SINCE && !founding.ancestors.is_empty();
         if let Some(founding) = self.founding.as_mut().filter(|founding| is_affected(founding)) {
             Arc::make_mut(founding).ancestors.clear();
+        }
+        if let Some(founding) = self.founding.as_mut().filter(|founding| level < DRILLS_SINCE && founding.recovered) {
+            Arc::make_mut(founding).recovered = false;
         }
     }
 
@@ -185,10 +196,42 @@ impl State {
         });
         let (parent, parent_index) = (self.lineage(), from_index);
         let ancestors = self.ancestry().take(MAX_ANCESTORS).collect();
-        let founding = Founding { epoch, lineage, index, parent, parent_index, at, held: true, former, ancestors };
+        let former = if self.allows(Effect::Fencing) { former } else { Vec::new() };
+        let founding = Founding {
+            epoch,
+            lineage,
+            index,
+            parent,
+            parent_index,
+            at,
+            held: true,
+            former,
+            ancestors,
+            drill: self.is_drill(),
+            recovered: false,
+        };
         self.founding = Some(Arc::new(founding));
         self.downgrade_founding(self.level());
         Some(self)
+    }
+
+    /// Like [`Self::start_epoch`], for a drill. Raises the level if necessary, so that no release that would take the
+    /// drill for a real cluster can open its data.
+    #[must_use]
+    pub fn start_drill(self, params: RestoreParams) -> Option<Self> {
+        let level = params.level.max(DRILLS_SINCE);
+        let mut state = self.start_epoch(RestoreParams { level, former: Vec::new(), ..params })?;
+        Arc::make_mut(state.founding.as_mut()?).drill = true;
+        Some(state)
+    }
+
+    /// Like [`Self::start_epoch`], for a recovery from a surviving node.
+    #[must_use]
+    pub fn start_recovered_epoch(self, params: RestoreParams) -> Option<Self> {
+        let recovered = self.allows(Effect::ScheduledBackup) && self.level() >= DRILLS_SINCE;
+        let mut state = self.start_epoch(params)?;
+        Arc::make_mut(state.founding.as_mut()?).recovered = recovered;
+        Some(state)
     }
 
     /// Returns the highest log index that is recorded in the state itself.
@@ -211,7 +254,7 @@ impl Stored for Founding {
     fn key(&self) {}
 
     fn level(&self) -> Level {
-        SINCE
+        if self.drill { DRILLS_SINCE } else { SINCE }
     }
 
     fn check(&self, state: &State) -> Check {

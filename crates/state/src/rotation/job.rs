@@ -18,6 +18,7 @@ use crate::apply::written;
 use crate::cluster::quotas::Quota;
 use crate::invariants::{BrokenInvariant, require};
 use crate::outcome::{Outcome, Refusal};
+use crate::restore::effects::Effect;
 use crate::rotation::config::Rotation;
 use crate::rotation::rotator::RegisteredRotator;
 use crate::secrets::labels;
@@ -329,7 +330,7 @@ impl State {
         let is_due = |rotation: &Arc<Rotation>| rotation.enabled && rotation.counted_from == counted_from;
         let before = self.rotations.jobs.get(&secret.uid).cloned();
         let is_busy = before.as_ref().is_some_and(|job| job.is_in_progress());
-        if is_busy || self.is_paused_after_restore() || !secret.rotation.as_ref().is_some_and(is_due) {
+        if is_busy || !self.allows(Effect::Rotation) || !secret.rotation.as_ref().is_some_and(is_due) {
             return Err(Refusal::Conflict);
         }
         let mut job = RotationJob::new(secret.uid, token.clone(), RotationTask::Rotate, self.stamped);

@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use state::{
-    BeginHistory, Boots, ChangeRotation, Command, DataId, DeleteMode, FormerMember, IdentityChange, KeyChange,
-    KeyVersion, Level, Lineage, Owner, Purge, PurgeKeys, PutResourcePolicy, Refusal, RegisterBoot, Resealed,
-    RestoreParams, Resume, RevocationCounts, RewrapDataKeys, RotateSecret, RotationChange, RotationKind, RotationRules,
-    RotationSchedule, SecretUid, SetLevel, State,
+    BeginHistory, Boots, ChangeRotation, Command, DataId, DeleteMode, Effect, EffectBlocked, FormerMember,
+    IdentityChange, KeyChange, KeyVersion, Level, Lineage, Owner, Purge, PurgeKeys, PutResourcePolicy, Refusal,
+    RegisterBoot, Resealed, RestoreParams, Resume, RevocationCounts, RewrapDataKeys, RotateSecret, RotationChange,
+    RotationKind, RotationRules, RotationSchedule, SecretUid, SetLevel, State,
 };
 use types::{NodeId, RotationStep, Timestamp};
 
@@ -20,6 +20,16 @@ const EPOCH_SPAN: u64 = 1 << 40;
 /// The number of the key that is rotated.
 const ROTATED: u8 = 3;
 const FUNCTION: &str = "arn:aws:lambda:us-east-1:123456789012:function:rotate";
+const EFFECTS: [Effect; 8] = [
+    Effect::Fencing,
+    Effect::ScheduledBackup,
+    Effect::BackupRewrap,
+    Effect::AuditDelivery,
+    Effect::Notification,
+    Effect::Rotation,
+    Effect::RotationRequest,
+    Effect::RotatorTest,
+];
 
 fn found(lineage: u8) -> RestoreParams {
     RestoreParams {
@@ -261,6 +271,51 @@ fn level_2_knows_only_the_parent_epoch() {
         assert_eq!(state.descends_from(Some(Lineage([2; 16])), 2 * EPOCH_SPAN), Some(true));
         assert_eq!(state.descends_from(None, 5), None);
     }
+}
+
+/// Returns the effects that `state` blocks, and checks that it gives `reason` for each.
+fn blocked_effects(state: &State, reason: EffectBlocked) -> Vec<Effect> {
+    let blocked = EFFECTS.into_iter().filter(|effect| !state.allows(*effect));
+    blocked.inspect(|effect| assert_eq!(state.check_effect(*effect), Err(reason))).collect()
+}
+
+#[test]
+fn drill_never_becomes_a_real_cluster() {
+    for level in 1..=4 {
+        let mut node = Node::new();
+        while node.state.level() > Level(level) {
+            let from = node.state.level();
+            node.run(Command::SetLevel(SetLevel { from, to: from.previous().unwrap(), held: true })).unwrap();
+        }
+        let mut drill = restored_node(node.state.start_drill(found(1)).unwrap(), node.now);
+        drill.run(Command::Resume(Resume { epoch: 2 })).unwrap();
+        let downgrade = drill.run(Command::SetLevel(SetLevel { from: Level(4), to: Level(3), held: true }));
+        assert!(matches!(downgrade, Err(Refusal::Api(_))));
+        let restored = drill.state.clone().start_epoch(found(2)).unwrap();
+        let recovered = drill.state.clone().start_recovered_epoch(found(2)).unwrap();
+        for state in [drill.state, restored, recovered] {
+            assert!(state.is_drill() && state.founding().unwrap().former.is_empty());
+            assert_eq!(blocked_effects(&state, EffectBlocked::Drill), EFFECTS);
+        }
+    }
+}
+
+#[test]
+fn restore_defers_backups_and_deliveries() {
+    let paused = |state: &State| blocked_effects(state, EffectBlocked::Paused);
+    let deferred = [Effect::ScheduledBackup, Effect::AuditDelivery, Effect::Notification, Effect::Rotation];
+    let params = RestoreParams { level: Level(4), ..found(1) };
+    let mut node = restored_node(Node::new().state.start_epoch(params).unwrap(), START);
+    assert_eq!(paused(&node.state), deferred);
+    assert_eq!(paused(&node.state.clone().start_recovered_epoch(found(2)).unwrap()), deferred);
+    node.run(Command::Resume(Resume { epoch: 2 })).unwrap();
+    assert_eq!(paused(&node.state), []);
+
+    let mut node = restored_node(node.state.start_recovered_epoch(found(2)).unwrap(), node.now);
+    assert_eq!(paused(&node.state), [Effect::Notification, Effect::Rotation]);
+    assert_eq!(paused(&node.state.clone().start_epoch(found(3)).unwrap()), deferred);
+    node.run(Command::SetLevel(SetLevel { from: Level(4), to: Level(3), held: true })).unwrap();
+    assert!(!node.state.founding().unwrap().recovered);
 }
 
 #[test]

@@ -30,6 +30,8 @@ fn epoch_records_match_golden() {
         held: true,
         former: vec![former(1, "node1.example.com:7400"), former(2, "node2.example.com:7400")],
         ancestors: Vec::new(),
+        drill: false,
+        recovered: false,
     };
     let again = Founding {
         epoch: 3,
@@ -41,13 +43,21 @@ fn epoch_records_match_golden() {
         held: false,
         former: Vec::new(),
         ancestors: Vec::new(),
+        drill: false,
+        recovered: false,
     };
     let ancestors = vec![Ancestor { lineage: Some(FIRST), index: 7 }, Ancestor { lineage: None, index: 3 }];
     let with_ancestors = Founding { ancestors, ..again.clone() };
+    let drill = Founding { drill: true, ..again.clone() };
+    let recovered = Founding { recovered: true, ..again.clone() };
     let key = RecordKey { kind: RecordKind::Founding, id: 0, part: 0 };
-    for (name, founding) in
-        [("founding-held", held), ("founding-of-a-founded-one", again), ("founding-with-ancestors", with_ancestors)]
-    {
+    for (name, founding) in [
+        ("founding-held", held),
+        ("founding-of-a-founded-one", again),
+        ("founding-with-ancestors", with_ancestors),
+        ("founding-drill", drill),
+        ("founding-recovered", recovered),
+    ] {
         let record = Record::Founding(Arc::new(founding));
         golden.check(name, &encode_record(&record));
         assert_eq!(decode_record(key, golden.bytes(name)), Ok(record), "{name}");

@@ -125,6 +125,7 @@ async fn import(args: AuthorityArgs, output: Output) -> anyhow::Result<()> {
     let AuthorityArgs { authority, dir, connection } = args;
     let (role, directory) = (authority.role(), Authorities::find(dir, connection.ca.as_deref())?);
     let client = connect(&connection)?;
+    directory.operator().ensure_same_cluster(&client).await?;
     if let Some(known) = status_of(&client, role).await? {
         let changed = directory.reconcile(role, &known.certificate)?;
         let outcome = if changed { "The operator directory was updated to match" } else { "Nothing was changed" };
@@ -145,6 +146,7 @@ async fn rotate(args: AuthorityArgs, output: Output) -> anyhow::Result<()> {
     let AuthorityArgs { authority, dir, connection } = args;
     let (role, directory) = (authority.role(), Authorities::find(dir, connection.ca.as_deref())?);
     let (client, name) = (connect(&connection)?, role.name());
+    directory.operator().ensure_same_cluster(&client).await?;
     anyhow::ensure!(
         status_of(&client, role).await?.is_some(),
         "the cluster has no {name} CA yet: run `conclave cluster authority import {name}` first"
@@ -166,8 +168,11 @@ async fn drop_previous(args: AuthorityArgs, output: Output) -> anyhow::Result<()
         "no node has reported its certificates yet, so the previous CA may still be in use. Retry in a few seconds. \
          Nothing was changed"
     );
-    client.drop_authority(role.name()).await?;
     let directory = Authorities::find(dir, connection.ca.as_deref()).ok();
+    if let Some(directory) = &directory {
+        directory.operator().ensure_same_cluster(&client).await?;
+    }
+    client.drop_authority(role.name()).await?;
     if let (Some(former), Some(directory)) = (former, &directory) {
         directory.remove_from_client_bundle(&former)?;
     }

@@ -62,8 +62,10 @@ pub(crate) fn run(command: ClusterCommand, output: Output, recover: recover::Rec
             ClusterCommand::RemoveNode { id, yes, connection } => {
                 let client = connect(&connection)?;
                 let was_member = confirm_removal(id, !yes && prompt::is_interactive(), &client).await?;
+                // Ask first, because the only endpoint may be the node that is removed.
+                let same_cluster = check_operator_dir(&client, &connection).await;
                 let voters = diagnose_failure(client.remove_node(id).await, &client).await?;
-                let env = remove_from_env_file(id, &connection);
+                let env = remove_from_env_file(id, &connection, same_cluster);
                 output.print(&json!({ "voters": voters, "was_member": was_member }), |out| {
                     if was_member == Some(false) {
                         writeln!(out, "node {id} was not a member; its ID can no longer be used")?;
@@ -204,12 +206,19 @@ fn removal_prompt(id: u64, is_member: bool, members: usize) -> Option<String> {
 
 /// Removes a node from the operator's `env` file, if one exists next to the CA file. Returns the path of the `env`
 /// file.
-fn remove_from_env_file(id: u64, connection: &Connection) -> Option<PathBuf> {
-    let noted = operator::mark_node_removed(connection.ca.as_deref()?, NodeId(id));
+fn remove_from_env_file(id: u64, connection: &Connection, same_cluster: anyhow::Result<()>) -> Option<PathBuf> {
+    let ca = connection.ca.as_deref()?;
+    let noted = same_cluster.and_then(|()| operator::mark_node_removed(ca, NodeId(id)));
     noted.unwrap_or_else(|error| {
         warn(&format!("cannot remove node {id} from the operator directory: {error:#}"));
         None
     })
+}
+
+/// Fails if the connection uses the operator directory of a cluster other than the one that responds.
+async fn check_operator_dir(client: &Client, connection: &Connection) -> anyhow::Result<()> {
+    let Some(directory) = operator::OperatorDir::containing(connection.ca.as_deref()) else { return Ok(()) };
+    directory.ensure_same_cluster(client).await
 }
 
 /// Prints the status of every member.
@@ -217,7 +226,7 @@ fn remove_from_env_file(id: u64, connection: &Connection) -> Option<PathBuf> {
 /// # Errors
 /// Fails if no node has a quorum.
 async fn status(client: &Client, output: Output) -> anyhow::Result<()> {
-    let ClusterHealth { status, without_quorum, held, backups, .. } = client.cluster_health().await?;
+    let ClusterHealth { status, without_quorum, held, drill, backups, .. } = client.cluster_health().await?;
     let node = |node: &NodeStatus| {
         let mut json = status_json(node);
         let has_quorum = node.facts.as_ref().filter(|facts| !facts.sealed).map(|_| !without_quorum.contains(&node.id));
@@ -236,6 +245,7 @@ async fn status(client: &Client, output: Output) -> anyhow::Result<()> {
         "nodes": nodes,
         "quorum": has_quorum,
         "held": held,
+        "drill": drill,
         "backups": backups_told,
     });
     output.print(&json, |out| {
@@ -258,7 +268,10 @@ async fn status(client: &Client, output: Output) -> anyhow::Result<()> {
             writeln!(out, "warning: only {available} of {members} nodes are available, which may not be a quorum")?;
         }
         if held {
-            writeln!(out, "rotations and deletions are on hold after the restore: run `conclave cluster resume`")?;
+            writeln!(out, "background work is on hold after a restore or recovery: run `conclave cluster resume`")?;
+        }
+        if drill {
+            return writeln!(out, "{}", resume::DRILL_NOTICE);
         }
         backups.map_or(Ok(()), |backups| writeln!(out, "{}", backups_line(&backups)))
     })?;

@@ -11,6 +11,8 @@ use crate::output::Output;
 use crate::output::format::counted;
 use crate::prompt;
 
+pub(super) const DRILL_NOTICE: &str =
+    "this cluster is a restore drill: backups, audit sinks, notifications and rotation are disabled";
 /// Maximum number of secrets to rotate per request.
 const ROTATION_BATCH_SIZE: usize = 100;
 

@@ -38,6 +38,10 @@ impl Authorities {
         operator.map(Self).ok_or_else(none)
     }
 
+    pub(crate) const fn operator(&self) -> &OperatorDir {
+        &self.0
+    }
+
     /// Returns the CA that currently issues certificates. Creates a pending server CA if the directory has no server CA
     /// yet.
     pub(crate) fn current(&self, role: AuthorityRole) -> anyhow::Result<CertificateAuthority> {

@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
+use client::Client;
 use client::join_tokens::{JoinTokenStatus, ListJoinTokensResponse};
 use files::Access;
 use types::NodeId;
@@ -21,6 +22,16 @@ impl OperatorDir {
     pub(crate) fn containing(ca: Option<&Path>) -> Option<Self> {
         let operator = Self(ca?.parent()?.to_owned());
         (Some(&*operator.client_ca()) == ca && operator.cluster().exists()).then_some(operator)
+    }
+
+    /// Fails if `client` is connected to a drill or a clone. They accept this directory's credentials, but their
+    /// changes must not be recorded in it.
+    pub(crate) async fn ensure_same_cluster(&self, client: &Client) -> anyhow::Result<()> {
+        let (cluster, dir) = (client.cluster_health().await?, self.0.display());
+        anyhow::ensure!(!cluster.drill, "this cluster is a restore drill, so it cannot change {dir}");
+        let (own, other) = (self.read_cluster()?.0.cluster_id, cluster.status.cluster_id);
+        anyhow::ensure!(own == other, "{dir} belongs to cluster {own}, but the endpoints belong to cluster {other}");
+        Ok(())
     }
 
     pub(crate) fn highest_issued_id(&self) -> anyhow::Result<Option<u64>> {
@@ -40,8 +51,8 @@ impl OperatorDir {
 
     /// Records the cluster's members and pending joins. Returns whether the endpoints in `env` have changed.
     pub(crate) fn sync_members(&self, cluster: &ListJoinTokensResponse) -> anyhow::Result<bool> {
-        // A cluster that was restored with `--as-new-cluster` accepts the same credentials.
-        if self.read_cluster()?.0.cluster_id != cluster.cluster_id {
+        // Drills and clones accept the same credentials.
+        if cluster.drill || self.read_cluster()?.0.cluster_id != cluster.cluster_id {
             return Ok(false);
         }
         let (before, known) = (issued_addresses(self)?, issued_records(self)?);

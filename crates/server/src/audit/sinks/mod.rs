@@ -69,7 +69,7 @@ impl Sinks {
         self.0.iter().filter_map(Sink::defect)
     }
 
-    /// Spawns a thread per sink to deliver this node's records.
+    /// Spawns a thread per sink to deliver this node's records, after [`RunningSinks::release_when_allowed`].
     pub(crate) fn start(self, data_dir: &Path, trail: &Arc<NodeTrail>) -> anyhow::Result<RunningSinks> {
         let running = RunningSinks::new(data_dir, trail);
         self.0.into_iter().try_for_each(|sink| running.handle().replace(sink.name(), Some(sink)))?;
@@ -258,7 +258,7 @@ mod tests {
         config.audit.file = Some(AuditFile { path: path.clone() });
         let mut expected = Vec::new();
         for start in ["a", "b"] {
-            let running = Sinks::load(&config).unwrap().start(trail.dir(), &trail.trail).unwrap();
+            let running = Sinks::load(&config).unwrap().start(trail.dir(), &trail.trail).unwrap().released();
             expected.extend(trail.add_many(start, 30).await);
             running.drain().await;
             assert_eq!(request_ids(&std::fs::read_to_string(&path).unwrap()), expected);
@@ -268,7 +268,7 @@ mod tests {
     #[tokio::test]
     async fn replacement_neither_loses_nor_repeats_records() {
         let trail = TestTrail::new();
-        let running = Sinks(Vec::new()).start(trail.dir(), &trail.trail).unwrap();
+        let running = Sinks(Vec::new()).start(trail.dir(), &trail.trail).unwrap().released();
         let (sinks, mut expected) = (running.handle(), Vec::new());
         let names = [Some("a.json"), Some("missing/b.json"), None, Some("c.json"), Some("d.json")];
         for (round, name) in names.into_iter().enumerate() {
@@ -288,12 +288,25 @@ mod tests {
     }
 
     #[tokio::test]
+    async fn records_wait_until_sinks_are_released() {
+        let trail = TestTrail::new();
+        let (path, mut config) = (trail.dir().join("audit.json"), example_in(trail.dir()));
+        config.audit.file = Some(AuditFile { path: path.clone() });
+        let start = || Sinks::load(&config).unwrap().start(trail.dir(), &trail.trail).unwrap();
+        let expected = trail.add_many("a", 8).await;
+        start().drain().await;
+        assert!(!path.exists());
+        start().released().drain().await;
+        assert_eq!(request_ids(&std::fs::read_to_string(&path).unwrap()), expected);
+    }
+
+    #[tokio::test]
     async fn lag_counts_records_before_first_delivery() {
         let trail = TestTrail::new();
         let mut config = example_in(trail.dir());
         config.audit.file = Some(AuditFile { path: trail.dir().join("missing/audit.json") });
         trail.add_many("a", 8).await;
-        let running = Sinks::load(&config).unwrap().start(trail.dir(), &trail.trail).unwrap();
+        let running = Sinks::load(&config).unwrap().start(trail.dir(), &trail.trail).unwrap().released();
         let lag = running.max_lag(&trail.trail);
         running.drain().await;
         assert_eq!(lag(), 8);

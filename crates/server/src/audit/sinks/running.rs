@@ -10,11 +10,13 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
 use anyhow::Context;
 use audit::NodeTrail;
+use consensus::Replica;
+use state::{Effect, State};
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
 use super::feed::Feed;
-use super::{Progress, Sink};
+use super::{POLL_INTERVAL, Progress, Sink};
 use crate::audit::trail::AUDIT_DIR;
 
 /// Owns the threads of all sinks.
@@ -32,6 +34,7 @@ impl RunningSinks {
             workers: Arc::default(),
             trail: Arc::downgrade(trail),
             cursor_dir: data_dir.join(AUDIT_DIR),
+            released: CancellationToken::new(),
             stop: CancellationToken::new(),
             alive: alive.downgrade(),
         };
@@ -40,6 +43,25 @@ impl RunningSinks {
 
     pub(crate) fn handle(&self) -> SinksHandle {
         self.handle.clone()
+    }
+
+    /// Starts delivery as soon as the cluster's state allows it.
+    pub(crate) fn release_when_allowed(&self, replica: Replica) {
+        // A joining node cannot tell whether its cluster is a drill until it has received the state.
+        let is_allowed = |state: &State| state.cluster().is_some() && state.allows(Effect::AuditDelivery);
+        let released = self.handle.released.clone();
+        tokio::spawn(async move {
+            while !is_allowed(&replica.local_state().state) {
+                tokio::time::sleep(POLL_INTERVAL).await;
+            }
+            released.cancel();
+        });
+    }
+
+    #[cfg(test)]
+    pub(super) fn released(self) -> Self {
+        self.handle.released.cancel();
+        self
     }
 
     /// Returns a function that counts the records that the slowest sink has not delivered.
@@ -63,6 +85,8 @@ pub(crate) struct SinksHandle {
     workers: Arc<Mutex<BTreeMap<&'static str, Arc<Worker>>>>,
     trail: Weak<NodeTrail>,
     cursor_dir: PathBuf,
+    /// Cancelled once the sinks may deliver. Until then, their records wait in the trail.
+    released: CancellationToken,
     stop: CancellationToken,
     alive: mpsc::WeakSender<()>,
 }
@@ -94,10 +118,10 @@ impl SinksHandle {
         let feed = Feed::open(name, trail.clone(), self.cursor_dir.join(format!("sent-{name}")));
         let worker = Arc::new(Worker { progress: feed.progress().clone(), mailbox: Mutex::default() });
         lock(&worker.mailbox).post(Some(sink));
-        let (own, stop) = (worker.clone(), self.stop.clone());
+        let (own, released, stop) = (worker.clone(), self.released.clone(), self.stop.clone());
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let work = move || {
-            runtime.block_on(Box::pin(own.run(feed, &trail, &stop)));
+            runtime.block_on(Box::pin(own.run(feed, &trail, &released, &stop)));
             drop(alive);
         };
         let thread = std::thread::Builder::new().name(format!("audit-{name}"));
@@ -137,12 +161,16 @@ impl Mailbox {
 }
 
 impl Worker {
-    async fn run(&self, mut feed: Feed, trail: &NodeTrail, stop: &CancellationToken) {
+    async fn run(&self, mut feed: Feed, trail: &NodeTrail, released: &CancellationToken, stop: &CancellationToken) {
         feed.check_cursor().await;
         loop {
             let (sink, interrupt) = lock(&self.mailbox).take(stop);
             match sink {
-                Some(sink) => sink.run(&mut feed, trail, stop, &interrupt).await,
+                Some(sink) => tokio::select! {
+                    biased;
+                    () = released.cancelled() => sink.run(&mut feed, trail, stop, &interrupt).await,
+                    () = interrupt.cancelled() => {}
+                },
                 None => interrupt.cancelled().await,
             }
             if stop.is_cancelled() {

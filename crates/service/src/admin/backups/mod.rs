@@ -28,7 +28,8 @@ use futures_util::StreamExt;
 use futures_util::future::try_join;
 use futures_util::stream::BoxStream;
 use state::{
-    Applied, BackupProgress, BackupSchedule, BackupTerms, Command, KeptBackups, MadeBackup, SetBackupSchedule, State,
+    Applied, BackupProgress, BackupSchedule, BackupTerms, Command, Effect, KeptBackups, MadeBackup, SetBackupSchedule,
+    State,
 };
 use storage::backup::BackupReader;
 use tasks::{FairPool, PoolLimits};
@@ -151,7 +152,7 @@ pub(crate) fn status(state: &State, now: Timestamp) -> Option<BackupStatus> {
     Some(BackupStatus {
         last: progress.and_then(|progress| progress.last.clone()),
         failure: progress.and_then(|progress| Some(progress.failure.as_ref()?.reason.clone())),
-        overdue: is_overdue(schedule, progress.map(Arc::as_ref), now),
+        overdue: !state.is_drill() && is_overdue(schedule, progress.map(Arc::as_ref), now),
         kept: kept_backups(progress.map(Arc::as_ref)),
     })
 }
@@ -302,6 +303,7 @@ impl Administration for RewrapBackup {
         service: &Service,
         _: &Principal,
     ) -> Result<RewrapBackupOutput, ApiError> {
+        service.replica().local_state().state.check_effect(Effect::BackupRewrap)?;
         let refused = |reason: String| ApiError::new(ErrorCode::InvalidRequest, reason);
         let backup = BackupReader::begin(&request.front[..]);
         let backup = backup.map_err(|error| refused(format!("{NOT_READABLE}: {error}.")))?;

@@ -55,7 +55,7 @@ pub(super) async fn run(pipeline: Weak<Pipeline<Replica>>) {
         tokio::time::sleep(POLL_INTERVAL).await;
         let Some(pipeline) = pipeline.upgrade() else { return };
         let (published, last_fault) = (pipeline.replicated.local_state(), &pipeline.extension::<BackupState>().fault);
-        let Some((schedule, last)) = latest_backup(&published.state) else {
+        let Some((schedule, last)) = latest_backup(&published.state).filter(|_| !published.state.is_drill()) else {
             probed = Instant::now();
             continue;
         };

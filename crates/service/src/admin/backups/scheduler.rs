@@ -16,7 +16,7 @@ use ::backup_store::{BackupDestination, MIN_FULL_BACKUPS, StoredBackup, describe
 use consensus::{Proposal, Replica};
 use futures_util::StreamExt;
 use key_service::Keyring;
-use state::{BackupFailure, BackupProgress, BackupSchedule, Command, KeptBackups, MadeBackup, NoteBackup};
+use state::{BackupFailure, BackupProgress, BackupSchedule, Command, Effect, KeptBackups, MadeBackup, NoteBackup};
 use storage::backup::ClusterEpoch;
 use types::reason::AUDIT_COPY_FAILED;
 use types::{Principal, ProposalId, Reason, Timestamp, limits};
@@ -53,9 +53,10 @@ pub(super) async fn run(pipeline: Weak<Pipeline<Replica>>) {
         let now = pipeline.clock.now();
         let is_due_early =
             is_due_for_new_provider(&published.state, now) || is_due_for_new_epoch(&published.state, now);
+        let is_active = published.state.allows(Effect::ScheduledBackup) && pipeline.replicated.leading_term().is_some();
         // An upload may take hours. Holding this snapshot would pin all of its secrets in memory.
         drop(published);
-        let Some(schedule) = schedule.as_ref().filter(|_| pipeline.replicated.leading_term().is_some()) else {
+        let Some(schedule) = schedule.as_ref().filter(|_| is_active) else {
             (was_overdue, full, copier) = (false, None, AuditCopier::default());
             continue;
         };

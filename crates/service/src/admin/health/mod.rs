@@ -84,6 +84,8 @@ impl Service {
             joins: published.state.joins().filter_map(|join| join_facts(join)).collect(),
             level: Some(published.state.level().0),
             awaits_resume: published.state.is_paused_after_restore(),
+            defers_backups: !published.state.allows(state::Effect::ScheduledBackup),
+            is_drill: published.state.is_drill(),
             rival: replica.split_brain_peer(),
             backups: backups::status(&published.state, now).map(|status| BackupFacts {
                 last: status.last.map(|last| last.at),

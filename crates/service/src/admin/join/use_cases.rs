@@ -30,6 +30,7 @@ pub(crate) struct CreateJoinTokenOutput {
 #[derive(Debug)]
 pub(crate) struct ListJoinTokensOutput {
     cluster: ClusterId,
+    drill: bool,
     pub(crate) tokens: Vec<JoinTokenStatus>,
     members: Vec<MemberEndpoint>,
 }
@@ -54,6 +55,7 @@ responses! {
     }
     ListJoinTokensOutput: |listed| {
         "ClusterId": listed.cluster,
+        "Drill": listed.drill,
         "Tokens": listed.tokens,
         "Members": listed.members,
     }
@@ -209,6 +211,7 @@ impl Read for ListJoinTokens {
         let members = ctx.members.roster().members.into_iter();
         Ok(ListJoinTokensOutput {
             cluster: ctx.barrier.cluster(),
+            drill: ctx.state().is_drill(),
             tokens: joins.map(|join| JoinTokenStatus { join: join.clone(), status: status(join, ctx.now) }).collect(),
             members: members.map(|(id, member)| MemberEndpoint { id, client_address: member.client_address }).collect(),
         })

@@ -21,9 +21,11 @@ pub(super) fn record() -> impl Strategy<Value = (RecordKey, Record)> {
         .prop_map(|(node, address)| FormerMember { node: NodeId(node), peer_address: address.into() });
     let ancestor = (option::of(lineage()), any::<u64>()).prop_map(|(lineage, index)| Ancestor { lineage, index });
     let lives = (lineage(), option::of(lineage()), vec(ancestor, 0..3), any::<(u64, u64, u64)>());
-    (lives, timestamp(), any::<bool>(), vec(former, 0..3)).prop_map(move |(lives, at, held, former)| {
+    (lives, timestamp(), any::<[bool; 3]>(), vec(former, 0..3)).prop_map(move |(lives, at, flags, former)| {
+        let [held, drill, recovered] = flags;
         let (lineage, parent, ancestors, (epoch, index, parent_index)) = lives;
-        let founding = Founding { epoch, lineage, index, parent, parent_index, at, held, former, ancestors };
+        let founding =
+            Founding { epoch, lineage, index, parent, parent_index, at, held, former, ancestors, drill, recovered };
         (key, Record::Founding(Arc::new(founding)))
     })
 }
