@@ -29,7 +29,7 @@ pub struct RestoreArgs {
     /// Restore secrets as of this time, such as 2026-12-24T02:00Z [default: the newest backup].
     #[arg(long, value_name = "TIME", value_parser = parse_timestamp)]
     pub at: Option<Timestamp>,
-    /// Keyfile that unsealed the cluster at the time of the backup. It is copied to the node.
+    /// Keyfile that unsealed the cluster at the time of the backup. It is copied to the node, except for a clone.
     #[arg(long, value_name = "FILE")]
     pub keyfile: Option<PathBuf>,
     #[command(flatten)]
@@ -84,8 +84,8 @@ pub struct RestoreArgs {
     /// revoked or deleted.
     #[arg(long, conflicts_with = "revoke_credentials")]
     pub revive: bool,
-    /// Create a separate cluster with the same secrets. Access keys are deactivated, and rotation, replication and
-    /// backups are disabled, so the new cluster cannot affect anything that the original cluster uses.
+    /// Create a separate cluster with the same secrets, and with its own keyfile, node CA and server CA. Access keys
+    /// are deactivated, and rotation, replication and backups are disabled.
     #[arg(long)]
     pub as_new_cluster: bool,
     /// Create a drill: a cluster with the real data and credentials that can run beside production. It never fences

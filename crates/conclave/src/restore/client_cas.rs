@@ -21,6 +21,7 @@ const NO_CLIENT_CA_MESSAGE: &str = "the backup does not record which client CAs 
      the operator directory or `tls/client-ca.pem` from a node";
 
 /// The client CAs of a restored cluster.
+#[derive(Default)]
 pub(super) struct ClientCas {
     /// The trusted CA certificates, in PEM.
     pub(super) trusted: String,

@@ -48,8 +48,6 @@ pub(super) struct RestoreInputs {
     pub(super) newest: Option<DecryptedBackup>,
     /// The unsealed keyring of the newest backup.
     pub(super) unsealed: Unsealed,
-    /// The key material that unsealed it.
-    pub(super) keys: UnsealKeys,
     /// The files that were skipped although they may be newer, with the reasons.
     pub(super) passed_over: Vec<String>,
 }
@@ -92,7 +90,7 @@ impl UnsealKeys {
     ///
     /// # Errors
     /// Fails if the keyfile is unreadable or there are too few shares.
-    pub(super) fn available_providers(&self, keyring: &Keyring) -> anyhow::Result<AvailableProviders> {
+    fn available_providers(&self, keyring: &Keyring) -> anyhow::Result<AvailableProviders> {
         let mut at_hand = AvailableProviders::from_credentials(keyring, &self.given).map_err(anyhow::Error::msg)?;
         if let Some(path) = &self.keyfile {
             at_hand.providers.push(Box::new(keyfile(path)?));
@@ -148,7 +146,7 @@ pub(super) async fn open(sources: &Sources, args: &RestoreArgs, progress: &Progr
             Ok((chosen, newest, unsealed)) => {
                 let failed = failures.all.into_iter().map(|failure| failure.text);
                 let passed_over = sources.skipped.iter().cloned().chain(failed).chain(unrelated).collect();
-                return Ok(RestoreInputs { audit: Arc::default(), chosen, newest, unsealed, keys, passed_over });
+                return Ok(RestoreInputs { audit: Arc::default(), chosen, newest, unsealed, passed_over });
             }
             Err(error) => failures.add(source, &error),
         }

@@ -10,10 +10,11 @@ use cli::RestoreArgs;
 use cli::operator::{NodeAddresses, NodeOptions, RestoredFiles, Tuning, bracketed, regions, write_restored};
 use consensus::{Clock, Member, OpenedAuthority, PriorMembership, create_first_node, trusted_authorities};
 use key_service::pkcs11::Token;
-use key_service::{Barrier, Keyring, SealedKind};
+use key_service::{Barrier, Keyfile, Keyring, SealedKind};
 use net::pki::{CertificateAndKey, CertificateAuthority};
 use server::SystemClock;
 use state::{Authority, AuthorityRole, Level, Lineage, RestoreParams, State};
+use tempfile::TempDir;
 use types::{ClusterId, NodeId};
 
 use super::audit_trail::AuditRestore;
@@ -39,6 +40,8 @@ pub(super) struct RestoredCluster {
     /// Whether the server CA is new, and therefore not yet trusted by any client.
     pub(super) has_new_authority: bool,
     audit: Arc<AuditRestore>,
+    /// Holds a clone's keyfile until it has been copied to the node.
+    _keyfile_dir: Option<TempDir>,
 }
 
 /// The ID and paths of the node that was written.
@@ -81,29 +84,43 @@ impl RestoredCluster {
         let state = start_epoch(state, found, args.drill)?;
         let (keyfile, token, barrier) = (args.keyfile.clone(), args.token()?, Arc::new(barrier));
         let audit = states.audit.clone();
-        Ok(Self { cluster, keyring, barrier, state, remains, clients, keyfile, token, has_new_authority, audit })
+        Ok(Self {
+            cluster,
+            keyring,
+            barrier,
+            state,
+            remains,
+            clients,
+            keyfile,
+            token,
+            has_new_authority,
+            audit,
+            _keyfile_dir: None,
+        })
     }
 
-    /// Prepares a new cluster with the same secrets and a new keyring that `providers` can unseal.
+    /// Prepares a new cluster with the same secrets, but with its own keyfile, node CA and server CA.
     ///
     /// # Errors
-    /// Fails if a provider cannot wrap the root key or a key in the state cannot be decrypted.
+    /// Fails if the keyfile cannot be created or a key in the state cannot be decrypted.
     pub(super) fn as_new_cluster(
         states: &RestoreInputs,
         state: &State,
-        providers: &[&dyn key_service::RootKeyProvider],
-        clients: ClientCas,
-        keyfile: Option<PathBuf>,
-        token: Option<Token>,
+        mut clients: ClientCas,
     ) -> anyhow::Result<Self> {
+        let keyfile_dir = TempDir::with_prefix("conclave-clone-").context("cannot create a temporary directory")?;
+        let keyfile = Keyfile::create(keyfile_dir.path().join("root.keyfile"))?;
+        // After a rotation, clients no longer accept a server certificate from the client CA.
+        clients.authority = clients.authority.filter(|_| !has_rotated_server_ca(state));
         let now = SystemClock.now();
         let cluster = ClusterId(key_service::random());
-        let (keyring, unsealed) = Keyring::create(cluster, providers, now)?;
+        let (keyring, unsealed) = Keyring::create(cluster, &[&keyfile], now)?;
         let barrier = Arc::new(unsealed.barrier);
         let keys = service::resealed_for(state, &states.unsealed.barrier, &barrier).map_err(anyhow::Error::msg)?;
         let is_drill = state.is_drill();
         let mut state = state.clone().into_cloned_cluster(keys);
-        let has_new_authority = add_missing_authorities(&mut state, &barrier, &clients)?;
+        // The server CA is not cross-signed, or the clone could impersonate the original cluster to its clients.
+        add_missing_authorities(&mut state, &barrier, &ClientCas::default())?;
         let found = RestoreParams {
             lineage: Lineage(key_service::random()),
             at: now,
@@ -117,7 +134,19 @@ impl RestoredCluster {
         let state = start_epoch(state, found, is_drill)?;
         let remains = PriorMembership::default();
         let audit = Arc::new(AuditRestore::for_new_cluster(states, now));
-        Ok(Self { cluster, keyring, barrier, state, remains, clients, keyfile, token, has_new_authority, audit })
+        Ok(Self {
+            cluster,
+            keyring,
+            barrier,
+            state,
+            remains,
+            clients,
+            keyfile: Some(keyfile.path().to_owned()),
+            token: None,
+            has_new_authority: true,
+            audit,
+            _keyfile_dir: Some(keyfile_dir),
+        })
     }
 
     /// Issues the node's certificates as [`Self::write`] does and discards them, to detect an invalid host name or a CA

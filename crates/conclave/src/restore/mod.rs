@@ -113,9 +113,7 @@ async fn prepare(
 ) -> anyhow::Result<Prepared> {
     let clients = ClientCas::find(args, &state)?;
     let (beginning, silent) = if args.as_new_cluster {
-        let at_hand = states.keys.available_providers(&states.newest().header.keyring)?;
-        let (keyfile, token) = (args.keyfile.clone(), args.token()?);
-        (RestoredCluster::as_new_cluster(states, &state, &at_hand.refs(), clients, keyfile, token)?, Ok(Vec::new()))
+        (RestoredCluster::as_new_cluster(states, &state, clients)?, Ok(Vec::new()))
     } else if args.drill || state.is_drill() {
         (RestoredCluster::next_epoch(states, state, sources.last(), clients, args)?, Ok(Vec::new()))
     } else {
@@ -154,6 +152,7 @@ fn print_result(
     output: Output,
 ) -> anyhow::Result<()> {
     let new_ca = beginning.has_new_authority.then(|| args.dir.join("tls/client-ca.pem"));
+    let new_keyfile = args.as_new_cluster.then(|| args.dir.join("root.keyfile"));
     let mut json = summary.json();
     json["restored"] = json!({
         "cluster_id": beginning.cluster.to_string(),
@@ -162,6 +161,7 @@ fn print_result(
         "config": created.config,
         "data_dir": created.data_dir,
         "new_ca": new_ca,
+        "new_keyfile": new_keyfile,
         "not_checked": silent,
     });
     output.print(&json, |out| {
@@ -171,6 +171,9 @@ fn print_result(
         }
         if let Some(file) = &new_ca {
             writeln!(out, "clients need  {}, because the client port has a new CA", file.display())?;
+        }
+        if let Some(file) = &new_keyfile {
+            writeln!(out, "new keyfile   only {} unseals the clone and its backups: keep a copy", file.display())?;
         }
         if beginning.keyfile.is_none() && beginning.token.is_none() {
             writeln!(out, "sealed        the node starts sealed: run `conclave operator unseal`")?;

@@ -13,7 +13,6 @@ use cli::RestoreArgs;
 use cli::output::Output;
 use client::{AttemptError, Client, ErrorCode, GetSecretValue, Why};
 use consensus::trusted_authorities;
-use key_service::Keyfile;
 use net::pki::CertificateAuthority;
 use serde_json::json;
 use state::{AuthorityRole, CertificateName, KeyState, Secret, SecretUid, State};
@@ -56,11 +55,9 @@ pub(super) async fn run(
 async fn rehearse(args: &RestoreArgs, states: &RestoreInputs, state: &State, output: Output) -> anyhow::Result<()> {
     let started = Instant::now();
     let directory = tempfile::Builder::new().prefix("conclave-rehearsal-").tempdir()?;
-    let keyfile = Keyfile::create(directory.path().join("root.keyfile"))?;
     let authority = CertificateAuthority::create("conclave rehearsal", SystemTime::now())?;
     let clients = ClientCas { trusted: authority.to_pem().0.to_owned(), authority: None, of_nodes: None };
-    let own_keyfile = Some(keyfile.path().to_owned());
-    let beginning = RestoredCluster::as_new_cluster(states, state, &[&keyfile], clients, own_keyfile, None)?;
+    let beginning = RestoredCluster::as_new_cluster(states, state, clients)?;
     let own = loopback_args(args, directory.path())?;
     let created = beginning.write(&own)?;
     let restored = started.elapsed();

@@ -202,6 +202,31 @@ async fn new_cluster_has_new_id_and_inactive_keys() {
 }
 
 #[tokio::test]
+async fn clone_has_its_own_keyfile_and_cas() {
+    use state::AuthorityRole::{Node, Server};
+
+    let mut lost = LostCluster::new();
+    let read = |path: PathBuf| fs::read_to_string(path).unwrap();
+    let originals = [(Node, "operator/node-ca.pem"), (Server, "operator/server-ca.pem")];
+    for (role, file) in originals {
+        let (name, key) = (state::Authority::key_name(role, 1), read(lost.path(file).with_extension("key")));
+        let key = lost.barrier.seal(SealedKind::AuthorityKey, name.as_bytes(), key.as_bytes());
+        lost.state.reset_authority(role, read(lost.path(file)).into(), key.into());
+    }
+    let backup = lost.write("with-cas.backup", 2, &lost.state);
+    let (clone, _) = lost.restore(&backup, &lost.operator.keyfile(), &["--as-new-cluster"]).await.unwrap();
+
+    let keyfile = Keyfile::open(lost.path("node/root.keyfile")).unwrap();
+    let unseals = |keyring: PathBuf| key_service::Keyring::load(&keyring).unwrap().unseal(&[&keyfile]).is_ok();
+    assert!(unseals(lost.path("data/keyring")) && !unseals(lost.operator.keyring()));
+    for (role, file) in originals {
+        let trusted = read(lost.path(file)) + &read(lost.operator.client_ca());
+        let own = net::pki::certificates(&clone.state.authority(role).unwrap().certificate).unwrap();
+        assert!(own.iter().all(|certificate| !net::pki::is_signed_by(certificate, &trusted)), "{file}");
+    }
+}
+
+#[tokio::test]
 async fn backups_are_ordered_by_header() {
     let lost = LostCluster::new();
     let monday = lost.write("monday.backup", 5, &lost.state);

@@ -16,7 +16,7 @@ impl State {
     /// encryption barrier.
     ///
     /// Access keys and passwords are revoked, and single sign-on, rotation, replication, notifications and audit sinks
-    /// are disabled. The caller must then start a new epoch.
+    /// are disabled. The caller must then create new CAs and start a new epoch.
     #[must_use]
     pub fn into_cloned_cluster(mut self, keys: Vec<Resealed>) -> Self {
         self.reseal(0, Reseal { keys });
@@ -28,6 +28,7 @@ impl State {
         self.clear_outbound_settings();
         self.sign_ins = SignIns::default();
         self.trails = Table::default();
+        self.authorities = Table::default();
         (self.keyring, self.founding) = (None, None);
         (self.backup_schedule, self.backup_progress) = (None, None);
         self
