@@ -76,7 +76,7 @@ impl Client {
     }
 
     /// Resumes rotations and scheduled deletions after a restore. The secrets whose ARNs are in `rotate` (at most 100)
-    /// are rotated immediately. This operation is idempotent.
+    /// are rotated immediately, and the call waits up to 45 seconds for them. This operation is idempotent.
     ///
     /// # Errors
     /// Returns an [`Error`] if the request fails. It is rejected if `epoch` is not the current epoch, or while a node

@@ -23,6 +23,8 @@ pub struct Invocation {
     /// The ID of the version that the rotation creates. It is the same in all steps.
     pub token: VersionId,
     pub timeout: Duration,
+    /// Lets a built-in rotator use the master secret even if the database rejects the current password.
+    pub may_reset: bool,
 }
 
 /// The reason why a step failed. The message is stored and shown to callers who may not be allowed to read the secret.

@@ -164,7 +164,7 @@ impl<S: Server> Rotator for BuiltIn<S> {
         Box::pin(async move {
             match invocation.step {
                 Step::CreateSecret => self.create(store).await,
-                Step::SetSecret => self.set(store).await,
+                Step::SetSecret => self.set(store, invocation.may_reset).await,
                 Step::TestSecret => self.test(store).await,
                 Step::FinishSecret => store.finish().await,
             }
@@ -208,7 +208,7 @@ impl<S: Server> BuiltIn<S> {
         session.run_test(Some(query)).await
     }
 
-    async fn set(&self, store: &dyn Store) -> Result<(), Failure> {
+    async fn set(&self, store: &dyn Store, may_reset: bool) -> Result<(), Failure> {
         let pending = self.read(store, SecretStage::Pending).await?;
         if self.can_log_in(&pending).await? && self.enforces_passwords(&pending, store).await? {
             return Ok(());
@@ -222,7 +222,7 @@ impl<S: Server> BuiltIn<S> {
         } else {
             (OldLogin { which: SecretStage::Current, login: current }, previous.ok())
         };
-        self.apply_login(&pending, &old, older.as_ref(), store).await
+        self.apply_login(&pending, &old, older.as_ref(), store, may_reset).await
     }
 
     async fn test(&self, store: &dyn Store) -> Result<(), Failure> {
@@ -253,6 +253,7 @@ impl<S: Server> BuiltIn<S> {
         old: &OldLogin,
         older: Option<&Login>,
         store: &dyn Store,
+        may_reset: bool,
     ) -> Result<(), Failure> {
         // Without this check, anyone who can write the pending value could make the rotator change any user on any
         // server.
@@ -270,7 +271,11 @@ impl<S: Server> BuiltIn<S> {
             return self.log_in_with_old_password(old, older).await?.change_own_password(new, store).await;
         };
 
-        self.log_in(before).await.map_err(|denied| denied.into_failure(label(old.which)))?.run_test(None).await?;
+        match self.log_in(before).await {
+            Ok(session) => session.run_test(None).await?,
+            Err(LoginError::Refused(_)) if may_reset && old.which == SecretStage::Current => {}
+            Err(denied) => return Err(denied.into_failure(label(old.which))),
+        }
         self.granted.check_master_secret(master)?;
         let master = Login::parse(&store.master(master).await?)
             .map_err(|failure| with_context("the master secret", &failure))?;

@@ -127,7 +127,7 @@ impl Child {
         invocation: &Invocation,
         store: &dyn Store,
     ) -> std::io::Result<Result<(), Failure>> {
-        let job = Job { step: invocation.step, config: config.clone() };
+        let job = Job { step: invocation.step, may_reset: invocation.may_reset, config: config.clone() };
         protocol::write_frame(&mut self.requests, &job.encode(), protocol::JOB_BYTES).await?;
         loop {
             let frame = protocol::read_frame(&mut self.output, protocol::FRAME_BYTES).await?;

@@ -25,6 +25,7 @@ type Frame = Zeroizing<Vec<u8>>;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Job {
     pub(super) step: Step,
+    pub(super) may_reset: bool,
     pub(super) config: Config,
 }
 
@@ -57,6 +58,7 @@ impl Job {
     pub(super) fn encode(&self) -> Frame {
         let mut out = Writer::default();
         out.byte(position(&Step::ALL, &self.step));
+        out.byte(u8::from(self.may_reset));
         let Config { kind, ca, timeout, at_once } = &self.config;
         if let Kind::BuiltIn { database, reach, tls_mode } = kind {
             out.byte(position(&DATABASES, database));
@@ -77,6 +79,7 @@ impl Job {
     pub(super) fn decode(frame: &[u8]) -> Option<Self> {
         let mut reader = Reader(frame);
         let step = *Step::ALL.get(usize::from(reader.byte()?))?;
+        let may_reset = reader.byte()? == 1;
         let database = *DATABASES.get(usize::from(reader.byte()?))?;
         let tls_mode = match reader.byte()? {
             NO_MODE => None,
@@ -92,7 +95,7 @@ impl Job {
         let timeout = Duration::from_millis(reader.number()?.into());
         let config =
             Config { kind: Kind::BuiltIn { database, reach, tls_mode }, ca, timeout, at_once: reader.number()? };
-        reader.0.is_empty().then_some(Self { step, config })
+        reader.0.is_empty().then_some(Self { step, may_reset, config })
     }
 }
 
@@ -265,7 +268,7 @@ mod tests {
         };
         let kind = Kind::BuiltIn { database: Database::MongoDb, reach, tls_mode: Some(TlsMode::VerifyCa) };
         let config = Config { kind, ca: Some("PEM".to_owned()), timeout: Duration::from_secs(900), at_once: 3 };
-        Job { step: Step::SetSecret, config }
+        Job { step: Step::SetSecret, may_reset: true, config }
     }
 
     #[test]

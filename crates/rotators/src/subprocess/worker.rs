@@ -61,6 +61,7 @@ async fn serve() -> io::Result<()> {
                 secret: SecretArn::from_stored(""),
                 token: VersionId::parse(&"0".repeat(32)).map_err(io::Error::other)?,
                 timeout: job.config.timeout,
+                may_reset: job.may_reset,
             };
             rotator.invoke(&invocation, &store).await
         }

@@ -32,7 +32,7 @@ async fn call(rotator: &dyn Rotator, step: Step) -> Result<(), Failure> {
 async fn call_within(rotator: &dyn Rotator, step: Step, timeout: Duration) -> Result<(), Failure> {
     let (secret, token) = (SecretArn::from_stored(SECRET), VersionId::parse(TOKEN).unwrap());
     let store = NoStore::default();
-    let response = rotator.invoke(&Invocation { step, secret, token, timeout }, &store).await;
+    let response = rotator.invoke(&Invocation { step, secret, token, timeout, may_reset: false }, &store).await;
     assert_eq!(*store.asked.lock().unwrap(), 0, "the endpoint must read the secret itself");
     response
 }

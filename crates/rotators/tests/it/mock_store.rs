@@ -125,7 +125,9 @@ impl Rotation {
     pub(crate) async fn step(&self, rotator: &dyn Rotator, step: Step) -> Result<(), Failure> {
         let token = VersionId::parse(&format!("{:032}", self.version)).unwrap();
         let secret = SecretArn::from_stored(SECRET);
-        rotator.invoke(&Invocation { step, secret, token, timeout: Duration::from_secs(60) }, self).await
+        rotator
+            .invoke(&Invocation { step, secret, token, timeout: Duration::from_secs(60), may_reset: false }, self)
+            .await
     }
 }
 

@@ -5,13 +5,16 @@
 //! its last rotation, which may be newer than the backup.
 
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use api::cluster::{DescribeHoldInput, ResumeInput, TryRotationsInput};
 use api::responses;
 use consensus::{Proposal, Replica};
 use futures_util::future::join_all;
-use state::{Applied, Command, Effect, Refusal, Resume, RotateSecret, Secret, SecretUid, State};
+use state::{
+    Applied, ChangeRotation, Command, Effect, Refusal, Resume, RotateSecret, RotationChange, RotationResult,
+    RotationTask, Secret, SecretUid, State,
+};
 use types::{
     ApiError, ErrorCode, KeyId, Namespace, Principal, ProposalId, SecretArn, StagingLabel, Timestamp, VersionId,
 };
@@ -32,6 +35,7 @@ const MAX_LISTED_DELETIONS: usize = 100;
 const TEST_BATCH_SIZE: usize = 16;
 /// Maximum number of secrets that one call can rotate.
 const MAX_ROTATIONS_PER_CALL: usize = 100;
+const ROTATION_POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The work that is paused until a restored cluster resumes.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -191,7 +195,12 @@ impl Administration for TryRotations {
         if !state.allows(Effect::RotatorTest) {
             return Ok(TryRotationsOutput { tried: 0, failures: Vec::new(), next: None });
         }
-        let mut secrets: Vec<_> = state.auto_rotating_from(request.from).take(TEST_BATCH_SIZE + 1).collect();
+        // Secrets that are rotated only on demand can be outdated too.
+        let rotated = state.secrets_from(request.from).filter(|secret| {
+            let is_enabled = secret.rotation.as_ref().is_some_and(|rotation| rotation.enabled);
+            is_enabled && !secret.is_scheduled_for_deletion() && !state.is_replica(secret)
+        });
+        let mut secrets: Vec<_> = rotated.take(TEST_BATCH_SIZE + 1).collect();
         let next = if secrets.len() > TEST_BATCH_SIZE { secrets.pop().map(|secret| secret.uid.0) } else { None };
         let mut trials = Vec::with_capacity(secrets.len());
         for secret in secrets {
@@ -216,7 +225,7 @@ async fn test_current_value(
 }
 
 use_case! {
-    /// Lifts the hold and rotates the specified secrets. Idempotent.
+    /// Lifts the hold, rotates the specified secrets, and waits a limited time for the first attempt of each.
     ///
     /// Fails with InvalidRequest if a node of the old cluster is still serving.
     ResumeCluster(ResumeInput => ResumeRequest) -> HoldOutput = parse_resume_cluster;
@@ -257,18 +266,37 @@ impl Administration for ResumeCluster {
             Err(_) => return Err(ApiError::new(ErrorCode::InvalidRequest, NOT_RESTORED)),
         }
         for target in &request.rotate {
-            let Some(token) = VersionId::parse(&KeyId(crate::pipeline::request_id::new_uuid()).to_string()).ok() else {
-                continue;
-            };
-            let (target, function, rules) = (target.clone(), None, None);
-            let rotate = RotateSecret { target, token, function, rules, immediately: true };
-            // A secret that was deleted or is already rotating needs no action.
-            if let Err(refusal) = propose(replica, Principal::System, Command::RotateSecret(rotate), deadline).await? {
+            let Some(command) = rotation_command(&replica.local_state().state, target) else { continue };
+            // The caller tests the secrets again, and so learns of any that was not repaired.
+            if let Err(refusal) = propose(replica, Principal::System, command, deadline).await? {
                 tracing::debug!(?refusal, "skipped rotation on resume");
             }
         }
+        replica.read_barrier(deadline).await.map_err(crate::pipeline::no_quorum)?;
+        while Instant::now() < deadline && is_any_rotating(&replica.local_state().state, &request.rotate) {
+            tokio::time::sleep(ROTATION_POLL_INTERVAL).await;
+        }
         Ok(hold_of(replica, &replica.local_state().state, service.pipeline.clock.now()))
     }
+}
+
+/// Returns the command that starts a rotation of `target`, or retries its unfinished one.
+fn rotation_command(state: &State, target: &SecretArn) -> Option<Command> {
+    let (secret, target) = (state.secret_by_arn(target)?, target.clone());
+    let job = state.rotation_job(secret.uid).filter(|job| secret.pending_rotation() == Some(&job.token));
+    if let Some(job) = job.filter(|job| matches!(job.ended, None | Some((_, RotationResult::Failed)))) {
+        let is_failed_rollback = job.task == RotationTask::RollBack && !job.is_in_progress();
+        let change = if is_failed_rollback { RotationChange::RollBack } else { RotationChange::Retry };
+        return Some(Command::ChangeRotation(ChangeRotation { target, token: job.token.clone(), change }));
+    }
+    let token = VersionId::parse(&KeyId(crate::pipeline::request_id::new_uuid()).to_string()).ok()?;
+    Some(Command::RotateSecret(RotateSecret { target, token, function: None, rules: None, immediately: true }))
+}
+
+/// Returns whether one of the secrets has a rotation that has neither finished nor failed an attempt.
+fn is_any_rotating(state: &State, secrets: &[SecretArn]) -> bool {
+    let mut jobs = secrets.iter().filter_map(|arn| state.rotation_job(state.secret_by_arn(arn)?.uid));
+    jobs.any(|job| job.is_in_progress() && job.failures == 0)
 }
 
 const NOT_RESTORED: &str = "The cluster was not restored from a backup, or has been restored again in the meantime.";

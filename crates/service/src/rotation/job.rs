@@ -220,8 +220,13 @@ impl<R: Replicated + 'static> Run<R> {
             // A previous leader or an aborted run may have been executing this step.
             tokio::time::sleep_until(self.alone_since + rotators::FENCE).await;
         }
-        let invocation =
-            Invocation { step, secret: secret.arn.clone(), token: job.token.clone(), timeout: function.timeout };
+        let invocation = Invocation {
+            step,
+            secret: secret.arn.clone(),
+            token: job.token.clone(),
+            timeout: function.timeout,
+            may_reset: store.may_reset(),
+        };
         // Count a panic as a failure, so that a bug in one rotator cannot cause endless retries.
         let response = AssertUnwindSafe(function.rotator.invoke(&invocation, store)).catch_unwind();
         let response = tokio::time::timeout(function.timeout + GRACE, response).await;

@@ -201,8 +201,16 @@ pub(crate) async fn try_function<R: Replicated + 'static>(
     // A response is useless once the client has given up.
     let timeout = function.timeout.min(limits::REQUEST_DEADLINE);
     let store = SecretStore::for_trial(pipeline.clone(), secret, current, function);
-    let invocation = Invocation { step: Step::TestSecret, secret: secret.arn.clone(), token: current.clone(), timeout };
+    let invocation = Invocation {
+        step: Step::TestSecret,
+        secret: secret.arn.clone(),
+        token: current.clone(),
+        timeout,
+        may_reset: false,
+    };
     match tokio::time::timeout(timeout, function.rotator.invoke(&invocation, &store)).await {
+        // The store presents the tested version to a built-in rotator as the pending one.
+        Ok(Err(failure)) if function.is_built_in => Err(failure.message.replace("AWSPENDING", "AWSCURRENT")),
         Ok(response) => response.map_err(|failure| failure.message),
         Err(_) => Err(format!("it did not respond within {timeout:?}")),
     }

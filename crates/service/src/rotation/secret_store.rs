@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use consensus::{NoQuorum, Proposal, Published};
-use rotation::{Failure, RotationFuture, SecretStage, Store};
+use rotation::{Failure, RotationFuture, SecretStage, Step, Store};
 use state::{Command, Refusal, RotationJob, RotationTask, Secret, SecretUid, State};
 use types::{ApiError, Plaintext, Principal, ProposalId, SecretArn, StagingLabel, ValueKind, VersionId, limits};
 
@@ -33,6 +33,9 @@ pub(crate) struct SecretStore<R> {
     token: VersionId,
     /// True for a rollback, which applies AWSCURRENT instead of the rotation's version.
     goes_back: bool,
+    /// The version that was AWSCURRENT when the step started, if the step may reset its password. Pinned, so that a
+    /// concurrent write cannot inherit that permission.
+    resettable: Option<VersionId>,
     rotator_arn: Arc<str>,
     master_secrets: Vec<Arc<str>>,
 }
@@ -46,7 +49,10 @@ impl<R: Replicated + 'static> SecretStore<R> {
         function: &Function,
     ) -> Self {
         let goes_back = job.task == RotationTask::RollBack;
-        Self { term: Some(term), goes_back, ..Self::for_trial(pipeline, secret, &job.token, function) }
+        let may_reset = (job.task, job.step) == (RotationTask::Rotate, Step::SetSecret)
+            && pipeline.replicated.local_state().state.may_reset_password(secret);
+        let resettable = secret.version_with_label(&StagingLabel::Current).filter(|_| may_reset).cloned();
+        Self { term: Some(term), goes_back, resettable, ..Self::for_trial(pipeline, secret, &job.token, function) }
     }
 
     /// Creates a read-only store for testing a rotator with one version.
@@ -64,9 +70,15 @@ impl<R: Replicated + 'static> SecretStore<R> {
             arn: secret.arn.clone(),
             token: token.clone(),
             goes_back: false,
+            resettable: None,
             rotator_arn: function.arn.clone(),
             master_secrets: function.master_secrets.clone(),
         }
+    }
+
+    /// See [`rotation::Invocation::may_reset`].
+    pub(super) const fn may_reset(&self) -> bool {
+        self.resettable.is_some()
     }
 
     /// Copies the value of AWSCURRENT into the rotation's version.
@@ -151,7 +163,8 @@ impl<R: Replicated + 'static> SecretStore<R> {
 
     /// Resolves the version that the rotator asks for. A rollback swaps pending and current.
     fn version(&self, secret: &Secret, which: SecretStage) -> Option<VersionId> {
-        let current = || secret.version_with_label(&StagingLabel::Current).cloned();
+        let current =
+            || self.resettable.as_ref().or_else(|| secret.version_with_label(&StagingLabel::Current)).cloned();
         let made = || Some(self.token.clone());
         match (which, self.goes_back) {
             (SecretStage::Pending, false) | (SecretStage::Current, true) => made(),

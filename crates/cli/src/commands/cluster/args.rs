@@ -94,9 +94,10 @@ pub(crate) enum ClusterCommand {
     /// lost, and prints a code. Leave the other survivors running and unsealed. With --apply, turns this node into a
     /// single-node cluster that other nodes can join.
     Recover(Box<RecoverArgs>),
-    /// Resume rotations and scheduled deletions after a restore or a recovery.
+    /// Resume backups, deliveries, rotations and scheduled deletions after a restore or a recovery.
     ///
-    /// Also lists any secrets whose values the database no longer accepts, and rotates them again.
+    /// Also rotates any secret whose password the database no longer accepts, through its master secret if it has one.
+    /// Exits 1 with the manual steps if a password still does not work.
     Resume {
         /// Skip the confirmation prompt. The prompt appears on a terminal if any scheduled deletions are due.
         #[arg(long)]

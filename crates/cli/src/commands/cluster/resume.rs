@@ -1,5 +1,6 @@
-//! `conclave cluster resume`: resumes rotations and deletions after a restore.
+//! `conclave cluster resume`: resumes the work that is paused after a restore, and repairs outdated passwords.
 
+use std::collections::BTreeSet;
 use std::io::{self, Write};
 
 use client::{Client, ClusterHold, RotationTrial};
@@ -16,21 +17,50 @@ pub(super) const DRILL_NOTICE: &str =
 /// Maximum number of secrets to rotate per request.
 const ROTATION_BATCH_SIZE: usize = 100;
 
-/// Lists due deletions, asks for confirmation and releases the restored cluster's hold.
+const REPAIR_STEPS: &str = "\
+For each of them, starting with master secrets:
+  1. Check that the nodes can reach the database. `conclave secret rotation ARN` shows why the rotation failed.
+  2. As a database administrator, set the user's password to the one in `conclave secret get ARN`. If you know the
+     password that works, store it with `conclave secret put ARN` instead.
+  3. Run `conclave cluster resume` again";
+
+/// Confirms due deletions, releases the restored cluster's hold and repairs outdated passwords.
+///
+/// # Errors
+/// Fails if a password still does not work. Running the command again repeats the repair.
 pub(crate) async fn run(yes: bool, connection: &Connection, output: Output) -> anyhow::Result<()> {
     let client = connect(connection)?;
     let hold = client.cluster_hold().await?;
-    if !hold.held {
-        return output.print(&json!({ "held": false, "epoch": hold.epoch }), |out| {
-            writeln!(out, "the cluster is not on hold: rotations and deletions are running normally")
-        });
-    }
-    if let Some(question) = deletion_prompt(&hold).filter(|_| !yes) {
+    if let Some(question) = deletion_prompt(&hold).filter(|_| hold.held && !yes) {
         prompt::confirm(&question, "resume")?;
     }
-    let trial = client.try_rotations().await?;
+    let is_drill = client.cluster_health().await?.drill;
+    let trial = if hold.epoch > 1 { client.try_rotations().await? } else { RotationTrial::default() };
+    if !hold.held && trial.failures.is_empty() {
+        return output.print(&json!({ "held": false, "epoch": hold.epoch, "drill": is_drill }), |out| {
+            let running = if is_drill { DRILL_NOTICE } else { "rotations and deletions are running normally" };
+            writeln!(out, "the cluster is not on hold: {running}")
+        });
+    }
     resume(&client, hold.epoch, &trial).await?;
-    output.print(&report_json(&hold, &trial), |out| write(out, &hold, &trial))
+    let unrepaired = unrepaired(&client, &trial).await?;
+    let report = Report { hold, trial, unrepaired, is_drill };
+    output.print(&report.json(), |out| report.write(out))?;
+    let failed: Vec<_> = report.unrepaired.iter().map(|(secret, why)| format!("  {secret}: {why}\n")).collect();
+    anyhow::ensure!(
+        failed.is_empty(),
+        "the cluster has resumed, but these secrets still cannot log in:\n{}{REPAIR_STEPS}",
+        failed.concat()
+    );
+    Ok(())
+}
+
+/// Returns the secrets that failed in `before` and still fail. Others may fail briefly while they rotate on schedule.
+async fn unrepaired(client: &Client, before: &RotationTrial) -> anyhow::Result<Vec<(String, String)>> {
+    let outdated: BTreeSet<_> = before.failures.iter().map(|(secret, _)| secret).collect();
+    let mut failures = if outdated.is_empty() { Vec::new() } else { client.try_rotations().await?.failures };
+    failures.retain(|(secret, _)| outdated.contains(secret));
+    Ok(failures)
 }
 
 async fn resume(client: &Client, epoch: u64, trial: &RotationTrial) -> anyhow::Result<()> {
@@ -61,26 +91,43 @@ pub(crate) fn format_minute(ms: u64) -> String {
     moment.map_or_else(|| "-".to_owned(), |moment| moment.strftime("%Y-%m-%dT%H:%MZ").to_string())
 }
 
-fn report_json(hold: &ClusterHold, trial: &RotationTrial) -> Value {
-    let failures = trial.failures.iter().map(|(secret, why)| json!({ "secret": secret, "why": why }));
-    json!({
-        "held": false,
-        "epoch": hold.epoch,
-        "deletions": hold.due_count,
-        "tried": trial.tried,
-        "rotated_anew": failures.collect::<Vec<_>>(),
-    })
+struct Report {
+    hold: ClusterHold,
+    trial: RotationTrial,
+    /// The ARN and error of each secret that still cannot log in.
+    unrepaired: Vec<(String, String)>,
+    is_drill: bool,
 }
 
-fn write(out: &mut dyn Write, hold: &ClusterHold, trial: &RotationTrial) -> io::Result<()> {
-    let (deletions, secrets) = (counted(hold.due_count, "deletion"), counted(hold.rotating, "secret"));
-    writeln!(out, "resumed: {deletions} due, {secrets} with rotation enabled")?;
-    let taken = trial.tried.saturating_sub(u64::try_from(trial.failures.len()).unwrap_or(u64::MAX));
-    writeln!(out, "the databases accepted {taken} of {}", counted(trial.tried, "secret"))?;
-    for (secret, why) in &trial.failures {
-        writeln!(out, "rotating {secret} again: {why}")?;
+impl Report {
+    fn json(&self) -> Value {
+        let list = |failures: &[(String, String)]| -> Value {
+            failures.iter().map(|(secret, why)| json!({ "secret": secret, "why": why })).collect()
+        };
+        json!({
+            "held": false,
+            "epoch": self.hold.epoch,
+            "drill": self.is_drill,
+            "deletions": self.hold.due_count,
+            "tried": self.trial.tried,
+            "rotated_anew": list(&self.trial.failures),
+            "unrepaired": list(&self.unrepaired),
+        })
     }
-    Ok(())
+
+    fn write(&self, out: &mut dyn Write) -> io::Result<()> {
+        let Self { hold, trial, unrepaired, is_drill } = self;
+        let (deletions, secrets) = (counted(hold.due_count, "deletion"), counted(hold.rotating, "secret"));
+        if *is_drill {
+            writeln!(out, "resumed: {deletions} due")?;
+            return writeln!(out, "{DRILL_NOTICE}");
+        }
+        writeln!(out, "resumed: backups and deliveries, {deletions} due, {secrets} with a rotation schedule")?;
+        let accepted = trial.tried.saturating_sub(u64::try_from(trial.failures.len()).unwrap_or(u64::MAX));
+        writeln!(out, "the databases accepted {accepted} of {}", counted(trial.tried, "secret"))?;
+        let mut repaired = trial.failures.iter().filter(|(secret, _)| unrepaired.iter().all(|(it, _)| it != secret));
+        repaired.try_for_each(|(secret, _)| writeln!(out, "rotated {secret}: its new password works"))
+    }
 }
 
 #[cfg(test)]
