@@ -1,6 +1,6 @@
 //! Resource limits and quotas: no client can exhaust a node.
 
-mod connections;
+pub(crate) mod connections;
 mod quotas;
 mod requests;
 mod work_budgets;

@@ -3,6 +3,7 @@
 pub(crate) mod backup;
 mod certificates;
 mod cluster_health;
+mod drill;
 mod health;
 pub(crate) mod join;
 mod operator_errors;

@@ -78,6 +78,7 @@ pub(super) const TOOLS: &[Tool] = &[
         sources::POSTGRES,
         &[
             "clients::console::browser_setup::postgres_",
+            "operations::drill::",
             "rotation::applications::",
             "rotation::rotators::databases_",
             "rotation::rotators::postgres_",
