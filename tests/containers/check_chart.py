@@ -195,21 +195,29 @@ def check_disruptions(release: Release) -> None:
         eviction = {"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": pod}}
         return release.api.request("POST", f"{NAMESPACE}/pods/{pod}/eviction", eviction)
 
+    evicted = release.kubelet.pod(PODS[1])
     until("the first eviction", lambda: evict(PODS[1]))
     try:
         evict(PODS[2])
         raise AssertionError("two pods were evicted at once")
     except RuntimeError as error:
         assert "disruption budget" in str(error)
+    until("a new pod", lambda: release.kubelet.pod(PODS[1]) is not evicted)
     report("the disruption budget refused a second eviction")
 
 
 def check_scaling(release: Release) -> None:
+    until("the evicted pod to return", lambda: release.as_root("conclave cluster upgrade check"))
     release.deploy("--wait", "--set", "config.log.format=json,replicas=5")
     five = release.voters(5)
-    release.deploy("--wait", "--set", "config.log.format=json")
+    try:
+        release.helm("rollback", "conclave")
+        raise AssertionError("a rollback stopped two voters")
+    except RuntimeError:
+        assert release.voters(5) == five
     for pod in ["conclave-3", "conclave-4"]:
         release.as_root(f"conclave cluster remove-node {five[pod]} --yes")
+    release.deploy("--wait", "--set", "config.log.format=json")
     report(f"scaled to five nodes and back: {release.voters()}")
 
 

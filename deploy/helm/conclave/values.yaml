@@ -44,6 +44,9 @@ config:
 # Keep restarted pods in their init container, so that you can run commands on a stopped node.
 maintenance: false
 
+# Upgrade without first checking that every voter is serving and keeps its pod. Use it only for a repair.
+skipQuorumCheck: false
+
 persistence:
   size: 10Gi
   # Default: the cluster's default storage class. The volumes must honor fsync.

@@ -32,12 +32,15 @@ fn secrets_are_written_once_and_outlive_the_release() {
         let helm = Program::new(programs.join("helm"), home.path()).in_directory(&source_root());
         helm.envs([("KUBECONFIG", kubectl.config())]).args(line.split_whitespace()).run().unwrap()
     };
-    let deploy = |values: &str| helm(&format!("upgrade --install conclave {CHART} --set {values}"));
+    let deploy = |values: &str| helm(&format!("upgrade --install conclave {CHART} --no-hooks --set {values}"));
     for invalid in ["replicas=2", "replica=3", "cluster.accountId=12", "config.unknown.key=1", "backup.enabled=true"] {
         assert_eq!(deploy(invalid).code, Some(1), "{invalid}");
     }
     deploy("networkPolicy.enabled=true,antiAffinity=required").success().unwrap();
     assert!(deploy("replicas=1").stderr.contains("would lose the quorum"));
+    let hook = helm(&format!("template conclave {CHART} --show-only templates/quorum-check.yaml")).success().unwrap();
+    assert!(hook.contains("helm.sh/hook: pre-upgrade,pre-rollback"), "{hook}");
+    kubectl.program(&["create", "--dry-run=server", "--filename", "-"]).stdin(hook).run().unwrap().success().unwrap();
 
     provision_first_pod(&kubectl).success().unwrap();
     let secrets = || SECRETS.map(|name| kubectl.run(&["get", "secret", name, "-o", "jsonpath={.data}"]));

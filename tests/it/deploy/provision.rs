@@ -104,6 +104,29 @@ impl Site {
         ])
     }
 
+    /// Builds the command of the chart's quorum check, for a release with the first `replicas` hosts.
+    fn quorum_check(&self, replicas: usize) -> Program {
+        let key = |name: &str| fs::read_to_string(self.path("cluster").join(name)).unwrap_or_default();
+        let endpoints: Vec<_> = HOSTS[..replicas].iter().map(|host| format!("{host}:{}", self.port)).collect();
+        self.conclave(&format!("cluster upgrade check --if-installed --hosts={}", HOSTS[..replicas].join(","))).envs([
+            ("CONCLAVE_ENDPOINTS", endpoints.join(",")),
+            ("CONCLAVE_CA", "cluster/client-ca.pem".to_owned()),
+            ("AWS_REGION", "us-east-1".to_owned()),
+            ("AWS_ACCESS_KEY_ID", key("join-access-key-id")),
+            ("AWS_SECRET_ACCESS_KEY", key("join-secret-access-key")),
+        ])
+    }
+
+    #[track_caller]
+    fn wait_for_quorum_check(&self, replicas: usize, code: i32, text: &str) {
+        let check = self.quorum_check(replicas);
+        let matched = until(text, WAIT_TIMEOUT, || {
+            let output = check.run()?;
+            Ok((output.code == Some(code) && (output.stdout + &output.stderr).contains(text)).then_some(()))
+        });
+        matched.unwrap_or_else(|error| panic!("{error}: {:?}", check.run()));
+    }
+
     /// Scans the volumes and logs for the stored value, the keyfile and the credentials in the stores.
     #[track_caller]
     fn assert_no_plaintext(&self) {
@@ -134,6 +157,7 @@ impl Site {
 fn lost_volume_rejoins_and_never_creates_a_second_cluster() {
     let mut site = Site::new();
     site.assert_first_waits("has not confirmed that its volume is empty");
+    site.wait_for_quorum_check(3, 0, "no cluster");
     (0..3).for_each(|node| site.start(node));
     assert_eq!(site.voters_without(0), BTreeSet::from([1, 2, 3]));
     site.as_root("secret create db").stdin(VALUE).run().unwrap().success().unwrap();
@@ -143,7 +167,10 @@ fn lost_volume_rejoins_and_never_creates_a_second_cluster() {
         assert!(!site.path(name).exists(), "{name}");
     }
 
+    site.wait_for_quorum_check(3, 0, "all voters are serving");
+    site.wait_for_quorum_check(1, 1, "would stop");
     site.lose_volume(0);
+    site.wait_for_quorum_check(3, 1, "is unreachable");
     assert_eq!(probe.run().unwrap().code, Some(1));
     // Each of the three guards suffices: a peer with data, the operator store, and the cluster store.
     for store in ["cluster", "operator"] {

@@ -112,7 +112,8 @@ securityContext: {{- toYaml .Values.podSecurityContext | nindent 2 }}
 {{- end }}
 {{- end }}
 
-{{/* A container that runs a client command. Takes `root`, and `user` to select an access key in the cluster Secret. */}}
+{{/* A container that runs a client command. Takes `root`, `user` to select an access key in the cluster Secret, and
+`optional` to start without that key. */}}
 {{- define "conclave.clientContainer" -}}
 {{- $secret := printf "%s-cluster" (include "conclave.name" .root) -}}
 image: {{ include "conclave.image" .root | quote }}
@@ -128,10 +129,10 @@ env:
   - {name: AWS_REGION, value: {{ first .root.Values.cluster.regions | quote }}}
   - name: AWS_ACCESS_KEY_ID
     valueFrom:
-      secretKeyRef: {name: {{ $secret }}, key: {{ .user }}-access-key-id}
+      secretKeyRef: {name: {{ $secret }}, key: {{ .user }}-access-key-id{{ if .optional }}, optional: true{{ end }}}
   - name: AWS_SECRET_ACCESS_KEY
     valueFrom:
-      secretKeyRef: {name: {{ $secret }}, key: {{ .user }}-secret-access-key}
+      secretKeyRef: {name: {{ $secret }}, key: {{ .user }}-secret-access-key{{ if .optional }}, optional: true{{ end }}}
 volumeMounts:
   - {name: ca, mountPath: /etc/conclave, readOnly: true}
 {{- end }}

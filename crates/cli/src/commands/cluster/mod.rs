@@ -6,6 +6,7 @@ mod config;
 mod health;
 mod join_tokens;
 pub(crate) mod recover;
+mod restart_check;
 pub(crate) mod resume;
 mod upgrade;
 

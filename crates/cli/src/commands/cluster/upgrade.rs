@@ -7,6 +7,7 @@ use clap::Subcommand;
 use client::{Client, KnownLevels, NodeLevels, UpgradeStatus};
 use serde_json::{Value, json};
 
+use super::restart_check::{self, RestartCheckArgs};
 use crate::commands::connect;
 use crate::connection::Connection;
 use crate::output::Output;
@@ -23,6 +24,8 @@ pub(crate) enum UpgradeCommand {
         #[command(flatten)]
         connection: Connection,
     },
+    /// Check that the nodes can restart one at a time. Exits 1 if that could lose the quorum.
+    Check(RestartCheckArgs),
     /// Hold the cluster version until `finalize`, so that a downgrade stays possible.
     Hold {
         #[command(flatten)]
@@ -48,6 +51,7 @@ pub(crate) enum UpgradeCommand {
 pub(crate) async fn run(command: UpgradeCommand, output: Output) -> anyhow::Result<()> {
     let status = match command {
         UpgradeCommand::Status { connection } => connect(&connection)?.upgrade_status().await?,
+        UpgradeCommand::Check(args) => return restart_check::run(&args, output).await,
         UpgradeCommand::Hold { connection } => connect(&connection)?.hold_upgrade().await?,
         UpgradeCommand::Finalize { connection } => connect(&connection)?.finalize_upgrade().await?,
         UpgradeCommand::Revert { connection } => revert(&connect(&connection)?).await?,
