@@ -14,6 +14,7 @@
 mod create;
 mod enroll;
 mod kubernetes;
+mod ownership;
 mod record;
 mod store;
 mod volume;

@@ -1,7 +1,6 @@
 //! The layout of a node's volume, and what the volume holds.
 
-use std::fs::{self, File, Permissions};
-use std::os::unix::fs::PermissionsExt;
+use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 
 use anyhow::Context;
@@ -13,6 +12,8 @@ use files::Access;
 use key_service::Keyfile;
 use state::Levels;
 use zeroize::Zeroizing;
+
+use super::ownership::make_private;
 
 /// The stages of a new cluster's setup directory. Each is entered by an atomic rename.
 #[derive(Clone, Copy)]
@@ -101,11 +102,13 @@ impl Volume {
         Ok(Contents::Unusable(node, reason))
     }
 
-    /// Removes the group permissions that Kubernetes adds for `fsGroup`. A node rejects keys that a group can read.
+    /// Takes ownership, and removes the group permissions that Kubernetes adds for `fsGroup`.
+    /// A node rejects keys that a group can read.
     pub(super) fn restrict_permissions(&self) -> anyhow::Result<()> {
         for dir in [&self.node.dir, &self.node.data_dir] {
             if dir.try_exists()? {
-                restrict_tree(dir).with_context(|| format!("cannot make {} private", dir.display()))?;
+                make_private(dir, files::ownership::effective_uid())
+                    .with_context(|| format!("cannot make {} private", dir.display()))?;
             }
         }
         Ok(())
@@ -138,18 +141,4 @@ pub(super) fn copy_keyfile(args: &ProvisionArgs) -> anyhow::Result<()> {
 
 fn read_secret(path: &Path) -> anyhow::Result<Zeroizing<Vec<u8>>> {
     files::read_bytes(path).map(Zeroizing::new)
-}
-
-fn restrict_tree(path: &Path) -> std::io::Result<()> {
-    let metadata = fs::symlink_metadata(path)?;
-    let mode = metadata.permissions().mode();
-    if !metadata.is_symlink() && mode & 0o077 != 0 {
-        fs::set_permissions(path, Permissions::from_mode(mode & 0o700))?;
-    }
-    if metadata.is_dir() {
-        for entry in fs::read_dir(path)? {
-            restrict_tree(&entry?.path())?;
-        }
-    }
-    Ok(())
 }
