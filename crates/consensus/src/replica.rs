@@ -302,6 +302,15 @@ impl Replica {
         self.inner.reads.has_caught_up()
     }
 
+    /// Returns whether a leader has connected to this node since it started. Until then, the node may be able to read,
+    /// but cannot help to commit writes.
+    pub fn was_reached_by_leader(&self) -> bool {
+        if self.inner.handles.view.leader() == Some(self.id()) {
+            self.inner.follower.mark_reached();
+        }
+        self.inner.follower.reached.load(Ordering::Relaxed)
+    }
+
     /// Returns `false` once this node has been unable to reach a leader with a quorum for several election timeouts.
     pub fn has_quorum(&self) -> bool {
         self.inner.reads.has_quorum()

@@ -10,6 +10,7 @@ use tonic_health::pb::health_check_response::ServingStatus;
 use tonic_health::pb::health_client::HealthClient;
 
 use crate::encryption::seal::{conclave, until_sealed};
+use crate::support::server::{Running, server};
 
 async fn get(cluster: &Cluster, address: &str, path: &str) -> Result<String, u16> {
     let authority = std::fs::read_to_string(cluster.variable("CONCLAVE_CA").unwrap()).unwrap();
@@ -103,4 +104,22 @@ async fn hanging_disk_makes_a_node_unready() {
 async fn until_readyz_says(cluster: &Cluster, matches: impl Fn(&str) -> bool) -> u16 {
     let look = async || Ok(cluster.get(1, "/readyz").await.ok().filter(|(_, body)| matches(body)));
     until_async("a response of /readyz", WAIT_TIMEOUT, look).await.unwrap().0.as_u16()
+}
+
+#[ignore = "needs `cargo xtask test`"]
+#[tokio::test]
+async fn node_hidden_from_the_leader_is_not_ready() {
+    let (cluster, logs) = (Cluster::start(3).unwrap(), tempfile::tempdir().unwrap());
+    let follower = cluster.leader(None).await.unwrap() % 3 + 1;
+    cluster.kill_9(&[follower]).unwrap();
+    // The node can call its peers, but they dial an address where it no longer listens.
+    let moved = [("CONCLAVE_PEER_LISTEN", format!("127.0.0.1:{}", testkit::free_port().unwrap()))];
+    let _node = Running::start(&server(&cluster, follower, &[]).envs(moved), logs.path());
+    let probe = async || Ok(cluster.get(follower, "/readyz").await.ok());
+    let (status, reason) = until_async("the node to respond", WAIT_TIMEOUT, probe).await.unwrap();
+    // After an election, the node cannot find the leader either.
+    assert!(
+        status.is_server_error() && ["not reached by the leader", "no quorum"].contains(&reason.trim()),
+        "{reason}"
+    );
 }

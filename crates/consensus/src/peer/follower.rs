@@ -14,6 +14,8 @@ use crate::raft::type_config::{LogId, Raft};
 pub(crate) struct Follower {
     /// Set after seeing a leader that is missing entries this node has applied.
     pub(crate) outlived: AtomicBool,
+    /// Set once a leader has sent this node entries or a heartbeat, or this node has led.
+    pub(crate) reached: AtomicBool,
 
     // Shared with other parts.
     raft: Raft,
@@ -21,7 +23,11 @@ pub(crate) struct Follower {
 
 impl Follower {
     pub(crate) fn new(handles: &Handles) -> Arc<Self> {
-        Arc::new(Self { outlived: AtomicBool::new(false), raft: handles.raft.clone() })
+        Arc::new(Self { outlived: AtomicBool::new(false), reached: AtomicBool::new(false), raft: handles.raft.clone() })
+    }
+
+    pub(crate) fn mark_reached(&self) {
+        self.reached.store(true, Ordering::Relaxed);
     }
 
     /// Rejects a leader whose log lacks an entry that this node has applied.

@@ -220,6 +220,7 @@ impl Raft for PeerService {
                 let request = wire::append_from(message)?;
                 ensure_vote_from(sender, &request.vote)?;
                 inner.follower.ensure_applied_entries_kept(sender, referenced_log_ids(&request))?;
+                inner.follower.mark_reached();
                 Ok(request)
             });
             if let Err(status) = &request {
@@ -243,6 +244,7 @@ impl Raft for PeerService {
         let request = wire::append_from(request)?;
         ensure_vote_from(sender, &request.vote)?;
         self.inner.follower.ensure_applied_entries_kept(sender, referenced_log_ids(&request))?;
+        self.inner.follower.mark_reached();
         let response = wire::append_response_to(self.inner.handles.raft.append_entries(request).await.map_err(fatal)?);
         let is_witness = self.inner.handles.trail.witness(sender, &note);
         let trail_note = self.inner.handles.trail.get().map(|trail| trail.empty_note()).unwrap_or_default();

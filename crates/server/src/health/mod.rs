@@ -79,6 +79,9 @@ impl Readiness {
             "not a member"
         } else if !replica.has_quorum() {
             "no quorum"
+        } else if !replica.was_reached_by_leader() {
+            // Otherwise a rolling restart would go on to stop the next voter.
+            "not reached by the leader"
         } else if !replica.has_caught_up() {
             "catching up"
         } else if !self.service.ready() {
