@@ -27,6 +27,8 @@ x-node: &node
   tmpfs: ["/tmp:mode=1777"]
   environment:
     CONCLAVE_KEYS_KEYFILE: /tmp/root.keyfile
+    # Every node's links lead to the console that node1 publishes.
+    CONCLAVE_CONSOLE_HOSTS: '["localhost"]'
   healthcheck:
     test: [CMD, conclave, probe, --ca=/etc/conclave/cluster/client-ca.pem]
     interval: 5s

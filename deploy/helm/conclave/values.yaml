@@ -47,6 +47,7 @@ maintenance: false
 # Upgrade without first checking that every voter is serving and keeps its pod. Use it only for a repair.
 skipQuorumCheck: false
 
+# Choose these before you install. To change them later, see "Expand the volumes" in docs/operations/kubernetes.md.
 persistence:
   size: 10Gi
   # Default: the cluster's default storage class. The volumes must honor fsync.
@@ -57,6 +58,11 @@ service:
   annotations: {}
   # Also expose the web console, on port 7402.
   console: false
+  # The host in console links. List it in cluster.extraHosts too. Default: the first of those if the console is exposed,
+  # otherwise localhost, for `kubectl port-forward`.
+  consoleHost: ""
+  # For NodePort and LoadBalancer. `Local` preserves client addresses for `aws:SourceIp` and audit records.
+  externalTrafficPolicy: ""
 
 # Address to listen on. Use "::" in an IPv6 cluster.
 bind: 0.0.0.0
@@ -65,7 +71,7 @@ backup:
   enabled: false
   # `s3://bucket/prefix`. Leave empty to use existingClaim.
   to: ""
-  # A ReadWriteMany claim, which every pod mounts at /backups.
+  # A ReadWriteMany claim, which every pod mounts at /backups. No pod can start while its storage is down.
   existingClaim: ""
   # Cron schedule for full backups, in UTC.
   full: "0 2 * * *"
@@ -124,6 +130,7 @@ terminationGracePeriodSeconds: 60
 
 podAnnotations: {}
 podLabels: {}
+# On OpenShift, set runAsUser, runAsGroup and fsGroup to null.
 podSecurityContext:
   runAsNonRoot: true
   runAsUser: 65532

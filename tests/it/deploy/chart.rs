@@ -48,7 +48,10 @@ fn secrets_are_written_once_and_outlive_the_release() {
     assert!(before[1].contains("join-secret-access-key") && !before[1].contains("root.key"));
     assert!(before[2].contains("client-ca.key") && !before[2].contains("root.keyfile"));
 
-    deploy("replicas=5").success().unwrap();
+    let exposed = "service.type=NodePort,service.externalTrafficPolicy=Local,service.consoleHost=secrets.example";
+    deploy(&format!("replicas=5,{exposed}")).success().unwrap();
+    let objects = kubectl.run(&["get", "service,statefulset", "conclave", "-o", "yaml"]);
+    assert!(objects.contains("externalTrafficPolicy: Local") && objects.contains(r#"["secrets.example"]"#));
     helm("uninstall conclave").success().unwrap();
     deploy("replicas=3").success().unwrap();
     assert!(secrets() == before, "a Secret has changed");

@@ -77,6 +77,11 @@ terminationMessagePolicy: FallbackToLogsOnError
 env:
   - name: CONCLAVE_KEYS_KEYFILE
     value: /run/conclave/root.keyfile
+  {{- if not (dig "console" "hosts" nil (.Values.config | default dict)) }}
+  {{- $exposed := ternary (first .Values.cluster.extraHosts) "" .Values.service.console }}
+  - name: CONCLAVE_CONSOLE_HOSTS
+    value: {{ coalesce .Values.service.consoleHost $exposed "localhost" | list | toJson | quote }}
+  {{- end }}
   {{- range $section, $settings := .Values.config }}
   {{- range $key, $value := $settings }}
   - name: {{ printf "CONCLAVE_%s_%s" $section $key | upper | quote }}
