@@ -51,6 +51,8 @@ impl Drop for Part {
 /// # Errors
 /// On failure, the existing file is unchanged.
 pub async fn replace(file: &Path, pieces: BackupChunks) -> Result<BackupChecksum, DestinationError> {
+    // Replacing a link would leave the backup itself unchanged.
+    let file = file.canonicalize().map_err(DestinationError::file("read", file))?;
     let name = file.file_name().and_then(|name| name.to_str());
     let name = name.ok_or_else(|| DestinationError::Address(file.display().to_string()))?;
     let directory = file.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));

@@ -12,7 +12,7 @@ const RESCUED: &str = "-rescued-n";
 const NAME_SUFFIX: &str = ".backup";
 
 /// The name of a backup, such as `conclave-7f0c1c9e-e1-i48211907.backup`. An incremental backup based on that backup
-/// would be named `conclave-7f0c1c9e-e1-i48213550-since-i48211907.backup`. Within a cluster, names sort
+/// would be named `conclave-7f0c1c9e-e1-i48213550-since-i48211907.backup`. Within a history, names sort
 /// chronologically.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct BackupName {

@@ -29,9 +29,34 @@ impl BackupDestination {
         let backup = self.open_single(file, meter).await?;
         let Some(name) = BackupName::of(backup.header()).full() else { return Ok(backup) };
         let increment = backup.header().clone();
-        let full = async { self.open_single(&self.find_full(&name, &increment).await?, meter).await };
-        let full = full.await.map_err(|error| DestinationError::MissingFullBackup(name, Box::new(error)))?;
+        let mut full = self.open_full(&name, &increment, meter).await;
+        if full.is_err()
+            && let Some(directory) = self.directory_of_target(file).await
+        {
+            full = Self::Directory(directory).open_full(&name, &increment, meter).await;
+        }
+        let full = full.map_err(|error| DestinationError::MissingFullBackup(name, Box::new(error)))?;
         Ok(backup.with_full(full)?)
+    }
+
+    /// Returns the directory that really holds `file`, if that is a link to a file elsewhere.
+    pub async fn directory_of_target(&self, file: &Path) -> Option<PathBuf> {
+        let Self::Directory(directory) = self else { return None };
+        let (directory, path) = (directory.clone(), directory.join(file));
+        let resolve = move || {
+            let (own, target) = (directory.canonicalize().ok()?, path.canonicalize().ok()?);
+            target.parent().filter(|parent| *parent != own).map(Path::to_owned)
+        };
+        tasks::blocking(resolve).await.ok()?
+    }
+
+    async fn open_full(
+        &self,
+        name: &BackupName,
+        increment: &BackupHeader,
+        meter: &Meter,
+    ) -> Result<OpenBackup, DestinationError> {
+        self.open_single(&self.find_full(name, increment).await?, meter).await
     }
 
     async fn open_single(&self, file: &Path, meter: &Meter) -> Result<OpenBackup, DestinationError> {

@@ -3,11 +3,12 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use types::{ClusterId, Timestamp};
+use types::Timestamp;
 
 use crate::destination::BackupDestination;
 use crate::error::DestinationError;
 use crate::file_name::BackupName;
+use crate::history::History;
 use crate::listing::{BackupInfo, Listing, Problem};
 
 /// Number of most recent complete full backups that are never deleted.
@@ -20,26 +21,34 @@ pub(crate) const MAX_REFUSALS: usize = 50;
 const DAY_MS: u64 = 24 * 60 * 60 * 1_000;
 
 impl BackupDestination {
-    /// Deletes the outdated backups of a cluster. Returns the remaining ones, and the files that could not be read or
-    /// deleted.
+    /// Deletes the outdated backups of a history. Returns the cluster's remaining backups, and the files that could
+    /// not be read or deleted.
     ///
     /// A file is deleted only if it has the name generated from its header. Someone who renames or copies a backup
-    /// wants to keep it.
+    /// wants to keep it. While there is a fork, earlier epochs are kept too, because the other side may rely on them.
     ///
     /// # Errors
     /// Fails if the destination cannot be listed.
     pub async fn prune(
         &self,
-        cluster: ClusterId,
+        history: &History,
         keep: Duration,
         verified: &[u64],
         now: Timestamp,
     ) -> Result<Listing, DestinationError> {
-        let mut listing = self.list_of(cluster).await?;
+        let mut listing = self.list_of(history.cluster).await?;
+        let (mut own, has_fork) = (listing.backups.clone(), !history.forks(&listing.backups).is_empty());
+        own.retain(|found| !has_fork || found.lineage() == history.lineage());
+        // An abandoned fork must not take the daily slots, or count toward the minimum.
+        let (own, abandoned): (Vec<_>, Vec<_>) = own.into_iter().partition(|found| history.can_select(found));
+        let expired = abandoned.into_iter().filter(|found| found.has_generated_name() && now.since(found.at) > keep);
         // Delete the oldest backups first, because their locks expire first. A full backup must be kept as long as an
         // incremental backup depends on it.
-        let (increments, full): (Vec<_>, Vec<_>) =
-            outdated(&listing.backups, keep, verified, now).into_iter().rev().partition(|name| name.since.is_some());
+        let (increments, full): (Vec<_>, Vec<_>) = outdated(&own, keep, verified, now)
+            .into_iter()
+            .rev()
+            .chain(expired.map(|found| found.name))
+            .partition(|name| name.since.is_some());
         for names in [increments, full] {
             if let Err(problem) = self.delete_unless_locked(names, &mut listing).await {
                 listing.problems.push(problem);
@@ -113,6 +122,7 @@ fn outdated(found: &[BackupInfo], keep: Duration, verified: &[u64], now: Timesta
 #[cfg(test)]
 mod tests {
     use storage::backup::ClusterEpoch;
+    use types::ClusterId;
 
     use super::*;
 

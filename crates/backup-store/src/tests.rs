@@ -16,7 +16,7 @@ use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpListener;
 use types::{ClusterId, NodeId, Timestamp};
 
-use crate::{BackupChunks, BackupDestination, BackupName, Bucket, DestinationError, Meter, S3ClientOptions};
+use crate::{BackupChunks, BackupDestination, BackupName, Bucket, DestinationError, History, Meter, S3ClientOptions};
 
 const CLUSTER: ClusterId = ClusterId([0x7f; 16]);
 
@@ -178,7 +178,10 @@ async fn retention_keeps_renamed_files_and_dependencies() {
     for (name, index, since) in renamed {
         fs::write(directory.path().join(name), backup_since(index, since).0.concat()).unwrap();
     }
-    let left = place.prune(CLUSTER, Duration::ZERO, &[], Timestamp::from_millis(u64::MAX / 2)).await.unwrap();
+    let left = place
+        .prune(&History::of(&State::default(), CLUSTER), Duration::ZERO, &[], Timestamp::from_millis(u64::MAX / 2))
+        .await
+        .unwrap();
     assert_eq!(left, place.list().await.unwrap());
     assert_eq!(left.backups.iter().map(|found| found.name.index).collect::<Vec<_>>(), [1, 2, 3, 6, 7, 8, 9]);
     assert_eq!(left.backups[0].file, Path::new("copy.backup"));
@@ -198,7 +201,9 @@ async fn retention_uses_backup_time_not_mtime() {
         file.set_modified(UNIX_EPOCH + day(6)).unwrap();
     }
     let now = Timestamp::from_millis(day(8).as_millis().try_into().unwrap());
-    let left = async |cluster, keep| place.prune(cluster, keep, &[], now).await.unwrap().backups.len();
+    let left = async |cluster, keep| {
+        place.prune(&History::of(&State::default(), cluster), keep, &[], now).await.unwrap().backups.len()
+    };
     assert_eq!(left(CLUSTER, DAY * 30).await, 7);
     // Another cluster whose ID starts with the same digits.
     let mut other = CLUSTER;
@@ -217,7 +222,10 @@ async fn undeleted_incremental_backup_pins_full() {
     }
     // A file whose header cannot be read is never deleted.
     fs::write(directory.path().join("conclave-7f7f7f7f-e1-i4-since-i3.backup"), "unreadable").unwrap();
-    let left = place.prune(CLUSTER, Duration::ZERO, &[], Timestamp::from_millis(u64::MAX / 2)).await.unwrap();
+    let left = place
+        .prune(&History::of(&State::default(), CLUSTER), Duration::ZERO, &[], Timestamp::from_millis(u64::MAX / 2))
+        .await
+        .unwrap();
     assert_eq!(left.backups.iter().map(|found| found.name.index).collect::<Vec<_>>(), [3, 5, 6, 7]);
     assert_eq!((left.problems.len(), names(directory.path()).len()), (1, 5));
 }

@@ -236,6 +236,8 @@ pub enum DestinationFault {
     Unreadable(String),
     /// The latest backup is missing or truncated. Holds its name.
     Missing(String),
+    /// Some backups belong to another history. Holds its ID and its newest file.
+    Fork(String),
 }
 
 /// A node that has redeemed a join token and is not a full member yet.

@@ -24,7 +24,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("rotators", &["rotation", "proto"]),
     ("audit", &["key-service", "storage", "proto"]),
     ("cloudwatch", &["state", "audit"]),
-    ("backup-store", &["key-service", "storage", "net"]),
+    ("backup-store", &["key-service", "state", "storage", "net"]),
     (
         "service",
         &[

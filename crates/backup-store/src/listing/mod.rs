@@ -81,12 +81,7 @@ impl BackupDestination {
             Self::Directory(directory) => directory::list(directory).await?,
             Self::Bucket(bucket) => list_bucket(bucket).await?,
         };
-        let order = |found: &BackupInfo| {
-            let preference = (found.is_whole, found.name.since.is_none(), found.has_generated_name());
-            (found.cluster.0, found.position(), preference, found.file.clone())
-        };
-        listing.backups.sort_by_cached_key(order);
-        listing.problems.sort_by(|one, other| one.file.cmp(&other.file));
+        listing.sort();
         Ok(listing)
     }
 
@@ -99,6 +94,23 @@ impl BackupDestination {
 }
 
 impl Listing {
+    /// Adds the listing of another directory. Its files are named by their absolute paths.
+    pub fn include(&mut self, directory: &Path, other: Self) {
+        let backups = other.backups.into_iter().map(|found| BackupInfo { file: directory.join(&found.file), ..found });
+        self.backups.extend(backups);
+        self.problems
+            .extend(other.problems.into_iter().map(|found| Problem { file: directory.join(&found.file), ..found }));
+        self.sort();
+    }
+
+    fn sort(&mut self) {
+        self.backups.sort_by_cached_key(|found| {
+            let preference = (found.is_whole, found.name.since.is_none(), found.has_generated_name());
+            (found.cluster.0, found.position(), preference, found.file.clone())
+        });
+        self.problems.sort_by(|one, other| one.file.cmp(&other.file));
+    }
+
     /// Summarizes the problems on one line, or returns `None` if there are none.
     pub fn problem_summary(&self) -> Option<String> {
         let mut named: Vec<String> = self.problems.iter().take(SUMMARIZED_PROBLEMS).map(ToString::to_string).collect();
@@ -125,9 +137,14 @@ impl BackupInfo {
         Self { file: file.to_owned(), name: BackupName::of(header), cluster, founding, bytes, at, is_whole }
     }
 
-    /// Returns the epoch and the log index, which order the backups of a cluster.
+    /// Returns the epoch and the log index, which order the backups of one [history](crate::History).
     pub const fn position(&self) -> (u64, u64) {
         (self.name.epoch, self.name.index)
+    }
+
+    /// Returns whether the backup was read from a stopped node's data directory.
+    pub fn is_rescued(&self) -> bool {
+        self.file.file_name().and_then(|name| name.to_str()).is_some_and(BackupName::is_rescued)
     }
 
     /// Returns whether the file still has the name under which it was written.

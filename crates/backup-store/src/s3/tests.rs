@@ -14,7 +14,7 @@ use super::retry::ATTEMPTS;
 use super::*;
 use crate::destination::blocking;
 use crate::retention::MAX_REFUSALS;
-use crate::{BackupDestination, StoredBackup};
+use crate::{BackupDestination, History, StoredBackup};
 
 const CLUSTER: ClusterId = ClusterId([0x7f; 16]);
 const BEGINNING: u64 = 1_700_000_000_000;
@@ -43,7 +43,7 @@ async fn put(store: &S3ClientOptions, index: u64) -> Result<StoredBackup, Destin
 /// Runs retention at a time when all but the last three backups are outdated.
 async fn apply_retention(fake: &Fake) {
     let (keep, now) = (Duration::from_hours(1), Timestamp::from_millis(2 * BEGINNING));
-    place(&fake.store()).prune(CLUSTER, keep, &[], now).await.unwrap();
+    place(&fake.store()).prune(&History::of(&state::State::default(), CLUSTER), keep, &[], now).await.unwrap();
 }
 
 async fn download(fake: &Fake, key: &str) -> Result<Vec<u8>, String> {

@@ -29,6 +29,9 @@ pub struct RestoreArgs {
     /// Restore secrets as of this time, such as 2026-12-24T02:00Z [default: the newest backup].
     #[arg(long, value_name = "TIME", value_parser = parse_timestamp)]
     pub at: Option<Timestamp>,
+    /// History to continue if the backups have forked. `conclave backup list` shows the IDs.
+    #[arg(long, value_name = "ID")]
+    pub history: Option<String>,
     /// Keyfile that unsealed the cluster at the time of the backup. It is copied to the node, except for a clone.
     #[arg(long, value_name = "FILE")]
     pub keyfile: Option<PathBuf>,

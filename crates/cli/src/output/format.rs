@@ -56,7 +56,7 @@ pub(crate) fn date(at: SystemTime) -> String {
 }
 
 /// Formats a timestamp as RFC 3339, to the second.
-pub(crate) fn format_timestamp(at: Timestamp) -> String {
+pub fn format_timestamp(at: Timestamp) -> String {
     let moment = i64::try_from(at.as_millis()).ok().and_then(|ms| jiff::Timestamp::from_millisecond(ms).ok());
     moment.map(|moment| moment.strftime("%Y-%m-%dT%H:%M:%SZ").to_string()).unwrap_or_default()
 }

@@ -16,6 +16,8 @@ use clap::ValueEnum;
 use serde::Serialize;
 use types::report::Usage;
 
+pub use self::format::format_timestamp;
+
 /// The environment variable that sets the default output format.
 const OUTPUT_VARIABLE: &str = "CONCLAVE_OUTPUT";
 /// The number of spaces between columns.

@@ -209,7 +209,9 @@ impl Reader<'_> {
         let (header, barrier) = (&states.newest().header, &states.unsealed.barrier);
         for name in ManifestName::all_in(files, header.cluster) {
             let (file, term) = (name.to_string(), name.term());
-            if !name.is_of(header.founding.epoch, header.founding.lineage) && name.epoch() >= header.founding.epoch {
+            let is_ancestor = name.epoch() < header.founding.epoch
+                && states.newest().history().may_include(|lineage| name.is_of(name.epoch(), lineage));
+            if !name.is_of(header.founding.epoch, header.founding.lineage) && !is_ancestor {
                 self.skipped.push(format!("audit/{file}: it was written after a different restore"));
             } else if !barrier.terms().contains(&term) {
                 self.skipped.push(format!("audit/{file}: the backup does not have barrier key term {term}"));

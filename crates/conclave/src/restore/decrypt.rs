@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use backup_store::{Meter, OpenBackup, describe_providers};
+use backup_store::{History, Meter, OpenBackup, describe_providers};
 use cli::keyring::{keyfile, unseal};
 use cli::output::progress::Progress;
 use cli::{EnteredCredential, RestoreArgs};
@@ -12,13 +12,14 @@ use key_service::pkcs11::Token;
 use key_service::{Barrier, Keyring, Unsealed};
 use server::AvailableProviders;
 use service::Given;
-use state::{Lineage, State};
+use state::{Ancestor, Lineage, State};
 use storage::Head;
 use storage::backup::BackupHeader;
 use types::Plaintext;
 use types::report::Usage;
 
 use super::audit_trail::AuditRestore;
+use super::forks;
 use super::selection::{Position, SKIP_ADVICE, Source, Sources};
 
 const UNKNOWN_ANCESTRY: &str = "the cluster was restored more than once since the chosen backup, and this backup does not record whether it \
@@ -38,6 +39,12 @@ pub(super) struct DecryptedBackup {
     pub(super) state: State,
 }
 
+impl DecryptedBackup {
+    pub(super) fn history(&self) -> History {
+        History::of(&self.state, self.header.cluster)
+    }
+}
+
 /// The backups whose states a restore merges.
 pub(super) struct RestoreInputs {
     /// Empty until the audit files have been read with these keys.
@@ -50,6 +57,8 @@ pub(super) struct RestoreInputs {
     pub(super) unsealed: Unsealed,
     /// The files that were skipped although they may be newer, with the reasons.
     pub(super) passed_over: Vec<String>,
+    /// See [`state::Founding::known_backups`].
+    pub(super) known_backups: Vec<Ancestor>,
 }
 
 impl RestoreInputs {
@@ -120,7 +129,8 @@ fn lineage_of(header: &BackupHeader) -> Option<Lineage> {
 /// backup to an older one.
 pub(super) async fn open(sources: &Sources, args: &RestoreArgs, progress: &Progress) -> anyhow::Result<RestoreInputs> {
     let mut failures = Failures { may_skip: args.skip_unreadable, all: Vec::new() };
-    let mut entered = None;
+    let (mut entered, known_backups) = (None, sources.known_backups());
+    let sources = &Box::pin(select_history(sources, args, &mut entered, progress)).await?;
     for source in &sources.candidates {
         if let Some(found) = &source.listed {
             failures.allow_fallback_to(found.position())?;
@@ -144,9 +154,25 @@ pub(super) async fn open(sources: &Sources, args: &RestoreArgs, progress: &Progr
         };
         match read_chosen(backup, &keys, newest).await {
             Ok((chosen, newest, unsealed)) => {
+                if sources.is_named_file() {
+                    let newest = newest.as_ref().unwrap_or(&chosen);
+                    unrelated.extend(forks::check_named_file(
+                        sources,
+                        &chosen.header,
+                        (&newest.header, &newest.history()),
+                    )?);
+                }
                 let failed = failures.all.into_iter().map(|failure| failure.text);
                 let passed_over = sources.skipped.iter().cloned().chain(failed).chain(unrelated).collect();
-                return Ok(RestoreInputs { audit: Arc::default(), chosen, newest, unsealed, passed_over });
+                return Ok(RestoreInputs {
+                    audit: Arc::default(),
+                    chosen,
+                    newest,
+                    unsealed,
+
+                    passed_over,
+                    known_backups,
+                });
             }
             Err(error) => failures.add(source, &error),
         }
@@ -155,6 +181,36 @@ pub(super) async fn open(sources: &Sources, args: &RestoreArgs, progress: &Progr
     let is_candidate = |failure: &&Failure| sources.candidates.iter().any(|source| source.file == failure.file);
     let first = failures.all.iter().find(is_candidate).map(|failure| failure.text.clone());
     Err(anyhow::Error::msg(first.unwrap_or_else(|| "no backup found".to_owned())))
+}
+
+/// Narrows `sources` to one history. Ancestry is encrypted, so this may ask for keys, which it leaves in `entered`.
+async fn select_history(
+    sources: &Sources,
+    args: &RestoreArgs,
+    entered: &mut Option<UnsealKeys>,
+    progress: &Progress,
+) -> anyhow::Result<Sources> {
+    let mut first_error = None;
+    for witness in forks::witnesses(sources, args)? {
+        let read = match sources.open(&witness.into(), progress.meter()).await {
+            Ok(backup) => {
+                let keys = entered.take().map_or_else(|| UnsealKeys::of(args, &backup.header().keyring), Ok)?;
+                progress.phase("comparing histories");
+                read_with_own_keyring(backup, entered.insert(keys)).await
+            }
+            Err(error) => Err(error),
+        };
+        match read {
+            // A backup that someone took of a drill never continues a real history.
+            Ok((backup, _)) if backup.state.is_drill() && args.history.is_none() => {
+                return Err(forks::drill_is_newest(sources, witness));
+            }
+            Ok((backup, _)) => return forks::follow(sources, &backup.history(), witness, args),
+            Err(error) => _ = first_error.get_or_insert_with(|| error.context(witness.file.display().to_string())),
+        }
+    }
+    let advice = "cannot tell which history to restore. Fix the problem, or name a backup file";
+    first_error.map_or_else(|| Ok(sources.clone()), |error| Err(error.context(advice)))
 }
 
 /// The backups that could not be used.

@@ -81,7 +81,7 @@ impl RestoredCluster {
             former: remains.former(),
             keyring: Some((keyring.encode().into(), chain.into())),
         };
-        let state = start_epoch(state, found, args.drill)?;
+        let state = start_epoch(state, found, args.drill)?.with_known_backups(&states.known_backups);
         let (keyfile, token, barrier) = (args.keyfile.clone(), args.token()?, Arc::new(barrier));
         let audit = states.audit.clone();
         Ok(Self {

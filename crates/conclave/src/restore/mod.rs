@@ -13,6 +13,7 @@ mod audit_trail;
 mod client_cas;
 mod decrypt;
 pub(crate) mod first_node;
+mod forks;
 mod former_members;
 mod rehearsal;
 pub(crate) mod revocation;
@@ -55,7 +56,8 @@ async fn restore(args: &RestoreArgs, output: Output) -> anyhow::Result<()> {
     let progress = Progress::start();
     let mut states = Box::pin(decrypt::open(&sources, args, &progress)).await?;
     progress.phase("reading the audit trail");
-    states.audit = Box::pin(AuditRestore::read(&sources.place, &states, args, now)).await?.into();
+    let audit_place = sources.audit_place(&states.newest().header).await;
+    states.audit = Box::pin(AuditRestore::read(&audit_place, &states, args, now)).await?.into();
     let mut state = merged_state(&states)?;
     if !args.regions.is_empty() {
         state.override_regions(cli::operator::regions(&args.regions)?);

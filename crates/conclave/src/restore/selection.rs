@@ -1,13 +1,16 @@
 //! Finds the backups for a restore: the requested one, and newer ones that record later revocations.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::PathBuf;
 
 use anyhow::Context;
-use backup_store::{BackupDestination, BackupInfo, BackupName, Listing, Meter, OpenBackup};
+use backup_store::{
+    BackupDestination, BackupInfo, BackupName, Listing, Meter, OpenBackup, Problem, newest_of_each_history,
+};
 use cli::RestoreArgs;
 use cli::store::{locate, resolve_location};
+use state::Ancestor;
 use storage::backup::{BackupError, BackupHeader};
 use types::report::Usage;
 
@@ -22,22 +25,22 @@ const MAX_NAMED_POSITION: Position = (1 << 16, 1 << 56);
 pub(super) type Position = (u64, u64);
 
 /// The backups available to a restore.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Sources {
     /// The directory or the bucket prefix that holds the backups.
-    pub(super) place: BackupDestination,
+    place: BackupDestination,
     /// The file whose secrets are restored, followed by its fallbacks from newest to oldest. Never empty.
     pub(super) candidates: Vec<Source>,
     /// The files skipped because of `--skip-unreadable`, with their errors.
     pub(super) skipped: Vec<String>,
     /// All of the cluster's backups, oldest first.
-    backups: Vec<BackupInfo>,
+    pub(super) backups: Vec<BackupInfo>,
     /// The names of the files whose headers are unreadable.
     unreadable: Vec<BackupName>,
 }
 
 /// A backup file.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Source {
     pub(super) file: PathBuf,
     /// `None` if the operator named this file explicitly.
@@ -61,9 +64,45 @@ impl Sources {
         positions.fold((0, 0), |(epoch, index), position| (epoch.max(position.0), index.max(position.1)))
     }
 
+    pub(super) fn is_named_file(&self) -> bool {
+        self.candidates.iter().any(|source| source.listed.is_none())
+    }
+
+    /// Returns the newest backup of each history, for the new epoch to record.
+    pub(super) fn known_backups(&self) -> Vec<Ancestor> {
+        let newest = newest_of_each_history(self.backups.iter());
+        newest.into_iter().map(|found| Ancestor { lineage: found.lineage(), index: found.name.index }).collect()
+    }
+
+    /// Returns a copy with only the backups of one history.
+    pub(super) fn filtered(&self, belongs: impl Fn(&BackupInfo) -> bool) -> anyhow::Result<Self> {
+        let mut kept = self.clone();
+        kept.backups.retain(&belongs);
+        kept.candidates.retain(|source| {
+            let mut listed = self.backups.iter().filter(|found| found.file == source.file);
+            source.listed.as_ref().map_or_else(|| listed.all(&belongs), &belongs)
+        });
+        anyhow::ensure!(!kept.candidates.is_empty(), "the requested file or time has no backup in this history");
+        ensure_newest_is_committed(&kept.backups)?;
+        Ok(kept)
+    }
+
     /// Returns the backups after `chosen`, newest first.
     pub(super) fn newer_than(&self, chosen: &BackupHeader) -> Vec<&BackupInfo> {
         self.backups.iter().rev().filter(|found| found.position() > (chosen.founding.epoch, chosen.index)).collect()
+    }
+
+    /// Returns the destination that holds the audit files for `backup`, which may have been reached through a link.
+    pub(super) async fn audit_place(&self, backup: &BackupHeader) -> BackupDestination {
+        let found =
+            self.backups.iter().rfind(|found| (found.founding, found.name.index) == (backup.founding, backup.index));
+        if let Some(found) = found
+            && let Some(directory) = self.place.directory_of_target(&found.file).await
+            && self.place.audit_files().await.is_ok_and(|files| files.is_empty())
+        {
+            return BackupDestination::Directory(directory);
+        }
+        self.place.clone()
     }
 
     /// Opens a backup and reads its header.
@@ -89,7 +128,7 @@ pub(super) async fn choose(args: &RestoreArgs) -> anyhow::Result<Sources> {
     let metadata = fs::metadata(&args.from).with_context(|| format!("cannot read {}", args.from))?;
     if metadata.is_dir() {
         let place = resolve_location(&args.from, &args.store)?;
-        let listing = place.list().await?;
+        let listing = follow_links(&place, place.list().await?).await;
         return from_destination(place, listing, args);
     }
     let (place, file) = locate(&args.from, &args.store)?;
@@ -127,13 +166,31 @@ async fn with_neighbors(
     let cluster = backup.header().cluster;
     drop(backup);
     match place.list_of(cluster).await {
-        Ok(listing) => from_named_file(place, file, listing, args),
+        Ok(listing) => {
+            let listing = follow_links(&place, listing).await;
+            from_named_file(place, file, listing, args)
+        }
         Err(error) => {
             let error = format!("cannot look for newer backups next to {}: {}", args.from, error.with_causes());
             anyhow::ensure!(args.skip_unreadable, "{error}. {SKIP_ADVICE}");
             Ok(Sources { skipped: vec![error], ..from_named_file(place, file, Listing::default(), args)? })
         }
     }
+}
+
+/// Adds the backups beside the targets of symbolic links, because they may record later revocations.
+async fn follow_links(place: &BackupDestination, mut listing: Listing) -> Listing {
+    let mut directories = BTreeMap::new();
+    for found in &listing.backups {
+        directories.extend(place.directory_of_target(&found.file).await.map(|directory| (directory, found.cluster)));
+    }
+    for (directory, cluster) in directories {
+        match BackupDestination::Directory(directory.clone()).list_of(cluster).await {
+            Ok(beside) => listing.include(&directory, beside),
+            Err(error) => listing.problems.push(Problem { file: directory, error: error.with_causes() }),
+        }
+    }
+    listing
 }
 
 fn from_named_file(
@@ -175,7 +232,8 @@ fn from_destination(place: BackupDestination, listing: Listing, args: &RestoreAr
     );
     ensure_newest_is_committed(&listing.backups)?;
     let in_time = listing.backups.iter().rev().filter(|found| args.at.is_none_or(|at| found.at <= at));
-    let candidates: Vec<Source> = in_time.map(Source::from).collect();
+    // Backups beside the targets of links supply only revocations.
+    let candidates: Vec<Source> = in_time.filter(|found| found.file.is_relative()).map(Source::from).collect();
     anyhow::ensure!(
         !candidates.is_empty(),
         "all backups are later than the requested time; the oldest is {}",
@@ -190,11 +248,10 @@ fn from_destination(place: BackupDestination, listing: Listing, args: &RestoreAr
 /// A rescued backup is dated by its last log entry. If a regular backup was taken after that and has a shorter log, the
 /// entry was never committed, and the rescued backup may lack acknowledged writes and revocations.
 fn ensure_newest_is_committed(backups: &[BackupInfo]) -> anyhow::Result<()> {
-    let is_rescued = |found: &BackupInfo| found.file.to_str().is_some_and(BackupName::is_rescued);
-    let Some(rescued) = backups.last().filter(|found| is_rescued(found)) else { return Ok(()) };
+    let Some(rescued) = backups.last().filter(|found| found.is_rescued()) else { return Ok(()) };
     let is_later = |other: &&BackupInfo| {
-        !is_rescued(other)
-            && other.founding.epoch == rescued.founding.epoch
+        !other.is_rescued()
+            && other.founding == rescued.founding
             && other.position() < rescued.position()
             && other.at > rescued.at
     };
@@ -210,7 +267,7 @@ fn ensure_newest_is_committed(backups: &[BackupInfo]) -> anyhow::Result<()> {
 }
 
 fn unreadable_names(listing: &Listing) -> Vec<BackupName> {
-    listing.problems.iter().filter_map(|problem| BackupName::parse(problem.file.to_str()?)).collect()
+    listing.problems.iter().filter_map(|problem| BackupName::parse(problem.file.file_name()?.to_str()?)).collect()
 }
 
 /// Returns the unreadable files, or fails unless the operator has agreed to skip them. Any of them may be the newest

@@ -43,6 +43,13 @@ pub(super) fn destination(facts: &ClusterFacts) -> Vec<Finding> {
                 format!("node {id} finds the latest backup, {name}, missing or truncated"),
                 "Check that all nodes share the destination. If the file is lost, the next backup clears this",
             ),
+            // Every node sees the same files.
+            DestinationFault::Fork(_) if !node.is_leader => return None,
+            DestinationFault::Fork(fork) => (
+                Severity::Problem,
+                format!("the backup destination has backups from another history, so a restore cannot choose: {fork}"),
+                "Stop the copy of this cluster that wrote them, and move those files to another directory",
+            ),
             DestinationFault::Unreadable(files) => (
                 Severity::Problem,
                 format!("node {id} cannot read files in the backup destination: {files}"),

@@ -24,8 +24,8 @@ use crate::secrets::change_history::ChangeHistory;
 use crate::state::State;
 use crate::store::table::{Check, Stored, Table, ensure};
 
-/// The number of log indexes reserved for an epoch. The next epoch starts at a multiple of this number. No cluster
-/// writes this many entries after its last backup.
+/// The number of log indexes reserved for an epoch. The next epoch's range starts at a multiple of this number. No
+/// cluster writes half as many entries after its last backup.
 pub const INDEXES_PER_EPOCH: u64 = 1 << 40;
 /// The level that introduced restores.
 const SINCE: Level = Level(2);
@@ -33,7 +33,9 @@ const SINCE: Level = Level(2);
 const ANCESTORS_SINCE: Level = Level(3);
 /// The first level that stores [`Founding::drill`] and [`Founding::recovered`].
 const DRILLS_SINCE: Level = Level(4);
-/// Maximum length of [`Founding::ancestors`]. The oldest ones are dropped.
+/// The first level that stores [`Founding::known_backups`].
+const KNOWN_BACKUPS_SINCE: Level = Level(4);
+/// Maximum length of [`Founding::ancestors`] and [`Founding::known_backups`]. The oldest ones are dropped.
 const MAX_ANCESTORS: usize = 1_000;
 
 /// A random ID for one epoch of a cluster, generated during the restore.
@@ -41,6 +43,15 @@ const MAX_ANCESTORS: usize = 1_000;
 pub struct Lineage(pub [u8; 16]);
 
 random_id!(Lineage);
+
+impl Lineage {
+    /// Returns where the epoch starts within its range of log indexes. Backups are named after their epoch and index, so
+    /// two restores of one backup would overwrite each other's files if they started at the same index.
+    fn index_offset(self) -> u64 {
+        let [a, b, c, d, ..] = self.0;
+        u64::from(u32::from_be_bytes([a, b, c, d])) * (INDEXES_PER_EPOCH >> 33)
+    }
+}
 
 /// The record of the most recent restore.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -69,6 +80,16 @@ pub struct Founding {
     /// True if the epoch continues from a surviving node of a cluster that was allowed to take backups. Below level 4,
     /// a recovery is recorded as a restore.
     pub recovered: bool,
+    /// The newest backup of each history that the restore found. Empty after a recovery, and below level 4.
+    pub known_backups: Vec<Ancestor>,
+}
+
+impl Founding {
+    /// Returns the parent epoch and its ancestors, most recent first.
+    pub fn ancestry(&self) -> impl Iterator<Item = Ancestor> {
+        let parent = Ancestor { lineage: self.parent, index: self.parent_index };
+        std::iter::once(parent).chain(self.ancestors.iter().copied())
+    }
 }
 
 /// An earlier epoch that a state descends from.
@@ -154,12 +175,18 @@ impl State {
         reaches_first_epoch.then_some(false)
     }
 
-    /// Returns the parent epoch and its ancestors, most recent first.
     fn ancestry(&self) -> impl Iterator<Item = Ancestor> {
-        self.founding.iter().flat_map(|founding| {
-            let parent = Ancestor { lineage: founding.parent, index: founding.parent_index };
-            std::iter::once(parent).chain(founding.ancestors.iter().copied())
-        })
+        self.founding.iter().flat_map(|founding| founding.ancestry())
+    }
+
+    /// Sets [`Founding::known_backups`] in the result of [`Self::start_epoch`].
+    #[must_use]
+    pub fn with_known_backups(mut self, newest_first: &[Ancestor]) -> Self {
+        if let Some(founding) = &mut self.founding {
+            Arc::make_mut(founding).known_backups = newest_first.iter().copied().take(MAX_ANCESTORS).collect();
+        }
+        self.downgrade_founding(self.level());
+        self
     }
 
     /// Drops the fields that `level` cannot store.
@@ -171,6 +198,10 @@ impl State {
         if let Some(founding) = self.founding.as_mut().filter(|founding| level < DRILLS_SINCE && founding.recovered) {
             Arc::make_mut(founding).recovered = false;
         }
+        let is_affected = |founding: &Founding| level < KNOWN_BACKUPS_SINCE && !founding.known_backups.is_empty();
+        if let Some(founding) = self.founding.as_mut().filter(|founding| is_affected(founding)) {
+            Arc::make_mut(founding).known_backups.clear();
+        }
     }
 
     /// Returns the initial state of a new epoch, which starts at the log index in its [`Founding`]. Returns `None` if
@@ -181,7 +212,7 @@ impl State {
         self.cluster.as_ref()?;
         let epoch = last_epoch.max(self.epoch()).saturating_add(1);
         let last_index = last_index.max(from_index).max(self.last_index());
-        let index = (last_index | (INDEXES_PER_EPOCH - 1)).saturating_add(1);
+        let index = (last_index | (INDEXES_PER_EPOCH - 1)).saturating_add(1 + lineage.index_offset());
         self.proposals = Proposals { forgotten_through: index, ..Proposals::default() };
         (self.boots, self.certificates) = (Table::default(), Table::default());
         // A token may have been revoked or used after the state was saved.
@@ -209,6 +240,7 @@ impl State {
             ancestors,
             drill: self.is_drill(),
             recovered: false,
+            known_backups: Vec::new(),
         };
         self.founding = Some(Arc::new(founding));
         self.downgrade_founding(self.level());

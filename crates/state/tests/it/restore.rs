@@ -73,19 +73,19 @@ fn new_epoch_continues_and_drops_proposal_results() {
 
     let mut founded = restored_node(node.state.clone().start_epoch(found(1)).unwrap(), node.now);
     let founding = founded.state.founding().unwrap().clone();
-    assert_eq!((founding.epoch, founding.lineage, founding.index), (2, Lineage([1; 16]), EPOCH_SPAN));
+    assert_eq!((founding.epoch, founding.lineage, founding.index / EPOCH_SPAN), (2, Lineage([1; 16]), 1));
     assert_eq!(founded.state.level(), Level(2));
     assert!(founded.state.proposals().is_empty() && founded.state.history().is_none());
     assert_eq!(founded.state.node_boot(NodeId(1)), None);
     let keyring = founded.state.keyring().unwrap();
-    assert_eq!((keyring.revision, keyring.index, &keyring.sealed), (1, EPOCH_SPAN, &bytes("sealed keyring")));
+    assert_eq!((keyring.revision, keyring.index, &keyring.sealed), (1, founding.index, &bytes("sealed keyring")));
 
     assert_eq!(founded.apply(late), Err(Refusal::Forgotten));
     founded.put("a", "2", "v2", "AWSCURRENT").unwrap();
 
     let last = RestoreParams { last_epoch: 7, last_index: 5 * EPOCH_SPAN, ..found(2) };
     let again = founded.state.clone().start_epoch(last).unwrap();
-    assert_eq!((again.epoch(), again.founding().unwrap().index), (8, 6 * EPOCH_SPAN));
+    assert_eq!((again.epoch(), again.founding().unwrap().index / EPOCH_SPAN), (8, 6));
     assert_eq!(again.keyring().unwrap().revision, 2);
     assert_eq!(State::default().start_epoch(found(1)), None);
 }
@@ -354,4 +354,22 @@ fn clone_gets_own_keys_without_side_effects() {
     assert!(copy.state.rotation_job(copy.secret("a").uid).is_none());
     assert!(copy.state.keyring().is_none() && copy.state.founding().unwrap().former.is_empty());
     assert_eq!(copy.state.secret_count(), node.state.secret_count());
+}
+
+#[test]
+fn two_restores_of_one_backup_use_different_indexes() {
+    let start = |lineage| Node::new().state.start_epoch(found(lineage)).unwrap().founding().unwrap().index;
+    assert!(start(1).abs_diff(start(2)) > 1_000_000);
+    assert!(start(0) >= EPOCH_SPAN && start(u8::MAX) < EPOCH_SPAN * 3 / 2);
+}
+
+#[test]
+fn known_backups_are_stored_only_from_level_4() {
+    let known = [state::Ancestor { lineage: None, index: 9 }];
+    let mut node = restored_node(restored_three_times(Level(4)).with_known_backups(&known), START);
+    assert_eq!(node.state.founding().unwrap().known_backups, known);
+    node.run(Command::SetLevel(SetLevel { from: Level(4), to: Level(3), held: true })).unwrap();
+    for state in [node.state, restored_three_times(Level(3)).with_known_backups(&known)] {
+        assert_eq!(state.founding().unwrap().known_backups, []);
+    }
 }

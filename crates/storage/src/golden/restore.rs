@@ -32,6 +32,7 @@ fn epoch_records_match_golden() {
         ancestors: Vec::new(),
         drill: false,
         recovered: false,
+        known_backups: Vec::new(),
     };
     let again = Founding {
         epoch: 3,
@@ -45,6 +46,7 @@ fn epoch_records_match_golden() {
         ancestors: Vec::new(),
         drill: false,
         recovered: false,
+        known_backups: Vec::new(),
     };
     let ancestors = vec![Ancestor { lineage: Some(FIRST), index: 7 }, Ancestor { lineage: None, index: 3 }];
     let with_ancestors = Founding { ancestors, ..again.clone() };

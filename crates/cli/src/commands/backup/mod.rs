@@ -6,6 +6,7 @@ pub(crate) mod rescue;
 mod schedule;
 pub mod store;
 
+use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::{BufReader, Write};
 use std::ops::ControlFlow;
@@ -227,8 +228,8 @@ struct Row {
     facts: Result<BackupFileInfo, String>,
 }
 
-#[derive(Clone, Copy)]
 struct BackupFileInfo {
+    history: Option<String>,
     bytes: u64,
     at: Timestamp,
     is_whole: bool,
@@ -236,7 +237,12 @@ struct BackupFileInfo {
 
 impl From<&BackupInfo> for Row {
     fn from(found: &BackupInfo) -> Self {
-        let facts = BackupFileInfo { bytes: found.bytes, at: found.at, is_whole: found.is_whole };
+        let facts = BackupFileInfo {
+            history: Some(found.history_id()),
+            bytes: found.bytes,
+            at: found.at,
+            is_whole: found.is_whole,
+        };
         Self { name: found.file.display().to_string(), facts: Ok(facts) }
     }
 }
@@ -249,24 +255,37 @@ impl From<&Problem> for Row {
 
 impl From<&ListedBackup> for Row {
     fn from(listed: &ListedBackup) -> Self {
-        let facts =
-            BackupFileInfo { bytes: listed.bytes, at: Timestamp::from_millis(listed.at_ms), is_whole: listed.whole };
+        let facts = BackupFileInfo {
+            history: listed.history.clone(),
+            bytes: listed.bytes,
+            at: Timestamp::from_millis(listed.at_ms),
+            is_whole: listed.whole,
+        };
         Self { name: listed.name.clone(), facts: listed.error.clone().map_or(Ok(facts), Err) }
     }
 }
 
 fn list(rows: Vec<Row>, output: Output) -> anyhow::Result<()> {
     let json = |Row { name, facts }: &Row| match facts {
-        Ok(facts) => {
-            json!({ "name": name, "bytes": facts.bytes, "at": format_timestamp(facts.at), "whole": facts.is_whole })
-        }
+        Ok(facts) => json!({
+            "name": name,
+            "bytes": facts.bytes,
+            "at": format_timestamp(facts.at),
+            "whole": facts.is_whole,
+            "history": facts.history,
+        }),
         Err(error) => json!({ "name": name, "bytes": null, "at": null, "whole": false, "error": error }),
     };
     let json: Vec<Value> = rows.iter().map(json).collect();
+    let histories: BTreeSet<_> = rows.iter().filter_map(|row| row.facts.as_ref().ok()?.history.as_ref()).collect();
     let cells = |Row { name, facts }: &Row| match facts {
         Ok(facts) => {
-            let remark = if facts.is_whole { "" } else { "truncated: not a usable backup" };
-            [name.clone(), format_timestamp(facts.at), size(facts.bytes), remark.to_owned()]
+            let remark = match &facts.history {
+                _ if !facts.is_whole => "truncated: not a usable backup".to_owned(),
+                Some(id) if histories.len() > 1 => format!("history {id}"),
+                _ => String::new(),
+            };
+            [name.clone(), format_timestamp(facts.at), size(facts.bytes), remark]
         }
         Err(error) => [name.clone(), "-".to_owned(), "-".to_owned(), format!("unreadable: {error}")],
     };

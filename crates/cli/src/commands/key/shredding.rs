@@ -62,12 +62,18 @@ async fn scheduled_backups(client: &Client) -> Result<Option<ListBackupsResponse
     Ok(Some(client.backups().list_backups(ListBackupsRequest {}).await?))
 }
 
-/// Counts the backups that may contain the key: those taken before its destruction, and all unreadable files.
+/// Counts the backups that may contain the key: those taken before its destruction, those of other histories, and
+/// all unreadable files.
 fn describe(backups: &[ListedBackup], destroyed_index: Option<u64>) -> String {
     let may_have_key = |backup: &&ListedBackup| {
         // Nodes older than release 0.3 report only the backup's name.
         let from_name = || BackupName::parse(&backup.name).filter(|_| backup.error.is_none()).map(|name| name.index);
-        backup.log_index.or_else(from_name).zip(destroyed_index).is_none_or(|(index, destroyed)| index <= destroyed)
+        backup.diverged
+            || backup
+                .log_index
+                .or_else(from_name)
+                .zip(destroyed_index)
+                .is_none_or(|(index, destroyed)| index <= destroyed)
     };
     let unreadable =
         |backup: &ListedBackup| Some(format!("; {} is unreadable: {}", backup.name, backup.error.as_ref()?));

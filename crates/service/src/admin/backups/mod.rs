@@ -17,7 +17,9 @@ mod scheduler;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use ::backup_store::{AddressingStyle, BackupDestination, BackupInfo, Bucket, Problem, S3ClientOptions};
+use ::backup_store::{
+    AddressingStyle, BackupDestination, BackupInfo, Bucket, History, Problem, Relation, S3ClientOptions,
+};
 use api::backups::{
     BackupScheduleInput, DescribeBackupsInput, ListBackupsInput, RemoveBackupScheduleInput, RewrapBackupInput,
     SetBackupScheduleInput,
@@ -75,6 +77,11 @@ impl std::fmt::Debug for BackupDownload {
 
 /// Limits on concurrent backup searches: one per principal, since searches are not rate-limited.
 const BACKUP_SEARCHES: PoolLimits = PoolLimits { capacity: 2, share_percent: 50, waiters: 0 };
+
+/// Returns the history that this cluster continues.
+fn history(pipeline: &crate::pipeline::Pipeline<consensus::Replica>) -> History {
+    History::of(&pipeline.replicated.local_state().state, pipeline.replicated.cluster())
+}
 
 /// The runtime state of backups.
 pub(crate) struct BackupState {
@@ -174,6 +181,7 @@ pub struct DescribeBackupsOutput {
 pub struct ListBackupsOutput {
     /// This cluster's backups, oldest first.
     pub backups: Vec<BackupInfo>,
+    pub history: History,
     /// Unreadable files, which may be backups of this cluster.
     pub problems: Vec<Problem>,
     /// If set, explains why old object versions in the bucket may hold further backups.
@@ -189,7 +197,7 @@ pub struct RewrapBackupOutput {
 /// Wire representations of the schedule and its backups.
 struct ScheduleFields<'a>(&'a BackupTerms);
 struct LastBackupFields<'a>(&'a MadeBackup);
-struct BackupListEntry<'a>(Result<&'a BackupInfo, &'a Problem>);
+struct BackupListEntry<'a>(Result<&'a BackupInfo, &'a Problem>, &'a History);
 pub(crate) struct RetainedBackupFields<'a>(pub(crate) &'a KeptBackups);
 
 responses! {
@@ -226,7 +234,8 @@ responses! {
         "OpensWith": kept.0.opens_with,
     }
     ListBackupsOutput: |listed| {
-        "Backups": listed.backups.iter().map(Ok).chain(listed.problems.iter().map(Err)).map(BackupListEntry).collect::<Vec<_>>(),
+        "Backups": listed.backups.iter().map(Ok).chain(listed.problems.iter().map(Err))
+            .map(|entry| BackupListEntry(entry, &listed.history)).collect::<Vec<_>>(),
         "UnlistedVersions": listed.unlisted_versions,
     }
     BackupListEntry<'_>: |listed| {
@@ -235,6 +244,8 @@ responses! {
         "AtMs": listed.0.map_or(0, |found| found.at.as_millis()),
         "Whole": listed.0.is_ok_and(|found| found.is_whole),
         "LogIndex": listed.0.ok().map(|found| found.name.index),
+        "History": listed.0.ok().map(BackupInfo::history_id),
+        "Diverged": listed.0.is_ok_and(|found| listed.1.relation(found) != Relation::Own),
         "Error": listed.0.err().map(|problem| problem.error.as_str()),
     }
     RewrapBackupOutput: |given| {
@@ -277,7 +288,12 @@ impl Administration for ListBackups {
         let slow = format!("Listing the backups in {} timed out.", schedule.terms.to);
         let listed = listed.map_err(|_| ApiError::new(ErrorCode::ServiceUnavailable, slow))?;
         let (listing, unlisted_versions) = listed.map_err(|error| failed(error.with_causes()))?;
-        Ok(ListBackupsOutput { backups: listing.backups, problems: listing.problems, unlisted_versions })
+        Ok(ListBackupsOutput {
+            backups: listing.backups,
+            history: history(&service.pipeline),
+            problems: listing.problems,
+            unlisted_versions,
+        })
     }
 }
 

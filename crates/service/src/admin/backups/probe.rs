@@ -1,12 +1,12 @@
 //! Inspects the backup destination from this node, for the health checks.
 //!
 //! The leader verifies each backup once, when it writes it. This probe notices a backup that is deleted or damaged
-//! later, and a node that could not use the destination if it became the leader.
+//! later, a node that could not use the destination if it became the leader, and backups from a fork.
 
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::time::{Duration, Instant};
 
-use ::backup_store::BackupDestination;
+use ::backup_store::{BackupDestination, BackupInfo, Relation};
 use ::health::DestinationFault;
 use consensus::Replica;
 use state::{BackupSchedule, MadeBackup, State};
@@ -96,7 +96,11 @@ async fn probe(pipeline: &Pipeline<Replica>, schedule: &BackupSchedule, last: &M
         Ok(listing) => listing,
         Err(reason) => return Some(DestinationFault::Inaccessible(reason)),
     };
-    let is_present = listing.backups.iter().any(|found| found.is_whole && found.name.index >= last.index);
+    let history = super::history(pipeline);
+    let mut own = listing.backups.iter().filter(|found| history.relation(found) == Relation::Own);
+    let is_present = own.any(|found| found.is_whole && found.name.index >= last.index);
+    let describe = |fork: &&BackupInfo| format!("history {}, up to {}", fork.history_id(), fork.file.display());
+    let fork = history.forks(&listing.backups).first().map(describe).map(DestinationFault::Fork);
     let missing = (!is_present).then(|| DestinationFault::Missing(last.name.to_string()));
-    listing.problem_summary().map(DestinationFault::Unreadable).or(missing)
+    listing.problem_summary().map(DestinationFault::Unreadable).or(missing).or(fork)
 }

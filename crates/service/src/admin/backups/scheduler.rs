@@ -24,7 +24,7 @@ use types::{Principal, ProposalId, Reason, Timestamp, limits};
 use super::audit_export::{AuditCopier, Request};
 use super::incremental::{LastFull, series};
 use super::schedule::{is_due, is_due_for_new_epoch, is_due_for_new_provider, is_future_dated, is_overdue};
-use super::{destination, retention_period};
+use super::{destination, history, retention_period};
 use crate::pipeline::Pipeline;
 use crate::pipeline::replicated::Replicated;
 
@@ -215,7 +215,7 @@ async fn apply_retention(
     let cluster = pipeline.replicated.cluster();
     // Deletion is permanent, so do not trust a single node's clock.
     let left = match pipeline.replicated.agreed_time().await {
-        Some(now) => place.prune(cluster, retention_period(&schedule.terms), verified, now).await,
+        Some(now) => place.prune(&history(pipeline), retention_period(&schedule.terms), verified, now).await,
         None => {
             tracing::warn!("skipping backup retention: too few nodes' clocks agree with the leader's");
             place.list_of(cluster).await

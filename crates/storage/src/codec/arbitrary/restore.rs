@@ -24,8 +24,21 @@ pub(super) fn record() -> impl Strategy<Value = (RecordKey, Record)> {
     (lives, timestamp(), any::<[bool; 3]>(), vec(former, 0..3)).prop_map(move |(lives, at, flags, former)| {
         let [held, drill, recovered] = flags;
         let (lineage, parent, ancestors, (epoch, index, parent_index)) = lives;
-        let founding =
-            Founding { epoch, lineage, index, parent, parent_index, at, held, former, ancestors, drill, recovered };
+        let known_backups = ancestors.iter().rev().copied().collect();
+        let founding = Founding {
+            epoch,
+            lineage,
+            index,
+            parent,
+            parent_index,
+            at,
+            held,
+            former,
+            ancestors,
+            drill,
+            recovered,
+            known_backups,
+        };
         (key, Record::Founding(Arc::new(founding)))
     })
 }

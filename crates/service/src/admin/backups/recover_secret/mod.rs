@@ -16,7 +16,7 @@ use std::ops::ControlFlow;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use ::backup_store::{BackupInfo, DestinationError, Listing, Meter, OpenBackup};
+use ::backup_store::{BackupInfo, DestinationError, History, Listing, Meter, OpenBackup};
 use api::backups::RecoverSecretInput;
 use api::responses;
 use key_service::Barrier;
@@ -156,7 +156,7 @@ impl Service {
         let turn = turn.map_err(|_| ApiError::new(ErrorCode::ServiceUnavailable, BUSY))?;
         let place = destination::open_destination(&self.pipeline, &search.terms).await.map_err(refused)?;
         let listing = place.list_of(self.replica().cluster()).await.map_err(failed)?;
-        let found = choose(&listing, search.at)?;
+        let found = choose(&listing, &super::history(&self.pipeline), search.at)?;
         let backup = found.file.display().to_string();
         let failed = |error: DestinationError| refused(format!("Cannot read {backup}: {}.", error.with_causes()));
         let file = place.open(&found.file, &Meter::default()).await.map_err(failed)?;
@@ -184,15 +184,15 @@ impl Service {
 const NO_SCHEDULE: &str = "No backup schedule is configured, so there is no destination to search.";
 const BUSY: &str = "This node is already searching a backup. Try again later.";
 
-/// Returns the last backup that started at or before `at`. Falling back to an older one would silently return a
-/// different value, so unreadable and truncated files are errors.
-fn choose(listing: &Listing, at: Timestamp) -> Result<&BackupInfo, ApiError> {
+/// Returns the last backup of `history` that started at or before `at`. Falling back to an older one would silently
+/// return a different value, so unreadable and truncated files are errors.
+fn choose<'a>(listing: &'a Listing, history: &History, at: Timestamp) -> Result<&'a BackupInfo, ApiError> {
     if let Some(problems) = listing.problem_summary() {
         return Err(refused(format!(
             "Cannot choose a backup while files are unreadable. Fix or move them: {problems}."
         )));
     }
-    match listing.backups.iter().rfind(|found| found.at <= at) {
+    match listing.backups.iter().rfind(|found| found.at <= at && history.can_select(found)) {
         Some(found) if found.is_whole => Ok(found),
         Some(found) => Err(refused(format!("{} is truncated. Choose another time.", found.file.display()))),
         None => Err(refused("There is no backup from before that time.".to_owned())),
@@ -272,7 +272,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn recovery_never_uses_older_backup() {
+    fn recovery_never_uses_older_backup_or_fork() {
         let found = |index: u64, is_whole| BackupInfo {
             file: format!("file-{index}").into(),
             name: BackupName { cluster: "00000000".to_owned(), epoch: 1, index, since: None },
@@ -282,9 +282,12 @@ mod tests {
             at: Timestamp::from_millis(index),
             is_whole,
         };
-        let backups = vec![found(3, true), found(5, false), found(9, true)];
+        let fork = BackupInfo { founding: ClusterEpoch { epoch: 2, lineage: [2; 16] }, ..found(1, true) };
+        let backups = vec![found(3, true), found(5, false), found(9, true), fork];
+        let history = History::of(&state::State::default(), ClusterId([0; 16]));
         let mut listing = Listing { backups, problems: Vec::new() };
-        let chosen = |listing: &Listing, at| choose(listing, Timestamp::from_millis(at)).map(|found| found.name.index);
+        let chosen =
+            |listing: &Listing, at| choose(listing, &history, Timestamp::from_millis(at)).map(|found| found.name.index);
         assert_eq!([2, 3, 4, 9].map(|at| chosen(&listing, at).ok()), [None, Some(3), Some(3), Some(9)]);
         assert!(chosen(&listing, 8).unwrap_err().message.contains("file-5 is truncated"));
         listing.problems.push(Problem { file: "newest".into(), error: "Permission denied".to_owned() });

@@ -20,6 +20,8 @@ use types::{ClusterId, NodeId, Region, Timestamp};
 
 use super::*;
 
+mod histories;
+
 const AT: Timestamp = Timestamp::from_millis(1_798_070_400_000);
 /// Version 1, with node 1 as the only voter and member.
 const MEMBERSHIP: [u8; 10] = [1, 0x0a, 3, 0x0a, 1, 1, 0x12, 2, 0x08, 1];
@@ -299,7 +301,7 @@ async fn revocations_survive_two_restores() {
             RestoreParams { lineage, at: AT, from_index, last_epoch: 0, last_index: 0, level, former, keyring: None };
         state.start_epoch(found).unwrap()
     };
-    let abandoned = lost.write("abandoned", 2, &lost.state);
+    let abandoned = lost.write_at("abandoned", 2, 0, &lost.state);
     lost.write("third-epoch", 9, &restored(restored(lost.state.clone(), 2, 1), 3, 5));
     assert_eq!(lost.used(&lost.backup, &[]).await, Ok((1, 9, String::new())));
     let (chosen, newest, passed_over) = lost.used(&abandoned, &[]).await.unwrap();
