@@ -54,6 +54,8 @@ pub struct Binary {
     pub restore: fn(&RestoreArgs, Output) -> anyhow::Result<()>,
     /// `conclave cluster recover`.
     pub recover: Recover,
+    /// `conclave cluster unfence`.
+    pub unfence: fn(&Path, Output) -> anyhow::Result<()>,
     /// Reads a stopped node's data, for `conclave backup create --from-data-dir`.
     pub read_data_dir: ReadDataDir,
     /// Unseals the encryption barrier, to decrypt copies of a node's audit trail.
@@ -88,7 +90,7 @@ pub fn run(binary: &Binary) -> ExitCode {
         Command::Provision(args) => (binary.provision)(&args, output),
         Command::Probe(args) => commands::probe::run(&args, output),
         Command::Restore(args) => (binary.restore)(&args, output),
-        Command::Cluster(command) => commands::cluster::run(command, output, binary.recover),
+        Command::Cluster(command) => commands::cluster::run(command, output, binary),
         Command::Backup(command) => commands::backup::run(command, output, binary.read_data_dir),
         Command::Secret(command) => commands::secret::run(command, output),
         Command::Run(args) => return commands::run::run(&args, output),

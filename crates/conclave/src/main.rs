@@ -8,6 +8,7 @@ mod install;
 mod provision;
 mod recover;
 mod restore;
+mod unfence;
 
 use std::process::ExitCode;
 
@@ -35,6 +36,7 @@ fn main() -> ExitCode {
         provision: provision::run,
         restore: restore::run,
         recover: |args, output| Box::pin(recover::run(args, output)),
+        unfence: unfence::run,
         read_data_dir: recover::read_data_dir,
         barrier: server::barrier,
         rotator_helper: rotators::helper_main,

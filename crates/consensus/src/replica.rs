@@ -49,7 +49,7 @@ use crate::read::quorum;
 use crate::read::read_index::{self, NoQuorum, ReadIndexRounds};
 use crate::restore::epoch_check::EpochCheck;
 use crate::restore::fencing::Fencing;
-use crate::restore::{epoch_check, fencing};
+use crate::restore::{activity, epoch_check, fencing};
 use crate::status;
 use crate::status::Reporter;
 use crate::write::forward::{self, Forward};
@@ -170,6 +170,13 @@ impl Replica {
 
         let probation_file = ProbationFile::new(&config.data_dir);
         let lived_until = publisher.current().state.time();
+        let last_command = tasks::blocking({
+            let (log, codec) = (log.clone(), codec.clone());
+            move || activity::last_command_time(&*log, &codec)
+        });
+        publisher
+            .activity
+            .record_start(last_command.await.map_err(io::Error::other)?.unwrap_or_default().max(lived_until));
         if let Some(guard) = config.clock.guard() {
             guard.resume_from(lived_until, probation_file.read());
         }
@@ -217,7 +224,7 @@ impl Replica {
         let evictions = EvictionCheck::new(&handles);
         let boot_tracker = BootTracker::new(&handles, &writes);
         let refiller = Refiller::new(&handles, &reads, &store);
-        let fencing = Fencing::new(&handles, &reads, &reporter, lived_until);
+        let fencing = Fencing::new(&handles, &epoch_check, &reads, &reporter);
         let latency = LatencyMonitor::new(&handles, &writes, &transfers, config.timing);
         let trust = TrustUpdater::new(&handles, &reads, &writes);
         let backups = Backups::new(&handles);

@@ -206,7 +206,7 @@ pub(crate) struct Reporter {
     // Shared with other parts.
     pub(crate) view: RaftView,
     raft: Raft,
-    publisher: Publisher,
+    pub(crate) publisher: Publisher,
     pub(crate) log: Arc<dyn LogStore>,
     level: Arc<DataLevel>,
     pub(crate) refill: Arc<Refill>,

@@ -22,8 +22,7 @@ pub struct ClusterFacts {
     /// True if scheduled backups and audit sinks are not allowed to run.
     pub defers_backups: bool,
     pub is_drill: bool,
-    /// The client address of a node from before a restore that still serves requests.
-    pub rival: Option<String>,
+    pub conflict: Option<HistoryConflict>,
     /// `None` if there is no backup schedule.
     pub backups: Option<BackupFacts>,
     /// `None` if the cluster does not record the outcome of alarm notifications.
@@ -32,6 +31,15 @@ pub struct ClusterFacts {
     /// The highest timestamp in the log, or zero if it is unknown.
     pub log_time: Timestamp,
     pub storage: Option<StorageFacts>,
+}
+
+/// A running node of another history of this cluster.
+#[derive(Clone, Debug)]
+pub struct HistoryConflict {
+    pub address: String,
+    pub other_serves: bool,
+    /// True if this side refuses requests because of it.
+    pub must_wait: bool,
 }
 
 /// The stored bytes and their quotas.

@@ -36,6 +36,7 @@ checks! {
     Learner = "learner",
     Join = "join",
     DataLoss = "data-loss",
+    History = "history",
     Lag = "lag",
     Digest = "digest",
     Version = "version",

@@ -18,7 +18,7 @@ mod format;
 pub use crate::checks::{client_certificate, client_clock, evaluate, has_quorum, no_response};
 pub use crate::facts::{
     AlarmFacts, AuditFacts, BackupFacts, Certificate, CertificateKind, ClientCertificate, ClockOffset, ClusterFacts,
-    DestinationFault, Disk, Endpoint, EndpointFailure, JoinFacts, JoinStage, Member, NodeReport, NodeState,
-    RepairFacts, Running, SettingsFacts, SinkFacts, StorageFacts,
+    DestinationFault, Disk, Endpoint, EndpointFailure, HistoryConflict, JoinFacts, JoinStage, Member, NodeReport,
+    NodeState, RepairFacts, Running, SettingsFacts, SinkFacts, StorageFacts,
 };
 pub use crate::finding::{Check, Finding, Severity, sort};

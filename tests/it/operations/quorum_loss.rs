@@ -457,7 +457,7 @@ fn sealed_nodes_block_the_plan_and_hold_back_old_nodes() {
     let unseal =
         |ids: &[u64]| cluster.at(ids, ["operator", "unseal", "--with-passphrase"]).stdin(PASSPHRASE).run().unwrap();
     unseal(&[1, 2]);
-    let is_waiting = |id| cluster.logged(id).contains("belongs to a later cluster epoch");
+    let is_waiting = |id| cluster.logged(id).contains("history conflict");
     until("the old nodes to wait", WAIT_TIMEOUT, || Ok((is_waiting(1) && is_waiting(2)).then_some(()))).unwrap();
     unseal(&[3]);
     cluster.assert_readable(3, "before", VALUE);
@@ -501,4 +501,43 @@ fn requested_revocation_is_never_skipped() {
     apply(&revoking, &plan).success().unwrap();
     let repeated = apply(&revoking, &plan);
     assert!(repeated.code == Some(0) && repeated.stderr.contains("already been applied"), "{repeated:?}");
+}
+
+#[ignore = "needs `cargo xtask test`"]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn mistaken_recovery_is_reported_and_can_be_undone() {
+    let cluster = Cluster::start(3).unwrap();
+    create(&cluster, "before");
+    cluster.settled().await.unwrap();
+    cluster.kill_9(&[1, 2, 3]).unwrap();
+    recover_and_start(&cluster, 3, &[]).await;
+    let mut old = start_old(&cluster, 1);
+    until("the old node to exit", WAIT_TIMEOUT, || Ok(old.exit_status())).unwrap();
+    assert!(old.log().contains("conclave cluster unfence"), "{}", old.log());
+    cluster.conclave(["cluster", "resume", "--yes"]).run().unwrap().success().unwrap();
+    cluster.kill_9(&[3]).unwrap();
+
+    let config = node_dir(&cluster, 1).join("conclave.toml");
+    let unfence = cluster.conclave(["cluster", "unfence", "--output", "json", "--config"]).args([config]);
+    for changed in [true, false] {
+        assert_eq!(unfence.run().unwrap().json().unwrap()["changed"], changed);
+    }
+    cluster.restart(1).unwrap();
+    start(&cluster, 2).await;
+    assert_refused(&unfence.run().unwrap(), "in use");
+    create(&cluster, "only-in-the-original");
+
+    start(&cluster, 3).await;
+    let at = |id, arguments: &[&str]| {
+        let endpoint = cluster.node(id).unwrap().client_addr.to_string();
+        cluster.conclave(arguments).args(["--endpoints", &endpoint]).run().unwrap()
+    };
+    for id in 1..=3 {
+        let reports = || Ok(at(id, &["cluster", "health"]).stdout.contains("history conflict").then_some(()));
+        until("the conflict to be reported", WAIT_TIMEOUT, reports).unwrap();
+        assert_eq!(cluster.get(id, "/readyz").await.unwrap().0.is_success(), id == 3);
+    }
+    cluster.kill_9(&[3]).unwrap();
+    let serves = || Ok((at(1, &["secret", "get", "only-in-the-original"]).code == Some(0)).then_some(()));
+    until("the original cluster to serve", WAIT_TIMEOUT * 2, serves).unwrap();
 }

@@ -88,7 +88,12 @@ pub enum DataDirError {
     )]
     OlderCopy { dir: PathBuf, node: NodeId },
     /// The cluster was restored or recovered without this node.
-    #[error("the cluster was restored or recovered without this node ({life}). The node's data remains in {}. To reuse this machine, create a token with `conclave cluster join-token create` and run `conclave join` here", dir.display())]
+    #[error(
+        "the cluster was restored or recovered without this node ({life}). The node's data remains in {}. If that was \
+         a mistake, stop the new cluster and run `conclave cluster unfence` here. Otherwise, to reuse this machine, \
+         create a token with `conclave cluster join-token create` and run `conclave join` here",
+        dir.display()
+    )]
     Superseded { dir: PathBuf, life: NextEpoch },
     /// A command was interrupted while creating the directory.
     #[error("{} is incomplete because `conclave restore` was interrupted: run the command again", .0.display())]
@@ -456,6 +461,21 @@ pub fn check_data_dir(dir: &Path, cluster: ClusterId, node: NodeId, known: Level
     Claim::check(dir, cluster, node).map(drop)
 }
 
+/// Lets a node start again that a later epoch has fenced. Returns that epoch, or `None` if the node was not fenced.
+///
+/// # Errors
+/// Fails if a server is using `dir`, or if it is a stale copy, which can never be used safely.
+pub fn unfence(dir: &Path) -> Result<Option<NextEpoch>, DataDirError> {
+    let _lock = lock(dir)?;
+    let missing = || failed("find a node's data in", dir)(io::ErrorKind::NotFound.into());
+    let marker = Marker::read(dir)?.ok_or_else(missing)?;
+    match marker.condemned {
+        None => Ok(None),
+        Some(Tombstone::Superseded(epoch)) => Marker { condemned: None, ..marker }.write(dir).map(|()| Some(epoch)),
+        Some(stale) => Err(stale.startup_error(dir, marker.node)),
+    }
+}
+
 /// Moves a node's log, state and audit trail into the subdirectory `aside-STAMP`, so that a node with a new ID can
 /// start in `dir`. Other files, such as the keyring, stay in place. Returns the subdirectory, or `None` if `dir` has no
 /// marker.
@@ -644,6 +664,14 @@ mod tests {
             let told = "the cluster was restored or recovered without this node (epoch 2, 2026-12-24). The node's data remains in ";
             assert!(rejected.starts_with(told) && rejected.contains("join-token create"), "{rejected}");
         }
+    }
+
+    #[test]
+    fn stale_copy_cannot_be_unfenced() {
+        let dir = used();
+        assert_eq!(unfence(dir.path()).unwrap(), None);
+        start(dir.path()).write_tombstone(Tombstone::OlderCopy).unwrap();
+        assert!(matches!(unfence(dir.path()), Err(DataDirError::OlderCopy { .. })));
     }
 
     #[test]

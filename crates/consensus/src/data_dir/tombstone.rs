@@ -1,4 +1,4 @@
-//! Tombstones, which prevent a data directory from ever being used again under its node ID.
+//! Tombstones, which prevent a data directory from being used under its node ID.
 
 use std::fmt;
 use std::path::Path;
@@ -8,12 +8,12 @@ use types::{NodeId, Timestamp};
 
 use crate::data_dir::node_file::DataDirError;
 
-/// Why a data directory must never be used again.
+/// Why a data directory must not be used.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Tombstone {
     /// The cluster has seen a later state of the directory.
     OlderCopy,
-    /// The cluster was restored or recovered without this node.
+    /// The cluster was restored or recovered without this node. [`crate::unfence`] undoes this.
     Superseded(NextEpoch),
 }
 
@@ -27,9 +27,10 @@ pub struct NextEpoch {
 }
 
 impl NextEpoch {
-    /// Returns the epoch of `state`, or `None` for a cluster's first epoch.
+    /// Returns the epoch of `state`, or `None` for a cluster's first epoch. A drill reports `None` too, so that it
+    /// supersedes no node of any release.
     pub fn of(state: &State) -> Option<Self> {
-        state.founding().map(|founding| Self { epoch: founding.epoch, at: founding.at })
+        state.founding().filter(|_| !state.is_drill()).map(|founding| Self { epoch: founding.epoch, at: founding.at })
     }
 
     /// Parses the encoding used by the peer protocol and the peers file, in which the first epoch is 0.

@@ -87,10 +87,11 @@ impl PeerService {
     /// Returns the node named in the connection's certificate, which must belong to this cluster and epoch.
     fn caller<T>(&self, request: &Request<T>) -> Result<NodeId, Status> {
         let node = self.node(request)?;
+        // A later epoch retires all earlier IDs, but that does not remove a node from its own history.
+        self.inner.fencing.ensure_same_epoch(request.metadata())?;
         if self.inner.handles.view.is_removed(node) {
             return Err(eviction::removed());
         }
-        self.inner.fencing.ensure_same_epoch(request.metadata())?;
         self.ensure_addressed_to_self(request)?;
         self.inner.handles.boots.observe_report(node, request.metadata())?;
         Ok(node)

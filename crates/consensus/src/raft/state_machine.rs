@@ -11,10 +11,10 @@ use futures_util::{Stream, StreamExt};
 use openraft::OptionalSend;
 use openraft::entry::EntryPayload;
 use openraft::storage::{EntryResponder, RaftStateMachine};
-use state::{Level, State};
+use state::{Command, Level, State};
 use storage::{Head, LogCodec, StateStore};
 use tokio::sync::watch;
-use types::NodeId;
+use types::{NodeId, Principal};
 
 use crate::config::Custody;
 use crate::data_dir::level::DataLevel;
@@ -23,6 +23,7 @@ use crate::raft::checkpoint::{Builder, Checkpoints};
 use crate::raft::type_config::{
     Applied, Config, LogId, Node, SealedCommand, Snapshot, SnapshotMeta, SnapshotState, StoredMembership,
 };
+use crate::restore::activity::Activity;
 
 /// Maximum number of entries applied before the state is published and their proposers are notified.
 const APPLY_BATCH: usize = 256;
@@ -68,6 +69,7 @@ pub(crate) struct Publisher {
     /// [`Published::access_index`]. Watchers wake only when identities, policies or keys change.
     access: watch::Sender<u64>,
     pub(crate) digests: Arc<Digests>,
+    pub(crate) activity: Arc<Activity>,
     /// Lets tests pause the state machine so that it falls behind the log.
     #[cfg(test)]
     pub(crate) held: watch::Sender<bool>,
@@ -81,6 +83,7 @@ impl Publisher {
             applied: watch::Sender::new(applied_index),
             access: watch::Sender::new(applied_index),
             digests: Arc::default(),
+            activity: Arc::default(),
             #[cfg(test)]
             held: watch::Sender::new(false),
         }
@@ -223,6 +226,11 @@ impl StateMachine {
         let envelope = self.codec.open_command(&command.0).map_err(io::Error::other)?;
         let (proposal, revision, level) = (envelope.proposal.id, revision_of(&self.state), self.state.level());
         let before = self.state.time();
+        if !matches!(envelope.proposal.principal, Principal::System)
+            || matches!(envelope.proposal.command, Command::ChangeRotation(_))
+        {
+            self.publisher.activity.record_change(envelope.stamped);
+        }
         // A broken invariant must stop the node. An uncaught panic would only kill an openraft task and go unnoticed
         // until the next entry. The state is never published after a panic.
         let applied = panic::catch_unwind(AssertUnwindSafe(|| self.state.apply(index, envelope)));
@@ -325,6 +333,7 @@ impl RaftStateMachine<Config> for StateMachine {
         self.persist_keyring(&snapshot).await?;
         self.checkpoints.install(meta, &snapshot).await?;
         let replaced = std::mem::replace(&mut self.state, *snapshot);
+        self.publisher.activity.record_change(self.state.time());
         self.applied = meta.last_log_id;
         self.membership = meta.last_membership.clone();
         self.publish();

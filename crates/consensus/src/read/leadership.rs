@@ -180,7 +180,7 @@ impl Reads {
 
     /// Returns `None` unless this node is a leader that has committed an entry in its term.
     pub(crate) async fn leadership(&self) -> Option<Leadership> {
-        if self.standing.is_fenced() || self.standing.current().is_some() {
+        if self.standing.is_fenced() || self.standing.current().is_some() || self.must_wait() {
             return None;
         }
         let leadership = self.leader_state.inspect(|state| {

@@ -189,7 +189,12 @@ impl Reads {
     }
 
     pub(crate) fn has_quorum(&self) -> bool {
-        !self.quorum.is_lost()
+        !self.quorum.is_lost() && !self.must_wait()
+    }
+
+    /// Returns whether this node must refuse requests because another history of the cluster is running.
+    pub(crate) fn must_wait(&self) -> bool {
+        self.epoch_check.must_wait()
     }
 
     /// Returns a state that contains every write acknowledged before this call.
@@ -206,7 +211,7 @@ impl Reads {
     /// Only the leader serves followers. If this node has lost leadership, the follower must retry: it may be the next
     /// leader, and would otherwise wait for itself.
     fn has_waiters(&self, waiters: &mut Vec<Waiter>) -> bool {
-        if !self.standing.is_in_cluster(&self.view) || self.view.has_stopped() {
+        if !self.standing.is_in_cluster(&self.view) || self.view.has_stopped() || self.must_wait() {
             waiters.clear();
         }
         let leads = self.view.leader() == Some(self.id);

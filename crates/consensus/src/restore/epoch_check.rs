@@ -9,7 +9,7 @@
 //! * If no node of a later epoch responds, the lease is renewed. An unreachable address is no objection.
 //! * If a node proves that it belongs to a later epoch, this node is evicted.
 //! * If the claim is unproven, or this node has applied commands since that epoch began, this node *waits*: it rejects
-//!   Raft messages for as long as the other node responds, but keeps its data usable.
+//!   requests and Raft messages for as long as the other node responds, but keeps its data usable.
 //!
 //! # Correctness
 //! Every quorum of two or more voters includes a node that receives the candidate's or the leader's message, so only
@@ -18,7 +18,6 @@
 //! leader for a read receives no message either, so it offers its vote only while it holds a lease.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -26,7 +25,6 @@ use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use net::tls::PeerDialer;
 use openraft::async_runtime::watch::WatchReceiver;
-use proto::raft::v1 as pb;
 use state::{INDEXES_PER_EPOCH, State};
 use storage::Barrier;
 use tonic::Status;
@@ -37,6 +35,8 @@ use crate::handles::Handles;
 use crate::membership::eviction::{EvictionReason, EvictionState};
 use crate::raft::state_machine::Publisher;
 use crate::raft::view::RaftView;
+use crate::restore::activity::{Activity, wrote_after};
+use crate::restore::conflict::{Conflict, Evidence};
 use crate::restore::epoch_lease::EpochLease;
 use crate::restore::survey::{Finding, Surveyor};
 
@@ -47,6 +47,7 @@ const SURVEY_INTERVAL: Duration = Duration::from_secs(5);
 struct Round {
     standing: Arc<EvictionState>,
     lease: Arc<EpochLease>,
+    activity: Arc<Activity>,
     surveyor: Surveyor,
     addresses: Vec<(NodeId, String)>,
     /// The time of the last command that this node has applied.
@@ -63,26 +64,22 @@ impl Round {
         }
         while let Some((address, finding)) = surveys.next().await {
             let Finding::LaterEpoch { epoch, is_proven } = finding else { continue };
-            if is_proven && !super::fencing::wrote_after(self.applied_at, epoch.at, self.now) {
+            if wrote_after(self.applied_at, epoch.at, self.now) {
+                self.activity.record_outlived(epoch);
+            }
+            if is_proven && !self.activity.has_outlived(epoch, self.now) {
                 self.standing.evict(EvictionReason::Superseded(epoch));
                 return false;
             }
-            found = Some((address, epoch));
+            found = Some(Conflict { address: address.to_owned(), other_serves: is_proven, must_wait: true });
         }
-        let was_waiting = self.lease.is_waiting.swap(found.is_some(), Ordering::Relaxed);
-        if let Some((address, epoch)) = found.filter(|_| !was_waiting) {
-            tracing::error!(
-                address,
-                %epoch,
-                "a node at a member's address belongs to a later cluster epoch, so this node will not vote or follow a \
-                 leader. If the cluster was restored or recovered on purpose, stop this node. Otherwise stop that one"
-            );
-        }
-        found.is_none()
+        let is_current = found.is_none();
+        self.lease.conflicts.record(Evidence::Survey, found);
+        is_current
     }
 
     async fn ask<'a>(&self, id: NodeId, address: &'a str) -> (&'a str, Finding) {
-        (address, self.surveyor.ask(id, address, pb::SurveyRequest::default()).await)
+        (address, self.surveyor.ask(id, address, false).await)
     }
 }
 
@@ -135,6 +132,19 @@ impl EpochCheck {
         self.lease.has_lease()
     }
 
+    /// Returns whether this node must refuse requests because another history of the cluster is running.
+    pub(crate) fn must_wait(&self) -> bool {
+        self.lease.conflicts.must_wait()
+    }
+
+    pub(super) fn surveyor(&self, state: &State) -> Surveyor {
+        Surveyor::new(self.barrier.clone(), self.dialer.clone(), state)
+    }
+
+    pub(super) fn dial_address<'a>(&'a self, node: NodeId, advertised: &'a str) -> &'a str {
+        self.dial.get(&node).map_or(advertised, String::as_str)
+    }
+
     /// Waits until this node has a lease.
     ///
     /// # Errors
@@ -155,7 +165,11 @@ impl EpochCheck {
             });
         }
         drop(check.surveying.lock().await);
-        if check.has_lease() { Ok(()) } else { Err(Status::unavailable("this node has found a later cluster epoch")) }
+        if check.has_lease() {
+            Ok(())
+        } else {
+            Err(Status::unavailable("this node has found another history of the cluster"))
+        }
     }
 
     /// Surveys the learners if this node is the only voter. The cluster may have been recovered on one of them.
@@ -172,10 +186,18 @@ impl EpochCheck {
         let index = self.view.server.borrow_watched().membership_config.log_id().as_ref().map_or(0, |id| id.index);
         let can_compare = !awaits_first_snapshot(&published.state, index);
         let others = members.into_iter().filter(|(id, _)| can_compare && *id != self.id);
-        let addresses = others.map(|(id, member)| (id, self.dial.get(&id).cloned().unwrap_or(member.peer_address)));
+        let addresses = others.map(|(id, member)| (id, self.dial_address(id, &member.peer_address).to_owned()));
         let addresses = addresses.collect();
-        let surveyor = Surveyor::new(self.barrier.clone(), self.dialer.clone(), &published.state);
-        Round { standing, lease, surveyor, addresses, applied_at: published.state.time(), now: self.clock.latest() }
+        let (surveyor, activity) = (self.surveyor(&published.state), self.publisher.activity.clone());
+        Round {
+            standing,
+            lease,
+            activity,
+            surveyor,
+            addresses,
+            applied_at: published.state.time(),
+            now: self.clock.latest(),
+        }
     }
 }
 

@@ -1,6 +1,5 @@
 //! The lease under which a node votes and follows. The [epoch check](super::epoch_check) grants it.
 
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -8,6 +7,7 @@ use tokio::time::Instant;
 
 use crate::data_dir::rollback_detection::lock;
 use crate::raft::adaptive_clock;
+use crate::restore::conflict::Conflicts;
 
 /// The length of a lease in maximum election timeouts. An ordinary failover takes two, and therefore needs no survey.
 const LEASE_ELECTIONS: u32 = 4;
@@ -20,13 +20,14 @@ pub(crate) struct EpochLease {
     renewed: Mutex<Option<Instant>>,
     /// Held during a survey that can grant the lease.
     pub(super) surveying: Arc<tokio::sync::Mutex<()>>,
-    pub(super) is_waiting: AtomicBool,
+    /// The lease is void while this node must wait for another history.
+    pub(crate) conflicts: Conflicts,
 }
 
 impl EpochLease {
     pub(crate) fn new(election_max: Duration) -> Self {
         let length = (election_max * LEASE_ELECTIONS).max(MIN_LEASE);
-        Self { length, renewed: Mutex::default(), surveying: Arc::default(), is_waiting: AtomicBool::new(false) }
+        Self { length, renewed: Mutex::default(), surveying: Arc::default(), conflicts: Conflicts::default() }
     }
 
     /// Renews the lease even if it has expired. A leader calls this when a follower, which has a lease, responds.
@@ -42,17 +43,13 @@ impl EpochLease {
         is_valid
     }
 
-    /// Returns whether the last survey found a later epoch that this node must wait for.
-    pub(crate) fn is_waiting(&self) -> bool {
-        self.is_waiting.load(Ordering::Relaxed)
-    }
-
     pub(crate) fn has_lease(&self) -> bool {
         self.is_valid_at(*lock(&self.renewed), Instant::now())
     }
 
     fn is_valid_at(&self, renewed: Option<Instant>, now: Instant) -> bool {
-        renewed.is_some_and(|at| now.saturating_duration_since(at) < adaptive_clock::stretch(self.length))
+        !self.conflicts.must_wait()
+            && renewed.is_some_and(|at| now.saturating_duration_since(at) < adaptive_clock::stretch(self.length))
     }
 }
 

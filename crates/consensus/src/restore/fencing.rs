@@ -3,41 +3,44 @@
 //! A restored or recovered cluster has the same ID and keys as the previous epoch. Nodes from that epoch can come back
 //! at any time and elect their own leader, and clients would then write to both clusters. Every peer request therefore
 //! carries the sender's lineage, and for the lifetime of the cluster each node keeps notifying the former members that
-//! their epoch is over. A notified node writes a tombstone and shuts down permanently. Returning nodes could elect a
+//! their epoch is over. A notified node writes a tombstone and exits. Returning nodes could elect a
 //! leader before the next notification, so they also [check for a later epoch](super::epoch_check) themselves.
 //!
-//! # Operator error
-//! A backup may be restored while the original cluster is still running but unreachable. The original nodes must not
-//! shut down when they are notified later. A node keeps running if it has a quorum and its epoch outlived the restore:
-//! either the node's data contained a command newer than the restore when the node started, or some member has been
-//! running for longer than the new epoch has existed. The nodes of the new epoch then report the conflict, and their
-//! rotations and deletions remain suspended.
+//! # Two live histories
+//! The original cluster may only have been unreachable. A node whose history has [outlived](super::activity) the start
+//! of the later epoch is not fenced. Both sides report a [`Conflict`] instead, and one of them waits:
+//!
+//! * If an operator has resumed the later epoch, and so declared it to be production, the earlier one waits.
+//! * Otherwise the later epoch waits while the earlier one serves, so a forgotten copy does not stop production.
+//!
+//! A drill neither sends nor obeys notifications.
 //!
 //! # Limitations
 //! A majority of former nodes that cannot reach the new epoch, and is not reached by it, serves its own clients.
 
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use futures_util::future::join_all;
 use proto::raft::v1 as pb;
-use state::{FormerMember, Founding, Lineage};
+use state::{Effect, Lineage};
+use tokio::time::Instant;
 use tonic::Status;
 use tonic::metadata::MetadataMap;
-use types::{NodeId, Timestamp, limits};
+use types::NodeId;
 
 use crate::clock::Clock;
 use crate::data_dir::tombstone::NextEpoch;
 use crate::handles::Handles;
 use crate::membership::eviction::{EvictionReason, EvictionState};
 use crate::peer::calls::PeerCalls;
-use crate::peer::client::{Peers, Traffic};
 use crate::raft::state_machine::Publisher;
-use crate::raft::type_config::{Member, Node};
 use crate::raft::view::RaftView;
 use crate::read::Reads;
 use crate::replica::Replica;
+use crate::restore::conflict::{Conflict, Evidence};
+use crate::restore::epoch_check::EpochCheck;
 use crate::restore::epoch_lease::EpochLease;
 use crate::status::{Reporter, STATUS_TIMEOUT};
 
@@ -48,9 +51,13 @@ pub(crate) const LINEAGE_METADATA: &str = "conclave-lineage";
 const NOTIFY_INTERVAL: Duration = Duration::from_secs(5);
 
 impl Replica {
-    /// Returns the client address of a node from the previous epoch that is still serving, if one was found.
+    /// Returns the address of a node of another history that is serving requests, if one was found.
     pub fn split_brain_peer(&self) -> Option<String> {
-        self.inner.fencing.rival.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.history_conflict().filter(|conflict| conflict.other_serves).map(|conflict| conflict.address)
+    }
+
+    pub fn history_conflict(&self) -> Option<Conflict> {
+        self.inner.handles.lease.conflicts.current()
     }
 }
 
@@ -67,28 +74,16 @@ pub(crate) async fn run(fencing: Weak<Fencing>) {
     }
 }
 
-/// Returns whether `log_time` shows a write after `moment`. A log time in the future shows nothing, unless `now` is
-/// before `moment` too, which means that the clock is wrong.
-pub(super) fn wrote_after(log_time: Timestamp, moment: Timestamp, now: Timestamp) -> bool {
-    log_time > moment && (log_time.since(now) <= limits::LOG_TIME_LEAD || now < moment)
-}
-
 /// Sends and handles the notifications that an epoch is over.
 pub(crate) struct Fencing {
-    /// Client address of a member from the previous epoch that was still serving requests at the last check.
-    rival: Mutex<Option<String>>,
-    /// Timestamp of the last command in the data directory when this node started.
-    lived_until: Timestamp,
-
-    // Shared with other parts.
     id: NodeId,
     view: RaftView,
     publisher: Publisher,
     calls: PeerCalls,
     standing: Arc<EvictionState>,
     lease: Arc<EpochLease>,
-    peers: Arc<Peers>,
     clock: Arc<dyn Clock>,
+    epoch_check: Arc<EpochCheck>,
     reads: Arc<Reads>,
     reporter: Arc<Reporter>,
 }
@@ -96,21 +91,19 @@ pub(crate) struct Fencing {
 impl Fencing {
     pub(crate) fn new(
         handles: &Handles,
+        epoch_check: &Arc<EpochCheck>,
         reads: &Arc<Reads>,
         reporter: &Arc<Reporter>,
-        lived_until: Timestamp,
     ) -> Arc<Self> {
         Arc::new(Self {
-            rival: Mutex::default(),
-            lived_until,
             id: handles.id,
             view: handles.view.clone(),
             publisher: handles.publisher.clone(),
             calls: handles.calls.clone(),
             standing: handles.standing.clone(),
             lease: handles.lease.clone(),
-            peers: handles.peers.clone(),
             clock: handles.clock.clone(),
+            epoch_check: epoch_check.clone(),
             reads: reads.clone(),
             reporter: reporter.clone(),
         })
@@ -141,64 +134,90 @@ impl Fencing {
 
     pub(crate) async fn fence_former_members(&self) {
         let published = self.publisher.current();
-        let Some(founding) = published.state.founding().filter(|_| self.reads.has_quorum()) else { return };
-        // A new node may have reused a former node's address.
-        let own: BTreeSet<String> = self.view.members().into_values().map(|member| member.peer_address).collect();
-        let mut calls = Vec::new();
-        for former in founding.former.iter().filter(|former| !own.contains(&*former.peer_address)) {
-            calls.push(self.fence_former_member(founding, former));
+        let Some(founding) = published.state.founding().filter(|_| published.state.allows(Effect::Fencing)) else {
+            return;
+        };
+        // A waiting node has no quorum, but must notice when the other side has gone.
+        if !self.reads.has_quorum() && self.lease.conflicts.current().is_none() {
+            return;
         }
-        let rival = join_all(calls).await.into_iter().flatten().find(|at| !at.is_empty());
-        let mut known = self.rival.lock().unwrap_or_else(PoisonError::into_inner);
-        if rival.is_some() && *known != rival {
-            tracing::error!(
-                at = rival,
-                "the cluster was restored or recovered, but nodes of the original cluster are still serving: stop \
-                 either this cluster or those nodes"
-            );
-        }
-        *known = rival;
-    }
-
-    /// Notifies one former member. Returns the member's client address if it keeps serving requests, an empty string if
-    /// it stops, and `None` if it does not respond.
-    async fn fence_former_member(&self, founding: &Founding, former: &FormerMember) -> Option<String> {
-        let member = Member { peer_address: former.peer_address.to_string(), client_address: String::new() };
-        let node = Node { member, ..Node::default() };
-        let mut client = self.peers.calls(former.node, &node, Traffic::Command).ok()?;
-        let age = self.clock.now().since(founding.at);
         let request = pb::SupersedeRequest {
             epoch: founding.epoch,
             lineage: founding.lineage.0.to_vec().into(),
             founded_ms: founding.at.as_millis(),
-            age_ms: u64::try_from(age.as_millis()).unwrap_or(u64::MAX),
+            age_ms: u64::try_from(self.clock.now().since(founding.at).as_millis()).unwrap_or(u64::MAX),
+            client_address: self.client_address(),
+            resumed: !founding.held,
+            serves: self.serves(),
         };
-        let response = tokio::time::timeout(STATUS_TIMEOUT, client.supersede(request)).await.ok()?;
-        response.ok().map(|response| response.into_inner().serves_at)
+        // A new node may have reused a former node's address.
+        let own: BTreeSet<String> = self.view.members().into_values().map(|member| member.peer_address).collect();
+        let (surveyor, mut calls) = (self.epoch_check.surveyor(&published.state), Vec::new());
+        for former in founding.former.iter().filter(|former| !own.contains(&*former.peer_address)) {
+            let address = self.epoch_check.dial_address(former.node, &former.peer_address);
+            calls.push(surveyor.notify(former.node, address, request.clone()));
+        }
+        let responses = join_all(calls).await.into_iter().flatten();
+        let conflict =
+            responses.filter_map(|response| conflict_in(response, request.resumed)).max_by_key(Conflict::rank);
+        self.lease.conflicts.record(Evidence::SentNotification, conflict);
     }
 
-    /// Handles a notification that a new epoch began without this node. Evicts the node unless its own epoch is
-    /// still live.
-    pub(crate) async fn handle_supersede(&self, told: &pb::SupersedeRequest) -> pb::SupersedeResponse {
-        let published = self.publisher.current();
-        let is_own = Lineage::from_bytes(&told.lineage) == published.state.lineage();
-        let life = NextEpoch { epoch: told.epoch, at: Timestamp::from_millis(told.founded_ms) };
-        if is_own || told.epoch <= 1 || Some(life) <= NextEpoch::of(&published.state) {
+    /// Handles a notification from another epoch. Evicts this node if that epoch has replaced its own.
+    pub(crate) async fn handle_supersede(&self, request: &pb::SupersedeRequest) -> pb::SupersedeResponse {
+        let state = &self.publisher.current().state;
+        let is_exempt = state.is_drill() || Lineage::from_bytes(&request.lineage) == state.lineage();
+        // A joining node does not know its epoch yet, and may be joining the sender's.
+        let other = NextEpoch::from_parts(request.epoch, request.founded_ms);
+        let Some(other) = other.filter(|_| !is_exempt && state.cluster().is_some()) else {
+            return pb::SupersedeResponse::default();
+        };
+        let (is_conflict, must_wait) = if Some(other) > NextEpoch::of(state) {
+            (self.outlives_or_evicts(other, Duration::from_millis(request.age_ms)).await, request.resumed)
+        } else {
+            let is_paused = state.is_paused_after_restore();
+            (request.serves || !is_paused, is_paused)
+        };
+        if !is_conflict {
             return pb::SupersedeResponse::default();
         }
-        let now = self.clock.latest().max(life.at.plus(Duration::from_millis(told.age_ms)));
-        // The epoch check is what denies a waiting node its quorum, so the missing quorum proves nothing.
-        let has_outlasted = if self.lease.is_waiting() {
-            wrote_after(published.state.time(), life.at, now)
-        } else {
-            wrote_after(self.lived_until, life.at, now) && self.reporter.status().quorum
+        let address = Some(&*request.client_address).filter(|address| !address.is_empty());
+        let conflict = Conflict {
+            address: address.unwrap_or("an unknown address").to_owned(),
+            other_serves: must_wait,
+            must_wait,
         };
-        if has_outlasted || self.has_run_for(Duration::from_millis(told.age_ms)).await {
-            let own = self.view.members().remove(&self.id).unwrap_or_default();
-            return pb::SupersedeResponse { serves_at: own.client_address };
+        self.lease.conflicts.record(Evidence::ReceivedNotification, Some(conflict));
+        if self.serves() {
+            pb::SupersedeResponse { serves_at: self.client_address(), prevails: true, ..Default::default() }
+        } else {
+            pb::SupersedeResponse { waits_at: self.client_address(), ..Default::default() }
         }
-        self.standing.evict(EvictionReason::Superseded(life));
-        pb::SupersedeResponse::default()
+    }
+
+    /// Returns `true` if this history was in use after `later` began, `age` ago. Evicts this node if it was not.
+    async fn outlives_or_evicts(&self, later: NextEpoch, age: Duration) -> bool {
+        let (activity, now) = (&self.publisher.activity, self.clock.latest().max(later.at.plus(age)));
+        if activity.has_outlived(later, now) {
+            return true;
+        }
+        if self.has_run_for(age).await {
+            // Nodes that were suspended still believe that they have a quorum.
+            if self.reads.read_barrier(Instant::now() + STATUS_TIMEOUT).await.is_ok() {
+                activity.record_outlived(later);
+            }
+        } else if !activity.has_outlived(later, now) {
+            self.standing.evict(EvictionReason::Superseded(later));
+        }
+        activity.has_outlived(later, now)
+    }
+
+    fn serves(&self) -> bool {
+        self.reads.has_caught_up() && self.reads.has_quorum()
+    }
+
+    fn client_address(&self) -> String {
+        self.view.members().remove(&self.id).unwrap_or_default().client_address
     }
 
     /// Returns whether this node or a reachable voter has a quorum and has been running for at least `age`.
@@ -214,14 +233,10 @@ impl Fencing {
     }
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn future_log_time_does_not_show_a_later_write() {
-        let day = |number| Timestamp::ZERO.plus_days(number);
-        assert_eq!([9, 11, 3_650].map(|log| wrote_after(day(log), day(10), day(12))), [false, true, false]);
-        assert!(wrote_after(day(11), day(10), day(0)));
-    }
+/// Interprets a response for the sender of the notification.
+fn conflict_in(response: pb::SupersedeResponse, is_resumed: bool) -> Option<Conflict> {
+    let other_serves = !response.serves_at.is_empty();
+    let must_wait = response.prevails || other_serves && !is_resumed;
+    let address = if other_serves { response.serves_at } else { response.waits_at };
+    (!address.is_empty()).then_some(Conflict { address, other_serves, must_wait })
 }

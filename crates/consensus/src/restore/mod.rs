@@ -3,6 +3,8 @@
 //!
 //! The `state` crate decides what the new epoch's state contains.
 
+pub(crate) mod activity;
+pub(crate) mod conflict;
 pub(crate) mod epoch_check;
 pub(crate) mod epoch_lease;
 pub(crate) mod fencing;

@@ -18,6 +18,7 @@ use state::{AuthorityRole, State};
 use storage::Barrier;
 use storage::log::LogId;
 use tokio::time::Instant;
+use tonic::transport::Channel;
 use tonic::{Code, Status};
 use types::{ClusterId, NodeId};
 
@@ -33,6 +34,8 @@ use crate::status::Reporter;
 
 /// Timeout for a whole survey. Connecting to an unresponsive address fails much sooner.
 const SURVEY_TIMEOUT: Duration = Duration::from_secs(8);
+/// Allows for the receiver to ask its peers and to pass a read barrier.
+const NOTIFY_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long a surveyed node tries to pass a read barrier.
 const QUORUM_TIMEOUT: Duration = Duration::from_secs(1);
 const TEMPORARY_CERTIFICATE_LIFETIME: Duration = Duration::from_hours(1);
@@ -74,6 +77,7 @@ pub struct Surveyor {
     barrier: Arc<Barrier>,
     dialer: PeerDialer,
     epoch: Option<NextEpoch>,
+    is_drill: bool,
 }
 
 impl fmt::Debug for Surveyor {
@@ -92,7 +96,12 @@ impl Surveyor {
         let has_expired =
             expiry.is_some_and(|expiry| now.duration_since(SystemTime::UNIX_EPOCH).is_ok_and(|now| now > expiry));
         let temporary = has_expired.then(|| Self::with_temporary_certificate(barrier.clone(), dialer.node(), state));
-        temporary.flatten().unwrap_or_else(|| Self { barrier, dialer, epoch: NextEpoch::of(state) })
+        temporary.flatten().unwrap_or_else(|| Self {
+            barrier,
+            dialer,
+            epoch: NextEpoch::of(state),
+            is_drill: state.is_drill(),
+        })
     }
 
     /// Issues a short-lived certificate for `node`. Returns `None` if `state` has no usable node CA.
@@ -104,7 +113,7 @@ impl Surveyor {
         let trust = PeerTrust::from_state(state);
         let dialer = PeerDialer::new(&trust.authorities, &issued.certificate, &issued.key, cluster).ok()?;
         trust.apply_trust(&dialer).ok()?;
-        Some(Self { barrier, dialer, epoch: NextEpoch::of(state) })
+        Some(Self { barrier, dialer, epoch: NextEpoch::of(state), is_drill: state.is_drill() })
     }
 
     pub(crate) fn cluster(&self) -> ClusterId {
@@ -113,13 +122,24 @@ impl Surveyor {
 
     /// Surveys the node at `address`, which last belonged to `expected`.
     pub async fn survey(&self, expected: NodeId, address: &str) -> Finding {
-        self.ask(expected, address, pb::SurveyRequest { check_quorum: true }).await
+        self.ask(expected, address, true).await
     }
 
-    pub(crate) async fn ask(&self, expected: NodeId, address: &str, request: pb::SurveyRequest) -> Finding {
-        let (barrier, calling) = (self.barrier.clone(), self.dialer.node());
-        let handshake = Arc::new(SurveyHandshake { barrier, calling, expected, greeting: Mutex::default() });
-        let response = tokio::time::timeout(SURVEY_TIMEOUT, self.call(address, handshake.clone(), request)).await;
+    /// Sends a fencing notification to whichever node is at `address`.
+    pub(super) async fn notify(
+        &self,
+        expected: NodeId,
+        address: &str,
+        request: pb::SupersedeRequest,
+    ) -> Option<pb::SupersedeResponse> {
+        let mut client = self.client(address, self.handshake(expected)).ok()?;
+        Some(tokio::time::timeout(NOTIFY_TIMEOUT, client.supersede(request)).await.ok()?.ok()?.into_inner())
+    }
+
+    pub(crate) async fn ask(&self, expected: NodeId, address: &str, check_quorum: bool) -> Finding {
+        let (handshake, request) = (self.handshake(expected), pb::SurveyRequest { check_quorum, drill: self.is_drill });
+        let call = async { Ok(self.client(address, handshake.clone())?.survey(request).await?.into_inner()) };
+        let response = tokio::time::timeout(SURVEY_TIMEOUT, call).await;
         let response = response.unwrap_or_else(|_| Err(Status::deadline_exceeded("timed out")));
         let greeting = *lock(&handshake.greeting);
         match (greeting, response) {
@@ -138,16 +158,16 @@ impl Surveyor {
         }
     }
 
-    async fn call(
-        &self,
-        address: &str,
-        handshake: Arc<SurveyHandshake>,
-        request: pb::SurveyRequest,
-    ) -> Result<pb::SurveyResponse, Status> {
+    fn handshake(&self, expected: NodeId) -> Arc<SurveyHandshake> {
+        let (barrier, calling) = (self.barrier.clone(), self.dialer.node());
+        Arc::new(SurveyHandshake { barrier, calling, expected, greeting: Mutex::default() })
+    }
+
+    fn client(&self, address: &str, handshake: Arc<SurveyHandshake>) -> Result<RaftClient<Channel>, Status> {
         let tls = self.dialer.config_for_any_node().map_err(|error| Status::internal(error.to_string()))?;
         let channel = net::connect::peer_channel(address, tls, handshake);
         let channel = channel.map_err(|error| Status::invalid_argument(error.to_string()))?;
-        Ok(RaftClient::new(channel).survey(request).await?.into_inner())
+        Ok(RaftClient::new(channel))
     }
 }
 
@@ -226,6 +246,9 @@ impl ClientExchange for SurveyHandshake {
 
 impl Reporter {
     pub(crate) async fn handle_survey(&self, request: pb::SurveyRequest) -> pb::SurveyResponse {
+        if request.drill != self.publisher.current().state.is_drill() {
+            return pb::SurveyResponse::default();
+        }
         let former_last = self.refill.former_last().map(|last| wire::log_id_to(from_store(last)));
         if !self.standing.is_in_cluster(&self.view) {
             return pb::SurveyResponse { former_last, ..pb::SurveyResponse::default() };

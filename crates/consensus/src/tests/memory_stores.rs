@@ -18,7 +18,7 @@ use crate::{PriorMembership, StartError};
 
 #[derive(Clone)]
 pub(super) struct MemoryStores {
-    dir: PathBuf,
+    pub(super) dir: PathBuf,
     log: Arc<MemoryLog>,
     checkpoint: MemoryDisk,
 }

@@ -9,6 +9,7 @@ use types::NodeId;
 
 use super::clock::now;
 use super::harness::{Cluster, FAST, config, create, has, member, soon, start_alone, wait};
+use super::membership::until;
 use crate::membership::codec;
 use crate::{
     DataDirError, EvictionReason, PriorMembership, Replica, ReplicaConfig, StartError, Tuning, create_first_node,
@@ -54,12 +55,6 @@ async fn restored_cluster_fences_previous_epoch() {
     let config = ReplicaConfig { dial, timing: FAST, ..own };
     let first = start_alone(config).await;
     wait(&first, "a leader", |m| m.current_leader == Some(NodeId(FIRST))).await;
-    let decided_at = first.local_state().applied_index;
-    let written = first.propose(crate::Proposal { decided_at, ..create("after") }, soon()).await.unwrap();
-    assert!(written.outcome.is_ok(), "{:?}", written.outcome);
-    let restored = first.read_barrier(soon()).await.unwrap();
-    assert!(has(&restored.state, "kept") && has(&restored.state, "after"));
-    assert!(restored.applied_index > 1 << 40);
 
     // The old nodes have been running for longer than the new epoch has existed, which indicates operator error.
     first.inner.fencing.fence_former_members().await;
@@ -86,7 +81,20 @@ async fn restored_cluster_fences_previous_epoch() {
     }
     first.inner.fencing.fence_former_members().await;
     assert_eq!((first.split_brain_peer(), first.members().len()), (None, 1));
+    until("a quorum", || first.has_quorum()).await;
+    let decided_at = first.local_state().applied_index;
+    let written = first.propose(crate::Proposal { decided_at, ..create("after") }, soon()).await.unwrap();
+    assert!(written.outcome.is_ok(), "{:?}", written.outcome);
+    let restored = first.read_barrier(soon()).await.unwrap();
+    assert!(has(&restored.state, "kept") && has(&restored.state, "after"));
+    assert!(restored.applied_index > 1 << 40);
     first.stop().await;
+
+    for id in 1..=3 {
+        until("the log lock", || crate::unfence(&cluster.data_dir(id)).is_ok()).await;
+        Box::pin(cluster.start_node(id)).await;
+    }
+    assert!(cluster.sees(1, "kept").await);
 }
 
 #[tokio::test(start_paused = true)]
@@ -117,5 +125,17 @@ async fn live_cluster_survives_restored_copy_and_restarts() {
     assert!(copy.split_brain_peer().is_some());
     cluster.write(1, "still").await;
     assert!((1..=3).all(|id| cluster.node(id).eviction_reason().is_none()));
+    assert!(copy.read_barrier(soon()).await.is_err() && copy.propose(create("lost"), soon()).await.is_err());
+
+    // After a power cut, the first node to start has no quorum with which to prove that its history is live.
+    for id in 1..=3 {
+        Box::pin(cluster.stop_node(id)).await;
+    }
+    for id in 1..=3 {
+        Box::pin(cluster.start_node(id)).await;
+        tokio::time::sleep(std::time::Duration::from_secs(12)).await;
+        assert!(cluster.node(id).history_conflict().is_some() && cluster.node(id).eviction_reason().is_none());
+    }
+    assert!(cluster.sees(1, "still").await);
     copy.stop().await;
 }

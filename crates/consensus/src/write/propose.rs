@@ -145,6 +145,7 @@ impl Writes {
 
     async fn attempt(&self, pending: &mut Pending) -> Attempt {
         match self.view.leader() {
+            _ if self.reads.must_wait() => Attempt::Busy,
             Some(leader) if leader == self.id => self.append(&mut pending.envelope).await,
             Some(_) => self.forward.send(pending.encoded()).await,
             None => Attempt::NotLeader,
@@ -153,7 +154,7 @@ impl Writes {
 
     /// Timestamps, encrypts and appends a proposal on this node, which is expected to be the leader.
     async fn append(&self, envelope: &mut Envelope) -> Attempt {
-        if !self.may_timestamp().await {
+        if !self.may_timestamp().await || self.reads.must_wait() {
             return Attempt::NotLeader;
         }
         if !self.allows(&envelope.proposal.command) {

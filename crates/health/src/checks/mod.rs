@@ -6,6 +6,7 @@ mod availability;
 mod backups;
 mod certificates;
 mod durability;
+mod history;
 mod joins;
 mod paused;
 mod replication;
@@ -27,6 +28,7 @@ pub use self::certificates::client_certificate;
 pub use self::resources::client_clock;
 
 const CHECKS: &[fn(&ClusterFacts) -> Vec<Finding>] = &[
+    history::conflict,
     availability::quorum,
     availability::members,
     availability::network,
@@ -69,6 +71,7 @@ pub fn evaluate(facts: &ClusterFacts) -> Vec<Finding> {
     let mut findings: Vec<Finding> = CHECKS.iter().flat_map(|check| check(facts)).collect();
     paused::omit_consequences(facts, &mut findings);
     durability::protect_survivors(facts, &mut findings);
+    history::remove_symptoms(facts, &mut findings);
     sort(&mut findings);
     findings
 }

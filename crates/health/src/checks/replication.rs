@@ -97,15 +97,11 @@ pub(super) fn versions(facts: &ClusterFacts) -> Vec<Finding> {
 }
 
 pub(super) fn resume(facts: &ClusterFacts) -> Vec<Finding> {
-    let rival = facts.rival.iter().map(|address| {
-        let message = format!("a node of the previous cluster epoch is still serving requests at {address}");
-        Finding::problem(Check::Resume, message, "Stop the old nodes").run("systemctl disable --now conclave")
-    });
     let paused = facts.awaits_resume.then(|| {
         let message = super::paused::describe(facts);
         Finding::problem(Check::Resume, message, "Check the data, and resume them").run("conclave cluster resume")
     });
-    rival.chain(paused).collect()
+    paused.into_iter().collect()
 }
 
 #[cfg(test)]
@@ -176,11 +172,8 @@ mod tests {
     }
 
     #[test]
-    fn old_nodes_are_stopped_before_resuming() {
-        let mut facts = ClusterFacts { awaits_resume: true, ..cluster(3) };
+    fn paused_cluster_must_be_resumed() {
+        let facts = ClusterFacts { awaits_resume: true, ..cluster(3) };
         assert_eq!(command(&facts), "conclave cluster resume");
-        facts.rival = Some("old:7400".to_owned());
-        assert_eq!(found(&facts), ["problem resume"; 2]);
-        assert_eq!(command(&facts), "systemctl disable --now conclave");
     }
 }

@@ -77,6 +77,8 @@ impl Readiness {
             "stopping"
         } else if replica.eviction_reason().is_some() {
             "not a member"
+        } else if replica.history_conflict().is_some_and(|conflict| conflict.must_wait) {
+            "history conflict"
         } else if !replica.has_quorum() {
             "no quorum"
         } else if !replica.was_reached_by_leader() {

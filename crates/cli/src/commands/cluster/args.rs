@@ -94,6 +94,14 @@ pub(crate) enum ClusterCommand {
     /// lost, and prints a code. Leave the other survivors running and unsealed. With --apply, turns this node into a
     /// single-node cluster that other nodes can join.
     Recover(Box<RecoverArgs>),
+    /// Let a stopped node start again after a mistaken restore or recovery has fenced it.
+    ///
+    /// Stop the restored or recovered cluster first. Its writes and revocations do not reach this node.
+    Unfence {
+        /// Configuration file of the stopped node.
+        #[arg(long, value_name = "FILE")]
+        config: std::path::PathBuf,
+    },
     /// Resume backups, deliveries, rotations and scheduled deletions after a restore or a recovery.
     ///
     /// Also rotates any secret whose password the database no longer accepts, through its master secret if it has one.

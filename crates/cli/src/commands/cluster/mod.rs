@@ -34,7 +34,7 @@ const PROBE_INTERVAL: Duration = Duration::from_millis(200);
 const SINGLE_NODE_WARNING: &str =
     "This leaves a single node: if it is lost, all data is lost. Add more with `conclave cluster join-token create`.";
 
-pub(crate) fn run(command: ClusterCommand, output: Output, recover: recover::Recover) -> anyhow::Result<()> {
+pub(crate) fn run(command: ClusterCommand, output: Output, binary: &crate::Binary) -> anyhow::Result<()> {
     block_on(Box::pin(async move {
         match command {
             ClusterCommand::Health { connection } => {
@@ -83,7 +83,8 @@ pub(crate) fn run(command: ClusterCommand, output: Output, recover: recover::Rec
                 let leader = diagnose_failure(client.transfer_leader(id).await, &client).await?;
                 output.print(&json!({ "leader": leader }), |out| writeln!(out, "leader: {leader}"))
             }
-            ClusterCommand::Recover(args) => recover(*args, output).await,
+            ClusterCommand::Recover(args) => (binary.recover)(*args, output).await,
+            ClusterCommand::Unfence { config } => (binary.unfence)(&config, output),
             ClusterCommand::Resume { yes, connection } => resume::run(yes, &connection, output).await,
             ClusterCommand::Upgrade(command) => upgrade::run(command, output).await,
             ClusterCommand::Certificates { connection } => certificates::show(&connect(&connection)?, output).await,

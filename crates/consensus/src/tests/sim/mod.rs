@@ -6,6 +6,7 @@
 
 mod disk_monitor;
 mod faults;
+mod histories;
 mod invariants;
 mod operator;
 mod rare_paths;

@@ -1,23 +1,19 @@
-//! What an operator does during a run: membership changes, restoring a machine's disk, and recovery from quorum loss.
+//! What an operator does during a run: membership changes, and restoring a machine's disk.
 
 use std::time::Duration;
 
-use state::{Lineage, RestoreParams};
 use tokio::time::{Instant, sleep};
 use types::NodeId;
 
-use super::scenario::{ATTEMPT_TIMEOUT, Nodes, RECOVERY_TIMEOUT, Simulation, await_moment, pause};
-use crate::tests::clock::now;
+use super::scenario::{ATTEMPT_TIMEOUT, Nodes, RECOVERY_TIMEOUT, Simulation, await_moment};
 use crate::tests::harness::{SIMULATED_NODES, member};
 use crate::tests::join::token_commands;
 use crate::tests::membership::until;
-use crate::tests::network::Link;
-use crate::tests::restore::prior_membership;
 use crate::{EvictionReason, Replica};
 
 const MAX_VOTERS: usize = 5;
 /// Long enough for an election and a few writes.
-const FAILOVER: Duration = Duration::from_secs(4);
+pub(super) const FAILOVER: Duration = Duration::from_secs(4);
 
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Change {
@@ -157,54 +153,7 @@ impl Simulation {
         self.change = Some(Change::Remove(stale));
     }
 
-    /// Recovers the cluster on one node while the others are stopped or unreachable. When they return together, they
-    /// must not serve, because their writes would be lost.
-    pub(super) async fn recover_and_let_old_nodes_return(&mut self) {
-        // Leases are longer until the nodes have noticed that the network is fast again.
-        sleep(FAILOVER).await;
-        let (survivor, check_durability) = (self.any_voter(), self.workload.durability_check());
-        self.wait_until_one_serves(&Nodes::from([survivor])).await;
-        self.cluster.network.change(|_, _| true, |link| link.is_cut = true);
-        let old: Vec<_> = self.voters.iter().copied().filter(|id| *id != survivor).collect();
-        let node = self.cluster.node(survivor);
-        until("the quorum is lost", || self.voters.iter().all(|id| !self.cluster.node(*id).has_quorum())).await;
-        old.iter().filter(|_| fastrand::bool()).chain([&survivor]).for_each(|id| self.cluster.crash(*id));
-
-        tracing::info!(survivor, "recover");
-        let (published, prior) = (node.local_state(), prior_membership(&node));
-        let params = RestoreParams {
-            lineage: Lineage([1; 16]),
-            // An operator's clock may be behind, which makes the old nodes look newer.
-            at: if fastrand::u8(..4) == 0 { types::Timestamp::from_millis(1) } else { now() },
-            from_index: published.applied_index,
-            last_epoch: published.state.epoch(),
-            last_index: published.applied_index,
-            level: published.state.level(),
-            former: prior.former().into_iter().filter(|member| member.node != node.id()).collect(),
-            keyring: None,
-        };
-        let state = published.state.clone().start_epoch(params).unwrap();
-        let recovered = self.cluster.memory[&survivor].recovered(survivor, &state, &prior);
-        self.cluster.memory.insert(survivor, recovered);
-        self.cluster.start_node(survivor).await;
-        sleep(FAILOVER).await;
-        pause().await;
-
-        self.cluster.network.change(|_, _| true, |link| *link = Link::default());
-        for id in &old {
-            self.boot(*id).await;
-        }
-        let end = Instant::now() + 2 * FAILOVER;
-        for id in old.iter().cycle().take_while(|_| Instant::now() < end) {
-            let read = async |node: Replica| node.read_barrier(Instant::now() + Duration::from_millis(200)).await;
-            assert!(self.call(*id, read).await.is_err(), "epoch check: node {id} serves the previous epoch");
-            sleep(Duration::from_millis(50)).await;
-        }
-        self.wait_until_one_serves(&Nodes::from([survivor])).await;
-        check_durability(&self.cluster.node(survivor).local_state().state);
-    }
-
-    fn any_voter(&self) -> u64 {
+    pub(super) fn any_voter(&self) -> u64 {
         *fastrand::choice(&self.voters).unwrap()
     }
 }

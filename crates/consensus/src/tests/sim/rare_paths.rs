@@ -3,7 +3,7 @@
 use std::fmt;
 
 /// Each path is recognized by the event that it logs. If an event is reworded, its path is reported as never reached.
-const PATHS: [&str; 22] = [
+const PATHS: [&str; 24] = [
     "a crash lost unsynced changes",
     "truncating conflicting entries",
     "snapshot received",
@@ -25,7 +25,9 @@ const PATHS: [&str; 22] = [
     "peer's log is missing entries that it acknowledged",
     "a majority of voters accept this node's data directory",
     "The cluster was restored or recovered without this node",
-    "belongs to a later cluster epoch",
+    "so this node refuses requests",
+    "but this node keeps serving",
+    "undoing the fence",
 ];
 
 /// For each path, the number of seeds that reached it and the total number of times.

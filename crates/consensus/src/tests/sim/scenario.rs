@@ -55,8 +55,10 @@ pub(super) async fn run(dir: &Path) {
         simulation.check_progress_of_majority().await;
         simulation.settle().await;
         simulation.check_data().await;
-        if simulation.voters.len() >= 3 && fastrand::u8(..5) == 0 {
-            simulation.recover_and_let_old_nodes_return().await;
+        match fastrand::u8(..8) {
+            0 | 1 if simulation.voters.len() >= 3 => simulation.recover_and_let_old_nodes_return().await,
+            2 | 3 => simulation.fork_beside_live_cluster().await,
+            _ => {}
         }
     };
     timeout(RUN_TIMEOUT, Box::pin(run)).await.expect("progress: the run did not finish");

@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use chaos::history::{Outcome, Recorder, Request, Value};
 use chaos::linearizable::Failure;
-use state::{Command, State, UpdateSecret};
+use state::{Command, Proposal, State, UpdateSecret};
 use tokio::time::{Instant, sleep};
-use types::{SecretArn, SecretName, VersionId};
+use types::{Principal, ProposalId, SecretArn, SecretName, VersionId};
 
 use crate::tests::harness::{create, find, has, namespace, next_number};
 use crate::{ProposeError, Replica};
@@ -99,7 +99,13 @@ async fn read(replica: &Replica, key: &str, timeout: Duration) -> Outcome {
 }
 
 async fn propose(replica: &Replica, command: Command, timeout: Duration) -> Outcome {
-    match replica.propose_as_system(command, timeout).await.map(|receipt| receipt.outcome) {
+    let (decided_at, principal) = (replica.local_state().applied_index, Principal::Root(namespace().account));
+    let id = ProposalId::new(decided_at, std::array::from_fn(|_| fastrand::u8(..)));
+    match replica
+        .propose(Proposal { id, principal, decided_at, command }, Instant::now() + timeout)
+        .await
+        .map(|receipt| receipt.outcome)
+    {
         Ok(Ok(_)) => Outcome::Done,
         Ok(Err(refusal)) => Outcome::Failed(format!("{refusal:?}").into()),
         Err(ProposeError::Unavailable) => Outcome::Failed("unavailable".into()),

@@ -86,7 +86,9 @@ impl Service {
             awaits_resume: published.state.is_paused_after_restore(),
             defers_backups: !published.state.allows(state::Effect::ScheduledBackup),
             is_drill: published.state.is_drill(),
-            rival: replica.split_brain_peer(),
+            conflict: replica.history_conflict().map(|consensus::Conflict { address, other_serves, must_wait }| {
+                ::health::HistoryConflict { address, other_serves, must_wait }
+            }),
             backups: backups::status(&published.state, now).map(|status| BackupFacts {
                 last: status.last.map(|last| last.at),
                 failure: status.failure.map(|failure| failure.to_string()),

@@ -1,0 +1,157 @@
+//! The end of some runs: a restore or a recovery, deliberate or mistaken, after which both histories meet.
+
+use std::time::Duration;
+
+use state::{Command, Lineage, RestoreParams, Resume};
+use tokio::time::{Instant, sleep};
+use types::{NodeId, Timestamp};
+
+use super::operator::FAILOVER;
+use super::scenario::{ATTEMPT_TIMEOUT, Nodes, Simulation, pause};
+use crate::Replica;
+use crate::tests::clock::now;
+use crate::tests::harness::SIMULATED_NODES;
+use crate::tests::membership::until;
+use crate::tests::network::Link;
+use crate::tests::restore::prior_membership;
+
+/// Long enough for two rounds of notifications.
+const CONTACT: Duration = Duration::from_secs(16);
+
+impl Simulation {
+    /// Recovers the cluster on one node while the others are stopped or unreachable. When they return together, they
+    /// must not serve, because their writes would be lost.
+    pub(super) async fn recover_and_let_old_nodes_return(&mut self) {
+        // Leases are longer until the nodes have noticed that the network is fast again.
+        sleep(FAILOVER).await;
+        let (survivor, check_durability) = (self.any_voter(), self.workload.durability_check());
+        self.wait_until_one_serves(&Nodes::from([survivor])).await;
+        self.cluster.network.change(|_, _| true, |link| link.is_cut = true);
+        let old = &self.voters - &Nodes::from([survivor]);
+        until("the quorum is lost", || self.voters.iter().all(|id| !self.cluster.node(*id).has_quorum())).await;
+        old.iter().filter(|_| fastrand::bool()).for_each(|id| self.cluster.crash(*id));
+        // An operator's clock may be behind, which makes the old nodes look newer.
+        let at = if fastrand::u8(..4) == 0 { Timestamp::from_millis(1) } else { now() };
+        self.start_epoch(survivor, survivor, at).await;
+        pause().await;
+
+        self.cluster.network.change(|_, _| true, |link| *link = Link::default());
+        for id in &old {
+            self.boot(*id).await;
+        }
+        let end = Instant::now() + 2 * FAILOVER;
+        for id in old.iter().cycle().take_while(|_| Instant::now() < end) {
+            assert!(!self.reads(*id).await, "epoch check: node {id} serves the previous epoch");
+            sleep(Duration::from_millis(50)).await;
+        }
+        self.wait_until_one_serves(&Nodes::from([survivor])).await;
+        check_durability(&self.cluster.node(survivor).local_state().state);
+        if fastrand::bool() {
+            self.cluster.crash(survivor);
+            for id in &old {
+                tracing::info!(id, "undoing the fence");
+                self.cluster.crash(*id);
+                crate::unfence(&self.cluster.memory[id].dir).unwrap();
+                self.boot(*id).await;
+            }
+            self.check_on_each(&old, check_durability).await;
+        }
+    }
+
+    /// Recovers a partitioned node, or restores on a spare machine, while the cluster goes on. When the two meet, both
+    /// must report it and exactly one must serve. Stopping either must leave the other serving all of its writes.
+    pub(super) async fn fork_beside_live_cluster(&mut self) {
+        let source = self.any_voter();
+        let copy = if self.voters.len() >= 3 && fastrand::bool() { source } else { self.last_id + 1 };
+        if copy > SIMULATED_NODES {
+            return;
+        }
+        let (old, is_resumed) = (&self.voters - &Nodes::from([copy]), fastrand::bool());
+        self.cluster.network.change(|_, _| true, |link| *link = Link::default());
+        self.cluster.isolate(copy, true);
+        self.start_epoch(source, copy, now()).await;
+        if is_resumed {
+            let resume = async |node: Replica| {
+                node.propose_as_system(Command::Resume(Resume { epoch: 2 }), ATTEMPT_TIMEOUT).await
+            };
+            self.call(copy, resume).await.unwrap().outcome.unwrap();
+        }
+        if fastrand::bool() {
+            self.power_cycle(&old).await;
+        }
+        self.check_on_each(&old, |_| ()).await;
+
+        tracing::info!(is_resumed, "the histories meet");
+        self.cluster.isolate(copy, false);
+        if fastrand::bool() {
+            self.power_cycle(&old).await;
+        }
+        sleep(CONTACT).await;
+        let copy_serves = self.reads(copy).await;
+        // A node that restarts finds a recovered member by itself, before it has a quorum with which to prevail.
+        assert!(copy_serves == is_resumed || copy_serves && copy == source, "histories: the wrong side serves");
+        assert!(self.cluster.node(copy).history_conflict().is_some(), "histories: the copy reports nothing");
+        let mut old_serves = false;
+        for id in &old {
+            let node = self.cluster.node(*id);
+            assert!(node.eviction_reason().is_none(), "histories: node {id} was fenced despite its newer data");
+            assert!(node.history_conflict().is_some(), "histories: node {id} reports nothing");
+            old_serves |= self.reads(*id).await;
+        }
+        assert!(old_serves != copy_serves, "histories: both sides serve, or neither");
+
+        if fastrand::bool() {
+            self.cluster.crash(copy);
+            self.check_on_each(&old, self.workload.durability_check()).await;
+        } else {
+            old.iter().for_each(|id| self.cluster.crash(*id));
+            self.wait_until_one_serves(&Nodes::from([copy])).await;
+        }
+    }
+
+    /// Starts a new epoch on the machine `first`, from the state of the node `source`.
+    async fn start_epoch(&mut self, source: u64, first: u64, at: Timestamp) {
+        tracing::info!(source, first, "starting a new epoch");
+        let node = self.cluster.node(source);
+        let (published, prior) = (node.local_state(), prior_membership(&node));
+        let params = RestoreParams {
+            lineage: Lineage([1; 16]),
+            at,
+            from_index: published.applied_index,
+            last_epoch: published.state.epoch(),
+            last_index: published.applied_index,
+            level: published.state.level(),
+            former: prior.former().into_iter().filter(|member| member.node != NodeId(first)).collect(),
+            keyring: None,
+        };
+        if first == source {
+            self.cluster.crash(first);
+        }
+        let state = published.state.clone().start_epoch(params).unwrap();
+        let stores = self.cluster.memory[&first].recovered(first, &state, &prior);
+        self.cluster.memory.insert(first, stores);
+        self.cluster.start_node(first).await;
+        sleep(FAILOVER).await;
+    }
+
+    /// Crashes the nodes together, and starts them one by one.
+    async fn power_cycle(&mut self, nodes: &Nodes) {
+        nodes.iter().for_each(|id| self.cluster.crash(*id));
+        for id in nodes {
+            self.boot(*id).await;
+            pause().await;
+        }
+    }
+
+    async fn check_on_each(&self, nodes: &Nodes, check: impl Fn(&state::State)) {
+        for id in nodes {
+            self.wait_until_one_serves(&Nodes::from([*id])).await;
+            check(&self.cluster.node(*id).local_state().state);
+        }
+    }
+
+    async fn reads(&self, id: u64) -> bool {
+        let read = async |node: Replica| node.read_barrier(Instant::now() + Duration::from_millis(200)).await;
+        self.call(id, read).await.is_ok()
+    }
+}

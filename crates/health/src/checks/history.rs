@@ -1,0 +1,46 @@
+//! Reports another live history of the cluster, which a restore or a recovery has started or left behind.
+
+use crate::facts::{ClusterFacts, HistoryConflict};
+use crate::finding::{Check, Finding};
+
+pub(super) fn conflict(facts: &ClusterFacts) -> Vec<Finding> {
+    let Some(HistoryConflict { address, other_serves, must_wait }) = &facts.conflict else { return Vec::new() };
+    let effect = match (must_wait, other_serves) {
+        (true, _) => "This side refuses requests for as long as that one responds",
+        (false, true) => "Both sides serve requests",
+        (false, false) => "This side serves requests, but may lack changes that were made there",
+    };
+    let message = format!(
+        "history conflict: after a restore or recovery, another history of this cluster is running at {address}. {effect}"
+    );
+    let action = "Stop the nodes of the history that you do not want. The other side then serves by itself. See \
+                  \"Two histories\" in the manual";
+    vec![Finding::problem(Check::History, message, action)]
+}
+
+/// Removes the symptoms of a conflict. Their advice, such as another recovery, would make it worse.
+pub(super) fn remove_symptoms(facts: &ClusterFacts, findings: &mut Vec<Finding>) {
+    if facts.conflict.as_ref().is_some_and(|conflict| conflict.must_wait) {
+        let symptoms = [Check::Quorum, Check::FaultTolerance, Check::NodeDown, Check::Network, Check::Resume];
+        findings.retain(|finding| symptoms.iter().all(|symptom| symptom.name() != finding.check));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::checks::testing::{cluster, found, node};
+    use crate::facts::NodeState;
+
+    #[test]
+    fn both_sides_report_the_conflict_and_not_its_symptoms() {
+        let conflict =
+            |must_wait| Some(HistoryConflict { address: "n3:7400".to_owned(), other_serves: must_wait, must_wait });
+        assert_eq!(found(&ClusterFacts { conflict: conflict(false), ..cluster(3) }), ["problem history"]);
+
+        let mut waiting = ClusterFacts { conflict: conflict(true), ..cluster(3) };
+        waiting.members[2].state = NodeState::Down(None);
+        (1..=2).for_each(|id| node(&mut waiting, id).has_quorum = false);
+        assert_eq!(found(&waiting), ["problem history"]);
+    }
+}
