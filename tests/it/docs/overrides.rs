@@ -349,4 +349,8 @@ pub(super) const EXCLUDED: &[(&str, &str)] = &[
         "deploy/docs/operations/quorum-loss.md",
         "its commands need a lost cluster; `operations/quorum_loss.rs` runs them",
     ),
+    (
+        "deploy/docs/operations/recovery.md",
+        "its commands need two histories; `operations/quorum_loss.rs` undoes a fence",
+    ),
 ];
