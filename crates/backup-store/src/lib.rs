@@ -37,4 +37,4 @@ pub use reader::OpenBackup;
 pub use retention::MIN_FULL_BACKUPS;
 #[cfg(any(test, fuzzing))]
 pub use s3::fuzz;
-pub use s3::{AddressingStyle, Bucket, Credentials, EgressFilter, S3ClientOptions};
+pub use s3::{AddressingStyle, Bucket, Credentials, S3ClientOptions};

@@ -1,6 +1,7 @@
 //! HTTP/2 channels to nodes.
 
 use std::io;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -16,7 +17,7 @@ use crate::builder::ConfigError;
 use crate::preface::{PrefacedStream, exchange_preface};
 use crate::tls::{ALPN_PROTOCOLS, Tls};
 
-/// Timeout for establishing a connection: DNS, TCP, TLS and the node's first bytes.
+/// Timeout for establishing a connection after the DNS lookup: TCP, TLS and the node's first bytes.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 /// Ping interval while requests are in flight. If the connection has been idle for longer than this, a new request
 /// triggers a ping immediately.
@@ -48,7 +49,8 @@ pub(crate) fn channel(address: &str, tls: &Arc<Tls>) -> Result<Channel, ConfigEr
     Ok(endpoint.connect_with_connector_lazy(tower::service_fn(move |_: Uri| {
         let (address, name, tls) = (address.clone(), server_name.clone(), tls.clone());
         async move {
-            let connected = tokio::time::timeout(CONNECT_TIMEOUT, connect(&address, name, &tls)).await;
+            let addresses = dial::CLUSTER.resolve_address(&address).await?;
+            let connected = tokio::time::timeout(CONNECT_TIMEOUT, connect(&addresses, name, &tls)).await;
             connected.map_err(|_| io::Error::from(io::ErrorKind::TimedOut))?.map(TokioIo::new)
         }
     })))
@@ -78,13 +80,12 @@ impl Target {
 }
 
 async fn connect(
-    address: &str,
+    addresses: &[SocketAddr],
     name: ServerName<'static>,
     tls: &Arc<Tls>,
 ) -> Result<PrefacedStream<TlsStream<TcpStream>>, DialError> {
     let identity = tls.current().await;
-    let socket = TcpStream::connect(address).await?;
-    socket.set_nodelay(true)?;
+    let socket = dial::connect(addresses).await?;
     let stream = identity.connector.connect(name, socket).await?;
     if !stream.get_ref().1.alpn_protocol().is_some_and(|protocol| ALPN_PROTOCOLS.contains(&protocol)) {
         return Err(io::Error::new(io::ErrorKind::Unsupported, "the server does not support HTTP/2").into());

@@ -125,15 +125,18 @@ impl TlsMaterial {
     }
 
     fn configure(self) -> Result<LoadedTls, ConfigError> {
-        let mut roots = RootCertStore::empty();
-        for certificate in self.ca.certificates()? {
-            roots.add(certificate).map_err(|error| self.ca.rejected(error, ConfigError::Authority))?;
+        let trusted = self.ca.certificates()?;
+        for certificate in &trusted {
+            RootCertStore::empty()
+                .add(certificate.clone())
+                .map_err(|error| self.ca.rejected(error, ConfigError::Authority))?;
         }
         let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
         let config = ClientConfig::builder_with_provider(provider.clone())
             .with_protocol_versions(&[&version::TLS13])
             .map_err(ConfigError::Identity)?
-            .with_root_certificates(roots);
+            .dangerous()
+            .with_custom_certificate_verifier(dial::ServerVerifier::new(trusted));
         let (mut config, leaf) = match &self.identity {
             Some((certificate, key)) => {
                 let chain = certificate.certificates()?;

@@ -22,7 +22,7 @@ use crate::peer_handshake::{self, ClientExchange, ExchangeError, PeerLink};
 use crate::tls::{CONCLAVE_H2, H2, TlsError};
 use crate::transport::{Executor, Socket};
 
-/// Timeout for each of the two phases of connecting to a peer: DNS and TCP, then TLS. Each phase needs a round trip,
+/// Timeout for each of the two phases of connecting to a peer: TCP, then TLS. Each phase needs a round trip,
 /// which may take more than a second.
 pub const PEER_CONNECT_TIMEOUT: Duration = Duration::from_millis(1_500);
 /// Timeout for the authentication exchange on a new peer connection, which takes two round trips.
@@ -30,7 +30,7 @@ pub const PEER_EXCHANGE_TIMEOUT: Duration = Duration::from_secs(3);
 /// Interval between pings to a peer, even on an idle connection.
 pub const PEER_KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(1);
 pub const PEER_KEEP_ALIVE_TIMEOUT: Duration = Duration::from_secs(2);
-/// Timeout for each of the two phases of connecting to a client port: DNS and TCP, then TLS.
+/// Timeout for each of the two phases of connecting to a client port: TCP, then TLS.
 pub const CLIENT_CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 /// Interval between pings to a client port while calls are in flight.
 pub const CLIENT_KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(10);
@@ -139,7 +139,7 @@ async fn connect(
     tls: TlsConnector,
     limit: Duration,
 ) -> io::Result<TlsStream<Socket>> {
-    let socket = timeout(limit, Socket::connect(address)).await.map_err(|_| timed_out())??;
+    let socket = Socket::connect(address, limit).await?;
     let stream = timeout(limit, tls.connect(name, socket)).await.map_err(|_| timed_out())??;
     if !stream.get_ref().1.alpn_protocol().is_some_and(|protocol| [H2, CONCLAVE_H2].contains(&protocol)) {
         return Err(io::Error::new(io::ErrorKind::Unsupported, "the server does not support HTTP/2"));

@@ -108,9 +108,9 @@ impl JoinConnection {
     /// Connects to a peer port. The server must be a node of `cluster`, certified by a CA whose key is in `pins`.
     pub async fn open(address: &str, cluster: ClusterId, pins: &[KeyDigest]) -> Result<Self, JoinConnectError> {
         let connector = TlsConnector::from(Arc::new(client_config(cluster, pins).map_err(io::Error::other)?));
+        let addresses = dial::CLUSTER.resolve_address(address).await?;
         let stream = within(CONNECT_TIMEOUT, async {
-            let socket = TcpStream::connect(address).await?;
-            socket.set_nodelay(true)?;
+            let socket = dial::connect(&addresses).await?;
             // Nodes are identified by URI, so the verifier ignores the name.
             Box::pin(connector.connect(socket.peer_addr()?.ip().into(), socket)).await
         });
@@ -165,9 +165,10 @@ pub async fn serve_challenge(listener: TcpListener, challenge: Challenge) -> Inf
 
 /// Connects to a joining node's peer port and returns its challenge. Sends nothing.
 pub async fn fetch_challenge(address: &str) -> io::Result<Challenge> {
+    let addresses = dial::CLUSTER.resolve_address(address).await?;
     within(CONNECT_TIMEOUT, async {
         let mut challenge = Challenge::default();
-        TcpStream::connect(address).await?.read_exact(&mut challenge).await?;
+        dial::connect(&addresses).await?.read_exact(&mut challenge).await?;
         Ok(challenge)
     })
     .await

@@ -27,12 +27,12 @@ pub mod tls;
 mod transport;
 
 pub use client_cert::rejected::LogThrottle;
-pub use http_client::buffered::{
-    FetchError, FetchRequest, PostRequest, Trust, connect_tls, fetch, post, post_and_read,
-};
-pub use http_client::keep_alive::{ClientTls, KeepAliveClient};
+pub use http_client::client::{HttpClient, StreamingResponse, send_request};
+pub use http_client::connector::{Connector, EgressFilter, Route, Stream, connect_tls};
+pub use http_client::documents::{FetchRequest, PostRequest, fetch, post, post_and_read};
+pub use http_client::error::FetchError;
 pub use http_client::proxy::Proxies;
-pub use http_client::streaming::{Route, StreamingResponse, send_request, send_request_via};
+pub use http_client::trust::{ClientTls, Trust};
 pub use identity::{ClientIdentity, PeerIdentity};
 pub use leaf_key::{LeafKey, LeafPublicKey};
 pub use serve::backpressure::{ExtraSendTime, ResponseBytes, UnboundedResponse};

@@ -17,7 +17,7 @@ use std::fmt;
 use std::sync::{Arc, LazyLock};
 use std::time::{Duration, SystemTime};
 
-use rustls::client::danger::HandshakeSignatureValid;
+use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerifier};
 use rustls::crypto::CryptoProvider;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, UnixTime};
@@ -34,7 +34,6 @@ use types::pem::{self, PemError};
 
 use crate::client_cert::expiry::{ExpiringSessionStore, SessionExpiry};
 use crate::client_cert::rejected::{nearest_valid, validate_client};
-use crate::http_client::thumbprints::ThumbprintVerifier;
 use crate::identity::IdentityError;
 use crate::join::JOIN;
 use crate::peer_tls::Peering;
@@ -288,32 +287,33 @@ pub fn client_port_server_config(
 /// # Errors
 /// [`TlsError`] if an input cannot be parsed or the key does not match the certificate.
 pub fn client_config(server_ca: &str, own: Option<(&str, &PrivateKeyPem)>) -> Result<Arc<ClientConfig>, TlsError> {
+    let mut config = client_config_with(server_verifier(server_ca)?, own)?;
+    config.alpn_protocols = vec![H2.to_vec(), CONCLAVE_H2.to_vec()];
+    Ok(Arc::new(config))
+}
+
+pub(crate) fn server_verifier(ca: &str) -> Result<Arc<dial::ServerVerifier>, TlsError> {
+    roots(ca, "server CA")?;
+    Ok(dial::ServerVerifier::new(certificates(ca, "server CA")?))
+}
+
+/// Configures a client without ALPN.
+pub(crate) fn client_config_with(
+    verifier: Arc<dyn ServerCertVerifier>,
+    own: Option<(&str, &PrivateKeyPem)>,
+) -> Result<ClientConfig, TlsError> {
     let builder = ClientConfig::builder_with_provider(PROVIDER.clone())
         .with_protocol_versions(&[&version::TLS13, &version::TLS12])
         .map_err(TlsError::Config)?
-        .with_root_certificates(roots(server_ca, "server CA")?);
-    let mut config = match own {
+        .dangerous()
+        .with_custom_certificate_verifier(verifier);
+    Ok(match own {
         Some((certificate, key)) => {
             let own = certified_key(certificate, key)?;
             builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(own)))
         }
         None => builder.with_no_client_auth(),
-    };
-    config.alpn_protocols = vec![H2.to_vec(), CONCLAVE_H2.to_vec()];
-    Ok(Arc::new(config))
-}
-
-/// Configures a client without a certificate that trusts the given CAs and thumbprints.
-pub(crate) fn thumbprint_client_config(
-    authorities: RootCertStore,
-    thumbprints: Vec<Arc<str>>,
-) -> Result<ClientConfig, TlsError> {
-    let builder = ClientConfig::builder_with_provider(PROVIDER.clone())
-        .with_protocol_versions(&[&version::TLS13, &version::TLS12])
-        .map_err(TlsError::Config)?;
-    let algorithms = PROVIDER.signature_verification_algorithms;
-    let verifier = Arc::new(ThumbprintVerifier { authorities, thumbprints, algorithms });
-    Ok(builder.dangerous().with_custom_certificate_verifier(verifier).with_no_client_auth())
+    })
 }
 
 pub(crate) enum Presence {

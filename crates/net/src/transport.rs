@@ -4,6 +4,7 @@ use std::io::{self, IoSlice};
 use std::net::SocketAddr;
 use std::pin::Pin;
 use std::task::{Context, Poll};
+use std::time::Duration;
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::{TcpListener, TcpStream};
@@ -39,14 +40,14 @@ pub(crate) enum Socket {
 }
 
 impl Socket {
-    pub(crate) async fn connect(address: &str) -> io::Result<Self> {
+    /// Connects to a node. `limit` does not include resolving its name.
+    pub(crate) async fn connect(address: &str, limit: Duration) -> io::Result<Self> {
         #[cfg(feature = "simulation")]
         if tasks::simulation::Host::current().is_some() {
             return crate::simulation::connect(address).map(Self::Memory);
         }
-        let stream = TcpStream::connect(address).await?;
-        stream.set_nodelay(true)?;
-        Ok(Self::Tcp(stream))
+        let addresses = dial::CLUSTER.resolve_address(address).await?;
+        tokio::time::timeout(limit, dial::connect(&addresses)).await?.map(Self::Tcp)
     }
 
     pub(crate) const fn as_tcp(&mut self) -> Option<&mut TcpStream> {

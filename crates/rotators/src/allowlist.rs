@@ -66,14 +66,14 @@ impl ParsedAllowlist {
         if !named && self.networks.is_empty() {
             return Err(Failure::new("the rotator may not connect to the host that the secret names"));
         }
-        let found = tokio::net::lookup_host((host, port)).await;
+        let found = dial::EXTERNAL.resolve(host, port).await;
         let found = found
             .map_err(|error| Failure::new(format_args!("the host that the secret names was not found: {error}")))?;
         let may = |address: &SocketAddr| {
             let ip = address.ip();
             !is_forbidden_destination(ip) && (named || self.allows_address(ip))
         };
-        let allowed: Vec<SocketAddr> = found.take(MAX_ADDRESSES).filter(may).collect();
+        let allowed: Vec<SocketAddr> = found.into_iter().take(MAX_ADDRESSES).filter(may).collect();
         if allowed.is_empty() {
             return Err(Failure::new("the rotator may not connect to the addresses of the host that the secret names"));
         }

@@ -5,18 +5,19 @@
 
 use std::fmt;
 use std::future::Future;
-use std::net::SocketAddr;
 use std::pin::Pin;
+use std::sync::Arc;
 
+use net::EgressFilter;
 use types::address::is_forbidden_destination;
 
-/// A future that yields the allowed addresses of a host.
-pub type AllowedAddresses<'a> = Pin<Box<dyn Future<Output = Vec<SocketAddr>> + Send + 'a>>;
+/// A future that yields the egress rules.
+pub type PendingFilter<'a> = Pin<Box<dyn Future<Output = EgressFilter> + Send + 'a>>;
 
 /// Decides which addresses rotators may connect to.
 pub trait RotatorEgress: fmt::Debug + Send + Sync {
-    /// Filters a host's resolved addresses down to the allowed ones.
-    fn allowed<'a>(&'a self, host: &'a str, found: Vec<SocketAddr>) -> AllowedAddresses<'a>;
+    /// Returns the rules for a connection that is opened now.
+    fn current_filter(&self) -> PendingFilter<'_>;
 }
 
 /// Allows all addresses except those that are always forbidden, such as link-local and cloud metadata addresses.
@@ -24,8 +25,9 @@ pub trait RotatorEgress: fmt::Debug + Send + Sync {
 pub(crate) struct DefaultEgress;
 
 impl RotatorEgress for DefaultEgress {
-    fn allowed<'a>(&'a self, _: &'a str, found: Vec<SocketAddr>) -> AllowedAddresses<'a> {
-        Box::pin(async move { found.into_iter().filter(|address| !is_forbidden_destination(address.ip())).collect() })
+    fn current_filter(&self) -> PendingFilter<'_> {
+        let filter: EgressFilter = Arc::new(|_, address| !is_forbidden_destination(address.ip()));
+        Box::pin(async { filter })
     }
 }
 
@@ -37,7 +39,10 @@ mod tests {
     async fn allows_loopback_but_not_cloud_metadata() {
         let found =
             ["127.0.0.1:80", "169.254.169.254:80", "[::ffff:169.254.169.254]:80", "[fe80::1]:80", "10.0.0.1:80"];
-        let found = found.map(|address| address.parse::<SocketAddr>().unwrap());
-        assert_eq!(DefaultEgress.allowed("anything", found.to_vec()).await, [found[0], found[4]]);
+        let allows = DefaultEgress.current_filter().await;
+        assert_eq!(
+            found.map(|address| allows("anything", address.parse().unwrap())),
+            [true, false, false, false, true]
+        );
     }
 }

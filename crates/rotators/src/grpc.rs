@@ -1,8 +1,5 @@
 //! The client for custom rotators that implement `conclave.rotator.v1`.
 
-use std::io;
-use std::sync::Arc;
-
 use http::Uri;
 use hyper_util::rt::TokioIo;
 use proto::rotator::v1::rotator_client::RotatorClient;
@@ -11,9 +8,7 @@ use rotation::{Failure, Invocation, RotationFuture, Rotator, Step, Store};
 use tonic::Status;
 use tonic::transport::{Channel, Endpoint};
 
-use crate::config::{InvalidConfig, parse_url};
-use crate::connection::{self, Roots};
-use crate::egress::RotatorEgress;
+use crate::config::InvalidConfig;
 use crate::lambda::rotation_token;
 
 /// A rotator that calls a gRPC service.
@@ -24,18 +19,16 @@ pub(crate) struct Service {
 }
 
 impl Service {
-    pub(crate) fn new(url: &str, roots: &Roots, callees: Arc<dyn RotatorEgress>) -> Result<Self, InvalidConfig> {
-        let url = parse_url(url)?;
-        let tls = Arc::new(roots.tls(&[b"h2"])?);
+    pub(crate) fn new(server: crate::endpoint::Endpoint) -> Result<Self, InvalidConfig> {
+        let url = server.url.clone();
         // tonic rejects `https` unless it handles TLS itself, so dial `http` and set the real URL as the origin.
         let authority = url.authority().map_or("", |authority| authority.as_str());
         let dialled = Uri::builder().scheme("http").authority(authority).path_and_query("/").build();
         let dialled = dialled.map_err(|_| InvalidConfig::Url("its host or port is missing or invalid"))?;
-        let dialling = url.clone();
         let endpoint = Endpoint::from(dialled).origin(url.clone());
         let channel = endpoint.connect_with_connector_lazy(tower::service_fn(move |_: Uri| {
-            let (url, tls, callees) = (dialling.clone(), tls.clone(), callees.clone());
-            async move { connection::connect(&url, &tls, &*callees).await.map(TokioIo::new).map_err(io::Error::other) }
+            let server = server.clone();
+            async move { server.connect_http2().await.map(TokioIo::new) }
         }));
         Ok(Self { url, channel })
     }

@@ -9,22 +9,19 @@
 //! therefore counts as success only after a probe shows that the emulator is newer
 //! ([`Function::ensure_exits_are_reported`]).
 
-use std::sync::Arc;
-
 use bytes::Bytes;
-use http::header::{CONTENT_TYPE, HOST};
-use http::{HeaderMap, Request, StatusCode, Uri};
-use http_body_util::{BodyExt, Full, Limited};
-use hyper_util::rt::TokioIo;
+use http::header::CONTENT_TYPE;
+use http::{HeaderMap, Request, Response, StatusCode};
+use net::FetchError;
 use rotation::{Failure, Invocation, RotationFuture, Rotator, Store};
-use rustls::ClientConfig;
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
-use crate::config::{InvalidConfig, parse_url};
-use crate::connection::{self, Roots};
-use crate::egress::RotatorEgress;
+use crate::connection::error_chain;
+use crate::endpoint::Endpoint;
 
+const NOT_ALLOWED: &str = "its addresses are link-local, belong to a cloud metadata service or to the cluster, or are not \
+                           in allow_networks or allow_hosts in [rotation]";
 /// The emulator's invocation path.
 const EMULATOR_PATH: &str = "/2015-03-31/functions/function/invocations";
 /// Maximum response size. Functions return `null`, or a short error with a stack trace.
@@ -38,17 +35,9 @@ const TYPE_CHARS: usize = 64;
 
 /// A rotator that invokes a Lambda function.
 #[derive(Debug)]
-pub(crate) struct Function {
-    url: Uri,
-    tls: Arc<ClientConfig>,
-    callees: Arc<dyn RotatorEgress>,
-}
+pub(crate) struct Function(pub(crate) Endpoint);
 
 impl Function {
-    pub(crate) fn new(url: &str, roots: &Roots, callees: Arc<dyn RotatorEgress>) -> Result<Self, InvalidConfig> {
-        Ok(Self { url: parse_url(url)?, tls: Arc::new(roots.tls(&[b"http/1.1"])?), callees })
-    }
-
     async fn call(&self, event: &Value) -> Result<(), Failure> {
         let response = self.send(event, None).await?;
         check_response(&response)?;
@@ -74,44 +63,30 @@ impl Function {
     }
 
     async fn send(&self, event: &Value, header: Option<(&str, &str)>) -> Result<InvokeResponse, Failure> {
-        let unreachable = |error: &dyn std::error::Error| {
-            Failure::new(format_args!(
-                "the function cannot be reached at {}: {}",
-                self.url,
-                connection::error_chain(error)
-            ))
-        };
-        let socket =
-            connection::connect(&self.url, &self.tls, &*self.callees).await.map_err(|error| unreachable(&error))?;
+        let (request, url) = (self.request(event, header)?, &self.0.url);
         // Use one connection per call. Calls are rare, and a step can take minutes.
-        let (mut sender, connection) =
-            hyper::client::conn::http1::handshake(TokioIo::new(socket)).await.map_err(|error| unreachable(&error))?;
-        let connection = tokio::spawn(connection);
-        let response = async {
-            let response = sender.send_request(self.request(event, header)?).await;
-            let (head, body) = response.map_err(|error| unreachable(&error))?.into_parts();
-            let body = Limited::new(body, MAX_RESPONSE_BYTES).collect().await;
-            let body =
-                body.map_err(|error| Failure::new(format_args!("the function's answer was cut off: {error}")))?;
-            Ok(InvokeResponse { status: head.status, headers: head.headers, body: body.to_bytes() })
-        };
-        let response = response.await;
-        connection.abort();
-        response
+        let response = async { self.0.http_client().await?.read(request, MAX_RESPONSE_BYTES).await };
+        let (head, body) = response.await.map(Response::into_parts).map_err(|error| match error {
+            FetchError::Body => Failure::new("the function's response is too large"),
+            FetchError::Forbidden => {
+                Failure::new(format_args!("the function cannot be reached at {url}: {NOT_ALLOWED}"))
+            }
+            error => Failure::new(format_args!("the function cannot be reached at {url}: {}", error_chain(&error))),
+        })?;
+        Ok(InvokeResponse { status: head.status, headers: head.headers, body })
     }
 
     fn path(&self) -> &str {
-        if self.url.path() == "/" { EMULATOR_PATH } else { self.url.path() }
+        if self.0.url.path() == "/" { EMULATOR_PATH } else { self.0.url.path() }
     }
 
-    fn request(&self, event: &Value, header: Option<(&str, &str)>) -> Result<Request<Full<Bytes>>, Failure> {
-        let host = self.url.authority().map_or("", |authority| authority.as_str());
-        let request = Request::post(self.path())
-            .header(HOST, host)
+    fn request(&self, event: &Value, header: Option<(&str, &str)>) -> Result<Request<Bytes>, Failure> {
+        let host = self.0.url.authority().map_or("", |authority| authority.as_str());
+        let request = Request::post(format!("{}://{host}{}", self.0.url.scheme_str().unwrap_or_default(), self.path()))
             .header(CONTENT_TYPE, "application/json")
             .header("X-Amz-Invocation-Type", "RequestResponse");
         let request = header.into_iter().fold(request, |request, (name, value)| request.header(name, value));
-        request.body(Full::from(event.to_string())).map_err(Failure::new)
+        request.body(Bytes::from(event.to_string())).map_err(Failure::new)
     }
 }
 

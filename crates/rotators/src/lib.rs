@@ -26,6 +26,7 @@ mod built_in;
 mod config;
 mod connection;
 mod egress;
+mod endpoint;
 mod grpc;
 mod lambda;
 mod limiter;
@@ -39,13 +40,12 @@ use std::time::Duration;
 
 use rotation::Rotator;
 
-use connection::Roots;
 use egress::DefaultEgress;
 use limiter::Bounded;
 use subprocess::Isolated;
 
 pub use config::{Config, Database, InvalidConfig, Kind, RotatorAllowlist};
-pub use egress::{AllowedAddresses, RotatorEgress};
+pub use egress::{PendingFilter, RotatorEgress};
 pub use subprocess::{ChildCommand, helper_main};
 
 /// Idle time after which a database closes a session.
@@ -76,7 +76,7 @@ pub fn rotator_with_egress(
     callees: &Arc<dyn RotatorEgress>,
 ) -> Result<Arc<dyn Rotator>, InvalidConfig> {
     config.check()?;
-    let roots = || Roots::read(config.ca.as_deref());
+    let endpoint = |url| endpoint::Endpoint::new(url, config.ca.as_deref(), callees.clone());
     let inner: Box<dyn Rotator> = match (&config.kind, helper) {
         (Kind::BuiltIn { .. }, None) => built_in::rotator(config)?,
         (Kind::BuiltIn { .. }, Some(helper)) => {
@@ -84,8 +84,8 @@ pub fn rotator_with_egress(
             built_in::rotator(config)?;
             Box::new(Isolated::new(helper, config))
         }
-        (Kind::Lambda { url }, _) => Box::new(lambda::Function::new(url, &roots()?, callees.clone())?),
-        (Kind::Grpc { url }, _) => Box::new(grpc::Service::new(url, &roots()?, callees.clone())?),
+        (Kind::Lambda { url }, _) => Box::new(lambda::Function(endpoint(url)?)),
+        (Kind::Grpc { url }, _) => Box::new(grpc::Service::new(endpoint(url)?)?),
     };
     Ok(Arc::new(Bounded::new(inner, config.timeout, config.at_once)))
 }

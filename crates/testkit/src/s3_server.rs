@@ -139,7 +139,7 @@ impl StoreServer {
         let (instructions, _) = sign(signable, &params.into())?.into_parts();
         let mut request = Request::builder().method(method).uri(&uri).body(Bytes::from(body))?;
         instructions.apply_to_request_http1x(&mut request);
-        let response = net::send_request(request, Trust::Authorities(&self.ca), |_, _| true);
+        let response = net::send_request(request, Trust::Authorities(&self.ca), net::Route::default());
         Ok(tokio::time::timeout(RESPONSE_TIMEOUT, response).await??.status())
     }
 

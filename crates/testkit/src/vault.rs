@@ -7,7 +7,7 @@ use std::process::{Child, Stdio};
 use anyhow::{Context, Result, ensure};
 use bytes::Bytes;
 use http::Request;
-use net::{ClientTls, KeepAliveClient, Proxies, Trust};
+use net::{ClientTls, HttpClient, Route, Trust};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use tokio::time::timeout;
@@ -26,7 +26,7 @@ const MAX_RESPONSE_BYTES: usize = 16 << 20;
 pub struct VaultServer {
     /// The first of four ports: two listeners, each followed by its cluster port.
     port: u16,
-    client: KeepAliveClient,
+    client: HttpClient,
     process: Child,
     dir: TempDir,
 }
@@ -36,8 +36,8 @@ impl VaultServer {
     pub async fn start() -> Result<Self> {
         let (dir, port) = (TempDir::with_prefix("conclave-vault-")?, free_ports(4)?);
         write_certificates(dir.path())?;
-        let tls = ClientTls { trust: Trust::System { thumbprints: &[] }, identity: None, server_name: None };
-        let client = KeepAliveClient::new(&format!("http://127.0.0.1:{port}").parse()?, tls, &Proxies::default())?;
+        let tls = ClientTls::from(Trust::System { thumbprints: &[] });
+        let client = HttpClient::new(&format!("http://127.0.0.1:{port}").parse()?, tls, Route::default())?;
         let mut server = Self { port, client, process: serve(dir.path(), port)?, dir };
         until_async("Vault to start", WAIT_TIMEOUT, async || {
             ensure!(server.process.try_wait()?.is_none(), "Vault exited");
@@ -79,7 +79,7 @@ impl VaultServer {
     pub async fn call_raw(&self, method: &str, path: &str, body: String) -> Result<Value> {
         let request = Request::builder().method(method).uri(format!("{}/v1/{path}", self.address()));
         let request = request.header("x-vault-token", ROOT_TOKEN).body(Bytes::from(body))?;
-        let response = timeout(WAIT_TIMEOUT, Box::pin(self.client.send(request, MAX_RESPONSE_BYTES))).await??;
+        let response = timeout(WAIT_TIMEOUT, Box::pin(self.client.read(request, MAX_RESPONSE_BYTES))).await??;
         let text = String::from_utf8_lossy(response.body());
         ensure!(response.status().is_success(), "{method} {path}: {} {text}", response.status());
         Ok(if text.is_empty() { Value::Null } else { serde_json::from_str(&text)? })

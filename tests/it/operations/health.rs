@@ -17,7 +17,7 @@ async fn get(cluster: &Cluster, address: &str, path: &str) -> Result<String, u16
     let address = format!("https://{address}{path}");
     let (trust, limit) = (Trust::Authorities(&authority), Duration::from_secs(10));
     let asked = FetchRequest { address: &address, trust, bearer: None, message: None, most: 1 << 20, limit };
-    match fetch(&asked, |_, _| true).await {
+    match fetch(&asked, net::Route::default()).await {
         Ok(text) => Ok(String::from_utf8(text).unwrap()),
         Err(FetchError::Status(status)) => Err(status.as_u16()),
         Err(error) => panic!("{address}: {error}"),

@@ -26,11 +26,10 @@ mod versioning;
 
 use std::fmt;
 use std::io::Read;
-use std::net::SocketAddr;
 use std::sync::Arc;
 
 use key_service::Barrier;
-use net::Proxies;
+use net::{EgressFilter, Proxies};
 use storage::backup::BackupChecksum;
 
 use self::endpoint::Address;
@@ -44,9 +43,6 @@ pub use self::sigv4::Credentials;
 
 /// The URL scheme of a bucket destination.
 pub(crate) const SCHEME: &str = "s3://";
-
-/// Decides whether a connection to a host's resolved address is allowed.
-pub type EgressFilter = Arc<dyn Fn(&str, SocketAddr) -> bool + Send + Sync>;
 
 /// Connection settings for an S3-compatible store.
 #[derive(Clone, Debug, Default)]

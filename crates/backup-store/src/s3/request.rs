@@ -10,7 +10,7 @@ use bytes::Bytes;
 use http::{HeaderName, HeaderValue, Method, Request, StatusCode};
 use jiff::Timestamp as Moment;
 use md5::{Digest, Md5};
-use net::{FetchError, Route, StreamingResponse, Trust};
+use net::{FetchError, HttpClient, Route, StreamingResponse, Trust};
 use sha2::Sha256;
 use tokio::time::timeout;
 
@@ -197,13 +197,13 @@ impl Bucket {
                 insert(name, &value)?;
             }
         }
-        let trust = match &self.authorities {
-            Some(authorities) => Trust::Authorities(authorities),
-            None => Trust::System { thumbprints: &[] },
-        };
         let stall_timeout = if call.body.is_empty() { STALL_TIMEOUT } else { UPLOAD_STALL_TIMEOUT };
-        let route = Route { trust, proxies: &self.proxies, stall_timeout };
-        net::send_request_via(request, route, &*self.may_reach).await.map_err(|error| self.transport_error(error))
+        let route =
+            Route { proxies: self.proxies.clone(), egress: Some(self.may_reach.clone()), connect_timeout: None };
+        let client = HttpClient::new(request.uri(), Trust::of(self.authorities.as_deref()).into(), route);
+        async { client?.send_unless_stalled(request, stall_timeout).await }
+            .await
+            .map_err(|error| self.transport_error(error))
     }
 }
 

@@ -1,7 +1,7 @@
 //! A minimal client for the AWS Secrets Manager API. Unlike an SDK, it never retries.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex};
+use std::sync::Mutex;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
@@ -10,40 +10,28 @@ use client::raw::{self, Reply};
 use client::{Client, ErrorCode};
 use http::header::{CONTENT_TYPE, HOST};
 use http::{Request, StatusCode};
-use http_body_util::{BodyExt, Full, Limited};
-use hyper::client::conn::http1;
-use hyper_util::rt::TokioIo;
+use net::{FetchError, HttpClient, Route, Trust};
 use serde_json::Value;
-use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout_at};
-use tokio_rustls::TlsConnector;
-use tokio_rustls::rustls::ClientConfig;
-use tokio_rustls::rustls::pki_types::ServerName;
-use tokio_util::task::AbortOnDropHandle;
 
 use super::lock;
 use super::target::Failure;
 
 const SERVICE: &str = "secretsmanager";
 const MAX_RESPONSE_BYTES: usize = 1 << 20;
+/// Shorter than the timeout of a request, so that a request to a paused node is known not to have been sent.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 
 pub(super) struct AwsClient {
-    tls: TlsConnector,
+    ca: String,
     region: String,
-    /// Idle connections by address. There are never more than there were concurrent requests.
-    idle: Mutex<HashMap<String, Vec<Connection>>>,
-}
-
-struct Connection {
-    sender: http1::SendRequest<Full<Bytes>>,
-    _driver: AbortOnDropHandle<hyper::Result<()>>,
+    by_address: Mutex<HashMap<String, HttpClient>>,
 }
 
 impl AwsClient {
     pub(super) fn new(ca: &str, region: &str) -> Result<Self> {
-        let mut tls = ClientConfig::clone(&*net::tls::client_config(ca, None)?);
-        tls.alpn_protocols = vec![b"http/1.1".to_vec()];
-        Ok(Self { tls: Arc::new(tls).into(), region: region.to_owned(), idle: Mutex::default() })
+        net::tls::check_certificates(ca)?;
+        Ok(Self { ca: ca.to_owned(), region: region.to_owned(), by_address: Mutex::default() })
     }
 
     /// Sends one request to the node at `address`, signed with the access key of `signer`.
@@ -56,51 +44,36 @@ impl AwsClient {
     ) -> Result<Reply<Value>, Failure> {
         let deadline = Instant::now() + timeout;
         let prepare = async {
-            let request = Request::post("/")
+            let request = Request::post(format!("https://{address}/"))
                 .header(HOST, address)
                 .header(CONTENT_TYPE, "application/x-amz-json-1.1")
                 .header("x-amz-target", format!("{SERVICE}.{operation}"))
                 .body(Bytes::from(body.to_string()))?;
             let request = raw::sign_aws(signer, request, &self.region, SERVICE, timeout).await;
-            anyhow::Ok((request.context("cannot sign the request")?, self.connection(address).await?))
+            anyhow::Ok((request.context("cannot sign the request")?, self.client(address)?))
         };
-        let prepared = timeout_at(deadline, prepare).await.context("timed out connecting").flatten();
-        let (request, mut connection) = prepared.map_err(|error| Failure::NotSent(format!("{address}: {error:#}")))?;
-        let response = timeout_at(deadline, connection.send(request)).await.context("timed out").flatten();
-        let (status, reply) = response.map_err(|error| Failure::Unknown(format!("{address}: {error:#}")))?;
-        lock(&self.idle).entry(address.to_owned()).or_default().push(connection);
-        if status == StatusCode::OK { Ok(reply) } else { Err(classify(&reply.message)) }
+        let prepared = timeout_at(deadline, prepare).await.context("timed out signing").flatten();
+        let (request, client) = prepared.map_err(|error| Failure::NotSent(format!("{address}: {error:#}")))?;
+        let unknown = |error: anyhow::Error| Failure::Unknown(format!("{address}: {error:#}"));
+        let response = match timeout_at(deadline, client.read(request, MAX_RESPONSE_BYTES)).await {
+            Ok(Err(FetchError::Connection(error))) => return Err(Failure::NotSent(format!("{address}: {error}"))),
+            response => response.context("timed out").and_then(|response| Ok(response?)).map_err(unknown)?,
+        };
+        let message = serde_json::from_slice(response.body()).context("the response is not JSON").map_err(unknown)?;
+        let request_id = response.headers().get("x-amzn-requestid").and_then(|id| id.to_str().ok()).map(str::to_owned);
+        if response.status() == StatusCode::OK { Ok(Reply { message, request_id }) } else { Err(classify(&message)) }
     }
 
-    async fn connection(&self, address: &str) -> Result<Connection> {
-        loop {
-            let idle = lock(&self.idle).get_mut(address).and_then(Vec::pop);
-            let Some(mut connection) = idle else { return self.connect(address).await };
-            if connection.sender.ready().await.is_ok() {
-                return Ok(connection);
-            }
+    fn client(&self, address: &str) -> Result<HttpClient> {
+        let mut clients = lock(&self.by_address);
+        if let Some(client) = clients.get(address) {
+            return Ok(client.clone());
         }
-    }
-
-    async fn connect(&self, address: &str) -> Result<Connection> {
-        let (host, _) = address.rsplit_once(':').context("the address has no port")?;
-        let name = ServerName::try_from(host.trim_matches(['[', ']']).to_owned())?;
-        let socket = TcpStream::connect(address).await?;
-        socket.set_nodelay(true)?;
-        let (mut sender, driver) = http1::handshake(TokioIo::new(self.tls.connect(name, socket).await?)).await?;
-        let driver = AbortOnDropHandle::new(tokio::spawn(driver));
-        sender.ready().await?;
-        Ok(Connection { sender, _driver: driver })
-    }
-}
-
-impl Connection {
-    async fn send(&mut self, request: Request<Bytes>) -> Result<(StatusCode, Reply<Value>)> {
-        let (head, body) = self.sender.send_request(request.map(Full::new)).await?.into_parts();
-        let body = Limited::new(body, MAX_RESPONSE_BYTES).collect().await.map_err(anyhow::Error::from_boxed)?;
-        let message = serde_json::from_slice(&body.to_bytes()).context("the response is not JSON")?;
-        let request_id = head.headers.get("x-amzn-requestid").and_then(|id| id.to_str().ok()).map(str::to_owned);
-        Ok((head.status, Reply { message, request_id }))
+        let route = Route { connect_timeout: Some(CONNECT_TIMEOUT), ..Route::default() };
+        let client =
+            HttpClient::new(&format!("https://{address}").parse()?, Trust::Authorities(&self.ca).into(), route)?;
+        clients.insert(address.to_owned(), client.clone());
+        Ok(client)
     }
 }
 

@@ -35,7 +35,7 @@ pub(crate) fn run(args: &ProbeArgs, output: Output) -> anyhow::Result<()> {
         limit: TIMEOUT,
     };
     block_on(Box::pin(async {
-        net::fetch(&request, |_, _| true).await.map_err(|error| {
+        net::fetch(&request, net::Route::default()).await.map_err(|error| {
             let problem = match &error {
                 FetchError::Status(status) if status.is_server_error() => {
                     format!("the node at {address} is not ready; it may be sealed or have no quorum")

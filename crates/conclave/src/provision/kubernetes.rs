@@ -93,7 +93,8 @@ impl Secret {
         let request = Request::builder().method(method).uri(self.url.as_str());
         let request = request.header(AUTHORIZATION, bearer).header(ACCEPT, JSON).header(CONTENT_TYPE, JSON);
         let exchange = async {
-            let response = net::send_request(request.body(body.into())?, Trust::Authorities(&ca), |_, _| true).await?;
+            let response =
+                net::send_request(request.body(body.into())?, Trust::Authorities(&ca), net::Route::default()).await?;
             let status = response.status();
             anyhow::ensure!(status.is_success(), "the Kubernetes API responded with status {status}");
             anyhow::Ok(Zeroizing::new(response.read_to_end(RESPONSE_BYTES).await?))

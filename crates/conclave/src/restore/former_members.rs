@@ -89,6 +89,7 @@ pub(super) async fn survey(states: &RestoreInputs, remains: &PriorMembership, mu
 pub(super) async fn probe_readiness(address: &str, trusted: &str) -> Option<bool> {
     let request = Request::get(format!("https://{address}/readyz")).body(Bytes::new()).ok()?;
     let response =
-        tokio::time::timeout(PROBE_TIMEOUT, send_request(request, Trust::Authorities(trusted), |_, _| true)).await;
+        tokio::time::timeout(PROBE_TIMEOUT, send_request(request, Trust::Authorities(trusted), net::Route::default()))
+            .await;
     Some(response.ok()?.ok()?.status().is_success())
 }

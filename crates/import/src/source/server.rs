@@ -9,7 +9,7 @@ use bytes::Bytes;
 use http::header::{LOCATION, RETRY_AFTER};
 use http::{Request, Response, StatusCode, Uri};
 use net::pki::PrivateKeyPem;
-use net::{ClientTls, FetchError, KeepAliveClient, Proxies, Trust};
+use net::{ClientTls, FetchError, HttpClient, Proxies, Route, Trust};
 use serde::Deserialize;
 use types::report::Usage;
 use zeroize::Zeroizing;
@@ -68,7 +68,7 @@ fn is_loopback(uri: &Uri) -> bool {
 
 /// The connections to a source.
 pub(super) struct Connection {
-    client: KeepAliveClient,
+    client: HttpClient,
     /// The server's URL, without a trailing slash.
     pub(super) url: String,
     /// The token that requests carry, which a server's error message might repeat.
@@ -80,12 +80,13 @@ impl Connection {
         let uri = server.uri()?;
         let url = uri.to_string().trim_end_matches('/').to_owned();
         let tls = ClientTls {
-            trust: server.ca.as_deref().map_or(Trust::System { thumbprints: &[] }, Trust::Authorities),
             identity: server.identity.as_ref().map(|(chain, key)| (chain.as_str(), key)),
             server_name: server.tls_name.as_deref(),
+            ..Trust::of(server.ca.as_deref()).into()
         };
         let proxies = if is_loopback(&uri) { Proxies::default() } else { server.proxies.clone() };
-        let client = KeepAliveClient::new(&uri, tls, &proxies).with_context(|| format!("cannot connect to {url}"))?;
+        let client = HttpClient::new(&uri, tls, Route { proxies, ..Route::default() })
+            .with_context(|| format!("cannot connect to {url}"))?;
         Ok(Self { client, url, token: token.map(|token| Zeroizing::new(token.to_owned())) })
     }
 
@@ -99,7 +100,7 @@ impl Connection {
         let (mut backoff, mut failures) = (Backoff::new(THROTTLE_TIMEOUT), 0);
         loop {
             let request = request().ok_or_else(|| ReadError::Secret("cannot encode the request".to_owned()))?;
-            let sent = tokio::time::timeout(REQUEST_TIMEOUT, Box::pin(self.client.send(request, MAX_RESPONSE_BYTES)));
+            let sent = tokio::time::timeout(REQUEST_TIMEOUT, Box::pin(self.client.read(request, MAX_RESPONSE_BYTES)));
             match sent.await.unwrap_or(Err(FetchError::Timeout)) {
                 Ok(response) if response.status() == StatusCode::TOO_MANY_REQUESTS || is_throttled(&response) => {
                     if backoff.wait(retry_after(&response)).await {

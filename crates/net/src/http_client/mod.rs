@@ -1,7 +1,10 @@
-//! HTTP clients for servers outside the cluster, such as identity providers, webhooks and object stores.
+//! The HTTP client for servers outside the cluster, such as identity providers, webhooks and object stores.
 
-pub(crate) mod buffered;
-pub(crate) mod keep_alive;
+pub(crate) mod client;
+pub(crate) mod connector;
+pub(crate) mod documents;
+pub(crate) mod error;
+mod origin;
 pub(crate) mod proxy;
-pub(crate) mod streaming;
-pub(crate) mod thumbprints;
+mod thumbprints;
+pub(crate) mod trust;

@@ -1,10 +1,10 @@
 //! HTTP proxy support, configured by `HTTPS_PROXY`, `HTTP_PROXY` and `NO_PROXY`.
 
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::Duration;
 use std::{fmt, io};
 
-use http::header::{HOST, PROXY_AUTHORIZATION};
+use http::header::{HOST, PROXY_AUTHORIZATION, USER_AGENT};
 use http::uri::Scheme;
 use http::{HeaderValue, Request, Uri};
 use http_body_util::Empty;
@@ -12,16 +12,21 @@ use hyper::body::Bytes;
 use hyper::client::conn::http1;
 use hyper_util::client::proxy::matcher::{Intercept, Matcher};
 use hyper_util::rt::TokioIo;
-use tokio::net::lookup_host;
 use tokio::time::timeout;
 use tokio_util::task::AbortOnDropHandle;
 use zeroize::Zeroizing;
 
-use crate::http_client::buffered::{FetchError, Trust, connect_allowed};
-use crate::http_client::streaming::{Origin, Stream};
+use super::client::PRODUCT;
+use super::connector::{Route, Stream, connect_tls};
+use super::error::FetchError;
+use super::origin::Origin;
+use super::trust::Trust;
 
 /// Timeout for resolving the host of a proxied request. Networks that require a proxy often drop external DNS queries.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(2);
+/// Stands for an address that only the proxy knows. It is in the discard prefix, so it is neither forbidden nor in an
+/// allowed network, and the egress rules decide by the host's name alone.
+const UNKNOWN_ADDRESS: Ipv6Addr = Ipv6Addr::new(0x100, 0, 0, 0, 0, 0, 0, 1);
 
 /// The proxy settings of a process. The default is no proxy.
 #[derive(Clone, Default)]
@@ -30,6 +35,7 @@ pub struct Proxies {
     http: Option<Zeroizing<String>>,
     https: Option<Zeroizing<String>>,
     bypass: String,
+    pub(super) is_fallback: bool,
 }
 
 impl fmt::Debug for Proxies {
@@ -53,10 +59,18 @@ impl Proxies {
             http: read("HTTP_PROXY").map(Zeroizing::new),
             https: read("HTTPS_PROXY").map(Zeroizing::new),
             bypass: read("NO_PROXY").unwrap_or_default(),
+            is_fallback: false,
         }
     }
 
-    /// Selects the proxy for a request. An invalid setting is an error and never falls back to a direct connection.
+    /// Uses the proxy only for HTTPS servers that cannot be reached directly. A site may have set the variables for its
+    /// backups alone, without listing its internal services in `NO_PROXY`.
+    #[must_use]
+    pub fn into_fallback(self) -> Self {
+        Self { http: None, is_fallback: true, ..self }
+    }
+
+    /// Selects the proxy for a request. An invalid setting is an error, unless the proxy is only a fallback.
     pub(crate) fn select(&self, uri: &Uri, origin: &Origin) -> Result<Option<Proxy>, FetchError> {
         let (variable, url) = if origin.is_tls { ("HTTPS_PROXY", &self.https) } else { ("HTTP_PROXY", &self.http) };
         let Some(url) = url.as_ref().filter(|_| !self.bypasses(uri, origin.port)) else { return Ok(None) };
@@ -65,6 +79,9 @@ impl Proxies {
         let proxy = intercept.filter(is_http).and_then(|proxy| {
             Some(Proxy { origin: Origin::of(proxy.uri()).ok()?, authorization: proxy.basic_auth().cloned() })
         });
+        if self.is_fallback {
+            return Ok(proxy);
+        }
         let invalid = || format!("{variable} is not a URL of the form http://[USER:PASSWORD@]HOST[:PORT]");
         proxy.map(Some).ok_or_else(|| FetchError::Connection(io::Error::new(io::ErrorKind::InvalidInput, invalid())))
     }
@@ -82,34 +99,44 @@ impl Proxies {
     }
 }
 
-/// The proxy for one request.
+/// The proxy for one server.
+#[derive(Debug)]
 pub(crate) struct Proxy {
     origin: Origin,
+    /// Marked as sensitive, so `Debug` omits it.
     pub(crate) authorization: Option<HeaderValue>,
 }
 
 impl Proxy {
-    /// Connects to the proxy. Its address is not checked, because only the owner of the process can set it.
-    pub(crate) async fn connect(&self) -> Result<Box<dyn Stream>, FetchError> {
-        let connect = async {
-            let socket = connect_allowed(&self.origin.host, self.origin.port, |_, _| true).await?;
-            self.origin.secure(Box::new(socket), Trust::System { thumbprints: &[] }).await
-        };
-        connect.await.map_err(|error| match error {
+    /// Connects to the proxy, and opens a tunnel if `target` uses TLS. The proxy's own address is not checked, because
+    /// only the owner of the process can set it.
+    pub(super) async fn connect(&self, target: &Origin) -> io::Result<Box<dyn Stream>> {
+        let stream = Box::pin(self.open()).await.map_err(|error| match error {
             FetchError::Connection(error) => self.error(error.kind(), format_args!("is unreachable: {error}")),
-            other => other,
-        })
+            other => self.error(io::ErrorKind::InvalidInput, format_args!("is unusable: {other}")),
+        })?;
+        if target.is_tls { self.tunnel(stream, target).await } else { Ok(stream) }
+    }
+
+    async fn open(&self) -> Result<Box<dyn Stream>, FetchError> {
+        let Origin { host, port, is_tls } = &self.origin;
+        if *is_tls {
+            return Ok(Box::new(connect_tls(host, *port, Trust::of(None).client_config(None)?).await?));
+        }
+        let addresses = self.origin.resolve().await.map_err(FetchError::Connection)?;
+        Ok(Box::new(dial::connect(&addresses).await.map_err(FetchError::Connection)?))
     }
 
     /// Turns a connection to the proxy into a tunnel to `target`.
-    pub(crate) async fn tunnel(&self, stream: Box<dyn Stream>, target: &Origin) -> Result<Box<dyn Stream>, FetchError> {
+    async fn tunnel(&self, stream: Box<dyn Stream>, target: &Origin) -> io::Result<Box<dyn Stream>> {
         let broken =
             |error: hyper::Error| self.error(io::ErrorKind::Other, format_args!("failed to open a tunnel: {error}"));
-        let mut request = Request::connect(target.to_string()).header(HOST, target.to_string());
+        let mut request =
+            Request::connect(target.to_string()).header(HOST, target.to_string()).header(USER_AGENT, PRODUCT);
         if let Some(authorization) = &self.authorization {
             request = request.header(PROXY_AUTHORIZATION, authorization);
         }
-        let request = request.body(Empty::<Bytes>::new()).map_err(|_| FetchError::Address)?;
+        let request = request.body(Empty::<Bytes>::new()).map_err(io::Error::other)?;
         let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await.map_err(broken)?;
         let _connection = AbortOnDropHandle::new(tokio::spawn(connection.with_upgrades()));
         let response = sender.send_request(request).await.map_err(broken)?;
@@ -121,34 +148,42 @@ impl Proxy {
         Ok(Box::new(TokioIo::new(hyper::upgrade::on(response).await.map_err(broken)?)))
     }
 
-    fn error(&self, kind: io::ErrorKind, what: fmt::Arguments<'_>) -> FetchError {
-        FetchError::Connection(io::Error::new(kind, format!("the proxy {} {what}", self.origin)))
+    fn error(&self, kind: io::ErrorKind, what: fmt::Arguments<'_>) -> io::Error {
+        io::Error::new(kind, format!("the proxy {} {what}", self.origin))
     }
 }
 
-/// Applies the egress check to a target that a proxy will connect to.
+/// Applies the egress rules to a server that a proxy will connect to, and returns the target to ask the proxy for.
 ///
-/// The proxy may choose any of the host's addresses, so all of them must be allowed. A host that only the proxy can
-/// resolve is accepted if the request uses TLS: cloud metadata services use plaintext, so certificate verification
-/// rules them out.
-pub(crate) async fn check_target(
-    target: &Origin,
-    may_reach: impl Fn(&str, SocketAddr) -> bool,
-) -> Result<(), FetchError> {
-    // A caller that accepts the unspecified address accepts every address.
-    if may_reach(&target.host, (Ipv4Addr::UNSPECIFIED, target.port).into()) {
-        return Ok(());
+/// The proxy may choose any of the host's addresses, so all of them must be allowed. If the host is allowed only because
+/// of its address, the proxy is given that address, since its own lookup could return another. A host that only the
+/// proxy can resolve must be allowed by name and use TLS, which rules out cloud metadata services.
+pub(super) async fn tunnel_target(server: &Origin, route: &Route) -> Result<Origin, FetchError> {
+    let allows = |address: SocketAddr| route.allows(&server.host, address);
+    // Rules that accept the unspecified address accept every address.
+    if allows((Ipv4Addr::UNSPECIFIED, server.port).into()) && !route.proxies.is_fallback {
+        return Ok(server.clone());
     }
-    let is_allowed = match timeout(LOOKUP_TIMEOUT, lookup_host((target.host.as_str(), target.port))).await {
-        Ok(Ok(mut addresses)) => addresses.all(|address| may_reach(&target.host, address)),
-        Ok(Err(_)) | Err(_) => target.is_tls,
-    };
-    if is_allowed { Ok(()) } else { Err(FetchError::Forbidden) }
+    let is_localhost =
+        server.host.trim_end_matches('.').rsplit('.').next().is_some_and(|last| last.eq_ignore_ascii_case("localhost"));
+    let is_allowed_by_name = allows((UNKNOWN_ADDRESS, server.port).into()) && !is_localhost;
+    // The proxy's loopback interface is no substitute for this machine's.
+    let is_usable =
+        |address: &SocketAddr| allows(*address) && !(route.proxies.is_fallback && address.ip().is_loopback());
+    let addresses = timeout(LOOKUP_TIMEOUT, server.resolve()).await.ok().and_then(Result::ok).unwrap_or_default();
+    match addresses.first() {
+        _ if !addresses.iter().all(is_usable) => Err(FetchError::Forbidden),
+        Some(_) if is_allowed_by_name || is_localhost => Ok(server.clone()),
+        None if is_allowed_by_name && server.is_tls => Ok(server.clone()),
+        Some(address) if server.is_tls => Ok(Origin { host: address.ip().to_string(), ..server.clone() }),
+        _ => Err(FetchError::Forbidden),
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use std::error::Error;
+    use std::sync::Arc;
     use std::time::SystemTime;
 
     use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt};
@@ -158,7 +193,7 @@ mod tests {
     use super::*;
     use crate::pki::CertificateAuthority;
     use crate::tls::client_port_server_config;
-    use crate::{Route, StreamingResponse, send_request_via};
+    use crate::{StreamingResponse, send_request};
 
     fn proxies(variables: &[(&str, &str)]) -> Proxies {
         Proxies::from_variables(|name| variables.iter().find(|(key, _)| *key == name).map(|pair| pair.1.to_owned()))
@@ -179,8 +214,9 @@ mod tests {
 
     async fn get(url: &str, proxy: &str, ca: &str, is_allowed: bool) -> Result<StreamingResponse, FetchError> {
         let proxies = proxies(&[("HTTPS_PROXY", proxy), ("HTTP_PROXY", proxy)]);
-        let route = Route { trust: Trust::Authorities(ca), proxies: &proxies, stall_timeout: Duration::from_mins(1) };
-        send_request_via(Request::get(url).body(Bytes::new()).unwrap(), route, |_, _| is_allowed).await
+        let route = Route { proxies, egress: Some(Arc::new(move |_, _| is_allowed)), connect_timeout: None };
+        let trust = if ca.is_empty() { Trust::System { thumbprints: &["00".into()] } } else { Trust::Authorities(ca) };
+        send_request(Request::get(url).body(Bytes::new()).unwrap(), trust, route).await
     }
 
     async fn listen() -> (TcpListener, String) {
@@ -271,11 +307,30 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn unresolvable_host_needs_tls() {
+    async fn unresolvable_host_needs_tls_and_an_allowed_name() {
         // The NUL fails the lookup before any DNS query is sent.
-        let target = |is_tls| Origin { host: "store\0test".to_owned(), port: 443, is_tls };
-        let guard = |_: &str, address: SocketAddr| !address.ip().is_unspecified();
-        check_target(&target(true), guard).await.unwrap();
-        assert!(matches!(check_target(&target(false), guard).await, Err(FetchError::Forbidden)));
+        let is_allowed = async |host: &str, is_tls, rule: fn(&str, SocketAddr) -> bool| {
+            let route = Route { egress: Some(Arc::new(rule)), ..Route::default() };
+            tunnel_target(&Origin { host: host.to_owned(), port: 443, is_tls }, &route).await.is_ok()
+        };
+        let unrestricted = |_: &str, address: SocketAddr| !types::address::is_forbidden_destination(address.ip());
+        assert!(is_allowed("store\0test", true, unrestricted).await);
+        assert!(!is_allowed("store\0test", false, unrestricted).await);
+        assert!(!is_allowed("store\0.localhost", true, unrestricted).await);
+        assert!(!is_allowed("store\0test", true, |host, _| host == "other.test").await);
+        assert!(!is_allowed("store\0test", true, |_, address| address.ip() == Ipv4Addr::new(10, 0, 0, 1)).await);
+    }
+
+    #[test]
+    fn fallback_ignores_plaintext_and_invalid_settings() {
+        for (proxy, url, is_used) in [
+            ("proxy:1", "https://idp.test/", true),
+            ("proxy:1", "http://idp.test/", false),
+            ("ftp://proxy", "https://idp.test/", false),
+        ] {
+            let (proxies, uri) =
+                (proxies(&[("HTTPS_PROXY", proxy), ("HTTP_PROXY", proxy)]).into_fallback(), url.parse().unwrap());
+            assert_eq!(proxies.select(&uri, &Origin::of(&uri).unwrap()).unwrap().is_some(), is_used, "{proxy} {url}");
+        }
     }
 }

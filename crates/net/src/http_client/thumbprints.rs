@@ -7,13 +7,13 @@ use std::fmt::Write;
 use std::sync::Arc;
 
 use aws_lc_rs::digest::{SHA1_FOR_LEGACY_USE_ONLY, digest};
+use dial::check_validity;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
 use rustls::crypto::{WebPkiSupportedAlgorithms, verify_tls12_signature, verify_tls13_signature};
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
-use rustls::{CertificateError, DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
-use x509_parser::prelude::{ASN1Time, FromDer, X509Certificate};
+use rustls::{DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
 
 /// Accepts a server whose certificate is from a trusted CA or whose chain matches a thumbprint.
 #[derive(Debug)]
@@ -91,14 +91,6 @@ impl ServerCertVerifier for ThumbprintVerifier {
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
         self.algorithms.supported_schemes()
     }
-}
-
-/// Checks the validity period of a certificate that is trusted by thumbprint.
-fn check_validity(certificate: &CertificateDer<'_>, now: UnixTime) -> Result<(), Error> {
-    let now = i64::try_from(now.as_secs()).ok().and_then(|now| ASN1Time::from_timestamp(now).ok());
-    let parsed = X509Certificate::from_der(certificate).ok();
-    let is_current = now.zip(parsed).is_some_and(|(now, (_, certificate))| certificate.validity().is_valid_at(now));
-    if is_current { Ok(()) } else { Err(CertificateError::Expired.into()) }
 }
 
 #[cfg(test)]

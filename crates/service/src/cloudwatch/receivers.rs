@@ -9,18 +9,16 @@ use ::cloudwatch::iso_8601;
 use http::header::AUTHORIZATION;
 use http::{HeaderMap, HeaderName, HeaderValue, StatusCode};
 use lettre::Message;
-use net::{FetchError, PostRequest, Trust};
+use net::{FetchError, PostRequest, Route, Trust};
 use serde_json::{Map, Value, json};
 use state::{Notice, Subscription, Topic};
-use tokio::net::lookup_host;
-use tokio::time::timeout;
 use types::{Plaintext, Timestamp};
 
 use super::email::{MailServer, Mailer};
 use super::endpoint::{Endpoint, Webhook};
 use super::subscriptions::arn_of;
 use super::webhook_signature::Signer;
-use crate::pipeline::egress::{DNS_TIMEOUT, Destinations, EgressPolicy};
+use crate::pipeline::egress::{Destinations, EgressPolicy};
 
 /// Timeout for a receiver to accept a message. Source: SNS developer guide.
 pub(super) const SEND_TIMEOUT: Duration = Duration::from_secs(15);
@@ -121,13 +119,7 @@ impl Receivers {
             Endpoint::Https(Webhook { host, .. }) if !self.destinations.may_allow_host(host) => return false,
             Endpoint::Https(Webhook { host, port, .. }) => (host.as_str(), *port),
         };
-        let nodes = self.reach.nodes().await;
-        let found = timeout(DNS_TIMEOUT, lookup_host((host, port))).await;
-        found
-            .into_iter()
-            .flatten()
-            .flatten()
-            .any(|address| self.reach.allows(host, address, &nodes, self.allow_loopback))
+        self.route().await.may_reach(host, port).await
     }
 
     /// Encodes a message. This can take milliseconds for a large message.
@@ -187,10 +179,12 @@ impl Receivers {
     }
 
     async fn post(&self, url: &str, document: PostRequest) -> Result<(), Failure> {
-        let trust = self.authorities.as_deref().map_or(Trust::System { thumbprints: &[] }, Trust::Authorities);
-        let nodes = self.reach.nodes().await;
-        let may_reach = |host: &str, address| self.reach.allows(host, address, &nodes, self.allow_loopback);
-        net::post(url, trust, document, SEND_TIMEOUT, may_reach).await.map_err(|error| Failure::of_post(&error))
+        let (trust, route) = (Trust::of(self.authorities.as_deref()), self.route().await);
+        net::post(url, trust, document, SEND_TIMEOUT, route).await.map_err(|error| Failure::of_post(&error))
+    }
+
+    async fn route(&self) -> Route {
+        Route::direct_or_proxied(Some(self.reach.filter(self.allow_loopback).await))
     }
 }
 

@@ -7,20 +7,21 @@
 
 use std::fmt;
 use std::net::{IpAddr, SocketAddr};
+use std::sync::Arc;
 use std::time::Duration;
 
 use consensus::Member;
 use futures_util::future::join_all;
 use http::Uri;
 use ipnet::IpNet;
-use rotators::{AllowedAddresses, RotatorEgress};
-use tokio::net::lookup_host;
+use net::EgressFilter;
+use rotators::{PendingFilter, RotatorEgress};
 use tokio::time::timeout;
 use types::address::{canonical_destination, is_forbidden_destination};
 
 use super::live::Live;
 
-/// Timeout for DNS lookups.
+/// Timeout for resolving the nodes' names, which the resolver normally remembers from their peer connections.
 pub(crate) const DNS_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The operator's allowlist of networks and hosts.
@@ -98,7 +99,7 @@ pub(crate) struct EgressPolicy {
 
 /// The addresses and ports of the cluster's nodes.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub(crate) struct Nodes {
+struct Nodes {
     addresses: Vec<IpAddr>,
     ports: Vec<u16>,
 }
@@ -120,7 +121,6 @@ impl EgressPolicy {
     }
 
     /// Creates a policy without any cluster members.
-    #[cfg(test)]
     pub(crate) fn to(destinations: Destinations) -> Self {
         Self { destinations, ..Self::default() }
     }
@@ -131,16 +131,24 @@ impl EgressPolicy {
         Self { is_loopback_remote: true, ..Self::default() }
     }
 
+    /// Returns the rules for connections that are opened now. `allow_loopback` permits loopback addresses.
+    pub(crate) async fn filter(&self, allow_loopback: bool) -> EgressFilter {
+        #[cfg(test)]
+        let allow_loopback = allow_loopback || self.is_loopback_remote;
+        let (rules, nodes) = (Self::to(self.destinations.clone()), self.nodes().await);
+        Arc::new(move |host, address| rules.allows(host, address, &nodes, allow_loopback))
+    }
+
     /// Resolves the addresses of the cluster's nodes. If a node's name does not currently resolve, its address is not
     /// recognized as belonging to the cluster.
-    pub(crate) async fn nodes(&self) -> Nodes {
+    async fn nodes(&self) -> Nodes {
         let members = self.members.as_ref().map(|members| members()).unwrap_or_default();
         let of_nodes: Vec<String> =
             members.into_iter().flat_map(|member| [member.peer_address, member.client_address]).collect();
         let port = |address: &String| address.rsplit_once(':').and_then(|(_, port)| port.parse().ok());
         let ports = of_nodes.iter().filter_map(port).chain(self.ports.iter().copied()).collect();
         let found = join_all(of_nodes.iter().map(|address| async move {
-            let found = timeout(DNS_TIMEOUT, lookup_host(address)).await;
+            let found = timeout(DNS_TIMEOUT, dial::CLUSTER.resolve_address(address)).await;
             found.ok().and_then(Result::ok).into_iter().flatten().map(|found| found.ip().to_canonical()).collect()
         }));
         let addresses: Vec<Vec<IpAddr>> = found.await;
@@ -149,9 +157,7 @@ impl EgressPolicy {
 
     /// Returns whether the node may connect to `address`, which `host` resolved to. `allow_loopback` permits loopback
     /// addresses.
-    pub(crate) fn allows(&self, host: &str, address: SocketAddr, nodes: &Nodes, allow_loopback: bool) -> bool {
-        #[cfg(test)]
-        let allow_loopback = allow_loopback || self.is_loopback_remote;
+    fn allows(&self, host: &str, address: SocketAddr, nodes: &Nodes, allow_loopback: bool) -> bool {
         let ip = canonical_destination(address.ip());
         let is_node = (ip.is_loopback() || nodes.addresses.contains(&ip)) && nodes.ports.contains(&address.port());
         !is_forbidden_destination(ip)
@@ -188,18 +194,15 @@ impl fmt::Debug for EgressPolicy {
 
 impl RotatorEgress for EgressPolicy {
     /// Rotators are registered by the first account, which may use loopback addresses.
-    fn allowed<'a>(&'a self, host: &'a str, found: Vec<SocketAddr>) -> AllowedAddresses<'a> {
-        Box::pin(async move {
-            let nodes = self.nodes().await;
-            found.into_iter().filter(|address| self.allows(host, *address, &nodes, true)).collect()
-        })
+    fn current_filter(&self) -> PendingFilter<'_> {
+        Box::pin(self.filter(true))
     }
 }
 
 impl RotatorEgress for Live<EgressPolicy> {
-    fn allowed<'a>(&'a self, host: &'a str, found: Vec<SocketAddr>) -> AllowedAddresses<'a> {
+    fn current_filter(&self) -> PendingFilter<'_> {
         let policy = self.load();
-        Box::pin(async move { policy.allowed(host, found).await })
+        Box::pin(async move { policy.current_filter().await })
     }
 }
 
@@ -325,7 +328,11 @@ mod tests {
         let reach = EgressPolicy { members: Some(members), ..EgressPolicy::default() };
         let found = ["127.0.0.1:9000", "127.0.0.1:7400", "169.254.169.254:80", "10.0.0.2:7400"];
         let found = found.map(|address| address.parse::<SocketAddr>().unwrap());
-        assert_eq!(reach.allowed("lambda", found.to_vec()).await, [found[0], found[3]]);
+        let allows = reach.current_filter().await;
+        assert_eq!(
+            found.into_iter().filter(|address| allows("lambda", *address)).collect::<Vec<_>>(),
+            [found[0], found[3]]
+        );
     }
 
     #[tokio::test]

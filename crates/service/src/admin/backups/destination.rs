@@ -43,8 +43,7 @@ pub(super) async fn open_destination(
         None => None,
     };
     let reach = pipeline.extension::<BackupState>().reach.get().cloned().ok_or("the node is starting")?;
-    let nodes = reach.nodes().await;
-    let may_reach = Arc::new(move |host: &str, address| reach.allows(host, address, &nodes, true));
+    let may_reach = reach.filter(true).await;
     // Proxy settings depend on each node's network, so they are not part of the replicated schedule.
     let store = S3ClientOptions { proxies: net::Proxies::from_env(), ..store(terms) };
     let bucket = Bucket::new(&terms.to, &store, credentials, may_reach);

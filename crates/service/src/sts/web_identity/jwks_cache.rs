@@ -5,13 +5,13 @@
 //! have been withdrawn, so they are used only just after a fetch has failed, and only up to a maximum age.
 
 use std::collections::HashMap;
-use std::net::{IpAddr, SocketAddr};
+use std::net::IpAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use http::StatusCode;
 use key_service::Barrier;
-use net::{FetchError, FetchRequest, PostRequest, Trust};
+use net::{FetchError, FetchRequest, PostRequest, Route, Trust};
 use serde::Deserialize;
 use state::{OidcProvider, ProviderFacts};
 use tasks::{FairPool, Permit, PoolLimits, Source};
@@ -22,7 +22,7 @@ use types::{AccountId, ApiError, ErrorCode, limits};
 use super::code_flow::DiscoveryCache;
 use super::jwks::Keys;
 use super::token_review::{ApiServer, Reviews};
-use crate::pipeline::egress::{DNS_TIMEOUT, EgressPolicy, Nodes};
+use crate::pipeline::egress::{DNS_TIMEOUT, EgressPolicy};
 use crate::pipeline::live::Live;
 
 /// The maximum number of cached providers, across all accounts.
@@ -255,7 +255,7 @@ impl Provider {
         may
     }
 
-    async fn refresh_keys(&self, provider: &OidcProvider, barrier: &Barrier, calls: &ProviderClient<'_>) {
+    async fn refresh_keys(&self, provider: &OidcProvider, barrier: &Barrier, calls: &ProviderClient) {
         let keys = fetch(provider, barrier, calls).await;
         let mut known = self.known();
         if known.changed_at == provider.changed_at {
@@ -292,23 +292,19 @@ pub(super) struct Discovery {
 }
 
 /// An HTTP client for one provider's servers.
-pub(super) struct ProviderClient<'a> {
-    reach: &'a EgressPolicy,
-    nodes: Nodes,
-    /// Whether the servers may be on this machine.
-    allow_loopback: bool,
+pub(super) struct ProviderClient {
+    route: Route,
 }
 
-impl<'a> ProviderClient<'a> {
-    pub(super) async fn new(reach: &'a EgressPolicy, allow_loopback: bool) -> Self {
-        Self { reach, nodes: reach.nodes().await, allow_loopback }
+impl ProviderClient {
+    /// `allow_loopback` permits servers on this machine.
+    pub(super) async fn new(reach: &EgressPolicy, allow_loopback: bool) -> Self {
+        Self { route: Route::direct_or_proxied(Some(reach.filter(allow_loopback).await)) }
     }
 
     /// Sends a request, subject to the egress policy.
     pub(super) async fn send(&self, asked: FetchRequest<'_>) -> Result<Vec<u8>, FetchError> {
-        let may_reach =
-            |host: &str, address: SocketAddr| self.reach.allows(host, address, &self.nodes, self.allow_loopback);
-        net::fetch(&asked, may_reach).await
+        net::fetch(&asked, self.route.clone()).await
     }
 
     /// Sends a token request, subject to the egress policy. Returns the status and the body.
@@ -318,10 +314,8 @@ impl<'a> ProviderClient<'a> {
         trust: Trust<'_>,
         request: PostRequest,
     ) -> Result<(StatusCode, Vec<u8>), FetchError> {
-        let may_reach =
-            |host: &str, address: SocketAddr| self.reach.allows(host, address, &self.nodes, self.allow_loopback);
         let (max_bytes, limit) = (limits::SSO_TOKEN_RESPONSE_BYTES, limits::IDENTITY_PROVIDER_TIMEOUT);
-        net::post_and_read(address, trust, request, max_bytes, limit, may_reach).await
+        net::post_and_read(address, trust, request, max_bytes, limit, self.route.clone()).await
     }
 
     /// Fetches the provider's discovery document and checks its issuer.
@@ -365,7 +359,7 @@ fn key_source(provider: &OidcProvider) -> &str {
     provider.facts.keys_url.as_deref().or(api_server).unwrap_or_else(|| provider.facts.token_issuer())
 }
 
-async fn fetch(provider: &OidcProvider, barrier: &Barrier, calls: &ProviderClient<'_>) -> Result<Keys, String> {
+async fn fetch(provider: &OidcProvider, barrier: &Barrier, calls: &ProviderClient) -> Result<Keys, String> {
     let facts = &provider.facts;
     let get = async |address: &str| {
         calls.send(get_request(address, trust(facts))).await.map_err(|error| describe_fetch_error(&error))
@@ -392,10 +386,11 @@ mod tests {
         IdentityProviders::new(Arc::new(Barrier::ephemeral(ClusterId([1; 16]))))
     }
 
-    /// Starts a provider that accepts connections but never responds.
+    /// Starts a provider that accepts connections but never responds. It has an IP address, because paused time does not
+    /// wait for a DNS lookup.
     async fn silent() -> (TcpListener, OidcProvider) {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let url: Arc<str> = format!("https://localhost:{}", listener.local_addr().unwrap().port()).into();
+        let url: Arc<str> = format!("https://127.0.0.1:{}", listener.local_addr().unwrap().port()).into();
         let authority = net::pki::CertificateAuthority::create("idp", std::time::SystemTime::now()).unwrap();
         let facts = ProviderFacts {
             arn: "arn:aws:iam::123456789012:oidc-provider/localhost".into(),

@@ -175,7 +175,7 @@ impl<'a> ApiServer<'a> {
     }
 
     /// Fetches the keys with which the Kubernetes cluster signs tokens.
-    pub(super) async fn keys(&self, calls: &ProviderClient<'_>) -> Result<Vec<u8>, String> {
+    pub(super) async fn keys(&self, calls: &ProviderClient) -> Result<Vec<u8>, String> {
         self.call(calls, "/openid/v1/jwks", None).await
     }
 
@@ -184,7 +184,7 @@ impl<'a> ApiServer<'a> {
         &self,
         token: &Plaintext,
         vouched: &VerifiedIdentity,
-        calls: &ProviderClient<'_>,
+        calls: &ProviderClient,
     ) -> Result<bool, String> {
         let token = str::from_utf8(token.expose_secret().trim_ascii()).map_err(|_| "the token is not valid UTF-8")?;
         let message = ReviewRequest {
@@ -206,12 +206,7 @@ impl<'a> ApiServer<'a> {
         Ok(status.authenticated && is_same)
     }
 
-    async fn call(
-        &self,
-        calls: &ProviderClient<'_>,
-        path: &str,
-        message: Option<&Plaintext>,
-    ) -> Result<Vec<u8>, String> {
+    async fn call(&self, calls: &ProviderClient, path: &str, message: Option<&Plaintext>) -> Result<Vec<u8>, String> {
         let trust = match &self.review.authorities {
             Some(authorities) => Trust::Authorities(authorities),
             None => Trust::System { thumbprints: &[] },
