@@ -192,8 +192,7 @@ pub fn fingerprints_and_subjects(pem: &str) -> Vec<(String, String)> {
     let describe = |pem: &String| {
         let der = decode_first(pem).ok()?;
         let (_, certificate) = X509Certificate::from_der(&der).ok()?;
-        let digest = aws_lc_rs::digest::digest(&aws_lc_rs::digest::SHA256, &der);
-        Some((digest.as_ref().iter().map(|byte| format!("{byte:02x}")).collect(), certificate.subject().to_string()))
+        Some((crate::outdated_server::fingerprint(&der), certificate.subject().to_string()))
     };
     certificates(pem).unwrap_or_default().iter().filter_map(describe).collect()
 }

@@ -141,6 +141,9 @@ pub struct ListenerLimits {
     pub drain_timeout: Duration,
     /// How long before a client's certificate expires the client is asked to reconnect.
     pub certificate_notice: Duration,
+    /// Whether to serve a client whose certificate is trusted but has expired. Its requests have a
+    /// [`ConnectionInfo::leaf`], but no [`ConnectionInfo::client_identity`].
+    pub serves_expired_clients: bool,
 }
 
 impl ListenerLimits {
@@ -163,6 +166,7 @@ impl ListenerLimits {
             send_timeout: limits::SEND_TIMEOUT,
             drain_timeout: limits::DRAIN_TIMEOUT,
             certificate_notice: limits::CERTIFICATE_NOTICE,
+            serves_expired_clients: false,
         }
     }
 
@@ -522,6 +526,7 @@ impl Listener {
                     }
                     info.client_identity = Some(client);
                 }
+                Err(ClientCertificateError::Expired(_)) if self.limits.serves_expired_clients => {}
                 Err(fault) => refused = Some(self.reject_certificate(&leaf, fault, peer_addr)),
             },
             (Port::Peer(_), None) => return Err(HandshakeError::Anonymous),
@@ -577,7 +582,10 @@ impl Listener {
         let asked = Arc::new(AtomicBool::new(false));
         let stay = match refused {
             Some(refused) => ConnectionLifetime::refused(refused),
-            None => ConnectionLifetime::of(self.port, info.leaf.as_deref(), self.limits.certificate_notice),
+            None => {
+                let certificate = info.leaf.as_deref().filter(|_| info.client_identity.is_some());
+                ConnectionLifetime::of(self.port, certificate, self.limits.certificate_notice)
+            }
         };
         let unsent = SendQueue::new(self.room.clone(), peer_addr.ip().into());
         let is_bounded = self.limits.unsent_bytes < usize::MAX;

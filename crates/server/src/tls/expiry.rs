@@ -47,8 +47,8 @@ impl RenewalMethod {
         match self {
             Self::Automatic => "automatic renewal has not succeeded yet; see the node's log for the reason",
             Self::Replace => {
-                "replace the file. If `conclave operator issue-node` issued the certificate, run it again with \
-                 `--reissue` and copy only `tls/` to the node"
+                "if the cluster issued it, start and unseal the node, which then renews it. Otherwise replace the file, \
+                 or run `conclave operator issue-node` with `--reissue` and copy only `tls/` to the node"
             }
             Self::RotateCa(advice) => advice,
         }

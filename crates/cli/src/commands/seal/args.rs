@@ -36,6 +36,10 @@ pub(crate) enum LiveCommand {
     Unseal {
         #[command(flatten)]
         attended: AttendedArgs,
+        /// Accept a node's certificate although it has expired or lacks the node's new host name (comma-separated). A
+        /// sealed node logs its certificate's fingerprint.
+        #[arg(long, value_name = "FINGERPRINT", value_delimiter = ',', value_parser = parse_fingerprint)]
+        accept_certificate: Vec<String>,
         #[command(flatten)]
         connection: Connection,
     },
@@ -78,6 +82,12 @@ pub(crate) enum LiveCommand {
         #[command(flatten)]
         connection: Connection,
     },
+}
+
+/// Also accepts the form that OpenSSL prints.
+fn parse_fingerprint(text: &str) -> Result<String, &'static str> {
+    let digest = hex::decode(text.replace(':', "")).ok().filter(|digest| digest.len() == 32);
+    digest.map(hex::encode).ok_or("expected a SHA-256 fingerprint of 64 hexadecimal digits")
 }
 
 /// Credentials that the operator enters at a prompt or passes on stdin, one per line: the passphrase, then the shares,

@@ -32,8 +32,8 @@ pub(crate) fn run(command: LiveCommand, output: Output) -> anyhow::Result<()> {
                 seal_status(&mut Nodes::of(&connection)?, exit_code, output).await
             }
             LiveCommand::Seal { yes, connection } => seal(&mut Nodes::of(&connection)?, yes, output).await,
-            LiveCommand::Unseal { attended, connection } => {
-                unseal::unseal(&mut Nodes::of(&connection)?, attended, output).await
+            LiveCommand::Unseal { attended, accept_certificate, connection } => {
+                unseal::unseal(&mut Nodes::accepting(&connection, accept_certificate)?, attended, output).await
             }
             LiveCommand::Provider(command) => provider(command, output).await,
             LiveCommand::RotateBarrier { attended, connection } => {

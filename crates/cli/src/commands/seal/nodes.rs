@@ -6,6 +6,7 @@ use std::future::Future;
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use net::outdated_server::{self, OutdatedCertificate};
 use proto::cluster::v1 as pb;
 use proto::cluster::v1::change_keyring_request::Change;
 use proto::cluster::v1::cluster_client::ClusterClient;
@@ -48,6 +49,8 @@ pub(super) struct NodeSealStatus {
     pub(super) was_found: bool,
     /// Whether the node is unreachable and not a member, such as a removed node that is still on the command line.
     pub(super) is_departed: bool,
+    /// The certificate that prevented the connection, if the operator can choose to accept it.
+    pub(super) outdated: Option<OutdatedCertificate>,
     pub(super) status: Result<pb::SealStatusResponse, Status>,
 }
 
@@ -82,11 +85,16 @@ pub(super) struct Nodes {
 
 impl Nodes {
     pub(super) fn of(connection: &Connection) -> anyhow::Result<Self> {
+        Self::accepting(connection, Vec::new())
+    }
+
+    /// Also connects to nodes whose outdated certificates have one of these fingerprints.
+    pub(super) fn accepting(connection: &Connection, fingerprints: Vec<String>) -> anyhow::Result<Self> {
         let CertificateConnection { endpoints, ca, cert, key } = connection.require_certificate()?;
         let (chain, key) = read_key_pair(cert, key)?;
         warn_ignored_env(connection);
         warn_certificate_validity(connection);
-        let tls = net::tls::client_config(&read_certificates(ca)?, Some((&chain, &key)))?;
+        let tls = outdated_server::client_config(&read_certificates(ca)?, (&chain, &key), fingerprints)?;
         let dial = move |address: &str| Ok(net::connect::client_channel(address, tls.clone())?);
         let mut nodes = Self { nodes: Vec::new(), dial: Box::new(dial) };
         for address in endpoints.split(',').map(str::trim).filter(|endpoint| !endpoint.is_empty()) {
@@ -239,9 +247,17 @@ impl Node {
         let mut client = self.client();
         let status =
             with_timeout(STATUS_TIMEOUT, client.seal_status(pb::SealStatusRequest {})).await.map(Response::into_inner);
+        let outdated = status.as_ref().err().and_then(|status| OutdatedCertificate::find_in(status));
         let status = status.map_err(|status| Status::new(status.code(), root_cause(&status)));
         let id = status.as_ref().map_or(self.id, |status| Some(status.node));
-        NodeSealStatus { address: self.address.clone(), id, was_found: self.was_found, is_departed: false, status }
+        NodeSealStatus {
+            address: self.address.clone(),
+            id,
+            was_found: self.was_found,
+            is_departed: false,
+            outdated,
+            status,
+        }
     }
 }
 
@@ -262,6 +278,9 @@ fn mark_departed(replies: &mut [NodeSealStatus]) {
 
 /// Returns the innermost cause, such as "Connection refused". The outer errors only report a transport failure.
 fn root_cause(status: &Status) -> String {
+    if let Some(outdated) = OutdatedCertificate::find_in(status) {
+        return outdated.to_string();
+    }
     let causes = std::iter::successors(status.source(), |&error| error.source());
     causes.last().map_or_else(|| status.message().to_owned(), ToString::to_string)
 }
@@ -281,7 +300,7 @@ mod tests {
 
     fn reply(address: &str, status: Result<pb::SealStatusResponse, Status>) -> NodeSealStatus {
         let id = status.as_ref().ok().map(|status| status.node);
-        NodeSealStatus { address: address.to_owned(), id, was_found: false, is_departed: false, status }
+        NodeSealStatus { address: address.to_owned(), id, was_found: false, is_departed: false, outdated: None, status }
     }
 
     fn open(node: u64, members: &[u64]) -> NodeSealStatus {

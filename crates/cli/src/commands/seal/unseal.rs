@@ -31,14 +31,20 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 pub(super) async fn unseal(nodes: &mut Nodes, attended: AttendedArgs, output: Output) -> anyhow::Result<()> {
     let mut unsealing = Unsealing {
         nodes,
+        attended,
         output,
         given: Vec::new(),
         taken: BTreeMap::new(),
         opened: BTreeSet::new(),
         answers: Vec::new(),
     };
-    let replies = if attended.with_shares {
-        unsealing.with_shares().await?
+    let replies = unsealing.nodes.discover().await;
+    let has_outdated = replies.iter().any(|reply| reply.outdated.is_some());
+    let replies = if has_outdated && !replies.iter().any(NodeSealStatus::is_sealed) {
+        // Do not prompt for a credential that no node would receive.
+        replies
+    } else if attended.with_shares {
+        unsealing.with_shares(replies).await?
     } else if attended.with_passphrase > 0 {
         let passphrase = prompt::passphrase()?;
         unsealing.submit(Some(credential(Credential::Passphrase(passphrase.to_vec())))).await?
@@ -50,6 +56,7 @@ pub(super) async fn unseal(nodes: &mut Nodes, attended: AttendedArgs, output: Ou
 
 struct Unsealing<'a> {
     nodes: &'a mut Nodes,
+    attended: AttendedArgs,
     output: Output,
     /// Passphrases and shares in the order entered. `None` makes a node try its own providers.
     given: Vec<Option<pb::Credential>>,
@@ -63,8 +70,7 @@ struct Unsealing<'a> {
 
 impl Unsealing<'_> {
     /// Prompts for shares until every reachable node is unsealed.
-    async fn with_shares(&mut self) -> anyhow::Result<Vec<NodeSealStatus>> {
-        let mut replies = self.nodes.discover().await;
+    async fn with_shares(&mut self, mut replies: Vec<NodeSealStatus>) -> anyhow::Result<Vec<NodeSealStatus>> {
         let providers =
             replies.iter().filter_map(|reply| reply.status.as_ref().ok()).flat_map(|status| &status.providers);
         let mut shares = ShareReader::of(providers.map(|provider| provider.id.as_str()));
@@ -172,15 +178,39 @@ impl Unsealing<'_> {
             false => BTreeSet::new(),
         };
         let is_left = |reply: &&NodeSealStatus| {
-            let is_named = !reply.was_found || reply.id.is_some_and(|id| sealed_by_others.contains(&id));
+            let is_named = !reply.was_found
+                || reply.outdated.is_some()
+                || reply.id.is_some_and(|id| sealed_by_others.contains(&id));
             self.is_sealed(reply) || (is_silent(reply) && is_named && !reply.is_departed)
         };
-        let name = |reply: &NodeSealStatus| match reply.is_unreachable() {
-            true => format!("{}, which is unreachable", reply.name()),
-            false => reply.name(),
-        };
-        let left: Vec<String> = replies.iter().filter(is_left).map(name).collect();
-        anyhow::ensure!(left.is_empty(), "still sealed: {}", left.join("; "));
+        let left: Vec<&NodeSealStatus> = replies.iter().filter(is_left).collect();
+        anyhow::ensure!(left.is_empty(), "{}", self.explain(&left));
         Ok(())
+    }
+
+    /// Lists the nodes that are still sealed, and the command that accepts their outdated certificates.
+    fn explain(&self, left: &[&NodeSealStatus]) -> String {
+        let describe = |reply: &&NodeSealStatus| match (&reply.outdated, &reply.status) {
+            (Some(outdated), _) => format!("{}, because {outdated}", reply.name()),
+            (None, Err(error)) => format!("{}, which is unreachable: {}", reply.name(), error.message()),
+            (None, Ok(_)) => reply.name(),
+        };
+        let nodes = left.iter().map(describe).collect::<Vec<_>>().join("; ");
+        let fingerprints: Vec<&str> =
+            left.iter().filter_map(|reply| Some(reply.outdated.as_ref()?.fingerprint.as_str())).collect();
+        if fingerprints.is_empty() {
+            return format!("still sealed: {nodes}");
+        }
+        let option = match self.attended {
+            AttendedArgs { with_shares: true, .. } => " --with-shares",
+            AttendedArgs { with_passphrase: 1.., .. } => " --with-passphrase",
+            AttendedArgs { .. } => "",
+        };
+        format!(
+            "still sealed: {nodes}. A node renews its certificate once it is unsealed. Check that each fingerprint \
+             matches certificate_fingerprint in that node's log, then run `conclave operator unseal{option} \
+             --accept-certificate {}`",
+            fingerprints.join(",")
+        )
     }
 }

@@ -6,7 +6,7 @@
 //!
 //! A sealed node cannot look up clients in the state. It recognizes root from the certificate list that it saved while
 //! unsealed. Other clients can see how many shares have been submitted, and can submit a passphrase or a share, since
-//! those are self-authenticating.
+//! those are self-authenticating. That includes clients whose certificates expired while the cluster was off.
 
 mod attempts;
 mod log_limit;
@@ -25,7 +25,7 @@ use consensus::SealedPeer;
 use http::StatusCode;
 use key_service::{Barrier, Keyring, ProviderKind, Share};
 use net::tls::PeerDialer;
-use net::{ClientIdentity, ConnectionInfo};
+use net::{ClientIdentity, ConnectionInfo, ListenerLimits, outdated_server};
 use proto::cluster::v1 as pb;
 use proto::cluster::v1::seal_server::{Seal, SealServer};
 use service::{Given, ProviderFacts};
@@ -122,7 +122,8 @@ pub(crate) async fn wait(
     why: String,
     signals: &Signals,
 ) -> anyhow::Result<Option<Barrier>> {
-    tracing::warn!(node = %config.node.id, why, "the node is sealed");
+    let certificate_fingerprint = tls.client.certificate().map(|der| outdated_server::fingerprint(&der));
+    tracing::warn!(node = %config.node.id, why, certificate_fingerprint, "the node is sealed");
     let (opened, mut unsealed) = mpsc::channel(1);
     let node = Arc::new(SealedNode {
         config: config.clone(),
@@ -133,7 +134,8 @@ pub(crate) async fn wait(
         opened,
     });
     let (stop, stop_peers) = (CancellationToken::new(), CancellationToken::new());
-    let clients = serve_on(ports.0.listener()?, tls.client.clone(), app(&node, &stop), client_limits(), &stop)?;
+    let limits = ListenerLimits { serves_expired_clients: true, ..client_limits() };
+    let clients = serve_on(ports.0.listener()?, tls.client.clone(), app(&node, &stop), limits, &stop)?;
     let data_dir = config.node.data_dir.clone();
     let known = known_peers::read(&data_dir, &config.peer.dial);
     let peer = SealedPeer::new(VERSION, config.cluster.id, config.node.id, known, move || keyring::mark(&data_dir));
@@ -422,9 +424,15 @@ fn sealed<T>() -> Result<T, Status> {
 
 /// Rejects clients without a trusted certificate. Any other client may query the status and submit a credential, since
 /// a valid credential is sufficient authorization.
-fn require_client_identity<T>(request: &tonic::Request<T>) -> Result<&ClientIdentity, Status> {
+///
+/// The URI of an expired certificate gets a prefix, so that it never matches one of root's.
+fn require_client_identity<T>(request: &tonic::Request<T>) -> Result<ClientIdentity, Status> {
+    let expired = |connection: &ConnectionInfo| {
+        let identity = ClientIdentity::from_certificate(connection.leaf.as_deref()?).ok()?;
+        ClientIdentity::parse(&format!("expired-{}", identity.uri())).ok()
+    };
     let connection = request.extensions().get::<ConnectionInfo>();
-    let client = connection.and_then(|connection| connection.client_identity.as_ref());
+    let client = connection.and_then(|connection| connection.client_identity.clone().or_else(|| expired(connection)));
     client.ok_or_else(|| failed(&ErrorCode::MissingAuthenticationToken.into()))
 }
 
@@ -435,14 +443,14 @@ impl Seal for SealedService {
         request: tonic::Request<pb::SealStatusRequest>,
     ) -> Result<Response<pb::SealStatusResponse>, Status> {
         let client = require_client_identity(&request)?;
-        Ok(Response::new(self.0.status(client, true)))
+        Ok(Response::new(self.0.status(&client, true)))
     }
 
     async fn unseal(
         &self,
         request: tonic::Request<pb::UnsealRequest>,
     ) -> Result<Response<pb::SealStatusResponse>, Status> {
-        let client = require_client_identity(&request)?.clone();
+        let client = require_client_identity(&request)?;
         let credential = request.into_inner().credential;
         let credential = credential.and_then(|mut message| message.credential.take());
         // An attempt without a credential uses the node's own keyfile or token, which could override an operator's
@@ -471,7 +479,7 @@ impl Seal for SealedService {
 
     /// Marks the already sealed node as sealed by an operator.
     async fn seal(&self, request: tonic::Request<pb::SealRequest>) -> Result<Response<pb::SealResponse>, Status> {
-        let client = require_client_identity(&request)?.clone();
+        let client = require_client_identity(&request)?;
         if !self.0.is_root(&client) {
             return Err(self
                 .0
