@@ -183,6 +183,7 @@ impl Replica {
         let (rounds, waiting) = ReadIndexRounds::channel();
         let (forward, queue) = Forward::channel();
         let (incoming, view) = (config.data_dir.join("incoming"), RaftView::new(&raft));
+        peers.view.get_or_init(|| view.clone());
         let end_recorder = EndRecorder::new(config.data_dir.join(LOG), membership.as_ref());
         let handles = Handles {
             id: config.node,

@@ -3,6 +3,7 @@
 //! All keys are ECDSA P-256. Time is passed as an argument; keys and serial numbers come from the system's random
 //! number generator. Certificates are backdated by one hour to tolerate clock skew.
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::ops::RangeInclusive;
@@ -467,6 +468,23 @@ fn params(common_name: &str, now: SystemTime, validity: Duration) -> Result<Cert
 /// Checks that a certificate can be issued for each host.
 pub fn check_hosts(hosts: &[String]) -> Result<(), PkiError> {
     host_names(hosts).map(drop)
+}
+
+/// Returns the hosts that a certificate can be issued for, without those that repeat an earlier one in any spelling.
+pub fn distinct_hosts<'a>(hosts: impl IntoIterator<Item = &'a str>) -> Vec<String> {
+    let mut seen = BTreeSet::new();
+    let valid = hosts.into_iter().filter(|host| host_name(host).is_some());
+    valid.filter(|host| seen.insert(canonical_host(host))).map(str::to_owned).collect()
+}
+
+/// Returns a form in which all spellings of a host name or an IP address are equal.
+pub fn canonical_host(host: &str) -> String {
+    host.parse::<IpAddr>().map_or_else(|_| host.to_ascii_lowercase(), |address| address.to_string())
+}
+
+/// Returns the host in `host:port`, in the form of [`canonical_host`].
+pub fn host_of(address: &str) -> String {
+    canonical_host(address.rsplit_once(':').map_or(address, |(host, _)| host).trim_matches(['[', ']']))
 }
 
 fn host_names(hosts: &[String]) -> Result<Vec<SanType>, PkiError> {

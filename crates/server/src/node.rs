@@ -16,7 +16,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::{Duration, SystemTime};
 
 use anyhow::Context;
-use consensus::{KnownPeers, Member, PeerTrust, Replica, ReplicaConfig, Timeouts};
+use consensus::{KnownPeers, PeerTrust, Replica, ReplicaConfig, Timeouts};
 use key_service::Barrier;
 use net::Overflow;
 use net::tls::PeerDialer;
@@ -313,14 +313,12 @@ async fn serve(
         tracing::warn!("{advice}");
     }
 
-    let member =
-        Member { peer_address: config.peer.advertise.clone(), client_address: config.client.advertise.clone() };
     tokio::spawn(term_count.run(replica.clone()));
     let data_dir = config.node.data_dir.clone();
     tokio::task::spawn_blocking(move || ballast::reserve(&data_dir));
     let (cluster, keyring) = (config.cluster.id, config.keys.keyring.clone());
     tokio::spawn(root_certificates::sync_with_state(replica.access_changes(), keyring.clone(), cluster));
-    let started = bootstrap::run(&replica, &barrier, config.cluster.bootstrap_file.as_deref(), member);
+    let started = bootstrap::run(&replica, &barrier, config.cluster.bootstrap_file.as_deref(), config.member());
     tokio::spawn(known_peers::sync_periodically(replica.clone(), config.node.data_dir.clone()));
     let ended = tokio::select! {
         () = signals.wait() => Ok(ExitReason::Stopped),

@@ -61,10 +61,7 @@ impl StoppedNode {
 
     /// Returns the addresses that the node advertises.
     pub fn member(&self) -> Member {
-        Member {
-            peer_address: self.config.peer.advertise.clone(),
-            client_address: self.config.client.advertise.clone(),
-        }
+        self.config.member()
     }
 
     /// Returns the addresses to dial instead of those in the membership.

@@ -40,7 +40,7 @@ use crate::raft::wire;
 use crate::write::Writes;
 
 /// Timeout for one attempt to contact a node that is being added.
-const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
+pub(super) const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 /// Timeout for a new node to become a learner, catch up from the log or a snapshot, and be promoted. Even with the wait
 /// for the node's first response added, this is shorter than the client's timeout, so the client gets a progress
 /// report.
@@ -92,7 +92,7 @@ pub(crate) struct MembershipChanges {
     pub(super) raft: Raft,
     pub(super) publisher: Publisher,
     calls: PeerCalls,
-    peers: Arc<Peers>,
+    pub(super) peers: Arc<Peers>,
     pub(super) clock: Arc<dyn Clock>,
     pub(super) writes: Arc<Writes>,
     pub(super) transfers: Arc<Transfers>,
@@ -188,7 +188,7 @@ impl MembershipChanges {
     }
 
     /// Forwards a membership change for node `id` to the leader.
-    async fn forward_membership_change(
+    pub(super) async fn forward_membership_change(
         &self,
         leader: NodeId,
         id: NodeId,

@@ -2,6 +2,7 @@
 //! lost data.
 
 pub(crate) mod acked_index;
+pub(crate) mod addresses;
 pub(crate) mod change;
 pub(crate) mod codec;
 pub(crate) mod eviction;

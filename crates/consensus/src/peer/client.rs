@@ -44,6 +44,7 @@ use crate::raft::checkpoint::head_of;
 use crate::raft::commit_delay::CommitDelay;
 use crate::raft::state_machine::Publisher;
 use crate::raft::type_config::{Config, Node, RpcError, Snapshot, SnapshotState, Vote};
+use crate::raft::view::RaftView;
 use crate::raft::wire::{self, Malformed};
 use crate::restore::epoch_lease::EpochLease;
 use crate::restore::fencing::LINEAGE_METADATA;
@@ -143,6 +144,8 @@ pub(crate) struct Peers {
     pub(crate) commit_delay: Arc<CommitDelay>,
     /// The audit trail, whose notes are piggybacked on heartbeats.
     pub(crate) trail: OnceLock<Weak<dyn TrailSource>>,
+    /// Set once Raft has started.
+    pub(crate) view: OnceLock<RaftView>,
 }
 
 impl Peers {
@@ -172,6 +175,7 @@ impl Peers {
             acknowledged,
             commit_delay: Arc::default(),
             trail,
+            view: OnceLock::new(),
         }
     }
 
@@ -338,8 +342,10 @@ impl Connection {
         if self.peers.standing.is_fenced() {
             return Err(RpcError::Unreachable(Unreachable::from_string(eviction::SUSPECTED_ROLLBACK)));
         }
+        // openraft keeps a connection when its target's address changes.
+        let current = self.peers.view.get().and_then(|view| view.node(self.target));
         self.peers
-            .client(self.target, &self.node, traffic)
+            .client(self.target, current.as_ref().unwrap_or(&self.node), traffic)
             .map_err(|error| RpcError::Unreachable(Unreachable::new(&error)))
     }
 

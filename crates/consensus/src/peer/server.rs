@@ -445,11 +445,14 @@ impl Raft for PeerService {
     ) -> Result<Response<pb::ChangeMembershipResponse>, Status> {
         use pb::change_membership_request::Change;
         use pb::change_membership_response::Result as Answer;
-        self.member(&request)?;
+        let caller = self.member(&request)?;
         let changed = match request.into_inner().change.ok_or(Malformed("the request has no membership change"))? {
             Change::Add(add) => {
                 let member = Member { peer_address: add.peer_address, client_address: add.client_address };
                 Box::pin(self.inner.changes.add_node_here(NodeId(add.id), member)).await
+            }
+            Change::Addresses(pb::Member { peer_address, client_address, .. }) => {
+                Box::pin(self.inner.changes.set_addresses_here(caller, Member { peer_address, client_address })).await
             }
             Change::Remove(id) => Box::pin(self.inner.changes.remove_node_here(NodeId(id))).await,
         };

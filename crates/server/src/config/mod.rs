@@ -15,15 +15,17 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use audit::TrailOptions;
-use consensus::{DataDirError, is_incomplete_dir};
+use consensus::{DataDirError, Member, is_incomplete_dir};
 use key_service::TermBounds;
 use key_service::pkcs11::Token;
+use net::pki;
 use rotators::ChildCommand as RotatorHelper;
 use serde::{Deserialize, Deserializer, Serialize, de};
 use service::{Destinations, Rate, RelaxedReads, RotationSettings, ServiceLimits};
 use state::SettingKey;
 use storage::log::LogOptions;
 use toml::Table;
+use types::limits::JOIN_HOSTS;
 use types::report::Usage;
 use types::rotation::ROTATOR_HELPER;
 use types::{ClusterId, NodeId, Region, Timestamp};
@@ -138,10 +140,26 @@ pub(crate) struct Client {
     pub(crate) listen: SocketAddr,
     /// The `host:port` that clients connect to.
     pub(crate) advertise: String,
+    /// The other names in a server certificate that the cluster issues. If unset, the current names are kept.
+    pub(crate) hosts: Option<Vec<String>>,
     pub(crate) certificate: PathBuf,
     pub(crate) key: PathBuf,
     /// The CA that verifies client certificates.
     pub(crate) client_ca: PathBuf,
+}
+
+impl Client {
+    /// Returns the names for the next server certificate, given those in the current one.
+    pub(crate) fn certificate_hosts(&self, current: &[String]) -> Vec<String> {
+        let advertised = host_and_port(&self.advertise).map(|(host, _)| host);
+        pki::distinct_hosts(self.hosts.as_deref().unwrap_or(current).iter().chain(&advertised).map(String::as_str))
+    }
+
+    fn check(&self) -> anyhow::Result<()> {
+        let hosts = self.hosts.as_deref().unwrap_or_default();
+        anyhow::ensure!(hosts.len() < JOIN_HOSTS, "[client] hosts: must have fewer than {JOIN_HOSTS} entries");
+        pki::check_hosts(hosts).map_err(|error| anyhow::anyhow!("[client] hosts: {error}"))
+    }
 }
 
 /// The peer port.
@@ -672,6 +690,11 @@ impl Config {
         Self::parse_file(path, &text, &environment).map_err(Into::into)
     }
 
+    /// Returns the addresses that the node advertises.
+    pub(crate) fn member(&self) -> Member {
+        Member { peer_address: self.peer.advertise.clone(), client_address: self.client.advertise.clone() }
+    }
+
     /// Parses the text of the file at `path`. An error names the file, and the variables that contribute to it.
     fn parse_file(path: &Path, text: &str, environment: &[(String, String)]) -> Result<Self, Usage> {
         let parse_without = |omitted: Option<&str>| {
@@ -725,6 +748,7 @@ impl Config {
             timing.election_max.as_secs(),
             MAX_ELECTION_TIMEOUT.as_secs()
         );
+        config.client.check()?;
         config.tls.check()?;
         config.storage.check()?;
         shared::check(&config.audit, &config.rotation, &config.oidc, &config.notify, &config.usage)?;

@@ -5,6 +5,7 @@
 //!
 //! A setting that cannot be applied never stops the node. It is logged, reported and retried.
 
+mod addresses;
 mod component;
 mod report;
 #[cfg(test)]
@@ -18,6 +19,7 @@ use consensus::{AccessChanges, SettingsReport};
 use key_service::Barrier;
 use service::{Destinations, NotifySettings, RotationSettings, Service, SettingValues};
 use state::Settings;
+use tokio::sync::watch;
 
 use self::component::{Component, Input, Loaded, Loader};
 use crate::audit::sinks::{Confinement, SinksHandle};
@@ -49,7 +51,8 @@ pub(crate) fn start(
         Slot { component, installed, is_checked: false, problems: Vec::new() }
     });
     let node = Node { service: service.clone(), sinks, loader };
-    let mut applier = Applier { node, barrier, slots, seen: None, is_settled: false };
+    let address_problem = addresses::publish(service.replica().clone(), config.clone());
+    let mut applier = Applier { node, address_problem, barrier, slots, seen: None, is_settled: false };
     applier.refresh();
     tokio::spawn(follow(applier, service.replica().access_changes()));
 }
@@ -78,6 +81,7 @@ async fn next_change(changes: &mut AccessChanges, seen: Option<Arc<Settings>>) -
 
 struct Applier {
     node: Node,
+    address_problem: watch::Receiver<Option<String>>,
     barrier: Arc<Barrier>,
     slots: [Slot; Component::ALL.len()],
     seen: Option<Arc<Settings>>,
@@ -113,6 +117,7 @@ impl Applier {
             slot.update(input, &self.node);
             report.problems.extend(slot.problems.iter().cloned());
         }
+        report.problems.extend(self.address_problem.borrow().clone());
         report.settled &= !self.node.sinks.is_switching();
         (self.seen, self.is_settled) = (state.settings().cloned(), report.settled);
         replica.publish_settings_report(report);

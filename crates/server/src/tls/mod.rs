@@ -115,9 +115,16 @@ impl TlsFiles {
         }
         let console = ActiveKeyPair::for_console(config)?;
         let own = console.as_ref().map(|own| client_port(&of_clients, own.pair())).transpose().context("[console]")?;
+        let mut console_hosts = pki::hosts(&console.as_ref().unwrap_or(&client).pair().certificate).unwrap_or_default();
+        if console.is_none() {
+            // The node adds these names to its certificate once it is unsealed.
+            let mut added = config.client.certificate_hosts(&[]);
+            added.retain(|host| !console_hosts.contains(host));
+            console_hosts.extend(added);
+        }
         let tls = Tls {
             console: own.map_or_else(|| client_tls.clone(), Arc::new),
-            console_hosts: pki::hosts(&console.as_ref().unwrap_or(&client).pair().certificate).unwrap_or_default(),
+            console_hosts,
             client: client_tls,
             peer: Arc::new(dialer.server().context("[peer]")?),
             dialer,

@@ -7,6 +7,7 @@
 //! client port certificate needs no quorum, so a node has a valid one before clients can connect. A new peer port key
 //! is pinned in the Raft log before its first use.
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
@@ -212,17 +213,27 @@ impl CertificateRenewer {
         self.renew(AuthorityRole::Node, issued)
     }
 
-    /// Issues a port's next certificate if renewal is due.
+    /// Issues a port's next certificate if renewal is due, or if the configuration asks for other host names.
     fn issue_if_due(
         &self,
         replica: &Replica,
         role: AuthorityRole,
         now: SystemTime,
     ) -> anyhow::Result<Option<CertificateAndKey>> {
-        if !self.renewal_schedule(&replica.local_state().state, role)?.is_due(now) {
+        let schedule = self.renewal_schedule(&replica.local_state().state, role)?;
+        if schedule.renews.is_none() {
             return Ok(None);
         }
-        let hosts = pki::hosts(&self.files.key_pair_in_use(role).pair().certificate)?;
+        let current = pki::hosts(&self.files.key_pair_in_use(role).pair().certificate)?;
+        let hosts = match role {
+            AuthorityRole::Server => self.config.client.certificate_hosts(&current),
+            // Peers ignore host names.
+            AuthorityRole::Node => current.clone(),
+        };
+        let canonical = |hosts: &[String]| hosts.iter().map(|host| pki::canonical_host(host)).collect::<BTreeSet<_>>();
+        if !schedule.is_due(now) && canonical(&hosts) == canonical(&current) {
+            return Ok(None);
+        }
         Ok(Some(replica.issue_certificate(role, &hosts, self.config.tls.certificate_lifetime(), now)?))
     }
 

@@ -415,8 +415,8 @@ fn address_mismatch_message(id: NodeId, known: &Member) -> String {
     let Member { peer_address, client_address } = known;
     format!(
         "node {id} is a member at another address: --peer-addr {peer_address} --client-addr {client_address}. \
-         Nothing was changed. To change a member's addresses, remove the node and add it under a new ID; see \
-         \"Replace a node\" in the manual"
+         Nothing was changed. To change a member's addresses, edit `advertise` in its configuration and restart \
+         it; see \"Change node addresses\" in the manual"
     )
 }
 

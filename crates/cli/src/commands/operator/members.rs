@@ -88,10 +88,14 @@ fn updated_records(
     });
     for (id, address, hosts) in pending.chain(members) {
         let at = jiff::Timestamp::now().to_string();
+        let advertised = hosts.first().cloned();
         let new = IssuedNodeRecord { hosts, at, client_address: None, removed: false, tracked: true };
         let record = records.entry(id).or_insert(new);
-        // The operator may have renamed an issued node with `--reissue`.
-        if record.tracked && record.hosts.first().is_none_or(|host| address.starts_with(&bracketed(host))) {
+        if record.tracked {
+            // Certificates that are reissued for a node that has moved need its new host.
+            if let Some(host) = advertised.filter(|host| !record.hosts.contains(host)) {
+                record.hosts.insert(0, host);
+            }
             record.client_address = Some(address);
         }
         record.tracked = true;

@@ -87,7 +87,7 @@ impl Services {
 }
 
 /// Finds malformed advertised and dial addresses.
-fn address_defects(config: &Config) -> impl Iterator<Item = anyhow::Error> {
+pub(crate) fn address_defects(config: &Config) -> impl Iterator<Item = anyhow::Error> {
     let advertised = [("[client] advertise", &config.client.advertise), ("[peer] advertise", &config.peer.advertise)];
     let dialed = config.peer.dial.values().map(|address| ("[peer.dial]", address));
     advertised.into_iter().chain(dialed).filter_map(|(key, address)| {
