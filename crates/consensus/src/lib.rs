@@ -42,6 +42,7 @@ pub use maintenance::purge::Purged;
 pub use maintenance::state_digests::HourlyDigest;
 pub use maintenance::upgrade::{NodeLevels, UpgradeError, UpgradeStatus};
 pub use membership::change::MembershipError;
+pub use membership::events::MembershipEvent;
 pub use membership::eviction::EvictionReason;
 pub use membership::join::Roster;
 pub use membership::leader_transfer::TransferError;

@@ -256,6 +256,7 @@ async fn serve(
         shared,
     );
     trail.set_load_gauge(service.in_flight());
+    service.record_membership_changes();
     custody.set_transfer_observer(service.term_transfer_recorder());
 
     service.restrict_key_sources(key_sources, other_ports.clone());

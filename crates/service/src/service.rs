@@ -35,6 +35,16 @@ impl Service {
         self.pipeline.recording.sealed();
     }
 
+    /// Writes an audit record for each membership change from now on.
+    pub fn record_membership_changes(&self) {
+        let pipeline = Arc::downgrade(&self.pipeline);
+        self.replica().observe_membership(move |event| {
+            if let Some(pipeline) = pipeline.upgrade() {
+                pipeline.recording.membership_changed(event);
+            }
+        });
+    }
+
     /// Returns a callback that writes an audit record when this node sends its barrier key terms to a sealed member.
     /// The callback does not keep the service alive.
     pub fn term_transfer_recorder(&self) -> impl Fn(NodeId, SocketAddr) + Send + Sync + use<> {

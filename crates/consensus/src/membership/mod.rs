@@ -5,6 +5,7 @@ pub(crate) mod acked_index;
 pub(crate) mod addresses;
 pub(crate) mod change;
 pub(crate) mod codec;
+pub(crate) mod events;
 pub(crate) mod eviction;
 pub(crate) mod join;
 pub(crate) mod leader_transfer;

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use api::Operation;
 use audit::{Actor, ActorKind, Failure, Kind, Record, Resource, Ticket, Trail, Value};
-use consensus::{Clock, Published, Purged, Replica};
+use consensus::{Clock, MembershipEvent, Published, Purged, Replica};
 use state::{EncryptionKey, Secret};
 use types::{AccountId, ApiError, KeyId, Namespace, NodeId, Region, SecretArn, Timestamp, TlsDetails, VersionId};
 
@@ -236,6 +236,17 @@ impl Recording {
     pub(crate) fn peer_unsealed(&self, member: NodeId, address: SocketAddr) {
         let details = vec![("member".to_owned(), Value::Text(member.to_string()))];
         self.node("PeerUnseal", Some(address.ip().to_canonical()), details);
+    }
+
+    /// Records a committed change to a member.
+    pub(crate) fn membership_changed(&self, MembershipEvent { node, change, member }: MembershipEvent) {
+        let details = [
+            ("member", node.to_string()),
+            ("change", change.to_owned()),
+            ("peerAddress", member.peer_address),
+            ("clientAddress", member.client_address),
+        ];
+        self.node("ChangeMembership", None, details.map(|(name, text)| (name.to_owned(), Value::Text(text))).into());
     }
 
     /// Records that this node has moved log time back without an operator.
