@@ -253,7 +253,7 @@ commands! {
         /// Stops trusting a previous CA.
         DropAuthority from 2: |state, _, command| state.drop_authority(command);
         /// Reports a member's certificates.
-        NoteCertificates from 2: |state, _, command| state.note_certificates(command);
+        NoteCertificates from level: |state, _, command| state.note_certificates(command);
         /// Adds or removes a client CA.
         ChangeClientAuthority from 2: |state, _, command| state.change_client_authority(command);
         /// Creates a join token.

@@ -272,6 +272,8 @@ pub const CA_CERTIFICATE_BYTES: usize = 16 << 10;
 pub const JOIN_TOKENS: usize = 100;
 /// Number of host names in a join token.
 pub const JOIN_HOSTS: usize = 16;
+/// Number of host names that a node reports, and that its replacement can inherit.
+pub const REPORTED_HOSTS: usize = 64;
 /// Default lifetime of a join token.
 pub const JOIN_TOKEN_TTL: Duration = Duration::from_hours(1);
 /// Maximum lifetime of a join token.

@@ -23,6 +23,7 @@ const ROLE: AuthorityRole = AuthorityRole::Node;
 async fn report(cluster: &Cluster, id: u64, authority: u32, keys: Vec<KeyDigest>) {
     let note = |authority| CertificateNote { ends: Timestamp::ZERO, renews: None, authority, path: "pem".into() };
     let certificates = NodeCertificates {
+        hosts: Vec::new(),
         node: NodeId(id),
         keys,
         peer: note(authority),

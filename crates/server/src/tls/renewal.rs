@@ -264,8 +264,13 @@ impl CertificateRenewer {
         let mut authorities = self.files.node_ca().iter().cloned().chain(known);
         let client_authorities = without_cluster_cas(state, self.files.client_ca().clone());
         let ending = self.certificates.expiring_clients(now).into_iter();
+        let hosts = match state.level() >= NodeCertificates::HOSTS_SINCE {
+            true => pki::hosts(&self.files.key_pair_in_use(AuthorityRole::Server).pair().certificate)?,
+            false => Vec::new(),
+        };
         Ok(NodeCertificates {
             node: replica.id(),
+            hosts: hosts.into_iter().take(limits::REPORTED_HOSTS).map(Into::into).collect(),
             keys: vec![self.files.tls().dialer.own_key()?],
             peer,
             node_authority: authorities.find(|it| pki::is_signed_by(certificate, it)).unwrap_or_default(),

@@ -35,6 +35,13 @@ pub struct NodeCertificates {
     pub client_authorities: Vec<Arc<str>>,
     /// Recently seen client certificates that expire soon, by client name.
     pub clients: Vec<EndingClient>,
+    /// The names in the server certificate, which a replacement inherits. Empty below [`Self::HOSTS_SINCE`].
+    pub hosts: Vec<Arc<str>>,
+}
+
+impl NodeCertificates {
+    /// The first level that stores [`Self::hosts`].
+    pub const HOSTS_SINCE: Level = Level(4);
 }
 
 /// Metadata of a certificate that is in use.
@@ -64,6 +71,12 @@ pub struct EndingClient {
 pub struct NoteCertificates {
     /// Replaces the member's previous report.
     pub certificates: NodeCertificates,
+}
+
+impl NoteCertificates {
+    pub(crate) const fn level(&self) -> Level {
+        if self.certificates.hosts.is_empty() { Level(2) } else { NodeCertificates::HOSTS_SINCE }
+    }
 }
 
 /// Cluster-wide overrides of the client CAs listed in each member's local file.
@@ -134,6 +147,16 @@ impl State {
     pub(crate) fn clear_certificates(&mut self) {
         self.authorities = Table::default();
         self.certificates = Table::default();
+    }
+
+    /// Drops the reported host names if `level` cannot store them.
+    pub(crate) fn downgrade_certificates(&mut self, level: Level) {
+        let is_affected =
+            |report: &&Arc<NodeCertificates>| level < NodeCertificates::HOSTS_SINCE && !report.hosts.is_empty();
+        let affected: Vec<_> = self.certificates.values().filter(is_affected).cloned().collect();
+        for report in affected {
+            self.certificates.put(NodeCertificates { hosts: Vec::new(), ..Arc::unwrap_or_clone(report) });
+        }
     }
 
     pub(crate) fn note_certificates(&mut self, command: NoteCertificates) -> Outcome {

@@ -273,6 +273,7 @@ impl State {
             }
             // Stored outcomes may have variants that the lower level cannot represent.
             self.proposals.evict_all();
+            self.downgrade_certificates(to);
             self.downgrade_credentials(to);
             self.downgrade_founding(to);
             self.downgrade_settings(to);

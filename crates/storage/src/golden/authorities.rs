@@ -22,6 +22,7 @@ fn certificates() -> NodeCertificates {
         server: note(None, 0, "server.pem"),
         client_authorities: vec!["clients".into()],
         clients: vec![EndingClient { name: "spiffe://corp/billing".into(), ends: at(3) }],
+        hosts: Vec::new(),
     }
 }
 

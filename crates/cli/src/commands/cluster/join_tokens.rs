@@ -78,20 +78,36 @@ pub(super) async fn create(args: CreateArgs, replaces: Option<u64>, output: Outp
     let created = client.join_tokens().create_join_token(request).await?;
 
     let (id, expires) = (created.id, time(created.expiration.as_ref()));
+    let listed = fetch(&client).await;
+    // A replacement inherits names from the old node.
+    let stored = listed.iter().flat_map(|listed| &listed.tokens).find(|token| token.id == id);
+    let (host, hosts) = (&hosts[0], stored.map_or(&hosts, |token| &token.hosts));
     let json = json!({ "id": id, "token": created.token, "hosts": hosts, "replaces": replaces, "expires": expires });
     output.print(&json, |out| writeln!(out, "{}", created.token))?;
     if output != Output::Json {
-        let (host, expires) = (&hosts[0], expires.unwrap_or_default());
+        let expires = expires.unwrap_or_default();
         note(&format!("This token admits {host} as node {id}. It is shown only once and expires at {expires}."));
         note(&format!("On {host}, run `conclave join - --keyfile root.keyfile` and paste the token."));
         if let Some(old) = replaces {
             note(&format!("Node {old} remains a member until node {id} has caught up, and is then removed."));
+            note(&format!("The new node's certificate will be valid for {}.", hosts.join(", ")));
+            warn_of_external_certificate(&client, old).await;
         }
     }
-    if let Some(operator) = operator {
-        fetch_and_sync(&client, &operator, output).await;
+    if let Some((operator, listed)) = operator.zip(listed) {
+        sync(&operator, &listed, output);
     }
     Ok(())
+}
+
+async fn warn_of_external_certificate(client: &Client, old: u64) {
+    // Creating a token does not require the permission to list certificates.
+    let Ok(all) = client.with_deadline(REFRESH_TIMEOUT).certificates().await else { return };
+    if all.certificates.iter().any(|it| it.node == old && it.kind == "server" && it.renews_ms.is_none()) {
+        warn(&format!(
+            "the cluster did not issue node {old}'s server certificate. The new node may need one from the same CA"
+        ));
+    }
 }
 
 async fn list(connection: &Connection, output: Output) -> anyhow::Result<()> {
@@ -137,8 +153,10 @@ fn time(time: Option<&prost_types::Timestamp>) -> Option<String> {
 
 /// Updates the members in `env`, if the connection uses an operator directory that tracks them.
 pub(super) async fn refresh_env(client: &Client, connection: &Connection, output: Output) {
-    if let Some(operator) = tracking_operator(connection) {
-        fetch_and_sync(client, &operator, output).await;
+    if let Some(operator) = tracking_operator(connection)
+        && let Some(listed) = fetch(client).await
+    {
+        sync(&operator, &listed, output);
     }
 }
 
@@ -146,12 +164,9 @@ fn tracking_operator(connection: &Connection) -> Option<OperatorDir> {
     OperatorDir::containing(connection.ca.as_deref()).filter(OperatorDir::tracks_members)
 }
 
-async fn fetch_and_sync(client: &Client, operator: &OperatorDir, output: Output) {
-    // The caller's own result does not depend on this, and the next command tries again.
-    let listed = client.with_deadline(REFRESH_TIMEOUT).join_tokens().list_join_tokens(ListJoinTokensRequest {}).await;
-    if let Ok(listed) = listed {
-        sync(operator, &listed, output);
-    }
+/// Ignores a failure, because the caller's own result does not depend on the list.
+async fn fetch(client: &Client) -> Option<ListJoinTokensResponse> {
+    client.with_deadline(REFRESH_TIMEOUT).join_tokens().list_join_tokens(ListJoinTokensRequest {}).await.ok()
 }
 
 fn sync(operator: &OperatorDir, listed: &ListJoinTokensResponse, output: Output) {

@@ -39,6 +39,7 @@ fn world() -> World {
 fn report(world: &World, signer: &CertificateAuthority, number: u32, clients: &CertificateAuthority) {
     let note = CertificateNote { ends: Timestamp::ZERO, renews: None, authority: number, path: "node.pem".into() };
     let certificates = NodeCertificates {
+        hosts: Vec::new(),
         node: NODE,
         keys: vec![[7; 32]],
         peer: note.clone(),

@@ -41,6 +41,7 @@ fn set(node: &mut Node, authorities: Vec<NewAuthority>) -> Outcome {
 fn certificates(id: u64) -> NodeCertificates {
     let note = CertificateNote { ends: Timestamp::ZERO, renews: None, authority: 1, path: "node.pem".into() };
     NodeCertificates {
+        hosts: Vec::new(),
         node: NodeId(id),
         keys: vec![[7; 32]],
         peer: note.clone(),

@@ -39,9 +39,9 @@ fn note() -> impl Strategy<Value = CertificateNote> {
 
 fn certificates() -> impl Strategy<Value = NodeCertificates> {
     let client = (some_text(), timestamp()).prop_map(|(name, ends)| EndingClient { name, ends });
-    let others = (some_text(), vec(some_text(), 0..3), vec(client, 0..3));
+    let others = (some_text(), vec(some_text(), 0..3), vec(client, 0..3), vec(some_text(), 0..3));
     (any::<u64>(), vec(any::<[u8; 32]>(), 0..3), note(), note(), others).prop_map(
-        |(node, keys, peer, server, (node_authority, client_authorities, clients))| NodeCertificates {
+        |(node, keys, peer, server, (node_authority, client_authorities, clients, hosts))| NodeCertificates {
             node: NodeId(node),
             keys,
             peer,
@@ -49,6 +49,7 @@ fn certificates() -> impl Strategy<Value = NodeCertificates> {
             server,
             client_authorities,
             clients,
+            hosts,
         },
     )
 }
