@@ -49,7 +49,7 @@ pub use search::query::{Attribute, LocatedRecord, Page, RecordPosition, Search};
 pub use store::run::Head;
 pub use trail::before_rejoin::FormerTrail;
 pub use trail::memory::MemoryTrail;
-pub use trail::node::{NodeTrail, TrailMetrics, TrailOptions};
+pub use trail::node::{NodeTrail, RetentionLimits, TrailMetrics, TrailOptions};
 pub use trail::repair::Hole;
 pub use trail::{MIN_INTENT_LIFETIME, Ticket, Trail, TrailFuture, Unavailable};
 pub use verify::chain::Anchor;

@@ -231,7 +231,8 @@ async fn serve(
     let (counts, clock) = (Arc::new(RequestMetrics::begin()?), Arc::new(NodeClock));
     let (regions, limits) = (config.cluster.regions.clone(), config.limits.service());
     let reads = config.reads.relaxed();
-    let trail = trail::open(&config, barrier.clone()).await.context("cannot open the audit trail")?;
+    let retention = crate::settings::audit_retention(&config, &replica.local_state().state, &barrier);
+    let trail = trail::open(&config, barrier.clone(), retention).await.context("cannot open the audit trail")?;
     // Checking before the first new record avoids reusing a sequence number. Anchoring repeats the check.
     let _repeated_later = trail::anchoring::confirm(&trail, &replica.local_state().state).await;
     trail::enable_intent_records(&replica, &trail);
@@ -263,7 +264,15 @@ async fn serve(
     service.spawn_backup_scheduler(other_ports.clone());
     service.rotate(rotation);
     service.monitor(monitoring, sinks.max_lag(&trail));
-    crate::settings::start(&config, &args.config, &service, barrier.clone(), sinks.handle(), other_ports);
+    crate::settings::start(
+        &config,
+        &args.config,
+        &service,
+        barrier.clone(),
+        trail.clone(),
+        sinks.handle(),
+        other_ports,
+    );
     let terms_health =
         service.start_term_maintenance(custody.clone(), config.keys.term_bounds(), config.keys.term_grace());
     let metrics = Metrics::new(MetricSources {

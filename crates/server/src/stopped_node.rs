@@ -91,6 +91,6 @@ impl StoppedNode {
 
     /// Opens the audit trail for writing.
     pub async fn open_trail(&self, barrier: Arc<Barrier>) -> anyhow::Result<Arc<NodeTrail>> {
-        trail::open(&self.config, barrier).await.context("cannot open the audit trail")
+        trail::open(&self.config, barrier, None).await.context("cannot open the audit trail")
     }
 }

@@ -269,7 +269,7 @@ commands! {
         /// Records the result of a backup.
         NoteBackup from 2: |state, _, command| state.note_backup(command);
         /// Replaces the cluster settings.
-        SetSettings from 3: |state, by, command| state.set_settings(by.index, command);
+        SetSettings from level: |state, by, command| state.set_settings(by.index, command);
         /// Records the regions in the nodes' configuration files.
         RecordRegions from 3: |state, by, command| state.record_regions(by.index, &command);
         /// Creates, updates or deletes alarms.

@@ -99,6 +99,7 @@ pub use cluster::certificates::{
 pub use cluster::joins::{
     AdvanceJoin, CreateJoin, Join, JoinCreator, JoinStage, JoiningMember, RedeemJoin, RevokeJoin,
 };
+pub use cluster::key_scope::KeyScope;
 pub use cluster::keyring::{Keyring, Reseal, Resealed, SealedKey, SetKeyring};
 pub use cluster::level::{Level, Levels, SetLevel, UnknownLevel, Upgrade};
 pub use cluster::quotas::{Quota, Quotas, SetQuota};

@@ -125,13 +125,16 @@ impl TrailCore {
 
     /// Returns a predicate for whether a record time is past the retention period.
     pub(super) fn expiry(&self) -> impl Fn(Timestamp) -> bool + use<> {
-        let (days, now) = (self.options.days, self.options.retention_now.unwrap_or(self.options.now)());
+        let (days, now) = (self.retention().days, self.options.retention_now.unwrap_or(self.options.now)());
         move |time| time.plus_days(days) < now
     }
 
     /// Deletes expired records and, if the trail is full, evicts others. Evictions are themselves recorded.
     pub(super) fn apply_retention(&self, store: &Store) -> io::Result<()> {
-        let (capacity, is_expired) = (self.options.archive_bytes, self.expiry());
+        if self.enforced_retention.read().unwrap_or_else(PoisonError::into_inner).is_none() {
+            return Ok(());
+        }
+        let (capacity, is_expired) = (self.retention().archive_bytes, self.expiry());
         let round = Round { store, catalog: &self.catalog, node: self.node, capacity, is_expired: &is_expired };
         let mut report = Report::default();
         let mut retention = store.retention.lock().unwrap_or_else(PoisonError::into_inner);

@@ -57,6 +57,13 @@ pub struct TrailOptions {
     pub retention_now: Option<fn() -> Timestamp>,
 }
 
+/// The [`TrailOptions`] that can change while a trail is open.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct RetentionLimits {
+    pub days: u32,
+    pub archive_bytes: u64,
+}
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TrailMetrics {
     /// This node's records written since startup.
@@ -84,11 +91,28 @@ impl NodeTrail {
     /// # Errors
     /// Fails only if the maintenance thread cannot be spawned.
     pub fn open(dir: PathBuf, node: NodeId, cluster: Arc<Barrier>, options: TrailOptions) -> io::Result<Self> {
+        let trail = Self::open_without_deleting(dir, node, cluster, options)?;
+        trail.enforce_retention(trail.inner.retention());
+        Ok(trail)
+    }
+
+    /// Like [`Self::open`], but deletes no records until [`Self::enforce_retention`] is called.
+    pub fn open_without_deleting(
+        dir: PathBuf,
+        node: NodeId,
+        cluster: Arc<Barrier>,
+        options: TrailOptions,
+    ) -> io::Result<Self> {
         let inner = Arc::new(TrailCore::new(dir, node, cluster, options));
         inner.try_open();
         let keeping = Arc::clone(&inner);
         let keeper = thread::Builder::new().name("audit-keeper".to_owned()).spawn(move || keeping.run_maintenance())?;
         Ok(Self { inner, keeper: Some(keeper) })
+    }
+
+    /// Deletes records according to `limits` from now on.
+    pub fn enforce_retention(&self, limits: RetentionLimits) {
+        *self.inner.enforced_retention.write().unwrap_or_else(PoisonError::into_inner) = Some(limits);
     }
 
     /// Sets the gauge of in-flight requests, so that records that are about to arrive can share a batch.
@@ -204,7 +228,7 @@ impl NodeTrail {
         loop {
             inner.apply_retention(&store).unwrap();
             self.flush().durable().await.unwrap();
-            if store.archive.bytes() + store.retained().bytes() <= inner.options.archive_bytes {
+            if store.archive.bytes() + store.retained().bytes() <= inner.retention().archive_bytes {
                 return;
             }
         }
@@ -279,7 +303,7 @@ impl NodeTrail {
 
     /// Opens the trail that a former node of this cluster left in `dir`. Blocks on disk I/O.
     pub fn open_former(&self, dir: &Path) -> io::Result<FormerTrail> {
-        let TrailOptions { now, days, .. } = self.inner.options;
+        let (now, days) = (self.inner.options.now, self.inner.retention().days);
         FormerTrail::open(dir, Arc::clone(&self.inner.cluster), cutoff(now(), days))
     }
 
@@ -348,7 +372,7 @@ impl NodeTrail {
         let members = inner.members.borrow().clone();
         // A current member is responsible for verifying the end of its own chain.
         let may_lag = |anchor: &Anchor| members.as_ref().is_none_or(|members| members.contains(&anchor.node));
-        let cutoff = cutoff((inner.options.now)(), inner.options.days);
+        let cutoff = cutoff((inner.options.now)(), inner.retention().days);
         let expected = Expected { this: inner.node, anchors, cutoff, may_lag: &may_lag };
         verify(&store, &inner.catalog, &expected, &mut |_| Ok(())).map_err(|error| unreadable(&error))
     }
@@ -493,8 +517,8 @@ impl Trail for NodeTrail {
                 catalog: Arc::clone(&inner.catalog),
                 heads: inner.catalog.heads(),
                 cluster_term: inner.cluster.active_term(),
-                days: inner.options.days,
-                capacity: inner.options.archive_bytes,
+                days: inner.retention().days,
+                capacity: inner.retention().archive_bytes,
                 now: (inner.options.now)(),
             })
         })

@@ -16,7 +16,7 @@ use crate::store::catalog::Catalog;
 use crate::store::files::Store;
 use crate::store::head_file::HeadFile;
 use crate::trail::Unavailable;
-use crate::trail::node::TrailOptions;
+use crate::trail::node::{RetentionLimits, TrailOptions};
 use crate::trail::read::LoggedDamage;
 use crate::trail::summaries::SummaryGate;
 use crate::verify::gaps::GAP_ACTION;
@@ -33,6 +33,8 @@ pub(super) struct TrailCore {
     pub(super) node: NodeId,
     pub(super) cluster: Arc<Barrier>,
     pub(super) options: TrailOptions,
+    /// Overrides `options`. No records are deleted while this is `None`.
+    pub(super) enforced_retention: RwLock<Option<RetentionLimits>>,
     pub(super) catalog: Arc<Catalog>,
     pub(super) committer: Arc<Committer>,
     pub(super) head_file: Arc<HeadFile>,
@@ -69,6 +71,7 @@ impl TrailCore {
             node,
             cluster,
             options,
+            enforced_retention: RwLock::default(),
             catalog,
             committer,
             head_file,
@@ -86,6 +89,12 @@ impl TrailCore {
             is_closing: Mutex::default(),
             closing: Condvar::new(),
         }
+    }
+
+    pub(super) fn retention(&self) -> RetentionLimits {
+        let TrailOptions { days, archive_bytes, .. } = self.options;
+        let enforced = *self.enforced_retention.read().unwrap_or_else(PoisonError::into_inner);
+        enforced.unwrap_or(RetentionLimits { days, archive_bytes })
     }
 
     pub(super) fn store(&self) -> Option<Arc<Store>> {

@@ -5,6 +5,7 @@ mod environment;
 mod material;
 mod monitoring;
 pub(crate) mod shared;
+mod uniform;
 
 use std::collections::BTreeMap;
 use std::io::{self, Write};
@@ -14,7 +15,7 @@ use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use audit::TrailOptions;
+use audit::{RetentionLimits, TrailOptions};
 use consensus::{DataDirError, Member, is_incomplete_dir};
 use key_service::TermBounds;
 use key_service::pkcs11::Token;
@@ -22,7 +23,7 @@ use net::pki;
 use rotators::ChildCommand as RotatorHelper;
 use serde::{Deserialize, Deserializer, Serialize, de};
 use service::{Destinations, Rate, RelaxedReads, RotationSettings, ServiceLimits};
-use state::SettingKey;
+use state::{KeyScope, SettingKey};
 use storage::log::LogOptions;
 use toml::Table;
 use types::limits::JOIN_HOSTS;
@@ -102,6 +103,9 @@ pub struct Config {
     /// The keys of this file and the environment that could also be stored in the cluster.
     #[serde(skip)]
     pub(crate) shared: Vec<(SettingKey, toml::Value)>,
+    /// The [`KeyScope::Uniform`] keys that this file or the environment sets.
+    #[serde(skip)]
+    pub(crate) uniform: Vec<&'static str>,
 }
 
 /// The `[node]` section.
@@ -497,6 +501,10 @@ impl Default for Audit {
 }
 
 impl Audit {
+    pub(crate) const fn retention(&self) -> RetentionLimits {
+        RetentionLimits { days: self.days, archive_bytes: self.max_bytes }
+    }
+
     /// Returns the trail options. Audit log segments are never larger than Raft log segments.
     pub(crate) fn options(&self, storage: &Storage) -> TrailOptions {
         TrailOptions {
@@ -728,10 +736,11 @@ impl Config {
             !table.is_empty(),
             "the file has no settings; generate one with `conclave operator issue-node`"
         );
-        let shared = SettingKey::ALL.iter().filter_map(|key| Some((*key, shared::lookup(&table, *key)?.clone())));
+        let shared = SettingKey::ALL.iter().filter_map(|key| Some((*key, shared::lookup(&table, key.name)?.clone())));
         let shared = shared.collect();
+        let uniform = KeyScope::UNIFORM.iter().copied().filter(|name| shared::lookup(&table, name).is_some()).collect();
         let mut config: Self = table.try_into().map_err(|error| one_line(&error))?;
-        config.shared = shared;
+        (config.shared, config.uniform) = (shared, uniform);
         config.keys.credentials_dir = credentials_dir;
         if let Some(token) = &mut config.keys.pkcs11 {
             token.refused_pin_note = Some(config.node.data_dir.join(REFUSED_PIN_NOTE));

@@ -88,8 +88,9 @@ pub(super) fn check(
 }
 
 /// Returns the value of a key in a configuration table.
-pub(crate) fn lookup(table: &Table, key: SettingKey) -> Option<&Value> {
-    key.section().split('.').try_fold(table, |table, name| table.get(name)?.as_table())?.get(key.field())
+pub(crate) fn lookup<'a>(table: &'a Table, name: &str) -> Option<&'a Value> {
+    let (section, field) = name.rsplit_once('.')?;
+    section.split('.').try_fold(table, |table, name| table.get(name)?.as_table())?.get(field)
 }
 
 fn to_toml(key: SettingKey, value: &RawValue) -> anyhow::Result<Value> {

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use anyhow::{Context, anyhow};
+use audit::RetentionLimits;
 use service::{Destinations, MonitoringSettings, NotifySettings, Prices, RotationSettings, SettingValues};
 use state::SettingKey;
 use toml::Value;
@@ -16,6 +17,7 @@ use crate::startup::validation::notify_defects;
 /// A part of the node whose settings are applied together. A failure in one does not affect the others.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Component {
+    AuditRetention,
     AuditFile,
     AuditSyslog,
     AuditHttps,
@@ -29,12 +31,21 @@ pub(super) enum Component {
 pub(super) type Input = Vec<(SettingKey, RawValue)>;
 
 impl Component {
-    pub(super) const ALL: [Self; 7] =
-        [Self::AuditFile, Self::AuditSyslog, Self::AuditHttps, Self::Notify, Self::Oidc, Self::Rotation, Self::Usage];
+    pub(super) const ALL: [Self; 8] = [
+        Self::AuditRetention,
+        Self::AuditFile,
+        Self::AuditSyslog,
+        Self::AuditHttps,
+        Self::Notify,
+        Self::Oidc,
+        Self::Rotation,
+        Self::Usage,
+    ];
 
     /// Returns the section that contains the component's keys and subsections.
     pub(super) const fn name(self) -> &'static str {
         match self {
+            Self::AuditRetention => "audit",
             Self::AuditFile => "audit.file",
             Self::AuditSyslog => "audit.syslog",
             Self::AuditHttps => "audit.https",
@@ -50,14 +61,17 @@ impl Component {
     }
 
     pub(super) fn keys(self) -> impl Iterator<Item = SettingKey> {
-        SettingKey::matching(self.name())
+        SettingKey::matching(self.name()).filter(move |key| self != Self::AuditRetention || key.is_audit_retention())
     }
 
-    /// Takes each section from `file` if it has a key there, and from `cluster` otherwise.
+    /// Takes each section from `file` if it has a key there, and from `cluster` otherwise. The retention keys are
+    /// independent, so that a local size limit does not reset the cluster's retention period.
     pub(super) fn input(self, file: &[(SettingKey, Value)], cluster: &SettingValues) -> anyhow::Result<Input> {
         let mut input = Vec::new();
         for key in self.keys() {
-            let value = if file.iter().any(|(other, _)| other.section() == key.section()) {
+            let overrides =
+                |other: SettingKey| other == key || other.section() == key.section() && !key.is_audit_retention();
+            let value = if file.iter().any(|(other, _)| overrides(*other)) {
                 file.iter().find(|(other, _)| *other == key).map(|(_, value)| RawValue::File(value.clone()))
             } else {
                 let stored = cluster.get(key).map_err(anyhow::Error::msg)?;
@@ -71,6 +85,7 @@ impl Component {
 
 /// Settings that are ready to be installed.
 pub(super) enum Loaded {
+    Retention(RetentionLimits),
     Sink(&'static str, Option<Sink>),
     Notify(Box<NotifySettings>),
     Oidc(Destinations),
@@ -94,6 +109,7 @@ impl Loader {
             (Loaded::Sink(component.sink_name().unwrap_or_default(), sink), defects)
         };
         Ok(match component {
+            Component::AuditRetention => (Loaded::Retention(audit.retention()), Vec::new()),
             Component::AuditFile => {
                 let is_stored = input.iter().any(|(_, value)| matches!(value, RawValue::Cluster(_)));
                 sink(audit.file.map(|file| Sink::file(&file, is_stored.then_some(&self.confinement))))

@@ -15,15 +15,17 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use audit::{NodeTrail, RetentionLimits};
 use consensus::{AccessChanges, SettingsReport};
 use key_service::Barrier;
 use service::{Destinations, NotifySettings, RotationSettings, Service, SettingValues};
-use state::Settings;
+use state::{Settings, State};
 use tokio::sync::watch;
 
 use self::component::{Component, Input, Loaded, Loader};
 use crate::audit::sinks::{Confinement, SinksHandle};
 use crate::config::Config;
+use crate::config::shared::Shared;
 
 /// Interval between retries of failed settings, and between refreshes of the report.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(5);
@@ -37,6 +39,7 @@ pub(crate) fn start(
     config_file: &Path,
     service: &Service,
     barrier: Arc<Barrier>,
+    trail: Arc<NodeTrail>,
     sinks: SinksHandle,
     ports: Vec<u16>,
 ) {
@@ -48,13 +51,21 @@ pub(crate) fn start(
     }));
     let slots = Component::ALL.map(|component| {
         let installed = component.input(&config.shared, &SettingValues::default()).ok();
+        // The trail deletes nothing until its retention is installed.
+        let installed = installed.filter(|_| component != Component::AuditRetention);
         Slot { component, installed, is_checked: false, problems: Vec::new() }
     });
-    let node = Node { service: service.clone(), sinks, loader };
+    let node = Node { service: service.clone(), trail, sinks, loader };
     let address_problem = addresses::publish(service.replica().clone(), config.clone());
     let mut applier = Applier { node, address_problem, barrier, slots, seen: None, is_settled: false };
     applier.refresh();
     tokio::spawn(follow(applier, service.replica().access_changes()));
+}
+
+/// Returns the audit retention according to the file and a state that may be outdated, or `None` if it is invalid.
+pub(crate) fn audit_retention(config: &Config, state: &State, barrier: &Barrier) -> Option<RetentionLimits> {
+    let input = Component::AuditRetention.input(&config.shared, &SettingValues::open(state, barrier)).ok()?;
+    Some(Shared::parse(&input).ok()?.audit.retention())
 }
 
 async fn follow(mut applier: Applier, mut changes: AccessChanges) {
@@ -114,6 +125,10 @@ impl Applier {
                 continue;
             }
             report.settings.extend(input.iter().flat_map(|input| report::settings(slot.component, input)));
+            // Nor may it delete records under an old retention period.
+            if slot.component == Component::AuditRetention && !has_caught_up {
+                continue;
+            }
             slot.update(input, &self.node);
             report.problems.extend(slot.problems.iter().cloned());
         }
@@ -160,6 +175,7 @@ impl Slot {
 /// The running components.
 struct Node {
     service: Service,
+    trail: Arc<NodeTrail>,
     sinks: SinksHandle,
     loader: Arc<Loader>,
 }
@@ -168,6 +184,7 @@ impl Node {
     fn install(&self, loaded: Loaded) -> anyhow::Result<()> {
         let (service, ports) = (&self.service, self.loader.ports.clone());
         match loaded {
+            Loaded::Retention(limits) => self.trail.enforce_retention(limits),
             Loaded::Sink(name, sink) => self.sinks.replace(name, sink)?,
             Loaded::Notify(notify) => service.set_notify_settings(*notify, ports).map_err(anyhow::Error::msg)?,
             Loaded::Oidc(sources) => service.restrict_key_sources(sources, ports),

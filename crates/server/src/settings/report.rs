@@ -30,9 +30,14 @@ pub(super) fn of_node(state: &State, config: &Config) -> SettingsReport {
     let regions = Value::from(names(&served)).to_string();
     let overriding = config.shared.iter().filter(|(key, _)| *key != SettingKey::REGIONS);
     let file_sections: BTreeSet<_> = overriding.map(|(key, _)| key.section().to_owned()).collect();
+    let mut settings = vec![reported(SettingKey::REGIONS.name, regions.clone(), source, &regions)];
+    settings.extend(config.uniform_values().into_iter().map(|(name, value)| {
+        let source = if config.uniform.contains(&name) { SettingSource::File } else { SettingSource::Default };
+        reported(name, value.clone(), source, &value)
+    }));
     SettingsReport {
         revision: state.settings_revision(),
-        settings: vec![reported(SettingKey::REGIONS, regions.clone(), source, &regions)],
+        settings,
         file_sections: file_sections.into_iter().collect(),
         configured_regions: names(&config.cluster.regions),
         ..SettingsReport::default()
@@ -45,7 +50,7 @@ pub(super) fn settings(component: Component, input: &Input) -> Vec<ReportedSetti
     let Ok(mut shared) = Shared::parse(input) else { return Vec::new() };
     let Ok(table) = Table::try_from(&shared) else { return Vec::new() };
     let describe = |key: SettingKey| {
-        let value = lookup(&table, key)?;
+        let value = lookup(&table, key.name)?;
         let source = match input.iter().find(|(other, _)| *other == key) {
             Some((_, RawValue::File(_))) => SettingSource::File,
             Some((_, RawValue::Cluster(_))) => SettingSource::Cluster,
@@ -61,14 +66,14 @@ pub(super) fn settings(component: Component, input: &Input) -> Vec<ReportedSetti
             Some(material) => canonical_contents(key, material),
             None => Zeroizing::new(canonical_value(key, value)),
         };
-        Some(reported(key, shown, source, &canonical))
+        Some(reported(key.name, shown, source, &canonical))
     };
     component.keys().filter_map(describe).collect()
 }
 
-fn reported(key: SettingKey, value: String, source: SettingSource, canonical: &str) -> ReportedSetting {
+fn reported(name: &str, value: String, source: SettingSource, canonical: &str) -> ReportedSetting {
     let fingerprint = Sha256::digest(canonical.as_bytes()).to_vec().into();
-    ReportedSetting { key: key.name.to_owned(), value, source: source.name().to_owned(), fingerprint }
+    ReportedSetting { key: name.to_owned(), value, source: source.name().to_owned(), fingerprint }
 }
 
 /// Ignores the order of allowlists.

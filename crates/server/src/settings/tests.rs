@@ -55,6 +55,7 @@ fn every_key_is_parsed_and_reported_without_secrets() {
         "allow_loopback" | "confirm_by_close" => "true",
         "retry_after_s" => "[1, 2]",
         "max_message_bytes" => "4096",
+        "max_bytes" => "1073741824",
         "tls" => "tls",
         "trial" => "none",
         "currency" => "EUR",
@@ -83,6 +84,7 @@ fn invalid_settings_are_rejected_as_in_a_file() {
         (&[("oidc.allow_networks", "['example.com']")][..], "not a valid network"),
         (&[("oidc.allow_hosts", "example.com")], "expected a TOML value"),
         (&[("oidc.allow_hosts", "[]\nallow_networks = []")], "expected a TOML value"),
+        (&[("audit.days", "0")], "must be 1 to 3650"),
         (&[("rotation.per_second", "0")], "must be 1 to 100"),
         (&[("usage.currency", "euro")], "three capital letters"),
         (&[("usage.price_per_secret_month", "nan")], "must be 0 to 1000000"),
@@ -128,4 +130,11 @@ fn equivalent_values_have_equal_fingerprints() {
     let cluster = |secret| [("notify.allow_hosts", "['b', 'a']"), ("notify.signing_key_file", secret)];
     assert_eq!(fingerprints(&file, &[]), fingerprints("", &cluster(SECRET)));
     assert_ne!(fingerprints(&file, &[]), fingerprints("", &cluster("another-secret-0123456789")));
+}
+
+#[test]
+fn local_size_limit_keeps_the_cluster_retention_period() {
+    let settings = reported(Component::AuditRetention, "[audit]\nmax_bytes = 1073741824", &[("audit.days", "2555")]);
+    let shown: Vec<_> = settings.iter().map(|it| format!("{} {}", it.value, it.source)).collect();
+    assert_eq!(shown, ["2555 cluster", "1073741824 file"]);
 }

@@ -6,6 +6,7 @@ pub(crate) mod boots;
 pub(crate) mod certificate_authority;
 pub(crate) mod certificates;
 pub(crate) mod joins;
+pub(crate) mod key_scope;
 pub(crate) mod keyring;
 pub(crate) mod level;
 pub(crate) mod quotas;

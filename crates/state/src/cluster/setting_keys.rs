@@ -3,6 +3,8 @@
 //! A key that is added after a release needs a new level, because older nodes would ignore it.
 
 use self::SettingKind::{Certificates, Secret, Text, Toml, Url};
+use crate::cluster::level::Level;
+use crate::cluster::settings::Settings;
 
 /// The length from which a segment of a URL's path is assumed to be a token.
 const TOKEN_CHARS: usize = 20;
@@ -70,6 +72,8 @@ impl SettingKey {
 
     pub const ALL: &'static [Self] = &[
         Self::REGIONS,
+        key("audit.days", Toml),
+        key("audit.max_bytes", Toml),
         key("audit.file.path", Text),
         key("audit.syslog.address", Text),
         key("audit.syslog.ca", Certificates),
@@ -125,6 +129,16 @@ impl SettingKey {
     /// Returns the name within the section, such as `path`.
     pub fn field(self) -> &'static str {
         self.name.rsplit_once('.').map_or(self.name, |(_, field)| field)
+    }
+
+    /// Returns whether the key determines how long audit records are kept.
+    pub fn is_audit_retention(self) -> bool {
+        self.section() == "audit"
+    }
+
+    /// Returns the first level at which the key can be stored.
+    pub fn level(self) -> Level {
+        if self.is_audit_retention() { Level(4) } else { Settings::SINCE }
     }
 
     /// If this key holds a credential, returns the keys that determine who receives it.

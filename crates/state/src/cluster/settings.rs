@@ -8,6 +8,7 @@ use std::sync::Arc;
 use types::Region;
 
 use crate::cluster::level::Level;
+use crate::cluster::setting_keys::SettingKey;
 use crate::outcome::{Applied, Outcome, Refusal};
 use crate::state::State;
 use crate::store::table::Stored;
@@ -30,7 +31,7 @@ pub struct Settings {
 /// A setting that is not secret.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Setting {
-    /// The name of a [`SettingKey`](crate::SettingKey).
+    /// The name of a [`SettingKey`].
     pub key: Arc<str>,
     pub value: Arc<str>,
 }
@@ -58,6 +59,17 @@ pub struct SetSettings {
 impl Settings {
     /// The level that introduced cluster settings.
     pub const SINCE: Level = Level(3);
+}
+
+impl SetSettings {
+    pub(crate) fn level(&self) -> Level {
+        level_of(&self.values)
+    }
+}
+
+fn level_of(values: &[Setting]) -> Level {
+    let keys = values.iter().filter_map(|setting| SettingKey::named(&setting.key));
+    keys.map(SettingKey::level).max().unwrap_or(Settings::SINCE)
 }
 
 impl State {
@@ -103,7 +115,9 @@ impl State {
     /// receivers. All secret settings belong to those sections.
     pub(crate) fn clear_outbound_settings(&mut self) {
         let Some(settings) = self.settings.as_mut().map(Arc::make_mut) else { return };
-        settings.values.retain(|setting| !setting.key.starts_with("audit.") && !setting.key.starts_with("notify."));
+        let is_retention = |name: &str| SettingKey::named(name).is_some_and(SettingKey::is_audit_retention);
+        let is_outbound = |name: &str| name.starts_with("audit.") && !is_retention(name) || name.starts_with("notify.");
+        settings.values.retain(|setting| !is_outbound(&setting.key));
         settings.secrets.clear();
     }
 }
@@ -116,6 +130,6 @@ impl Stored for Settings {
     /// Only the settings that an operator has set block a downgrade.
     fn level(&self) -> Level {
         let is_disposable = self.values.is_empty() && self.secrets.is_empty() && !self.regions_are_set;
-        if is_disposable { Level::FIRST } else { Self::SINCE }
+        if is_disposable { Level::FIRST } else { level_of(&self.values) }
     }
 }

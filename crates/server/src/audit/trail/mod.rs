@@ -9,7 +9,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use audit::{Anchor, Head, NodeTrail, Parcel, Trail, TrailOptions};
+use audit::{Anchor, Head, NodeTrail, Parcel, RetentionLimits, Trail, TrailOptions};
 use bytes::Bytes;
 use consensus::{Clock, Replica, TrailNote, TrailParcel, TrailSource};
 use futures_util::future::BoxFuture;
@@ -33,15 +33,25 @@ const INTENT_RECORDS_LEVEL: Level = Level(2);
 const SUMMARY_LEVEL: Level = Level(3);
 
 /// Opens the audit trail. If the disk is full, the node still starts and reports why it rejects requests.
-pub(crate) async fn open(config: &Config, barrier: Arc<Barrier>) -> anyhow::Result<Arc<NodeTrail>> {
+///
+/// `retention` defaults to that of the file. It is provisional, so nothing is deleted yet.
+pub(crate) async fn open(
+    config: &Config,
+    barrier: Arc<Barrier>,
+    retention: Option<RetentionLimits>,
+) -> anyhow::Result<Arc<NodeTrail>> {
+    let RetentionLimits { days, archive_bytes } = retention.unwrap_or(config.audit.retention());
     let options = TrailOptions {
+        days,
+        archive_bytes,
         region: config.cluster.regions.first().map(ToString::to_string).unwrap_or_default(),
         now: || NodeClock.now(),
         retention_now: Some(|| NodeClock.earliest()),
         ..config.audit.options(&config.storage)
     };
     let (dir, node) = (config.node.data_dir.join(AUDIT_DIR), config.node.id);
-    let opened = tokio::task::spawn_blocking(move || NodeTrail::open(dir, node, barrier, options)).await??;
+    let opened =
+        tokio::task::spawn_blocking(move || NodeTrail::open_without_deleting(dir, node, barrier, options)).await??;
     Ok(Arc::new(opened))
 }
 

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use consensus::SettingsReport;
-use state::SettingKey;
+use state::{KeyScope, SettingKey};
 use types::NodeId;
 
 /// A section whose values are not the same on all nodes.
@@ -19,7 +19,9 @@ type Fingerprints<'a> = BTreeMap<&'static str, &'a [u8]>;
 
 /// Compares the values in effect, regardless of where they come from.
 pub(super) fn differences(reports: &[(NodeId, &SettingsReport)]) -> Vec<Difference> {
-    let sections: BTreeSet<_> = SettingKey::ALL.iter().map(|key| key.section()).collect();
+    let (retention, others): (Vec<SettingKey>, Vec<_>) =
+        SettingKey::ALL.iter().partition(|key| key.is_audit_retention());
+    let sections: BTreeSet<_> = others.iter().map(|key| key.section()).collect();
     let compare = |section| {
         let mut groups: BTreeMap<Fingerprints<'_>, Vec<NodeId>> = BTreeMap::new();
         for (id, report) in reports {
@@ -27,7 +29,20 @@ pub(super) fn differences(reports: &[(NodeId, &SettingsReport)]) -> Vec<Differen
         }
         (groups.len() > 1).then(|| Difference { section, description: describe(section, &groups) })
     };
-    sections.into_iter().filter_map(compare).collect()
+    let single_keys = retention.iter().map(|key| key.name).chain(KeyScope::UNIFORM.iter().copied());
+    sections.into_iter().filter_map(compare).chain(single_keys.filter_map(|name| compare_key(name, reports))).collect()
+}
+
+/// Compares a key among the nodes that report it. Older releases do not, and neither does a node that has no use for it.
+fn compare_key(name: &'static str, reports: &[(NodeId, &SettingsReport)]) -> Option<Difference> {
+    let (section, field) = name.rsplit_once('.')?;
+    let mut groups: BTreeMap<Fingerprints<'_>, Vec<NodeId>> = BTreeMap::new();
+    for (id, report) in reports {
+        if let Some(setting) = report.settings.iter().find(|setting| setting.key == name) {
+            groups.entry([(field, &setting.fingerprint[..])].into()).or_default().push(*id);
+        }
+    }
+    (groups.len() > 1).then(|| Difference { section, description: describe(section, &groups) })
 }
 
 fn fingerprints<'a>(report: &'a SettingsReport, section: &str) -> Fingerprints<'a> {

@@ -6,7 +6,7 @@ use std::path::Path;
 
 use anyhow::Context;
 use client::settings::{SettingContent, SettingValue, UpdateSettingsRequest};
-use state::{SettingKey, SettingKind};
+use state::{KeyScope, SettingKey, SettingKind};
 use toml::{Table, Value};
 use types::report::Usage;
 use zeroize::Zeroizing;
@@ -18,19 +18,23 @@ use crate::output::note;
 const STDIN: &str = "-";
 /// The maximum size of a setting that is read from stdin.
 const MAX_STDIN_BYTES: usize = 64 << 10;
-/// Keys that share a section with cluster settings but belong to one node.
-const NODE_KEYS: [&str; 7] = [
-    "cluster.id",
-    "cluster.bootstrap_file",
-    "audit.days",
-    "audit.max_bytes",
-    "audit.durable",
-    "rotation.allow_loopback",
-    "usage.count_requests",
-];
+
+/// Returns whether a key exists, but cannot be stored in the cluster.
+fn is_file_only(name: &str) -> bool {
+    KeyScope::of(name).is_some_and(|scope| scope != KeyScope::Cluster)
+}
+
+/// Returns the keys that nodes report, optionally limited to one key or section.
+pub(super) fn reported_keys(name: Option<&str>) -> anyhow::Result<Vec<&'static str>> {
+    let all = SettingKey::ALL.iter().map(|key| key.name).chain(KeyScope::UNIFORM.iter().copied());
+    let Some(name) = name else { return Ok(all.collect()) };
+    let section = format!("{name}.");
+    let keys: Vec<_> = all.filter(|key| *key == name || key.starts_with(&section)).collect();
+    if keys.is_empty() { Err(unknown_key(name)) } else { Ok(keys) }
+}
 
 /// Returns the key with this name, or the keys in the section with this name.
-pub(super) fn matching_keys(name: &str) -> anyhow::Result<Vec<SettingKey>> {
+fn matching_keys(name: &str) -> anyhow::Result<Vec<SettingKey>> {
     let keys: Vec<_> = SettingKey::matching(name).collect();
     if keys.is_empty() { Err(unknown_key(name)) } else { Ok(keys) }
 }
@@ -78,12 +82,16 @@ pub(super) fn import(file: &Path) -> anyhow::Result<UpdateSettingsRequest> {
     }
     // The cluster records the regions of the nodes' files by itself.
     let is_node_file = table.contains_key("node");
-    let is_skipped = |name: &str| NODE_KEYS.contains(&name) || is_node_file && name == SettingKey::REGIONS.name;
+    let is_skipped = |name: &str| is_file_only(name) || is_node_file && name == SettingKey::REGIONS.name;
     entries.retain(|(name, _)| !is_skipped(name));
     let mut request = UpdateSettingsRequest::default();
     for (name, value) in entries {
         let key = SettingKey::named(&name).ok_or_else(|| unknown_key(&name))?;
         match value {
+            // One node's value must not shorten the retention on all the others as a side effect.
+            _ if is_node_file && key.is_audit_retention() => {
+                note(&format!("skipping {name}: store it with `conclave cluster config set {name}={value}`"));
+            }
             _ if key.kind == SettingKind::Toml => add(&mut request, key, &value.to_string())?,
             Value::String(text) => add(&mut request, key, text)?,
             _ => return Err(Usage(format!("{name} must be a string")).into()),
@@ -93,7 +101,7 @@ pub(super) fn import(file: &Path) -> anyhow::Result<UpdateSettingsRequest> {
     if sections.is_empty() {
         return Err(Usage(format!("{} has no settings to import", file.display())).into());
     }
-    let replaced = SettingKey::ALL.iter().filter(|key| sections.contains(key.section()));
+    let replaced = SettingKey::ALL.iter().filter(|key| sections.contains(key.section()) && !key.is_audit_retention());
     request.unset = replaced.map(|key| key.name.to_owned()).collect();
     note(&format!("importing {}", sections.iter().map(|it| format!("[{it}]")).collect::<Vec<_>>().join(", ")));
     Ok(request)
@@ -142,7 +150,7 @@ fn unknown_key(name: &str) -> anyhow::Error {
     let siblings: Vec<_> = SettingKey::matching(section).map(|key| key.name).collect();
     let sections: BTreeSet<_> = SettingKey::ALL.iter().map(|key| key.section()).collect();
     let advice = match siblings.as_slice() {
-        _ if NODE_KEYS.contains(&name) => "set it in each node's configuration file".to_owned(),
+        _ if is_file_only(name) => "set it in each node's configuration file".to_owned(),
         [] => format!("the sections are {}", Vec::from_iter(sections).join(", ")),
         keys => format!("expected one of {}", keys.join(", ")),
     };

@@ -78,9 +78,9 @@ pub(crate) struct ChangeOptions {
 pub(crate) async fn run(command: ConfigCommand, output: Output) -> anyhow::Result<()> {
     let (request, options) = match command {
         ConfigCommand::Get { setting, connection } => {
-            let keys = setting.as_deref().map(change::matching_keys).transpose()?;
+            let keys = change::reported_keys(setting.as_deref())?;
             let described = describe(&connect(&connection)?).await?;
-            return show::print(&described, keys.as_deref().unwrap_or(state::SettingKey::ALL), output);
+            return show::print(&described, &keys, output);
         }
         ConfigCommand::Set { settings, options } => (change::set(&settings)?, options),
         ConfigCommand::Unset { keys, options } => (change::unset(keys)?, options),

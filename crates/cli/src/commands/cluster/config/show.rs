@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 
 use client::settings::{DescribeSettingsResponse, DescribedSetting, NodeSettings};
 use serde_json::{Value, json};
-use state::SettingKey;
 
 use crate::output::{Output, Table, warn};
 
@@ -18,8 +17,8 @@ struct Row<'a> {
     nodes: Vec<u64>,
 }
 
-pub(super) fn print(described: &DescribeSettingsResponse, keys: &[SettingKey], output: Output) -> anyhow::Result<()> {
-    let rows: Vec<Row<'_>> = keys.iter().flat_map(|key| rows(described, *key)).collect();
+pub(super) fn print(described: &DescribeSettingsResponse, keys: &[&str], output: Output) -> anyhow::Result<()> {
+    let rows: Vec<Row<'_>> = keys.iter().flat_map(|key| rows(described, key)).collect();
     let row_json = |Row { setting, nodes }: &Row<'_>| json!({ "key": setting.key, "value": value_json(&setting.value), "source": setting.source, "nodes": nodes });
     let node_json = |node: &NodeSettings| json!({ "id": node.id, "status": node.status, "problems": node.problems, "file_sections": node.file_sections });
     let differences = described.differences.iter();
@@ -46,18 +45,17 @@ pub(super) fn print(described: &DescribeSettingsResponse, keys: &[SettingKey], o
 }
 
 /// Returns the distinct values of a key. A stored value is included even if no node uses it.
-fn rows(described: &DescribeSettingsResponse, key: SettingKey) -> Vec<Row<'_>> {
+fn rows<'a>(described: &'a DescribeSettingsResponse, key: &str) -> Vec<Row<'a>> {
     let mut rows: Vec<Row<'_>> = Vec::new();
     for node in &described.nodes {
-        let Some(setting) = node.settings.iter().find(|it| it.key == key.name) else { continue };
+        let Some(setting) = node.settings.iter().find(|it| it.key == key) else { continue };
         match rows.iter_mut().find(|row| row.setting == setting) {
             Some(row) => row.nodes.push(node.id),
             None => rows.push(Row { setting, nodes: vec![node.id] }),
         }
     }
-    let is_unused = |stored: &&DescribedSetting| {
-        stored.key == key.name && !rows.iter().any(|row| row.setting.source == stored.source)
-    };
+    let is_unused =
+        |stored: &&DescribedSetting| stored.key == key && !rows.iter().any(|row| row.setting.source == stored.source);
     let unused = described.settings.iter().find(is_unused);
     rows.extend(unused.map(|setting| Row { setting, nodes: Vec::new() }));
     rows
