@@ -25,6 +25,7 @@ mod tls;
 pub use crate::audit::trail::{AUDIT_DIR, anchors};
 pub use crate::clock::SystemClock;
 pub use crate::config::Config;
+pub use crate::config::inherit::InheritedConfig;
 pub use crate::listeners::probes::probe_paths;
 pub use crate::node::{Outcome, run};
 pub use crate::options::Options;

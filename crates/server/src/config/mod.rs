@@ -2,6 +2,7 @@
 
 mod console;
 mod environment;
+pub(crate) mod inherit;
 mod material;
 mod monitoring;
 pub(crate) mod shared;

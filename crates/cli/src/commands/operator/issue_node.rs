@@ -201,6 +201,15 @@ pub struct RestoredFiles<'a> {
 
 /// Writes a restored or joining node's files to its install directory. The configuration is written last. Never overwrites a file.
 pub fn write_restored(options: &NodeOptions, created: &RestoredFiles<'_>) -> anyhow::Result<()> {
+    write_adjusted(options, created, Ok)
+}
+
+/// Like [`write_restored`], but lets `adjust` change the text of the configuration once the other files are in place.
+pub fn write_adjusted(
+    options: &NodeOptions,
+    created: &RestoredFiles<'_>,
+    adjust: impl FnOnce(String) -> anyhow::Result<String>,
+) -> anyhow::Result<()> {
     let out = &options.install_dir;
     let tls = out.join("tls");
     files::private_dir(&tls)?;
@@ -223,7 +232,7 @@ pub fn write_restored(options: &NodeOptions, created: &RestoredFiles<'_>) -> any
     let config = out.join("conclave.toml");
     anyhow::ensure!(!config.exists(), "{} already exists", config.display());
     // A partial configuration would hide which node the directory belongs to.
-    files::replace(&config, Access::Private, text.as_bytes())
+    files::replace(&config, Access::Private, adjust(text)?.as_bytes())
 }
 
 /// Copies a keyfile or PIN file, unless the operator has already put it in place.

@@ -30,7 +30,7 @@ pub(crate) use self::authorities::Authorities;
 pub use self::init::{Credentials, InitOptions, InitProvider, InitializedCluster, init};
 pub use self::issue_node::{
     ConfiguredNode, IssuedNode, NODE_FILES, NodeAddresses, NodeOptions, RestoredFiles, Tuning, issue_node, issue_root,
-    reissue_node, write_restored,
+    reissue_node, write_adjusted, write_restored,
 };
 pub(crate) use self::issue_node::{install_first_node, mark_node_removed};
 

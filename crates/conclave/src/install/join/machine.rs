@@ -18,7 +18,7 @@ use types::{ClusterId, NodeId};
 
 use crate::install::directories::{Owner, check_writable, is_example};
 
-const ASIDE_PREFIX: &str = "aside-";
+pub(super) const ASIDE_PREFIX: &str = "aside-";
 /// The file that identifies the owner of a data directory.
 const DATA_MARKER: &str = "node";
 /// The prefix of the only files in a data directory whose node has never started.
@@ -206,7 +206,7 @@ fn is_same_path(one: &Path, other: &Path) -> bool {
     one == other || one.canonicalize().is_ok_and(|one| other.canonicalize().is_ok_and(|other| one == other))
 }
 
-fn has_prefix(path: &Path, prefix: &str) -> bool {
+pub(super) fn has_prefix(path: &Path, prefix: &str) -> bool {
     path.file_name().is_some_and(|name| name.to_string_lossy().starts_with(prefix))
 }
 

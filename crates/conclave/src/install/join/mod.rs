@@ -3,10 +3,11 @@
 //! 1. Check the directories and ports, fetch the keyring, and unseal it. Nothing has changed up to this point.
 //! 2. Save a new node key, then redeem the token for that key. If the command is interrupted after this, the saved key
 //!    lets it redeem the token again.
-//! 3. Move a former node's files aside and write the new ones.
+//! 3. Move a former node's files aside and write the new ones, which keep its settings.
 //! 4. Start the node, and wait until the leader has promoted it.
 
 mod attempt;
+mod former_settings;
 mod machine;
 mod protocol;
 
@@ -15,13 +16,14 @@ use std::time::{Duration, Instant};
 
 use anyhow::Context;
 use cli::install::{JoinArgs, NodeArgs, report_progress};
-use cli::operator::{RestoredFiles, bracketed, write_restored};
-use cli::output::Output;
+use cli::operator::{RestoredFiles, bracketed, write_adjusted};
+use cli::output::{Output, warn};
 use key_service::Keyring;
 use net::LeafKey;
 use net::pki::CertificateAndKey;
 use proto::raft::v1 as pb;
 use serde_json::json;
+use server::InheritedConfig;
 use service::JoinToken;
 use state::{JoinStage, Level, Levels};
 use types::shell::quoted;
@@ -63,10 +65,12 @@ struct Joiner<'a> {
 }
 
 /// The node that the token admits.
+#[derive(Default)]
 struct Admitted {
     hosts: Vec<String>,
     replaces: Option<u64>,
     has_joined: bool,
+    inherited: InheritedConfig,
 }
 
 impl Joiner<'_> {
@@ -99,7 +103,12 @@ impl Joiner<'_> {
         let pb::JoinProgress { status, hosts, replaces, .. } = self.cluster.progress().await?;
         // A node that was issued offline and never added can have the same ID.
         let is_redeemed = status != JoinStage::Unused.name() && status != "expired";
-        Ok(is_redeemed.then(|| Admitted { hosts, replaces, has_joined: status == JoinStage::Joined.name() }))
+        Ok(is_redeemed.then(|| Admitted {
+            hosts,
+            replaces,
+            has_joined: status == JoinStage::Joined.name(),
+            ..Admitted::default()
+        }))
     }
 
     async fn install(&self, machine: &Machine<'_>) -> anyhow::Result<Admitted> {
@@ -125,8 +134,9 @@ impl Joiner<'_> {
         machine.create_dir(&self.node.data_dir)?;
         server::store_first_keyring(&self.node.data_dir.join("keyring"), &keyring, offer.keyring_revision)
             .context("cannot write the keyring")?;
-        self.write_node(&offer.hosts, grant, &attempt.key, &server_key)?;
-        Ok(Admitted { hosts: offer.hosts, replaces: offer.replaces, has_joined: false })
+        let inherited = self.write_node(&offer.hosts, grant, &attempt.key, &server_key)?;
+        self.report_settings(&inherited);
+        Ok(Admitted { hosts: offer.hosts, replaces: offer.replaces, has_joined: false, inherited })
     }
 
     fn check_offer(&self, offer: &pb::JoinOffer) -> anyhow::Result<()> {
@@ -175,7 +185,7 @@ impl Joiner<'_> {
         grant: pb::JoinGrant,
         node_key: &LeafKey,
         server_key: &LeafKey,
-    ) -> anyhow::Result<()> {
+    ) -> anyhow::Result<InheritedConfig> {
         let files = RestoredFiles {
             cluster: self.token.cluster,
             regions: grant.regions,
@@ -187,7 +197,21 @@ impl Joiner<'_> {
             token: None,
         };
         let pkcs11 = self.args.pkcs11()?;
-        write_restored(&self.node.options(self.token.node, hosts)?, &RestoredFiles { token: pkcs11.as_ref(), ..files })
+        let (files, mut inherited) = (RestoredFiles { token: pkcs11.as_ref(), ..files }, None);
+        write_adjusted(&self.node.options(self.token.node, hosts)?, &files, |generated| {
+            inherited = former_settings::inherit(&self.node.dir, self.token.cluster, &generated)?;
+            Ok(inherited.as_ref().map_or(generated, |inherited| inherited.text.clone()))
+        })?;
+        Ok(inherited.unwrap_or_default())
+    }
+
+    fn report_settings(&self, InheritedConfig { kept, dropped, .. }: &InheritedConfig) {
+        if !kept.is_empty() {
+            self.report(&format!("kept the former node's settings: {}", kept.join(", ")));
+        }
+        if !dropped.is_empty() && self.output != Output::Json {
+            warn(&format!("these settings of the former node were not kept: {}", dropped.join(", ")));
+        }
     }
 
     /// Reports the leader's progress until the node is a voter. The join continues if this command is interrupted.
@@ -243,6 +267,8 @@ impl Joiner<'_> {
             "start_command": start_command,
             "unseal_command": unseal_command,
             "voter": admitted.has_joined,
+            "kept_settings": admitted.inherited.kept,
+            "dropped_settings": admitted.inherited.dropped,
         });
         self.output.print(&json, |out| {
             if admitted.has_joined {
