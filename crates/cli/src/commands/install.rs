@@ -8,14 +8,14 @@ use anyhow::Context;
 use backup_store::describe_providers;
 use clap::Args;
 use key_service::pkcs11::Token;
-use key_service::{Barrier, Keyring, RootKeyProvider};
+use key_service::{Barrier, Keyring, ProviderKind, RootKeyProvider};
 use types::report::{Usage, with_causes};
-use types::{AccountId, NodeId};
+use types::{AccountId, ClusterId, NodeId};
 use zeroize::Zeroizing;
 
 use super::backup::keyring::BackupUnsealArgs;
 use super::operator::args::ClusterArgs;
-use super::operator::{self, InitializedCluster, NodeAddresses, NodeOptions, OperatorDir, Tuning, bracketed};
+use super::operator::{self, Credentials, NodeAddresses, NodeOptions, OperatorDir, StagedDir, Tuning, bracketed};
 use super::seal::args::{AttendedArgs, TokenArgs};
 use super::seal::write_shares;
 use crate::input::read_token;
@@ -105,71 +105,98 @@ pub struct InitArgs {
     pub out: PathBuf,
     /// ID of the first account [default: 12 random digits].
     #[arg(long, value_name = "ID")]
-    account_id: Option<String>,
+    pub account_id: Option<String>,
+    /// Succeed if this machine already has a node for this host, and only make sure that it is started.
+    #[arg(long)]
+    pub if_needed: bool,
     #[command(flatten)]
     pub node: NodeArgs,
     #[command(flatten)]
     cluster: ClusterArgs,
 }
 
-/// A new cluster whose operator directory has been written.
-#[derive(Debug)]
+/// A new cluster, as its operator directory describes it.
 pub struct NewCluster {
     pub operator: OperatorDir,
+    pub id: ClusterId,
     pub account: AccountId,
-    pub created: InitializedCluster,
-    /// Whether the operator directory existed before.
-    existed: bool,
+    provider: ProviderKind,
+    /// Empty unless this process has generated them.
+    shares: Vec<Zeroizing<String>>,
+}
+
+impl std::fmt::Debug for NewCluster {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "NewCluster({})", self.id)
+    }
+}
+
+/// What the first node of a new cluster needs in addition to the operator directory.
+#[derive(Debug)]
+pub struct FirstNode {
+    operator: OperatorDir,
+    credentials: Credentials,
     token: Option<Token>,
 }
 
 impl InitArgs {
-    /// Writes the operator directory, prompting for a passphrase if the options select one.
-    pub fn create_cluster(&self) -> anyhow::Result<NewCluster> {
-        net::pki::check_hosts(&self.hosts).map_err(|error| Usage(format!("--host: {error}")))?;
+    /// Writes the operator directory, prompting for a passphrase if the options select one. The caller must commit it.
+    pub fn create_cluster(&self) -> anyhow::Result<(NewCluster, FirstNode, StagedDir)> {
         let account = operator::account(&self.account_id.clone().unwrap_or_else(random_account_id))?;
         let operator = OperatorDir(std::path::absolute(&self.out)?);
-        operator::ensure_empty_dir(&operator.0)?;
-        let (existed, options) = (operator.0.exists(), self.cluster.init_options(account)?);
+        StagedDir::check(&operator)?;
+        let options = self.cluster.init_options(account)?;
         let token = match &options.provider {
             operator::InitProvider::Pkcs11 { token, .. } => Some(token.clone()),
             _ => None,
         };
-        Ok(NewCluster { created: operator::init(&operator, options)?, operator, account, existed, token })
+        let staged = StagedDir::begin(&operator)?;
+        let created = operator::create_cluster_files(&staged, options)?;
+        let cluster = NewCluster { shares: created.shares, ..NewCluster::read(operator.clone())? };
+        Ok((cluster, FirstNode { operator, credentials: created.credentials, token }, staged))
+    }
+
+    /// Returns the cluster in `--out`, if that is a complete operator directory.
+    pub fn existing_cluster(&self) -> anyhow::Result<Option<NewCluster>> {
+        let operator = OperatorDir(std::path::absolute(&self.out)?);
+        (operator.cluster().exists() && !operator.is_incomplete()).then(|| NewCluster::read(operator)).transpose()
+    }
+}
+
+impl FirstNode {
+    /// Writes the node into its empty directories, and `env` into the operator directory.
+    pub fn install(&self, options: &NodeOptions) -> anyhow::Result<()> {
+        let options = NodeOptions { first: true, ..options.clone() };
+        operator::install_first_node(&self.operator, &options, self.token.as_ref())?;
+        self.operator.track(options.id)?;
+        operator::env::write(&self.operator, Some(&self.credentials))
     }
 }
 
 impl NewCluster {
-    /// Writes the first node into its empty directories, and `env` into the operator directory.
-    pub fn install_first_node(&self, options: &NodeOptions) -> anyhow::Result<()> {
-        let options = NodeOptions { first: true, ..options.clone() };
-        operator::install_first_node(&self.operator, &options, self.token.as_ref())?;
-        self.operator.track(options.id)?;
-        operator::env::write(&self.operator, Some(&self.created.credentials))
-    }
-
-    /// Removes the operator directory again.
-    pub fn discard(self) {
-        operator::discard(&self.operator.0, self.existed);
+    fn read(operator: OperatorDir) -> anyhow::Result<Self> {
+        let ((file, id), keyring) = (operator.read_cluster()?, Keyring::load(&operator.keyring())?);
+        let provider = keyring.providers().next().context("the keyring has no provider")?.kind;
+        Ok(Self { operator, id, account: operator::account(&file.account_id)?, provider, shares: Vec::new() })
     }
 
     /// Returns the options with which `conclave join` unseals this cluster's keyring.
-    pub fn join_options(&self) -> &'static str {
-        match self.unseal_option() {
-            Some(option) => option,
-            None if self.token.is_some() => "--pkcs11-module FILE --pkcs11-token LABEL --pkcs11-pin-file FILE",
-            None => "--keyfile root.keyfile",
+    pub const fn join_options(&self) -> &'static str {
+        match self.provider {
+            ProviderKind::Keyfile => "--keyfile root.keyfile",
+            ProviderKind::Passphrase => "--with-passphrase",
+            ProviderKind::Shamir => "--with-shares",
+            ProviderKind::Pkcs11 => "--pkcs11-module FILE --pkcs11-token LABEL --pkcs11-pin-file FILE",
         }
     }
 
     /// Returns the option for `operator unseal`, or `None` if nodes unseal automatically.
     pub fn unseal_option(&self) -> Option<&'static str> {
-        let option = if self.created.shares.is_empty() { "--with-passphrase" } else { "--with-shares" };
-        (self.token.is_none() && !self.operator.keyfile().exists()).then_some(option)
+        self.provider.is_attended().then(|| self.join_options())
     }
 
     pub fn shares(&self) -> Vec<&str> {
-        self.created.shares.iter().map(|share| share.as_str()).collect()
+        self.shares.iter().map(|share| share.as_str()).collect()
     }
 
     pub fn write_shares(&self, out: &mut dyn Write) -> io::Result<()> {
@@ -191,6 +218,9 @@ pub struct JoinArgs {
     /// Fail unless the token was created for this host.
     #[arg(long, value_name = "H")]
     pub host: Option<String>,
+    /// Succeed if this machine already has a member, and only make sure that it is started. The token may then be empty.
+    #[arg(long)]
+    pub if_needed: bool,
     /// The cluster's keyfile. It is copied to the node's directory.
     #[arg(long, value_name = "FILE")]
     pub keyfile: Option<PathBuf>,
@@ -218,6 +248,7 @@ impl JoinArgs {
         Self {
             from: PathBuf::new(),
             host: None,
+            if_needed: false,
             keyfile: Some(keyfile),
             is_keyfile_external: true,
             attended: AttendedArgs::default(),
@@ -226,22 +257,28 @@ impl JoinArgs {
         }
     }
 
-    /// Reads the token's text. On a terminal, prompts for it without echo.
-    pub fn read_token(&self) -> anyhow::Result<Zeroizing<String>> {
+    /// Reads the token's text. On a terminal, prompts for it without echo. Returns `None` if the input is empty
+    /// and `--if-needed` allows that.
+    pub fn read_token(&self) -> anyhow::Result<Option<Zeroizing<String>>> {
         if self.from != Path::new("-") {
             if self.from.to_string_lossy().contains("cj1.") && !self.from.exists() {
                 return Err(Usage(TOKEN_IN_ARGUMENTS.to_owned()).into());
             }
-            return read_token(&self.from).map(Zeroizing::new);
+            if !self.if_needed {
+                return Ok(Some(Zeroizing::new(read_token(&self.from)?)));
+            }
+            let text = Zeroizing::new(files::read_text(&self.from)?);
+            return Ok(Some(Zeroizing::new(text.trim().to_owned())).filter(|token| !token.is_empty()));
         }
         for _ in 0..=MAX_BLANK_LINES {
             let Some(line) = prompt::line("Join token (not shown): ")? else { break };
             let token = line.trim_start_matches('\u{feff}').trim();
             if !token.is_empty() {
-                return Ok(Zeroizing::new(token.to_owned()));
+                return Ok(Some(Zeroizing::new(token.to_owned())));
             }
         }
-        anyhow::bail!("no join token on stdin. Create one with `conclave cluster join-token create`")
+        anyhow::ensure!(self.if_needed, "no join token on stdin. Create one with `conclave cluster join-token create`");
+        Ok(None)
     }
 
     /// Returns the PKCS#11 token that unwraps the root key, if the options specify one.

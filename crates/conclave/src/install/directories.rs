@@ -7,7 +7,7 @@ use std::process::Command;
 use std::{env, fs};
 
 use anyhow::Context;
-use consensus::IncompleteDirs;
+use consensus::{IncompleteDirs, is_incomplete_dir};
 use files::ownership::{effective_uid, user};
 use rustix::fs::{Access, access};
 
@@ -23,10 +23,21 @@ pub(crate) fn check_empty(dir: &Path, data_dir: &Path) -> anyhow::Result<()> {
 /// Runs `write` on two empty directories. If the process is interrupted, they stay marked as incomplete, so that no node
 /// starts from them. If `write` fails, they are emptied again.
 pub(crate) fn create<T>(dir: &Path, data_dir: &Path, write: impl FnOnce() -> anyhow::Result<T>) -> anyhow::Result<T> {
+    create_and_commit(dir, data_dir, write, || Ok(()))
+}
+
+/// Like [`create`], and calls `commit` when nothing is left to do but to mark the directories as complete.
+pub(super) fn create_and_commit<T>(
+    dir: &Path,
+    data_dir: &Path,
+    write: impl FnOnce() -> anyhow::Result<T>,
+    commit: impl FnOnce() -> anyhow::Result<()>,
+) -> anyhow::Result<T> {
     let owners = [dir, data_dir].map(|path| (path, Owner::of(path)));
     let incomplete = IncompleteDirs::begin(data_dir, &[dir], is_example)?;
     let written = write().and_then(|written| {
         owners.into_iter().try_for_each(|(path, owner)| owner.take_recursively(path))?;
+        commit()?;
         Ok(written)
     });
     match written {
@@ -63,7 +74,10 @@ pub(crate) struct Owner {
 impl Owner {
     /// Returns the owner of a directory or of its nearest existing ancestor.
     pub(crate) fn of(dir: &Path) -> Self {
-        let metadata = dir.ancestors().find_map(|dir| fs::metadata(dir).ok());
+        // An interrupted command may have created a directory as root without handing it over.
+        let is_leftover =
+            |dir: &Path, found: &fs::Metadata| found.uid() == 0 && is_incomplete_dir(dir).unwrap_or(false);
+        let metadata = dir.ancestors().find_map(|dir| fs::metadata(dir).ok().filter(|found| !is_leftover(dir, found)));
         metadata.map_or(Self { user: 0, group: 0 }, |metadata| Self { user: metadata.uid(), group: metadata.gid() })
     }
 

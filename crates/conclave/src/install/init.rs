@@ -1,25 +1,35 @@
 //! `conclave init`: creates the operator directory and the first node of a new cluster, and starts the node.
+//!
+//! Completing the operator directory is the commit point. Before it, the node cannot start, so a repeated command starts
+//! over. After it, a repeated command deletes nothing and performs the remaining steps.
 
 use std::io::{self, Write};
+use std::net::ToSocketAddrs;
+use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
 use cli::install::{InitArgs, NewCluster, NodeArgs};
-use cli::operator::NodeOptions;
-use cli::output::Output;
+use cli::operator::{ConfiguredNode, NodeOptions};
+use cli::output::{Output, warn};
 use client::Client;
 use client::join_tokens::ListJoinTokensRequest;
+use consensus::IncompleteDirs;
+use files::Access;
 use serde_json::json;
 use types::NodeId;
 use types::report::Usage;
 use types::shell::{path_text, quoted};
 
 use super::systemd::Launcher;
-use super::{bind_ports, directories};
+use super::{bind_ports, directories, existing};
 
 const FIRST_NODE: NodeId = NodeId(1);
 /// How long to wait for the started node to serve requests.
 const STARTUP_TIMEOUT: Duration = Duration::from_secs(30);
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
+const RESOLVE_TIMEOUT: Duration = Duration::from_secs(3);
+/// Exists in the configuration directory from when the node has been written until the command has succeeded.
+const UNFINISHED: &str = "init.unfinished";
 
 pub(crate) fn run(args: &InitArgs, output: Output) -> anyhow::Result<()> {
     let node = args.node.resolve()?;
@@ -30,20 +40,88 @@ pub(crate) fn run(args: &InitArgs, output: Output) -> anyhow::Result<()> {
         );
     }
     let options = node.options(FIRST_NODE, &args.hosts)?;
-    directories::check_empty(&node.dir, &node.data_dir)?;
-    bind_ports(&node)?;
+    net::pki::check_hosts(&args.hosts).map_err(|error| Usage(format!("--host: {error}")))?;
+    let cluster = if let Some(cluster) = resume(args, &node)? {
+        cluster
+    } else if args.if_needed
+        && let Some(found) = existing::find(&node)?
+    {
+        ensure_same_cluster(args, &node, &found)?;
+        return existing::keep(&found, &node, output);
+    } else {
+        create(args, &node, &options, output)?
+    };
 
-    let cluster = args.create_cluster()?;
-    if let Err(error) = directories::create(&node.dir, &node.data_dir, || cluster.install_first_node(&options)) {
-        cluster.discard();
-        return Err(error);
-    }
-    // The result is printed even if the node fails to start, because the shares cannot be shown again.
     let launcher = Launcher::of(&node);
     let started = start(&launcher, &node, &cluster, &options);
-    let start_command = (!matches!(started, Ok(true))).then(|| launcher.command());
-    print_result(&node, &cluster, start_command.as_deref(), output)?;
-    started.map(drop)
+    if cluster.shares().is_empty() {
+        let start_command = (!matches!(started, Ok(true))).then(|| launcher.command());
+        print_result(&node, &cluster, start_command.as_deref(), output)?;
+    }
+    started?;
+    // If a crash undoes this, the only effect is that the command can be repeated.
+    Ok(std::fs::remove_file(node.dir.join(UNFINISHED))?)
+}
+
+/// Writes the operator directory and the node. Prints the result if it contains shares.
+fn create(args: &InitArgs, node: &NodeArgs, options: &NodeOptions, output: Output) -> anyhow::Result<NewCluster> {
+    directories::check_empty(&node.dir, &node.data_dir).map_err(|error| match existing::find(node) {
+        Ok(Some(found)) => error.context(format!("node {} is already installed (see --if-needed)", found.id)),
+        _ => error,
+    })?;
+    // Holding the port keeps a concurrent command from clearing the directories.
+    let _listener = bind_ports(node)?;
+    let resolve = |host: &str| (host, 0).to_socket_addrs().map(drop);
+    if let Some(warning) = args.hosts.first().and_then(|host| resolution_warning(host, resolve)) {
+        warn(&warning);
+    }
+    let (cluster, first_node, staged) = args.create_cluster()?;
+    let write = || {
+        first_node.install(options)?;
+        files::create(&node.dir.join(UNFINISHED), Access::Public, b"")
+    };
+    directories::create_and_commit(&node.dir, &node.data_dir, write, || {
+        // Shares are stored nowhere, so the cluster must not exist before they have been printed.
+        if !cluster.shares().is_empty() {
+            let launcher = Launcher::of(node);
+            print_result(node, &cluster, (!launcher.starts(node)).then(|| launcher.command()).as_deref(), output)?;
+        }
+        staged.commit()
+    })?;
+    Ok(cluster)
+}
+
+/// Completes the node's directories if an earlier run was interrupted after its commit point.
+fn resume(args: &InitArgs, node: &NodeArgs) -> anyhow::Result<Option<NewCluster>> {
+    if !node.dir.join(UNFINISHED).exists() {
+        return Ok(None);
+    }
+    let Some(cluster) = args.existing_cluster()? else { return Ok(None) };
+    let found = ConfiguredNode::read(&node.config())?;
+    if found.id != FIRST_NODE {
+        return Ok(None);
+    }
+    ensure_same_cluster(args, node, &found)?;
+    IncompleteDirs::resume(&node.data_dir, &[&node.dir]).finish()?;
+    Ok(Some(cluster))
+}
+
+fn ensure_same_cluster(args: &InitArgs, node: &NodeArgs, found: &ConfiguredNode) -> anyhow::Result<()> {
+    // The operator directory may have been locked away.
+    if let Some(NewCluster { id, account, .. }) = args.existing_cluster()? {
+        anyhow::ensure!(id == found.cluster, "--out and --dir belong to different clusters. Nothing was changed");
+        let is_same = args.account_id.as_ref().is_none_or(|wanted| *wanted == account.to_string());
+        anyhow::ensure!(is_same, "the cluster already exists with account {account}. Nothing was changed");
+    }
+    existing::ensure_matches(found, node, args.hosts.first())
+}
+
+/// Returns a warning unless the host resolves promptly. Its DNS record may be created later.
+fn resolution_warning(host: &str, resolve: fn(&str) -> io::Result<()>) -> Option<String> {
+    let ((sender, receiver), name) = (mpsc::channel(), host.to_owned());
+    std::thread::spawn(move || sender.send(resolve(&name)));
+    let error = receiver.recv_timeout(RESOLVE_TIMEOUT).unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into())).err()?;
+    Some(format!("--host {host} does not resolve on this machine ({error}). Clients and other nodes need that name"))
 }
 
 /// Starts the node and waits until it serves requests, unless it starts sealed. Returns whether it was started.
@@ -75,8 +153,9 @@ fn print_result(
     start_command: Option<&str>,
     output: Output,
 ) -> anyhow::Result<()> {
-    let (operator, id) = (&cluster.operator, cluster.created.cluster);
+    let (operator, id) = (&cluster.operator, cluster.id);
     let json = json!({
+        "changed": true,
         "cluster_id": id.to_string(),
         "account_id": cluster.account.to_string(),
         "node": FIRST_NODE.0,
@@ -126,4 +205,15 @@ fn write_next_steps(out: &mut dyn Write, cluster: &NewCluster, start_command: Op
     writeln!(out, "  conclave join - {}    # on that node", cluster.join_options())?;
     writeln!(out, "  conclave backup schedule set --to DIR --full 'cron(0 2 * * ? *)' --every 5m")?;
     writeln!(out, "  conclave cluster health")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn unresolvable_host_causes_a_warning() {
+        let warning = resolution_warning("typo", |_| Err(io::ErrorKind::NotFound.into()));
+        assert!(warning.unwrap().contains("--host typo does not resolve"));
+    }
 }

@@ -1,6 +1,7 @@
 //! Installs a node on this machine: `conclave init` for the first node of a cluster, and `conclave join` for the others.
 
 pub(crate) mod directories;
+mod existing;
 pub(crate) mod init;
 pub(crate) mod join;
 mod systemd;

@@ -46,9 +46,14 @@ impl Launcher {
         }
     }
 
+    /// Returns whether [`Self::start`] would start the node.
+    pub(super) const fn starts(&self, node: &NodeArgs) -> bool {
+        !node.no_start && matches!(self, Self::Systemd)
+    }
+
     /// Starts the node if the unit applies and the options allow it. Returns whether it did.
     pub(super) fn start(&self, node: &NodeArgs) -> anyhow::Result<bool> {
-        if node.no_start || !matches!(self, Self::Systemd) {
+        if !self.starts(node) {
             return Ok(false);
         }
         // A former node that kept exiting has exhausted the unit's start limit. This fails if the unit is not loaded.

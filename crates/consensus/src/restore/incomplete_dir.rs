@@ -62,6 +62,13 @@ impl IncompleteDirs {
         Ok(Self { dirs })
     }
 
+    /// Takes over the directories that are still marked, in order to [finish](Self::finish) them. The caller must know
+    /// that their contents are complete.
+    pub fn resume(first: &Path, others: &[&Path]) -> Self {
+        let marked = std::iter::once(&first).chain(others).filter(|dir| dir.join(MARK).exists());
+        Self { dirs: marked.map(|dir| dir.to_path_buf()).collect() }
+    }
+
     /// Runs the checks of [`Self::begin`] without changing anything, and returns all the directories.
     pub fn check(
         first: &Path,

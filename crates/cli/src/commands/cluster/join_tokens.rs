@@ -7,6 +7,7 @@ use client::Client;
 use client::join_tokens::{
     CreateJoinTokenRequest, JoinTokenStatus, ListJoinTokensRequest, ListJoinTokensResponse, RevokeJoinTokenRequest,
 };
+use net::pki;
 use proto::{from_wire_time, prost_types};
 use serde_json::{Value, json};
 
@@ -26,7 +27,13 @@ pub(crate) enum JoinTokenCommand {
     ///
     /// The token is shown only once. It is valid for one host and one use. The machine also needs the keyfile or another
     /// unseal provider: see `conclave join`.
-    Create(CreateArgs),
+    Create {
+        /// Print no token if the first host already has a member or a node that is joining.
+        #[arg(long)]
+        if_needed: bool,
+        #[command(flatten)]
+        args: CreateArgs,
+    },
     /// List join tokens and the progress of their nodes.
     List {
         #[command(flatten)]
@@ -57,7 +64,8 @@ pub(crate) struct CreateArgs {
 
 pub(super) async fn run(command: JoinTokenCommand, output: Output) -> anyhow::Result<()> {
     match command {
-        JoinTokenCommand::Create(args) => create(args, None, output).await,
+        JoinTokenCommand::Create { if_needed: true, args } => create_if_needed(args, output).await,
+        JoinTokenCommand::Create { if_needed: false, args } => create(args, None, output).await,
         JoinTokenCommand::List { connection } => list(&connection, output).await,
         JoinTokenCommand::Revoke { id, connection } => {
             let client = connect(&connection)?;
@@ -66,6 +74,23 @@ pub(super) async fn run(command: JoinTokenCommand, output: Output) -> anyhow::Re
             output.print(&json!({ "id": id, "revoked": true }), |out| writeln!(out, "revoked join token {id}"))
         }
     }
+}
+
+async fn create_if_needed(args: CreateArgs, output: Output) -> anyhow::Result<()> {
+    let listed = connect(&args.connection)?.join_tokens().list_join_tokens(ListJoinTokensRequest {}).await?;
+    let members = listed.members.iter().map(|member| (member.id, &member.client_address));
+    let starting = listed.tokens.iter().filter(|token| token.status == state::JoinStage::Starting.name());
+    let mut nodes = members.chain(starting.filter_map(|token| Some((token.id, token.client_address.as_ref()?))));
+    let host = pki::canonical_host(&args.hosts[0]);
+    let Some((id, _)) = nodes.find(|(_, address)| pki::host_of(address) == host) else {
+        return create(args, None, output).await;
+    };
+    if output != Output::Json {
+        note(&format!("{host} is already node {id}. No token was created."));
+    }
+    let json =
+        json!({ "changed": false, "id": id, "token": null, "hosts": args.hosts, "replaces": null, "expires": null });
+    output.print(&json, |_| Ok(()))
 }
 
 /// Creates a token. In text mode, stdout contains only the token, so that it can be piped to `conclave join -`.
@@ -82,7 +107,9 @@ pub(super) async fn create(args: CreateArgs, replaces: Option<u64>, output: Outp
     // A replacement inherits names from the old node.
     let stored = listed.iter().flat_map(|listed| &listed.tokens).find(|token| token.id == id);
     let (host, hosts) = (&hosts[0], stored.map_or(&hosts, |token| &token.hosts));
-    let json = json!({ "id": id, "token": created.token, "hosts": hosts, "replaces": replaces, "expires": expires });
+    let json = json!({
+        "changed": true, "id": id, "token": created.token, "hosts": hosts, "replaces": replaces, "expires": expires,
+    });
     output.print(&json, |out| writeln!(out, "{}", created.token))?;
     if output != Output::Json {
         let expires = expires.unwrap_or_default();

@@ -21,7 +21,7 @@ use zeroize::Zeroizing;
 
 use super::authorities::{NODE_CA, SERVER_CA};
 use super::issue_node::IssuedToken;
-use super::{ClusterFile, OperatorDir, discard, ensure_empty_dir};
+use super::{ClusterFile, OperatorDir, StagedDir};
 
 /// The characters that AWS uses in access key IDs.
 const KEY_ID_ALPHABET: &[u8; 32] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZ234567";
@@ -134,13 +134,14 @@ impl InitializedCluster {
 /// # Errors
 /// Fails if the directory is not empty or not writable. Partially written files are removed.
 pub fn init(dir: &OperatorDir, options: InitOptions) -> anyhow::Result<InitializedCluster> {
-    ensure_empty_dir(&dir.0)?;
-    let was_there = dir.0.exists();
-    create_cluster_files(dir, options).inspect_err(|_| discard(&dir.0, was_there))
+    let staged = StagedDir::begin(dir)?;
+    let created = create_cluster_files(&staged, options)?;
+    staged.commit()?;
+    Ok(created)
 }
 
-fn create_cluster_files(dir: &OperatorDir, options: InitOptions) -> anyhow::Result<InitializedCluster> {
-    files::private_dir(&dir.0)?;
+pub(crate) fn create_cluster_files(staged: &StagedDir, options: InitOptions) -> anyhow::Result<InitializedCluster> {
+    let dir = &staged.dir;
     let now = SystemTime::now();
     let cluster = ClusterId(uuid::Uuid::new_v4().into_bytes());
 
@@ -150,7 +151,7 @@ fn create_cluster_files(dir: &OperatorDir, options: InitOptions) -> anyhow::Resu
     let root = ClientIdentity::root(cluster, options.account);
     let root_client = client_ca.issue_client(root.uri(), "conclave root", now)?;
 
-    let FirstProvider { provider, shares } = first_provider(dir, options.provider)?;
+    let FirstProvider { provider, shares } = first_provider(staged, options.provider)?;
     let created = now.duration_since(UNIX_EPOCH).unwrap_or_default().as_millis();
     let created = Timestamp::from_millis(u64::try_from(created).unwrap_or(u64::MAX));
     let made = Keyring::create(cluster, &[&*provider], created);
@@ -184,7 +185,6 @@ fn create_cluster_files(dir: &OperatorDir, options: InitOptions) -> anyhow::Resu
         account_id: options.account.to_string(),
         regions: options.regions.iter().map(|region| region.as_str().to_owned()).collect(),
     };
-    // Written last, because its presence marks the directory as complete.
     files::create(&dir.cluster(), Access::Public, &serde_json::to_vec_pretty(&file)?)?;
     Ok(InitializedCluster { cluster, dir: dir.0.clone(), credentials: options.credentials, shares })
 }
@@ -195,7 +195,8 @@ struct FirstProvider {
     shares: Vec<Zeroizing<String>>,
 }
 
-fn first_provider(dir: &OperatorDir, provider: InitProvider) -> anyhow::Result<FirstProvider> {
+fn first_provider(staged: &StagedDir, provider: InitProvider) -> anyhow::Result<FirstProvider> {
+    let dir = &staged.dir;
     let without_shares = |provider| FirstProvider { provider, shares: Vec::new() };
     Ok(match provider {
         InitProvider::Keyfile => without_shares(Box::new(Keyfile::create(dir.keyfile())?)),
@@ -205,7 +206,8 @@ fn first_provider(dir: &OperatorDir, provider: InitProvider) -> anyhow::Result<F
         }
         InitProvider::Pkcs11 { token, create_key } => {
             let provider = token.provider()?;
-            if create_key {
+            // The interrupted command may have generated the key already.
+            if create_key && !(staged.is_retry && provider.health().is_ok()) {
                 provider.create_key()?;
             }
             files::create(&dir.token(), Access::Private, &serde_json::to_vec_pretty(&IssuedToken::of(&token))?)?;
@@ -254,6 +256,7 @@ fn sealed_proposal(barrier: &Barrier, name: &[u8], command: Command) -> Vec<u8> 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::commands::operator::ensure_empty_dir;
 
     fn options() -> InitOptions {
         InitOptions {

@@ -122,6 +122,11 @@ impl IssuedToken {
 /// # Errors
 /// Fails on I/O errors, if `out` is not empty, if the ID was issued before, or if a first node is requested twice.
 pub fn issue_node(operator: &OperatorDir, out: &Path, options: &NodeOptions) -> anyhow::Result<IssuedNode> {
+    anyhow::ensure!(
+        !operator.is_incomplete(),
+        "{} is incomplete: repeat the command that created it",
+        operator.0.display()
+    );
     ensure_empty_dir(out)?;
     let was_there = out.exists();
     issue_into(operator, (out, &out.join("data")), options).inspect_err(|_| discard(out, was_there))
@@ -250,6 +255,8 @@ pub struct ConfiguredNode {
     pub cluster: ClusterId,
     pub id: NodeId,
     pub data_dir: PathBuf,
+    /// The advertised client address, if the file has one.
+    pub client_address: Option<String>,
 }
 
 impl ConfiguredNode {
@@ -262,6 +269,7 @@ impl ConfiguredNode {
                 cluster: value("cluster", "id")?.as_str()?.parse().ok()?,
                 id: NodeId(value("node", "id")?.as_integer()?.try_into().ok()?),
                 data_dir: value("node", "data_dir")?.as_str()?.into(),
+                client_address: value("client", "advertise").and_then(toml::Value::as_str).map(str::to_owned),
             })
         };
         node().with_context(|| format!("cannot tell which node {} belongs to; move the file away", config.display()))

@@ -11,6 +11,7 @@ mod init;
 mod issue_client;
 mod issue_node;
 pub(crate) mod members;
+mod staging;
 
 use std::path::{Path, PathBuf};
 
@@ -27,12 +28,14 @@ use crate::output::Output;
 use crate::prompt;
 
 pub(crate) use self::authorities::Authorities;
+pub(crate) use self::init::create_cluster_files;
 pub use self::init::{Credentials, InitOptions, InitProvider, InitializedCluster, init};
 pub use self::issue_node::{
     ConfiguredNode, IssuedNode, NODE_FILES, NodeAddresses, NodeOptions, RestoredFiles, Tuning, issue_node, issue_root,
     reissue_node, write_adjusted, write_restored,
 };
 pub(crate) use self::issue_node::{install_first_node, mark_node_removed};
+pub use self::staging::StagedDir;
 
 /// The default data directory under systemd, inside the unit's `StateDirectory`.
 const SYSTEM_DATA_DIR: &str = "/var/lib/conclave/data";
@@ -45,6 +48,8 @@ pub struct OperatorDir(pub PathBuf);
 
 macro_rules! paths {
     ($($(#[$doc:meta])* $name:ident = $file:literal;)+) => {
+        const FILE_NAMES: &[&str] = &[$($file),+];
+
         impl OperatorDir {
             $($(#[$doc])* pub fn $name(&self) -> PathBuf {
                 self.0.join($file)
@@ -124,7 +129,8 @@ pub(crate) fn run(command: OperatorCommand, output: Output) -> anyhow::Result<()
         OperatorCommand::Init(args) => {
             let options = args.cluster.init_options(account(&args.account_id)?)?;
             let operator = OperatorDir(args.dir);
-            let created = init(&operator, options)?;
+            let staged = StagedDir::begin(&operator)?;
+            let created = create_cluster_files(&staged, options)?;
             env::write(&operator, Some(&created.credentials))?;
             output.print(&created.for_output(), |out| {
                 writeln!(out, "created cluster {} in {}", created.cluster, created.dir.display())?;
@@ -133,7 +139,9 @@ pub(crate) fn run(command: OperatorCommand, output: Output) -> anyhow::Result<()
                 writeln!(out, "  AWS_SECRET_ACCESS_KEY={}", created.credentials.secret_access_key.as_str())?;
                 write_shares(out, &created.shares.iter().map(|share| share.as_str()).collect::<Vec<_>>())?;
                 writeln!(out, "keep {} offline; next: conclave operator issue-node --first ...", created.dir.display())
-            })
+            })?;
+            // The shares exist only in the output.
+            staged.commit()
         }
         OperatorCommand::IssueNode(args) if args.reissue => {
             let operator = OperatorDir(args.dir);

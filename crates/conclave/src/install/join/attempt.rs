@@ -7,6 +7,7 @@ use anyhow::Context;
 use files::Access;
 use net::LeafKey;
 use service::JoinToken;
+use types::{ClusterId, NodeId};
 use zeroize::Zeroizing;
 
 const FILE: &str = "join.key";
@@ -29,7 +30,7 @@ pub(super) struct Attempt {
 impl Attempt {
     /// Loads the saved attempt for this token, or generates a key for a new one. Writes nothing.
     pub(super) fn resume_or_begin(dir: &Path, token: &JoinToken) -> anyhow::Result<Self> {
-        let (path, header) = (dir.join(FILE), format!("{FORMAT} cluster {} node {}", token.cluster, token.node));
+        let (path, header) = (dir.join(FILE), header(token.cluster, token.node));
         let text = Zeroizing::new(if path.try_exists()? { files::read_text(&path)? } else { String::new() });
         let saved = text.split_once('\n').filter(|(line, _)| line.strip_suffix(CLEARED).unwrap_or(line) == header);
         let key = match saved {
@@ -38,6 +39,13 @@ impl Attempt {
         };
         let has_cleared = saved.is_some_and(|(line, _)| line.ends_with(CLEARED));
         Ok(Self { key, is_resumed: saved.is_some(), has_cleared, path, header })
+    }
+
+    /// Returns whether `dir` still holds the attempt that wrote this node.
+    pub(super) fn is_saved_for(dir: &Path, cluster: ClusterId, node: NodeId) -> anyhow::Result<bool> {
+        let path = dir.join(FILE);
+        Ok(path.try_exists()?
+            && Zeroizing::new(files::read_text(&path)?).starts_with(&(header(cluster, node) + CLEARED)))
     }
 
     pub(super) fn save(&self) -> anyhow::Result<()> {
@@ -57,4 +65,8 @@ impl Attempt {
         let path = dir.join(FILE);
         if path.try_exists()? { files::remove(&path) } else { Ok(()) }
     }
+}
+
+fn header(cluster: ClusterId, node: NodeId) -> String {
+    format!("{FORMAT} cluster {cluster} node {node}")
 }

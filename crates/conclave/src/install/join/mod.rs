@@ -16,7 +16,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::Context;
 use cli::install::{JoinArgs, NodeArgs, report_progress};
-use cli::operator::{RestoredFiles, bracketed, write_adjusted};
+use cli::operator::{ConfiguredNode, RestoredFiles, bracketed, write_adjusted};
 use cli::output::{Output, warn};
 use key_service::Keyring;
 use net::LeafKey;
@@ -31,8 +31,8 @@ use types::shell::quoted;
 use self::attempt::Attempt;
 use self::machine::Machine;
 use self::protocol::{Cluster, Redemption};
-use super::bind_ports;
 use super::systemd::Launcher;
+use super::{bind_ports, existing};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// How often to report that the join is still in the same stage.
@@ -40,11 +40,30 @@ const REPORT_INTERVAL: Duration = Duration::from_secs(15);
 /// How long the leader may keep reporting a problem before the command stops waiting.
 const PROBLEM_TIMEOUT: Duration = Duration::from_secs(60);
 
+const NO_TOKEN: &str = "the join token is empty, and this machine has no node. If the cluster still lists this host, use \
+                        `conclave cluster replace-node`, or `conclave cluster join-token revoke` for an unfinished join";
+
 pub(crate) fn run(args: &JoinArgs, output: Output) -> anyhow::Result<()> {
     let node = args.node.resolve()?;
-    let token = JoinToken::parse(&args.read_token()?).map_err(anyhow::Error::msg)?;
+    let installed = if args.if_needed { existing::find(&node)? } else { None };
+    let Some(text) = args.read_token()? else { return keep(&installed.context(NO_TOKEN)?, args, &node, output) };
+    let token = JoinToken::parse(&text).map_err(anyhow::Error::msg)?;
     let joiner = Joiner { args, node: &node, token: &token, cluster: Cluster::new(&token), output };
-    tokio::runtime::Runtime::new()?.block_on(Box::pin(joiner.join()))
+    let runtime = tokio::runtime::Runtime::new()?;
+    match installed {
+        Some(found) if runtime.block_on(Box::pin(joiner.is_satisfied_by(&found)))? => keep(&found, args, &node, output),
+        _ => runtime.block_on(Box::pin(joiner.join())),
+    }
+}
+
+/// Keeps the installed node, whose join may have been interrupted after it was written.
+fn keep(found: &ConfiguredNode, args: &JoinArgs, node: &NodeArgs, output: Output) -> anyhow::Result<()> {
+    existing::ensure_matches(found, node, args.host.as_ref())?;
+    if Attempt::is_saved_for(&node.dir, found.cluster, found.id)? {
+        Machine::inspect(node, found.cluster, std::iter::empty())?.set_ownership()?;
+        Attempt::remove(&node.dir)?;
+    }
+    existing::keep(found, node, output)
 }
 
 /// Redeems `token` and writes its node, without starting it.
@@ -70,6 +89,8 @@ struct Admitted {
     hosts: Vec<String>,
     replaces: Option<u64>,
     has_joined: bool,
+    /// Whether this run has installed or started the node.
+    changed: bool,
     inherited: InheritedConfig,
 }
 
@@ -86,6 +107,7 @@ impl Joiner<'_> {
         Attempt::remove(&self.node.dir)?;
 
         let launcher = Launcher::of(self.node);
+        admitted.changed |= launcher.starts(self.node) && bind_ports(self.node).is_ok();
         let is_running = launcher.start(self.node)? || machine.is_running();
         let unseal_option = self.args.unseal_option()?.filter(|_| !admitted.has_joined);
         if is_running && !self.node.no_start && unseal_option.is_none() {
@@ -93,6 +115,19 @@ impl Joiner<'_> {
             admitted.has_joined = true;
         }
         self.print_result(&admitted, (!is_running).then(|| launcher.command()), unseal_option)
+    }
+
+    /// Returns whether the installed node is the token's own, or a member that the token does not replace.
+    async fn is_satisfied_by(&self, found: &ConfiguredNode) -> anyhow::Result<bool> {
+        if found.cluster != self.token.cluster {
+            return Ok(false);
+        }
+        // The cluster forgets a used token after a day.
+        if found.id == self.token.node {
+            return Ok(true);
+        }
+        let offer = self.cluster.offer(&Attempt::resume_or_begin(&self.node.dir, self.token)?.key).await?;
+        Ok(offer.members.contains(&found.id.0) && offer.replaces != Some(found.id.0))
     }
 
     /// Recognizes a repeated command whose earlier run has written the node.
@@ -136,7 +171,7 @@ impl Joiner<'_> {
             .context("cannot write the keyring")?;
         let inherited = self.write_node(&offer.hosts, grant, &attempt.key, &server_key)?;
         self.report_settings(&inherited);
-        Ok(Admitted { hosts: offer.hosts, replaces: offer.replaces, has_joined: false, inherited })
+        Ok(Admitted { hosts: offer.hosts, replaces: offer.replaces, has_joined: false, changed: true, inherited })
     }
 
     fn check_offer(&self, offer: &pb::JoinOffer) -> anyhow::Result<()> {
@@ -257,6 +292,7 @@ impl Joiner<'_> {
         let unseal_command =
             unseal_option.map(|option| format!("conclave operator unseal {option} --endpoints {}", quoted(&endpoint)));
         let json = json!({
+            "changed": admitted.changed,
             "cluster_id": cluster.to_string(),
             "node": id.0,
             "hosts": admitted.hosts,
