@@ -56,6 +56,8 @@ pub struct Binary {
     pub recover: Recover,
     /// `conclave cluster unfence`.
     pub unfence: fn(&Path, Output) -> anyhow::Result<()>,
+    /// `conclave operator rebuild`.
+    pub rebuild: operator::Rebuild,
     /// Reads a stopped node's data, for `conclave backup create --from-data-dir`.
     pub read_data_dir: ReadDataDir,
     /// Unseals the encryption barrier, to decrypt copies of a node's audit trail.
@@ -84,7 +86,7 @@ pub fn run(binary: &Binary) -> ExitCode {
             Ok(verdict) => return verdict,
             Err(error) => Err(error),
         },
-        Command::Operator(command) => operator::run(command, output),
+        Command::Operator(command) => operator::run(command, output, binary.rebuild),
         Command::Init(args) => (binary.init)(&args, output),
         Command::Join(args) => (binary.join)(&args, output),
         Command::Provision(args) => (binary.provision)(&args, output),

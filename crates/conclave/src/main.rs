@@ -6,6 +6,7 @@ mod chaos;
 mod dev;
 mod install;
 mod provision;
+mod rebuild;
 mod recover;
 mod restore;
 mod unfence;
@@ -37,6 +38,7 @@ fn main() -> ExitCode {
         restore: restore::run,
         recover: |args, output| Box::pin(recover::run(args, output)),
         unfence: unfence::run,
+        rebuild: rebuild::run,
         read_data_dir: recover::read_data_dir,
         barrier: server::barrier,
         rotator_helper: rotators::helper_main,

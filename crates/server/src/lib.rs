@@ -32,5 +32,6 @@ pub use crate::options::Options;
 pub use crate::seal::keyring::store_first_keyring;
 pub use crate::seal::known_peers::record_epoch;
 pub use crate::seal::providers::{AvailableProviders, barrier};
+pub use crate::seal::root_certificates::uris as root_certificate_uris;
 pub use crate::startup::check::CheckReport;
 pub use crate::stopped_node::StoppedNode;

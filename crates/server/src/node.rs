@@ -48,8 +48,8 @@ use crate::startup::check::CheckReport;
 use crate::startup::validation::{Prepared, Services};
 use crate::startup::{ballast, bootstrap, check, diagnosis};
 use crate::systemd::{self, ServiceState};
-use crate::tls::Tls;
 use crate::tls::renewal::{self, CertificateRenewer};
+use crate::tls::{Tls, pending_client_cas};
 
 /// When sealing, the timeout for each shutdown step, such as draining responses or writing the checkpoint.
 const SEAL_STEP_TIMEOUT: Duration = Duration::from_secs(1);
@@ -324,6 +324,7 @@ async fn serve(
     }
 
     tokio::spawn(term_count.run(replica.clone()));
+    tokio::spawn(pending_client_cas::replicate(replica.clone(), barrier.clone(), config.node.data_dir.clone()));
     let data_dir = config.node.data_dir.clone();
     tokio::task::spawn_blocking(move || ballast::reserve(&data_dir));
     let (cluster, keyring) = (config.cluster.id, config.keys.keyring.clone());

@@ -8,8 +8,10 @@ use std::sync::Arc;
 use anyhow::Context;
 use audit::NodeTrail;
 use consensus::Member;
+use key_service::pkcs11::Token;
 use key_service::{Barrier, Keyring, RootKeyProvider};
 use net::tls::PeerDialer;
+use state::{AuthorityRole, State};
 use types::{ClusterId, NodeId};
 
 use crate::audit::trail;
@@ -17,7 +19,7 @@ use crate::config::Config;
 use crate::listeners::bind;
 use crate::seal::known_peers;
 use crate::seal::providers::AvailableProviders;
-use crate::tls::TlsFiles;
+use crate::tls::{TlsFiles, pending_client_cas};
 
 /// A node whose server is not running.
 #[derive(Debug)]
@@ -87,6 +89,33 @@ impl StoppedNode {
     /// Returns the node's certificate and trust roots for peer connections.
     pub fn dialer(&self) -> anyhow::Result<PeerDialer> {
         Ok(TlsFiles::read(&self.config)?.tls().dialer.clone())
+    }
+
+    /// Returns the regions that the node serves, starting with the default one.
+    pub fn regions(&self, state: &State) -> Vec<String> {
+        state.served_regions(&Arc::new(self.config.cluster.regions.clone())).iter().map(ToString::to_string).collect()
+    }
+
+    pub fn keyfile(&self) -> Option<&Path> {
+        self.config.keys.keyfile.as_deref()
+    }
+
+    pub const fn pkcs11(&self) -> Option<&Token> {
+        self.config.keys.pkcs11.as_ref()
+    }
+
+    pub fn client_ca_file(&self) -> &Path {
+        &self.config.client.client_ca
+    }
+
+    /// Returns the client port's certificate chain, in PEM.
+    pub fn server_certificate(&self) -> anyhow::Result<String> {
+        Ok(TlsFiles::read(&self.config)?.key_pair_in_use(AuthorityRole::Server).pair().certificate.clone())
+    }
+
+    /// Makes the cluster trust these client CAs after the node's next start. Returns the file that holds them until then.
+    pub fn queue_client_cas(&self, barrier: &Barrier, bundle: &str) -> anyhow::Result<PathBuf> {
+        pending_client_cas::store(self.data_dir(), barrier, bundle)
     }
 
     /// Opens the audit trail for writing.

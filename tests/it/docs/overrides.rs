@@ -340,6 +340,7 @@ pub(super) const EXCLUDED: &[(&str, &str)] = &[
     ("deploy/docs/guides/kubernetes.md", "`clients/kubernetes/mod.rs` runs it against Kubernetes"),
     ("deploy/docs/guides/sso.md", "it needs an identity provider and a browser; `sso.cjs` runs the same commands"),
     ("deploy/docs/operations/drills.md", "it needs a spare machine; `operations/drill.rs` runs the same commands"),
+    ("deploy/docs/operations/operator-directory.md", "it needs systemd; `operations/repairs.rs` runs the procedure"),
     ("deploy/docs/operations/audit.md", "its only command also runs from `guides/secrets.md`"),
     (
         "deploy/docs/operations/backup-restore.md",

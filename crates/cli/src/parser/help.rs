@@ -266,6 +266,7 @@ const EXAMPLES: &[(&str, &[&str])] = &[
         &["conclave operator issue-client --dir operator --uri spiffe://corp/billing --out billing"],
     ),
     ("operator issue-root", &["conclave operator issue-root --dir operator --account-id 210987654321 --out payments"]),
+    ("operator rebuild", &["conclave operator rebuild --config /etc/conclave/conclave.toml --out operator"]),
     ("operator seal-status", &["conclave operator seal-status", "conclave operator seal-status --exit-code"]),
     ("operator unseal", &["conclave operator unseal", "conclave operator unseal --with-shares"]),
     (

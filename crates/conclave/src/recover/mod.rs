@@ -140,7 +140,7 @@ impl Keys {
 }
 
 /// Creates a directory for the encrypted copy of a node's data.
-fn scratch() -> anyhow::Result<TempDir> {
+pub(crate) fn scratch() -> anyhow::Result<TempDir> {
     TempDir::with_prefix("conclave-read-").context("cannot create a temporary directory: set TMPDIR")
 }
 

@@ -93,7 +93,7 @@ pub(crate) fn is_root(keyring: &Path, cluster: ClusterId, client: &ClientIdentit
 }
 
 /// Returns the URIs that authenticate the cluster's root, which is the root user of the first account.
-fn uris(state: &State) -> Vec<Arc<str>> {
+pub fn uris(state: &State) -> Vec<Arc<str>> {
     let is_root = |holder: &Holder| matches!(holder, Holder::Root(account) if state.is_first_account(*account));
     // The API frontends do not report the issuing CA, so a binding that is pinned to a CA can never authenticate a
     // client.

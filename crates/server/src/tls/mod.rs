@@ -5,6 +5,7 @@
 
 pub(crate) mod expiry;
 pub(crate) mod key_pair;
+pub(crate) mod pending_client_cas;
 pub(crate) mod renewal;
 mod renewal_schedule;
 

@@ -87,6 +87,14 @@ impl NodeUnsealArgs {
         Ok(self.without_token().has_provider() || self.token.token()?.is_some())
     }
 
+    pub fn keyfile(&self) -> Option<&Path> {
+        self.keyfile.as_deref()
+    }
+
+    pub fn pkcs11(&self) -> anyhow::Result<Option<key_service::pkcs11::Token>> {
+        self.token.token()
+    }
+
     fn without_token(&self) -> BackupUnsealArgs {
         BackupUnsealArgs { keyfile: self.keyfile.clone(), attended: self.attended }
     }

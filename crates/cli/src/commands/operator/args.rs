@@ -21,6 +21,11 @@ pub(crate) enum OperatorCommand {
     ///
     /// The certificate works with the `conclave` command and the gRPC API.
     IssueRoot(IssueRootArgs),
+    /// Rebuild a lost operator directory from a stopped node and an unseal provider.
+    ///
+    /// Recovers the node CA, the server CA and root's access key, and generates a new client CA and root certificate. The
+    /// cluster trusts them once the node is running again. The command is recorded in the audit trail.
+    Rebuild(super::RebuildArgs),
     #[command(flatten)]
     Live(LiveCommand),
 }

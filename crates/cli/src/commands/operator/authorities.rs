@@ -33,8 +33,11 @@ impl Authorities {
     pub(crate) fn find(dir: Option<PathBuf>, ca: Option<&Path>) -> Result<Self, Usage> {
         let dir = dir.or_else(|| Some(ca?.parent()?.to_owned()));
         let operator = dir.map(OperatorDir).filter(|operator| operator.cluster().exists());
-        let none =
-            || Usage("--dir must be the directory that `conclave operator init` created for this cluster".to_owned());
+        let none = || {
+            let text = "--dir must be the directory that `conclave operator init` created for this cluster. If it is \
+                        lost, see `conclave operator rebuild`";
+            Usage(text.to_owned())
+        };
         operator.map(Self).ok_or_else(none)
     }
 

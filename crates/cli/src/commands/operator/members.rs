@@ -69,7 +69,7 @@ impl OperatorDir {
         Ok(has_changed)
     }
 
-    fn write_record(&self, id: u64, record: &IssuedNodeRecord) -> anyhow::Result<()> {
+    pub(super) fn write_record(&self, id: u64, record: &IssuedNodeRecord) -> anyhow::Result<()> {
         files::replace(&self.issued().join(id.to_string()), Access::Public, &serde_json::to_vec(record)?)
     }
 }

@@ -11,6 +11,7 @@ mod init;
 mod issue_client;
 mod issue_node;
 pub(crate) mod members;
+mod rebuild;
 mod staging;
 
 use std::path::{Path, PathBuf};
@@ -35,6 +36,7 @@ pub use self::issue_node::{
     reissue_node, write_adjusted, write_restored,
 };
 pub(crate) use self::issue_node::{install_first_node, mark_node_removed};
+pub use self::rebuild::{Rebuild, RebuildArgs, RebuiltFiles};
 pub use self::staging::StagedDir;
 
 /// The default data directory under systemd, inside the unit's `StateDirectory`.
@@ -84,6 +86,8 @@ paths! {
     issued = "issued";
     /// Shell variables that point commands at the cluster.
     env = "env";
+    /// Contains the client CAs that were trusted when the directory was rebuilt.
+    former_client_cas = "former-client-cas";
 }
 
 /// The content of `cluster.json`.
@@ -124,7 +128,7 @@ impl ClusterArgs {
     }
 }
 
-pub(crate) fn run(command: OperatorCommand, output: Output) -> anyhow::Result<()> {
+pub(crate) fn run(command: OperatorCommand, output: Output, rebuild: Rebuild) -> anyhow::Result<()> {
     match command {
         OperatorCommand::Init(args) => {
             let options = args.cluster.init_options(account(&args.account_id)?)?;
@@ -237,6 +241,7 @@ pub(crate) fn run(command: OperatorCommand, output: Output) -> anyhow::Result<()
                 writeln!(out, "wrote root.pem and root.key for account {} to {}", args.account_id, args.out.display())
             })
         }
+        OperatorCommand::Rebuild(args) => rebuild(&args, output),
         OperatorCommand::Live(command) => super::seal::run(command, output),
     }
 }

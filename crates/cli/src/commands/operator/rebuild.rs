@@ -1,0 +1,105 @@
+//! The arguments and files of `operator rebuild`. The binary reads the node.
+
+use std::path::{Path, PathBuf};
+use std::time::SystemTime;
+
+use clap::Args;
+use files::Access;
+use files::validity::date;
+use key_service::Keyring;
+use key_service::pkcs11::Token;
+use net::pki::{self, CertificateAuthority};
+use types::{AccountId, NodeId};
+
+use super::issue_node::{IssuedNodeRecord, IssuedToken, write_issued};
+use super::{ClusterFile, Credentials, OperatorDir, env};
+use crate::commands::backup::keyring::NodeUnsealArgs;
+use crate::output::Output;
+
+/// The implementation of `conclave operator rebuild`.
+pub type Rebuild = fn(&RebuildArgs, Output) -> anyhow::Result<()>;
+
+#[derive(Debug, Args)]
+pub struct RebuildArgs {
+    /// Configuration file of the stopped node. Its keyfile is used unless you specify another provider.
+    #[arg(long, value_name = "FILE")]
+    pub config: PathBuf,
+    /// Operator directory to create; must be empty if it exists.
+    #[arg(long, value_name = "DIR")]
+    pub out: PathBuf,
+    #[command(flatten)]
+    pub unseal: NodeUnsealArgs,
+}
+
+/// The parts of an operator directory that a node knows.
+#[derive(Debug)]
+pub struct RebuiltFiles<'a> {
+    pub account: AccountId,
+    pub regions: Vec<String>,
+    pub keyring: &'a Keyring,
+    pub token: Option<Token>,
+    /// Missing from a cluster that was created by 0.1.0 and has not imported its CAs.
+    pub node_ca: Option<&'a CertificateAuthority>,
+    pub server_ca: Option<&'a CertificateAuthority>,
+    /// The CAs that verify the client ports, in PEM.
+    pub server_trust: String,
+    /// The client CAs that were trusted before, each in PEM.
+    pub former_client_cas: &'a [String],
+    /// A certificate URI that is bound to root.
+    pub root_uri: &'a str,
+    pub credentials: Option<Credentials>,
+    /// Each member's ID, client address and certificate names.
+    pub members: Vec<(NodeId, String, Vec<String>)>,
+}
+
+impl RebuiltFiles<'_> {
+    /// Generates a client CA. The date in its name distinguishes it from the lost one.
+    pub fn generate_client_ca() -> anyhow::Result<CertificateAuthority> {
+        let now = SystemTime::now();
+        Ok(CertificateAuthority::create(&format!("conclave client CA {}", date(now)), now)?)
+    }
+
+    /// Writes everything but the keyfile.
+    pub fn write(&self, dir: &OperatorDir, client_ca: &CertificateAuthority) -> anyhow::Result<()> {
+        write_ca(client_ca, &self.server_trust, &dir.client_ca(), &dir.client_ca_key())?;
+        self.node_ca.map_or(Ok(()), |ca| write_ca(ca, "", &dir.node_ca(), &dir.node_ca_key()))?;
+        self.server_ca.map_or(Ok(()), |ca| write_ca(ca, "", &dir.server_ca(), &dir.server_ca_key()))?;
+        write_issued(&dir.0, "root", &client_ca.issue_client(self.root_uri, "conclave root", SystemTime::now())?)?;
+        files::private_dir(&dir.former_client_cas())?;
+        for (number, ca) in (1..).zip(self.former_client_cas) {
+            files::create(&dir.former_client_cas().join(format!("{number}.pem")), Access::Public, ca.as_bytes())?;
+        }
+        self.keyring.store(&dir.keyring())?;
+        if let Some(token) = &self.token {
+            files::create(&dir.token(), Access::Private, &serde_json::to_vec_pretty(&IssuedToken::of(token))?)?;
+        }
+        let cluster = ClusterFile {
+            cluster_id: self.keyring.cluster().to_string(),
+            account_id: self.account.to_string(),
+            regions: self.regions.clone(),
+        };
+        files::create(&dir.cluster(), Access::Public, &serde_json::to_vec_pretty(&cluster)?)?;
+        self.write_members(dir)?;
+        env::write(dir, self.credentials.as_ref())
+    }
+
+    fn write_members(&self, dir: &OperatorDir) -> anyhow::Result<()> {
+        files::private_dir(&dir.issued())?;
+        self.members.iter().try_for_each(|(id, address, names)| {
+            let record = IssuedNodeRecord {
+                hosts: pki::distinct_hosts(std::iter::once(&pki::host_of(address)).chain(names).map(String::as_str)),
+                at: jiff::Timestamp::now().to_string(),
+                client_address: Some(address.clone()),
+                removed: false,
+                tracked: true,
+            };
+            dir.write_record(id.0, &record)
+        })
+    }
+}
+
+fn write_ca(ca: &CertificateAuthority, appended: &str, certificate: &Path, key: &Path) -> anyhow::Result<()> {
+    let (certificate_pem, key_pem) = ca.to_pem();
+    files::create(certificate, Access::Public, [certificate_pem, appended].concat().as_bytes())?;
+    files::create(key, Access::Private, key_pem.expose_secret().as_bytes())
+}
