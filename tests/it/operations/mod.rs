@@ -12,6 +12,7 @@ mod progress;
 mod prometheus;
 mod quorum_loss;
 mod released_data;
+mod repairs;
 pub(crate) mod restore;
 mod secret_recovery;
 mod settings;

@@ -53,6 +53,10 @@ impl Machine {
         options.map(str::to_owned).into()
     }
 
+    pub(crate) fn edit_config(&self, edit: impl FnOnce(String) -> String) {
+        fs::write(self.config(), edit(fs::read_to_string(self.config()).unwrap())).unwrap();
+    }
+
     /// Returns the server's log, across restarts.
     pub(crate) fn log(&self) -> String {
         fs::read_to_string(self.root.join("log")).unwrap_or_default()

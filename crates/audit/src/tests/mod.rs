@@ -56,7 +56,11 @@ impl TrailFixture {
     }
 
     fn open(&self) -> NodeTrail {
-        let options = TrailOptions {
+        NodeTrail::open(self.audit(), self.node, Arc::clone(&self.cluster), self.options()).unwrap()
+    }
+
+    fn options(&self) -> TrailOptions {
+        TrailOptions {
             segment_bytes: SEGMENT_BYTES,
             log_bytes: self.log_bytes,
             archive_bytes: self.archive_bytes,
@@ -64,8 +68,7 @@ impl TrailFixture {
             region: "us-east-1".to_owned(),
             now: self.now,
             retention_now: None,
-        };
-        NodeTrail::open(self.audit(), self.node, Arc::clone(&self.cluster), options).unwrap()
+        }
     }
 }
 
@@ -725,6 +728,22 @@ async fn expired_records_are_not_replicated() {
     copy(&one, &other).await;
     assert_eq!(found(&other, &all()).await, [kept]);
     assert_eq!(one.last_sequences(), other.last_sequences());
+}
+
+#[tokio::test]
+async fn nothing_expires_until_the_retention_is_known() {
+    let home = TrailFixture { now: || Timestamp::from_millis(1_000_000).plus_days(91), ..TrailFixture::new() };
+    let trail =
+        NodeTrail::open_without_deleting(home.audit(), home.node, home.cluster.clone(), home.options()).unwrap();
+    for number in 1..=2 {
+        add(&trail, [read(number)]).await;
+        trail.settle().await;
+    }
+    for (days, is_kept) in [(2_555, true), (90, false)] {
+        trail.enforce_retention(crate::RetentionLimits { days, archive_bytes: u64::MAX });
+        trail.settle().await;
+        assert_eq!(found(&trail, &all()).await.contains(&read(1)), is_kept, "{days} days");
+    }
 }
 
 /// Returns the anchor that the cluster would currently hold for a trail.

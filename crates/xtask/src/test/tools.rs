@@ -117,7 +117,11 @@ pub(super) const TOOLS: &[Tool] = &[
     Tool::new(
         "faketime",
         sources::FAKETIME,
-        &["operations::certificates::offline_cluster_", "operations::cluster_health::skewed_"],
+        &[
+            "operations::certificates::offline_cluster_",
+            "operations::cluster_health::skewed_",
+            "operations::repairs::year_off_",
+        ],
     ),
     Tool::new("jq", sources::JQ, &["clients::kubernetes::", "docs::"]),
     Tool::new("openssl", sources::OPENSSL, &["clients::console::browser_sso::"]),

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use testkit::{Program, WAIT_TIMEOUT, scaled, until};
 
 use super::asides;
-use crate::support::joined_cluster::{JoinedCluster, Machine};
+use crate::support::joined_cluster::{HOST, JoinedCluster, Machine};
 
 pub(super) fn random() -> fastrand::Rng {
     let seed = testkit::settings::seed();
@@ -33,6 +33,37 @@ fn retire(cluster: &mut JoinedCluster, id: u64) -> Machine {
     cluster.json(&["cluster", "remove-node", &id.to_string()]);
     cluster.kill(id);
     cluster.take_machine(id)
+}
+
+#[ignore = "needs `cargo xtask test`"]
+#[test]
+fn killed_init_can_be_repeated() {
+    let ((mut cluster, _), mut random) = (JoinedCluster::init(&[], ""), random());
+    let (mut machine, mut span) = (cluster.take_machine(1), Duration::from_millis(100));
+    let init = cluster.program(["init", "--if-needed", "--no-start", "--host", HOST, "--out"]);
+    let init = init.args([cluster.safe()]).args(machine.options());
+    for _ in 0..scaled(12_usize) {
+        machine.destroy();
+        std::fs::remove_dir_all(cluster.safe()).unwrap();
+        let mut killed = spawn(&init, "");
+        pause_within(span, &mut random);
+        let _ended = (killed.kill(), killed.wait());
+        let began = Instant::now();
+        init.run().unwrap().success().unwrap();
+        span = (span + began.elapsed()) / 2;
+        cluster.program(["server", "--check", "--config"]).args([machine.config()]).run().unwrap().success().unwrap();
+    }
+
+    // Once the operator directory is complete, it is kept.
+    let keyfile = std::fs::read(cluster.keyfile()).unwrap();
+    for marker in [machine.dir().join("init.unfinished"), machine.data_dir().join("half-made")] {
+        std::fs::write(marker, "").unwrap();
+    }
+    init.run().unwrap().success().unwrap();
+    assert!(std::fs::read(cluster.keyfile()).unwrap() == keyfile);
+    cluster.put_machine(1, machine);
+    cluster.start_node(1);
+    cluster.wait_for_voters(&[1]);
 }
 
 #[ignore = "needs `cargo xtask test`"]

@@ -104,3 +104,43 @@ fn until_three_voters(cluster: &JoinedCluster, id: u64) -> usize {
     let logged = || Ok(Some(cluster.machine(id).log()).filter(|log| log.contains("voters=3")).map(|log| log.len()));
     until("a node to log three voters", WAIT_TIMEOUT, logged).unwrap()
 }
+
+#[ignore = "needs `cargo xtask test`"]
+#[test]
+fn replacement_keeps_names_and_settings() {
+    let mut cluster = JoinedCluster::start(1);
+    let wait_for = |cluster: &JoinedCluster, line: &[&str], expected: &str| {
+        let found =
+            until(expected, WAIT_TIMEOUT, || Ok(cluster.json(line).to_string().contains(expected).then_some(())));
+        found.unwrap_or_else(|error| panic!("{error}: {}", cluster.json(line)));
+    };
+    cluster.json(&["cluster", "config", "set", "audit.days=2555"]);
+    cluster.json(&["cluster", "config", "unset", "audit"]);
+    cluster.add_node();
+    let created = cluster.json(&["cluster", "join-token", "create", "--host", HOST, "--host", "localhost"]);
+    let old = created["id"].as_u64().unwrap();
+    cluster.join_and_start(cluster.new_machine(), &(old, created["token"].as_str().unwrap().to_owned()));
+    cluster.wait_for_join(old, "joined");
+    wait_for(&cluster, &["cluster", "certificates"], &format!("\"node\":{old}"));
+
+    cluster.kill(old);
+    let machine = cluster.take_machine(old);
+    let (ca, shared_name) = (machine.dir().join("tls/webhook.pem"), format!("localhost:{}", machine.client_port));
+    std::fs::copy(cluster.safe().join("client-ca.pem"), &ca).unwrap();
+    machine.edit_config(|text| {
+        format!("{text}[audit]\nmax_bytes = 99999999999\n[reads]\nlease = true\n[notify]\nca = {ca:?}\n")
+    });
+    let token = cluster.create_replacement_token(old);
+    cluster.join_and_start(machine, &token);
+    cluster.wait_for_join(token.0, "joined");
+
+    cluster.json(&["secret", "list", "--endpoints", &shared_name]);
+    for difference in ["[audit] differs in max_bytes", "[reads] differs in lease", "[notify] differs in ca"] {
+        wait_for(&cluster, &["cluster", "config", "get"], difference);
+    }
+    wait_for(&cluster, &["cluster", "config", "get", "audit.days"], &format!("\"nodes\":[1,2,{}]", token.0));
+    assert_eq!(cluster.json(&["cluster", "config", "get", "audit.days"])["settings"][0]["value"], 2555);
+    for change in ["added", "promoted", "removed"] {
+        wait_for(&cluster, &["audit", "lookup", "--event", "ChangeMembership"], change);
+    }
+}

@@ -33,6 +33,21 @@ fn init_and_two_joins_give_three_voters() {
         cluster.join(cluster.machine(2), &tokens[0].1).args(["--output", "json"]).run().unwrap().json().unwrap();
     assert_eq!((&again["node"], &again["voter"]), (&2.into(), &true.into()));
 
+    // Automation can repeat every step.
+    let needless = cluster.json(&["cluster", "join-token", "create", "--host", HOST, "--if-needed"]);
+    assert!(needless["changed"] == false && needless["token"].is_null(), "{needless}");
+    let init = |host| {
+        let locked_away = cluster.path().join("locked-away");
+        cluster.program(["init", "--host", host, "--out"]).args([locked_away]).args(cluster.machine(1).options())
+    };
+    let joins = ["", &tokens[0].1, &cluster.create_token().1].map(|token| cluster.join(cluster.machine(2), token));
+    for command in joins.into_iter().chain([init(HOST)]) {
+        let repeated = command.args(["--if-needed", "--output", "json"]).run().unwrap().json().unwrap();
+        assert!(repeated["changed"] == false && repeated["cluster_id"] == created["cluster_id"], "{repeated}");
+    }
+    assert_refused(&init("127.0.0.2").args(["--if-needed"]), "another address");
+    assert_refused(&cluster.join(&cluster.new_machine(), "").args(["--if-needed"]), "this machine has no node");
+
     // `env` has learned the members, and a joined node serves the cluster's regions and clients.
     cluster.kill(1);
     cluster.assert_readable(2, "db", "correct horse");

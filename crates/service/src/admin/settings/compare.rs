@@ -84,6 +84,12 @@ mod tests {
     }
 
     #[test]
+    fn release_that_does_not_report_a_key_does_not_differ() {
+        let (old, new) = (report("file", &[]), report("default", &[("audit.days", "90"), ("reads.lease", "false")]));
+        assert_eq!(differences(&[(NodeId(1), &old), (NodeId(2), &new)]), []);
+    }
+
+    #[test]
     fn differences_name_sections_keys_and_nodes() {
         let first = report("file", &[("audit.file.path", "a"), ("usage.currency", "EUR"), ("usage.trial", "none")]);
         let second = report("cluster", &[("audit.file.path", "a"), ("usage.currency", "USD"), ("usage.trial", "none")]);

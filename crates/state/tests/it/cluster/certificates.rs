@@ -157,3 +157,14 @@ fn removed_member_certificates_are_dropped() {
     node.state.retain_certificates(|id| id == NodeId(4));
     assert_eq!(node.state.node_certificates().map(|it| it.node).collect::<Vec<_>>(), [NodeId(4)]);
 }
+
+#[test]
+fn host_names_exist_only_from_level_4() {
+    let mut node = Node::at_level(Level(4));
+    let named = NodeCertificates { hosts: vec!["secrets.example.com".into()], ..certificates(3) };
+    let report = Command::NoteCertificates(NoteCertificates { certificates: named });
+    node.run(report.clone()).unwrap();
+    node.run(Command::SetLevel(SetLevel { from: Level(4), to: Level(3), held: false })).unwrap();
+    assert_eq!(**node.state.certificates_of(NodeId(3)).unwrap(), certificates(3));
+    node.run(report).unwrap_err();
+}

@@ -133,3 +133,14 @@ fn tokens_in_urls_are_redacted() {
         assert_eq!(SettingKind::Url.redact(url), shown);
     }
 }
+
+#[test]
+fn audit_retention_needs_level_4() {
+    let mut node = Node::at_level(Level(4));
+    let revert = Command::SetLevel(SetLevel { from: Level(4), to: Level(3), held: true });
+    set(&mut node, &["usage.currency", "audit.days"], "").unwrap();
+    assert!(refused(&node.run(revert.clone())).1.contains("settings"));
+    set(&mut node, &["usage.currency"], "").unwrap();
+    node.run(revert).unwrap();
+    assert!(refused(&set(&mut node, &["audit.days"], "")).1.contains("finalize"));
+}
