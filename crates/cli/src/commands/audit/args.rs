@@ -46,6 +46,7 @@ pub(crate) struct EventArgs {
     pub(crate) provider: Option<String>,
     /// The `sub` claim of a person or workload. Unlike a session name, no other caller can choose it.
     #[arg(long, value_name = "SUBJECT", requires = "provider", value_parser = NonEmptyStringValueParser::new())]
+    #[arg(allow_hyphen_values = true)]
     pub(crate) subject: Option<String>,
     /// Name or ARN of a resource, such as a secret.
     #[arg(long, value_name = "NAME")]

@@ -111,6 +111,7 @@ pub(crate) struct RevokeArgs {
     /// The `sub` claim of the person's tokens, not their name. They can sign in again unless the provider blocks them.
     #[arg(long, value_name = "SUBJECT", requires = "provider", conflicts_with_all = ["role_name", "user_name"])]
     #[arg(value_parser = NonEmptyStringValueParser::new())]
+    #[arg(allow_hyphen_values = true)]
     pub(crate) subject: Option<String>,
     #[command(flatten)]
     pub(crate) connection: Connection,
