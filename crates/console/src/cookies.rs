@@ -3,9 +3,9 @@
 //! The `__Host-` prefix makes browsers accept a cookie only from this exact host, and only over TLS or from localhost.
 
 use axum::response::Response;
-use http::HeaderValue;
 use http::header::{COOKIE, SET_COOKIE};
 use http::request::Parts;
+use http::{HeaderMap, HeaderValue};
 use types::Plaintext;
 
 /// A cookie's name.
@@ -19,10 +19,7 @@ pub(crate) const ORIGINAL_SESSION: Cookie = Cookie("__Host-conclave-original");
 
 impl Cookie {
     pub(crate) fn read(self, head: &Parts) -> Option<Plaintext> {
-        let headers = head.headers.get_all(COOKIE).into_iter().filter_map(|value| value.to_str().ok());
-        let pairs = headers.flat_map(|all| all.split(';'));
-        let mut values = pairs.filter_map(|pair| pair.trim().strip_prefix(self.0)?.strip_prefix('='));
-        values.find(|value| !value.is_empty()).map(|value| Plaintext::copy_from(value.as_bytes()))
+        Some(cookie_value(&head.headers, self.0)).filter(|value| !value.is_empty()).map(Plaintext::copy_from)
     }
 
     /// Returns whether the response sets or clears this cookie.
@@ -42,5 +39,25 @@ impl Cookie {
             response.headers_mut().append(SET_COOKIE, header);
         }
         response
+    }
+}
+
+/// Returns a cookie's value, which is empty if the cookie is missing. The cookies of other applications on the same host
+/// share the header, and may contain any bytes.
+pub(crate) fn cookie_value<'a>(headers: &'a HeaderMap, name: &str) -> &'a [u8] {
+    let pairs = headers.get_all(COOKIE).into_iter().flat_map(|all| all.as_bytes().split(|byte| *byte == b';'));
+    let mut values = pairs.filter_map(|pair| pair.trim_ascii().strip_prefix(name.as_bytes())?.strip_prefix(b"="));
+    values.find(|value| !value.is_empty()).unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn foreign_cookie_does_not_hide_ours() {
+        let headers =
+            HeaderMap::from_iter([(COOKIE, HeaderValue::from_bytes(b"city=K\xf6ln; ours2=b; ours=a").unwrap())]);
+        assert_eq!([cookie_value(&headers, "ours"), cookie_value(&headers, "our")], [&b"a"[..], b""]);
     }
 }

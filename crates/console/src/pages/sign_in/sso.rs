@@ -7,8 +7,7 @@ use std::time::Duration;
 
 use askama::Template;
 use axum::response::{IntoResponse, Redirect, Response};
-use http::header::{COOKIE, HOST, SET_COOKIE};
-use http::request::Parts;
+use http::header::{HOST, SET_COOKIE};
 use http::uri::Authority;
 use http::{HeaderValue, StatusCode};
 use service::{Service, SsoCallback, SsoGrant, SsoRequest};
@@ -16,6 +15,7 @@ use types::{ApiError, ErrorCode, Plaintext};
 
 use super::intent::Intent;
 use super::{Attempt, device, failed, status};
+use crate::cookies::cookie_value;
 use crate::layout::render_page;
 use crate::request::with_cookie;
 
@@ -70,12 +70,13 @@ pub(super) async fn begin(attempt: &Attempt<'_>) -> Result<Response, ApiError> {
 pub(super) async fn callback(attempt: &Attempt<'_>) -> Result<Response, ApiError> {
     let query = &attempt.query;
     let callback = SsoCallback {
-        ticket: Plaintext::copy_from(named_cookie(attempt.head, TICKET_COOKIE)),
+        ticket: Plaintext::copy_from(cookie_value(&attempt.head.headers, TICKET_COOKIE)),
         path: attempt.head.uri.path().strip_prefix(CALLBACK_PATH).unwrap_or_default().to_owned(),
         state: query.get("state").to_owned(),
         code: query.secret("code"),
         issuer: query.get("iss").to_owned(),
         error: query.get("error").to_owned(),
+        error_description: query.get("error_description").to_owned(),
     };
     let caller = attempt.caller()?;
     let grant = match attempt.service.complete_sso(&caller, callback).await {
@@ -135,7 +136,7 @@ pub(super) fn retry_or_reject(
 
 /// Renders an error for a sign-in whose ticket or grant cannot be used.
 fn rejected(attempt: &Attempt<'_>, error: &ApiError) -> Response {
-    failed(error, &Intent::decode(named_cookie(attempt.head, RETRY_COOKIE)))
+    failed(error, &Intent::decode(cookie_value(&attempt.head.headers, RETRY_COOKIE)))
 }
 
 /// Returns a grant's token, which is base64url, for a hidden form field.
@@ -154,13 +155,6 @@ fn callback_url(attempt: &Attempt<'_>) -> Option<String> {
     let authority = head.uri.authority().map(Authority::as_str).or_else(|| head.headers.get(HOST)?.to_str().ok())?;
     let scheme = if attempt.settings.is_https { "https" } else { "http" };
     Some(format!("{scheme}://{authority}{CALLBACK_PATH}"))
-}
-
-/// Returns a cookie's value, which is empty if the cookie is missing.
-fn named_cookie<'a>(head: &'a Parts, name: &str) -> &'a [u8] {
-    let headers = head.headers.get_all(COOKIE).into_iter().filter_map(|value| value.to_str().ok());
-    let mut pairs = headers.flat_map(|all| all.split(';'));
-    pairs.find_map(|pair| pair.trim().strip_prefix(name)?.strip_prefix('=')).unwrap_or_default().as_bytes()
 }
 
 /// Sets a cookie that browsers also send with the provider's redirect, unlike the session cookie.

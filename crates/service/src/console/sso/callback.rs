@@ -17,8 +17,8 @@ use crate::pipeline::authorize::web_identity::may_assume_with_web_identity;
 use crate::pipeline::caller::Caller;
 use crate::pipeline::replicated::Replicated;
 use crate::pipeline::{Pipeline, deadline, no_quorum};
-use crate::sts::web_identity::code_flow::{CodeFlow, reject_distributed_claims};
-use crate::sts::web_identity::jwt::{Token, TokenClaims, echoed, invalid};
+use crate::sts::web_identity::code_flow::{CodeFlow, describe_refusal, reject_distributed_claims};
+use crate::sts::web_identity::jwt::{Token, TokenClaims, invalid};
 use crate::sts::web_identity::{Claim, IdentityProviders, STEPS_PER_TOKEN_BYTE, WaiterSlot, WebIdentity};
 
 const CALLBACK_URL_BYTES: usize = 512;
@@ -159,9 +159,10 @@ impl<R: Replicated> Pipeline<R> {
         self.check_callback(flow, callback, provider, state)?;
         let code_flow = flow.with(provider, state).ok_or_else(|| rejected(CHANGED))?;
         let (providers, slot) = (self.extension::<IdentityProviders>(), WaiterSlot::new(caller.peer));
-        let id_token = code_flow.redeem(providers, &callback.code, &slot).await?;
+        let (id_token, access_token) = code_flow.redeem(providers, &callback.code, &slot).await?;
         let token = Token::parse(id_token.expose_secret())?;
         let verified = code_flow.verify(providers, &token, self.clock.latest(), &slot).await?;
+        let user_info = Box::pin(code_flow.user_info(providers, access_token.as_ref(), &slot)).await?;
         drop(slot);
         let federation = Federation {
             provider: provider.facts.arn.clone(),
@@ -172,8 +173,8 @@ impl<R: Replicated> Pipeline<R> {
         record.federation = Some(federation.clone());
         record.work.steps.take(STEPS_PER_TOKEN_BYTE * id_token.len() as u64);
         record.work.yield_if_needed().await?;
-        let claims = token.claims()?;
-        let name = person_name(claims, &code_flow.client.name_claim)?;
+        let (claims, received) = &user_info.merge_with(&token)?;
+        let name = person_name(claims, &code_flow.client.name_claim, received)?;
         record.person = Some(name.clone());
         reject_distributed_claims(&token)?;
 
@@ -197,7 +198,8 @@ impl<R: Replicated> Pipeline<R> {
         let roles = self.admitted_roles(caller, state, identity, record).await?;
         if roles.is_empty() {
             let text = format!(
-                "No role trusts {name}. Ask an administrator to add you or your group to a role's trust policy."
+                "No role trusts {name}. Ask an administrator to add you or your group to a role's trust policy. \
+                 {received}"
             );
             return Err(ApiError::new(ErrorCode::AccessDenied, text));
         }
@@ -243,7 +245,7 @@ impl<R: Replicated> Pipeline<R> {
             return Err(invalid(FOREIGN_ISSUER));
         }
         if !callback.error.is_empty() {
-            let error = echoed(&callback.error, "unknown error");
+            let error = describe_refusal(&callback.error, &callback.error_description);
             let text = format!("The identity provider refused the sign-in ({error}).");
             return Err(ApiError::new(ErrorCode::IdentityProviderRejectedClaim, text));
         }
@@ -294,7 +296,7 @@ fn is_callback_url(uri: &str) -> bool {
         && uri.bytes().all(|byte| byte.is_ascii_graphic() && byte != b'#')
 }
 
-fn person_name(claims: &TokenClaims, claim: &str) -> Result<String, ApiError> {
+fn person_name(claims: &TokenClaims, claim: &str, received: &str) -> Result<String, ApiError> {
     let values = match claims.keys.get(claim) {
         Some(Claim::Values(values)) => values.as_slice(),
         Some(Claim::Ambiguous) | None => &[],
@@ -305,7 +307,7 @@ fn person_name(claims: &TokenClaims, claim: &str) -> Result<String, ApiError> {
         }
         _ => Err(invalid(format!(
             "The ID token does not have exactly one value for the name claim {claim}. Request the scope that contains \
-             it, or choose another claim with `conclave iam oidc-provider sign-in`."
+             it, or choose another claim with `conclave iam oidc-provider sign-in`. {received}"
         ))),
     }
 }

@@ -72,6 +72,7 @@ pub struct SsoCallback {
     pub issuer: String,
     /// The OAuth error code.
     pub error: String,
+    pub error_description: String,
 }
 
 /// A person whom the provider has authenticated, and the roles that trust them.

@@ -33,7 +33,11 @@ pub(crate) enum Claim {
 }
 
 /// Claims by their lower-case names, because condition keys ignore ASCII case.
-pub(crate) struct ClaimKeys(BTreeMap<String, Entry>);
+pub(crate) struct ClaimKeys {
+    entries: BTreeMap<String, Entry>,
+    /// True if some claims could not be fetched, which makes every absent claim ambiguous.
+    pub(super) is_incomplete: bool,
+}
 
 struct Entry {
     /// The path in the token, which distinguishes a repeated list element from another claim with the same flattened
@@ -48,7 +52,7 @@ impl ClaimKeys {
     /// # Errors
     /// InvalidIdentityToken if they exceed a limit.
     pub(super) fn new(claims: &Map<String, Value>) -> Result<Self, ApiError> {
-        let mut keys = Self(BTreeMap::new());
+        let mut keys = Self { entries: BTreeMap::new(), is_incomplete: false };
         keys.add_object(&mut Vec::new(), claims, 0)?;
         // Distributed claims (OpenID Connect Core, 5.6.2) have a value that is not in the token. Entra ID sends
         // `groups` this way for users who belong to more than 200 groups.
@@ -57,7 +61,7 @@ impl ClaimKeys {
         }
         // `oaud` is AWS's name for the original audience, so a claim of that name collides with it.
         if let Some(audience) = claims.get("aud") {
-            let is_taken = keys.0.contains_key("oaud");
+            let is_taken = keys.entries.contains_key("oaud");
             keys.add(&mut vec!["oaud"], audience, 0)?;
             if is_taken {
                 *keys.entry(&["oaud"])? = Claim::Ambiguous;
@@ -67,7 +71,10 @@ impl ClaimKeys {
     }
 
     pub(crate) fn get(&self, name: &str) -> Option<&Claim> {
-        self.0.get(&name.to_ascii_lowercase()).map(|entry| &entry.claim)
+        self.entries
+            .get(&name.to_ascii_lowercase())
+            .map(|entry| &entry.claim)
+            .or_else(|| self.is_incomplete.then_some(&Claim::Ambiguous))
     }
 
     fn add_object<'c>(
@@ -111,12 +118,12 @@ impl ClaimKeys {
         if name.len() > MAX_NAME_BYTES {
             return Err(invalid(format!("The token has a claim whose name is longer than {MAX_NAME_BYTES} bytes.")));
         }
-        if self.0.len() >= MAX_CLAIMS && !self.0.contains_key(&name) {
+        if self.entries.len() >= MAX_CLAIMS && !self.entries.contains_key(&name) {
             return Err(invalid(format!("The token has more than {MAX_CLAIMS} claims.")));
         }
         let new =
             || Entry { path: path.iter().map(|&part| part.to_owned()).collect(), claim: Claim::Values(Vec::new()) };
-        let entry = self.0.entry(name).or_insert_with(new);
+        let entry = self.entries.entry(name).or_insert_with(new);
         if entry.path != path {
             entry.claim = Claim::Ambiguous;
         }

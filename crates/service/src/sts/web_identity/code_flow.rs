@@ -11,7 +11,7 @@ use bytes::Bytes;
 use http::header::{ACCEPT, AUTHORIZATION};
 use http::{HeaderMap, HeaderValue, StatusCode};
 use key_service::SealedKind;
-use net::PostRequest;
+use net::{FetchRequest, PostRequest};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_encode};
 use serde::Deserialize;
 use serde_json::{Map, Value};
@@ -20,12 +20,18 @@ use types::{ApiError, ErrorCode, Plaintext, Timestamp, limits};
 use zeroize::Zeroizing;
 
 use super::RESERVED_ISSUER;
-use super::jwks_cache::{Discovery, IdentityProviders, ProviderClient, WaiterSlot, describe_fetch_error, trust};
+use super::claim_keys::parse_payload;
+use super::jwks::Algorithm;
+use super::jwks_cache::{
+    Discovery, IdentityProviders, ProviderClient, WaiterSlot, describe_fetch_error, get_request, trust,
+};
 use super::jwt::{Token, VerifiedIdentity, echoed, invalid};
+use super::user_info::UserInfo;
 
 /// How long a failed discovery is cached. Anyone can start a sign-in, which must not flood a provider that is down.
 const DISCOVERY_RETRY: Duration = Duration::from_secs(5);
 const FAILURE_LOG_INTERVAL: Duration = Duration::from_mins(1);
+const DESCRIPTION_CHARS: usize = 300;
 const ENDPOINT_BYTES: usize = 1_024;
 /// The maximum length of a subject (OpenID Connect Core, 2).
 const SUBJECT_BYTES: usize = 255;
@@ -80,7 +86,7 @@ impl CodeFlow<'_> {
         Ok(format!("{}{separator}{}", endpoints.authorization, *query))
     }
 
-    /// Exchanges an authorization code for an ID token, which is not verified yet.
+    /// Exchanges an authorization code for an ID token, which is not verified yet, and an access token.
     ///
     /// # Errors
     /// InvalidIdentityToken if the provider rejects the code or the client; IdentityProviderUnreachable.
@@ -89,19 +95,64 @@ impl CodeFlow<'_> {
         providers: &IdentityProviders,
         code: &Plaintext,
         slot: &WaiterSlot,
-    ) -> Result<Plaintext, ApiError> {
-        let endpoints = self.endpoints(providers, slot).await?;
-        let request = self.token_request(providers, &endpoints, code)?;
+    ) -> Result<(Plaintext, Option<Plaintext>), ApiError> {
+        let (endpoints, secret) = (self.endpoints(providers, slot).await?, self.client_secret(providers)?);
         let (entry, egress) = (providers.provider_entry(self.provider), providers.egress_policy());
         let _permit = providers.wait(&entry, self.provider.account, slot).await.ok_or_else(unreachable)?;
         let client = ProviderClient::new(&egress, self.allow_loopback).await;
-        let response = client.post(&endpoints.token, trust(&self.provider.facts), request).await;
-        let (status, body) = response.map_err(|error| self.failed(providers, &describe_fetch_error(&error)))?;
-        match (status, serde_json::from_slice(&Zeroizing::new(body))) {
-            (StatusCode::OK, Ok(TokenResponse { id_token: Some(token), .. })) => Ok(Plaintext::new(token.into_bytes())),
-            (_, Ok(TokenResponse { error: Some(error), .. })) if !status.is_server_error() => Err(rejected(&error)),
-            _ => Err(self.failed(providers, &format!("the token endpoint returned {status} and no ID token"))),
+        let mut uses_basic = endpoints.accepts_basic && secret.is_some();
+        loop {
+            let request = self.token_request(code, secret.as_ref(), uses_basic)?;
+            let response = client.post(&endpoints.token, trust(&self.provider.facts), request).await;
+            let (status, body) = response.map_err(|error| self.failed(providers, &describe_fetch_error(&error)))?;
+            let response: TokenResponse = serde_json::from_slice(&Zeroizing::new(body)).unwrap_or_default();
+            let [id_token, access_token] = [response.id_token, response.access_token]
+                .map(|token| token.map(String::into_bytes).map(Plaintext::new));
+            match (id_token, response.error.filter(|_| !status.is_server_error())) {
+                (Some(id_token), _) if status == StatusCode::OK => return Ok((id_token, access_token)),
+                // A provider that supports both methods may allow only one of them for each client.
+                (_, Some(error)) if error == "invalid_client" && uses_basic && endpoints.accepts_post => {
+                    uses_basic = false
+                }
+                (_, Some(error)) => {
+                    let sent: Vec<_> = secret.iter().chain([code]).collect();
+                    let description =
+                        response.error_description.filter(|text| !sent.iter().any(|sent| quotes(text, sent)));
+                    let reason = describe_refusal(&error, &description.unwrap_or_default());
+                    self.log_failure(providers, &reason);
+                    return Err(rejected(&error, &reason));
+                }
+                _ => {
+                    return Err(self.failed(providers, &format!("the token endpoint returned {status} and no ID token")));
+                }
+            }
         }
+    }
+
+    /// Asks the provider for more claims. Call this only after [`Self::verify`].
+    pub(crate) async fn user_info(
+        &self,
+        providers: &IdentityProviders,
+        access_token: Option<&Plaintext>,
+        slot: &WaiterSlot,
+    ) -> Result<UserInfo, ApiError> {
+        let endpoints = self.endpoints(providers, slot).await?;
+        let Some(url) = endpoints.user_info.as_ref().filter(|_| access_token.is_some()) else {
+            return Ok(UserInfo::NotOffered);
+        };
+        let (entry, egress) = (providers.provider_entry(self.provider), providers.egress_policy());
+        let _permit = providers.wait(&entry, self.provider.account, slot).await.ok_or_else(unreachable)?;
+        let request = get_request(url, trust(&self.provider.facts));
+        let request = FetchRequest { bearer: access_token, most: limits::SSO_TOKEN_RESPONSE_BYTES, ..request };
+        let error = match ProviderClient::new(&egress, self.allow_loopback).await.send(request).await {
+            Ok(body) => match parse_payload(&body) {
+                Ok(claims) => return Ok(UserInfo::Claims(claims)),
+                Err(_) => "the response is not a JSON object".to_owned(),
+            },
+            Err(error) => describe_fetch_error(&error),
+        };
+        self.log_failure(providers, &format!("the UserInfo endpoint failed: {error}"));
+        Ok(UserInfo::Failed)
     }
 
     /// Verifies that the provider issued an ID token to this client, for this sign-in.
@@ -121,6 +172,12 @@ impl CodeFlow<'_> {
         if token.issuer() != self.provider.facts.token_issuer() {
             return Err(invalid("The ID token's issuer is not the identity provider."));
         }
+        if Algorithm::named(token.algorithm()).is_none() {
+            return Err(invalid(format!(
+                "The ID token is signed with {}. Configure the provider to use RS256, PS256, ES256 or EdDSA.",
+                echoed(token.algorithm(), "an unknown algorithm")
+            )));
+        }
         let keys = providers.keys(self.provider, token.key(), self.allow_loopback, slot).await?;
         let identity = token.verify(&keys, std::slice::from_ref(&self.client.client_id), now)?;
         let claims: IdTokenClaims =
@@ -138,17 +195,21 @@ impl CodeFlow<'_> {
         Ok(identity)
     }
 
-    fn token_request(
-        &self,
-        providers: &IdentityProviders,
-        endpoints: &Endpoints,
-        code: &Plaintext,
-    ) -> Result<PostRequest, ApiError> {
+    fn client_secret(&self, providers: &IdentityProviders) -> Result<Option<Plaintext>, ApiError> {
         let arn = self.provider.facts.arn.as_bytes();
         let open = |sealed| providers.barrier.open(SealedKind::SsoClientSecret, arn, sealed);
         let secret = self.client.client_secret.as_deref().map(open).transpose();
         let secret =
             secret.map_err(|error| self.failed(providers, &format!("failed to decrypt the secret: {error}")))?;
+        Ok(secret.map(|secret| Plaintext::copy_from(&secret)))
+    }
+
+    fn token_request(
+        &self,
+        code: &Plaintext,
+        secret: Option<&Plaintext>,
+        uses_basic: bool,
+    ) -> Result<PostRequest, ApiError> {
         let (client_id, verifier) = (self.client.client_id.as_bytes(), Zeroizing::new(derive(self.seed, "verifier")));
         let mut fields: Vec<(&str, &[u8])> = vec![
             ("grant_type", b"authorization_code"),
@@ -158,11 +219,11 @@ impl CodeFlow<'_> {
         ];
         let mut headers = HeaderMap::new();
         headers.insert(ACCEPT, HeaderValue::from_static("application/json"));
-        match &secret {
-            Some(secret) if endpoints.accepts_basic => {
+        match secret.map(Plaintext::expose_secret) {
+            Some(secret) if uses_basic => {
                 headers.insert(AUTHORIZATION, basic_authorization(client_id, secret)?);
             }
-            Some(secret) => fields.extend([("client_id", client_id), ("client_secret", secret.as_slice())]),
+            Some(secret) => fields.extend([("client_id", client_id), ("client_secret", secret)]),
             None => fields.push(("client_id", client_id)),
         }
         let body = Bytes::from_owner(Zeroizing::new(encode_form(&fields).as_bytes().to_vec()));
@@ -190,10 +251,14 @@ impl CodeFlow<'_> {
 
     /// Logs why a call to the provider failed. The caller is unauthenticated, so the error does not say.
     fn failed(&self, providers: &IdentityProviders, error: &str) -> ApiError {
+        self.log_failure(providers, error);
+        unreachable()
+    }
+
+    fn log_failure(&self, providers: &IdentityProviders, error: &str) {
         if providers.provider_entry(self.provider).should_log_failure(FAILURE_LOG_INTERVAL) {
             tracing::warn!(provider = &*self.provider.facts.url, error, "single sign-on request failed");
         }
-        unreachable()
     }
 }
 
@@ -255,6 +320,8 @@ struct Endpoints {
     token: String,
     /// Whether the client secret goes in a header (`client_secret_basic`) rather than in the form.
     accepts_basic: bool,
+    accepts_post: bool,
+    user_info: Option<String>,
 }
 
 impl Endpoints {
@@ -271,15 +338,19 @@ impl Endpoints {
         Ok(Self {
             authorization: checked(discovery.authorization_endpoint, "authorization_endpoint")?,
             token: checked(discovery.token_endpoint, "token_endpoint")?,
+            user_info: discovery.userinfo_endpoint.filter(|url| !url.is_empty()),
+            accepts_post: methods.iter().flatten().any(|method| method == "client_secret_post"),
             accepts_basic: methods.is_none_or(|methods| methods.iter().any(|method| method == "client_secret_basic")),
         })
     }
 }
 
-#[derive(Deserialize)]
+#[derive(Default, Deserialize)]
 struct TokenResponse {
+    access_token: Option<String>,
     id_token: Option<String>,
     error: Option<String>,
+    error_description: Option<String>,
 }
 
 #[derive(Deserialize)]
@@ -310,15 +381,29 @@ fn basic_authorization(client_id: &[u8], secret: &[u8]) -> Result<HeaderValue, A
     Ok(value)
 }
 
-/// Converts an OAuth error code (RFC 6749, 5.2).
-fn rejected(error: &str) -> ApiError {
-    let error = echoed(error, "unknown error");
+/// Formats an OAuth error code and its description as one line of printable text.
+pub(crate) fn describe_refusal(error: &str, description: &str) -> String {
+    let printable = |letter: char| if letter.is_ascii_graphic() { letter } else { ' ' };
+    let description: String = description.chars().take(DESCRIPTION_CHARS).map(printable).collect();
+    format!("{}{}{description}", echoed(error, "unknown error"), if description.is_empty() { "" } else { ": " })
+}
+
+/// Returns whether `text` repeats a credential, as it is or as it was sent in a form.
+fn quotes(text: &str, credential: &Plaintext) -> bool {
+    let bytes = credential.expose_secret();
+    let encoded = Zeroizing::new(percent_encode(bytes, ESCAPED).to_string());
+    text.contains(&*encoded) || str::from_utf8(bytes).is_ok_and(|credential| text.contains(credential))
+}
+
+/// Converts an OAuth error (RFC 6749, 5.2). Anyone can start a sign-in, so what the provider says about the client's
+/// credentials goes only to the log.
+fn rejected(error: &str, reason: &str) -> ApiError {
     invalid(match error {
         "invalid_client" | "unauthorized_client" => format!(
             "The identity provider rejected the client ID or the client secret ({error}). An administrator can set them \
              with `conclave iam oidc-provider sign-in`."
         ),
-        _ => format!("The identity provider rejected the authorization code ({error}). Sign in again."),
+        _ => format!("The identity provider rejected the authorization code ({reason}). Sign in again."),
     })
 }
 

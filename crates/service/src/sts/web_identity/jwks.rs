@@ -5,7 +5,8 @@
 
 use aws_lc_rs::signature::{
     ECDSA_P256_SHA256_FIXED, ECDSA_P384_SHA384_FIXED, ECDSA_P521_SHA512_FIXED, ED25519, RSA_PKCS1_2048_8192_SHA256,
-    RSA_PKCS1_2048_8192_SHA384, RSA_PKCS1_2048_8192_SHA512, RsaPublicKeyComponents, UnparsedPublicKey,
+    RSA_PKCS1_2048_8192_SHA384, RSA_PKCS1_2048_8192_SHA512, RSA_PSS_2048_8192_SHA256, RSA_PSS_2048_8192_SHA384,
+    RSA_PSS_2048_8192_SHA512, RsaPublicKeyComponents, UnparsedPublicKey,
 };
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -39,6 +40,9 @@ pub(super) enum Algorithm {
     Rs256,
     Rs384,
     Rs512,
+    Ps256,
+    Ps384,
+    Ps512,
     Es256,
     Es384,
     Es512,
@@ -52,6 +56,9 @@ impl Algorithm {
             "RS256" => Self::Rs256,
             "RS384" => Self::Rs384,
             "RS512" => Self::Rs512,
+            "PS256" => Self::Ps256,
+            "PS384" => Self::Ps384,
+            "PS512" => Self::Ps512,
             "ES256" => Self::Es256,
             "ES384" => Self::Es384,
             "ES512" => Self::Es512,
@@ -156,7 +163,14 @@ impl Key {
         };
         let (fit, material): (&[Algorithm], Material) = match (jwk.kty.as_deref()?, jwk.crv.as_deref()) {
             ("RSA", _) => (
-                &[Algorithm::Rs256, Algorithm::Rs384, Algorithm::Rs512],
+                &[
+                    Algorithm::Rs256,
+                    Algorithm::Rs384,
+                    Algorithm::Rs512,
+                    Algorithm::Ps256,
+                    Algorithm::Ps384,
+                    Algorithm::Ps512,
+                ],
                 Material::Rsa { modulus: number(&jwk.n)?, exponent: number(&jwk.e)? },
             ),
             ("EC", Some("P-256")) => (&[Algorithm::Es256], point(32)?),
@@ -181,6 +195,9 @@ impl Material {
                     Algorithm::Rs256 => &RSA_PKCS1_2048_8192_SHA256,
                     Algorithm::Rs384 => &RSA_PKCS1_2048_8192_SHA384,
                     Algorithm::Rs512 => &RSA_PKCS1_2048_8192_SHA512,
+                    Algorithm::Ps256 => &RSA_PSS_2048_8192_SHA256,
+                    Algorithm::Ps384 => &RSA_PSS_2048_8192_SHA384,
+                    Algorithm::Ps512 => &RSA_PSS_2048_8192_SHA512,
                     Algorithm::Es256 | Algorithm::Es384 | Algorithm::Es512 | Algorithm::EdDsa => return false,
                 };
                 RsaPublicKeyComponents { n: modulus, e: exponent }.verify(parameters, message, signature)
@@ -195,7 +212,7 @@ impl Material {
                 UnparsedPublicKey::new(&ECDSA_P521_SHA512_FIXED, key).verify(message, signature)
             }
             (Self::Curve(key), Algorithm::EdDsa) => UnparsedPublicKey::new(&ED25519, key).verify(message, signature),
-            (Self::Curve(_), Algorithm::Rs256 | Algorithm::Rs384 | Algorithm::Rs512) => return false,
+            (Self::Curve(_), _) => return false,
         };
         verified.is_ok()
     }

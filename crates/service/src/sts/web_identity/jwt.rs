@@ -125,6 +125,10 @@ impl<'t> Token<'t> {
         self.header.kid.as_deref()
     }
 
+    pub(super) fn algorithm(&self) -> &str {
+        &self.header.alg
+    }
+
     /// Returns the unverified payload.
     pub(super) fn payload(&self) -> &[u8] {
         &self.payload

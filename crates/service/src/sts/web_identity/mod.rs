@@ -15,6 +15,7 @@ mod session_claims;
 #[cfg(test)]
 mod tests;
 mod token_review;
+mod user_info;
 impl Service {
     /// Restricts identity provider key fetches to `sources`, always excluding the cluster itself. `ports` are this
     /// node's ports that are not in its membership entry. Call this before serving requests, and whenever the

@@ -160,6 +160,7 @@ async fn one_sign_in_yields_one_session() {
         code: copy(&first.code),
         issuer: String::new(),
         error: String::new(),
+        error_description: String::new(),
     };
     let (one, other) = (sso.complete(replay()).await.unwrap(), sso.complete(replay()).await.unwrap());
     let results = tokio::join!(sso.browser(&one, DEVELOPERS), sso.browser(&other, DEVELOPERS));
@@ -207,4 +208,39 @@ async fn invalid_start_is_refused_and_recorded() {
     }
     let longest = SsoRequest { context: "x".repeat(1_536), ..sso.request() };
     sso.world.pipeline.begin_sso(&anonymous(), longest).await.unwrap();
+}
+
+#[tokio::test]
+async fn user_info_adds_claims_and_its_failure_skips_no_deny() {
+    let sso = Fixture::new().await;
+    let statement = |effect| json!({"Effect": effect, "Action": "sts:AssumeRoleWithWebIdentity", "Principal": {"Federated": sso.arn}});
+    let mut deny = statement("Deny");
+    deny["Condition"] = json!({"ForAnyValue:StringEquals": {"idp.example:groups": "contractors"}});
+    let policy = json!({"Version": "2012-10-17", "Statement": [statement("Allow"), deny]}).to_string();
+    let role =
+        new_role(UniqueId::new(IdentityKind::Role, std::array::from_fn(|at| u8::from(at == 0))), "staff", &policy);
+    sso.world.cluster.lock().commit(command(role)).unwrap();
+    let roles = async |user_info, groups: Option<[&str; 1]>| {
+        *sso.provider.user_info.lock().unwrap() = Some(user_info);
+        sso.world.pass_minutes(1);
+        sso.grant(json!({"groups": groups})).await.map(|grant| grant.roles.len()).map_err(|error| error.message)
+    };
+    let member_of = |group| json!({"sub": "subject-1", "groups": [group]});
+    assert_eq!(roles(member_of("developers"), None).await, Ok(2));
+    assert_eq!(roles(member_of("developers"), Some(["sales"])).await, Ok(1));
+    let refusal = roles(member_of("contractors"), None).await.unwrap_err();
+    assert!(refusal.contains("sent these claims") && refusal.contains("groups"), "{refusal}");
+    assert!(roles(json!({"sub": "other"}), None).await.unwrap_err().contains("different subject"));
+    assert!(roles(json!("broken"), None).await.unwrap_err().contains("UserInfo endpoint failed"));
+    assert_eq!(roles(json!("broken"), Some(["developers"])).await, Ok(2));
+}
+
+#[tokio::test]
+async fn refusal_quotes_the_description_unless_it_repeats_the_code() {
+    let sso = Fixture::new().await;
+    for (code, reason) in [("other", "(invalid_grant: AADSTS70008: expired)"), ("70008", "(invalid_grant)")] {
+        let callback = SsoCallback { code: Plaintext::copy_from(code.as_bytes()), ..sso.callback(json!({})).await };
+        let error = sso.complete(callback).await.unwrap_err();
+        assert!(error.message.contains(reason), "{error}");
+    }
 }

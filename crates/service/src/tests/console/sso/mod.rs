@@ -89,6 +89,7 @@ impl Fixture {
             code,
             issuer: self.provider.url.clone(),
             error: String::new(),
+            error_description: String::new(),
         }
     }
 

@@ -29,8 +29,10 @@ type Form = HashMap<String, String>;
 pub(super) struct Provider {
     pub(super) url: String,
     pub(super) ca: String,
+    /// The UserInfo response. Without one, no access token is issued.
+    pub(super) user_info: Mutex<Option<Value>>,
     key: Ed25519KeyPair,
-    /// The only client authentication method that the provider supports.
+    /// The only client authentication method that this client may use.
     method: &'static str,
     /// The authorization request and the ID token of each code. Codes stay valid, so only Conclave can refuse a replay.
     codes: Mutex<HashMap<String, (Form, String)>>,
@@ -44,9 +46,10 @@ impl Provider {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let url = format!("https://localhost:{}", listener.local_addr().unwrap().port());
         let (ca, key) = (authority.to_pem().0.to_owned(), Ed25519KeyPair::generate().unwrap());
-        let provider = Arc::new(Self { url, ca, key, method, codes: Mutex::default() });
+        let provider = Arc::new(Self { url, ca, user_info: Mutex::default(), key, method, codes: Mutex::default() });
         let app = Router::new()
             .route("/.well-known/openid-configuration", get(discovery))
+            .route("/userinfo", get(user_info))
             .route("/keys", get(keys))
             .route("/token", post(token))
             .with_state(provider.clone());
@@ -86,9 +89,15 @@ async fn discovery(State(provider): State<Arc<Provider>>) -> String {
     let document = json!({
         "issuer": url, "jwks_uri": format!("{url}/keys"),
         "authorization_endpoint": format!("{url}/authorize"), "token_endpoint": format!("{url}/token"),
-        "token_endpoint_auth_methods_supported": [provider.method],
+        "token_endpoint_auth_methods_supported": ["client_secret_basic", provider.method],
+        "userinfo_endpoint": format!("{url}/userinfo"),
     });
     document.to_string()
+}
+
+async fn user_info(State(provider): State<Arc<Provider>>, headers: HeaderMap) -> String {
+    assert_eq!(headers["authorization"], "Bearer opaque");
+    provider.user_info.lock().unwrap().as_ref().unwrap().to_string()
 }
 
 async fn keys(State(provider): State<Arc<Provider>>) -> String {
@@ -113,9 +122,13 @@ async fn token(State(provider): State<Arc<Provider>>, headers: HeaderMap, body: 
         Some((request, id_token))
             if request["code_challenge"] == challenge && request["redirect_uri"] == form["redirect_uri"] =>
         {
-            (StatusCode::OK, json!({"id_token": id_token}).to_string())
+            let access_token = provider.user_info.lock().unwrap().as_ref().map(|_| "opaque");
+            (StatusCode::OK, json!({"id_token": id_token, "access_token": access_token}).to_string())
         }
-        _ => (StatusCode::BAD_REQUEST, json!({"error": "invalid_grant"}).to_string()),
+        _ => {
+            let error = json!({"error": "invalid_grant", "error_description": "AADSTS70008:\nexpired"});
+            (StatusCode::BAD_REQUEST, error.to_string())
+        }
     }
 }
 
