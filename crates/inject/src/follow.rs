@@ -83,7 +83,7 @@ impl Follower {
         let rendered = self.file.template.render(&self.client).await.map_err(UpdateError::Render)?;
         self.secrets = rendered.secret_ids();
         let (path, options) = (self.file.path.clone(), self.file.options);
-        let written = spawn_blocking(move || file::replace(&path, rendered.text.as_bytes(), options)).await;
+        let written = spawn_blocking(move || file::replace(&path, &rendered.content, options)).await;
         let is_changed = written.unwrap_or_else(|error| Err(error.into())).map_err(UpdateError::Apply)?;
         self.is_command_due |= is_changed;
         Ok(is_changed)

@@ -69,9 +69,11 @@ fn print(rendered: &Rendered, only_secrets: bool, output: Output) -> anyhow::Res
         let json = json!({ "Secrets": secrets });
         return output.print(&json, |out| secrets.iter().try_for_each(|name| writeln!(out, "{name}")));
     }
+    let text =
+        str::from_utf8(&rendered.content).map_err(|_| anyhow::anyhow!("the output is binary: pass --out FILE"))?;
     match output {
-        Output::Json => output.print(&json!({ "Text": *rendered.text, "Secrets": secrets }), |_| Ok(())),
-        _ => print_document(&rendered.text),
+        Output::Json => output.print(&json!({ "Text": text, "Secrets": secrets }), |_| Ok(())),
+        _ => print_document(text),
     }
 }
 

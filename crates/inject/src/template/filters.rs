@@ -2,10 +2,11 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
-use minijinja::value::ValueKind;
-use minijinja::{Environment, Error, ErrorKind, Value};
+use minijinja::value::{Rest, ValueKind};
+use minijinja::{Environment, Error, ErrorKind, State, Value};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
+use super::printer::Printer;
 use super::value::Json;
 
 /// The kind of this crate's own errors, whose details never quote a value.
@@ -14,31 +15,47 @@ pub(super) const UNREPRESENTABLE: ErrorKind = ErrorKind::BadSerialization;
 /// Everything except the unreserved characters of RFC 3986. Jinja's filter keeps `/`, which breaks a password in a URL.
 const URL_ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
 
-pub(super) fn register(environment: &mut Environment<'_>) {
-    environment.add_filter("sh", sh);
-    environment.add_filter("json", json);
-    environment.add_filter("yaml", json);
-    environment.add_filter("b64", b64);
-    environment.add_filter("join", join);
-    environment.add_filter("urlencode", urlencode);
-    environment.set_formatter(|out, _state, value| Ok(out.write_str(&text(value)?)?));
-}
+/// The filter that replaces the `~` operator.
+pub(super) const CONCAT: &str = "~";
+/// Maximum nesting of the lists and maps that `json` encodes.
+const MAX_DEPTH: usize = 16;
 
-/// Converts a value to text, failing where the template engine would print a placeholder.
-fn text(value: &Value) -> Result<String, Error> {
-    let is_from_secret = value.downcast_object_ref::<Json>().is_some();
-    match value.kind() {
-        ValueKind::Undefined => Err(ErrorKind::UndefinedError.into()),
-        ValueKind::Bool => Ok(value.is_true().to_string()),
-        ValueKind::String | ValueKind::Number => Ok(value.to_string()),
-        ValueKind::Bytes => Err(Error::new(UNREPRESENTABLE, "the secret is binary: use the b64 filter")),
-        _ if is_from_secret => Ok(value.to_string()),
-        kind => Err(Error::new(UNREPRESENTABLE, format!("cannot print a value of type {kind}"))),
+type Filter = fn(&Printer, &Value) -> Result<String, Error>;
+
+pub(super) const ENCODERS: [(&str, Filter); 7] = [
+    ("sh", sh),
+    ("json", json),
+    ("tojson", json),
+    ("yaml", json),
+    ("b64", b64),
+    ("b64encode", b64),
+    ("urlencode", urlencode),
+];
+
+pub(super) fn register(environment: &mut Environment<'_>, printer: &Printer) {
+    for (name, encode) in ENCODERS {
+        let printer = printer.clone();
+        environment.add_filter(name, move |value: &Value| encode(&printer, value));
     }
+    let [joiner, concatenator, decoder, formatter] = [(); 4].map(|()| printer.clone());
+    environment.add_filter("join", move |value: &Value, separator: Rest<Value>| join(&joiner, value, &separator));
+    environment.add_filter(CONCAT, move |state: &mut State<'_, '_>, operands: Rest<Value>| {
+        // The formatter tells a missing key from the result of `x if false`.
+        let text =
+            |value: &Value| if value.is_undefined() { state.format(value.clone()) } else { concatenator.text(value) };
+        operands.iter().map(text).collect::<Result<String, _>>()
+    });
+    environment.add_filter("b64decode", move |value: &Value| b64decode(&decoder.text(value)?));
+    environment.set_formatter(move |out, _state, value| Ok(out.write_str(&formatter.output(value)?)?));
 }
 
-fn sh(value: &Value) -> Result<String, Error> {
-    let text = text(value)?;
+fn b64decode(text: &str) -> Result<Value, Error> {
+    let decoded = BASE64.decode(text.split_ascii_whitespace().collect::<String>());
+    decoded.map(Value::from_bytes).map_err(|_| Error::new(UNREPRESENTABLE, "the value is not valid base64"))
+}
+
+fn sh(printer: &Printer, value: &Value) -> Result<String, Error> {
+    let text = printer.text(value)?;
     if text.contains('\0') {
         return Err(Error::new(UNREPRESENTABLE, "the value contains a NUL character, which a shell cannot hold"));
     }
@@ -46,41 +63,56 @@ fn sh(value: &Value) -> Result<String, Error> {
 }
 
 /// Encodes a value as JSON that is also valid YAML.
-fn json(value: &Value) -> Result<String, Error> {
+fn json(printer: &Printer, value: &Value) -> Result<String, Error> {
+    nested_json(printer, value, 0)
+}
+
+fn nested_json(printer: &Printer, value: &Value, depth: usize) -> Result<String, Error> {
     if let Some(json) = value.downcast_object_ref::<Json>() {
         return Ok(json.raw.trim_start_matches('\u{feff}').trim().to_owned());
     }
-    let text = text(value)?;
-    if value.kind() != ValueKind::String {
-        return Ok(text);
+    let nested = |value: Value| nested_json(printer, &value, depth + 1);
+    let list = |element: &dyn Fn(Value) -> Result<String, Error>| {
+        value.try_iter()?.map(element).collect::<Result<Vec<_>, _>>().map(|all| all.join(","))
+    };
+    let field = |key: Value| Ok(format!("{}:{}", nested(printer.text(&key)?.into())?, nested(value.get_item(&key)?)?));
+    match value.kind() {
+        _ if depth > MAX_DEPTH => Err(Error::new(UNREPRESENTABLE, "the value is nested too deeply")),
+        ValueKind::Map => Ok(format!("{{{}}}", list(&field)?)),
+        ValueKind::Seq | ValueKind::Iterable => Ok(format!("[{}]", list(&nested)?)),
+        ValueKind::String | ValueKind::Bytes => Ok(json_string(&printer.text(value)?)),
+        _ => printer.text(value),
     }
+}
+
+fn json_string(text: &str) -> String {
     let mut quoted = String::new();
-    for c in crate::json::quote(&text).chars() {
+    for c in crate::json::quote(text).chars() {
         // JSON allows these characters in a string, but YAML rejects them or treats them as line breaks.
         match c.is_control() || matches!(c, '\u{2028}' | '\u{2029}' | '\u{feff}' | '\u{fffe}' | '\u{ffff}') {
             true => quoted.push_str(&format!("\\u{:04x}", u32::from(c))),
             false => quoted.push(c),
         }
     }
-    Ok(quoted)
+    quoted
 }
 
-fn b64(value: &Value) -> Result<String, Error> {
+fn b64(printer: &Printer, value: &Value) -> Result<String, Error> {
     match value.as_bytes() {
         Some(bytes) => Ok(BASE64.encode(bytes)),
-        None => Ok(BASE64.encode(text(value)?)),
+        None => Ok(BASE64.encode(printer.text(value)?)),
     }
 }
 
 /// Replaces the built-in filter, which prints an undefined element as an empty string.
-fn join(value: &Value, separator: Option<&str>) -> Result<String, Error> {
+fn join(printer: &Printer, value: &Value, separator: &[Value]) -> Result<String, Error> {
     if value.is_undefined() {
         return Err(ErrorKind::UndefinedError.into());
     }
-    let elements = value.try_iter()?.map(|element| text(&element)).collect::<Result<Vec<_>, _>>()?;
-    Ok(elements.join(separator.unwrap_or_default()))
+    let elements = value.try_iter()?.map(|element| printer.text(&element)).collect::<Result<Vec<_>, _>>()?;
+    Ok(elements.join(&separator.first().map(|separator| printer.text(separator)).transpose()?.unwrap_or_default()))
 }
 
-fn urlencode(value: &Value) -> Result<String, Error> {
-    Ok(utf8_percent_encode(&text(value)?, URL_ESCAPED).to_string())
+fn urlencode(printer: &Printer, value: &Value) -> Result<String, Error> {
+    Ok(utf8_percent_encode(&printer.text(value)?, URL_ESCAPED).to_string())
 }

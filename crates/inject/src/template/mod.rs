@@ -1,6 +1,8 @@
 //! Jinja templates that read secrets with `secret("NAME")`.
 
+mod builtins;
 mod filters;
+mod printer;
 #[cfg(test)]
 mod tests;
 mod value;
@@ -11,11 +13,14 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use anyhow::{Context, anyhow, ensure};
 use client::{Client, SecretValue};
+use minijinja::machinery::{self, CodeGenerator, Instruction};
 use minijinja::syntax::SyntaxConfig;
+use minijinja::value::Kwargs;
 use minijinja::{AutoEscape, Environment, Error, ErrorKind, UndefinedBehavior, Value};
 use tokio::runtime::Handle;
 use zeroize::Zeroizing;
 
+use self::printer::Printer;
 use crate::{Reference, Source, fetch, json, variables};
 
 /// Maximum number of instructions that one rendering may execute.
@@ -32,8 +37,8 @@ pub struct Template {
 
 /// The output of a template.
 pub struct Rendered {
-    /// The rendered text.
-    pub text: Zeroizing<String>,
+    /// Text, unless the template prints nothing but a binary value.
+    pub content: Zeroizing<Vec<u8>>,
     /// The secrets that were read. They can differ between renderings if the template has conditions.
     pub sources: Vec<Source>,
 }
@@ -70,7 +75,7 @@ impl Template {
         if let Some(line) = shell_length_line(text) {
             anyhow::bail!("{name}:{line}: `${{#` would start a comment: enclose it in {{% raw %}} and {{% endraw %}}");
         }
-        if let Err(error) = environment()?.template_from_named_str(name, text) {
+        if let Err(error) = environment(&Printer::default())?.template_from_named_str(name, text) {
             return Err(anyhow!(describe(&error)).context(template.location(&error)));
         }
         Ok(template)
@@ -92,26 +97,56 @@ impl Template {
         read: impl Fn(&Source) -> anyhow::Result<SecretValue> + Send + Sync + 'static,
     ) -> anyhow::Result<Rendered> {
         let (reads, missing) = (Arc::new(Mutex::new(Reads::default())), MissingKey::default());
-        let mut environment = environment()?;
+        let printer = Printer::default();
+        let mut environment = environment(&printer)?;
         environment.add_function("secret", {
-            let (reads, missing) = (reads.clone(), missing.clone());
-            move |reference: &str| -> Result<Value, Error> {
+            let (reads, missing, printer) = (reads.clone(), missing.clone(), printer.clone());
+            move |reference: &str, options: Kwargs| -> Result<Value, Error> {
+                let is_raw = options.get::<Option<bool>>("raw")?.unwrap_or_default();
+                options.assert_all_used()?;
                 let mut reads = lock(&reads);
-                reads.resolve(reference, &read, &missing).map_err(|error| {
+                reads.resolve(reference, is_raw, &read, &missing, &printer).map_err(|error| {
                     reads.failure = Some(error);
                     Error::from(ErrorKind::InvalidOperation)
                 })
             }
         });
-        let result = environment.render_named_str(&self.name, &self.text, ());
+        let result = self.evaluate(&environment);
         let Reads { values, failure } = std::mem::take(&mut *lock(&reads));
         match result {
-            Ok(text) => Ok(Rendered { text: Zeroizing::new(text), sources: values.into_keys().collect() }),
+            Ok(text) => Ok(Rendered {
+                content: printer.finish(&text).context(self.name.clone())?,
+                sources: values.into_keys().collect(),
+            }),
             Err(error) => {
                 let cause = failure.unwrap_or_else(|| anyhow!(self.explain(&error, &missing)));
                 Err(cause.context(self.location(&error)))
             }
         }
+    }
+
+    /// Runs the template with our own `~`. The engine's would print `True`, `None` and reformatted numbers.
+    fn evaluate<'t>(&'t self, environment: &'t Environment<'t>) -> Result<Zeroizing<String>, Error> {
+        let mut compiler = CodeGenerator::new(&self.name, &self.text);
+        compiler.compile_stmt(&machinery::parse(&self.text, &self.name, environment.syntax().clone())?);
+        let ((mut program, blocks), mut position) = (compiler.finish(), 0);
+        while let Some(instruction) = program.get_mut(position) {
+            if matches!(instruction, Instruction::StringConcat) {
+                // The last operand disables the engine's cache of filters.
+                *instruction = Instruction::ApplyFilter(filters::CONCAT, Some(2), u8::MAX);
+            }
+            position += 1;
+        }
+        let mut text = Zeroizing::new(String::new());
+        machinery::eval(
+            environment,
+            &program,
+            ().into(),
+            &blocks,
+            &mut machinery::make_string_output(&mut text),
+            AutoEscape::None,
+        )?;
+        Ok(text)
     }
 
     fn location(&self, error: &Error) -> String {
@@ -132,8 +167,10 @@ impl Reads {
     fn resolve(
         &mut self,
         reference: &str,
+        is_raw: bool,
         read: &impl Fn(&Source) -> anyhow::Result<SecretValue>,
         missing: &MissingKey,
+        printer: &Printer,
     ) -> anyhow::Result<Value> {
         let Reference { source, key } = reference.parse().map_err(|error| anyhow!("invalid reference: {error}"))?;
         let name = &source.secret_id;
@@ -142,9 +179,17 @@ impl Reads {
             self.values.insert(source.clone(), read(&source).with_context(|| format!("cannot read {name}"))?);
         }
         let secret = &self.values[&source];
-        let converter = value::Converter { secret: name, missing };
+        let converter = value::Converter { secret: name, missing, printer };
         match key {
-            Some(key) => Ok(converter.field(json::field(name, variables::text(name, secret)?, &key)?, 0)),
+            Some(key) => {
+                let field = json::field(name, variables::text(name, secret)?, &key)?;
+                Ok(if is_raw && !field.raw().starts_with('"') {
+                    field.raw().into()
+                } else {
+                    value::read(&converter.field(field, 0))
+                })
+            }
+            None if is_raw && secret.expose_str().is_some() => Ok(variables::text(name, secret)?.into()),
             None => converter.secret(secret),
         }
     }
@@ -165,14 +210,13 @@ fn shell_length_line(text: &str) -> Option<usize> {
     None
 }
 
-fn environment<'s>() -> anyhow::Result<Environment<'s>> {
-    let mut environment = Environment::new();
+fn environment<'s>(printer: &Printer) -> anyhow::Result<Environment<'s>> {
+    let mut environment = Environment::empty();
     environment.set_syntax(SyntaxConfig::builder().keep_trailing_newline(true).build()?);
     environment.set_undefined_behavior(UndefinedBehavior::Strict);
-    // By default, the file extension would select HTML or JSON escaping.
-    environment.set_auto_escape_callback(|_| AutoEscape::None);
     environment.set_fuel(Some(MAX_INSTRUCTIONS));
-    filters::register(&mut environment);
+    builtins::register(&mut environment, printer);
+    filters::register(&mut environment, printer);
     Ok(environment)
 }
 

@@ -10,11 +10,16 @@ fn render(text: &str) -> Result<String, String> {
         "db" => Ok(SecretValue::string(DB)),
         "plain" => Ok(SecretValue::string("{{ 1 }}\u{85}")),
         "malformed" => Ok(SecretValue::string(r#"{"sslmode":"verify-full",}"#)),
+        "numbers" => Ok(SecretValue::string(r#"{"a":1.1,"b":1.10,"zero":0.00,"id":12345678901234567890}"#)),
         "binary" => Ok(SecretValue::binary([0xff])),
         _ => Err(anyhow!("not found")),
     };
     let rendered = Template::parse("t.html", text).and_then(|template| template.render_with(read));
-    rendered.map(|rendered| rendered.text.to_string()).map_err(|error| format!("{error:#}"))
+    rendered
+        .map(|rendered| {
+            String::from_utf8(rendered.content.to_vec()).unwrap_or_else(|binary| format!("{:x?}", binary.as_bytes()))
+        })
+        .map_err(|error| format!("{error:#}"))
 }
 
 #[test]
@@ -27,6 +32,20 @@ fn values_print_as_stored_or_quoted() {
         ("db.port + 1", "5433"),
         ("db.rate | json", "1.10"),
         ("db.tls", "false"),
+        ("[db.o.k is none, db.rate > 2, 1 < db.rate < 2, not secret('numbers').zero] | json", "[true,false,true,true]"),
+        ("(db.rate | float) * 2", "2.2"),
+        ("secret('numbers').id", "12345678901234567890"),
+        ("secret('numbers').a ~ '/' ~ secret('numbers#b', raw=true)", "1.1/1.10"),
+        ("'x=' ~ db.tls ~ db.o.k ~ db.rate ~ ('!' if db.tls)", "x=falsenull1.10"),
+        ("db.tls | string", "false"),
+        ("'a' if db.tls", ""),
+        ("{'a': db.hosts, 'b': [db.rate, 'c']} | tojson", r#"{"a":["a","b"],"b":[1.10,"c"]}"#),
+        ("db.o.items() | map('join', '=') | join", "k=null"),
+        ("db.get('nope', ' a,b').strip().split(',')[1].upper()", "B"),
+        ("[db.nope, 'a'] | select('defined') | first", "a"),
+        ("db.hosts | sort(reverse=true) | join", "ba"),
+        ("'<&' | e", "&lt;&amp;"),
+        ("secret('malformed', raw=true) | length", "26"),
         ("'on' if db.tls or db.o.k else 'off'", "off"),
         ("db.hosts | join(',')", "a,b"),
         ("db.nope | default('x')", "x"),
@@ -55,7 +74,9 @@ fn errors_name_the_line_but_not_the_value() {
         ("'%s' | format(secret('db').pasword)", "db has no key"),
         ("secret('plain').key", "undefined"),
         ("secret('nope')", "cannot read nope: not found"),
-        ("secret('binary')", "binary"),
+        ("secret('binary') | sh", "binary"),
+        ("secret('db').password | b64decode", "base64"),
+        ("secret('numbers').a ~ secret('numbers').b", "two spellings"),
         ("secret('db').password | int", "invalid operation"),
         ("typo", "undefined"),
         ("1 | typo", "unknown filter"),
@@ -76,11 +97,41 @@ fn each_secret_is_read_once() {
         move |_: &Source| Ok(SecretValue::string(format!(r#"{{"a":{}}}"#, reads.fetch_add(1, Ordering::SeqCst))));
     let template = Template::parse("t", "{{ secret('s').a }}{{ secret('s#a') }}").unwrap();
     let rendered = template.render_with(read).unwrap();
-    assert_eq!((rendered.text.as_str(), rendered.sources), ("00", vec![Source::current("s")]));
+    assert_eq!((&rendered.content[..], rendered.sources), (&b"00"[..], vec![Source::current("s")]));
 }
 
 #[test]
 fn shell_length_is_not_taken_for_a_comment() {
     assert!(render("a\nn=${#x}\nb\n{# note #}").unwrap_err().starts_with("t.html:2: `${#`"));
     assert_eq!(render("{% raw -%} ${#x}{% endraw %}{# note #}").as_deref(), Ok("${#x}"));
+}
+
+#[test]
+fn missing_key_fails_in_every_filter_function_and_comparison() {
+    let builtins = builtins::filters().into_iter().map(|(name, ..)| name);
+    let mut expressions = Vec::new();
+    for name in builtins.chain(filters::ENCODERS.map(|(name, _)| name)).chain(["join", "b64decode"]) {
+        expressions.extend([format!("x | {name}"), format!("[x] | map('{name}') | list")]);
+    }
+    for (name, ..) in builtins::filters() {
+        expressions.extend([format!("'a' | {name}(x)"), format!("'a' | {name}('b', x)")]);
+    }
+    for (name, _) in environment(&Printer::default()).unwrap().globals() {
+        expressions.extend([format!("{name}(x)"), format!("{name}(a=x)")]);
+    }
+    expressions.extend(builtins::VALUE_TESTS.split(' ').map(|name| format!("[x] | select('{name}', 1) | list")));
+    expressions.extend(["[x] | length", "{'a': [x]} | json", "[1, 2] | join(x)"].map(str::to_owned));
+    expressions.retain(|expression| {
+        let result = render(&format!("{{% set x = secret('db').nope %}}{{% set unused = {expression} %}}"));
+        !result.is_err_and(|error| error.contains("db has no key"))
+    });
+    assert!(expressions.is_empty(), "{expressions:#?}");
+}
+
+#[test]
+fn binary_value_becomes_the_whole_file() {
+    assert_eq!(render("{{ secret('binary') }}\n").as_deref(), Ok("[ff]"));
+    assert_eq!(render("{{ '/w\n==' | b64decode }}\r\n").as_deref(), Ok("[ff]"));
+    assert_eq!(render("a={{ 'Yg==' | b64decode }}\n").as_deref(), Ok("a=b\n"));
+    assert!(render("a={{ secret('binary') }}").unwrap_err().contains("only output"));
 }

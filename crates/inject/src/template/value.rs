@@ -10,6 +10,7 @@ use minijinja::{Error, Value};
 use zeroize::Zeroizing;
 
 use super::filters::UNREPRESENTABLE;
+use super::printer::Printer;
 use super::{MissingKey, lock};
 use crate::json::{self, Field, JsonObject};
 
@@ -19,13 +20,15 @@ const MAX_DEPTH: usize = 16;
 pub(super) struct Converter<'a> {
     pub(super) secret: &'a str,
     pub(super) missing: &'a MissingKey,
+    pub(super) printer: &'a Printer,
 }
 
 impl Converter<'_> {
     /// Fails for malformed JSON. As plain text, its keys would look absent, and `default` would silently replace them.
     pub(super) fn secret(&self, secret: &SecretValue) -> anyhow::Result<Value> {
         let Some(text) = secret.expose_str() else { return Ok(Value::from_bytes(secret.expose_bytes().to_vec())) };
-        let object = JsonObject::detect(text).map_err(|error| anyhow!("{}: {error}", self.secret))?;
+        let object = JsonObject::detect(text)
+            .map_err(|error| anyhow!("{}: {error} (pass raw=true if it is plain text)", self.secret))?;
         Ok(object.map_or_else(|| Value::from(text), |object| self.object(text, &object, 0)))
     }
 
@@ -37,8 +40,12 @@ impl Converter<'_> {
             field.text().map_or_else(invalid, |text| Value::from(text.as_str()))
         } else if let Ok(boolean) = raw.parse::<bool>() {
             Value::from(boolean)
-        } else if let Some(integer) = raw.parse::<i64>().ok().filter(|integer| integer.to_string() == raw) {
-            Value::from(integer)
+        } else if let Some(integer) = raw.parse::<i128>().ok().filter(|integer| integer.to_string() == raw) {
+            i64::try_from(integer).map_or_else(|_| Value::from(integer), Value::from)
+        } else if raw == "null" {
+            Value::from(())
+        } else if let Ok(number) = raw.parse() {
+            Json::value(raw, Content::Decimal(number, self.printer.clone()))
         } else if depth >= MAX_DEPTH {
             Json::value(raw, Content::Opaque)
         } else if let Some(elements) = field.elements() {
@@ -56,6 +63,14 @@ impl Converter<'_> {
     }
 }
 
+/// Returns a converted value as a template sees it.
+pub(super) fn read(value: &Value) -> Value {
+    match value.downcast_object_ref() {
+        Some(Json { raw, content: Content::Decimal(number, printer) }) => printer.decimal(*number, raw),
+        _ => value.clone(),
+    }
+}
+
 /// A JSON value that prints as its original text.
 pub(super) struct Json {
     pub(super) raw: Zeroizing<String>,
@@ -69,7 +84,9 @@ enum Content {
         missing: MissingKey,
     },
     Array(Vec<Value>),
-    /// `null`, or a number that the template engine would reformat.
+    /// Becomes a number in [`read`], so that only the spellings that a template uses can collide.
+    Decimal(f64, Printer),
+    /// Nested too deeply, or an object with duplicate keys.
     Opaque,
 }
 
@@ -90,7 +107,7 @@ impl Object for Json {
         match self.content {
             Content::Object { .. } => ObjectRepr::Map,
             Content::Array(_) => ObjectRepr::Seq,
-            Content::Opaque => ObjectRepr::Plain,
+            Content::Decimal(..) | Content::Opaque => ObjectRepr::Plain,
         }
     }
 
@@ -103,10 +120,10 @@ impl Object for Json {
                     let message = json::missing_key(secret, key, fields.iter().map(|(key, _)| key.as_str()));
                     *lock(missing) = Some((key.to_owned(), message));
                 }
-                found.map(|(_, value)| value.clone())
+                found.map(|(_, value)| read(value))
             }
-            Content::Array(elements) => elements.get(key.as_usize()?).cloned(),
-            Content::Opaque => None,
+            Content::Array(elements) => elements.get(key.as_usize()?).map(read),
+            Content::Decimal(..) | Content::Opaque => None,
         }
     }
 
@@ -116,12 +133,12 @@ impl Object for Json {
                 Enumerator::Values(fields.iter().map(|(key, _)| Value::from(key.as_str())).collect())
             }
             Content::Array(elements) => Enumerator::Seq(elements.len()),
-            Content::Opaque => Enumerator::NonEnumerable,
+            Content::Decimal(..) | Content::Opaque => Enumerator::NonEnumerable,
         }
     }
 
     fn is_true(self: &Arc<Self>) -> bool {
-        *self.raw != "null" && self.enumerator_len() != Some(0)
+        self.enumerator_len() != Some(0)
     }
 
     fn render(self: &Arc<Self>, f: &mut fmt::Formatter<'_>) -> fmt::Result {

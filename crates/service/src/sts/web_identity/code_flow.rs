@@ -123,7 +123,9 @@ impl CodeFlow<'_> {
                     return Err(rejected(&error, &reason));
                 }
                 _ => {
-                    return Err(self.failed(providers, &format!("the token endpoint returned {status} and no ID token")));
+                    return Err(
+                        self.failed(providers, &format!("the token endpoint returned {status} and no ID token"))
+                    );
                 }
             }
         }

@@ -1,0 +1,87 @@
+//! Converts template values to text as they are stored, where the template engine would reformat them or print a
+//! placeholder.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
+
+use anyhow::ensure;
+use minijinja::value::ValueKind;
+use minijinja::{Error, ErrorKind, Value};
+use zeroize::Zeroizing;
+
+use super::filters::UNREPRESENTABLE;
+use super::lock;
+use super::value::Json;
+
+const BINARY: &str = "a binary value must be the template's only output, or go through the b64 filter";
+const TWO_SPELLINGS: &str = "the template reads one number in two spellings: print it with raw=true";
+
+/// What one rendering remembers in order to print values.
+#[derive(Clone, Default)]
+pub(super) struct Printer(Arc<Mutex<Memory>>);
+
+#[derive(Default)]
+struct Memory {
+    /// The stored text of each decimal number that was read, such as `1.10`, by its bits. `None` if there are several.
+    spellings: BTreeMap<u64, Option<Zeroizing<String>>>,
+    /// The binary values that were printed.
+    binary: Vec<Value>,
+}
+
+impl Printer {
+    /// Returns a decimal number that computes as `number` and prints as `raw`.
+    pub(super) fn decimal(&self, number: f64, raw: &str) -> Value {
+        let mut memory = lock(&self.0);
+        let spelling = memory.spellings.entry(number.to_bits()).or_insert_with(|| Some(raw.to_owned().into()));
+        spelling.take_if(|known| **known != raw);
+        Value::from(number)
+    }
+
+    pub(super) fn text(&self, value: &Value) -> Result<String, Error> {
+        match value.kind() {
+            ValueKind::Undefined => Err(ErrorKind::UndefinedError.into()),
+            ValueKind::None => Ok("null".to_owned()),
+            ValueKind::Bool => Ok(value.is_true().to_string()),
+            ValueKind::Number if !value.is_integer() => {
+                match lock(&self.0).spellings.get(&f64::try_from(value.clone())?.to_bits()) {
+                    Some(spelling) => {
+                        spelling.as_deref().cloned().ok_or_else(|| Error::new(UNREPRESENTABLE, TWO_SPELLINGS))
+                    }
+                    None => Ok(value.to_string()),
+                }
+            }
+            ValueKind::Bytes if !is_utf8(value) => Err(Error::new(UNREPRESENTABLE, BINARY)),
+            ValueKind::String | ValueKind::Number | ValueKind::Bytes => Ok(value.to_string()),
+            _ if value.downcast_object_ref::<Json>().is_some() => Ok(value.to_string()),
+            kind => Err(Error::new(UNREPRESENTABLE, format!("cannot print a value of type {kind}"))),
+        }
+    }
+
+    /// Returns the text for `{{ value }}`.
+    pub(super) fn output(&self, value: &Value) -> Result<String, Error> {
+        match value.kind() {
+            // The engine lets only the result of `x if false` get here.
+            ValueKind::Undefined => Ok(String::new()),
+            ValueKind::Bytes => {
+                lock(&self.0).binary.push(value.clone());
+                Ok(value.to_string())
+            }
+            _ => self.text(value),
+        }
+    }
+
+    /// Returns the content of the file. If that is one binary value, the template's whitespace around it is dropped.
+    pub(super) fn finish(&self, text: &str) -> anyhow::Result<Zeroizing<Vec<u8>>> {
+        match &lock(&self.0).binary[..] {
+            [only] if text.trim() == only.to_string().trim() => Ok(only.as_bytes().unwrap_or_default().to_vec().into()),
+            embedded => {
+                ensure!(embedded.iter().all(is_utf8), BINARY);
+                Ok(text.as_bytes().to_vec().into())
+            }
+        }
+    }
+}
+
+fn is_utf8(value: &Value) -> bool {
+    value.as_bytes().is_some_and(|bytes| str::from_utf8(bytes).is_ok())
+}
