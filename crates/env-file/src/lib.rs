@@ -1,11 +1,14 @@
 //! Environment files: the dotenv parser, the writers for dotenv, shell and Docker files, and variable names.
 //!
-//! Dotenv has no standard, and its readers disagree on many inputs. This crate therefore rejects what it cannot read or
+//! Dotenv has no standard, and its readers disagree on many inputs. This crate rejects or flags what it cannot read or
 //! write unambiguously. It does no I/O, and its errors never quote a value.
 
+mod expand;
+mod foreign;
 mod format;
 pub mod name;
 mod parse;
 
+pub use crate::foreign::foreign_value;
 pub use crate::format::{Format, FormatError, shell_quote};
-pub use crate::parse::{Entry, ParseError, Problem, assignments, parse};
+pub use crate::parse::{Entry, ParseError, Problem, Warning, assignments, parse};

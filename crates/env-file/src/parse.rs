@@ -5,6 +5,10 @@ use std::fmt;
 
 use zeroize::Zeroizing;
 
+use crate::expand::Variables;
+use crate::foreign::foreign_value;
+
+pub(crate) const REFERENCE: &str = "conclave://";
 const BYTE_ORDER_MARK: char = '\u{feff}';
 const BLANKS: [char; 3] = [' ', '\t', '\r'];
 /// Quotation marks that word processors substitute, or that only some dotenv readers recognize.
@@ -18,7 +22,25 @@ pub struct Entry {
     pub value: Zeroizing<String>,
     /// The line on which the assignment starts, counting from 1.
     pub line: usize,
+    pub warning: Option<Warning>,
 }
+
+/// Why the file's previous reader may have produced another value. Follows the variable's name in a sentence.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Warning {
+    #[error("looks like {0} rather than a value: decrypt or resolve it with that tool first")]
+    Foreign(&'static str),
+    #[error("has a $ that is kept, but that other tools expand: write ${{NAME}} to expand it, or use single quotes")]
+    Dollar,
+    #[error("has a backslash that is kept, but that other tools read as an escape: check the value")]
+    Backslash,
+    #[error("has a # that is kept, but that starts a comment in other tools: quote the value")]
+    Hash,
+    #[error("is the text between its backticks, which a shell would run instead: use ' or \"")]
+    Backticks,
+}
+
+type Value = (Zeroizing<String>, Option<Warning>);
 
 impl fmt::Debug for Entry {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -51,8 +73,14 @@ pub enum Problem {
     ForeignQuote,
     #[error("has an invisible character (U+{:04X}): remove it, or quote the value to keep it", u32::from(*.0))]
     Invisible(char),
-    #[error("refers to a variable with ${{...}}, which is not expanded: use single quotes to keep it literally")]
+    #[error(
+        "has a ${{...}} that is not a variable from an earlier line: set it there, or use single quotes for literal text"
+    )]
     Interpolation,
+    #[error("expands a variable that refers to a secret: repeat the reference, or use `conclave render`")]
+    ExpandedReference,
+    #[error("expands variables to more than 1 MiB")]
+    ExpansionTooLarge,
     #[error(
         "has a # after a reference, which would start a comment: write conclave://NAME#KEY as one word, or put a space after the #"
     )]
@@ -68,7 +96,7 @@ pub enum Problem {
 /// * In an unquoted value, `#` starts a comment only after a space.
 /// * Single quotes preserve everything. Double quotes recognize `\n`, `\r`, `\t`, `\"`, `\\`, `\$` and an escaped
 ///   backtick. Both can span lines.
-/// * Nothing is expanded or executed.
+/// * `${NAME}` outside single quotes expands a variable from an earlier line. Nothing is executed.
 ///
 /// # Errors
 /// Reports the first assignment that is invalid or ambiguous.
@@ -92,14 +120,16 @@ pub fn parse(text: &str) -> Result<Vec<Entry>, ParseError> {
 pub fn assignments(text: &str) -> Result<Vec<Entry>, ParseError> {
     let text = Zeroizing::new(text.replace(if text.contains('\n') { "\r\n" } else { "\r" }, "\n"));
     let (mut rest, mut line) = (text.as_str(), 1);
-    let mut entries = Vec::new();
+    let (mut entries, mut variables) = (Vec::new(), Variables::default());
     while !rest.is_empty() {
         let start = rest;
-        let parsed = statement(&mut rest);
+        let parsed = statement(&mut rest, &mut variables);
         let consumed = &start[..start.len() - rest.len()];
         let parsed = if consumed.contains('\0') { Err(Problem::Nul) } else { parsed };
-        if let Some((name, value)) = parsed.map_err(|problem| ParseError { line, problem })? {
-            entries.push(Entry { name: name.to_owned(), value, line });
+        if let Some((name, (value, warning))) = parsed.map_err(|problem| ParseError { line, problem })? {
+            variables.set(name, &value);
+            let warning = foreign_value(&value).map(Warning::Foreign).or(warning);
+            entries.push(Entry { name: name.to_owned(), value, line, warning });
         }
         line += consumed.matches('\n').count();
     }
@@ -112,7 +142,7 @@ pub(crate) fn has_interpolation(text: &str) -> bool {
 }
 
 /// Consumes an assignment, a comment or a blank line.
-fn statement<'t>(rest: &mut &'t str) -> Result<Option<(&'t str, Zeroizing<String>)>, Problem> {
+fn statement<'t>(rest: &mut &'t str, variables: &mut Variables) -> Result<Option<(&'t str, Value)>, Problem> {
     // Concatenated files can have a byte-order mark on any line.
     let start = rest.trim_start_matches(BYTE_ORDER_MARK);
     *rest = start;
@@ -125,19 +155,23 @@ fn statement<'t>(rest: &mut &'t str) -> Result<Option<(&'t str, Zeroizing<String
     let right = start[left.len() + 1..].trim_start_matches(BLANKS);
     let (value, after) = match right.split_at_checked(1) {
         Some(("'", quoted)) => single_quoted(quoted)?,
-        Some(("\"", quoted)) => double_quoted(quoted)?,
-        _ => return Ok(Some((name, bare(unquoted)?))),
+        Some(("\"", quoted)) => double_quoted(quoted, variables)?,
+        Some(("`", quoted)) if unquoted.matches('`').count() > 1 => {
+            let (value, after) = quoted.split_once('`').ok_or(Problem::UnclosedQuote)?;
+            ((value.to_owned().into(), Some(Warning::Backticks)), after)
+        }
+        _ => return Ok(Some((name, bare(unquoted, variables)?))),
     };
     *rest = after;
     let trailer = take_line(rest);
-    check_reference(&value, trailer)?;
+    check_reference(&value.0, trailer)?;
     if is_blank_or_comment(trailer) { Ok(Some((name, value))) } else { Err(Problem::TextAfterQuote) }
 }
 
 /// Rejects `conclave://NAME #KEY`, which would refer to the whole secret instead of one key.
 fn check_reference(value: &str, comment: &str) -> Result<(), Problem> {
     let is_key = comment.trim().strip_prefix('#').is_some_and(|text| text.starts_with(|c: char| !c.is_whitespace()));
-    if is_key && value.starts_with("conclave://") && !value.contains('#') { Err(Problem::DetachedKey) } else { Ok(()) }
+    if is_key && value.starts_with(REFERENCE) && !value.contains('#') { Err(Problem::DetachedKey) } else { Ok(()) }
 }
 
 fn take_line<'t>(rest: &mut &'t str) -> &'t str {
@@ -160,7 +194,7 @@ fn name(text: &str) -> Result<&str, Problem> {
     if is_valid { Ok(name) } else { Err(Problem::InvalidName) }
 }
 
-fn bare(text: &str) -> Result<Zeroizing<String>, Problem> {
+fn bare(text: &str, variables: &mut Variables) -> Result<Value, Problem> {
     let comment = text.match_indices('#').map(|(at, _)| at).find(|at| text[..*at].ends_with(char::is_whitespace));
     let (value, comment) = text.split_at(comment.unwrap_or(text.len()));
     let value = value.trim_matches(BLANKS);
@@ -173,38 +207,85 @@ fn bare(text: &str) -> Result<Zeroizing<String>, Problem> {
     if value.strip_prefix(FOREIGN_QUOTES).is_some() && text.matches(FOREIGN_QUOTES).count() > 1 {
         return Err(Problem::ForeignQuote);
     }
-    if has_interpolation(value) {
-        return Err(Problem::Interpolation);
+    let (mut expanded, mut rest) = (Zeroizing::new(String::new()), value);
+    while let Some((before, variable)) = rest.split_once("${").filter(|_| has_interpolation(rest)) {
+        if before.ends_with(['\\', '$']) {
+            return Err(Problem::Interpolation);
+        }
+        expanded.push_str(before);
+        rest = variables.expand(variable, &mut expanded)?;
     }
-    Ok(Zeroizing::new(value.to_owned()))
+    expanded.push_str(rest);
+    let warnings = [
+        (value.match_indices('$').any(|(at, _)| is_expanded_elsewhere(&value[at + 1..])), Warning::Dollar),
+        (value.contains('\\'), Warning::Backslash),
+        (value.contains('#') && !value.starts_with(REFERENCE), Warning::Hash),
+    ];
+    Ok((expanded, warnings.into_iter().find_map(|(applies, warning)| applies.then_some(warning))))
+}
+
+/// Returns whether other readers interpret a `$` that is followed by `text`.
+fn is_expanded_elsewhere(text: &str) -> bool {
+    text.starts_with(|c: char| c.is_ascii_alphabetic() || "_($".contains(c))
 }
 
 /// Returns the value and the text after the closing quote. Accepts the shell's spelling of a single quote, `'\''`.
-fn single_quoted(text: &str) -> Result<(Zeroizing<String>, &str), Problem> {
+fn single_quoted(text: &str) -> Result<(Value, &str), Problem> {
     let mut rest = text;
     loop {
         let (_, after) = rest.split_once('\'').ok_or(Problem::UnclosedQuote)?;
         match after.strip_prefix("\\''") {
             Some(more) => rest = more,
-            None => return Ok((Zeroizing::new(text[..text.len() - after.len() - 1].replace("'\\''", "'")), after)),
+            None => {
+                let inside = &text[..text.len() - after.len() - 1];
+                if inside.ends_with('\\') && !is_blank_or_comment(after.split('\n').next().unwrap_or_default()) {
+                    return python_quoted(text);
+                }
+                return Ok((
+                    (inside.replace("'\\''", "'").into(), inside.contains(r"\\").then_some(Warning::Backslash)),
+                    after,
+                ));
+            }
+        }
+    }
+}
+
+/// Reads single quotes in which `\'` and `\\` are escapes, as python-dotenv writes them.
+fn python_quoted(text: &str) -> Result<(Value, &str), Problem> {
+    let (mut value, mut chars) = (Zeroizing::new(String::new()), text.chars());
+    loop {
+        match chars.next().ok_or(Problem::TextAfterQuote)? {
+            '\'' => return Ok(((value, None), chars.as_str())),
+            '\\' if chars.as_str().starts_with(['\'', '\\']) => value.extend(chars.next()),
+            c => value.push(c),
         }
     }
 }
 
 /// Returns the value and the text after the closing quote.
-fn double_quoted(text: &str) -> Result<(Zeroizing<String>, &str), Problem> {
-    let mut value = Zeroizing::new(String::new());
+fn double_quoted<'t>(text: &'t str, variables: &mut Variables) -> Result<(Value, &'t str), Problem> {
+    let (mut value, mut warning) = (Zeroizing::new(String::new()), None);
     let mut chars = text.chars();
     loop {
         match chars.next().ok_or(Problem::UnclosedQuote)? {
-            '"' => return Ok((value, chars.as_str())),
-            '$' if chars.as_str().starts_with('{') => return Err(Problem::Interpolation),
+            '"' => return Ok(((value, warning), chars.as_str())),
+            '$' if chars.as_str().starts_with('{') => {
+                chars = variables.expand(&chars.as_str()[1..], &mut value)?.chars()
+            }
+            '$' if chars.as_str().starts_with("${") => return Err(Problem::Interpolation),
+            '$' if is_expanded_elsewhere(chars.as_str()) => {
+                warning = Some(Warning::Dollar);
+                value.push('$');
+            }
             '\\' => match chars.next().ok_or(Problem::UnclosedQuote)? {
                 'n' => value.push('\n'),
                 'r' => value.push('\r'),
                 't' => value.push('\t'),
                 escaped @ ('"' | '\\' | '$' | '`') => value.push(escaped),
-                other => value.extend(['\\', other]),
+                other => {
+                    warning = Some(Warning::Backslash);
+                    value.extend(['\\', other]);
+                }
             },
             c => value.push(c),
         }
@@ -280,6 +361,47 @@ mod tests {
             let error = parse(&format!("X='two\nlines'\n{line}\n")).unwrap_err();
             assert_eq!(error, ParseError { line: 3, problem }, "{line}");
             assert!(!error.to_string().contains("hunter2"));
+        }
+    }
+
+    #[test]
+    fn earlier_variables_expand_as_in_laravel_and_compose() {
+        for (written, value) in [
+            (r#""${APP_NAME} mail""#, "Corner Shop mail"),
+            ("${APP_NAME}/${EMPTY}/${RAW}", "Corner Shop//${X}"),
+            ("${EMPTY:-a}${EMPTY-b}${UNSET-c}${APP_NAME:+d}${UNSET+e}", "acd"),
+            ("${APP_NAME:?required}", "Corner Shop"),
+            (r"'it\'s'", "it's"),
+            (r"'C:\' # it's a drive", r"C:\"),
+        ] {
+            let text = format!("APP_NAME=\"Corner Shop\"\nEMPTY=\nRAW='${{X}}'\nA={written}");
+            assert_eq!(pairs(&text)[3], format!("A={value}"));
+        }
+        for (text, problem) in [
+            (&*format!("A=a\n{}", "A=${A}${A}\n".repeat(40)), Problem::ExpansionTooLarge),
+            ("A=conclave://db\nB=pg://${A}", Problem::ExpandedReference),
+            ("A=${PATH}\nPATH=later", Problem::Interpolation),
+            ("A=a\nB=$${A}", Problem::Interpolation),
+        ] {
+            assert_eq!(parse(text).unwrap_err().problem, problem);
+        }
+    }
+
+    #[test]
+    fn value_that_other_readers_change_is_kept_with_a_warning() {
+        for (written, value, warning) in [
+            ("a:$PASS@b", "a:$PASS@b", Some(Warning::Dollar)),
+            ("\"$PASS\"", "$PASS", Some(Warning::Dollar)),
+            (r#""pw\!1""#, r"pw\!1", Some(Warning::Backslash)),
+            (r"one\ntwo", r"one\ntwo", Some(Warning::Backslash)),
+            ("a#b", "a#b", Some(Warning::Hash)),
+            ("`a b`", "a b", Some(Warning::Backticks)),
+            ("'op://shop/db/pw'", "op://shop/db/pw", Some(Warning::Foreign("a 1Password reference"))),
+            ("'$PASS#'", "$PASS#", None),
+            ("conclave://db#user", "conclave://db#user", None),
+        ] {
+            let entry = parse(&format!("A={written}")).unwrap().remove(0);
+            assert_eq!((entry.value.as_str(), entry.warning), (value, warning));
         }
     }
 

@@ -15,7 +15,7 @@ use crate::value::compact;
 
 /// The names of the key and value fields in a list of pairs, as Infisical's CLI and API write them.
 const PAIR_FIELDS: [(&str, &str); 2] = [("key", "value"), ("secretKey", "secretValue")];
-const ENCRYPTED: &str = "it is encrypted with sops: import the output of `sops -d` instead";
+const ENCRYPTED: &str = "it is encrypted with sops: import the output of `sops -d --output-type json` instead";
 
 /// The keys and values in a file.
 #[derive(Debug)]
@@ -44,14 +44,16 @@ impl Document {
     pub fn from_dotenv(text: &str) -> anyhow::Result<Self> {
         let mut pairs: Vec<Pair> = Vec::new();
         let mut positions = HashMap::new();
-        for env_file::Entry { name, value, line } in env_file::assignments(text)? {
+        for env_file::Entry { name, value, line, warning } in env_file::assignments(text)? {
             ensure!(name != "sops_mac", ENCRYPTED);
             let position = *positions.entry(name.clone()).or_insert(pairs.len());
-            let pair = Pair { key: name, json: quote(&value), is_reference: value.starts_with(SCHEME), warning: None };
+            let warning = warning.map(|warning| format!("{name} {warning}"));
+            let pair = Pair { key: name, json: quote(&value), is_reference: value.starts_with(SCHEME), warning };
             match pairs.get_mut(position) {
                 Some(earlier) if earlier.json == pair.json => {}
                 Some(earlier) => {
                     let warning = format!("{} is set more than once: line {line} overrides earlier values", pair.key);
+                    let warning = pair.warning.iter().fold(warning, |first, second| format!("{first}; {second}"));
                     *earlier = Pair { warning: Some(warning), ..pair };
                 }
                 None => pairs.push(pair),
@@ -126,13 +128,22 @@ impl Document {
 impl Pair {
     fn from_json(key: &str, field: Field<'_>) -> anyhow::Result<Self> {
         field.text().with_context(|| format!("the key {key:?}"))?;
-        Ok(Self { key: key.to_owned(), json: compact(field.raw()), is_reference: false, warning: None })
+        // Every string in a nested value starts after a quote.
+        let foreign = field.raw().split('"').find_map(env_file::foreign_value);
+        let warning = foreign.map(|what| format!("{key} {}", env_file::Warning::Foreign(what)));
+        Ok(Self { key: key.to_owned(), json: compact(field.raw()), is_reference: false, warning })
     }
 
     fn from_element(element: &RawValue) -> anyhow::Result<Self> {
         let object = JsonObject::parse(element.get())?;
         match PAIR_FIELDS.iter().find_map(|(key, value)| object.get(key).zip(object.get(value))) {
-            Some((key, value)) if key.raw().starts_with('"') => Self::from_json(&key.text()?, value),
+            Some((key, value)) if key.raw().starts_with('"') => {
+                let pair = Self::from_json(&key.text()?, value)?;
+                let is_consul = object.get("flags").is_some();
+                let encoded = is_consul
+                    .then(|| format!("{} looks like base64 from `consul kv export`: decode it first", pair.key));
+                Ok(Self { warning: encoded.or(pair.warning), ..pair })
+            }
             _ => bail!("it does not have the form {{\"key\": NAME, \"value\": VALUE}}"),
         }
     }
@@ -195,6 +206,17 @@ mod tests {
         }
         for text in ["# nothing\n", "A=ENC[x]\nsops_mac=x\n", "{\"a\":\"b=c\"}"] {
             assert!(Document::from_dotenv(text).is_err(), "{text}");
+        }
+    }
+
+    #[test]
+    fn ciphertext_and_references_of_other_tools_are_reported() {
+        for (document, tool) in [
+            (Document::from_dotenv("A=1\nA=encrypted:BQx7"), "dotenvx"),
+            (Document::from_json(r#"{"db": {"password": "EJ[1:a:b:c]"}}"#), "ejson"),
+            (Document::from_json(r#"[{"key": "app/pw", "flags": 0, "value": "czNjcmV0"}]"#), "consul"),
+        ] {
+            assert!(document.unwrap().into_secret("app").warnings[0].contains(tool), "{tool}");
         }
     }
 }

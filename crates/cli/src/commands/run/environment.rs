@@ -114,8 +114,11 @@ fn merge(mut derived: Vec<Vec<Variable>>, named: Vec<Variable>) -> anyhow::Resul
 fn read_env_file(path: &Path) -> anyhow::Result<Vec<Assignment>> {
     let text = Zeroizing::new(files::read_text(path)?);
     let entries = env_file::parse(&text).with_context(|| format!("cannot read {}", path.display()))?;
-    let assignment = |env_file::Entry { name, value, line }| {
+    let assignment = |env_file::Entry { name, value, line, warning }| {
         let origin = format!("{}:{line}", path.display());
+        if let Some(warning) = warning {
+            crate::output::warn(&format!("{origin}: {name} {warning}"));
+        }
         if !value.starts_with(SCHEME) {
             ensure!(!resembles_reference(&value), "{origin}: a reference must start with exactly {SCHEME}");
             return Ok(Assignment::Literal(Variable { name, value, origin }));

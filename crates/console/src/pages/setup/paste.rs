@@ -26,6 +26,11 @@ fn rows(text: &str) -> Result<String, String> {
     if let Some(entry) = entries.iter().find(|entry| entry.value.contains('\r')) {
         return Err(format!("line {} has a carriage return, which this editor cannot preserve", entry.line));
     }
+    for entry in &entries {
+        if let Some(foreign @ env_file::Warning::Foreign(_)) = entry.warning {
+            return Err(format!("line {} {foreign}", entry.line));
+        }
+    }
     let pairs: Vec<[&str; 2]> = entries.iter().map(|entry| [entry.name.as_str(), entry.value.as_str()]).collect();
     serde_json::to_string(&pairs).map_err(|error| error.to_string())
 }
@@ -37,7 +42,7 @@ mod tests {
     #[test]
     fn paste_becomes_rows_or_an_error() {
         assert_eq!(rows("A = s3cret # prod\nB=\"a\nb\" ").unwrap(), r#"[["A","s3cret"],["B","a\nb"]]"#);
-        for text in ["# only a comment", "A='open", r#"A="\r""#] {
+        for text in ["# only a comment", "A='open", "A=op://shop/db/pw", r#"A="\r""#] {
             assert!(rows(text).is_err(), "{text}");
         }
     }
