@@ -46,8 +46,9 @@ pub(crate) fn prepare(mut entries: Vec<Entry>, naming: &Naming, drops_tags: bool
     named
 }
 
+/// `!` occurs in the names that AWS services assign, but `CreateSecret` rejects it.
 fn is_name_char(c: char) -> bool {
-    SecretName::parse(c.encode_utf8(&mut [0; 4])).is_ok()
+    c != '!' && SecretName::parse(c.encode_utf8(&mut [0; 4])).is_ok()
 }
 
 fn check_name(name: &str) -> Result<(), String> {
@@ -177,5 +178,11 @@ mod tests {
         assert!(fit_tags(&mut tags.clone(), false, &mut warnings).unwrap_err().contains("--drop-tags"));
         fit_tags(&mut tags, true, &mut warnings).unwrap();
         assert_eq!((tags.len(), warnings.len()), (50, 4));
+    }
+
+    #[test]
+    fn managed_name_needs_a_replacement() {
+        assert!(check_name("rds!db-1").unwrap_err().contains("--replace-invalid"));
+        assert_eq!(Naming { replaces_invalid: true, ..Naming::default() }.name("rds!db-1"), "rds-db-1");
     }
 }

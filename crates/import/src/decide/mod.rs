@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crate::report::Action;
-use crate::secret::{CURRENT, PENDING, PREVIOUS, Secret, Version};
+use crate::secret::{CURRENT, Lineage, PENDING, PREVIOUS, Secret, Version};
 use crate::value::are_equivalent_texts;
 
 /// What to do if a secret exists with a value that was not imported from the same source.
@@ -53,6 +53,11 @@ pub(crate) struct Versions {
 impl Versions {
     pub(crate) fn current(&self) -> Option<&String> {
         self.labels.get(CURRENT)
+    }
+
+    /// Returns whether a version has a label but has not been replaced as the current one, as it would be by a rollback.
+    fn is_staged(&self, id: &String) -> bool {
+        self.labels.get(PREVIOUS) != Some(id) && self.labels.values().any(|labeled| labeled == id)
     }
 
     fn add(&mut self, id: &str, labels: &[String]) {
@@ -169,7 +174,7 @@ fn update(secret: &Secret, existing: &Existing, overwrites: bool) -> Result<Deci
     Ok(Decision { action, steps: writes.steps, reason: None, warnings })
 }
 
-/// Returns whether an earlier import created the secret but wrote no value.
+/// Returns whether an earlier import created the secret but wrote no value, or the source had none yet.
 fn is_unfinished(secret: &Secret, existing: &Existing) -> bool {
     may_be_unfinished(secret, existing) && (existing.policy.is_none() || has_same_policy(secret, existing))
 }
@@ -178,7 +183,7 @@ fn is_unfinished(secret: &Secret, existing: &Existing) -> bool {
 /// Additional tags could grant access to the value, so they do not match.
 pub(crate) fn may_be_unfinished(secret: &Secret, existing: &Existing) -> bool {
     secret.current().is_some()
-        && initial_version(secret).is_none()
+        && matches!(secret.lineage, Lineage::Copied(_))
         && existing.versions.ids.is_empty()
         && secret.description == existing.description
         && secret.tags.iter().collect::<BTreeSet<_>>() == existing.tags.iter().collect::<BTreeSet<_>>()
@@ -246,6 +251,8 @@ impl Writes {
         let copy = existing.versions.ids.get(&current.id).or(existing.rolled_back.as_ref());
         if is_imported && copy.is_none() {
             self.advance(secret);
+        } else if is_imported && existing.versions.is_staged(&current.id) {
+            self.move_label(CURRENT, &current.id);
         } else if !overwrites && self.versions.current().is_none() {
             return Err("the secret exists without a value: pass --on-conflict update or --on-conflict skip");
         } else if !overwrites {

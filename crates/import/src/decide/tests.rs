@@ -1,5 +1,4 @@
 use super::*;
-use crate::secret::Lineage;
 
 fn version(id: &str, labels: &[&str]) -> Arc<Version> {
     let labels = labels.iter().map(|label| (*label).to_owned()).collect();
@@ -129,6 +128,7 @@ fn reused_version_id_is_a_conflict() {
 #[test]
 fn unrelated_empty_secret_is_a_conflict() {
     let plain = Secret { history: vec![version("1", &[CURRENT])], description: None, policy: None, ..from_aws() };
+    assert_eq!(decide(&plain, Some(&existing(&[])), OnConflict::Fail).action, Action::Update);
     let labeled = Secret { history: vec![version("1", &[CURRENT, "blue"])], policy: None, ..from_aws() };
     let created = Existing { description: labeled.description.clone(), ..existing(&[]) };
     assert_eq!(decide(&labeled, Some(&created), OnConflict::Fail).action, Action::Update);
@@ -136,7 +136,7 @@ fn unrelated_empty_secret_is_a_conflict() {
     assert!(may_be_unfinished(&labeled, &with_policy), "the policy must be read");
     let with_tag = Existing { tags: vec![("access".to_owned(), "all".to_owned())], ..created.clone() };
     for (secret, cluster) in [
-        (&plain, &existing(&[])),
+        (&from_vault(&["v1"]), &existing(&[])),
         (&labeled, &with_policy),
         (&from_aws(), &with_policy),
         (&from_aws(), &with_tag),
@@ -172,4 +172,16 @@ fn versions_older_than_the_current_one_are_not_written() {
     ] {
         assert_eq!(written(&decide(&secret, Some(&existing(cluster)), OnConflict::Fail)), expected);
     }
+}
+
+#[test]
+fn promotion_in_the_source_is_followed_but_a_local_rollback_is_not_undone() {
+    let history = vec![version("1", &[PREVIOUS]), version("2", &[CURRENT, PENDING])];
+    let secret = Secret { history, staged: Vec::new(), description: None, policy: None, ..from_aws() };
+    let mut cluster = existing(&["1"]);
+    cluster.versions.add("2", &[PENDING.to_owned()]);
+    decide(&secret, Some(&cluster), OnConflict::Fail).steps.iter().for_each(|step| apply(&secret, &mut cluster, step));
+    assert!(cluster.is_current);
+    apply(&secret, &mut cluster, &Step::MoveLabel { label: CURRENT.to_owned(), from: None, to: "1".to_owned() });
+    assert_eq!(decide(&secret, Some(&cluster), OnConflict::Fail).action, Action::Fail);
 }

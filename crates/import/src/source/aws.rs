@@ -111,7 +111,13 @@ impl SecretsManager {
         let Description { arn, description, tags, version_ids_to_stages, .. } = described;
         let mut labeled = version_ids_to_stages.unwrap_or_default();
         labeled.retain(|_, labels| !labels.is_empty());
-        let unlabeled = if selection.versions > 1 { self.unlabeled_ids(&arn, &labeled).await? } else { Vec::new() };
+        // The IDs also identify a version that an earlier import copied, and that has lost its label since.
+        let may_have_older = selection.versions > 1 || labeled.len() > 1;
+        let listed = if may_have_older { self.unlabeled_ids(&arn, &labeled).await } else { Ok(Vec::new()) };
+        let unlabeled = match listed {
+            Err(ReadError::Secret(_)) if selection.versions <= 1 => Vec::new(),
+            listed => listed?,
+        };
         let lineage = Lineage::Copied(labeled.keys().chain(&unlabeled).cloned().collect());
         let older = unlabeled.into_iter().take(selection.versions.saturating_sub(labeled.len())).rev();
         let mut versions = Vec::new();
