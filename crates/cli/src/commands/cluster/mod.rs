@@ -10,7 +10,6 @@ mod restart_check;
 pub(crate) mod resume;
 mod upgrade;
 
-use std::io::{self, Write};
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
@@ -23,7 +22,7 @@ use super::backup::size;
 use super::{block_on, connect, operator, seal};
 use crate::connection::Connection;
 use crate::output::format::format_timestamp;
-use crate::output::{Output, warn};
+use crate::output::{Output, Table, warn};
 use crate::prompt;
 use crate::tls_failure::TlsFailure;
 
@@ -251,12 +250,7 @@ async fn status(client: &Client, output: Output) -> anyhow::Result<()> {
         "backups": backups_told,
     });
     output.print(&json, |out| {
-        writeln!(
-            out,
-            "{:>4}  {:<9} {:>6} {:>10} {:>10}  {:<8} address",
-            "id", "role", "term", "applied", "last log", "version"
-        )?;
-        status.nodes.iter().try_for_each(|node| status_line(out, node))?;
+        status_table(&status.nodes).write(out)?;
         for id in &without_quorum {
             writeln!(
                 out,
@@ -321,17 +315,16 @@ fn status_json(node: &NodeStatus) -> Value {
     })
 }
 
-fn status_line(out: &mut dyn Write, node: &NodeStatus) -> io::Result<()> {
-    let NodeStatus { id, address, facts } = node;
-    match facts {
-        Some(NodeFacts { sealed: true, version, .. }) => {
-            writeln!(out, "{id:>4}  {:<9} {:>6} {:>10} {:>10}  {version:<8} {address}", "sealed", "-", "-", "-")
-        }
-        Some(NodeFacts { role: part, term, applied, last_log, version, .. }) => {
-            writeln!(out, "{id:>4}  {:<9} {term:>6} {applied:>10} {last_log:>10}  {version:<8} {address}", role(*part))
-        }
-        None => writeln!(out, "{id:>4}  {:<9} {:>6} {:>10} {:>10}  {:<8} {address}", "no reply", "-", "-", "-", "-"),
-    }
+fn status_table(nodes: &[NodeStatus]) -> Table {
+    let row = |NodeStatus { id, address, facts }: &NodeStatus| {
+        let serving = facts.as_ref().filter(|facts| !facts.sealed);
+        let number = |of: fn(&NodeFacts) -> u64| serving.map_or_else(|| "-".to_owned(), |facts| of(facts).to_string());
+        let role = facts.as_ref().map_or("no reply", |facts| if facts.sealed { "sealed" } else { role(facts.role) });
+        let version = facts.as_ref().map_or("-", |facts| &facts.version);
+        let (term, applied, last_log) = (number(|it| it.term), number(|it| it.applied), number(|it| it.last_log));
+        [id.to_string(), role.to_owned(), term, applied, last_log, version.to_owned(), address.clone()]
+    };
+    Table::new(["id", "role", "term", "applied", "last log", "version", "address"]).with(nodes.iter().map(row))
 }
 
 const fn role(role: Role) -> &'static str {
@@ -460,10 +453,13 @@ mod tests {
     }
 
     #[test]
-    fn status_shows_sealed_node() {
-        let mut line = Vec::new();
-        status_line(&mut line, &NodeStatus { id: 3, address: "n:7401".to_owned(), facts: Some(facts(true)) }).unwrap();
-        let line = String::from_utf8(line).unwrap();
-        assert_eq!(line.split_whitespace().collect::<Vec<_>>(), ["3", "sealed", "-", "-", "-", "0.1.0", "n:7401"]);
+    fn status_columns_fit_their_values() {
+        let node = |id, facts| NodeStatus { id, address: "n:7401".to_owned(), facts };
+        let recovered = NodeFacts { applied: 1 << 40, last_log: 1 << 40, ..facts(false) };
+        let mut out = Vec::new();
+        status_table(&[node(1, Some(recovered)), node(2, None), node(3, Some(facts(true)))]).write(&mut out).unwrap();
+        let lines: Vec<&str> = str::from_utf8(&out).unwrap().lines().collect();
+        assert!(lines[1..].iter().all(|line| line.find("n:7401") == lines[0].find("address")), "{lines:#?}");
+        assert_eq!(lines[3].split_whitespace().collect::<Vec<_>>(), ["3", "sealed", "-", "-", "-", "0.1.0", "n:7401"]);
     }
 }
