@@ -10,6 +10,7 @@ use bytes::Bytes;
 use proto::raft::v1 as pb;
 use types::NodeId;
 
+use crate::membership::eviction::EvictionReason;
 use crate::peer::client::PeerClient;
 use crate::raft::wire;
 use crate::replica::Replica;
@@ -57,6 +58,13 @@ impl Replica {
         self.inner.handles.view.voters()
     }
 
+    /// Returns why this node is no longer a member, given the errors of one request to each peer. Such a node's view of
+    /// the membership is stale, and it may not have polled the voters yet.
+    pub fn eviction_reason_given<'a>(&self, errors: impl IntoIterator<Item = &'a PeerError>) -> Option<EvictionReason> {
+        let is_removed = is_removal_confirmed(self.id(), &self.voter_ids(), errors);
+        self.eviction_reason().or(is_removed.then_some(EvictionReason::Removed))
+    }
+
     /// Fetches the status, report and clock of a member, which may be this node.
     pub async fn probe_member(&self, id: NodeId) -> Result<MemberProbe, PeerError> {
         if id == self.id() {
@@ -79,5 +87,32 @@ impl Replica {
         let after = self.inner.handles.clock.system().as_millis();
         let ahead_ms = theirs.checked_signed_diff(before.midpoint(after))?;
         Some(ClockReading { ahead_ms, error_ms: after.abs_diff(before).div_ceil(2) })
+    }
+}
+
+/// Returns whether most of the other voters report that node `own` was removed. A minority may belong to another
+/// history of the cluster.
+fn is_removal_confirmed<'a>(
+    own: NodeId,
+    voters: &BTreeSet<NodeId>,
+    errors: impl IntoIterator<Item = &'a PeerError>,
+) -> bool {
+    let claims =
+        errors.into_iter().filter(|error| matches!(error, PeerError::CallerRemoved(id) if voters.contains(id)));
+    2 * claims.count() > voters.iter().filter(|id| **id != own).count()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn minority_cannot_declare_a_node_removed() {
+        let is_confirmed = |voters: u64, claims: &[u64]| {
+            let errors: Vec<_> = claims.iter().map(|id| PeerError::CallerRemoved(NodeId(*id))).collect();
+            is_removal_confirmed(NodeId(1), &(1..=voters).map(NodeId).collect(), &errors)
+        };
+        assert!(!is_confirmed(3, &[3]) && !is_confirmed(3, &[3, 4]) && !is_confirmed(5, &[4, 5]));
+        assert!(is_confirmed(2, &[2]) && is_confirmed(3, &[2, 3]) && is_confirmed(5, &[3, 4, 5]));
     }
 }

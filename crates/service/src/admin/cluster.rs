@@ -3,7 +3,7 @@
 
 use api::cluster::{AddNodeInput, CheckpointInput, DigestInput, RemoveNodeInput, StatusInput, TransferLeaderInput};
 use api::{ToValue, Value, responses};
-use consensus::{EvictionReason, LocalStatus, Member, MembershipError, PeerError, PeerStatus, Role, TransferError};
+use consensus::{LocalStatus, Member, MembershipError, PeerError, PeerStatus, Role, TransferError};
 use futures_util::future::join_all;
 use types::{ApiError, ClusterId, ErrorCode, Namespace, NodeId, Principal};
 
@@ -223,10 +223,7 @@ impl Administration for DescribeCluster {
             (id, member.peer_address, said)
         });
         let nodes = join_all(nodes).await;
-        // A removed node may only learn of its removal here, when peers reject it. Its view of the membership is stale.
-        let was_removed = nodes.iter().any(|(.., said)| matches!(said, Err(PeerError::CallerRemoved(_))));
-        if was_removed || replica.eviction_reason().is_some() {
-            let reason = replica.eviction_reason().unwrap_or(EvictionReason::Removed);
+        if let Some(reason) = replica.eviction_reason_given(nodes.iter().filter_map(|(.., said)| said.as_ref().err())) {
             return Err(ApiError::new(ErrorCode::ServiceUnavailable, reason.to_string()));
         }
         let node = |(id, address, said): (NodeId, String, Result<NodeFacts, PeerError>)| NodeStatus {

@@ -8,7 +8,7 @@ use ::health::{
 };
 use api::health::CheckHealthInput;
 use api::{Entries, Value, responses};
-use consensus::{EvictionReason, MemberProbe, PeerError, PeerStatus, Replica, Role, StorageStatus};
+use consensus::{MemberProbe, PeerError, PeerStatus, Replica, Role, StorageStatus};
 use futures_util::future::join_all;
 use types::{ApiError, ErrorCode, NodeId, Principal, Timestamp};
 
@@ -110,9 +110,7 @@ async fn probe_members(replica: &Replica) -> Result<Vec<Member>, ApiError> {
         return Err(not_in_cluster(replica.id()));
     }
     let probes = join_all(members.keys().map(|id| replica.probe_member(*id))).await;
-    // A removed node's view of the membership is stale.
-    let was_removed = probes.iter().any(|probe| matches!(probe, Err(PeerError::CallerRemoved(_))));
-    if let Some(reason) = replica.eviction_reason().or(was_removed.then_some(EvictionReason::Removed)) {
+    if let Some(reason) = replica.eviction_reason_given(probes.iter().filter_map(|probe| probe.as_ref().err())) {
         return Err(ApiError::new(ErrorCode::ServiceUnavailable, reason.to_string()));
     }
     let members = members.into_iter().zip(probes).map(|((id, member), probe)| Member {
@@ -149,6 +147,7 @@ fn join_facts(join: &state::Join) -> Option<JoinFacts> {
 fn node_state(probe: Result<MemberProbe, PeerError>) -> NodeState {
     match probe {
         Err(PeerError::Failed { why, .. }) => NodeState::Down(Some(why)),
+        Err(error @ PeerError::CallerRemoved(_)) => NodeState::Down(Some(error.to_string())),
         Err(_) => NodeState::Down(None),
         Ok(probe) if probe.status.sealed => NodeState::Sealed,
         Ok(MemberProbe { status: PeerStatus { status, version, .. }, report, clock }) => {
