@@ -5,6 +5,7 @@ pub(crate) enum TlsFailure {
     /// The server's certificate names the configured CA, but was signed with another key.
     ServerOfOtherCluster,
     UnknownServerIssuer,
+    ServerExpired,
     ClientNotTrusted,
     ClientExpired,
     Other,
@@ -13,9 +14,10 @@ pub(crate) enum TlsFailure {
 impl TlsFailure {
     /// Returns the TLS failure in the description of a connection error, if there is one.
     pub(crate) fn from_description(description: &str) -> Option<Self> {
-        const RUSTLS_ERRORS: [(&str, TlsFailure); 8] = [
+        const RUSTLS_ERRORS: [(&str, TlsFailure); 9] = [
             ("invalid peer certificate: BadSignature", TlsFailure::ServerOfOtherCluster),
             ("invalid peer certificate: UnknownIssuer", TlsFailure::UnknownServerIssuer),
+            ("invalid peer certificate: certificate expired", TlsFailure::ServerExpired),
             ("invalid peer certificate", TlsFailure::Other),
             ("received fatal alert: DecryptError", TlsFailure::ClientNotTrusted),
             ("received fatal alert: UnknownCA", TlsFailure::ClientNotTrusted),
@@ -41,7 +43,7 @@ impl TlsFailure {
                  file again, or run `conclave login --cluster NAME` for a saved cluster"
             }
             Self::ClientExpired => "the client certificate has expired: issue a new one",
-            Self::Other => return None,
+            Self::ServerExpired | Self::Other => return None,
         })
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! Requests and responses are the messages of `conclave.cluster.v1`.
 
-pub use proto::cluster::v1::{CheckHealthRequest, CheckHealthResponse, HealthFinding};
+pub use proto::cluster::v1::{CheckHealthRequest, CheckHealthResponse, HealthEndpoint, HealthFinding};
 
 use crate::messages::services;
 

@@ -3,13 +3,14 @@
 //! Each node attaches a report about itself to its status response. This crate only transports the reports.
 
 use std::collections::BTreeSet;
-use std::sync::OnceLock;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
 use proto::raft::v1 as pb;
 use types::NodeId;
 
+use crate::membership::change::root_cause;
 use crate::membership::eviction::EvictionReason;
 use crate::peer::client::PeerClient;
 use crate::raft::wire;
@@ -72,8 +73,18 @@ impl Replica {
             let (report, clock) = (self.inner.reporter.health_report.encode(), Some(ClockReading::default()));
             return Ok(MemberProbe { status, report, clock });
         }
-        let request = async move |mut peer: PeerClient| peer.local_status(pb::LocalStatusRequest {}).await;
-        let response = self.inner.handles.calls.call_peer(id, PROBE_TIMEOUT, request).await?;
+        let cause = Arc::new(OnceLock::new());
+        let observed = cause.clone();
+        let request = async move |mut peer: PeerClient| {
+            peer.local_status(pb::LocalStatusRequest {})
+                .await
+                .inspect_err(|status| _ = observed.set(root_cause(status)))
+        };
+        let response = self.inner.handles.calls.call_peer(id, PROBE_TIMEOUT, request).await;
+        let response = response.map_err(|error| match (error, cause.get()) {
+            (PeerError::NoResponse(_), Some(why)) => PeerError::Failed { id, why: why.clone() },
+            (error, _) => error,
+        })?;
         let report = response.health_report.clone();
         let status = wire::status_from(response).map_err(|error| PeerError::Failed { id, why: error.to_string() })?;
         let clock = if status.sealed { None } else { self.probe_clock(id).await };

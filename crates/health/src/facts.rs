@@ -27,6 +27,7 @@ pub struct ClusterFacts {
     pub backups: Option<BackupFacts>,
     /// `None` if the cluster does not record the outcome of alarm notifications.
     pub alarms: Option<AlarmFacts>,
+    pub rotations: RotationFacts,
     pub settings: SettingsFacts,
     /// The highest timestamp in the log, or zero if it is unknown.
     pub log_time: Timestamp,
@@ -130,6 +131,14 @@ pub struct NodeReport {
     pub certificates: Vec<Certificate>,
     /// True if a changed certificate or key file could not be loaded.
     pub tls_reload_failed: bool,
+    /// The errors of the node's last attempt to reload and renew its certificates.
+    #[serde(default)]
+    pub certificate_failures: Vec<String>,
+    /// The host names in the client port's certificate. Empty if they are unknown.
+    #[serde(default)]
+    pub hosts: Vec<String>,
+    /// `None` before the node's first check, and if its release has none.
+    pub next_start: Option<NextStart>,
     /// Root's client certificate, if the node has seen it recently and it expires soon: its account and expiry time.
     pub expiring_root: Option<(String, u64)>,
     /// The number of other recently seen client certificates that expire soon.
@@ -166,6 +175,39 @@ impl NodeReport {
     pub fn decode(bytes: &[u8]) -> Option<Self> {
         serde_json::from_slice(bytes).ok()
     }
+}
+
+/// What would happen if a node were restarted with its files as they are now.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct NextStart {
+    /// Why the process would not start. If this is set, the other fields are not.
+    pub failure: Option<String>,
+    /// The settings that can never work, but do not prevent a start.
+    pub defects: Vec<String>,
+    pub unsealing: Unsealing,
+    /// Why configured root key providers, or the keyring, cannot be used.
+    pub provider_failures: Vec<String>,
+    /// The node's client address, if its PIN file has changed since the token last accepted it.
+    pub untested_pin: Option<String>,
+    /// The peer addresses whose host names do not resolve on the node.
+    pub unresolved: BTreeMap<u64, String>,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Unsealing {
+    /// Only a peer that is already unsealed can unseal the node.
+    NeedsPeer,
+    /// The node is meant to unseal itself, but cannot.
+    Fails,
+    /// The node waits for an operator by design.
+    NeedsPassphrase,
+    NeedsShares,
+    /// The node unseals itself.
+    #[default]
+    #[serde(other)]
+    Works,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -289,6 +331,34 @@ pub struct AlarmFacts {
     pub tenants: u64,
 }
 
+/// The numbers of secrets whose latest rotation is failing.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct RotationFacts {
+    /// Those without retries left in the account that administers the cluster, by region.
+    pub failed: BTreeMap<String, u64>,
+    /// Those that are still being retried in that account.
+    pub retrying: u64,
+    /// Those without retries left in all other accounts together.
+    pub tenants: u64,
+}
+
+/// A sealed node's own explanation, which it gives only to root.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct SealFacts {
+    /// The `host:port` of the client port.
+    pub address: String,
+    pub reason: String,
+    /// True if the keyring has a keyfile or PKCS#11 provider.
+    pub has_unattended: bool,
+    pub has_passphrase: bool,
+    pub has_shares: bool,
+}
+
+impl SealFacts {
+    /// The reason after `operator seal`. Released nodes send this text, so it must not change.
+    pub const BY_OPERATOR: &str = "an operator has sealed the node";
+}
+
 /// An endpoint from which a client got no findings.
 #[derive(Clone, Debug)]
 pub struct Endpoint {
@@ -303,7 +373,9 @@ pub enum EndpointFailure {
     Sealed,
     /// The connection failed or timed out. Holds the error.
     Unreachable(String),
-    /// The TLS handshake failed. Holds the error.
+    /// The node's certificate has expired.
+    Expired,
+    /// The TLS handshake failed for another reason. Holds the error.
     Certificate(String),
     /// The node responded that it cannot serve the request. Holds its message.
     Unavailable(String),

@@ -32,6 +32,8 @@ checks! {
     NodeDown = "node-down",
     Sealed = "sealed",
     Network = "network",
+    Endpoint = "endpoint",
+    NextStart = "next-start",
     Voters = "voters",
     Learner = "learner",
     Join = "join",
@@ -49,6 +51,7 @@ checks! {
     KeyMemory = "key-memory",
     BarrierKey = "barrier-key",
     Certificate = "certificate",
+    HostName = "host-name",
     RootCertificate = "root-certificate",
     ClientCertificate = "client-certificate",
     AuditTrail = "audit-trail",
@@ -57,6 +60,7 @@ checks! {
     BackupSchedule = "backup-schedule",
     Backup = "backup",
     BackupDestination = "backup-destination",
+    Rotation = "rotation",
     Alarms = "alarms",
 }
 

@@ -35,6 +35,11 @@ pub(crate) fn list(items: impl IntoIterator<Item = impl Display>) -> String {
     items.into_iter().map(|item| item.to_string()).collect::<Vec<_>>().join(", ")
 }
 
+/// Formats errors as the end of a message, such as `: first; second`. Empty if there are none.
+pub(crate) fn causes(errors: &[String]) -> String {
+    if errors.is_empty() { String::new() } else { format!(": {}", errors.join("; ")) }
+}
+
 /// Returns the host of a `host:port` address, without the brackets of an IPv6 address.
 pub(crate) fn host(address: &str) -> &str {
     address.rsplit_once(':').map_or(address, |(host, _)| host).trim_matches(['[', ']'])

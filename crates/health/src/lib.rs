@@ -15,10 +15,11 @@ mod facts;
 mod finding;
 mod format;
 
-pub use crate::checks::{client_certificate, client_clock, evaluate, has_quorum, no_response};
+pub use crate::checks::{client_certificate, client_clock, endpoints, evaluate, explain_seal, has_quorum};
 pub use crate::facts::{
     AlarmFacts, AuditFacts, BackupFacts, Certificate, CertificateKind, ClientCertificate, ClockOffset, ClusterFacts,
-    DestinationFault, Disk, Endpoint, EndpointFailure, HistoryConflict, JoinFacts, JoinStage, Member, NodeReport,
-    NodeState, RepairFacts, Running, SettingsFacts, SinkFacts, StorageFacts,
+    DestinationFault, Disk, Endpoint, EndpointFailure, HistoryConflict, JoinFacts, JoinStage, Member, NextStart,
+    NodeReport, NodeState, RepairFacts, RotationFacts, Running, SealFacts, SettingsFacts, SinkFacts, StorageFacts,
+    Unsealing,
 };
 pub use crate::finding::{Check, Finding, Severity, sort};

@@ -32,7 +32,7 @@ use std::time::Duration;
 use sha2::{Digest, Sha256};
 use zeroize::Zeroizing;
 
-use self::pin_guard::{PinId, PinState, REJECTED_PINS};
+use self::pin_guard::{PinId, PinState, REJECTED_PINS, accepted_pins};
 use self::protocol::{HelperResponse, Request};
 use crate::committing_aead::{self, KeyKind, SealingKey};
 use crate::encoding::{Reader, put_prefixed};
@@ -116,6 +116,25 @@ impl Pkcs11 {
         self.start(true).map(drop)
     }
 
+    /// Checks the library and the PIN file without contacting the token, so that no PIN attempt is used.
+    ///
+    /// # Errors
+    /// Fails if either file is unusable, or if the token has already rejected the PIN.
+    pub fn check_files(&self) -> Result<(), ProviderError> {
+        let config = &self.config;
+        std::fs::File::open(&config.module).map_err(keyfile::io_error("open", &config.module))?;
+        if REJECTED_PINS.contains(&self.pin(), &self.pin_state()?, config.refused_pin_note.as_deref()) {
+            return Err(self.pin_rejected_error());
+        }
+        Ok(())
+    }
+
+    /// Returns whether the PIN file has changed since this process last logged in with it.
+    pub fn has_untested_pin(&self) -> bool {
+        let accepted = accepted_pins().get(&self.pin()).cloned();
+        accepted.zip(self.pin_state().ok()).is_some_and(|(accepted, current)| accepted != current)
+    }
+
     /// Returns the process ID of the helper, if there is one.
     pub fn helper_pid(&self) -> Option<u32> {
         self.link().child.as_ref().map(|child| child.process.id())
@@ -162,6 +181,7 @@ impl Pkcs11 {
             answer => {
                 self.interpret_response(answer)?;
                 REJECTED_PINS.remove(&pin, note);
+                accepted_pins().insert(pin, state);
                 Ok(child)
             }
         }

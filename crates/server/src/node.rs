@@ -29,7 +29,7 @@ use crate::audit::trail::{self, PeerTrailSource};
 use crate::clock::NodeClock;
 use crate::config::Config;
 use crate::hardening;
-use crate::health::{Readiness, disk, report};
+use crate::health::{Readiness, disk, next_start, report};
 use crate::listeners::console::ConsolePort;
 use crate::listeners::non_member::Unjoined;
 use crate::listeners::peer::PeerExchange;
@@ -296,7 +296,7 @@ async fn serve(
 
     let [stopping, stop_clients, stop_peers] = std::array::from_fn(|_| CancellationToken::new());
     let readiness = Readiness::start(&service, &trail, &stopping);
-    report::publish(&metrics, &readiness).await;
+    report::publish(&metrics, &readiness, next_start::watch(&config, args)?).await;
     tokio::spawn(metrics::health::check_periodically(metrics.clone()));
     let peer_service = replica.peer_service();
     let peer_app = peer_service.clone().into_routes().into_axum_router();

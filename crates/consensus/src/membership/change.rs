@@ -524,7 +524,7 @@ fn retry_advice(id: NodeId) -> String {
 }
 
 /// Returns the innermost cause of a failed RPC. The outer errors say only that the RPC failed.
-fn root_cause(status: &tonic::Status) -> String {
+pub(crate) fn root_cause(status: &tonic::Status) -> String {
     let Some(mut cause) = status.source() else { return status.message().to_owned() };
     while let Some(source) = cause.source() {
         cause = source;

@@ -2,14 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use super::{JOIN_LEVEL, replace_command};
-use crate::facts::{ClusterFacts, Endpoint, EndpointFailure, Member, NodeState};
+use super::{JOIN_LEVEL, replace_command, sealed};
+use crate::facts::{ClusterFacts, Member, NodeState};
 use crate::finding::{Check, Finding, Severity};
 use crate::format::{host, list};
 
-const START: &str = "systemctl start conclave";
-const UNSEAL: &str = "conclave operator unseal";
-const UNSEAL_ACTION: &str = "Unseal it, adding --with-passphrase or --with-shares if its provider needs one";
+pub(super) const START: &str = "systemctl start conclave";
 
 /// Returns whether a majority of the voters is running and has a leader.
 pub fn has_quorum(facts: &ClusterFacts) -> bool {
@@ -53,14 +51,18 @@ fn member(facts: &ClusterFacts, member: &Member) -> Option<Finding> {
     // The cluster does not depend on a learner, and a joining node is expected to be down or sealed for a while.
     let severity = if *is_voter { Severity::Problem } else { Severity::Warning };
     match state {
+        NodeState::Down(_) if is_unresolved(facts, member) => {
+            let message = format!("node {id} at {address} cannot be reached, because its host name does not resolve");
+            let action = format!("{} restore the name, or change the node's address", if_lost(facts, member));
+            Some(Finding::new(Check::NodeDown, severity, message, action))
+        }
         NodeState::Down(error) => {
             let error = error.as_ref().map(|error| format!(": {error}")).unwrap_or_default();
             let message = format!("node {id} at {address} is not responding{error}");
-            Some(Finding::new(Check::NodeDown, severity, message, start_action(facts, member)).run(START))
+            let action = format!("{} check the network, or start it on {}", if_lost(facts, member), host(address));
+            Some(Finding::new(Check::NodeDown, severity, message, action).run(START))
         }
-        NodeState::Sealed => {
-            Some(Finding::new(Check::Sealed, severity, format!("node {id} is sealed"), UNSEAL_ACTION).run(UNSEAL))
-        }
+        NodeState::Sealed => Some(sealed::unexplained(&format!("node {id}"), severity)),
         NodeState::Running(_) if facts.joins.iter().any(|join| join.node == *id) => None,
         NodeState::Running(_) if !is_voter => {
             let message = format!("node {id} is a learner and does not vote");
@@ -90,17 +92,24 @@ fn is_leader_unreachable(facts: &ClusterFacts) -> bool {
     facts.running().any(|(member, node)| node.is_leader && is_unreachable(facts, member))
 }
 
-fn start_action(facts: &ClusterFacts, member: &Member) -> String {
-    let host = host(&member.address);
+fn is_unresolved(facts: &ClusterFacts, member: &Member) -> bool {
+    facts
+        .reports()
+        .filter_map(|(_, report)| report.next_start.as_ref())
+        .any(|it| it.unresolved.contains_key(&member.id.0))
+}
+
+/// Returns the opening of the advice for a member that is down.
+fn if_lost(facts: &ClusterFacts, member: &Member) -> String {
     // Membership changes need a quorum.
     if !has_quorum(facts) {
-        return format!("Check the network, or start it on {host}");
+        return "To bring it back,".to_owned();
     }
     let replace = match member.is_voter {
         true => replace_command(facts, member),
         false => format!("conclave cluster remove-node {}", member.id),
     };
-    format!("If it is lost, run `{replace}`. Otherwise check the network, or start it on {host}")
+    format!("If it is lost, run `{replace}`. Otherwise")
 }
 
 /// Finds broken links between nodes that are otherwise well. They matter once one of the two nodes leads.
@@ -138,43 +147,11 @@ pub(super) fn voters(facts: &ClusterFacts) -> Vec<Finding> {
     findings
 }
 
-/// Returns the findings of a client that got none from the cluster.
-pub fn no_response(endpoints: &[Endpoint]) -> Vec<Finding> {
-    let action = "Repair the nodes listed below, and check that CONCLAVE_ENDPOINTS lists the current members";
-    let summary = Finding::problem(Check::Quorum, "none of the nodes that were asked can serve requests", action);
-    let each = endpoints.iter().map(|Endpoint { address, node, failure }| {
-        let name = node.map_or_else(|| format!("the node at {address}"), |id| format!("node {id} at {address}"));
-        let finding = match failure {
-            EndpointFailure::Sealed => {
-                Finding::problem(Check::Sealed, format!("{name} is sealed"), UNSEAL_ACTION).run(UNSEAL)
-            }
-            EndpointFailure::Unreachable(error) => {
-                let action = format!("Check the network, or start it on {}", host(address));
-                Finding::problem(Check::NodeDown, format!("{name} is not responding: {error}"), action).run(START)
-            }
-            EndpointFailure::Certificate(error) => {
-                let action = "Check that CONCLAVE_CA and CONCLAVE_CERT belong to this cluster, that no certificate has \
-                              expired, and that the clocks are right";
-                Finding::problem(Check::Certificate, format!("the TLS handshake with {name} failed: {error}"), action)
-            }
-            EndpointFailure::Unavailable(error) => {
-                let action = format!("Read its log on {}", host(address));
-                Finding::problem(Check::NodeDown, format!("{name} is unavailable: {error}"), action)
-                    .run("journalctl -u conclave")
-            }
-        };
-        Finding { node: *node, ..finding }
-    });
-    std::iter::once(summary).chain(each).collect()
-}
-
 #[cfg(test)]
 mod tests {
-    use types::NodeId;
-
     use super::*;
     use crate::checks::evaluate;
-    use crate::checks::testing::{cluster, command, found, node, report, summarize};
+    use crate::checks::testing::{cluster, command, found, node, report};
 
     #[test]
     fn lost_voter_is_a_problem_even_with_tolerance_left() {
@@ -245,20 +222,5 @@ mod tests {
         facts.members[2].address = "n1:7411".to_owned();
         assert_eq!(found(&facts), ["warning voters"]);
         assert!(evaluate(&facts)[0].message.starts_with("nodes 1, 3 share the host n1"));
-    }
-
-    #[test]
-    fn every_silent_endpoint_is_named() {
-        let endpoint = |node: Option<u64>, failure| Endpoint { address: "n:1".into(), node: node.map(NodeId), failure };
-        let findings = no_response(&[
-            endpoint(Some(1), EndpointFailure::Sealed),
-            endpoint(None, EndpointFailure::Unreachable("refused".into())),
-            endpoint(None, EndpointFailure::Certificate("expired".into())),
-            endpoint(Some(4), EndpointFailure::Unavailable("removed".into())),
-        ]);
-        assert_eq!(
-            summarize(&findings),
-            ["problem quorum", "problem sealed 1", "problem node-down", "problem certificate", "problem node-down 4"]
-        );
     }
 }

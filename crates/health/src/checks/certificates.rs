@@ -7,7 +7,7 @@ use types::{NodeId, Timestamp};
 
 use crate::facts::{Certificate, CertificateKind, ClientCertificate, ClusterFacts};
 use crate::finding::{Check, Finding, Severity};
-use crate::format::{count, date};
+use crate::format::{causes, count, date};
 
 const PROBLEM_PERIOD: Duration = Duration::from_hours(14 * 24);
 const WARNING_PERIOD: Duration = Duration::from_hours(30 * 24);
@@ -27,23 +27,19 @@ fn expiry(expires: Timestamp, now: Timestamp) -> String {
 pub(super) fn nodes(facts: &ClusterFacts) -> Vec<Finding> {
     let mut findings = Vec::new();
     for (id, report) in facts.reports() {
-        for finding in report.certificates.iter().filter_map(|it| certificate(id, it, facts.now)) {
+        for finding in
+            report.certificates.iter().filter_map(|it| certificate(id, it, &report.certificate_failures, facts.now))
+        {
             // Every node reports the cluster's CAs.
             if !findings.contains(&finding) {
                 findings.push(finding);
             }
         }
-        if report.tls_reload_failed {
-            let message =
-                format!("node {id} cannot load a changed certificate or key file, and keeps the previous one");
-            let finding = Finding::warning(Check::Certificate, message, "Repair the file that its log names");
-            findings.push(finding.on(id).run("journalctl -u conclave"));
-        }
     }
     findings
 }
 
-fn certificate(id: NodeId, certificate: &Certificate, now: Timestamp) -> Option<Finding> {
+fn certificate(id: NodeId, certificate: &Certificate, failures: &[String], now: Timestamp) -> Option<Finding> {
     let Certificate { kind, path, starts_ms, expires_ms, is_automatic } = certificate;
     let expires = Timestamp::from_millis(*expires_ms);
     let lifetime = expires.since(Timestamp::from_millis(*starts_ms));
@@ -62,9 +58,10 @@ fn certificate(id: NodeId, certificate: &Certificate, now: Timestamp) -> Option<
                 .on(id)
                 .run("conclave cluster client-ca add FILE")
         }
-        _ if *is_automatic => finding(&file, "Automatic renewal is overdue. Look for the reason in the node's log")
-            .on(id)
-            .run("journalctl -u conclave"),
+        _ if *is_automatic => {
+            let message = format!("{file} {}, and its renewal is overdue{}", expiry(expires, now), causes(failures));
+            Finding::new(Check::Certificate, severity, message, "Renewal needs a quorum and a writable disk").on(id)
+        }
         CertificateKind::Node => {
             finding(&file, "Enable automatic renewal").on(id).run("conclave cluster authority import node")
         }
@@ -146,7 +143,7 @@ mod tests {
             (2, 4, true, None),
         ] {
             let server = expiring(CertificateKind::Server, days_left, lifetime, is_automatic);
-            let severity = certificate(NodeId(1), &server, NOW).map(|finding| finding.severity);
+            let severity = certificate(NodeId(1), &server, &[], NOW).map(|finding| finding.severity);
             assert_eq!(severity, expected, "{days_left} of {lifetime} days");
         }
     }
@@ -167,12 +164,11 @@ mod tests {
     }
 
     #[test]
-    fn observed_clients_and_failed_reloads_are_warnings() {
+    fn observed_clients_are_warnings() {
         let mut facts = cluster(3);
         let seen = report(&mut facts, 2);
         (seen.expiring_root, seen.expiring_clients) = (Some(("123456789012".into(), NOW.as_millis() + 1)), 2);
-        seen.tls_reload_failed = true;
-        assert_eq!(found(&facts), ["warning certificate 2", "warning root-certificate", "warning client-certificate"]);
+        assert_eq!(found(&facts), ["warning root-certificate", "warning client-certificate"]);
     }
 
     #[test]

@@ -10,6 +10,8 @@ use crate::format::span;
 const STAGE_LIMIT: Duration = Duration::from_mins(10);
 /// The limit for a node that is catching up without errors. A large state takes a while to transfer.
 const CATCH_UP_LIMIT: Duration = Duration::from_hours(1);
+/// Part of the failure that leaders, including released ones, store for a sealed node.
+const SEALED: &str = "it is sealed";
 
 pub(super) fn in_progress(facts: &ClusterFacts) -> Vec<Finding> {
     facts.joins.iter().map(|it| join(it, facts.now.since(it.since)).on(it.node)).collect()
@@ -18,12 +20,14 @@ pub(super) fn in_progress(facts: &ClusterFacts) -> Vec<Finding> {
 fn join(JoinFacts { node, replaces, stage, failure, .. }: &JoinFacts, elapsed: Duration) -> Finding {
     let limit = if *stage == JoinStage::CatchingUp && failure.is_none() { CATCH_UP_LIMIT } else { STAGE_LIMIT };
     let severity = if elapsed > limit { Severity::Problem } else { Severity::Warning };
-    let (revoke, list) = (format!("conclave cluster join-token revoke {node}"), "conclave cluster join-token list");
+    let revoke = Some(format!("conclave cluster join-token revoke {node}"));
+    let is_sealed = failure.as_ref().is_some_and(|failure| failure.contains(SEALED));
     let (status, action, command) = match stage {
-        JoinStage::Starting => ("waiting for the node to start", "Start it, or cancel the join", revoke.as_str()),
-        JoinStage::CatchingUp => ("catching up", "Wait, or cancel the join", revoke.as_str()),
-        JoinStage::Promoting => ("changing the voters", "Keep the node and a quorum running, and watch the join", list),
-        JoinStage::Revoking => ("being cancelled", "Keep a quorum running, and watch the join", list),
+        JoinStage::Starting if is_sealed => ("waiting for the node", "Unseal it", None),
+        JoinStage::Starting => ("waiting for the node", "Start it, or cancel the join", revoke),
+        JoinStage::CatchingUp => ("catching up", "Wait, or cancel the join", revoke),
+        JoinStage::Promoting => ("changing the voters", "Keep the node and a quorum running", None),
+        JoinStage::Revoking => ("being cancelled", "Keep a quorum running", None),
     };
     let subject = match replaces {
         Some(old) => format!("the replacement of node {old} by node {node}"),
@@ -31,7 +35,7 @@ fn join(JoinFacts { node, replaces, stage, failure, .. }: &JoinFacts, elapsed: D
     };
     let failure = failure.as_ref().map(|failure| format!(": {failure}")).unwrap_or_default();
     let message = format!("{subject} has been {status} for {}{failure}", span(elapsed));
-    Finding::new(Check::Join, severity, message, action).run(command)
+    Finding { command, ..Finding::new(Check::Join, severity, message, action) }
 }
 
 #[cfg(test)]
@@ -68,7 +72,8 @@ mod tests {
     #[test]
     fn only_a_revocable_join_suggests_revoking() {
         assert_eq!(command(&joining(JoinStage::CatchingUp, 0, None)), "conclave cluster join-token revoke 4");
-        assert_eq!(command(&joining(JoinStage::Promoting, 0, None)), "conclave cluster join-token list");
+        assert_eq!(in_progress(&joining(JoinStage::Promoting, 0, None))[0].command, None);
+        assert_eq!(in_progress(&joining(JoinStage::Starting, 0, Some("node 4: it is sealed")))[0].command, None);
     }
 
     #[test]

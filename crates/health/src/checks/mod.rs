@@ -6,11 +6,16 @@ mod availability;
 mod backups;
 mod certificates;
 mod durability;
+pub mod endpoints;
 mod history;
+mod host_names;
 mod joins;
+mod next_start;
 mod paused;
 mod replication;
 mod resources;
+mod rotations;
+mod sealed;
 mod settings;
 mod stored_bytes;
 #[cfg(test)]
@@ -23,9 +28,10 @@ use crate::facts::{ClusterFacts, Member};
 use crate::finding::{Finding, sort};
 use crate::format::host;
 
-pub use self::availability::{has_quorum, no_response};
+pub use self::availability::has_quorum;
 pub use self::certificates::client_certificate;
 pub use self::resources::client_clock;
+pub use self::sealed::explain_seal;
 
 const CHECKS: &[fn(&ClusterFacts) -> Vec<Finding>] = &[
     history::conflict,
@@ -33,6 +39,8 @@ const CHECKS: &[fn(&ClusterFacts) -> Vec<Finding>] = &[
     availability::members,
     availability::network,
     availability::voters,
+    next_start::nodes,
+    next_start::names,
     joins::in_progress,
     durability::lost_data,
     durability::checkpoints,
@@ -53,6 +61,7 @@ const CHECKS: &[fn(&ClusterFacts) -> Vec<Finding>] = &[
     resources::keys,
     certificates::nodes,
     certificates::clients,
+    host_names::missing,
     audit::trails,
     audit::integrity,
     audit::sinks,
@@ -60,6 +69,7 @@ const CHECKS: &[fn(&ClusterFacts) -> Vec<Finding>] = &[
     settings::unapplied,
     backups::schedule,
     backups::destination,
+    rotations::failing,
     alarms::undelivered,
 ];
 

@@ -24,7 +24,14 @@ pub(super) const fn describe(facts: &ClusterFacts) -> &'static str {
 /// Removes the findings about work that is not allowed to run, because their advice would not help.
 pub(super) fn omit_consequences(facts: &ClusterFacts, findings: &mut Vec<Finding>) {
     let omitted: &[Check] = if facts.is_drill {
-        &[Check::Backup, Check::AuditSink, Check::BackupSchedule, Check::BackupDestination, Check::Alarms]
+        &[
+            Check::Backup,
+            Check::AuditSink,
+            Check::BackupSchedule,
+            Check::BackupDestination,
+            Check::Alarms,
+            Check::Rotation,
+        ]
     } else if facts.defers_backups {
         &[Check::Backup, Check::AuditSink]
     } else {

@@ -21,6 +21,12 @@ const MAX_MARKER_BYTES: u64 = 8 << 10;
 /// The PIN rejections known to this process.
 pub(super) static REJECTED_PINS: RejectedPins = RejectedPins { known: Mutex::new(BTreeMap::new()) };
 
+/// Returns the state of each PIN file when its token last accepted it in this process.
+pub(super) fn accepted_pins() -> MutexGuard<'static, BTreeMap<PinId, PinState>> {
+    static ACCEPTED: Mutex<BTreeMap<PinId, PinState>> = Mutex::new(BTreeMap::new());
+    ACCEPTED.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
 /// A PIN file's metadata. It changes when the file is replaced or written, or its mode changes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct PinState(String);

@@ -8,10 +8,11 @@ use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant, SystemTime};
 
-use ::health::{AuditFacts, Disk, NodeReport, RepairFacts, SinkFacts};
+use ::health::{AuditFacts, Disk, NextStart, NodeReport, RepairFacts, SinkFacts};
 use audit::Trail;
 use files::validity::seconds;
 use net::ClientIdentity;
+use tokio::sync::watch::Receiver;
 
 use super::Readiness;
 use super::disk::slow_sync;
@@ -31,9 +32,17 @@ const EVICTION_PERIOD: Duration = Duration::from_mins(10);
 const REPAIR_PERIOD: Duration = Duration::from_hours(7 * 24);
 
 /// Registers this node's report with the replica, and keeps it up to date until the process exits.
-pub(crate) async fn publish(metrics: &Arc<Metrics>, readiness: &Arc<Readiness>) {
-    let reporter =
-        Arc::new(Reporter { metrics: metrics.clone(), readiness: readiness.clone(), sampled: Mutex::default() });
+pub(crate) async fn publish(
+    metrics: &Arc<Metrics>,
+    readiness: &Arc<Readiness>,
+    next_start: Receiver<Option<NextStart>>,
+) {
+    let reporter = Arc::new(Reporter {
+        metrics: metrics.clone(),
+        readiness: readiness.clone(),
+        next_start,
+        sampled: Mutex::default(),
+    });
     let history = reporter.clone().sample(History::default()).await;
     // The reporter owns the replica.
     let weak = Arc::downgrade(&reporter);
@@ -51,6 +60,7 @@ pub(crate) async fn publish(metrics: &Arc<Metrics>, readiness: &Arc<Readiness>) 
 struct Reporter {
     metrics: Arc<Metrics>,
     readiness: Arc<Readiness>,
+    next_start: Receiver<Option<NextStart>>,
     /// The sampled fields of the report, and when they were sampled.
     sampled: Mutex<Option<(Instant, NodeReport)>>,
 }
@@ -72,6 +82,7 @@ impl Reporter {
         let sources = &self.metrics.sources;
         let replica = sources.service.replica();
         let (expiring_root, expiring_clients) = expiring_clients(sources);
+        let last_check = sources.certificates.last_check().clone();
         let unreachable = replica.links().into_iter().filter(|(_, link)| link.is_none());
         NodeReport {
             disk: sampled.disk.filter(|_| is_fresh),
@@ -82,6 +93,9 @@ impl Reporter {
             differing_peers: replica.differing_members().into_iter().map(|id| id.0).collect(),
             certificates: sources.certificates.health_facts(),
             tls_reload_failed: sources.certificates.has_reload_failed(),
+            certificate_failures: last_check.failures,
+            hosts: last_check.hosts,
+            next_start: self.next_start.borrow().clone(),
             expiring_root,
             expiring_clients,
             audit: AuditFacts { failure: sources.trail.ready().err().map(|it| it.to_string()), ..sampled.audit },

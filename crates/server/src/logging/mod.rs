@@ -2,6 +2,7 @@
 
 pub(crate) mod filter;
 
+use std::cell::Cell;
 use std::io;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -16,18 +17,24 @@ use crate::config::LogFormat;
 /// Set when Raft is stopped during an orderly shutdown.
 pub(crate) static RAFT_IS_STOPPED: AtomicBool = AtomicBool::new(false);
 
+thread_local! {
+    /// Set on a thread that repeats the startup checks, whose warnings have already been logged.
+    pub(crate) static THREAD_IS_MUTED: Cell<bool> = const { Cell::new(false) };
+}
+
 pub(crate) fn log_to_stderr(format: LogFormat, filter: EnvFilter) {
     let lines = tracing_subscriber::fmt().with_env_filter(filter).with_writer(io::stderr);
     // This fails only if the process already has a subscriber.
     let _installed = match format {
-        LogFormat::Text => lines.with_ansi(false).finish().with(until_raft_stops()).try_init(),
-        LogFormat::Json => lines.json().finish().with(until_raft_stops()).try_init(),
+        LogFormat::Text => lines.with_ansi(false).finish().with(suppression()).try_init(),
+        LogFormat::Json => lines.json().finish().with(suppression()).try_init(),
     };
 }
 
-/// Suppresses openraft's log events after Raft has stopped, because it logs every later call as an error.
-fn until_raft_stops<S: Subscriber>() -> impl Layer<S> {
+/// Suppresses muted threads, and openraft after Raft has stopped, because it logs every later call as an error.
+fn suppression<S: Subscriber>() -> impl Layer<S> {
     dynamic_filter_fn(|event: &Metadata<'_>, _: &LogContext<'_, S>| {
-        !RAFT_IS_STOPPED.load(Ordering::Relaxed) || !event.target().starts_with("openraft")
+        let is_stopped_raft = RAFT_IS_STOPPED.load(Ordering::Relaxed) && event.target().starts_with("openraft");
+        !is_stopped_raft && !THREAD_IS_MUTED.get()
     })
 }

@@ -53,7 +53,7 @@ mod tests {
     fn every_check_is_exported_without_messages() {
         let sealed = Endpoint { address: "private-host:1".to_owned(), node: None, failure: EndpointFailure::Sealed };
         let sheet = MetricSet::new();
-        export(&sheet, &::health::no_response(&[sealed.clone(), sealed]));
+        export(&sheet, &::health::endpoints::no_response(&[sealed.clone(), sealed]));
         let text = sheet.text();
         assert!(text.contains("\nconclave_health_problems{check=\"sealed\"} 2\n"), "{text}");
         assert_eq!(text.matches("{check=").count(), 3 * Check::ALL.len());

@@ -10,6 +10,7 @@ use types::NodeId;
 
 use super::bootstrap;
 use super::validation::Prepared;
+use crate::config::Config;
 use crate::listeners::{CLIENT_PORT, METRICS_PORT, PEER_PORT, bind, console};
 use crate::seal::sealed;
 
@@ -39,13 +40,18 @@ pub(crate) async fn run(prepared: Prepared, levels: Levels) -> anyhow::Result<Ch
         Err(reason) => ensure!(sealed::needs_an_operator(&config)?, "the node would stay sealed: {reason}"),
     }
     warnings.extend(keeper.certificates().expiry_warnings(SystemTime::now()));
-    let ports = [(CLIENT_PORT, config.client.listen), (PEER_PORT, config.peer.listen)];
-    let metrics = config.metrics.listen.map(|address| (METRICS_PORT, address));
-    let console = config.console.as_ref().map(|console| (console::NAME, console.listen));
-    for (name, address) in ports.into_iter().chain(metrics).chain(console) {
+    for (name, address) in ports(&config) {
         warnings.extend(in_use(name, address)?);
     }
     Ok(CheckReport { node: config.node.id, warnings, level, levels })
+}
+
+/// Returns the name and address of each listener.
+pub(crate) fn ports(config: &Config) -> Vec<(&'static str, SocketAddr)> {
+    let ports = [(CLIENT_PORT, config.client.listen), (PEER_PORT, config.peer.listen)];
+    let metrics = config.metrics.listen.map(|address| (METRICS_PORT, address));
+    let console = config.console.as_ref().map(|console| (console::NAME, console.listen));
+    ports.into_iter().chain(metrics).chain(console).collect()
 }
 
 /// Binds a port and releases it. Returns a warning if the port is in use, possibly by this node.

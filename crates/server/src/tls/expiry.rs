@@ -6,7 +6,7 @@
 use std::ops::RangeInclusive;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::{Duration, SystemTime};
 
 use ::health::CertificateKind;
@@ -73,11 +73,24 @@ pub(crate) struct Certificates {
     all: Mutex<Arc<[Certificate]>>,
     /// Whether a changed file could not be loaded.
     reload_failed: AtomicBool,
+    last_check: Mutex<LastCheck>,
     /// The client port's statistics. Unset until it is serving.
     clients: OnceLock<Arc<ListenerStats>>,
 }
 
+/// The result of the last attempt to reload and renew the certificates.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct LastCheck {
+    /// The host names in the client port's certificate.
+    pub(crate) hosts: Vec<String>,
+    pub(crate) failures: Vec<String>,
+}
+
 impl Certificates {
+    pub(crate) fn last_check(&self) -> MutexGuard<'_, LastCheck> {
+        self.last_check.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     /// Replaces the set of monitored certificates.
     pub(crate) fn update(&self, all: Vec<Certificate>, reload_failed: bool) {
         *self.all.lock().unwrap_or_else(PoisonError::into_inner) = all.into();

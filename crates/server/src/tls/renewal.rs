@@ -22,7 +22,7 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::Mutex;
 use types::{Timestamp, limits};
 
-use super::expiry::{Certificate, Certificates, RenewalMethod};
+use super::expiry::{Certificate, Certificates, LastCheck, RenewalMethod};
 use super::renewal_schedule::{RenewalSchedule, validity};
 use super::{Authorities, Tls, TlsFiles, pem_bundle};
 use crate::clock::NodeClock;
@@ -48,15 +48,13 @@ pub(crate) struct CertificateRenewer {
     /// `None` while the node is sealed.
     replica: Option<Replica>,
     certificates: Arc<Certificates>,
-    /// The failures of the last check, so that each is logged only once.
-    failures: Vec<String>,
 }
 
 impl CertificateRenewer {
     /// Loads the node's certificates and CAs.
     pub(crate) fn read(config: &Arc<Config>) -> anyhow::Result<Self> {
         let (files, config) = (TlsFiles::read(config)?, config.clone());
-        let keeper = Self { config, files, replica: None, certificates: Arc::default(), failures: Vec::new() };
+        let keeper = Self { config, files, replica: None, certificates: Arc::default() };
         keeper.publish(false)?;
         Ok(keeper)
     }
@@ -94,7 +92,7 @@ impl CertificateRenewer {
     pub(crate) fn unseal(&mut self, replica: &Replica, now: SystemTime) -> Arc<Certificates> {
         self.replica = Some(replica.clone());
         let failures = self.check_locally(now);
-        self.log_new_failures(failures);
+        self.finish_check(failures);
         self.certificates.clone()
     }
 
@@ -116,7 +114,7 @@ impl CertificateRenewer {
             let reported = self.report(&replica, now).await;
             failures.extend(failure("cannot report this node's certificates to the cluster", reported));
         }
-        self.log_new_failures(failures);
+        self.finish_check(failures);
     }
 
     /// Runs the local steps and returns any errors.
@@ -147,11 +145,15 @@ impl CertificateRenewer {
         self.files.set_client_cas(trusted)
     }
 
-    fn log_new_failures(&mut self, failures: Vec<String>) {
-        for failure in failures.iter().filter(|failure| !self.failures.contains(failure)) {
+    /// Publishes the result of a check, and logs each failure once.
+    fn finish_check(&self, failures: Vec<String>) {
+        let known = self.certificates.last_check().failures.clone();
+        for failure in failures.iter().filter(|failure| !known.contains(failure)) {
             tracing::error!("{failure}");
         }
-        self.failures = failures;
+        let hosts =
+            pki::hosts(&self.files.key_pair_in_use(AuthorityRole::Server).pair().certificate).unwrap_or_default();
+        *self.certificates.last_check() = LastCheck { hosts, failures };
     }
 
     fn state(&self) -> Option<State> {

@@ -65,11 +65,10 @@ pub(super) async fn node_at(address: &str, connection: &Connection) -> anyhow::R
     })
 }
 
-/// Returns the client addresses and IDs of the members that the listed nodes know, even if those are sealed. A sealed
-/// node names other members only to root, and responds only to callers with a client certificate.
-pub(super) async fn known_members(connection: &Connection) -> Vec<(String, types::NodeId)> {
-    let Ok(mut nodes) = Nodes::of(connection) else { return Vec::new() };
-    nodes.discover().await.into_iter().filter_map(|node| Some((node.address, types::NodeId(node.id?)))).collect()
+/// Returns the seal status of the node at `address`. A sealed node responds only to callers with a client certificate,
+/// and gives its reason and the other members only to root.
+pub(super) async fn status_at(address: &str, connection: &Connection) -> Option<pb::SealStatusResponse> {
+    Nodes::only_at(address, connection).ok()?.query_all().await.pop()?.status.ok()
 }
 
 async fn provider(command: ProviderCommand, output: Output) -> anyhow::Result<()> {

@@ -59,7 +59,7 @@ const AUTO_UNSEAL_INTERVAL: Duration = Duration::from_secs(2);
 /// The minimum duration of a failed unseal request, to slow down guessing.
 const MIN_FAILURE_DURATION: Duration = Duration::from_secs(1);
 
-const SEALED_BY_OPERATOR: &str = "an operator has sealed the node";
+const SEALED_BY_OPERATOR: &str = ::health::SealFacts::BY_OPERATOR;
 const NO_PEER: &str =
     "no peers are known yet: unseal the node manually once, and it will ask its peers on later starts";
 

@@ -1,6 +1,7 @@
 //! Collects the facts for the health checks, which the `health` crate evaluates.
 
 mod alarms;
+mod rotations;
 
 use ::health::{
     BackupFacts, ClockOffset, ClusterFacts, Finding, JoinFacts, JoinStage, Member, NodeReport, NodeState, Running,
@@ -28,9 +29,12 @@ pub struct HealthOutput {
     /// True if that node can reach a leader and a majority of the voters.
     pub quorum: bool,
     pub findings: Vec<Finding>,
+    /// The client address of each member, and of each node that is about to become one.
+    pub endpoints: Vec<(NodeId, String)>,
 }
 
 struct FindingFields<'a>(&'a Finding);
+struct EndpointFields<'a>(NodeId, &'a String);
 
 responses! {
     HealthOutput: |output| {
@@ -38,6 +42,11 @@ responses! {
         "CheckedMs": output.checked.as_millis(),
         "Quorum": output.quorum,
         "Findings": Entries(&output.findings, |finding, to| to(Value::Object(&FindingFields(finding)))),
+        "Endpoints": Entries(&output.endpoints, |it, to| to(Value::Object(&EndpointFields(it.0, &it.1)))),
+    }
+    EndpointFields<'_>: |endpoint| {
+        "Node": endpoint.0,
+        "Address": *endpoint.1,
     }
     FindingFields<'_>: |finding| {
         "Check": finding.0.check,
@@ -77,7 +86,8 @@ impl Service {
         let members = members?;
         let (published, now) = (replica.local_state(), self.pipeline.clock.now());
         let state = published.state.clone();
-        let alarms = tasks::blocking(move || alarms::undelivered(&state, now)).await;
+        let counted = tasks::blocking(move || (alarms::undelivered(&state, now), rotations::failing(&state))).await;
+        let (alarms, rotations) = counted.map_err(|_| ErrorCode::InternalService)?;
         let facts = ClusterFacts {
             now,
             members,
@@ -94,13 +104,20 @@ impl Service {
                 failure: status.failure.map(|failure| failure.to_string()),
                 is_overdue: status.overdue,
             }),
-            alarms: alarms.map_err(|_| ErrorCode::InternalService)?,
+            alarms,
+            rotations,
             settings,
             log_time: published.state.time(),
             storage: Some(storage_facts(replica)),
         };
         let (quorum, findings) = (::health::has_quorum(&facts), ::health::evaluate(&facts));
-        Ok(HealthOutput { node: replica.id(), checked: now, quorum, findings })
+        Ok(HealthOutput {
+            node: replica.id(),
+            checked: now,
+            quorum,
+            findings,
+            endpoints: endpoints(replica, &published.state),
+        })
     }
 }
 
@@ -120,6 +137,12 @@ async fn probe_members(replica: &Replica) -> Result<Vec<Member>, ApiError> {
         state: node_state(probe),
     });
     Ok(members.collect())
+}
+
+fn endpoints(replica: &Replica, state: &state::State) -> Vec<(NodeId, String)> {
+    let starting = state.joins().filter(|join| join.stage == state::JoinStage::Starting);
+    let starting = starting.filter_map(|join| Some((join.node, join.member.as_ref()?.client_address.to_string())));
+    replica.members().into_iter().map(|(id, member)| (id, member.client_address)).chain(starting).collect()
 }
 
 fn storage_facts(replica: &Replica) -> StorageFacts {

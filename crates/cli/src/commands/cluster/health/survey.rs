@@ -1,0 +1,206 @@
+//! Asks the configured endpoints and every member's client port, and combines the responses.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use ::health::{Check, Endpoint, EndpointFailure, Finding, SealFacts, endpoints};
+use futures_util::StreamExt;
+use futures_util::stream::FuturesUnordered;
+use proto::cluster::v1::{ProviderKind, SealStatusResponse};
+use types::NodeId;
+
+use super::view::{View, endpoint_failure, view};
+use crate::commands::{connect, seal};
+use crate::connection::Connection;
+
+/// Timeout for one endpoint. A node needs up to five seconds if there is no quorum and some members do not respond.
+const TIMEOUT: Duration = Duration::from_secs(12);
+/// No more members are discovered beyond this number of endpoints.
+const MAX_ENDPOINTS: usize = 64;
+
+/// The endpoints, by address.
+pub(super) struct Survey(BTreeMap<String, Target>);
+
+#[derive(Default)]
+struct Target {
+    /// Whether the address is one of the configured endpoints.
+    is_listed: bool,
+    /// The member that advertises the address.
+    member: Option<NodeId>,
+    /// `None` while the request is in flight.
+    response: Option<Response>,
+}
+
+enum Response {
+    View(View),
+    /// Includes the seal status if the node is sealed and has reported it.
+    Failed(EndpointFailure, Option<SealStatusResponse>),
+    /// An error that is not about the cluster's health, such as a denied request.
+    Refused(anyhow::Error),
+}
+
+impl Survey {
+    pub(super) async fn run(connection: &Connection) -> anyhow::Result<Self> {
+        // Rejects unusable settings, including an empty list of endpoints.
+        connect(connection)?;
+        let listed = connection.endpoints_and_ca()?.0.split(',').map(str::trim).filter(|address| !address.is_empty());
+        let mut survey =
+            Self(listed.map(|it| (it.to_owned(), Target { is_listed: true, ..Target::default() })).collect());
+        let request = |address: String| async move { (Box::pin(ask(&address, connection)).await, address) };
+        let mut pending: FuturesUnordered<_> = survey.0.keys().cloned().map(request).collect();
+        while !survey.is_complete()
+            && let Some((response, address)) = pending.next().await
+        {
+            for (id, address) in response.members() {
+                if !survey.0.contains_key(&address) && survey.0.len() < MAX_ENDPOINTS {
+                    survey.0.insert(address.clone(), Target::default());
+                    pending.push(request(address.clone()));
+                }
+                survey.0.entry(address).and_modify(|target| target.member = Some(NodeId(id)));
+            }
+            survey.0.entry(address).or_default().response = Some(response);
+            survey.trust_best_membership();
+        }
+        Ok(survey)
+    }
+
+    /// Returns the node whose findings are reported.
+    pub(super) fn reporting_node(&self) -> Option<u64> {
+        self.best()?.node
+    }
+
+    /// Returns the configured endpoints and the members' client addresses.
+    pub(super) fn endpoints(&self) -> impl Iterator<Item = (&String, Option<NodeId>)> {
+        self.current().map(|(address, target)| (address, target.node()))
+    }
+
+    /// # Errors
+    /// Returns a node's refusal if no other node has run the checks.
+    pub(super) fn into_findings(mut self, is_client_expired: bool) -> anyhow::Result<Vec<Finding>> {
+        let mut failed: Vec<Endpoint> =
+            self.current().filter_map(|(address, target)| target.failure(address)).collect();
+        let mut findings = if let Some(best) = self.best() {
+            let is_direct = self.0.values().any(|target| target.is_listed && target.member.is_some());
+            let unusable =
+                failed.iter().filter_map(|endpoint| endpoints::unusable(endpoint, &best.findings, is_direct));
+            best.findings.iter().cloned().chain(unusable).collect()
+        } else {
+            let is_refusal = |response: &mut Response| matches!(response, Response::Refused(_));
+            if is_client_expired {
+                // Nodes close the connection of such a client, which makes them look stopped.
+                failed.retain(|it| matches!(it.failure, EndpointFailure::Sealed | EndpointFailure::Expired));
+            } else if let Some(Response::Refused(error)) =
+                self.0.values_mut().find_map(|it| it.response.take_if(is_refusal))
+            {
+                return Err(error);
+            }
+            endpoints::no_response(&failed)
+        };
+        self.0.values().filter_map(Target::responder).for_each(|node| endpoints::note_running(&mut findings, node));
+        for finding in findings.iter_mut().filter(|finding| finding.is(Check::Sealed) || finding.is(Check::Join)) {
+            let mut targets = self.0.iter().filter(|(_, target)| target.responder() == finding.node);
+            if let Some(seal) = targets.find_map(|(address, target)| target.seal(address)) {
+                *finding = ::health::explain_seal(finding, &seal);
+            }
+        }
+        Ok(findings)
+    }
+
+    /// Prefers a configured endpoint, and then a node that sees a quorum.
+    fn best(&self) -> Option<&View> {
+        let views = self.0.values().filter_map(|target| match &target.response {
+            Some(Response::View(view)) => Some((target.is_listed, view)),
+            _ => None,
+        });
+        let unreachable = |view: &View| view.findings.iter().filter(|finding| finding.is(Check::NodeDown)).count();
+        views.min_by_key(|(is_listed, view)| (!is_listed, !view.has_quorum, unreachable(view))).map(|(_, view)| view)
+    }
+
+    /// Discards the outdated memberships of sealed and isolated nodes.
+    fn trust_best_membership(&mut self) {
+        let Some(members) = self.best().map(|best| best.endpoints.clone()).filter(|it| !it.is_empty()) else { return };
+        for (address, target) in &mut self.0 {
+            // A replacement has a higher ID than the node whose address it takes over.
+            target.member = members.iter().filter(|it| it.address == *address).map(|it| NodeId(it.node)).max();
+        }
+    }
+
+    fn current(&self) -> impl Iterator<Item = (&String, &Target)> {
+        self.0.iter().filter(|(_, target)| target.is_listed || target.member.is_some())
+    }
+
+    /// Returns whether the remaining requests would only time out on nodes that are known to be down.
+    fn is_complete(&self) -> bool {
+        let Some(best) = self.best() else { return false };
+        self.current().filter(|(_, target)| target.response.is_none()).all(|(_, target)| {
+            let is_sealed = best
+                .findings
+                .iter()
+                .any(|finding| finding.is(Check::Sealed) && target.member.is_none_or(|id| finding.node == Some(id)));
+            (best.has_quorum || !target.is_listed)
+                && !is_sealed
+                && endpoints::is_explained(&best.findings, target.member)
+        })
+    }
+}
+
+impl Target {
+    /// Returns the node that has identified itself at this address.
+    fn responder(&self) -> Option<NodeId> {
+        match self.response.as_ref()? {
+            Response::View(view) => view.node.map(NodeId),
+            Response::Failed(_, status) => status.as_ref().map(|status| NodeId(status.node)),
+            Response::Refused(_) => None,
+        }
+    }
+
+    fn node(&self) -> Option<NodeId> {
+        self.responder().or(self.member)
+    }
+
+    fn failure(&self, address: &str) -> Option<Endpoint> {
+        let failure = match self.response.as_ref()? {
+            Response::View(_) => return None,
+            Response::Failed(failure, _) => failure.clone(),
+            Response::Refused(error) => EndpointFailure::Unavailable(format!("{error:#}")),
+        };
+        Some(Endpoint { address: address.to_owned(), node: self.node(), failure })
+    }
+
+    fn seal(&self, address: &str) -> Option<SealFacts> {
+        let Some(Response::Failed(_, Some(status))) = &self.response else { return None };
+        let has = |kind| status.providers.iter().any(|provider| provider.kind() == kind);
+        (!status.why.is_empty()).then(|| SealFacts {
+            address: address.to_owned(),
+            reason: status.why.clone(),
+            has_unattended: has(ProviderKind::Keyfile) || has(ProviderKind::Pkcs11),
+            has_passphrase: has(ProviderKind::Passphrase),
+            has_shares: has(ProviderKind::Shamir),
+        })
+    }
+}
+
+impl Response {
+    fn members(&self) -> Vec<(u64, String)> {
+        match self {
+            Self::View(view) => view.endpoints.iter().map(|it| (it.node, it.address.clone())).collect(),
+            Self::Failed(_, Some(status)) => status.members.iter().map(|it| (it.id, it.address.clone())).collect(),
+            Self::Failed(_, None) | Self::Refused(_) => Vec::new(),
+        }
+    }
+}
+
+async fn ask(address: &str, connection: &Connection) -> Response {
+    let client = match connect(&Connection { endpoints: Some(address.to_owned()), ..connection.clone() }) {
+        Ok(client) => client.with_deadline(TIMEOUT),
+        Err(error) => return Response::Failed(EndpointFailure::Unreachable(format!("{error:#}")), None),
+    };
+    match Box::pin(view(&client)).await.map_err(endpoint_failure) {
+        Ok(view) => Response::View(view),
+        Err(Ok(failure @ EndpointFailure::Sealed)) => {
+            Response::Failed(failure, seal::status_at(address, connection).await.filter(|status| status.sealed))
+        }
+        Err(Ok(failure)) => Response::Failed(failure, None),
+        Err(Err(refusal)) => Response::Refused(refusal.into()),
+    }
+}

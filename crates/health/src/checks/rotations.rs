@@ -1,0 +1,47 @@
+//! Checks that secrets are rotated.
+//!
+//! Findings carry only counts: the permission to describe the cluster does not include listing secrets. A tenant's
+//! failure is only a warning, so that no tenant can make the cluster unhealthy.
+
+use types::shell::quoted;
+
+use crate::facts::{ClusterFacts, RotationFacts};
+use crate::finding::{Check, Finding};
+use crate::format::count;
+
+pub(super) fn failing(facts: &ClusterFacts) -> Vec<Finding> {
+    let RotationFacts { failed, retrying, tenants } = &facts.rotations;
+    let failed = failed.iter().map(|(region, secrets)| {
+        let message = format!("the latest rotation of {} in {region} failed", count(*secrets, "secret"));
+        let region = quoted(region);
+        let action = format!(
+            "Find each secret with `conclave audit lookup --event RotationFailed --region {region}`, fix the cause \
+             that `conclave secret rotation NAME --region {region}` shows, and retry"
+        );
+        Finding::problem(Check::Rotation, message, action)
+            .run(format!("conclave secret rotation NAME --retry --region {region}"))
+    });
+    let retrying = (*retrying > 0).then(|| {
+        let message = format!("the rotation of {} is being retried after an error", count(*retrying, "secret"));
+        Finding::warning(Check::Rotation, message, "Check the rotators and their target systems")
+    });
+    let tenants = (*tenants > 0).then(|| {
+        let message = format!("the latest rotation of {} in other accounts failed", count(*tenants, "secret"));
+        Finding::warning(Check::Rotation, message, "Check that the [rotation] settings allow their target systems")
+    });
+    failed.chain(retrying).chain(tenants).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::checks::testing::{cluster, found};
+
+    #[test]
+    fn retries_and_tenants_cannot_make_the_cluster_unhealthy() {
+        let mut facts = cluster(3);
+        (facts.rotations.retrying, facts.rotations.tenants) = (1, 9);
+        assert_eq!(found(&facts), ["warning rotation", "warning rotation"]);
+        facts.rotations.failed.insert("eu-west-1".to_owned(), 1);
+        assert_eq!(found(&facts)[0], "problem rotation");
+    }
+}
