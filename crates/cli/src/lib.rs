@@ -8,6 +8,7 @@ mod commands;
 mod connection;
 mod error;
 mod input;
+mod interrupt;
 pub mod output;
 mod parser;
 mod prompt;
@@ -30,6 +31,7 @@ pub use crate::commands::restore::{EnteredCredential, RestoreArgs};
 pub use crate::commands::run::is_run_command;
 pub use crate::commands::server::ServerArgs;
 pub use crate::commands::{install, operator, provision};
+pub use crate::interrupt::ScratchDir;
 
 /// Unseals a node's barrier key terms, given the path of its configuration file. Uses only providers that need no
 /// operator input. Also returns the node's audit retention in days.

@@ -13,6 +13,7 @@ use zeroize::{Zeroize, Zeroizing};
 use crate::output::{stdio, warn};
 
 pub(crate) use self::shares::ShareReader;
+pub(crate) use self::terminal::{on_continue, on_interrupt};
 
 const MAX_LINE_BYTES: u64 = 4 << 10;
 /// The byte-order mark.

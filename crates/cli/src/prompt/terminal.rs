@@ -8,9 +8,9 @@ use std::io::{self, Write};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use rustix::termios::{LocalModes, OptionalActions, SpecialCodeIndex, Termios, tcgetattr, tcsetattr};
-use tokio::signal::unix::{Signal, SignalKind, signal};
 use zeroize::{Zeroize, Zeroizing};
 
+use crate::interrupt::watch_signals;
 use crate::output::stdio;
 
 /// The terminal settings from before the first prompt, or `None` while echo is enabled.
@@ -18,12 +18,6 @@ static SAVED_SETTINGS: Mutex<Option<Termios>> = Mutex::new(None);
 
 /// The message to print if the command is interrupted.
 static INTERRUPT_MESSAGE: Mutex<Option<String>> = Mutex::new(None);
-
-/// The signals that terminate a command, including Ctrl-C.
-const TERMINATION_SIGNALS: [SignalKind; 4] =
-    [SignalKind::interrupt(), SignalKind::terminate(), SignalKind::hangup(), SignalKind::quit()];
-/// By shell convention, a process killed by a signal exits with this value plus the signal number.
-const SIGNAL_EXIT_BASE: i32 = 128;
 
 const DELETE: u8 = 0x7f;
 const BACKSPACE: u8 = 0x08;
@@ -75,34 +69,19 @@ fn without_echo(before: &Termios) -> Termios {
     hidden
 }
 
-/// Installs signal handlers that restore the terminal before exiting, and disable echo again after Ctrl-Z and `fg`.
-fn watch_signals() -> io::Result<()> {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_io().build()?;
-    let entered = runtime.enter();
-    let ending = TERMINATION_SIGNALS.map(|kind| signal(kind).map(|signal| (kind, signal)));
-    let ending = ending.into_iter().collect::<io::Result<Vec<(SignalKind, Signal)>>>()?;
-    let mut continued = signal(SignalKind::from_raw(rustix::process::Signal::CONT.as_raw()))?;
-    drop(entered);
-    std::thread::Builder::new().name("terminal".to_owned()).spawn(move || {
-        runtime.block_on(async move {
-            for (kind, mut signal) in ending {
-                tokio::spawn(async move {
-                    signal.recv().await;
-                    restore_echo();
-                    if let Some(words) = INTERRUPT_MESSAGE.lock().unwrap_or_else(PoisonError::into_inner).take() {
-                        let _gone = write_prompt(&format!("\n{words}\n"));
-                    }
-                    std::process::exit(SIGNAL_EXIT_BASE + kind.as_raw_value());
-                });
-            }
-            while continued.recv().await.is_some() {
-                if let Some(before) = &*lock() {
-                    let _gone = tcsetattr(io::stdin(), OptionalActions::Now, &without_echo(before));
-                }
-            }
-        });
-    })?;
-    Ok(())
+/// Restores the terminal before the process exits on a signal.
+pub(crate) fn on_interrupt() {
+    restore_echo();
+    if let Some(words) = INTERRUPT_MESSAGE.lock().unwrap_or_else(PoisonError::into_inner).take() {
+        let _gone = write_prompt(&format!("\n{words}\n"));
+    }
+}
+
+/// Disables echo again after Ctrl-Z and `fg`.
+pub(crate) fn on_continue() {
+    if let Some(before) = &*lock() {
+        let _gone = tcsetattr(io::stdin(), OptionalActions::Now, &without_echo(before));
+    }
 }
 
 /// Prompts for a hidden line of at most `most` bytes. Returns `None` for Ctrl-D on an empty line.

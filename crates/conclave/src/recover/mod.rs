@@ -12,17 +12,16 @@ use std::path::Path;
 use std::sync::Arc;
 
 use anyhow::{Context, bail, ensure};
-use cli::RecoverArgs;
 use cli::keyring::unseal_node;
 use cli::output::progress::Progress;
 use cli::output::{Output, warn};
+use cli::{RecoverArgs, ScratchDir};
 use consensus::{Clock, RecoveryDir, RecoveryPlan, StoredNode, Surveyor};
 use key_service::{Barrier, Keyring, RootKeyProvider};
 use serde::{Deserialize, Serialize};
 use server::{AUDIT_DIR, StoppedNode, SystemClock};
 use state::{Levels, Lineage, RestoreParams, State};
 use storage::Head;
-use tempfile::TempDir;
 use types::NodeId;
 
 use crate::install::directories::Owner;
@@ -140,8 +139,8 @@ impl Keys {
 }
 
 /// Creates a directory for the encrypted copy of a node's data.
-pub(crate) fn scratch() -> anyhow::Result<TempDir> {
-    TempDir::with_prefix("conclave-read-").context("cannot create a temporary directory: set TMPDIR")
+pub(crate) fn scratch() -> anyhow::Result<ScratchDir> {
+    ScratchDir::new("conclave-read-")
 }
 
 /// Returns a checksum of the options that revoke credentials, or 0 without them. It is mixed into the printed code, so

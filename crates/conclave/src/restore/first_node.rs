@@ -6,15 +6,14 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use anyhow::Context;
-use cli::RestoreArgs;
 use cli::operator::{NodeAddresses, NodeOptions, RestoredFiles, Tuning, bracketed, regions, write_restored};
+use cli::{RestoreArgs, ScratchDir};
 use consensus::{Clock, Member, OpenedAuthority, PriorMembership, create_first_node, trusted_authorities};
 use key_service::pkcs11::Token;
 use key_service::{Barrier, Keyfile, Keyring, SealedKind};
 use net::pki::{CertificateAndKey, CertificateAuthority};
 use server::SystemClock;
 use state::{Authority, AuthorityRole, Level, Lineage, RestoreParams, State};
-use tempfile::TempDir;
 use types::{ClusterId, NodeId};
 
 use super::audit_trail::AuditRestore;
@@ -41,7 +40,7 @@ pub(super) struct RestoredCluster {
     pub(super) has_new_authority: bool,
     audit: Arc<AuditRestore>,
     /// Holds a clone's keyfile until it has been copied to the node.
-    _keyfile_dir: Option<TempDir>,
+    _keyfile_dir: Option<ScratchDir>,
 }
 
 /// The ID and paths of the node that was written.
@@ -108,7 +107,7 @@ impl RestoredCluster {
         state: &State,
         mut clients: ClientCas,
     ) -> anyhow::Result<Self> {
-        let keyfile_dir = TempDir::with_prefix("conclave-clone-").context("cannot create a temporary directory")?;
+        let keyfile_dir = ScratchDir::new("conclave-clone-")?;
         let keyfile = Keyfile::create(keyfile_dir.path().join("root.keyfile"))?;
         // After a rotation, clients no longer accept a server certificate from the client CA.
         clients.authority = clients.authority.filter(|_| !has_rotated_server_ca(state));

@@ -71,7 +71,7 @@ async fn restore(args: &RestoreArgs, output: Output) -> anyhow::Result<()> {
         ClientCas::find(args, &state)?;
         drop(progress);
         states.passed_over.iter().for_each(|reason| warn(&format!("skipped {reason}")));
-        return rehearsal::run(args, &states, &state, output).await;
+        return Box::pin(rehearsal::run(args, &states, &state, output)).await;
     }
     if args.check {
         summary.blockers = Box::pin(prepare(args, &sources, &states, state)).await?.blockers;

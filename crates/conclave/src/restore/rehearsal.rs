@@ -9,15 +9,14 @@ use std::process::Stdio;
 use std::time::{Duration, Instant, SystemTime};
 
 use anyhow::Context;
-use cli::RestoreArgs;
 use cli::output::Output;
+use cli::{RestoreArgs, ScratchDir};
 use client::{AttemptError, Client, ErrorCode, GetSecretValue, Why};
 use consensus::trusted_authorities;
 use net::pki::CertificateAuthority;
 use serde_json::json;
 use state::{AuthorityRole, CertificateName, KeyState, Secret, SecretUid, State};
 use tokio::process::{Child, Command};
-use tokio::signal::unix::{SignalKind, signal};
 use types::StagingLabel;
 
 use super::client_cas::ClientCas;
@@ -31,7 +30,6 @@ const CURRENT_EXE: &str = "/proc/self/exe";
 /// How long the node may take to become ready. It must first load the whole state.
 const START_TIMEOUT: Duration = Duration::from_mins(10);
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
-const INTERRUPTED_MESSAGE: &str = "the rehearsal was interrupted, and its files were removed";
 /// The number of characters from the end of the node's log to include in an error.
 const LOG_TAIL_CHARS: usize = 2_000;
 
@@ -42,19 +40,8 @@ pub(super) async fn run(
     state: &State,
     output: Output,
 ) -> anyhow::Result<()> {
-    // An unhandled signal would skip the cleanup, leaving all secrets on disk along with the keyfile that decrypts
-    // them.
-    let (mut interrupt, mut terminate) = (signal(SignalKind::interrupt())?, signal(SignalKind::terminate())?);
-    tokio::select! {
-        rehearsed = Box::pin(rehearse(args, states, state, output)) => rehearsed,
-        _ = interrupt.recv() => anyhow::bail!(INTERRUPTED_MESSAGE),
-        _ = terminate.recv() => anyhow::bail!(INTERRUPTED_MESSAGE),
-    }
-}
-
-async fn rehearse(args: &RestoreArgs, states: &RestoreInputs, state: &State, output: Output) -> anyhow::Result<()> {
     let started = Instant::now();
-    let directory = tempfile::Builder::new().prefix("conclave-rehearsal-").tempdir()?;
+    let directory = ScratchDir::new("conclave-rehearsal-")?;
     let authority = CertificateAuthority::create("conclave rehearsal", SystemTime::now())?;
     let clients = ClientCas { trusted: authority.to_pem().0.to_owned(), authority: None, of_nodes: None };
     let beginning = RestoredCluster::as_new_cluster(states, state, clients)?;
@@ -63,7 +50,7 @@ async fn rehearse(args: &RestoreArgs, states: &RestoreInputs, state: &State, out
     let restored = started.elapsed();
 
     let log = directory.path().join("log");
-    let mut node = start(&created, &log)?;
+    let mut node = start(&created, &directory, &log)?;
     let read = read_one(&beginning.state, &authority, &own, &mut node).await;
     // The node is disposable, so it needs no graceful shutdown.
     let _killed = node.kill().await;
@@ -100,13 +87,13 @@ fn loopback_args(args: &RestoreArgs, directory: &Path) -> anyhow::Result<Restore
     Ok(own)
 }
 
-fn start(created: &RestoredNode, log: &Path) -> anyhow::Result<Child> {
+fn start(created: &RestoredNode, directory: &ScratchDir, log: &Path) -> anyhow::Result<Child> {
     let log = std::fs::File::create(log)?;
     let mut server = Command::new(CURRENT_EXE);
     // Clear the environment, which could override the configuration.
     server.args(["server", "--config"]).arg(&created.config).env_clear().kill_on_drop(true);
     server.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log);
-    server.spawn().context("cannot start the node")
+    directory.spawn(&mut server).context("cannot start the node")
 }
 
 /// Reads one secret through the node as root. Returns `None` if there is no readable secret.
