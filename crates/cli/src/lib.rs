@@ -93,6 +93,7 @@ pub fn run(binary: &Binary) -> ExitCode {
         Command::Join(args) => (binary.join)(&args, output),
         Command::Provision(args) => (binary.provision)(&args, output),
         Command::Probe(args) => commands::probe::run(&args, output),
+        Command::SupportBundle(args) => commands::support_bundle::run(&args, output),
         Command::Restore(args) => (binary.restore)(&args, output),
         Command::Cluster(command) => commands::cluster::run(command, output, binary),
         Command::Backup(command) => commands::backup::run(command, output, binary.read_data_dir),

@@ -7,3 +7,4 @@ pub(crate) mod plaintext_leaks;
 mod rewrap;
 pub(crate) mod seal;
 mod shredding;
+mod support_bundle;

@@ -1,4 +1,4 @@
-//! No customer data, including names and tags, appears in plaintext on disk or in logs.
+//! No customer data, including names and tags, appears in plaintext on disk, in logs or in a support bundle.
 
 use std::fs;
 
@@ -32,7 +32,7 @@ async fn no_plaintext_on_disk_or_in_logs() {
         needles.extend(promote_canaries(&cluster.signed(*id).unwrap(), number).await);
     }
     needles.push(("AWS_SECRET_ACCESS_KEY".into(), cluster.variable("AWS_SECRET_ACCESS_KEY").unwrap().into()));
-    let scanner = Canary::new(needles).unwrap();
+    let scanner = Canary::new(needles.clone()).unwrap();
 
     // Scan three times: with the data only in the Raft log, with it in checkpoints too, and after a restart from the
     // checkpoints.
@@ -44,6 +44,7 @@ async fn no_plaintext_on_disk_or_in_logs() {
     cluster.settled().await.unwrap();
     cluster.conclave(["cluster", "snapshot"]).run().unwrap().success().unwrap();
     expect_clean(&cluster, &scanner, "after a restart");
+    super::support_bundle::expect_clean_bundles(&cluster, needles);
 }
 
 #[ignore = "needs `cargo xtask test`"]

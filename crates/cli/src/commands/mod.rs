@@ -27,6 +27,7 @@ pub(crate) mod run;
 mod seal;
 pub(crate) mod secret;
 pub(crate) mod server;
+pub(crate) mod support_bundle;
 pub(crate) mod usage;
 
 use std::future::Future;

@@ -11,7 +11,10 @@ const GROUPS: [(&str, &[&str]); 5] = [
         &["secret", "run", "render", "agent", "import", "export", "key", "login", "logout", "whoami", "console"],
     ),
     ("Access control", &["iam", "policy", "sts", "credential-process", "audit", "alarm"]),
-    ("Cluster administration", &["cluster", "operator", "backup", "restore", "account", "rotator", "usage"]),
+    (
+        "Cluster administration",
+        &["cluster", "operator", "backup", "restore", "account", "rotator", "usage", "support-bundle"],
+    ),
     ("Running nodes", &["init", "join", "provision", "probe", "dev", "server", "chaos"]),
     ("Other commands", &["completions"]),
 ];

@@ -29,6 +29,13 @@ const EXAMPLES: &[(&str, &[&str])] = &[
         ],
     ),
     (
+        "support-bundle",
+        &[
+            "conclave support-bundle --out cluster.tar.gz",
+            "conclave support-bundle --config /etc/conclave/conclave.toml --out node1.tar.gz",
+        ],
+    ),
+    (
         "secret create",
         &[
             "conclave secret create prod/db                      # prompts for the value",

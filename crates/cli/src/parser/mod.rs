@@ -45,6 +45,7 @@ use crate::commands::rotator::args::RotatorCommand;
 use crate::commands::run::RunArgs;
 use crate::commands::secret::args::SecretCommand;
 use crate::commands::server::ServerArgs;
+use crate::commands::support_bundle::SupportBundleArgs;
 use crate::commands::usage::args::UsageCommand;
 use crate::connection::{Connection, ConnectionOptions, HEADING};
 use crate::output::Output;
@@ -105,6 +106,11 @@ pub(crate) enum Command {
     /// Create, verify and schedule backups.
     #[command(subcommand)]
     Backup(BackupCommand),
+    /// Collect diagnostics into an archive that you can review and send to support.
+    ///
+    /// The archive contains plain text, and no keys, secret values or secret names. The command works without a quorum.
+    /// With `--config`, it also covers the node on this machine, even if that node is stopped.
+    SupportBundle(Box<SupportBundleArgs>),
     /// Read and write secrets.
     #[command(subcommand)]
     Secret(SecretCommand),
