@@ -12,13 +12,16 @@ use crate::format::count;
 pub(super) fn undelivered(facts: &ClusterFacts) -> Vec<Finding> {
     let Some(AlarmFacts { own, tenants }) = &facts.alarms else {
         let message = "this cluster version does not record whether alarm notifications are delivered";
-        let finding = Finding::unknown(Check::Alarms, message, "Complete the upgrade");
-        return vec![finding.run("conclave cluster upgrade status")];
+        let finding = Finding::unknown(
+            Check::Alarms,
+            message,
+            "Upgrade all nodes and, when you no longer need to downgrade, finalize the upgrade",
+        );
+        return vec![finding.run("conclave cluster upgrade finalize")];
     };
     let own = own.iter().map(|(region, alarms)| {
         let message = format!("the latest notification of {} in {region} was not delivered", count(*alarms, "alarm"));
-        let command =
-            format!("aws cloudwatch describe-alarm-history --history-item-type Action --region {}", quoted(region));
+        let command = format!("conclave alarm history --region {}", quoted(region));
         Finding::problem(Check::Alarms, message, "Fix the cause that the history gives, and trigger the alarm again")
             .run(command)
     });

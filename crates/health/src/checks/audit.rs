@@ -61,8 +61,7 @@ fn sink(id: NodeId, SinkFacts { name, failure, overdue, skipped }: &SinkFacts) -
         return Some(Finding::problem(Check::AuditSink, message, "Check the load of the receiver, and the network"));
     }
     let message = format!("{sink} has skipped {} since the node started", count(*skipped, "record"));
-    let finding = Finding::warning(Check::AuditSink, message, "Find them in the node's log");
-    (*skipped > 0).then(|| finding.run("journalctl -u conclave --grep 'audit sink skipped'"))
+    (*skipped > 0).then(|| Finding::warning(Check::AuditSink, message, "Search its log for \"audit sink skipped\""))
 }
 
 #[cfg(test)]

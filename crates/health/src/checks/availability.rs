@@ -32,7 +32,6 @@ pub(super) fn quorum(facts: &ClusterFacts) -> Vec<Finding> {
     } else if !has_quorum(facts) {
         let action = "An election takes a few seconds. If this persists, check the network between the peer ports";
         Finding::problem(Check::Quorum, "the cluster has no leader, so it cannot serve requests", action)
-            .run("conclave cluster status")
     } else if serving < voters && serving <= needed {
         let message = format!("only {serving} of {voters} voters are available: one more failure stops the cluster");
         Finding::problem(Check::FaultTolerance, message, "Repair the unavailable voters before stopping any other node")
@@ -66,7 +65,7 @@ fn member(facts: &ClusterFacts, member: &Member) -> Option<Finding> {
         NodeState::Running(_) if facts.joins.iter().any(|join| join.node == *id) => None,
         NodeState::Running(_) if !is_voter => {
             let message = format!("node {id} is a learner and does not vote");
-            let action = "Wait for `conclave cluster add-node` to finish, or repeat it. Otherwise remove the node";
+            let action = "If it is being added, wait or add it again. Otherwise remove it";
             Some(Finding::warning(Check::Learner, message, action).run(format!("conclave cluster remove-node {id}")))
         }
         // The peers' reports lag behind a restart, so they count only if some node is unable to serve.
@@ -177,7 +176,7 @@ mod tests {
         let mut facts = cluster(3);
         node(&mut facts, 1).is_leader = false;
         assert_eq!(found(&facts), ["problem quorum"]);
-        assert_eq!(command(&facts), "conclave cluster status");
+        assert_eq!(evaluate(&facts)[0].command, None);
     }
 
     #[test]

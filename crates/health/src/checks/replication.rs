@@ -74,8 +74,7 @@ fn uncompared(facts: &ClusterFacts) -> Option<Finding> {
     let is_shared = |index| indexes.iter().filter(|(_, other)| *other == Some(index)).count() > 1;
     let alone: Vec<_> = indexes.iter().filter(|(_, index)| !index.is_some_and(is_shared)).map(|(id, _)| id).collect();
     let message = format!("the hourly state comparison has not covered node {} yet", list(&alone));
-    (indexes.len() > 1 && !alone.is_empty())
-        .then(|| Finding::unknown(Check::Digest, message, "To compare the states now").run(DIGEST))
+    (indexes.len() > 1 && !alone.is_empty()).then(|| Finding::unknown(Check::Digest, message, "No action is needed"))
 }
 
 pub(super) fn versions(facts: &ClusterFacts) -> Vec<Finding> {

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use types::{NodeId, Timestamp, limits};
 
-use crate::facts::{ClockOffset, ClusterFacts, Disk};
+use crate::facts::{ClockOffset, ClusterFacts, Disk, Unsealing};
 use crate::finding::{Check, Finding, Severity};
 use crate::format::{count, size, span};
 
@@ -77,8 +77,8 @@ pub(super) fn repairs(facts: &ClusterFacts) -> Vec<Finding> {
     let each = facts.reports().flat_map(|(id, report)| report.repairs.iter().map(move |repairs| (id, repairs)));
     let findings = each.map(|(id, repairs)| {
         let message = format!("node {id} has made {}; the latest: {}", count(repairs.count, "repair"), repairs.latest);
-        let finding = Finding::warning(Check::Repair, message, "Check its disk, which may be failing");
-        finding.on(id).run("journalctl -u conclave --grep repaired")
+        Finding::warning(Check::Repair, message, "Check its disk, which may be failing. Its log lists every repair")
+            .on(id)
     });
     findings.collect()
 }
@@ -118,12 +118,17 @@ pub(super) fn keys(facts: &ClusterFacts) -> Vec<Finding> {
     for (id, report) in facts.reports() {
         if report.has_unlocked_keys {
             let message = format!("node {id} cannot lock its keys in memory, so they may be swapped to disk");
-            let action = "Raise LimitMEMLOCK in its unit, and restart it";
-            findings.push(Finding::warning(Check::KeyMemory, message, action).on(id).run("systemctl edit conclave"));
+            let action = "Raise LimitMEMLOCK in its systemd unit, and restart it";
+            findings.push(Finding::warning(Check::KeyMemory, message, action).on(id));
         }
         if report.barrier_key_overdue {
             let finding = Finding::warning(Check::BarrierKey, "automatic barrier key rotation has failed", "Rotate it");
-            findings.push(finding.on(id).run("conclave operator rotate-barrier"));
+            let option = match report.next_start.as_ref().map(|start| start.unsealing) {
+                Some(Unsealing::NeedsPassphrase) => " --with-passphrase",
+                Some(Unsealing::NeedsShares) => " --with-shares",
+                _ => "",
+            };
+            findings.push(finding.on(id).run(format!("conclave operator rotate-barrier{option}")));
         }
     }
     findings

@@ -37,7 +37,7 @@ pub(super) fn jumps(facts: &ClusterFacts) -> Vec<Finding> {
         let distance = span(Duration::from_millis(jump.unsigned_abs()));
         let message = format!("the clock of node {id} has jumped {distance} {direction}");
         let action = "Correct it if it is wrong. The cluster accepts a time that most voters keep for a minute";
-        Some(Finding::problem(Check::Clock, message, action).on(id).run("timedatectl status"))
+        Some(Finding::problem(Check::Clock, message, action).on(id))
     });
     findings.collect()
 }

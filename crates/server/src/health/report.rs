@@ -104,7 +104,7 @@ impl Reporter {
             is_refilling: replica.is_refilling(),
             has_writes_leader_lost: replica.has_writes_leader_lost(),
             checkpoint_failure: replica.checkpoint_failure(),
-            barrier_key_overdue: sources.terms_health.is_overdue(),
+            barrier_key_overdue: sources.terms_health.is_term_overdue(sources.barrier.active_term()),
             clock_jump_ms: Some(NodeClock::ignored_jump_ms()),
             memory_bytes: replica.memory_bytes(),
             ..sampled

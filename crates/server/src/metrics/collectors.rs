@@ -51,7 +51,7 @@ impl MetricSources {
         disk(&sheet, &self.data_dir);
         rotations(&sheet, self.service.rotation_counts());
         let created = self.keeper.terms(state.keyring().map(Arc::as_ref)).ok().and_then(|terms| terms.created);
-        terms(&sheet, &self.barrier, created, now, self.terms_health.is_overdue());
+        terms(&sheet, &self.barrier, created, now, self.terms_health.is_term_overdue(self.barrier.active_term()));
         let sinks = self.sinks.progress();
         let lag = |sink: &Arc<Progress>| (sink.sink, sink.lag(&self.trail) as f64);
         audit_trail(&sheet, self.trail.metrics(), self.trail.ready().is_ok(), sinks.iter().map(lag));

@@ -19,7 +19,7 @@
 
 use std::collections::BTreeMap;
 use std::future::Future;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
@@ -91,12 +91,19 @@ pub trait KeyringEditor: Send + Sync {
 #[derive(Debug, Default)]
 pub struct TermsHealth {
     overdue: AtomicBool,
+    /// The term that the last automatic rotation tried to replace.
+    due_term: AtomicU32,
 }
 
 impl TermsHealth {
     /// Returns whether this node is the leader and failed to replace a term that is due for rotation.
     pub fn is_overdue(&self) -> bool {
         self.overdue.load(Ordering::Relaxed)
+    }
+
+    /// Like [`Self::is_overdue`], but false as soon as an operator has rotated the key, not only after the next check.
+    pub fn is_term_overdue(&self, active_term: u32) -> bool {
+        self.is_overdue() && active_term <= self.due_term.load(Ordering::Relaxed)
     }
 }
 
@@ -215,6 +222,7 @@ impl TermMaintenance {
         let created = terms.created.filter(|created| *created <= now.plus_days(1));
         if let Some(due) = self.bounds.due(created, records(&members, terms.newest), now) {
             let prepared = self.with_keyring_editor(move |keeper| keeper.rotate(current.as_deref())).await;
+            self.health.due_term.store(terms.newest, Ordering::Relaxed);
             self.health.overdue.store(prepared.is_err(), Ordering::Relaxed);
             match prepared {
                 Ok(prepared) => {
