@@ -9,6 +9,8 @@
 //!    releases exchange reports, so a new field must be an `Option`, where `None` means unknown.
 //! 2. Name the check in `finding.rs`, and list its function in `checks/mod.rs`.
 //! 3. Add a row to `deploy/docs/operations/health.md`. A test compares that table with [`Check::ALL`].
+//! 4. If a finding prints a command, add a cluster test that causes the problem, runs the command and sees the finding
+//!    clear. `tests/it/operations/health_fixes/coverage.rs` fails until there is one.
 
 mod checks;
 mod facts;

@@ -12,6 +12,7 @@ use testkit::{Cluster, WAIT_TIMEOUT, tool, until};
 use crate::encryption::seal::{
     NAME, VALUE, assert_readable, hide_keyfile, restart, restore_keyfile, seal_statuses, until_sealed,
 };
+use crate::support::health::{Health, NO_ARGUMENTS};
 use crate::support::joined_cluster::JoinedCluster;
 use crate::support::manual_cluster::ManualCluster;
 
@@ -161,6 +162,19 @@ fn token_auto_unseals_without_retrying_bad_pin() {
     write_pin(&pin, PIN);
     cluster.assert_readable(3, NAME, VALUE);
     assert!(!note.exists());
+
+    // The health check notices a lost and a wrong PIN, but tries neither.
+    let (health, lost) = (Health(cluster.conclave(NO_ARGUMENTS)), cluster.node_dir(2).join("token.pin"));
+    fs::remove_file(&lost).unwrap();
+    write_pin(&pin, "000000");
+    let missing = health.expect("next-start", "node 2 would stay sealed");
+    write_pin(&lost, PIN);
+    let changed = health.expect("next-start", "the PIN file of node 3 has changed");
+    assert!(!note.exists());
+    write_pin(&pin, PIN);
+    changed.printed("next_start", "conclave operator provider verify --endpoints {}").run();
+    changed.clears();
+    missing.clears();
 }
 
 fn cluster_mentions(cluster: &ManualCluster, text: &str) -> usize {

@@ -10,8 +10,10 @@ use serde_json::Value;
 use testkit::webhook::REJECTED;
 use testkit::{Cluster, Program, SmallDisk, Strace, WAIT_TIMEOUT, Webhook, until, until_async};
 
+use crate::support::health::{Health, NO_ARGUMENTS, findings, succeed};
 use crate::support::joined_cluster::JoinedCluster;
 use crate::support::restored_node::Restored;
+use crate::support::server::Running;
 
 const DAY: Duration = Duration::from_hours(24);
 
@@ -28,16 +30,6 @@ fn health_at(cluster: &Cluster, id: u64) -> Program {
 fn signed_with(program: Program, id: &str, secret: &str) -> Program {
     let program = program.envs([("CONCLAVE_CERT", ""), ("CONCLAVE_KEY", "")]);
     program.envs([("AWS_ACCESS_KEY_ID", id), ("AWS_SECRET_ACCESS_KEY", secret)])
-}
-
-/// Runs the command once, and checks that its exit code matches its findings.
-fn findings(health: &Program) -> Vec<Value> {
-    let output = health.run().unwrap();
-    let report: Value = serde_json::from_str(&output.stdout).unwrap_or_else(|_| panic!("{}", output.stderr));
-    let findings = report["findings"].as_array().unwrap().clone();
-    let healthy = findings.iter().all(|finding| finding["severity"] != "problem");
-    assert_eq!((output.code, report["healthy"].as_bool()), (Some(i32::from(!healthy)), Some(healthy)), "{report}");
-    findings
 }
 
 fn wait_for<T>(what: &str, health: &Program, select: impl Fn(&[Value]) -> Option<T>) -> T {
@@ -57,20 +49,6 @@ fn problem(health: &Program, check: &str, node: Option<u64>) -> Value {
 
 fn until_healthy(health: &Program) {
     wait_for("no problems", health, |findings| findings.iter().all(|it| it["severity"] != "problem").then_some(()));
-}
-
-/// Returns a shell command that runs a finding's `conclave` command, with its placeholders replaced.
-fn fix(cluster: &Cluster, finding: &Value, placeholders: &[(&str, &Path)]) -> Program {
-    let mut command = finding["command"].as_str().unwrap().to_owned();
-    for (placeholder, path) in placeholders {
-        command = command.replace(placeholder, &path.display().to_string());
-    }
-    let path = format!("{}:/usr/bin:/bin", cluster.provision().binary().parent().unwrap().display());
-    cluster.program("/bin/sh").envs([("PATH", path)]).in_directory(cluster.dir()).args(["-c", &command])
-}
-
-fn succeed(program: Program) -> String {
-    program.run().unwrap().success().unwrap()
 }
 
 async fn leader_and_followers(cluster: &Cluster) -> [u64; 3] {
@@ -110,7 +88,12 @@ async fn stopped_and_sealed_nodes() {
     cluster.kill_9(&[1]).unwrap();
     let checks: Vec<Value> = findings(&all).iter().map(|finding| finding["check"].clone()).collect();
     assert_eq!(checks, ["quorum", "node-down", "node-down", "node-down"]);
-    cluster.restart_all(&[1, 2, 3]).unwrap();
+    let silent = Health::of(&cluster).expect("node-down", "the node at");
+    silent.printed("endpoints", "systemctl start conclave").emulate(|| cluster.restart_all(&[1, 2]).unwrap());
+    silent.clears();
+    let down = Health::of(&cluster).expect("node-down", "Connection refused");
+    down.printed("availability", "systemctl start conclave").emulate(|| cluster.restart(3).unwrap());
+    down.clears();
     until_healthy(&all);
 
     // A node without its keyfile, which is also the only endpoint.
@@ -118,16 +101,27 @@ async fn stopped_and_sealed_nodes() {
     cluster.kill_9(&[2]).unwrap();
     fs::rename(&keyfile, &aside).unwrap();
     let mut restart = cluster.restart_command(2).command().spawn().unwrap();
-    problem(&health_at(&cluster, 2), "sealed", Some(2));
     problem(&health_at(&cluster, 2), "fault-tolerance", None);
+    let sealed = Health::of(&cluster).expect("sealed", "root.keyfile");
+    assert!(sealed.json["node"] == 2 && sealed.json["command"].is_null(), "{}", sealed.json);
     fs::rename(&aside, &keyfile).unwrap();
+    sealed.clears();
     until_healthy(&all);
     restart.wait().unwrap();
 
     // A sealed cluster.
     succeed(cluster.conclave(["operator", "seal", "--yes"]));
-    let [sealed, ..] = [1, 2, 3].map(|id| problem(&all, "sealed", Some(id)));
-    succeed(fix(&cluster, &sealed, &[]));
+    let is_sealed = |it: &&Value| it["check"] == "sealed" && it["severity"] == "problem" && it["node"].is_u64();
+    wait_for("three sealed nodes", &all, |found| (found.iter().filter(is_sealed).count() == 3).then_some(()));
+    let [id, secret] = ["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"].map(|name| cluster.variable(name).unwrap());
+    let unexplained = Health(signed_with(cluster.conclave(NO_ARGUMENTS), id, secret)).expect("sealed", "is sealed");
+    let as_root = ["CONCLAVE_CERT", "CONCLAVE_KEY"].map(|name| (name, cluster.variable(name).unwrap()));
+    let status = unexplained.printed("sealed", "conclave operator seal-status").program().envs(as_root);
+    assert!(succeed(status).contains("an operator has sealed"));
+    let sealed = Health::of(&cluster).expect("sealed", "an operator has sealed");
+    sealed.printed("sealed", "conclave operator unseal").run();
+    sealed.clears();
+    unexplained.clears();
     until_healthy(&all);
 }
 
@@ -172,7 +166,10 @@ async fn audit_trail_and_sink() {
     // A sink whose directory has disappeared.
     fs::rename(&logs, &aside).unwrap();
     problem(&all, "audit-sink", Some(1));
+    let failing = Health::of(&cluster).expect("audit-sink", "is failing");
+    assert!(failing.printed("audit", "conclave cluster config get").run().contains("audit.json"));
     fs::rename(&aside, &logs).unwrap();
+    failing.clears();
     until_healthy(&all);
 
     // A trail that cannot be opened. A dangling link stops even root.
@@ -193,16 +190,21 @@ async fn audit_trail_and_sink() {
 async fn backups_and_restore() {
     let (cluster, home) = (Cluster::start(1).unwrap(), tempfile::tempdir().unwrap());
     let (all, destination) = (health(&cluster), home.path().join("backups"));
-    let unscheduled = findings(&all).into_iter().find(|finding| finding["check"] == "backup-schedule").unwrap();
-    let set_schedule = fix(&cluster, &unscheduled, &[("DIR", &destination)]);
+    let unscheduled = Health::of(&cluster).expect("backup-schedule", "");
+    let printed =
+        unscheduled.printed("backups", "conclave backup schedule set --to DIR --full 'cron(0 2 * * ? *)' --every 5m");
+    let set_schedule = printed.with("DIR", &destination).program();
 
     // A destination that is not a directory.
     fs::write(&destination, "").unwrap();
     succeed(set_schedule.clone());
-    succeed(fix(&cluster, &problem(&all, "backup", None), &[]));
+    unscheduled.clears();
+    let failed = Health::of(&cluster).expect("backup", "reported an error");
+    failed.printed("backups", "conclave backup schedule show").run();
     fs::remove_file(&destination).unwrap();
     fs::create_dir(&destination).unwrap();
     succeed(set_schedule);
+    failed.clears();
     succeed(all.clone());
     let name = until("a backup", WAIT_TIMEOUT, || {
         let listed = fs::read_dir(&destination)?.flatten().map(|entry| entry.path());
@@ -215,7 +217,11 @@ async fn backups_and_restore() {
     let content = fs::read(&backup).unwrap();
     fs::write(&backup, "overwritten").unwrap();
     problem(&all, "backup-destination", Some(1));
+    let damaged = Health::of(&cluster).expect("backup-destination", "");
+    let listed = damaged.printed("backups", "conclave backup list").program().run().unwrap();
+    assert!(format!("{listed:?}").contains(backup.file_name().unwrap().to_str().unwrap()), "{listed:?}");
     fs::write(&backup, content).unwrap();
+    damaged.clears();
     until_healthy(&all);
 
     // A restored cluster that has not been resumed.
@@ -224,7 +230,9 @@ async fn backups_and_restore() {
     succeed(restored.restore(&backup, &restored.keyfile()));
     restored.start();
     let all = restored.redirect(all);
-    succeed(restored.redirect(fix(&cluster, &problem(&all, "resume", None), &[])));
+    let paused = Health(restored.conclave(NO_ARGUMENTS)).expect("resume", "paused");
+    paused.printed("replication", "conclave cluster resume").run();
+    paused.clears();
     until_healthy(&all);
 }
 
@@ -247,11 +255,42 @@ async fn expiring_certificates() {
     // Root's certificate, with five days left.
     let root = net::ClientIdentity::from_pem(&read("root.pem")).unwrap();
     write(&operator, "root", &authority(5).issue_client(root.uri(), "root", now).unwrap());
-    succeed(fix(&cluster, &problem(&all, "root-certificate", None), &[("OPERATOR_DIR", &operator)]));
+    problem(&all, "root-certificate", None);
+    let expiring = Health::of(&cluster).expect("root-certificate", "expires");
+    let issue = expiring
+        .printed("certificates", "conclave operator issue-root --dir OPERATOR_DIR --account-id {} --out renewed");
+    issue.with("OPERATOR_DIR", &operator).run();
     for name in ["root.pem", "root.key"] {
         fs::copy(cluster.dir().join("renewed").join(name), operator.join(name)).unwrap();
     }
-    assert!(findings(&all).iter().all(|finding| finding["check"] != "root-certificate"));
+    expiring.clears();
+
+    // Another client's certificate, as the client itself and as root see it.
+    let (home, uri) = (tempfile::tempdir().unwrap(), "spiffe://corp/monitor");
+    let policy = r#"{"Version": "2012-10-17", "Statement": [{"Effect": "Allow", "Action": "*", "Resource": "*"}]}"#;
+    let iam = cluster.signed(1).unwrap();
+    iam.iam("CreateUser", &[("UserName", "monitor")]).await.unwrap();
+    iam.iam("PutUserPolicy", &[("UserName", "monitor"), ("PolicyName", "all"), ("PolicyDocument", policy)])
+        .await
+        .unwrap();
+    succeed(cluster.conclave(["iam", "bind-certificate", "--user-name", "monitor", uri]));
+    write(home.path(), "client", &authority(365).issue_client(uri, "monitor", now - 360 * DAY).unwrap());
+    let own = [("CONCLAVE_CERT", "client.pem"), ("CONCLAVE_KEY", "client.key")];
+    let monitor = Health(cluster.conclave(NO_ARGUMENTS).envs(own).in_directory(home.path()));
+    let expiring = monitor.expect("client-certificate", "your client certificate");
+    let seen = Health::of(&cluster).expect("client-certificate", "recently used");
+    let list = seen.printed("certificates", "conclave cluster certificates").program();
+    let reload = || testkit::process::signal(cluster.node(1).unwrap().pid, rustix::process::Signal::HUP);
+    reload();
+    until("the client to be listed", WAIT_TIMEOUT, || Ok(list.run()?.stdout.contains(uri).then_some(()))).unwrap();
+    let issue =
+        expiring.printed("certificates", "conclave operator issue-client --dir OPERATOR_DIR --uri URI --out renewed");
+    issue.with("URI", uri).with("OPERATOR_DIR", &operator).run();
+    for (_, name) in own {
+        fs::copy(home.path().join("renewed").join(name), home.path().join(name)).unwrap();
+    }
+    expiring.clears();
+    seen.clears();
 
     // A server certificate from the site's own CA, with five days left.
     let (certificate, key) = {
@@ -266,11 +305,15 @@ async fn expiring_certificates() {
         let site = CertificateAuthority::from_pem(&certificate, PrivateKeyPem::new(key.clone())).unwrap();
         let pair = site.with_leaf_validity(days * DAY).issue_server(&["127.0.0.1".to_owned()], now).unwrap();
         write(&cluster.dir().join("nodes/1/tls"), "server", &pair);
-        testkit::process::signal(cluster.node(1).unwrap().pid, rustix::process::Signal::HUP);
     };
     install(5);
-    assert_eq!(problem(&all, "certificate", Some(1))["command"], "systemctl reload conclave");
+    reload();
+    problem(&all, "certificate", Some(1));
+    let expiring =
+        Health(cluster.conclave(NO_ARGUMENTS).envs([("CONCLAVE_CA", &bundle)])).expect("certificate", "expires");
     install(365);
+    expiring.printed("certificates", "systemctl reload conclave").emulate(reload);
+    expiring.clears();
     until_healthy(&all);
 }
 
@@ -297,7 +340,10 @@ async fn undelivered_alarm() {
     set_state("ALARM", REJECTED).await;
     let finding = tokio::task::block_in_place(|| problem(&all, "alarms", None));
     assert!(!finding.to_string().contains("private"), "{finding}");
+    let undelivered = Health::of(&cluster).expect("alarms", "was not delivered");
+    assert!(undelivered.printed("alarms", "conclave alarm history --region {}").run().contains("private-alarm"));
     set_state("OK", "the receiver is repaired").await;
+    undelivered.clears();
     tokio::task::block_in_place(|| until_healthy(&all));
 
     // A tenant's failure is only a warning, and the tenant cannot run the checks.
@@ -306,8 +352,11 @@ async fn undelivered_alarm() {
     let missing = format!("arn:aws:sns:us-east-1:{}:missing", key["account_id"].as_str().unwrap());
     let alarm = [("AlarmName", "a"), ("AlarmRule", "TRUE"), ("AlarmActions.member.1", &missing)];
     root.with_key(id, secret).cloudwatch("PutCompositeAlarm", &alarm).await.unwrap().success().unwrap();
-    let finding = wait_for("a warning", &all, |findings| findings.iter().find(|it| it["check"] == "alarms").cloned());
-    assert_eq!(finding["severity"], "warning");
+    let failed = Health::of(&cluster).expect("alarms", "other accounts");
+    assert_eq!(failed.json["severity"], "warning");
+    failed.printed("alarms", "conclave cluster config get").run();
+    succeed(signed_with(cluster.conclave(["alarm", "delete", "a"]), id, secret));
+    failed.clears();
     let denied = signed_with(all, id, secret).run().unwrap();
     assert!(denied.stdout.is_empty() && denied.stderr.contains("AccessDenied"), "{}", denied.stderr);
 }
@@ -325,8 +374,9 @@ async fn skewed_cluster_time_is_repaired() {
     cluster.kill_9(&[1]).unwrap();
     let _may_be_absent = fs::remove_file(cluster.node(1).unwrap().data_dir.join("clock"));
     cluster.restart(1).unwrap();
-    let finding = problem(&health(&cluster), "clock", None);
-    succeed(fix(&cluster, &finding, &[]));
+    let future = Health::of(&cluster).expect("clock", "in the future");
+    future.printed("time", "conclave cluster repair-time").run();
+    future.clears();
     until_healthy(&health(&cluster));
 }
 
@@ -341,8 +391,21 @@ async fn skewed_clock() {
     for id in [1, 2, 3] {
         problem(&health_at(&cluster, id), "clock", Some(skewed));
     }
-    cluster.kill_9(&[skewed]).unwrap();
-    cluster.restart(skewed).unwrap();
+    let ahead = Health::of(&cluster).expect("clock", "ahead of the other nodes");
+    ahead.printed("resources", "timedatectl set-ntp true").emulate(|| {
+        cluster.kill_9(&[skewed]).unwrap();
+        cluster.restart(skewed).unwrap();
+    });
+    ahead.clears();
+
+    // The client's own clock. Without `FAKETIME`, the library reads the offset from a file.
+    let file = cluster.dir().join("offset");
+    fs::write(&file, "+300").unwrap();
+    let preload = cluster.provision().clock_offset_env(0).unwrap().into_iter().filter(|(name, _)| *name != "FAKETIME");
+    let client = cluster.conclave(NO_ARGUMENTS).envs(preload).envs([("FAKETIME_TIMESTAMP_FILE", &file)]);
+    let own = Health(client).expect("clock", "this machine's clock");
+    own.printed("resources", "timedatectl set-ntp true").emulate(|| fs::write(&file, "+0").unwrap());
+    own.clears();
     until_healthy(&health(&cluster));
 }
 
@@ -372,8 +435,17 @@ async fn hanging_follower() {
         succeed(cluster.conclave(["secret", "create", name]).envs(endpoint.clone()).stdin("value"));
     }
     problem(&health_at(&cluster, leader), "lag", Some(slow));
+    let lag = Health(cluster.conclave(NO_ARGUMENTS).envs(endpoint)).expect("lag", &format!("node {slow}"));
+    let token = lag.printed("replication", "conclave cluster replace-node {} --host {}").run();
+    let home = tempfile::tempdir().unwrap();
+    let [client, peer] = [(); 2].map(|()| testkit::free_port().unwrap());
+    let join = format!("join - --no-start --dir etc --data-dir data --bind 127.0.0.1 --client-port {client}");
+    let join = cluster.conclave(join.split(' ')).args(["--peer-port", &peer.to_string(), "--keyfile"]);
+    succeed(join.args([cluster.dir().join("operator/root.keyfile")]).in_directory(home.path()).stdin(token));
+    let server = Program::new(cluster.provision().binary(), home.path()).args(["server", "--config"]);
+    let _replacement = Running::start(&server.args([home.path().join("etc/conclave.toml")]), home.path());
+    lag.clears();
     drop(hang);
-    until_healthy(&health(&cluster));
 }
 
 #[ignore = "needs `cargo xtask test`"]
@@ -407,7 +479,14 @@ async fn unauthorized_callers_learn_nothing() {
 #[ignore = "needs `cargo xtask test`"]
 #[test]
 fn new_cluster_and_lost_disk() {
-    let mut cluster = JoinedCluster::start(3);
+    let mut cluster = JoinedCluster::start(1);
+    for (id, text) in [(2, "single voter"), (3, "2 voters")] {
+        let voters = Health(cluster.conclave(NO_ARGUMENTS)).expect("voters", text);
+        let create = voters.printed("availability", "conclave cluster join-token create --host HOST");
+        cluster.join_and_start(cluster.new_machine(), &(id, create.with("HOST", "127.0.0.1").run()));
+        cluster.wait_for_join(id, "joined");
+        voters.clears();
+    }
     let destination = cluster.path().join("backups");
     fs::create_dir(&destination).unwrap();
     let schedule = cluster.conclave(["backup", "schedule", "set", "--full", "cron(0 2 * * ? *)", "--every", "5m"]);
@@ -416,15 +495,20 @@ fn new_cluster_and_lost_disk() {
     succeed(all.clone());
 
     cluster.take_machine(3).destroy();
-    let down = problem(&all, "node-down", Some(3));
-    let replace: Vec<&str> = down["action"].as_str().unwrap().split('`').nth(1).unwrap().split(' ').skip(1).collect();
-    let (machine, token) = (cluster.new_machine(), cluster.json(&replace));
-    succeed(cluster.join(&machine, token["token"].as_str().unwrap()));
-    let join = wait_for("the join", &all, |findings| findings.iter().find(|it| it["check"] == "join").cloned());
-    assert_eq!(join["severity"], "warning");
-    let id = join["node"].as_u64().unwrap();
-    cluster.put_machine(id, machine);
-    cluster.start_node(id);
+    let health = Health(cluster.conclave(NO_ARGUMENTS));
+    problem(&all, "fault-tolerance", None);
+    let down = health.expect("node-down", "node 3");
+    let replace = down.printed("availability", "conclave cluster replace-node {} --host {}").program();
+
+    // The first replacement never starts.
+    succeed(cluster.join(&cluster.new_machine(), &succeed(replace.clone())));
+    let join = health.expect("join", "node 4");
+    assert_eq!(join.json["severity"], "warning");
+    join.printed("joins", "conclave cluster join-token revoke {}").run();
+    join.clears();
+
+    cluster.join_and_start(cluster.new_machine(), &(5, succeed(replace)));
+    down.clears();
     let is_settled = |it: &Value| it["severity"] != "problem" && it["check"] != "join";
     wait_for("the replacement", &all, |findings| findings.iter().all(is_settled).then_some(()));
 }

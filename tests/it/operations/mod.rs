@@ -5,6 +5,7 @@ mod certificates;
 mod cluster_health;
 mod drill;
 mod health;
+mod health_fixes;
 mod interrupted;
 pub(crate) mod join;
 mod operator_errors;

@@ -10,6 +10,7 @@ use testkit::webhook::Webhook;
 use testkit::{Canary, Cluster, Program, WAIT_TIMEOUT, until};
 
 use crate::operations::restore::backup;
+use crate::support::health::{Health, NO_ARGUMENTS};
 use crate::support::manual_cluster::ManualCluster;
 use crate::support::restored_node::Restored;
 
@@ -70,14 +71,17 @@ fn file_settings_are_compared_imported_and_inherited() {
     let difference = "[audit.file] is set on node 1 but not on nodes 2, 3";
     assert_eq!(settings_when(&cluster.conclave(GET), |_| true)["differences"][0]["description"], difference);
     assert!(succeed(&cluster.conclave(["cluster", "status"])).stderr.contains(difference));
-    let health = cluster.conclave(["cluster", "health"]).run().unwrap();
-    assert!(health.code == Some(1) && health.stdout.contains(difference), "{health:?}");
+    let health = Health(cluster.conclave(NO_ARGUMENTS));
+    let differing = health.expect("settings", difference);
+    assert_eq!(differing.json["severity"], "problem");
+    assert!(differing.printed("settings", "conclave cluster config get").run().contains("first.json"));
 
     let imported = succeed(&cluster.conclave(["cluster", "config", "import"]).args([&config]));
     assert!(imported.stderr.contains("overrides [audit.file] on node 1."), "{imported:?}");
     let settings = settings_when(&cluster.conclave(GET), |_| true);
     assert_eq!(values(&settings, "audit.file.path"), json!([["file", first], ["cluster", first]]));
     assert_eq!(settings["differences"], json!([]));
+    differing.clears();
     succeed(&cluster.at(&[3], ["secret", "create", "via-node-3"]).stdin("x"));
     wait_for_record(&first, "via-node-3");
 
@@ -88,7 +92,10 @@ fn file_settings_are_compared_imported_and_inherited() {
     cluster.restart(&[1, 2]);
     cluster.create("while-failing", "x");
     settings_when(&cluster.conclave(GET), |all| all["nodes"][0]["problems"] != json!([]));
+    let unapplied = health.expect("settings", "node 1 cannot apply");
+    assert!(unapplied.printed("settings", "conclave cluster config get").run().contains("second.json"));
     fs::create_dir(second.parent().unwrap()).unwrap();
+    unapplied.clears();
     wait_for_record(&second, "while-failing");
     settings_when(&cluster.conclave(GET), |all| all["nodes"][0]["problems"] == json!([]));
     assert!(!fs::read_to_string(&second).unwrap().contains("via-node-3"), "a delivered record was sent again");

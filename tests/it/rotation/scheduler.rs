@@ -23,6 +23,7 @@ use tonic::{Request, Response, Status};
 use uuid::Uuid;
 
 use crate::encryption::plaintext_leaks::expect_clean;
+use crate::support::health::{Health, succeed};
 
 /// The duration of the storm, during which the leader changes every second.
 const STORM_SECONDS: u64 = 5;
@@ -323,4 +324,29 @@ async fn mass_rotation_completes_under_read_load() {
          them ({before:?} before, {after:?} after)",
         2.0 * meanwhile.as_secs_f64() / (before + after).as_secs_f64()
     );
+}
+
+#[ignore = "needs `cargo xtask test`"]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn failed_rotation_is_a_health_problem_until_retried() {
+    let cluster = Cluster::start_with(1, &[("CONCLAVE_ROTATION_RETRY_AFTER_S", "[]")]).unwrap();
+    let address = format!("127.0.0.1:{}", testkit::free_port().unwrap());
+    let arn = succeed(cluster.conclave(["rotator", "create", "own", "--grpc-url", &format!("http://{address}")]));
+    succeed(cluster.conclave(["secret", "create", "private"]).stdin("first"));
+    rotate(&cluster.client().unwrap(), arn.trim(), [&"private".to_owned()]).await;
+
+    let failed = Health::of(&cluster).expect("rotation", "1 secret in");
+    assert!(failed.json["severity"] == "problem" && !failed.json.to_string().contains("private"), "{}", failed.json);
+    let lookup = failed.printed("rotations", "conclave audit lookup --event RotationFailed --region {}").program();
+    let names_secret = || Ok(lookup.run()?.success()?.contains("private").then_some(()));
+    testkit::until("the audit record", testkit::WAIT_TIMEOUT, names_secret).unwrap();
+    let shown = failed.printed("rotations", "conclave secret rotation NAME --region {}").with("NAME", "private").run();
+    assert!(shown.contains("failed"), "{shown}");
+
+    let router = tonic::transport::Server::builder().add_service(RotatorServer::new(CustomRotator::quick(&cluster)));
+    tokio::spawn(router.serve_with_incoming(TcpListenerStream::new(TcpListener::bind(address).await.unwrap())));
+    failed.printed("rotations", "conclave secret rotation NAME --retry --region {}").with("NAME", "private").run();
+    let result = wait_for_result(&cluster.client().unwrap(), "private", Instant::now() + ROTATION_TIMEOUT).await;
+    assert_eq!(result, "succeeded");
+    failed.clears();
 }

@@ -3,6 +3,7 @@
 pub(crate) mod agent;
 pub(crate) mod bulk;
 pub(crate) mod frontends;
+pub(crate) mod health;
 pub(crate) mod joined_cluster;
 pub(crate) mod languages;
 pub(crate) mod load;

@@ -22,7 +22,7 @@ pub(super) fn log_time(facts: &ClusterFacts) -> Vec<Finding> {
     let action = if facts.level >= Some(REPAIR_LEVEL) {
         "Check that the nodes' clocks are right, and then repair the time"
     } else {
-        "Check that the nodes' clocks are right, run `conclave cluster upgrade finalize`, and then repair the time"
+        "Check that the nodes' clocks are right, finalize the upgrade, and then repair the time"
     };
     vec![Finding::problem(Check::Clock, message, action).run("conclave cluster repair-time")]
 }

@@ -120,6 +120,7 @@ pub(super) const TOOLS: &[Tool] = &[
         &[
             "operations::certificates::offline_cluster_",
             "operations::cluster_health::skewed_",
+            "operations::health_fixes::expiry::skewed_",
             "operations::repairs::year_off_",
         ],
     ),
@@ -143,6 +144,7 @@ pub(super) const TOOLS: &[Tool] = &[
             "faults::fsync::",
             "operations::cluster_health::hanging_",
             "operations::health::hanging_disk_",
+            "operations::health_fixes::membership::hanging_",
         ],
     )
     .requires(check_can_trace),

@@ -1,18 +1,21 @@
 //! A node joins with a passphrase, with shares, or after the cluster's keys have changed.
 
-use testkit::{WAIT_TIMEOUT, until};
-
 use super::assert_refused_without_changes;
+use crate::support::health::{Health, NO_ARGUMENTS, succeed};
 use crate::support::joined_cluster::JoinedCluster;
 
 /// Sets up two nodes of a cluster that an operator must unseal with `option` and the lines in `credentials`.
 fn join_attended(mut cluster: JoinedCluster, option: &str, credentials: &str, wrong: &str) {
-    let unseal = |cluster: &JoinedCluster, id| {
-        let unseal = || Ok(cluster.at(&[id], ["operator", "unseal", option]).stdin(credentials).run()?.success().ok());
-        until("a node to be unsealed", WAIT_TIMEOUT, unseal).unwrap();
-    };
     cluster.start_node(1);
-    unseal(&cluster, 1);
+    let health = Health(cluster.conclave(NO_ARGUMENTS));
+    let sealed = health.expect("sealed", "waiting for");
+    let unseal = match option {
+        "--with-shares" => sealed.printed("sealed", "conclave operator unseal --with-shares"),
+        _ => sealed.printed("sealed", "conclave operator unseal --with-passphrase"),
+    };
+    succeed(unseal.program().stdin(credentials));
+    cluster.wait_for_voters(&[1]);
+    sealed.clears();
     let (machine, (id, token)) = (cluster.new_machine(), cluster.create_token());
     let join = |lines: &str| cluster.join_without_keyfile(&machine, &format!("{token}\n{lines}")).args([option]);
     assert_refused_without_changes(&machine, &join(wrong), "");
@@ -21,8 +24,10 @@ fn join_attended(mut cluster: JoinedCluster, option: &str, credentials: &str, wr
 
     cluster.put_machine(id, machine);
     cluster.start_node(id);
-    unseal(&cluster, id);
+    let joining = health.expect("join", "cannot join while it is sealed");
+    succeed(joining.printed("sealed", "conclave operator unseal {} --endpoints {}").program().stdin(credentials));
     cluster.wait_for_voters(&[1, id]);
+    joining.clears();
 }
 
 #[ignore = "needs `cargo xtask test`"]

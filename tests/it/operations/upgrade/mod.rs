@@ -16,6 +16,7 @@ use testkit::{Cluster, ProcessOutput, Provision, WAIT_TIMEOUT, scaled, until, un
 use tokio::task::JoinSet;
 
 use crate::operations::startup_checks::files;
+use crate::support::health::Health;
 use crate::support::load::{Load, read_all};
 
 /// Points to the binary of the previous release, which `cargo xtask previous` builds.
@@ -239,6 +240,8 @@ async fn previous_release_upgrades_and_rolls_back() {
     let ids = cluster.ids().unwrap();
     new.replace(&cluster, ids[0]).await;
     mixed_versions::check_state_converges(&cluster, "mixed").await.unwrap();
+    let mixed = Health(cluster.program(provision.binary())).expect("version", "an upgrade is in progress");
+    mixed.printed("replication", "conclave cluster upgrade status").run();
     let clients = Clients::start(&cluster).await;
     for release in [new, old, new] {
         for id in &ids {
@@ -247,6 +250,7 @@ async fn previous_release_upgrades_and_rolls_back() {
         }
     }
 
+    mixed.clears();
     new.upgrade(&cluster, "finalize").success().unwrap();
     clients.wait_for_progress().await;
     mixed_versions::check_state_converges(&cluster, "finalized").await.unwrap();
