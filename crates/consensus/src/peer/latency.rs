@@ -25,6 +25,7 @@ use crate::membership::leader_transfer::Transfers;
 use crate::peer::calls::PeerCalls;
 use crate::peer::client::PeerClient;
 use crate::raft::adaptive_clock;
+use crate::raft::type_config::Raft;
 use crate::raft::view::RaftView;
 use crate::replica::Replica;
 use crate::write::Writes;
@@ -46,6 +47,9 @@ const MARGIN: Duration = Duration::from_millis(100);
 const MIN_TRANSFER_INTERVAL: Duration = Duration::from_secs(60);
 /// Number of consecutive rounds in which most voters must be unable to call the leader. This allows for reconnecting.
 const UNREACHABLE_ROUNDS: u32 = 6;
+/// How long such a leader then stays out of elections. It would otherwise win again while the voters that it cannot
+/// reach are still busy with their epoch checks.
+const ABSTENTION: Duration = Duration::from_secs(4);
 
 /// The latest measurement of the link to another voter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -254,6 +258,7 @@ pub(crate) struct LatencyMonitor {
     round_trips: RoundTrips,
 
     // Shared with other parts.
+    raft: Raft,
     id: NodeId,
     view: RaftView,
     calls: PeerCalls,
@@ -271,6 +276,7 @@ impl LatencyMonitor {
     ) -> Arc<Self> {
         Arc::new(Self {
             round_trips: RoundTrips::new(timing.heartbeat),
+            raft: handles.raft.clone(),
             id: handles.id,
             view: handles.view.clone(),
             calls: handles.calls.clone(),
@@ -299,10 +305,13 @@ impl LatencyMonitor {
         }
         self.round_trips.with_measurements(|known| known.unreachable_rounds = 0);
         tracing::warn!("transferring leadership, because most voters cannot connect to this node's peer port");
+        self.raft.runtime_config().elect(false);
         // The new leader cannot call this node either, so the outcome is normally unknown here.
         if let Err(error) = self.transfers.hand_over(None).await {
             tracing::info!(%error, "the transfer of leadership was not confirmed");
         }
+        _ = tokio::time::timeout(ABSTENTION, self.view.stopped()).await;
+        self.raft.runtime_config().elect(true);
     }
 
     async fn measure(&self) {

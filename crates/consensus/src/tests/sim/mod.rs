@@ -32,8 +32,8 @@ const SEEDS: &str = "CONCLAVE_SIM_SEEDS";
 const DIRECTORY: &str = "CONCLAVE_SIM_DIR";
 const TEST: &str = "tests::sim::seeds_hold_all_guarantees";
 const FIXED_SEEDS: u64 = 50;
-/// Seeds that have found bugs. Each bug also has a test of its own, because any change to the code changes the runs.
-const REGRESSION_SEEDS: &[u64] = &[91, 96];
+/// Seeds that have found bugs. A change to the code changes their runs, so give a bug a test of its own if possible.
+const REGRESSION_SEEDS: &[u64] = &[91, 96, 130];
 
 #[test]
 fn seeds_hold_all_guarantees() {
