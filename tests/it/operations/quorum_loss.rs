@@ -537,6 +537,7 @@ async fn mistaken_recovery_is_reported_and_can_be_undone() {
         until("the conflict to be reported", WAIT_TIMEOUT, reports).unwrap();
         assert_eq!(cluster.get(id, "/readyz").await.unwrap().0.is_success(), id == 3);
     }
+    assert_refused(&at(1, &["secret", "get", "before"]), "Another history");
     cluster.kill_9(&[3]).unwrap();
     let serves = || Ok((at(1, &["secret", "get", "only-in-the-original"]).code == Some(0)).then_some(()));
     until("the original cluster to serve", WAIT_TIMEOUT * 2, serves).unwrap();

@@ -2,6 +2,7 @@
 
 use std::sync::Mutex;
 
+use state::{SecretUid, State};
 use storage::LogCodec;
 use storage::log::{LogStore, Payload};
 use types::{Timestamp, limits};
@@ -38,6 +39,15 @@ impl Activity {
     /// Records other evidence that this history has outlived `epoch`. A waiting node could not produce it again.
     pub(super) fn record_outlived(&self, epoch: NextEpoch) {
         lock(&self.0).outlived = Some(epoch);
+    }
+
+    /// Returns whether data was changed after `moment`. Before the checkpoint that this node started from, only changes
+    /// to secrets are known.
+    pub(super) async fn has_changes_since(&self, moment: Timestamp, state: &State, now: Timestamp) -> bool {
+        let (last_change, state) = (lock(&self.0).last_change, state.clone());
+        let search =
+            move || state.secrets_from(SecretUid(0)).any(|secret| wrote_after(secret.last_changed, moment, now));
+        wrote_after(last_change, moment, now) || tasks::blocking(search).await.unwrap_or(true)
     }
 
     pub(super) fn has_outlived(&self, epoch: NextEpoch, now: Timestamp) -> bool {

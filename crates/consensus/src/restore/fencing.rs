@@ -11,6 +11,7 @@
 //! of the later epoch is not fenced. Both sides report a [`Conflict`] instead, and one of them waits:
 //!
 //! * If an operator has resumed the later epoch, and so declared it to be production, the earlier one waits.
+//! * If only the later epoch has been changed by clients, the earlier one waits unless it has been running all along.
 //! * Otherwise the later epoch waits while the earlier one serves, so a forgotten copy does not stop production.
 //!
 //! A drill neither sends nor obeys notifications.
@@ -23,6 +24,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use openraft::async_runtime::watch::WatchReceiver;
 use proto::raft::v1 as pb;
 use state::{Effect, Lineage};
 use tokio::time::Instant;
@@ -37,11 +39,13 @@ use crate::membership::eviction::{EvictionReason, EvictionState};
 use crate::peer::calls::PeerCalls;
 use crate::raft::state_machine::Publisher;
 use crate::raft::view::RaftView;
+use crate::raft::wire;
 use crate::read::Reads;
 use crate::replica::Replica;
 use crate::restore::conflict::{Conflict, Evidence};
 use crate::restore::epoch_check::EpochCheck;
 use crate::restore::epoch_lease::EpochLease;
+use crate::restore::first_node::MAX_FORMER_MEMBERS;
 use crate::status::{Reporter, STATUS_TIMEOUT};
 
 /// Metadata key for the sender's lineage, which identifies its cluster epoch. Absent in the first epoch.
@@ -141,6 +145,7 @@ impl Fencing {
         if !self.reads.has_quorum() && self.lease.conflicts.current().is_none() {
             return;
         }
+        let has_changes = self.publisher.activity.has_changes_since(founding.at, &published.state, self.clock.latest());
         let request = pb::SupersedeRequest {
             epoch: founding.epoch,
             lineage: founding.lineage.0.to_vec().into(),
@@ -148,18 +153,29 @@ impl Fencing {
             age_ms: u64::try_from(self.clock.now().since(founding.at).as_millis()).unwrap_or(u64::MAX),
             client_address: self.client_address(),
             resumed: !founding.held,
+            has_changes: founding.held && has_changes.await,
             serves: self.serves(),
         };
         // A new node may have reused a former node's address.
-        let own: BTreeSet<String> = self.view.members().into_values().map(|member| member.peer_address).collect();
-        let (surveyor, mut calls) = (self.epoch_check.surveyor(&published.state), Vec::new());
-        for former in founding.former.iter().filter(|former| !own.contains(&*former.peer_address)) {
-            let address = self.epoch_check.dial_address(former.node, &former.peer_address);
-            calls.push(surveyor.notify(former.node, address, request.clone()));
+        let mut skipped: BTreeSet<String> =
+            self.view.members().into_values().map(|member| member.peer_address).collect();
+        let mut targets: Vec<_> =
+            founding.former.iter().map(|former| (former.node, former.peer_address.to_string())).collect();
+        let (surveyor, mut responses) = (self.epoch_check.surveyor(&published.state), Vec::new());
+        // The second pass reaches the members that the first responses name.
+        for _ in 0..2 {
+            targets.retain(|(_, address)| skipped.insert(address.clone()));
+            let mut calls = Vec::new();
+            for (id, address) in targets.iter().take(MAX_FORMER_MEMBERS) {
+                calls.push(surveyor.notify(*id, self.epoch_check.dial_address(*id, address), request.clone()));
+            }
+            responses.extend(join_all(calls).await.into_iter().flatten());
+            targets = responses.iter().flat_map(members_in).collect();
         }
-        let responses = join_all(calls).await.into_iter().flatten();
-        let conflict =
-            responses.filter_map(|response| conflict_in(response, request.resumed)).max_by_key(Conflict::rank);
+        let conflict = responses
+            .into_iter()
+            .filter_map(|response| conflict_in(response, request.resumed))
+            .max_by_key(Conflict::rank);
         self.lease.conflicts.record(Evidence::SentNotification, conflict);
     }
 
@@ -173,25 +189,31 @@ impl Fencing {
             return pb::SupersedeResponse::default();
         };
         let (is_conflict, must_wait) = if Some(other) > NextEpoch::of(state) {
-            (self.outlives_or_evicts(other, Duration::from_millis(request.age_ms)).await, request.resumed)
+            let age = Duration::from_millis(request.age_ms);
+            let has_changes = self.publisher.activity.has_changes_since(other.at, state, self.clock.latest());
+            let is_outranked =
+                request.resumed || request.has_changes && !has_changes.await && !self.has_run_for(age).await;
+            (self.outlives_or_evicts(other, age).await, is_outranked)
         } else {
             let is_paused = state.is_paused_after_restore();
             (request.serves || !is_paused, is_paused)
         };
+        let membership = Some(wire::membership_to(self.view.server.borrow_watched().membership_config.membership()));
+        let response = pb::SupersedeResponse { membership, ..pb::SupersedeResponse::default() };
         if !is_conflict {
-            return pb::SupersedeResponse::default();
+            return response;
         }
         let address = Some(&*request.client_address).filter(|address| !address.is_empty());
         let conflict = Conflict {
             address: address.unwrap_or("an unknown address").to_owned(),
-            other_serves: must_wait,
+            other_serves: must_wait && request.serves,
             must_wait,
         };
         self.lease.conflicts.record(Evidence::ReceivedNotification, Some(conflict));
         if self.serves() {
-            pb::SupersedeResponse { serves_at: self.client_address(), prevails: true, ..Default::default() }
+            pb::SupersedeResponse { serves_at: self.client_address(), prevails: true, ..response }
         } else {
-            pb::SupersedeResponse { waits_at: self.client_address(), ..Default::default() }
+            pb::SupersedeResponse { waits_at: self.client_address(), ..response }
         }
     }
 
@@ -231,6 +253,11 @@ impl Fencing {
         let others = others.into_iter().flatten().map(|peer| peer.status);
         others.chain([own]).any(|status| status.quorum && status.levels.steady >= age)
     }
+}
+
+fn members_in(response: &pb::SupersedeResponse) -> Vec<(NodeId, String)> {
+    let Some(Ok(membership)) = response.membership.clone().map(wire::membership_from) else { return Vec::new() };
+    membership.nodes().map(|(id, node)| (*id, node.member.peer_address.clone())).collect()
 }
 
 /// Interprets a response for the sender of the notification.

@@ -25,7 +25,7 @@ const IDS_PER_EPOCH: u64 = 100;
 /// Maximum number of epochs whose IDs are skipped because the epochs are known only by number.
 const MAX_SKIPPED_EPOCHS: u64 = 100;
 /// Maximum number of former members that an epoch records. Those of the oldest epochs are dropped.
-const MAX_FORMER_MEMBERS: usize = 64;
+pub(super) const MAX_FORMER_MEMBERS: usize = 64;
 
 /// Why the data directory could not be created.
 #[derive(Debug, thiserror::Error)]

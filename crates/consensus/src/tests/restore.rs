@@ -1,6 +1,7 @@
 //! Tests of bootstrapping a cluster from another cluster's state, and of fencing the original nodes.
 
 use std::path::Path;
+use std::time::Duration;
 
 use openraft::async_runtime::watch::WatchReceiver;
 use state::{Level, Lineage, RestoreParams, State};
@@ -133,9 +134,39 @@ async fn live_cluster_survives_restored_copy_and_restarts() {
     }
     for id in 1..=3 {
         Box::pin(cluster.start_node(id)).await;
-        tokio::time::sleep(std::time::Duration::from_secs(12)).await;
+        tokio::time::sleep(Duration::from_secs(12)).await;
         assert!(cluster.node(id).history_conflict().is_some() && cluster.node(id).eviction_reason().is_none());
     }
     assert!(cluster.sees(1, "still").await);
     copy.stop().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn restarts_alone_do_not_outrank_a_restored_cluster_in_use() {
+    let mut cluster = Cluster::start_with(FAST, Tuning::default()).await;
+    let (state, dir) = (cluster.node(1).read_barrier(soon()).await.unwrap().state.clone(), scratch::directory());
+    restore_first_node(&cluster, state, &prior_membership(&cluster.node(1)), dir.path());
+    for _ in 0..2 {
+        for id in 1..=3 {
+            Box::pin(cluster.stop_node(id)).await;
+            Box::pin(cluster.start_node(id)).await;
+        }
+        tokio::time::sleep(Duration::from_secs(5)).await;
+    }
+    for id in 1..=3 {
+        Box::pin(cluster.stop_node(id)).await;
+    }
+    let dial = (1..=3).map(|id| (NodeId(id), cluster.address_of(id))).collect();
+    let own = config(FIRST, dir.path().to_owned(), cluster.barrier.clone(), &cluster.authority);
+    let restored = start_alone(ReplicaConfig { dial, timing: FAST, ..own }).await;
+    let decided_at = restored.read_barrier(soon()).await.unwrap().applied_index;
+    restored.propose(crate::Proposal { decided_at, ..create("new") }, soon()).await.unwrap().outcome.unwrap();
+
+    for id in 1..=3 {
+        Box::pin(cluster.start_node(id)).await;
+    }
+    tokio::time::sleep(Duration::from_secs(12)).await;
+    assert!(cluster.all().iter().all(|node| node.history_conflict().is_some_and(|conflict| conflict.must_wait)));
+    restored.read_barrier(soon()).await.unwrap();
+    restored.stop().await;
 }

@@ -58,6 +58,7 @@ fn api_handler(service: &Service, unjoined: Arc<Unjoined>) -> Handler {
         let is_grpc = is_grpc(&request);
         // Sealing is local to the node, so it works before the node has joined.
         let advice = unjoined.advice().filter(|_| !request.uri().path().starts_with(SEAL_SERVICE));
+        let advice = advice.or_else(|| conflict_advice(&replica, &request));
         match replica.eviction_reason().map(|reason| reason.to_string()).or(advice) {
             Some(reason) => {
                 Box::pin(ready(error_response(&ApiError::new(ErrorCode::ServiceUnavailable, reason), is_grpc)))
@@ -65,6 +66,18 @@ fn api_handler(service: &Service, unjoined: Arc<Unjoined>) -> Handler {
             None if is_grpc => grpc.handle(request),
             None => aws.handle(request),
         }
+    })
+}
+
+/// Explains a history conflict, which would otherwise look like a lost quorum. Most cluster operations pass, because an
+/// operator needs them for the diagnosis.
+fn conflict_advice(replica: &consensus::Replica, request: &Request) -> Option<String> {
+    let path = request.uri().path();
+    let may_pass = path.starts_with("/conclave.cluster.") && !path.ends_with("/DescribeHold");
+    replica.history_conflict().filter(|conflict| conflict.must_wait && !may_pass).map(|_| {
+        "Another history of this cluster is running after a restore or recovery, so this node refuses requests. See \
+         `conclave cluster health`."
+            .to_owned()
     })
 }
 

@@ -114,6 +114,12 @@ impl Simulation {
         tracing::info!(source, first, "starting a new epoch");
         let node = self.cluster.node(source);
         let (published, prior) = (node.local_state(), prior_membership(&node));
+        let mut former = prior.former();
+        former.retain(|member| member.node != NodeId(first));
+        if first != source && fastrand::bool() {
+            // The other members joined after the backup.
+            former.truncate(1);
+        }
         let params = RestoreParams {
             lineage: Lineage([1; 16]),
             at,
@@ -121,7 +127,7 @@ impl Simulation {
             last_epoch: published.state.epoch(),
             last_index: published.applied_index,
             level: published.state.level(),
-            former: prior.former().into_iter().filter(|member| member.node != NodeId(first)).collect(),
+            former,
             keyring: None,
         };
         if first == source {
