@@ -181,6 +181,13 @@ fn print_result(
             writeln!(out, "sealed        the node starts sealed: run `conclave operator unseal`")?;
         }
         writeln!(out, "wrote node {} to {} and {}", created.node, args.dir.display(), created.data_dir.display())?;
+        if let Some(host) = args.hosts.first().filter(|_| beginning.state.is_drill()) {
+            writeln!(
+                out,
+                "first set CONCLAVE_ENDPOINTS to {host}, port {}, or commands will reach production",
+                args.client_port
+            )?;
+        }
         if created.config == Path::new(SYSTEM_CONFIG) {
             return writeln!(out, "next: systemctl start conclave && conclave cluster resume");
         }

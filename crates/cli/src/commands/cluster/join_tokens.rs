@@ -115,6 +115,7 @@ pub(super) async fn create(args: CreateArgs, replaces: Option<u64>, output: Outp
         let expires = expires.unwrap_or_default();
         note(&format!("This token admits {host} as node {id}. It is shown only once and expires at {expires}."));
         note(&format!("On {host}, run `conclave join - --keyfile root.keyfile` and paste the token."));
+        note("If the cluster has no keyfile, see `conclave join --help` for the other unseal providers.");
         if let Some(old) = replaces {
             note(&format!("Node {old} remains a member until node {id} has caught up, and is then removed."));
             note(&format!("The new node's certificate will be valid for {}.", hosts.join(", ")));
