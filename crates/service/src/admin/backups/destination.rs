@@ -62,21 +62,22 @@ pub(super) async fn unlisted_versions(place: &BackupDestination) -> Result<Optio
 async fn credentials(pipeline: &Pipeline<Replica>, arn: &SecretArn) -> Result<Credentials, String> {
     let published = pipeline.replicated.read_barrier(Instant::now() + limits::REQUEST_DEADLINE).await;
     let published = published.map_err(|error| error.to_string())?;
-    let gone = || format!("the secret {arn} with the credentials is gone");
+    let gone = || "the secret with the credentials is gone".to_owned();
     let secret = published.state.secret_by_arn(arn).ok_or_else(gone)?;
     let caller = Caller::cluster(secret.namespace.region.clone());
     let ctx = pipeline.system_view(&caller, published.clone(), secret.namespace.clone());
     let value = match secret.version_with_label(&StagingLabel::Current) {
         Some(current) => read_for(Consumer::BackupSchedule, secret, current, &ctx)
             .await
-            .map_err(|error| format!("cannot read the secret {arn} with the credentials: {}", error.message))?,
+            .map_err(|error| format!("cannot read the secret with the credentials: {}", error.message))?,
         None => None,
     };
     let Some(SecretValue::String(value) | SecretValue::Binary(value)) = value else {
-        return Err(format!("the secret {arn} with the credentials has no value"));
+        return Err("the secret with the credentials has no value".to_owned());
     };
     access_key(value.expose_secret()).ok_or_else(|| {
-        format!("the secret {arn} is no access key: it is JSON with access_key_id and secret_access_key")
+        "the secret with the credentials is no access key: it is JSON with access_key_id and secret_access_key"
+            .to_owned()
     })
 }
 
