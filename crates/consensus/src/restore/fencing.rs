@@ -53,6 +53,7 @@ pub(crate) const LINEAGE_METADATA: &str = "conclave-lineage";
 
 /// Interval between rounds of notifications.
 const NOTIFY_INTERVAL: Duration = Duration::from_secs(5);
+const CATCH_UP_POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 impl Replica {
     /// Returns the address of a node of another history that is serving requests, if one was found.
@@ -71,6 +72,12 @@ pub(crate) async fn run(fencing: Weak<Fencing>) {
         let Some(fencing) = fencing.upgrade() else { return };
         if fencing.view.has_stopped() || fencing.standing.current().is_some() {
             return;
+        }
+        // After a crash, the state may not show yet that the epoch has been resumed.
+        if fencing.epoch().is_some() && !fencing.reads.has_caught_up() && !fencing.reads.must_wait() {
+            drop(fencing);
+            tokio::time::sleep(CATCH_UP_POLL_INTERVAL).await;
+            continue;
         }
         fencing.fence_former_members().await;
         drop(fencing);
