@@ -1,0 +1,59 @@
+"""Runs an `on_change` callback on its own thread, so that it cannot stall the watch."""
+
+import logging
+import threading
+import traceback
+from collections.abc import Callable
+
+from ._entry import Entry
+from ._failover import backoff
+from ._secret import Secret
+
+# The longest delay before a failed callback is called again, in seconds.
+_MAX_BACKOFF = 60.0
+
+_log = logging.getLogger(__package__)
+
+
+class Callback:
+    """Passes the latest version to a function, one call at a time. Retries until the function returns normally."""
+
+    def __init__(self, entry: Entry, function: Callable[[Secret], object], version_id: str) -> None:
+        self._entry = entry
+        self._function = function
+        self._delivered: str | None = version_id
+        self._is_stopped = False
+        self._wake = threading.Event()
+        entry.listeners.append(lambda: self._wake.set())
+        self.start()
+
+    def start(self) -> None:
+        self._wake = threading.Event()
+        threading.Thread(target=self._run, name="conclave-on-change", daemon=True).start()
+
+    def stop(self) -> None:
+        self._is_stopped = True
+        self._wake.set()
+
+    def _run(self) -> None:
+        failures = 0
+        while not self._is_stopped:
+            failures = 0 if self._deliver() else failures + 1
+            self._wake.wait(backoff(failures + 2, _MAX_BACKOFF) if failures else None)
+            self._wake.clear()
+
+    def _deliver(self) -> bool:
+        secret = self._entry.value
+        if not isinstance(secret, Secret):
+            # Report the return of access, even with the same version.
+            self._delivered = None
+        elif secret.version_id != self._delivered:
+            try:
+                self._function(secret)
+            except Exception as error:
+                # The exception's message may contain the secret, for example in a connection string.
+                stack = "".join(traceback.format_tb(error.__traceback__)).rstrip()
+                _log.error("on_change for %s raised %s; retrying\n%s", secret.name, type(error).__name__, stack)
+                return False
+            self._delivered = secret.version_id
+        return True

@@ -1,0 +1,160 @@
+"""A cached value, its freshness, and when to read it again."""
+
+import copy
+import logging
+import os
+import random
+import threading
+import time
+from collections.abc import Callable
+from typing import NamedTuple
+
+from ._cluster import Cluster
+from ._errors import AccessDeniedError, Error, StaleError, is_refusal
+from ._generated.secrets_pb2 import Changed, GetSecretValueRequest
+from ._secret import Secret
+
+# All durations are in seconds. A value is read again when nothing has confirmed it for this long.
+POLL_INTERVAL = 60.0
+_OUTAGE_RETRY_INTERVAL = 5.0
+# The maximum age of a value that only the parent process has confirmed. It exceeds the longest poll interval.
+MAX_INHERITED_AGE = 90.0
+
+_log = logging.getLogger(__package__)
+
+
+class _State(NamedTuple):
+    """Replaced as a whole, so that readers need no lock."""
+
+    value: Secret | Error
+    confirmed_at: float
+    confirmed_by: int
+
+
+class Entry:
+    """The watch only signals changes. Values come from one read at a time, so none can replace a newer one."""
+
+    def __init__(self, cluster: Cluster, secret_id: str, wake_poller: Callable[[], None]) -> None:
+        """Reads the first value."""
+        self.secret_id = secret_id
+        self.listeners: list[Callable[[], None]] = []
+        self._cluster = cluster
+        self._wake_poller = wake_poller
+        self._request = GetSecretValueRequest(secret_id=secret_id)
+        self._last_read_at = time.monotonic()
+        self._state = _State(cluster.get(self._request), self._last_read_at, os.getpid())
+        self.due = _after(POLL_INTERVAL)
+        self._is_watched = self._is_outdated = self._has_warned = False
+        self._events = self._denials = self._reads_started = self._reads_finished = 0
+        self._last_error: Error | None = None
+        self.reset_locks()
+
+    def reset_locks(self) -> None:
+        self._lock = threading.Lock()
+        self._read_lock = threading.Lock()
+
+    @property
+    def value(self) -> Secret | Error:
+        return self._state.value
+
+    def current(self, max_stale: float) -> Secret:
+        value, confirmed_at, confirmed_by = self._state
+        if isinstance(value, Error):
+            # Raising the same object repeatedly would grow its traceback.
+            raise copy.copy(value)
+        age = time.monotonic() - confirmed_at
+        if age > max_stale:
+            raise StaleError(f"{self.secret_id} is too old: no node has confirmed it for {age:.0f} seconds")
+        if age > MAX_INHERITED_AGE and confirmed_by != os.getpid():
+            raise StaleError(
+                f"{self.secret_id} is too old: this process has not reached a node since it was forked. "
+                "If the cluster is available, create the client after the fork"
+            )
+        return value
+
+    def read(self, min_interval: float = 0) -> None:
+        """Reads the value. Callers share a read that starts after they called."""
+        started = self._reads_started
+        with self._read_lock:
+            if self._reads_finished <= started:
+                time.sleep(max(0, self._last_read_at + min_interval - time.monotonic()))
+                self._reads_started += 1
+                self._last_error = self._read()
+                self._reads_finished = self._reads_started
+            if self._last_error:
+                raise copy.copy(self._last_error)
+
+    def matches(self, arn: str, name: str) -> bool:
+        # A partial ARN omits the seven-character suffix.
+        return self.secret_id in (name, arn, arn[:-7])
+
+    def on_changed(self, changed: Changed) -> None:
+        with self._lock:
+            self._events += 1
+            self._is_watched, self._has_warned = True, False
+            if changed.value_refused:
+                self._denials += 1
+                if isinstance(self.value, Secret):
+                    # The read that follows supplies the actual reason.
+                    message = f"the value of {self.secret_id} is no longer readable"
+                    self._state = self._state._replace(value=AccessDeniedError(message, code="AccessDeniedException"))
+            value = self.value
+            if not (isinstance(value, Secret) and value.version_id == changed.current_version_id):
+                self._read_soon()
+
+    def on_unwatched(self) -> None:
+        """Handles the loss of the watch's coverage. Only a read shows whether the caller has also lost access."""
+        with self._lock:
+            self._events += 1
+            self._is_watched = False
+            self._read_soon()
+
+    def on_not_reported(self) -> None:
+        """Handles an initial state that lacks the secret."""
+        self.on_unwatched()
+        if not self._has_warned:
+            self._has_warned = True
+            _log.warning(
+                "cannot watch %s: it is missing, or the caller lacks secretsmanager:DescribeSecret. "
+                "Polling it every %.0f seconds instead",
+                self.secret_id,
+                POLL_INTERVAL,
+            )
+
+    def on_progress(self) -> None:
+        """Handles the confirmation that the watch has missed no change."""
+        with self._lock:
+            if self._is_watched and not self._is_outdated and isinstance(self.value, Secret):
+                self._state = _State(self.value, time.monotonic(), os.getpid())
+                self.due = _after(POLL_INTERVAL)
+
+    def _read(self) -> Error | None:
+        with self._lock:
+            events, denials = self._events, self._denials
+        self._last_read_at = time.monotonic()
+        try:
+            result: Secret | Error = self._cluster.get(self._request)
+        except Error as error:
+            result = copy.copy(error)
+        with self._lock:
+            if isinstance(result, Error) and not is_refusal(result):
+                self.due = _after(_OUTAGE_RETRY_INTERVAL)
+                return result
+            # A value that was read before a denial must not undo it.
+            if isinstance(result, Error) or denials == self._denials:
+                self._state = _State(result, self._last_read_at, os.getpid())
+            self._is_outdated, self.due = False, _after(POLL_INTERVAL)
+            if events != self._events:
+                self._read_soon()
+        for listener in self.listeners:
+            listener()
+        return result if isinstance(result, Error) else None
+
+    def _read_soon(self) -> None:
+        self._is_outdated, self.due = True, 0.0
+        self._wake_poller()
+
+
+def _after(interval: float) -> float:
+    """Returns a time about `interval` from now. The jitter keeps clients from polling in lockstep."""
+    return time.monotonic() + interval * random.uniform(0.8, 1.2)

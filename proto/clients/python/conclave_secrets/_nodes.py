@@ -1,0 +1,186 @@
+"""One channel per node, and single attempts of calls on them."""
+
+import random
+import re
+import threading
+import weakref
+from collections.abc import Callable, Generator, Iterator, Sequence
+from contextlib import contextmanager
+from typing import NamedTuple, TypeVar
+
+import grpc
+from google.protobuf.message import DecodeError, Message
+
+from . import _errors, _fork
+from ._credentials import AccessKey
+from ._errors import ConfigError, Error, UnavailableError
+from ._signer import sign
+from ._tls import TlsFiles
+
+M = TypeVar("M", bound=Message)
+
+_MAX_ENDPOINTS = 64
+# How long a fork waits for calls in flight, in seconds, before it cancels them.
+_FORK_TIMEOUT = 2.0
+_CHANNEL_OPTIONS = {
+    # Detect a hung node. Depending on its version, gRPC applies one timeout or the other.
+    "grpc.keepalive_time_ms": 3_000,
+    "grpc.keepalive_timeout_ms": 3_000,
+    "grpc.http2.ping_timeout_ms": 3_000,
+    "grpc.http2.max_pings_without_data": 0,
+    "grpc.initial_reconnect_backoff_ms": 100,
+    "grpc.max_reconnect_backoff_ms": 1_000,
+    "grpc.dns_min_time_between_resolutions_ms": 1_000,
+    # Despite its name, this is the connection timeout.
+    "grpc.min_reconnect_backoff_ms": 5_000,
+    "grpc.use_local_subchannel_pool": 1,
+    "grpc.enable_http_proxy": 0,
+    # A retry policy from DNS must not repeat writes.
+    "grpc.service_config_disable_resolution": 1,
+}
+# Channels that a child process has inherited. Destroying one could block, or disturb the parent's connection.
+_inherited: list[grpc.Channel] = []
+
+
+class Stream(NamedTuple):
+    """The serialized messages of a streaming call. `cancel` may be called from any thread."""
+
+    node: int
+    messages: Generator[bytes, None, None]
+    cancel: Callable[[], object]
+
+
+def decode(kind: type[M], data: bytes) -> M:
+    try:
+        return kind.FromString(data)
+    except DecodeError:
+        raise Error(f"the response is not a valid {kind.__name__}", outcome_unknown=True) from None
+
+
+class Nodes(_fork.Participant):
+    """Sends each call to the preferred node. When that node fails, the next one becomes preferred."""
+
+    def __init__(self, endpoints: Sequence[str], tls: TlsFiles, region: str | None) -> None:
+        if not 1 <= len(endpoints) <= _MAX_ENDPOINTS:
+            raise ConfigError(f"a client needs 1 to {_MAX_ENDPOINTS} endpoints, but {len(endpoints)} were given")
+        for endpoint in endpoints:
+            match = re.fullmatch(r"(?:[\w.-]+|\[[0-9A-Fa-f:.]+\]):(\d{1,5})", endpoint, re.ASCII)
+            if not match or not 0 < int(match[1]) < 1 << 16:
+                raise ConfigError(f"the endpoint {endpoint!r} is not host:port")
+        if region is not None and not re.fullmatch(r"[a-z0-9-]{1,64}", region):
+            raise ConfigError(f"{region!r} is not a valid region")
+        self.addresses = tuple(endpoints)
+        self._tls = tls
+        self._metadata = {"conclave-region": region} if region else {}
+        self._is_closed = False
+        self._reset()
+        _fork.register(self)
+
+    def _reset(self) -> None:
+        self.preferred = random.randrange(len(self.addresses))
+        self._changed = threading.Condition()
+        self._channels: dict[int, tuple[grpc.ChannelCredentials, grpc.Channel]] = {}
+        # Includes replaced channels, which close when their last call ends.
+        self._open: weakref.WeakSet[grpc.Channel] = weakref.WeakSet()
+        self._in_flight = 0
+        self._forks = 0
+
+    def unary(self, path: str, body: bytes, key: AccessKey | None, timeout: float) -> bytes:
+        with self._channel() as (position, channel):
+            method: grpc.UnaryUnaryMultiCallable[bytes, bytes] = channel.unary_unary(path)
+            try:
+                return method(body, timeout=timeout, metadata=self._call_metadata(position, path, body, key))
+            except (grpc.RpcError, ValueError) as status:
+                error = self._failure(position, status)
+        raise error
+
+    def stream(self, path: str, body: bytes, key: AccessKey | None) -> Stream:
+        with self._channel() as (position, channel):
+            method: grpc.UnaryStreamMultiCallable[bytes, bytes] = channel.unary_stream(path)
+            try:
+                call = method(body, metadata=self._call_metadata(position, path, body, key))
+            except (grpc.RpcError, ValueError) as status:
+                raise self._failure(position, status) from None
+
+        # The generator holds the channel, which would otherwise close as soon as renewed files replace it.
+        def messages(channel: grpc.Channel) -> Generator[bytes, None, None]:
+            try:
+                yield from call
+            except grpc.RpcError as status:
+                raise self._failure(position, status) from None
+            finally:
+                call.cancel()
+
+        return Stream(position, messages(channel), call.cancel)
+
+    def avoid(self, position: int) -> None:
+        """Prefers the node after `position`, unless another call has already moved on."""
+        with self._changed:
+            if self.preferred == position:
+                self.preferred = (position + 1) % len(self.addresses)
+
+    def close(self) -> None:
+        with self._changed:
+            self._is_closed = True
+            self._close_channels()
+
+    def before_fork(self) -> None:
+        """Closes all channels. gRPC cannot prepare for a fork while a thread is waiting for a response."""
+        with self._changed:
+            self._forks += 1
+            self._changed.wait_for(lambda: not self._in_flight, _FORK_TIMEOUT)
+            self._close_channels()
+
+    def after_fork_in_parent(self) -> None:
+        with self._changed:
+            self._forks = max(0, self._forks - 1)
+            self._changed.notify_all()
+
+    def after_fork_in_child(self) -> None:
+        _inherited.extend(self._open)
+        self._reset()
+
+    @contextmanager
+    def _channel(self) -> Iterator[tuple[int, grpc.Channel]]:
+        """Yields the preferred node's position and a channel that uses the current TLS files."""
+        _fork.restart_if_forked()
+        with self._changed:
+            self._changed.wait_for(lambda: not self._forks)
+            if self._is_closed:
+                raise _errors.closed()
+            position, credentials = self.preferred, self._tls.credentials()
+            if position not in self._channels or self._channels[position][0] is not credentials:
+                address = self.addresses[position]
+                options = [*_CHANNEL_OPTIONS.items(), ("grpc.default_authority", address)]
+                self._channels[position] = credentials, grpc.secure_channel(f"dns:///{address}", credentials, options)
+            channel = self._channels[position][1]
+            self._open.add(channel)
+            self._in_flight += 1
+        try:
+            yield position, channel
+        finally:
+            with self._changed:
+                self._in_flight -= 1
+                self._changed.notify_all()
+
+    def _close_channels(self) -> None:
+        for channel in list(self._open):
+            channel.close()
+        self._open.clear()
+        self._channels.clear()
+
+    def _call_metadata(
+        self, position: int, path: str, body: bytes, key: AccessKey | None
+    ) -> tuple[tuple[str, str], ...]:
+        metadata = sign(key, self.addresses[position], path, self._metadata, body) if key else self._metadata
+        return tuple(metadata.items())
+
+    def _failure(self, position: int, status: grpc.RpcError | ValueError) -> Error:
+        address = self.addresses[position]
+        # gRPC raises ValueError for a call on a closed channel.
+        if isinstance(status, ValueError):
+            return UnavailableError(f"{address}: {status}")
+        error = _errors.from_status(status, address)
+        if isinstance(error, UnavailableError) and status.code() != grpc.StatusCode.CANCELLED:
+            self.avoid(position)
+        return error

@@ -1,0 +1,74 @@
+"""Role sessions for a web identity, which are renewed at half their lifetime."""
+
+import logging
+import threading
+import time
+
+from . import _failover, _fork
+from ._credentials import AccessKey, WebIdentity, read_file
+from ._errors import Error, UnavailableError
+from ._generated.sessions_pb2 import AssumeRoleWithWebIdentityRequest, AssumeRoleWithWebIdentityResponse
+from ._nodes import Nodes
+
+_PATH = "/conclave.identity.v1.Sessions/AssumeRoleWithWebIdentity"
+# Seconds between attempts to renew a session that has not been rejected.
+_RETRY_INTERVAL = 5.0
+
+_log = logging.getLogger(__package__)
+
+
+class Session(_fork.Participant):
+    def __init__(self, nodes: Nodes, identity: WebIdentity) -> None:
+        self._nodes = nodes
+        self._identity = identity
+        self._key: AccessKey | None = None
+        self._renew_at = 0.0
+        self._lock = threading.Lock()
+        self._read_token()
+        _fork.register(self)
+
+    def key(self, deadline: float) -> AccessKey:
+        """Returns the session's key. If a renewal fails, the old key is used until the cluster rejects it."""
+        key = self._key
+        if key is None:
+            return self.replace(None, deadline)
+        now = time.monotonic()
+        if now < self._renew_at or not self._lock.acquire(blocking=False):
+            return key
+        try:
+            # Leave most of the time to the call that needs the key.
+            return self._start(now + (deadline - now) / 3)
+        except Error as error:
+            self._renew_at = time.monotonic() + _RETRY_INTERVAL
+            _log.warning("cannot renew the session of %s: %s", self._identity.role_arn, error)
+            return key
+        finally:
+            self._lock.release()
+
+    def replace(self, rejected: AccessKey | None, deadline: float) -> AccessKey:
+        """Returns a key other than `rejected`. Concurrent callers share one new session."""
+        if not self._lock.acquire(timeout=max(0, deadline - time.monotonic())):
+            raise UnavailableError("the timeout expired while another call was starting a session")
+        try:
+            return self._key if self._key and self._key is not rejected else self._start(deadline)
+        finally:
+            self._lock.release()
+
+    def after_fork_in_child(self) -> None:
+        self._lock = threading.Lock()
+
+    def _start(self, deadline: float) -> AccessKey:
+        request = AssumeRoleWithWebIdentityRequest(
+            role_arn=self._identity.role_arn,
+            role_session_name=self._identity.session_name,
+            web_identity_token=self._read_token(),
+        )
+        response = _failover.read(self._nodes, _PATH, request, AssumeRoleWithWebIdentityResponse, None, deadline)
+        issued = response.credentials
+        key = AccessKey(issued.access_key_id, issued.secret_access_key, issued.session_token)
+        lifetime = issued.expiration.seconds - time.time()
+        self._key, self._renew_at = key, time.monotonic() + max(lifetime / 2, _RETRY_INTERVAL)
+        return key
+
+    def _read_token(self) -> str:
+        return read_file(self._identity.token_file, "web identity token").decode("utf-8-sig", "replace").strip()

@@ -1,0 +1,67 @@
+"""TLS files that may be renewed while the client runs."""
+
+import logging
+import ssl
+
+import grpc
+
+from ._credentials import Certificate, FilePath, read_file
+from ._errors import ConfigError
+
+_log = logging.getLogger(__package__)
+
+
+class TlsFiles:
+    """The last usable content of the CA, certificate and key files. Not thread-safe."""
+
+    def __init__(self, ca: FilePath, identity: Certificate | None) -> None:
+        self._ca = ca
+        self._identity = identity
+        self._content: list[bytes] = []
+        self._warning = ""
+        self._reload()
+
+    def credentials(self) -> grpc.ChannelCredentials:
+        """Returns the same object until a file changes."""
+        try:
+            self._reload()
+            self._warning = ""
+        except ConfigError as error:
+            # A renewal replaces the certificate and its key one after the other.
+            if self._warning != error.message:
+                self._warning = error.message
+                _log.warning("%s; still using the previous TLS files", error)
+        return self._credentials
+
+    def _reload(self) -> None:
+        # Reading again shows whether the validated files are the ones that were read.
+        while (content := self._read()) != self._content:
+            self._validate()
+            if content == self._read():
+                self._content, self._credentials = content, grpc.ssl_channel_credentials(*content)
+
+    def _read(self) -> list[bytes]:
+        content = [read_file(self._ca, "CA")]
+        if self._identity:
+            content.append(read_file(self._identity.key_file, "private key"))
+            content.append(read_file(self._identity.certificate_file, "client certificate"))
+        return content
+
+    def _validate(self) -> None:
+        """Reports unusable files. gRPC would only fail to connect, without a reason."""
+        context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+        try:
+            context.load_verify_locations(self._ca)
+        except OSError:
+            raise ConfigError(f"the CA in {self._ca} is not a PEM certificate") from None
+        if not self._identity:
+            return
+        certificate, key = self._identity.certificate_file, self._identity.key_file
+        try:
+            # Without a password, OpenSSL would prompt for one if the key is encrypted.
+            context.load_cert_chain(certificate, key, password="")
+        except OSError:
+            raise ConfigError(
+                f"cannot use the client certificate in {certificate} with the private key in {key}: "
+                "both must be unencrypted PEM, and they must match"
+            ) from None

@@ -1,0 +1,133 @@
+"""One resumable watch for all cached values of a client."""
+
+import logging
+import queue
+import threading
+import time
+from collections.abc import Callable
+
+from ._cluster import Cluster
+from ._credentials import AccessKey
+from ._entry import Entry
+from ._errors import Error, UnavailableError
+from ._failover import DEFAULT_TIMEOUT, backoff
+from ._generated.secrets_pb2 import WatchSecretsRequest, WatchSecretsResponse
+from ._nodes import Stream, decode
+
+_PATH = "/conclave.secrets.v1.Secrets/WatchSecrets"
+# All durations are in seconds. A node that has a quorum sends a message every ten seconds.
+IDLE_TIMEOUT = 30.0
+_MAX_BACKOFF = 5.0
+# Secrets that are added in quick succession share one stream.
+_START_DELAY = 0.05
+
+_log = logging.getLogger(__package__)
+
+
+class Watch:
+    """Reports events to a fixed set of entries from its own thread, until it is stopped."""
+
+    def __init__(self, cluster: Cluster, entries: list[Entry]) -> None:
+        self._cluster = cluster
+        self._entries = entries
+        self._request = WatchSecretsRequest(secret_ids=[entry.secret_id for entry in entries])
+        self._stopped = threading.Event()
+        self._cancel: Callable[[], object] = lambda: None
+        # The entries that the initial state has not reported yet. None once it is complete.
+        self._unreported: set[Entry] | None = None
+        self._failures = 0
+        self._is_refused = False
+        threading.Thread(target=self._run, name="conclave-watch", daemon=True).start()
+
+    def stop(self) -> None:
+        self._stopped.set()
+        self._cancel()
+
+    def _run(self) -> None:
+        delay = _START_DELAY
+        while not self._stopped.wait(delay):
+            try:
+                with self._cluster.key_for_call(time.monotonic() + DEFAULT_TIMEOUT) as key:
+                    self._follow(key)
+            except Error as error:
+                if not self._stopped.is_set():
+                    self._on_failure(error)
+            delay = backoff(self._failures - len(self._cluster.nodes.addresses), _MAX_BACKOFF)
+
+    def _follow(self, key: AccessKey | None) -> None:
+        """Handles the messages of one stream until it fails or the watch is stopped."""
+        if not self._request.HasField("after_index"):
+            self._request.ClearField("history")
+            self._unreported = set(self._entries)
+        stream = self._cluster.nodes.stream(_PATH, self._request.SerializeToString(), key)
+        self._cancel = stream.cancel
+        # gRPC has no timeout for a single message, so another thread receives them.
+        inbox: queue.SimpleQueue[WatchSecretsResponse | Error] = queue.SimpleQueue()
+        threading.Thread(target=self._receive, args=(stream, inbox), name="conclave-stream", daemon=True).start()
+        try:
+            while not self._stopped.is_set():
+                message = inbox.get(timeout=IDLE_TIMEOUT)
+                if isinstance(message, Error):
+                    raise message
+                self._on_message(message)
+        except queue.Empty:
+            self._cluster.nodes.avoid(stream.node)
+            raise UnavailableError(f"the node sent no message for {IDLE_TIMEOUT:.0f} seconds") from None
+        finally:
+            stream.cancel()
+
+    def _receive(self, stream: Stream, inbox: "queue.SimpleQueue[WatchSecretsResponse | Error]") -> None:
+        try:
+            for message in stream.messages:
+                inbox.put(decode(WatchSecretsResponse, message))
+            self._cluster.nodes.avoid(stream.node)
+            inbox.put(UnavailableError("the node closed the stream"))
+        except Error as error:
+            inbox.put(error)
+
+    def _on_message(self, message: WatchSecretsResponse) -> None:
+        event = message.WhichOneof("event")
+        if event == "changed":
+            for entry in self._reported(message.changed.secret.arn, message.changed.secret.name):
+                entry.on_changed(message.changed)
+        elif event == "gone":
+            for entry in self._reported(message.gone.arn, message.gone.name):
+                entry.on_unwatched()
+        elif event == "reset":
+            self._unreported = set(self._entries)
+        elif event == "synced":
+            for entry in self._unreported or ():
+                entry.on_not_reported()
+            self._unreported, self._is_refused = None, False
+        elif event == "progress":
+            # A node that closes each stream right after the initial state must not reset the backoff.
+            self._failures = 0
+
+        self._request.history = message.history or self._request.history
+        if self._unreported is not None:
+            # An incomplete initial state cannot be resumed.
+            self._request.ClearField("after_index")
+            return
+        self._request.after_index = message.index
+        if event in ("synced", "progress"):
+            for entry in self._entries:
+                entry.on_progress()
+
+    def _reported(self, arn: str, name: str) -> list[Entry]:
+        entries = [entry for entry in self._entries if entry.matches(arn, name)]
+        if self._unreported:
+            self._unreported.difference_update(entries)
+        return entries
+
+    def _on_failure(self, error: Error) -> None:
+        self._failures += 1
+        if self._failures == len(self._cluster.nodes.addresses) + 1:
+            _log.warning("cannot watch secrets on any node; cached values may be outdated: %s", error)
+        if isinstance(error, UnavailableError):
+            return
+        # Reads show whether the values must be dropped. A full state will then show when access returns.
+        self._request.ClearField("after_index")
+        if not self._is_refused:
+            self._is_refused = True
+            for entry in self._entries:
+                entry.on_unwatched()

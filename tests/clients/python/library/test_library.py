@@ -1,0 +1,422 @@
+"""Tests the Python library against fake nodes, for the orders of events that a real cluster cannot be made to show."""
+
+import copy
+import importlib.metadata
+import logging
+import os
+import pickle
+import queue
+import tempfile
+import threading
+import time
+import tomllib
+import traceback
+import unittest
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+from unittest import mock
+
+import conclave_secrets as conclave
+import fake_node
+from conclave_secrets import AccessKey, Certificate, Client, WebIdentity, messages
+from fake_node import ARN, DENIED, EXPIRED, MISSING, THROTTLED, TIMEOUT, UNAVAILABLE, FakeNode, issue, until
+
+KEY = AccessKey("AKIA1", "key-secret", "key-token")
+
+
+def outcome(cached):
+    """Returns the current version, or the class of the error."""
+    try:
+        return cached.current().version_id
+    except conclave.Error as error:
+        return type(error)
+
+
+class Fixture(unittest.TestCase):
+    def setUp(self):
+        self.directory = Path(self.enterContext(tempfile.TemporaryDirectory()))
+        self.ca = self.file("ca.pem", fake_node.CERTIFICATE)
+        self.node = self.start_node()
+        # Without polling, every read has a cause that the test controls.
+        self.set("_entry.POLL_INTERVAL", 3600)
+        self.set("_watch.IDLE_TIMEOUT", 3600)
+        self.set("_failover._ATTEMPT_TIMEOUT", 3600)
+        self.set("_cached._MIN_REFRESH_INTERVAL", 0)
+        self.logs = []
+        handler = logging.Handler()
+        handler.emit = lambda record: self.logs.append(handler.format(record))
+        self.enterContext(mock.patch.object(logging.getLogger("conclave_secrets"), "handlers", [handler]))
+
+    def set(self, constant, value):
+        self.enterContext(mock.patch(f"conclave_secrets.{constant}", value))
+
+    def advance_clock(self, module, seconds):
+        self.set(f"{module}.time", mock.Mock(wraps=time, monotonic=lambda: time.monotonic() + seconds))
+
+    def file(self, name, content):
+        (self.directory / name).write_bytes(content)
+        return self.directory / name
+
+    def start_node(self, **options):
+        node = FakeNode(**options)
+        self.addCleanup(node.stop)
+        return node
+
+    def client(self, *nodes, credentials=KEY):
+        """Returns a client that starts with the first node."""
+        addresses = [node.address for node in nodes or [self.node]]
+        with mock.patch("random.randrange", return_value=0):
+            return self.enterContext(Client(addresses, ca_file=self.ca, credentials=credentials))
+
+    def follow(self, client=None, **options):
+        """Returns a cached value and its stream, which has sent the initial state."""
+        cached = (client or self.client()).cached("db", **options)
+        watch = self.node.next_watch()
+        watch.changed("1", history=b"first")
+        watch.send("synced")
+        return cached, watch
+
+    def change(self, watch, version, **fields):
+        self.node.version = version
+        watch.changed(version, **fields)
+
+    def hold_reads(self):
+        """Blocks each later read. Returns a function that waits for the next one and returns its release function."""
+        held = queue.Queue()
+
+        def hold(metadata):
+            released = threading.Event()
+            held.put(released.set)
+            self.addCleanup(released.set)
+            released.wait(TIMEOUT)
+
+        self.node.on_read = hold
+        return lambda: held.get(timeout=TIMEOUT)
+
+    def drain(self, watch):
+        """Ends a stream, and returns the next one. By then, the client has handled every earlier event."""
+        watch.fail(UNAVAILABLE)
+        return self.node.next_watch()
+
+
+class Reads(Fixture):
+    def test_rejection_is_not_retried_and_names_the_request(self):
+        self.node.reject(MISSING)
+        for read in self.client().get, self.client().cached:
+            with self.assertRaises(conclave.NotFoundError) as raised:
+                read("db")
+            error = pickle.loads(pickle.dumps(raised.exception))
+            self.assertEqual((error.code, error.request_id), ("ResourceNotFoundException", "id-1"))
+            self.assertEqual(str(error), "ResourceNotFoundException: rejected (request id-1)")
+        self.assertEqual(len(self.node.reads), 2)
+
+    def test_read_moves_on_and_stays(self):
+        throttling, healthy = self.start_node(), self.start_node()
+        self.node.reject(UNAVAILABLE)
+        throttling.reject(THROTTLED)
+        client = self.client(self.node, throttling, healthy)
+        self.assertEqual([client.get("db").string for _ in range(3)], ["value-1"] * 3)
+        self.assertEqual([len(node.reads) for node in (self.node, throttling, healthy)], [1, 1, 3])
+
+    def test_read_leaves_a_hung_node(self):
+        self.set("_failover._ATTEMPT_TIMEOUT", 0.3)
+        healthy = self.start_node()
+        healthy.version = "2"
+        self.hold_reads()
+        self.assertEqual(self.client(self.node, healthy).get("db", timeout=TIMEOUT).version_id, "2")
+
+    def test_stub_does_not_retry(self):
+        other = self.start_node()
+        client = self.client(self.node, other)
+        for expected in [1, 0], [1, 1]:
+            with self.assertRaises(conclave.UnavailableError) as raised:
+                client.secrets.PutSecretValue(messages.PutSecretValueRequest(secret_id="db", secret_string="new"))
+            self.assertEqual((raised.exception.code, raised.exception.outcome_unknown), ("ServiceUnavailable", False))
+            self.assertEqual([len(self.node.writes), len(other.writes)], expected)
+        self.node.stop()
+        with self.assertRaises(conclave.UnavailableError) as raised:
+            client.secrets.PutSecretValue(messages.PutSecretValueRequest(secret_id="db", secret_string="new"))
+        self.assertTrue(raised.exception.outcome_unknown)
+
+    def test_stub_streams(self):
+        stream = self.client().secrets.WatchSecrets(messages.WatchSecretsRequest(secret_ids=["db"]))
+        first = self.enterContext(ThreadPoolExecutor()).submit(next, stream)
+        watch = self.node.next_watch()
+        watch.changed("1")
+        watch.fail(DENIED)
+        self.assertEqual(first.result(TIMEOUT).changed.current_version_id, "1")
+        self.assertRaises(conclave.AccessDeniedError, next, stream)
+
+    def test_close_stops_all_threads(self):
+        client = self.client()
+        cached, _ = self.follow(client, on_change=print)
+        client.close()
+        until(lambda: not any(thread.name.startswith("conclave-") for thread in threading.enumerate()))
+        for call in cached.current, cached.refresh, lambda: client.get("db"), lambda: client.cached("db"):
+            self.assertRaisesRegex(conclave.Error, "closed", call)
+
+
+class Cache(Fixture):
+    def test_late_read_does_not_hide_a_change(self):
+        cached, watch = self.follow()
+        next_read = self.hold_reads()
+        self.change(watch, "2")
+        release = next_read()
+        # A rollback to the cached version overtakes the read.
+        self.change(watch, "1")
+        self.drain(watch)
+        self.assertEqual(outcome(cached), "1")
+        release()
+        next_read()()
+        until(lambda: outcome(cached) == "1")
+
+    def test_late_refresh_does_not_replace_a_newer_value(self):
+        cached, watch = self.follow()
+        next_read = self.hold_reads()
+        refresh = self.enterContext(ThreadPoolExecutor()).submit(cached.refresh)
+        release = next_read()
+        self.node.reject(None)
+        self.change(watch, "2")
+        self.drain(watch)
+        release()
+        refresh.result(TIMEOUT)
+        until(lambda: outcome(cached) == "2")
+
+    def test_late_read_does_not_undo_a_denial(self):
+        cached, watch = self.follow()
+        next_read = self.hold_reads()
+        self.change(watch, "2")
+        release = next_read()
+        watch.changed("2", value_refused=True)
+        until(lambda: outcome(cached) is conclave.AccessDeniedError)
+        release()
+        release = next_read()
+        self.assertIs(outcome(cached), conclave.AccessDeniedError)
+        release()
+        until(lambda: outcome(cached) == "2")
+
+    def test_stream_resumes_after_its_last_message(self):
+        _, watch = self.follow()
+        watch.send("progress", index=7)
+        request = self.drain(watch).request
+        self.assertEqual((request.after_index, request.history), (7, b"first"))
+        self.assertEqual(len(self.node.reads), 1)
+
+    def test_reset_drops_a_secret_that_is_not_reported(self):
+        cached, watch = self.follow()
+        self.node.reject(MISSING)
+        watch.send("reset", history=b"second")
+        watch.send("synced", index=3)
+        until(lambda: outcome(cached) is conclave.NotFoundError)
+        request = self.drain(watch).request
+        self.assertEqual((request.after_index, request.history), (3, b"second"))
+
+    def test_interrupted_reset_starts_over(self):
+        _, watch = self.follow()
+        watch.send("reset", history=b"second")
+        self.assertEqual(self.drain(watch).request, fake_node.pb.WatchSecretsRequest(secret_ids=["db"]))
+
+    def test_silent_node_is_abandoned(self):
+        self.set("_watch.IDLE_TIMEOUT", 0.2)
+        other = self.start_node()
+        self.client(self.node, other).cached("db")
+        self.assertEqual(other.next_watch().request.secret_ids, ["db"])
+
+    def test_access_returns_after_gone(self):
+        versions = []
+        cached, watch = self.follow(on_change=lambda secret: versions.append(secret.version_id))
+        self.node.reject(DENIED)
+        watch.send("gone", arn=ARN, name="db")
+        until(lambda: outcome(cached) is conclave.AccessDeniedError)
+        self.node.reject(None)
+        self.change(watch, "2")
+        until(lambda: versions == ["2"] and outcome(cached) == "2")
+
+    def test_rejected_credential_drops_the_value(self):
+        cached, watch = self.follow()
+        self.node.reject(EXPIRED)
+        watch.fail(EXPIRED)
+        until(lambda: outcome(cached) is conclave.UnauthenticatedError)
+        self.node.reject(None)
+        watch = self.node.next_watch()
+        self.assertFalse(watch.request.HasField("after_index"))
+        watch.changed("1")
+        until(lambda: outcome(cached) == "1")
+
+    def test_unwatchable_secret_is_polled(self):
+        self.set("_entry.POLL_INTERVAL", 0.05)
+        cached = self.client().cached("db")
+        self.node.next_watch().send("synced")
+        until(lambda: any("cannot watch db" in line and "DescribeSecret" in line for line in self.logs))
+        for self.node.version in "23":
+            until(lambda: outcome(cached) == self.node.version)
+
+    def test_value_expires_without_confirmation(self):
+        cached, watch = self.follow(max_stale=1000)
+        watch = self.drain(watch)
+        self.advance_clock("_entry", 500)
+        self.assertEqual(outcome(cached), "1")
+        self.advance_clock("_entry", 1001)
+        self.assertIs(outcome(cached), conclave.StaleError)
+        watch.send("progress")
+        until(lambda: outcome(cached) == "1")
+
+    def test_progress_does_not_confirm_an_outdated_value(self):
+        cached, watch = self.follow(max_stale=1000)
+        watch = self.drain(watch)
+        self.advance_clock("_entry", 1001)
+        self.node.reject(UNAVAILABLE)
+        self.change(watch, "2")
+        watch.send("progress")
+        self.drain(watch)
+        self.assertIs(outcome(cached), conclave.StaleError)
+
+    def test_inherited_value_expires_early(self):
+        cached, watch = self.follow()
+        watch = self.drain(watch)
+        self.set("_entry.os", mock.Mock(getpid=lambda: os.getpid() + 1))
+        self.advance_clock("_entry", 91)
+        self.assertIs(outcome(cached), conclave.StaleError)
+        watch.send("progress")
+        until(lambda: outcome(cached) == "1")
+
+    def test_refresh_waits_for_its_interval(self):
+        cached, _ = self.follow()
+        self.set("_cached._MIN_REFRESH_INTERVAL", 1000)
+        clock = mock.Mock(monotonic=time.monotonic)
+        self.set("_entry.time", clock)
+        self.node.version = "2"
+        self.assertEqual(cached.refresh().version_id, "2")
+        self.assertGreater(clock.sleep.call_args.args[0], 500)
+
+    def test_secrets_share_one_stream(self):
+        client = self.client()
+        self.follow(client)
+        client.cached("db")
+        client.cached(ARN[:-7])
+        self.assertEqual(self.node.next_watch().request.secret_ids, ["db", ARN[:-7]])
+        self.assertEqual(len(self.node.reads), 2)
+
+    def test_slow_callback_does_not_stall_the_cache(self):
+        versions, released = [], threading.Event()
+        cached, watch = self.follow(on_change=lambda secret: (versions.append(secret.version_id), released.wait()))
+        for version in "234":
+            self.change(watch, version)
+            until(lambda: versions == ["2"] and outcome(cached) == self.node.version)
+        released.set()
+        until(lambda: versions == ["2", "4"])
+
+    def test_failed_callback_is_retried_and_leaks_nothing(self):
+        versions = []
+
+        def connect(secret):
+            versions.append(secret.version_id)
+            if len(versions) == 1:
+                raise ValueError(secret.string)
+
+        _, watch = self.follow(on_change=connect)
+        self.change(watch, "2")
+        until(lambda: versions == ["2", "2"])
+        self.assertIn("on_change for db raised ValueError", "".join(self.logs))
+        self.assertNotIn("value-2", "".join(self.logs))
+
+
+class Credentials(Fixture):
+    def web_identity_client(self):
+        return self.client(credentials=WebIdentity("arn:aws:iam::111122223333:role/app", self.file("token", b"one\n")))
+
+    def session_of_read(self, client):
+        client.get("db")
+        return self.node.reads[-1]["x-amz-security-token"]
+
+    def test_session_is_renewed_at_half_its_lifetime(self):
+        client = self.web_identity_client()
+        self.assertEqual(self.session_of_read(client), "session-1")
+        self.file("token", b"two")
+        for module in "_cluster", "_failover", "_session":
+            self.advance_clock(module, 1500)
+        self.assertEqual(self.session_of_read(client), "session-1")
+        for module in "_cluster", "_failover", "_session":
+            self.advance_clock(module, 1801)
+        self.assertEqual(self.session_of_read(client), "session-2")
+        self.assertEqual(self.node.tokens, ["one", "two"])
+
+    def test_failed_renewal_keeps_the_session_until_it_is_rejected(self):
+        client = self.web_identity_client()
+        client.get("db")
+        (self.directory / "token").unlink()
+        self.advance_clock("_session", 1801)
+        self.assertEqual(self.session_of_read(client), "session-1")
+        self.node.reject(EXPIRED)
+        self.assertRaisesRegex(conclave.UnauthenticatedError, "cannot read the web identity token", client.get, "db")
+
+    def test_expired_session_is_replaced_once(self):
+        client = self.web_identity_client()
+
+        def expire_first(metadata):
+            if metadata["x-amz-security-token"] == "session-1":
+                raise EXPIRED
+
+        self.node.on_read = expire_first
+        self.assertEqual(self.session_of_read(client), "session-2")
+        self.node.reject(EXPIRED)
+        self.assertRaises(conclave.UnauthenticatedError, client.get, "db")
+        self.assertEqual(len(self.node.tokens), 3)
+
+    def test_renewed_certificate_takes_effect_once_complete(self):
+        old, new = issue("old"), issue("new")
+        node = self.start_node(client_cas=old[0] + new[0])
+        client = self.client(node, credentials=Certificate(self.file("cert", old[0]), self.file("key", old[1])))
+        client.get("db")
+        for name, content in ("cert", new[0]), ("key", new[1]):
+            self.file(name, content)
+            client.get("db")
+        self.assertEqual([read["peer"] for read in node.reads], [[b"old"], [b"old"], [b"new"]])
+
+    def test_configuration_errors_name_the_cause(self):
+        valid = {"CONCLAVE_ENDPOINTS": self.node.address, "CONCLAVE_CA": str(self.ca)}
+        valid |= {"CONCLAVE_CERT": str(self.ca), "CONCLAVE_KEY": str(self.file("key", fake_node.KEY))}
+        no_certificate = {"CONCLAVE_CERT": "", "CONCLAVE_KEY": ""}
+        for changes, message in [
+            ({"CONCLAVE_ENDPOINTS": ""}, "CONCLAVE_ENDPOINTS is not set"),
+            ({"CONCLAVE_ENDPOINTS": f"https://{self.node.address}"}, "is not host:port"),
+            ({"CONCLAVE_CA": ""}, "CONCLAVE_CA is not set"),
+            ({"CONCLAVE_CA": str(self.directory / "typo")}, "cannot read the CA in .*typo"),
+            ({"CONCLAVE_CA": valid["CONCLAVE_KEY"]}, "is not a PEM certificate"),
+            ({"CONCLAVE_KEY": ""}, "CONCLAVE_KEY is not set"),
+            ({"CONCLAVE_KEY": str(self.file("other", issue("other")[1]))}, "must match"),
+            ({"CONCLAVE_KEY": fake_node.KEY.decode()}, "^[^-]*looks like a file's content[^-]*$"),
+            ({"AWS_REGION": "EU West"}, "not a valid region"),
+            (no_certificate, "no credentials"),
+            (no_certificate | {"AWS_ACCESS_KEY_ID": "AKIA1"}, "AWS_SECRET_ACCESS_KEY is not set"),
+            (no_certificate | {"AWS_ROLE_ARN": "arn"}, "AWS_WEB_IDENTITY_TOKEN_FILE is not set"),
+        ]:
+            with self.subTest(message), mock.patch.dict(os.environ, valid | changes, clear=True):
+                self.assertRaisesRegex(conclave.ConfigError, message, Client.from_env)
+
+
+class Package(Fixture):
+    def test_nothing_prints_a_secret(self):
+        client = self.client()
+        cached = client.cached("db")
+        secret = copy.deepcopy(cached.current())
+        self.assertEqual((secret.string, secret.bytes), ("value-1", b"value-1"))
+        binary = conclave.Secret(messages.GetSecretValueResponse(secret_binary=b"value-\xff"))
+        shown = [f"{item} {item!r}" for item in (secret, cached, client, KEY)]
+        shown += [repr(getattr(secret, name)) for name in secret.__slots__]
+        for call in secret.json, binary.json, lambda: binary.string, lambda: pickle.dumps(secret):
+            with self.assertRaises((conclave.Error, TypeError)) as raised:
+                call()
+            self.assertIsNone(raised.exception.__context__)
+            shown += traceback.format_exception(raised.exception)
+        self.assertNotRegex("".join(shown), "value-|key-secret|key-token")
+
+    def test_wheel_is_typed_and_has_the_release_version(self):
+        manifest = tomllib.loads((Path(__file__).parents[4] / "Cargo.toml").read_text())
+        self.assertEqual(importlib.metadata.version("conclave-secrets"), manifest["workspace"]["package"]["version"])
+        for name in "py.typed", "_generated/secrets_pb2.pyi":
+            self.assertTrue(Path(conclave.__file__).parent.joinpath(name).exists(), name)
+
+
+if __name__ == "__main__":
+    unittest.main()
