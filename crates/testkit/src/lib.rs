@@ -13,6 +13,7 @@ pub mod canary;
 pub mod cluster;
 pub mod databases;
 pub mod expensive_requests;
+pub mod go;
 pub mod interactive;
 pub mod links;
 pub mod oracle;

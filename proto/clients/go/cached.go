@@ -1,0 +1,316 @@
+package conclave
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log"
+	"sync"
+	"time"
+
+	"google.golang.org/grpc/codes"
+)
+
+const defaultMaxStale = 24 * time.Hour
+
+// Cached is a secret that stays current in the background. It is safe for concurrent use.
+//
+// It learns of changes through a watch, which requires secretsmanager:DescribeSecret. Without that permission, it logs a
+// warning and reads the secret every minute.
+type Cached struct {
+	client   *Client
+	name     string
+	maxStale time.Duration
+
+	lifetime context.Context
+	cancel   context.CancelFunc
+	changed  chan struct{}
+	// wake makes the refresher reconsider when to read.
+	wake chan struct{}
+
+	// reading is held during a read. Values come only from reads, so a late response cannot replace a newer value.
+	reading lock
+
+	// refreshing is held during Refresh, and guards the time and the result of its last read.
+	refreshing  lock
+	lastRefresh time.Time
+	refreshErr  error
+
+	mutex sync.Mutex
+	// Either secret or refusal is set.
+	secret  *Secret
+	refusal error
+	// confirmed is when the value was last known to be current.
+	confirmed time.Time
+	// watched is true while the watch covers the secret.
+	watched bool
+	// announced counts the watch's requests for a read, and fetched is its value when the last successful read began.
+	announced, fetched uint64
+	// deniedAt is the value of announced when the watch last reported that the value is unreadable.
+	deniedAt uint64
+}
+
+// CacheOption configures [Client.Cached].
+type CacheOption func(*Cached)
+
+// WithMaxStale sets how long the last value is served while no node can confirm it. The default is 24 hours.
+func WithMaxStale(maxStale time.Duration) CacheOption {
+	return func(c *Cached) { c.maxStale = maxStale }
+}
+
+// Cached reads a secret as [Client.Get] does, and then follows it until the result or the client is closed. ctx applies
+// only to the first read. Each call opens a watch, so call it once per secret and share the result.
+func (c *Client) Cached(ctx context.Context, name string, options ...CacheOption) (*Cached, error) {
+	cached := &Cached{
+		client:     c,
+		name:       name,
+		maxStale:   defaultMaxStale,
+		changed:    make(chan struct{}, 1),
+		wake:       make(chan struct{}, 1),
+		reading:    make(lock, 1),
+		refreshing: make(lock, 1),
+	}
+	for _, option := range options {
+		option(cached)
+	}
+	if cached.maxStale <= 0 {
+		return nil, errors.New("conclave: the duration in WithMaxStale must be positive")
+	}
+	secret, err := c.Get(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	cached.secret, cached.confirmed = secret, time.Now()
+	cached.lifetime, cached.cancel = context.WithCancel(c.lifetime)
+	go cached.keepReading()
+	go (&watch{cached: cached}).run(cached.lifetime)
+	return cached, nil
+}
+
+// Current returns the value without sending a request or waiting for one.
+//
+// If the cluster has refused to return the value, because access was revoked or the secret was deleted, Current returns
+// that error until access returns. In an outage it returns the last value, and eventually [ErrStale].
+func (c *Cached) Current() (*Secret, error) {
+	c.mutex.Lock()
+	defer c.mutex.Unlock()
+	switch age := time.Since(c.confirmed); {
+	case c.lifetime.Err() != nil:
+		return nil, ErrClosed
+	case c.refusal != nil:
+		return nil, c.refusal
+	case age > c.maxStale:
+		message := fmt.Sprintf("no node has confirmed the cached value of %s for %v", c.name, age.Round(time.Second))
+		return nil, &Error{Code: codeUnavailable, Message: message, status: codes.Unavailable, cause: ErrStale}
+	default:
+		secret := *c.secret
+		return &secret, nil
+	}
+}
+
+// Changed returns a channel that receives when the secret has a new version, or is readable again after a refusal.
+//
+// Changes that occur while nobody receives are combined into one notification. Every call returns the same channel, so
+// use it from one goroutine. The channel is closed when c or the client is.
+func (c *Cached) Changed() <-chan struct{} {
+	return c.changed
+}
+
+// Refresh reads the secret now, for example after a database has rejected the password. It sends at most one request per
+// second, and concurrent callers share it. If it fails because of an outage, [Cached.Current] still returns the last value.
+func (c *Cached) Refresh(ctx context.Context) (*Secret, error) {
+	if c.lifetime.Err() != nil {
+		return nil, ErrClosed
+	}
+	if err := c.refresh(ctx); err != nil {
+		return nil, err
+	}
+	return c.Current()
+}
+
+// Close stops following the secret. It may be called more than once.
+func (c *Cached) Close() {
+	c.cancel()
+}
+
+// refresh waits for a read that starts after this call does.
+func (c *Cached) refresh(ctx context.Context) error {
+	called := time.Now()
+	if err := c.refreshing.acquire(ctx); err != nil {
+		return err
+	}
+	defer c.refreshing.release()
+	if c.lastRefresh.After(called) && c.refreshErr != errAbandoned {
+		return c.refreshErr
+	}
+	if !sleep(ctx, time.Until(c.lastRefresh.Add(c.client.timing.refresh))) {
+		return unavailable(nil, ctx.Err())
+	}
+	c.lastRefresh = time.Now()
+	err := c.read(ctx)
+	if c.refreshErr = err; err != nil && ctx.Err() != nil {
+		c.refreshErr = errAbandoned
+	}
+	return err
+}
+
+// errAbandoned marks a result that other callers cannot share, because its caller's context cut the request short.
+var errAbandoned = errors.New("abandoned")
+
+func (c *Cached) read(ctx context.Context) error {
+	if err := c.reading.acquire(ctx); err != nil {
+		return err
+	}
+	defer c.reading.release()
+	c.mutex.Lock()
+	announced, began := c.announced, time.Now()
+	c.mutex.Unlock()
+	secret, err := c.client.Get(ctx, c.name)
+	c.store(secret, err, announced, began)
+	return err
+}
+
+// store records the result of a read. The last two arguments describe the moment when the read began.
+func (c *Cached) store(secret *Secret, err error, announced uint64, began time.Time) {
+	c.mutex.Lock()
+	defer c.mutex.Unlock()
+	switch {
+	case c.lifetime.Err() != nil:
+	case isRefusal(err):
+		c.secret, c.refusal = nil, err
+		notify(c.wake)
+	case err == nil && announced >= c.deniedAt: // An earlier response must not undo a denial.
+		if c.secret == nil || c.secret.VersionID != secret.VersionID || c.secret.ARN != secret.ARN {
+			notify(c.changed)
+		}
+		c.secret, c.refusal, c.fetched = secret, nil, announced
+		if began.After(c.confirmed) {
+			c.confirmed = began
+		}
+	}
+}
+
+// keepReading reads the secret when the watch asks for it, when it is due to be polled, and after a failure.
+func (c *Cached) keepReading() {
+	defer c.release()
+	var (
+		failures  int
+		err       error
+		attempted uint64
+		last      = time.Now()
+	)
+	for {
+		due, announced := c.nextRead(last, failures, err)
+		if announced == attempted && time.Now().Before(due) {
+			if !c.waitUntil(due) {
+				return
+			}
+			continue
+		}
+		err, attempted, last = c.read(c.lifetime), announced, time.Now()
+		if c.lifetime.Err() != nil {
+			return
+		}
+		if err == nil {
+			failures = 0
+		} else if failures++; failures == 1 {
+			log.Printf("conclave: cannot refresh %s: %v", c.name, err)
+		}
+	}
+}
+
+// nextRead returns when a read is due without a request from the watch, and the number of such requests so far. last is
+// when the previous read ended, and err is its error.
+func (c *Cached) nextRead(last time.Time, failures int, err error) (time.Time, uint64) {
+	c.mutex.Lock()
+	defer c.mutex.Unlock()
+	timing := c.client.timing
+	if err != nil && !isRefusal(err) {
+		return last.Add(exponentialBackoff(failures-1, timing.retry, shorter(maxOutageBackoff, timing.poll))), c.announced
+	}
+	if c.refusal != nil {
+		return last.Add(exponentialBackoff(failures-1, timing.retry, timing.poll)), c.announced
+	}
+	// The watch's progress events normally keep moving this into the future.
+	due := c.confirmed.Add(withJitter(shorter(timing.poll, c.maxStale/2)))
+	if earliest := last.Add(timing.refresh); due.Before(earliest) {
+		due = earliest
+	}
+	return due, c.announced
+}
+
+// waitUntil waits for the time or a wake-up, and reports whether c is still open.
+func (c *Cached) waitUntil(due time.Time) bool {
+	timer := time.NewTimer(time.Until(due))
+	defer timer.Stop()
+	select {
+	case <-timer.C:
+	case <-c.wake:
+	case <-c.lifetime.Done():
+	}
+	return c.lifetime.Err() == nil
+}
+
+// release drops the value after c has been closed.
+func (c *Cached) release() {
+	c.mutex.Lock()
+	defer c.mutex.Unlock()
+	c.secret, c.refusal = nil, ErrClosed
+	close(c.changed)
+}
+
+// onChanged handles the watch's report of the secret's state.
+func (c *Cached) onChanged(arn, versionID string, refused bool) {
+	c.mutex.Lock()
+	defer c.mutex.Unlock()
+	c.watched = true
+	if !refused && c.secret != nil && c.secret.ARN == arn && c.secret.VersionID == versionID {
+		return
+	}
+	c.announced++
+	if refused {
+		c.deniedAt = c.announced
+	}
+	if refused && c.secret != nil {
+		// The read will supply the exact error, but an outage may prevent it.
+		message := fmt.Sprintf("the value of %s is no longer readable", c.name)
+		c.secret, c.refusal = nil, &Error{Code: "AccessDeniedException", Message: message, status: codes.PermissionDenied}
+	}
+	notify(c.wake)
+}
+
+// onUnwatched handles the loss of the watch's coverage. A read decides whether the value is still available.
+func (c *Cached) onUnwatched() {
+	c.onReset()
+	c.requestRead()
+}
+
+// onReset stops the watch from confirming the value until it has reported the secret again.
+func (c *Cached) onReset() {
+	c.mutex.Lock()
+	defer c.mutex.Unlock()
+	c.watched = false
+}
+
+func (c *Cached) requestRead() {
+	c.mutex.Lock()
+	defer c.mutex.Unlock()
+	c.announced++
+	notify(c.wake)
+}
+
+// onProgress handles the watch's confirmation that it has reported every change.
+func (c *Cached) onProgress() {
+	c.mutex.Lock()
+	defer c.mutex.Unlock()
+	if c.watched && c.fetched == c.announced {
+		c.confirmed = time.Now()
+	}
+}
+
+func notify(channel chan struct{}) {
+	select {
+	case channel <- struct{}{}:
+	default:
+	}
+}

@@ -1,0 +1,79 @@
+package conclave
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"fmt"
+	"net"
+	"time"
+
+	"google.golang.org/grpc/credentials"
+)
+
+// tlsFiles holds the paths of the PEM files. The certificate and the key are optional.
+type tlsFiles struct {
+	ca, cert, key string
+}
+
+func (f tlsFiles) load() (*tls.Config, error) {
+	ca, err := readFile("CONCLAVE_CA", f.ca)
+	if err != nil {
+		return nil, err
+	}
+	config := &tls.Config{RootCAs: x509.NewCertPool(), MinVersion: tls.VersionTLS12}
+	if !config.RootCAs.AppendCertsFromPEM(ca) {
+		return nil, fmt.Errorf("cannot read CONCLAVE_CA: %s contains no PEM certificate", f.ca)
+	}
+	if f.cert == "" {
+		return config, nil
+	}
+	identity, err := f.loadIdentity()
+	if err != nil {
+		return nil, err
+	}
+	// With Config.Certificates, Go would silently send no certificate if the node does not list its issuer.
+	config.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return identity, nil }
+	return config, nil
+}
+
+func (f tlsFiles) loadIdentity() (*tls.Certificate, error) {
+	cert, err := readFile("CONCLAVE_CERT", f.cert)
+	if err != nil {
+		return nil, err
+	}
+	key, err := readFile("CONCLAVE_KEY", f.key)
+	if err != nil {
+		return nil, err
+	}
+	identity, err := tls.X509KeyPair(cert, key)
+	if err != nil {
+		return nil, fmt.Errorf("cannot use CONCLAVE_CERT (%s) with CONCLAVE_KEY (%s): %w", f.cert, f.key, err)
+	}
+	// A node that rejects a certificate closes the connection, and the TLS alert with the reason is often lost.
+	if leaf, err := x509.ParseCertificate(identity.Certificate[0]); err == nil && time.Now().After(leaf.NotAfter) {
+		return nil, fmt.Errorf("the client certificate in %s expired on %s", f.cert, leaf.NotAfter.Format(time.RFC3339))
+	}
+	return &identity, nil
+}
+
+// reloadingTLS reads the files for each connection. A node closes a connection when its client certificate expires, so
+// a renewed certificate takes effect without a restart.
+type reloadingTLS struct {
+	credentials.TransportCredentials
+	files tlsFiles
+}
+
+func (r reloadingTLS) ClientHandshake(
+	ctx context.Context, authority string, conn net.Conn,
+) (net.Conn, credentials.AuthInfo, error) {
+	config, err := r.files.load()
+	if err != nil {
+		return nil, nil, err
+	}
+	return credentials.NewTLS(config).ClientHandshake(ctx, authority, conn)
+}
+
+func (r reloadingTLS) Clone() credentials.TransportCredentials {
+	return reloadingTLS{r.TransportCredentials.Clone(), r.files}
+}
