@@ -4,12 +4,13 @@
 //! Each file fits in memory, has a unique name and is immutable.
 
 use std::collections::BTreeMap;
-use std::fs::{self, OpenOptions};
+use std::fs;
 use std::io::{self, ErrorKind, Read, Write};
-use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
+use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::time::Duration;
 
+use atomic_file::Replacement;
 use bytes::Bytes;
 
 use crate::destination::{BackupDestination, blocking};
@@ -115,17 +116,11 @@ fn write(root: &Path, name: &str, bytes: &[u8]) -> io::Result<()> {
             sync_directory(root)?;
         }
     }
-    let part = dir.join(format!("{name}{PART}"));
-    let mut file = OpenOptions::new().write(true).create_new(true).mode(mode).open(&part)?;
-    let _unsupported = file.set_permissions(fs::Permissions::from_mode(mode));
-    let written = file.write_all(bytes).and_then(|()| file.sync_all());
-    // SMB cannot rename an open file.
-    drop(file);
-    if let Err(error) = written.and_then(|()| fs::rename(&part, dir.join(name))) {
-        // Ignore a cleanup failure, so that the original error is reported.
-        let _removed = fs::remove_file(&part);
-        return Err(error);
-    }
+    let replacement = Replacement::write(&dir.join(name), dir.join(format!("{name}{PART}")), mode, |file| {
+        let _unsupported = file.set_permissions(fs::Permissions::from_mode(mode));
+        file.write_all(bytes)
+    });
+    replacement?.rename()?;
     sync_directory(&dir)
 }
 

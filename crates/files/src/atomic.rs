@@ -1,12 +1,13 @@
 //! Durable creation, atomic replacement and removal of small files, and their permissions.
 
-use std::fs::{self, DirBuilder, File, OpenOptions};
+use std::fs::{self, DirBuilder};
 use std::io::{self, Write};
-use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt};
-use std::path::{Path, PathBuf};
+use std::os::unix::fs::{DirBuilderExt, MetadataExt};
+use std::path::Path;
 use std::sync::{Mutex, PoisonError};
 
 use anyhow::Context;
+use atomic_file::{Replacement, sync_parent};
 
 /// File permissions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -37,13 +38,7 @@ pub fn private_dir(path: &Path) -> anyhow::Result<()> {
 
 /// Durably writes a new file. Fails rather than overwrite an existing one.
 pub fn create(path: &Path, access: Access, bytes: &[u8]) -> anyhow::Result<()> {
-    let write = || -> io::Result<()> {
-        let mut file = OpenOptions::new().write(true).create_new(true).mode(access.mode()).open(path)?;
-        file.write_all(bytes)?;
-        file.sync_all()?;
-        sync_parent(path)
-    };
-    write().with_context(|| format!("cannot write {}", path.display()))
+    atomic_file::create(path, access.mode(), bytes).with_context(|| format!("cannot write {}", path.display()))
 }
 
 /// Atomically replaces a file, so that readers see either the old or the new contents.
@@ -51,23 +46,10 @@ pub fn replace(path: &Path, access: Access, bytes: &[u8]) -> anyhow::Result<()> 
     // The threads of a process share the name of the temporary file.
     static REPLACING: Mutex<()> = Mutex::new(());
     let _replacing = REPLACING.lock().unwrap_or_else(PoisonError::into_inner);
-    let write = || -> io::Result<()> {
-        let mut temporary = path.as_os_str().to_owned();
-        temporary.push(format!(".{}.tmp", std::process::id()));
-        let temporary = PathBuf::from(temporary);
-        match fs::remove_file(&temporary) {
-            Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
-            _ => {}
-        }
-        let mut file = OpenOptions::new().write(true).create_new(true).mode(access.mode()).open(&temporary)?;
-        let written = file.write_all(bytes).and_then(|()| file.sync_all()).and_then(|()| fs::rename(&temporary, path));
-        written.inspect_err(|_| {
-            // Report the original error, not a failure to clean up.
-            let _left = fs::remove_file(&temporary);
-        })?;
-        sync_parent(path)
-    };
-    write().with_context(|| format!("cannot replace {}", path.display()))
+    let temporary = path.with_added_extension(format!("{}.tmp", std::process::id()));
+    Replacement::write(path, temporary, access.mode(), |file| file.write_all(bytes))
+        .and_then(Replacement::commit)
+        .with_context(|| format!("cannot replace {}", path.display()))
 }
 
 /// Returns whether an error was caused by a full disk or an exceeded quota.
@@ -111,11 +93,6 @@ pub fn ensure_private(path: &Path) -> anyhow::Result<()> {
         path.display()
     );
     Ok(())
-}
-
-fn sync_parent(path: &Path) -> io::Result<()> {
-    let parent = path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
-    File::open(parent)?.sync_all()
 }
 
 #[cfg(test)]

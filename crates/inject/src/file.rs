@@ -1,11 +1,13 @@
 //! Atomic replacement of files that contain secrets.
 
-use std::fs::{self, File, Metadata, Permissions};
+use std::fs::{self, Metadata, Permissions};
+use std::hash::{BuildHasher, RandomState};
 use std::io::{self, Write};
 use std::os::unix::fs::{MetadataExt, PermissionsExt, fchown};
 use std::path::Path;
 
 use anyhow::{Context, bail};
+use atomic_file::{PRIVATE, Replacement};
 use zeroize::Zeroizing;
 
 /// The mode and ownership of a file. The default is mode 0600, owned by the current user.
@@ -76,15 +78,14 @@ fn has_contents(path: &Path, metadata: &Metadata, contents: &[u8]) -> bool {
 }
 
 fn write(path: &Path, contents: &[u8], options: FileOptions) -> io::Result<()> {
-    let directory = path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
-    // The file is created with mode 0600, and removed if it is dropped.
-    let mut temporary = tempfile::Builder::new().prefix(".conclave-").suffix(".tmp").tempfile_in(directory)?;
-    temporary.write_all(contents)?;
-    fchown(temporary.as_file(), options.owner, options.group)?;
-    temporary.as_file().set_permissions(Permissions::from_mode(options.mode))?;
-    temporary.as_file().sync_all()?;
-    temporary.persist(path)?;
-    File::open(directory)?.sync_all()
+    // The name is hidden, so that a service that includes the whole directory does not read it.
+    let temporary = path.with_file_name(format!(".conclave-{:016x}.tmp", RandomState::new().hash_one(path)));
+    let replacement = Replacement::write(path, temporary, PRIVATE, |file| {
+        file.write_all(contents)?;
+        fchown(&*file, options.owner, options.group)?;
+        file.set_permissions(Permissions::from_mode(options.mode))
+    });
+    replacement?.commit()
 }
 
 #[cfg(test)]
@@ -97,7 +98,7 @@ mod tests {
         let path = dir.path().join("out");
         fs::write(&path, "a").unwrap();
         fs::set_permissions(&path, Permissions::from_mode(0o644)).unwrap();
-        let reader = File::open(&path).unwrap();
+        let reader = fs::File::open(&path).unwrap();
         for (contents, is_replaced) in [("a", true), ("a", false), ("b", true)] {
             assert_eq!(replace(&path, contents.as_bytes(), FileOptions::default()).unwrap(), is_replaced);
             assert_eq!(fs::read_to_string(&path).unwrap(), contents);

@@ -11,7 +11,6 @@ use sha2::Sha256;
 use types::text::{self, TextDecodeError};
 use zeroize::Zeroizing;
 
-use crate::atomic_file;
 use crate::committing_aead::{self, KeyKind, SealingKey};
 use crate::memory::LockedKey;
 use crate::provider::{ProviderError, ProviderKind, RootKey, RootKeyProvider, Unattended};
@@ -78,7 +77,7 @@ impl Keyfile {
         let path = path.into();
         let mut text = Zeroizing::new([b'\n'; 65]);
         hex::encode_to_slice(random::key().expose_secret(), &mut text[..64]).expect("32 bytes encode to 64 digits");
-        atomic_file::create_durable(&path, text.as_slice()).map_err(io_error("create", &path))?;
+        atomic_file::create(&path, atomic_file::PRIVATE, text.as_slice()).map_err(io_error("create", &path))?;
         Self::open(path)
     }
 

@@ -19,7 +19,6 @@ use std::path::{Path, PathBuf};
 
 use types::{ClusterId, Timestamp};
 
-use crate::atomic_file;
 use crate::barrier::Barrier;
 use crate::committing_aead::{self, KeyKind, SealingKey};
 use crate::encoding::put_prefixed;
@@ -177,7 +176,7 @@ impl Keyring {
 
     /// Atomically and durably replaces the keyring file.
     pub fn store(&self, path: &Path) -> Result<(), KeyringError> {
-        atomic_file::replace_durable(path, &self.encode()).map_err(|source| KeyringError::Io {
+        atomic_file::replace(path, &self.encode()).map_err(|source| KeyringError::Io {
             what: "write",
             path: path.to_owned(),
             source,

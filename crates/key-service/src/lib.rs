@@ -20,7 +20,6 @@
 //! `storage`. This crate neither reads the environment nor logs. Keys are `LockedKey`s, held in locked memory. Provider
 //! calls are blocking: deriving a key from a passphrase takes seconds, and a PKCS#11 token can be slow.
 
-mod atomic_file;
 mod barrier;
 pub mod blob;
 mod committing_aead;

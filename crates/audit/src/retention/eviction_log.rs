@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 use std::fs;
-use std::io::{self, Write};
+use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
@@ -12,10 +12,7 @@ use key_service::{Barrier, SealedKind};
 use prost::Message;
 use types::{NodeId, Timestamp};
 
-use crate::store::keys::write_atomically;
-
 const MAGIC: &[u8; 8] = b"conclev1";
-const TEMP_FILE: &str = "evictions.new";
 
 /// The part of one node's chain that evictions have affected.
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
@@ -110,9 +107,7 @@ impl Evictions {
             return Ok(());
         }
         let sealed = barrier.seal(SealedKind::AuditTable, MAGIC, &list.encode_to_vec());
-        write_atomically(&self.dir, TEMP_FILE, Self::FILE, |file| {
-            file.write_all(MAGIC).and_then(|()| file.write_all(&sealed))
-        })?;
+        atomic_file::replace(&self.dir.join(Self::FILE), &[MAGIC.as_slice(), &sealed].concat())?;
         *self.lock() = list;
         Ok(())
     }

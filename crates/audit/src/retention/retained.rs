@@ -17,12 +17,12 @@ use std::io::{self, Read, Write};
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 
+use atomic_file::{PRIVATE, Replacement};
 use key_service::{Barrier, SealedKind};
 use prost::Message;
 use types::{NodeId, Timestamp};
 
 use crate::retention::fair_share::{Owner, Usage};
-use crate::store::keys::write_atomically;
 use crate::store::run::{frames, message, push_frame, time};
 
 /// Uncompressed bytes at which a file is full.
@@ -182,7 +182,8 @@ impl Retained {
             DirBuilder::new().mode(0o700).create(&self.dir)?;
             self.dir.parent().map_or(Ok(()), |parent| File::open(parent)?.sync_all())?;
         }
-        write_atomically(&self.dir, TEMP_FILE, &name_of(number), |file| file.write_all(&content))?;
+        let (path, temporary) = (self.dir.join(name_of(number)), self.dir.join(TEMP_FILE));
+        Replacement::write(&path, temporary, PRIVATE, |file| file.write_all(&content))?.commit()?;
         self.files.insert(number, header.into_file(number, content.len() as u64));
         Ok(number)
     }

@@ -13,6 +13,7 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, PoisonError, RwLock};
 
+use atomic_file::{PRIVATE, Replacement};
 use key_service::{Barrier, SealedKind};
 use prost::Message;
 use types::{NodeId, Timestamp};
@@ -21,7 +22,6 @@ use crate::record::schema as pb;
 use crate::search::query::Attribute;
 use crate::store::archive_index::{self, Index};
 use crate::store::catalog::{Catalog, Index as Entry};
-use crate::store::keys::write_atomically;
 use crate::store::run::{Damaged, Head, Run, RunSummary, associated_data, frames, message};
 
 const MAGIC: &[u8; 8] = b"conclad\n";
@@ -222,7 +222,7 @@ impl Archive {
         let mut runs = std::iter::once(first).chain(std::iter::from_fn(next));
         let number = self.newest.load(Ordering::Relaxed) + 1;
         let mut written = None;
-        write_atomically(&self.dir, TEMP_FILE, &name_of(number), |file| {
+        Replacement::write(&self.path(number), self.dir.join(TEMP_FILE), PRIVATE, |file| {
             let mut writer = Writer::begin(barrier, number, file)?;
             while !writer.is_full()
                 && let Some((run, end)) = runs.next()
@@ -231,7 +231,8 @@ impl Archive {
             }
             written = Some(writer.finish()?);
             Ok(())
-        })?;
+        })?
+        .commit()?;
         let Some(file) = written.map(Arc::new) else { return Ok(None) };
         self.newest.store(number, Ordering::Relaxed);
         // Register the file first, because a block can be read as soon as it is in the catalog.

@@ -4,16 +4,14 @@
 //! A trail is kept for months, but barrier terms may be retired sooner. When the cluster has a new barrier term, only
 //! this file has to be rewritten. It contains the node ID (little-endian `u64`) followed by the wrapped terms.
 
-use std::fs::{self, File, OpenOptions};
-use std::io::{self, Write};
-use std::os::unix::fs::OpenOptionsExt;
+use std::fs;
+use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use key_service::{Barrier, OpenError, record_term};
 use types::NodeId;
 
-const TEMP_FILE: &str = "terms.new";
 /// Maximum file size accepted on read, enough for a few thousand terms.
 const MAX_KEY_FILE_BYTES: u64 = 256 << 10;
 
@@ -126,30 +124,5 @@ fn read(path: &Path) -> io::Result<Option<(NodeId, Vec<u8>)>> {
 
 /// Durably replaces the key file.
 fn write(dir: &Path, node: NodeId, sealed: &[u8]) -> io::Result<()> {
-    write_atomically(dir, TEMP_FILE, TrailKeys::FILE, |file| {
-        file.write_all(&name(node))?;
-        file.write_all(sealed)
-    })
-}
-
-/// Writes and syncs the temporary file `new`, then atomically renames it to `name`.
-pub(crate) fn write_atomically(
-    dir: &Path,
-    new: &str,
-    name: &str,
-    write: impl FnOnce(&mut File) -> io::Result<()>,
-) -> io::Result<()> {
-    let new = dir.join(new);
-    let opened = OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(&new);
-    let written = opened.and_then(|mut file| {
-        write(&mut file)?;
-        file.sync_all()
-    });
-    if let Err(error) = written {
-        // Free the disk space used by the partial file.
-        let _gone = fs::remove_file(&new);
-        return Err(error);
-    }
-    fs::rename(&new, dir.join(name))?;
-    File::open(dir)?.sync_all()
+    atomic_file::replace(&dir.join(TrailKeys::FILE), &[name(node).as_slice(), sealed].concat())
 }

@@ -7,7 +7,7 @@
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
-use std::io::{self, Read, Write};
+use std::io::{self, Read};
 use std::path::Path;
 use std::sync::atomic::Ordering;
 
@@ -20,11 +20,9 @@ use types::{NodeId, Timestamp};
 use crate::record::schema as pb;
 use crate::store::catalog::{Catalog, Index, Slot};
 use crate::store::files::Store;
-use crate::store::keys::write_atomically;
 use crate::store::run::{Head, RunSummary};
 
 pub(crate) const FILE: &str = "summary";
-const TEMP_FILE: &str = "summary.new";
 /// Magic number and format version. It is also the associated data, which distinguishes a summary from an archive's
 /// table.
 const HEADER: &[u8; 12] = b"conclas\n\x01\0\0\0";
@@ -116,7 +114,7 @@ impl Store {
             self.terms.barrier.seal_with_prefix(HEADER, SealedKind::AuditTable, HEADER, &summary.encode_to_vec());
         // Advance even if the write fails, so that a full disk is not retried every second.
         self.summary_end.store(last + 1, Ordering::Relaxed);
-        write_atomically(&self.dir, TEMP_FILE, FILE, |file| file.write_all(&bytes))?;
+        atomic_file::replace(&self.dir.join(FILE), &bytes)?;
         Ok(true)
     }
 

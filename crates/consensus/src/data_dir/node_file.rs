@@ -200,15 +200,8 @@ impl Marker {
 
     /// Writes the marker atomically and durably.
     fn write(&self, dir: &Path) -> Result<(), DataDirError> {
-        let (path, new) = (dir.join(MARKER), dir.join("node.new"));
-        let write = || {
-            let mut file = OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(&new)?;
-            file.write_all(self.encode().as_bytes())?;
-            file.sync_all()?;
-            fs::rename(&new, &path)?;
-            sync(dir)
-        };
-        write().map_err(failed("write", &path))?;
+        let path = dir.join(MARKER);
+        atomic_file::replace(&path, self.encode().as_bytes()).map_err(failed("write", &path))?;
         let copy = dir.join(LOG).join(MARKER);
         // The marker itself is intact if this write is torn.
         let write_copy = || {

@@ -12,8 +12,6 @@ use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use crate::atomic_file;
-
 const MAGIC: &str = "conclave refused pin v1";
 /// Maximum number of bytes read from a marker file.
 const MAX_MARKER_BYTES: u64 = 8 << 10;
@@ -81,7 +79,7 @@ impl RejectedPins {
     pub(super) fn add(&self, pin: PinId, state: PinState, note: Option<&Path>) -> io::Result<()> {
         let text = pin.marker_text(&state);
         self.known().insert(pin, state);
-        note.map_or(Ok(()), |note| atomic_file::replace_durable(note, text.as_bytes()))
+        note.map_or(Ok(()), |note| atomic_file::replace(note, text.as_bytes()))
     }
 
     /// Clears the rejection after a successful login.

@@ -7,6 +7,8 @@ use std::io::{self, Read, Write};
 use std::os::unix::fs::{DirBuilderExt, FileExt, MetadataExt, OpenOptionsExt};
 use std::path::Path;
 
+use atomic_file::sync_parent;
+
 /// Maximum number of times a directory is listed while new files keep appearing during a sync.
 const MAX_LISTINGS: usize = 16;
 /// Unit of `st_blocks`.
@@ -19,17 +21,6 @@ const RESERVED_BYTES: u64 = 2 << 20;
 /// Creates a directory and its parents with mode 0700, and syncs its directory entry.
 pub(crate) fn create_directory(path: &Path) -> io::Result<()> {
     fs::DirBuilder::new().recursive(true).mode(0o700).create(path)?;
-    sync_parent(path)
-}
-
-/// Atomically and durably creates or replaces a file. After a crash, it has either the complete old or the complete new
-/// contents.
-pub(super) fn replace_file(path: &Path, bytes: &[u8]) -> io::Result<()> {
-    let temporary = path.with_extension("tmp");
-    let mut file = create_file(&temporary)?;
-    file.write_all(bytes)?;
-    file.sync_all()?;
-    fs::rename(&temporary, path)?;
     sync_parent(path)
 }
 
@@ -184,25 +175,9 @@ fn sync_entry(entry: &fs::DirEntry) -> io::Result<()> {
     if entry.file_type()?.is_dir() { sync_tree(&entry.path()) } else { File::open(entry.path())?.sync_all() }
 }
 
-pub(super) fn sync_parent(path: &Path) -> io::Result<()> {
-    let parent = path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
-    File::open(parent)?.sync_all()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn replace_file_leaves_no_temporary_file() {
-        let directory = tempfile::tempdir().unwrap();
-        let path = directory.path().join("marker");
-        for bytes in [b"first".as_slice(), b"second one", b""] {
-            replace_file(&path, bytes).unwrap();
-            assert_eq!(fs::read(&path).unwrap(), bytes);
-            assert_eq!(fs::read_dir(directory.path()).unwrap().count(), 1);
-        }
-    }
 
     #[test]
     fn sync_tree_recurses_and_reports_errors() {

@@ -92,7 +92,7 @@ impl Marker {
     /// Atomically and durably replaces the marker.
     pub(super) fn write(self, directory: &Path) -> Result<(), StateStoreError> {
         let path = path(directory);
-        fsync::replace_file(&path, self.text().as_bytes()).map_err(StateStoreError::io("replace", &path))
+        atomic_file::replace(&path, self.text().as_bytes()).map_err(StateStoreError::io("replace", &path))
     }
 
     /// Durably deletes the marker in `directory`, if there is one.
@@ -100,7 +100,7 @@ impl Marker {
         let path = path(directory);
         match fs::remove_file(&path) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => Err(StateStoreError::io("delete", &path)(error)),
-            _ => fsync::sync_parent(&path).map_err(StateStoreError::io("sync", directory)),
+            _ => atomic_file::sync_parent(&path).map_err(StateStoreError::io("sync", directory)),
         }
     }
 

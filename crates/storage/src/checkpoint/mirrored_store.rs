@@ -95,7 +95,7 @@ impl MirroredStateStore {
             for path in others.into_iter().filter(|path| path.exists()).chain(engine_directories(directory)?) {
                 fs::rename(&path, damaged.join(path.file_name().unwrap_or_default()))?;
             }
-            fsync::sync_parent(&damaged)
+            atomic_file::sync_parent(&damaged)
         };
         move_aside().map_err(StateStoreError::io("move the checkpoint to", &damaged))?;
         drop(lock);
