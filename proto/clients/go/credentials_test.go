@@ -67,6 +67,20 @@ func TestNewConnectionUsesTheRenewedCertificate(t *testing.T) {
 	equal(t, f.lastCallTo(getSecretValue).subject, "second")
 }
 
+func TestExpiredCertificateStopsCurrentUntilItIsRenewed(t *testing.T) {
+	f := newFakeCluster(t)
+	cached, watch := follow(f, f.client(fastRetries))
+	watch.send(1, changed("1", false), synced())
+	f.renewCertificate("old", -time.Hour)
+	until(t, "a rejection", func() bool {
+		f.dropConnections()
+		_, err := cached.Current()
+		return errors.Is(err, ErrUnauthenticated) && strings.Contains(err.Error(), "client.pem expired on")
+	})
+	f.renewCertificate("new", time.Hour)
+	untilValue(t, cached, "password1")
+}
+
 func TestSessionRenewsInTheBackgroundWithTheNewToken(t *testing.T) {
 	f := newFakeCluster(t)
 	f.useWebIdentity()

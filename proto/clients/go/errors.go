@@ -40,7 +40,7 @@ type Error struct {
 
 	status   codes.Code
 	endpoint string
-	// fromNode is false if the error comes from a proxy or from this process.
+	// fromNode is false if a proxy or the connection failed, so that the cluster has decided nothing.
 	fromNode bool
 	cause    error
 }
@@ -79,6 +79,12 @@ func fromStatus(node *node, err error) *Error {
 	for _, detail := range s.Details() {
 		if info, ok := detail.(*errdetails.ErrorInfo); ok && info.Domain == "conclave" {
 			e.Code, e.RequestID, e.fromNode = info.Reason, info.Metadata["request_id"], true
+		}
+	}
+	if !e.fromNode && e.status == codes.Unavailable {
+		// The node would reject the certificate. That is a loss of access, not an outage.
+		if expiry := node.tls.expiry(); expiry != nil {
+			e.Code, e.Message, e.status, e.fromNode = "UnrecognizedClientException", expiry.Error(), codes.Unauthenticated, true
 		}
 	}
 	return e

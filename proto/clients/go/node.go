@@ -3,6 +3,7 @@ package conclave
 import (
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc"
@@ -17,13 +18,15 @@ type node struct {
 	// address is also the authority of each request, which the signature covers.
 	address string
 	conn    *grpc.ClientConn
+	tls     reloadingTLS
 	closing sync.Once
 }
 
 func dial(address string, files tlsFiles) (*node, error) {
+	tls := reloadingTLS{credentials.NewTLS(nil), files, new(atomic.Bool)}
 	// grpc.NewClient, which supersedes grpc.Dial, is missing from the versions that distributions ship.
 	conn, err := grpc.Dial("passthrough:///"+address,
-		grpc.WithTransportCredentials(reloadingTLS{credentials.NewTLS(nil), files}),
+		grpc.WithTransportCredentials(tls),
 		// These detect a paused node. gRPC permits no shorter interval.
 		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: 10 * time.Second, Timeout: 2 * time.Second}),
 		grpc.WithConnectParams(grpc.ConnectParams{
@@ -39,7 +42,7 @@ func dial(address string, files tlsFiles) (*node, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &node{address: address, conn: conn}, nil
+	return &node{address: address, conn: conn, tls: tls}, nil
 }
 
 func (n *node) close() (err error) {

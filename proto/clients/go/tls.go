@@ -4,12 +4,16 @@ import (
 	"context"
 	"crypto/tls"
 	"crypto/x509"
+	"errors"
 	"fmt"
 	"net"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc/credentials"
 )
+
+var errExpired = errors.New("expired")
 
 // tlsFiles holds the paths of the PEM files. The certificate and the key are optional.
 type tlsFiles struct {
@@ -52,7 +56,7 @@ func (f tlsFiles) loadIdentity() (*tls.Certificate, error) {
 	}
 	// A node that rejects a certificate closes the connection, and the TLS alert with the reason is often lost.
 	if leaf, err := x509.ParseCertificate(identity.Certificate[0]); err == nil && time.Now().After(leaf.NotAfter) {
-		return nil, fmt.Errorf("the client certificate in %s expired on %s", f.cert, leaf.NotAfter.Format(time.RFC3339))
+		return nil, fmt.Errorf("the client certificate in %s %w on %s", f.cert, errExpired, leaf.NotAfter.Format(time.RFC3339))
 	}
 	return &identity, nil
 }
@@ -62,12 +66,25 @@ func (f tlsFiles) loadIdentity() (*tls.Certificate, error) {
 type reloadingTLS struct {
 	credentials.TransportCredentials
 	files tlsFiles
+	// sawExpired is true if the node accepted the last connection, and the certificate had expired.
+	sawExpired *atomic.Bool
+}
+
+// expiry returns an error if an expired certificate is what keeps the client from connecting.
+func (r reloadingTLS) expiry() error {
+	if r.sawExpired.Load() {
+		if _, err := r.files.loadIdentity(); errors.Is(err, errExpired) {
+			return err
+		}
+	}
+	return nil
 }
 
 func (r reloadingTLS) ClientHandshake(
 	ctx context.Context, authority string, conn net.Conn,
 ) (net.Conn, credentials.AuthInfo, error) {
 	config, err := r.files.load()
+	r.sawExpired.Store(errors.Is(err, errExpired))
 	if err != nil {
 		return nil, nil, err
 	}
@@ -75,5 +92,5 @@ func (r reloadingTLS) ClientHandshake(
 }
 
 func (r reloadingTLS) Clone() credentials.TransportCredentials {
-	return reloadingTLS{r.TransportCredentials.Clone(), r.files}
+	return reloadingTLS{r.TransportCredentials.Clone(), r.files, r.sawExpired}
 }
