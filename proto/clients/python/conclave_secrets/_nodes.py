@@ -1,5 +1,6 @@
 """One channel per node, and single attempts of calls on them."""
 
+import os
 import random
 import re
 import threading
@@ -40,6 +41,13 @@ _CHANNEL_OPTIONS = {
 }
 # Channels that a child process has inherited. Destroying one could block, or disturb the parent's connection.
 _inherited: list[grpc.Channel] = []
+# One channel per process ID that never connects. gRPC shuts down in the background when its last channel closes, and
+# a fork during that shutdown can crash the parent or deadlock the child.
+_unused_channels: dict[int, grpc.Channel] = {}
+
+
+class CancelledError(UnavailableError):
+    """This process closed the call's channel. The node is not at fault."""
 
 
 class Stream(NamedTuple):
@@ -91,7 +99,7 @@ class Nodes(_fork.Participant):
             try:
                 return method(body, timeout=timeout, metadata=self._call_metadata(position, path, body, key))
             except (grpc.RpcError, ValueError) as status:
-                error = self._failure(position, status)
+                error = self._failure(position, channel, status)
         raise error
 
     def stream(self, path: str, body: bytes, key: AccessKey | None) -> Stream:
@@ -100,14 +108,14 @@ class Nodes(_fork.Participant):
             try:
                 call = method(body, metadata=self._call_metadata(position, path, body, key))
             except (grpc.RpcError, ValueError) as status:
-                raise self._failure(position, status) from None
+                raise self._failure(position, channel, status) from None
 
         # The generator holds the channel, which would otherwise close as soon as renewed files replace it.
         def messages(channel: grpc.Channel) -> Generator[bytes, None, None]:
             try:
                 yield from call
             except grpc.RpcError as status:
-                raise self._failure(position, status) from None
+                raise self._failure(position, channel, status) from None
             finally:
                 call.cancel()
 
@@ -153,6 +161,8 @@ class Nodes(_fork.Participant):
                 address = self.addresses[position]
                 options = [*_CHANNEL_OPTIONS.items(), ("grpc.default_authority", address)]
                 self._channels[position] = credentials, grpc.secure_channel(f"dns:///{address}", credentials, options)
+                if os.getpid() not in _unused_channels:
+                    _unused_channels[os.getpid()] = grpc.secure_channel(f"dns:///{address}", credentials)
             channel = self._channels[position][1]
             self._open.add(channel)
             self._in_flight += 1
@@ -164,10 +174,11 @@ class Nodes(_fork.Participant):
                 self._changed.notify_all()
 
     def _close_channels(self) -> None:
-        for channel in list(self._open):
-            channel.close()
+        channels = list(self._open)
         self._open.clear()
         self._channels.clear()
+        for channel in channels:
+            channel.close()
 
     def _call_metadata(
         self, position: int, path: str, body: bytes, key: AccessKey | None
@@ -175,11 +186,11 @@ class Nodes(_fork.Participant):
         metadata = sign(key, self.addresses[position], path, self._metadata, body) if key else self._metadata
         return tuple(metadata.items())
 
-    def _failure(self, position: int, status: grpc.RpcError | ValueError) -> Error:
+    def _failure(self, position: int, channel: grpc.Channel, status: grpc.RpcError | ValueError) -> Error:
         address = self.addresses[position]
         # gRPC raises ValueError for a call on a closed channel.
-        if isinstance(status, ValueError):
-            return UnavailableError(f"{address}: {status}")
+        if isinstance(status, ValueError) or channel not in self._open:
+            return CancelledError(f"{address}: the client was closed, or the process forked", outcome_unknown=True)
         error = _errors.from_status(status, address)
         if isinstance(error, UnavailableError) and status.code() != grpc.StatusCode.CANCELLED:
             self.avoid(position)

@@ -12,7 +12,7 @@ from ._entry import Entry
 from ._errors import Error, UnavailableError
 from ._failover import DEFAULT_TIMEOUT, backoff
 from ._generated.secrets_pb2 import WatchSecretsRequest, WatchSecretsResponse
-from ._nodes import Stream, decode
+from ._nodes import CancelledError, Stream, decode
 
 _PATH = "/conclave.secrets.v1.Secrets/WatchSecrets"
 # All durations are in seconds. A node that has a quorum sends a message every ten seconds.
@@ -49,6 +49,8 @@ class Watch:
             try:
                 with self._cluster.key_for_call(time.monotonic() + DEFAULT_TIMEOUT) as key:
                     self._follow(key)
+            except CancelledError:
+                pass
             except Error as error:
                 if not self._stopped.is_set():
                     self._on_failure(error)
