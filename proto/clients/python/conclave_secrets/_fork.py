@@ -1,5 +1,6 @@
 """Keeps clients working across `fork`, which copies locks and connections but no threads."""
 
+import functools
 import itertools
 import os
 import threading
@@ -31,6 +32,17 @@ def register(participant: Participant) -> None:
     _participants[next(_sequence)] = participant
 
 
+@functools.cache
+def install_hooks() -> None:
+    """Call this once a gRPC channel exists. gRPC's own hook then runs after ours, instead of blocking it."""
+    if hasattr(os, "register_at_fork"):
+        os.register_at_fork(
+            before=_before_fork,
+            after_in_parent=lambda: _notify(lambda participant: participant.after_fork_in_parent()),
+            after_in_child=restart_if_forked,
+        )
+
+
 def restart_if_forked() -> None:
     """Restarts all participants in a new process. Servers that fork in C may not run Python's hooks."""
     global _pid
@@ -52,11 +64,3 @@ def _notify(hook: Callable[[Participant], None]) -> None:
 def _before_fork() -> None:
     restart_if_forked()
     _notify(lambda participant: participant.before_fork())
-
-
-if hasattr(os, "register_at_fork"):
-    os.register_at_fork(
-        before=_before_fork,
-        after_in_parent=lambda: _notify(lambda participant: participant.after_fork_in_parent()),
-        after_in_child=restart_if_forked,
-    )

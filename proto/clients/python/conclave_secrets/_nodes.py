@@ -163,6 +163,7 @@ class Nodes(_fork.Participant):
                 self._channels[position] = credentials, grpc.secure_channel(f"dns:///{address}", credentials, options)
                 if os.getpid() not in _unused_channels:
                     _unused_channels[os.getpid()] = grpc.secure_channel(f"dns:///{address}", credentials)
+                    _fork.install_hooks()
             channel = self._channels[position][1]
             self._open.add(channel)
             self._in_flight += 1
