@@ -1,7 +1,7 @@
 //! Development and CI tasks. `cargo xtask --help` lists them.
 //!
-//! All output goes under `target/`; tracked files are never modified. Each step is printed before it runs. The first
-//! failure stops the run and is reported with the name of its step.
+//! All output goes under `target/`; only `generate` modifies tracked files. Each step is printed before it runs. The
+//! first failure stops the run and is reported with the name of its step.
 
 mod bench;
 mod check;
@@ -10,6 +10,8 @@ mod debug_build;
 mod dev;
 mod dist;
 mod fuzz;
+mod generate;
+mod go;
 mod markdown;
 mod previous_release;
 mod prove;
@@ -48,6 +50,10 @@ enum Task {
     Dev(dev::DevArgs),
     /// Run the formatter, the linters and the in-process tests
     Check(check::CheckArgs),
+    /// Lint the Python, JavaScript and Go code, and check that the generated code is current
+    Lint(check::CheckArgs),
+    /// Regenerate the protocol code of the Python and Go client libraries
+    Generate,
     /// Run the formatter, the linters and all tests
     Ci(check::CheckArgs),
     /// Run the checks that CI leaves out: the upgrade test, `prove` and the fuzz targets
@@ -71,6 +77,8 @@ fn main() -> ExitCode {
         Task::Test(args) => test::Plan::new(args).and_then(|plan| plan.run()),
         Task::Dev(args) => dev::run(&args),
         Task::Check(args) => check::run(&args),
+        Task::Lint(args) => step::target().and_then(|target| script_lints::lint(&target, args.skip_missing)),
+        Task::Generate => generate::run(),
         Task::Ci(args) => ci::run(&args),
         Task::ReleaseCheck(args) => release_check::run(&args),
         Task::Bench(args) => bench::run(&args),

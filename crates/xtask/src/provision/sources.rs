@@ -24,6 +24,8 @@ pub(crate) const GO: Source = Debian {
         "golang-google-grpc-dev",
         "golang-google-protobuf-dev",
         "golang-github-lib-pq-dev",
+        "libprotobuf-dev",
+        "protobuf-compiler",
         "protoc-gen-go",
         "protoc-gen-go-grpc",
     ],
@@ -127,7 +129,8 @@ fn library(file: &str) -> Option<PathBuf> {
 fn go() -> Option<PathBuf> {
     let libraries = ["google.golang.org/grpc", "google.golang.org/protobuf", "github.com/lib/pq"];
     let has_libraries = libraries.iter().all(|library| Path::new("/usr/share/gocode/src").join(library).is_dir());
-    on_path("protoc-gen-go").and(on_path("protoc-gen-go-grpc")).and(on_path("go")).filter(|_| has_libraries)
+    let has_generators = ["protoc", "protoc-gen-go", "protoc-gen-go-grpc"].iter().all(|name| on_path(name).is_some());
+    on_path("go").filter(|_| has_libraries && has_generators)
 }
 
 /// Prefers the latest version from conda-forge to the distribution's.
