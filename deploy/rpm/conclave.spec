@@ -77,6 +77,7 @@ fi
 /usr/bin/conclave
 /usr/lib/systemd/system/conclave.service
 /usr/share/bash-completion/completions/conclave
+/usr/share/conclave
 /usr/share/fish/vendor_completions.d/conclave.fish
 /usr/share/zsh/site-functions/_conclave
 %doc /usr/share/doc/conclave

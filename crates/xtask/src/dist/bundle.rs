@@ -48,7 +48,7 @@ pub(super) fn build(release: &Release, key: Option<&SigningKey>) -> Result<()> {
 
 /// Lists the checksums of all files in the output directory.
 pub(super) fn write_checksums(release: &Release) -> Result<()> {
-    let step = Step::new("checksums", "sha256sum").args(archive::entries(&release.out)?).in_directory(&release.out);
+    let step = Step::new("checksums", "sha256sum").args(archive::files(&release.out)?).in_directory(&release.out);
     Ok(fs::write(release.out.join(CHECKSUMS), step.output()? + "\n")?)
 }
 

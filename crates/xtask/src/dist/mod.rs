@@ -7,6 +7,7 @@ mod binary;
 mod bundle;
 mod chart;
 pub(crate) mod check;
+mod clients;
 mod deb;
 mod documentation;
 mod image;
@@ -96,6 +97,7 @@ fn build(args: &DistArgs, build_dir: &Path) -> Result<()> {
         }
     }
     if args.only.is_empty() {
+        clients::build(&release)?;
         bundle::build(&release, key.as_ref())?;
     } else {
         bundle::write_checksums(&release)?;
@@ -131,6 +133,9 @@ fn install_tools(args: &DistArgs) -> Result<()> {
     }
     if args.wants(Artifact::Image) {
         provision::debian_program("update-ca-certificates", "ca-certificates")?;
+    }
+    if args.only.is_empty() {
+        provision::sources::PYTHON.install(&target()?)?;
     }
     Ok(())
 }

@@ -8,6 +8,7 @@ test -z "$(dpkg --verify conclave)"
 grep '^openraft@' /usr/share/doc/conclave/THIRD-PARTY-LICENSES.txt
 test "$(stat --format='%U %a' /etc/conclave /var/lib/conclave | uniq)" = 'conclave 700'
 test "$(stat --format='%U:%G %a' /var/log/conclave)" = 'conclave:conclave 750'
+test -s /usr/share/conclave/proto/conclave/secrets/v1/secrets.proto
 zcat /usr/share/doc/conclave/changelog.gz | grep '^conclave ('
 grep /usr/share/common-licenses/Apache-2.0 /usr/share/doc/conclave/copyright
 

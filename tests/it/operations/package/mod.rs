@@ -77,8 +77,12 @@ fn signed_bundle_is_reproducible_and_verifies() {
     for part in ["+20231114.221320_", ".rpm", "-image-", ".tgz", "compose.yaml", ".cdx.json", "THIRD-PARTY"] {
         assert!(sums.contains(part), "{part} is missing from:\n{sums}");
     }
+    for file in ["clients/python/conclave_secrets-", "clients/go/go.mod", "proto/conclave/secrets/v1/secrets.proto"] {
+        assert!(sums.contains(&format!("  {file}")), "{file} is missing from:\n{sums}");
+    }
+    assert!(!sums.contains("raft.proto") && !sums.contains("storage.proto"), "{sums}");
 
-    let check = xtask().args(["check-dist", "bundle", "--dir"]).args([&first]).args(["--public-key"]);
+    let check = xtask().args(["check-dist", "bundle", "libraries", "--dir"]).args([&first]).args(["--public-key"]);
     check.args([&public_key]).run().unwrap().success().unwrap();
 }
 

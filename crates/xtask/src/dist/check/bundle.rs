@@ -41,7 +41,12 @@ pub(super) fn check(dir: &Path, public_key: &Path) -> Result<()> {
     // The offsets include the first and the last byte, which belong to no file in the archive.
     let last = fs::metadata(&tar)?.len() - 1;
     (0..CHANGES).try_for_each(|change| ensure_detected(&tar, last * change / (CHANGES - 1), &verify_archive))?;
-    let files = archive::files(&unpacked)?;
+    let mut files = archive::files(&unpacked)?;
+    let listed = fs::read_to_string(unpacked.join(bundle::CHECKSUMS))?.lines().count();
+    // The two others are the list and its signature.
+    ensure!(listed + 2 == files.len(), "{} does not list every file in the bundle", bundle::CHECKSUMS);
+    // One file stands for each directory.
+    files.dedup_by_key(|file| file.iter().next().map(ToOwned::to_owned));
     ensure!(files.len() as u64 <= CHANGES, "the bundle has more files than this check changes");
     for (change, file) in (0..CHANGES).zip(files.iter().cycle()) {
         // The first line of a signature is a comment that is not signed, so stay in the second half.

@@ -4,6 +4,7 @@ mod boot;
 mod bundle;
 mod containers;
 mod image;
+mod libraries;
 mod linked_crates;
 mod vendored_client;
 
@@ -51,6 +52,8 @@ enum Check {
     Chart,
     /// The `client` crate at `HEAD` builds offline from a vendored copy
     Client,
+    /// The bundle's wheel imports, its Go module builds, and its `.proto` files generate a client
+    Libraries,
     /// A second build from scratch, in another directory, has the same checksums
     Rebuild,
 }
@@ -78,6 +81,7 @@ pub(crate) fn run(args: &CheckArgs) -> Result<()> {
             Check::Compose => containers::check_compose(&dir),
             Check::Chart => containers::check_chart(&dir),
             Check::Client => vendored_client::check(),
+            Check::Libraries => libraries::check(&dir),
             Check::Rebuild => check_rebuild(&dir),
         }?;
         print_status(format_args!("check-dist: {check:?} passed"))?;
