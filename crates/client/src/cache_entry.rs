@@ -121,6 +121,10 @@ impl CacheEntry {
         }
     }
 
+    pub(crate) fn is_refused(&self) -> bool {
+        matches!(self.known.borrow().value, Value::Refused(_))
+    }
+
     pub(crate) fn age(&self) -> Duration {
         self.known.borrow().at.elapsed()
     }
@@ -198,12 +202,12 @@ impl CacheEntry {
                 known.store_response(secret, began)
             }
             Err(error) => {
-                match &error {
-                    Error::Refused(refusal) if drops_value(refusal) => {
-                        known.value = Value::Refused(refusal.clone());
+                match refusal(&error) {
+                    Some(refusal) => {
+                        known.value = Value::Refused(refusal);
                         known.schedule_fetch(UNWATCHED_POLL_INTERVAL);
                     }
-                    _ => known.schedule_fetch(OUTAGE_RETRY_INTERVAL),
+                    None => known.schedule_fetch(OUTAGE_RETRY_INTERVAL),
                 }
                 result = Err(error);
                 false
@@ -231,13 +235,6 @@ impl CacheEntry {
     /// Postpones the next fetch. It is rescheduled when the in-flight fetch completes.
     pub(crate) fn postpone(&self) {
         self.modify_silently(|known| known.schedule_fetch(UNWATCHED_POLL_INTERVAL));
-    }
-
-    /// Returns true if this entry is for the secret with this ARN and name.
-    pub(crate) fn matches_secret(&self, arn: &str, name: &str) -> bool {
-        let id = self.secret_id();
-        // A partial ARN omits the seven-character suffix.
-        id == name || id == arn || arn.len().checked_sub(7).and_then(|end| arn.get(..end)) == Some(id)
     }
 
     /// Applies a change event, and returns true if the value must be refetched. A value that is no longer readable is
@@ -307,8 +304,23 @@ impl CacheEntry {
 
 /// Returns a placeholder error, which is used until a fetch returns the real one.
 fn not_readable() -> Refusal {
-    let code = ErrorCode::AccessDenied;
-    Refusal { code: Some(code), reason: code.aws_name().to_owned(), message: NOT_READABLE.to_owned(), request_id: None }
+    local_refusal(ErrorCode::AccessDenied, NOT_READABLE.to_owned())
+}
+
+fn local_refusal(code: ErrorCode, message: String) -> Refusal {
+    Refusal { code: Some(code), reason: code.aws_name().to_owned(), message, request_id: None }
+}
+
+/// Returns why the cached value must be dropped, or `None` if the error is an outage.
+fn refusal(error: &Error) -> Option<Refusal> {
+    match error {
+        Error::Refused(refusal) if drops_value(refusal) => Some(refusal.clone()),
+        // A node rejects a certificate during the handshake, so there is no response.
+        Error::Unavailable(attempt) if attempt.rejects_credential() => {
+            Some(local_refusal(ErrorCode::UnrecognizedClient, attempt.to_string()))
+        }
+        _ => None,
+    }
 }
 
 /// Returns true if the rejection means that access is denied or the value does not exist. Other rejections are treated
@@ -326,8 +338,24 @@ fn drops_value(rejection: &Refusal) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::error::{AttemptError, Why};
     use crate::testing::TestCluster;
     use crate::watch::WatchEvent;
+
+    #[tokio::test]
+    async fn rejected_certificate_drops_the_value_and_an_outage_does_not() {
+        let cluster = TestCluster::default();
+        cluster.put("db", "one");
+        let entry = CacheEntry::new(pb::GetSecretValueRequest::default());
+        entry.store_response(cluster.client().get_secret_value("db").await, Instant::now(), 0).unwrap();
+        let fail = |why| {
+            let error = Error::Unavailable(AttemptError { endpoint: "node:7400".to_owned(), why });
+            entry.store_response(Err(error), Instant::now(), 0).unwrap_err();
+            entry.current(Duration::MAX).map(drop).map_err(|error| error.code())
+        };
+        assert_eq!(fail(Why::NoAnswer), Ok(()));
+        assert_eq!(fail(Why::Certificate("expired".to_owned())), Err(Some(ErrorCode::UnrecognizedClient)));
+    }
 
     #[tokio::test]
     async fn late_response_does_not_undo_a_denial() {

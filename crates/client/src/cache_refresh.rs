@@ -13,7 +13,7 @@ use crate::cache::Cache;
 use crate::cache_entry::CacheEntry;
 use crate::error::Error;
 use crate::failover::Cluster;
-use crate::watch::{Watch, WatchEvent, WatchSecrets};
+use crate::watch::{Watch, WatchEvent, WatchSecrets, identifies};
 
 /// Cache size at which entries without a handle are evicted. Also the maximum number of secrets in one watch.
 const MAX_CACHE_ENTRIES: usize = 1_000;
@@ -21,6 +21,8 @@ const MAX_CACHE_ENTRIES: usize = 1_000;
 const WATCH_DEBOUNCE: Duration = Duration::from_millis(50);
 /// Delay before retrying a rejected watch.
 const WATCH_RETRY_DELAY: Duration = Duration::from_mins(5);
+const NOT_WATCHABLE: &str = "cannot watch a secret that is missing or not permitted; polling it every minute instead. \
+                             Watching requires secretsmanager:DescribeSecret";
 
 /// The secret ID, version ID and staging label, as requested.
 type CacheKey = (String, Option<String>, Option<String>);
@@ -102,7 +104,7 @@ impl CacheShared {
 
     /// Returns the entries for a secret.
     fn entries_for(&self, arn: &str, name: &str) -> Vec<Arc<CacheEntry>> {
-        self.lock_entries().values().filter(|kept| kept.matches_secret(arn, name)).cloned().collect()
+        self.lock_entries().values().filter(|kept| identifies(kept.secret_id(), arn, name)).cloned().collect()
     }
 
     /// Watches all secrets that have been fetched successfully, or returns `None` if there are none. Other entries are
@@ -204,9 +206,17 @@ impl RefreshTask {
     /// position.
     fn finish_sync(&mut self) {
         let is_first = std::mem::take(&mut self.is_syncing);
+        if is_first {
+            for secret_id in self.watch.iter().flat_map(Watch::missing) {
+                tracing::warn!(secret_id, "{NOT_WATCHABLE}");
+            }
+        }
         for kept in self.shelf.all() {
             if is_first && !kept.is_reported() {
                 kept.unwatch();
+                self.spawn_fetch(kept);
+            } else if !is_first && kept.is_refused() {
+                // The watch has resumed, so a rejected credential has been renewed.
                 self.spawn_fetch(kept);
             } else {
                 kept.confirm();

@@ -102,7 +102,8 @@ pub enum WatchEvent {
     /// The watch is resending the full state. Any secret that is not reported before [`Self::Synced`] should be treated
     /// as deleted or no longer visible.
     Reset,
-    /// Everything that existed when the stream started has been reported.
+    /// Everything that existed when the stream started has been reported. [`Watch::missing`] lists the requested
+    /// secrets that were not.
     Synced,
     /// All changes that the cluster has acknowledged so far have been reported. Sent every ten seconds.
     Progress,
@@ -130,6 +131,9 @@ pub struct WatchedSecret {
 pub struct Watch {
     events: Pin<Box<dyn Stream<Item = PositionedEvent> + Send>>,
     position: WatchPosition,
+    requested: Vec<String>,
+    /// The requested IDs that the latest full state has not included so far.
+    missing: Vec<String>,
 }
 
 /// An event and the position after it.
@@ -146,7 +150,18 @@ impl Watch {
         &self.position
     }
 
+    /// Returns the requested names and ARNs that the watch has not reported. Call it after [`WatchEvent::Synced`].
+    ///
+    /// Each of these secrets either does not exist, or the caller lacks `secretsmanager:DescribeSecret` on it. The
+    /// cluster does not reveal which. The watch reports the secret as soon as that changes. A watch that was started
+    /// with [`WatchSecrets::after`] lists none until a [`WatchEvent::Reset`], because it does not get the full state.
+    pub fn missing(&self) -> &[String] {
+        &self.missing
+    }
+
     pub(crate) fn open(cluster: &Cluster, request: WatchSecrets) -> Self {
+        let requested = request.0.secret_ids.clone();
+        let missing = if request.0.after_index.is_some() { Vec::new() } else { requested.clone() };
         let position = WatchPosition { index: request.0.after_index.unwrap_or(0), history: request.0.history.clone() };
         let follower = WatchDriver {
             cluster: cluster.linearizable(),
@@ -170,7 +185,7 @@ impl Watch {
             };
             Some(((event, position), follower))
         });
-        Self { events: Box::pin(events), position }
+        Self { events: Box::pin(events), position, requested, missing }
     }
 }
 
@@ -181,6 +196,13 @@ impl Stream for Watch {
         let polled = ready!(self.events.as_mut().poll_next(cx));
         Poll::Ready(polled.map(|(event, position)| {
             self.position = position;
+            match &event {
+                Ok(WatchEvent::Changed(changed)) => {
+                    self.missing.retain(|id| !identifies(id, &changed.secret.arn, &changed.secret.name));
+                }
+                Ok(WatchEvent::Reset) => self.missing = self.requested.clone(),
+                _ => {}
+            }
             event
         }))
     }
@@ -344,6 +366,12 @@ impl WatchDriver {
         let is_news = self.failures > nodes && !std::mem::replace(&mut self.is_interrupted, true);
         is_news.then_some(Ok(WatchEvent::Interrupted(error)))
     }
+}
+
+/// Returns true if `id` refers to the secret with this ARN and name.
+pub(crate) fn identifies(id: &str, arn: &str, name: &str) -> bool {
+    // A partial ARN omits the seven-character suffix.
+    id == name || id == arn || arn.len().checked_sub(7).and_then(|end| arn.get(..end)) == Some(id)
 }
 
 /// Returns true if the node does not support watches. During a rolling upgrade, other nodes may support them.

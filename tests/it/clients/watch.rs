@@ -1,6 +1,7 @@
 //! A watcher receives every change despite node crashes, and nothing that it is not authorized to see.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fs::{self, File};
 use std::io::{BufRead, BufReader};
 use std::process::{Child, Stdio};
 use std::thread;
@@ -238,6 +239,24 @@ async fn cli_watch_survives_node_crashes() {
     }
     assert_eq!(told, [(KEPT.to_owned(), Some(version)), (DELETED.to_owned(), None)]);
     assert_eq!(json.interrupt().await, Some(0));
+
+    for options in [&[][..], &["--after", after]] {
+        assert_eq!(first_warning(&cluster, &[&[KEPT, "watched/typo"], options].concat()), "watched/typo");
+    }
+}
+
+/// Returns the name in the first warning of `secret watch`, which must be about a missing secret.
+fn first_warning(cluster: &Cluster, arguments: &[&str]) -> String {
+    let log = cluster.dir().join("watch.log");
+    let mut command = cluster.conclave([&["secret", "watch"][..], arguments].concat()).command();
+    let process = command.stdout(Stdio::null()).stderr(File::create(&log).unwrap()).spawn().unwrap();
+    let _running = WatchCommand { process, lines: mpsc::unbounded_channel().1 };
+    let name = testkit::until("a warning", EVENTUAL_TIMEOUT, || {
+        let printed = fs::read_to_string(&log)?;
+        let before = printed.split_once(" is missing or not permitted").map(|(before, _)| before);
+        Ok(before.and_then(|before| before.rsplit(' ').next()).map(str::to_owned))
+    });
+    name.unwrap()
 }
 
 fn is_end(event: &Event) -> bool {

@@ -39,6 +39,25 @@ fn client(pki: &Pki, nodes: &[&Node]) -> Client {
 }
 
 #[tokio::test]
+async fn watch_lists_requested_secrets_that_it_has_not_reported() {
+    let pki = Pki::new();
+    let node = Node::start(&pki, []).await;
+    let partial_arn = &ARN[..ARN.len() - 7];
+    let request = WatchSecrets::from("prod/db").secret(ARN).secret(partial_arn).secret("prod/typo");
+    let mut watch = client(&pki, &[&node]).watch(request);
+    let (_, watching) = tokio::join!(version(&mut watch), async {
+        let watching = node.next_watch().await;
+        watching.send_event(5, changed("v-1"));
+        watching
+    });
+    assert_eq!(watch.missing(), ["prod/typo"]);
+
+    watching.send_event(0, Event::Reset(pb::Reset {}));
+    assert!(matches!(watch.next().await, Some(Ok(WatchEvent::Reset))));
+    assert_eq!(watch.missing(), ["prod/db", ARN, partial_arn, "prod/typo"]);
+}
+
+#[tokio::test]
 async fn watch_resumes_on_another_node() {
     let pki = Pki::new();
     let (first, second) = (Node::start(&pki, []).await, Node::start(&pki, []).await);

@@ -8,7 +8,7 @@ use tokio::signal::ctrl_c;
 use types::report::Usage;
 
 use super::json::{description_json, secret_json};
-use crate::output::{Output, note, stdio};
+use crate::output::{Output, note, stdio, warn};
 
 const NOTHING_TO_WATCH: &str = "nothing to watch: specify secret names or --prefix; --prefix \"\" matches all secrets";
 const VALUES_REQUIRE_JSON: &str = "--values requires --output json";
@@ -37,7 +37,14 @@ pub(crate) async fn watch(client: &Client, wanted: WatchOptions, output: Output)
 
 async fn print(client: &Client, wanted: WatchOptions, output: Output) -> anyhow::Result<()> {
     let mut watch = begin(client, &wanted).await?;
+    // A resumed stream ends its catch-up with `Synced` too, which must not repeat the warnings.
+    let mut is_syncing = true;
     while let Some(event) = next(&mut watch).await? {
+        match event {
+            WatchEvent::Reset => is_syncing = true,
+            WatchEvent::Synced if std::mem::take(&mut is_syncing) => report_missing(&watch),
+            _ => {}
+        }
         let index = watch.position().index;
         let mut out = stdio::stdout();
         match output {
@@ -54,6 +61,15 @@ async fn print(client: &Client, wanted: WatchOptions, output: Output) -> anyhow:
     Ok(())
 }
 
+fn report_missing(watch: &Watch) {
+    for secret_id in watch.missing() {
+        warn(&format!(
+            "{secret_id} is missing or not permitted; check the name, and that you have \
+             secretsmanager:DescribeSecret on it. It will be reported if it appears"
+        ));
+    }
+}
+
 /// Returns the next event, reporting interruptions on stderr.
 async fn next(watch: &mut Watch) -> anyhow::Result<Option<WatchEvent>> {
     while let Some(event) = watch.next().await {
@@ -66,7 +82,7 @@ async fn next(watch: &mut Watch) -> anyhow::Result<Option<WatchEvent>> {
 }
 
 /// Starts the watch. `--after` refers to an index in the cluster's current history, so a preliminary watch is used to
-/// fetch the history's ID.
+/// fetch the history's ID. Only that watch gets the full state, which shows the missing secrets.
 async fn begin(client: &Client, wanted: &WatchOptions) -> anyhow::Result<Watch> {
     let mut request = WatchSecrets::default();
     for secret_id in &wanted.secret_ids {
@@ -80,7 +96,12 @@ async fn begin(client: &Client, wanted: &WatchOptions) -> anyhow::Result<Watch> 
     }
     if let Some(index) = wanted.after {
         let mut first = client.watch(request.clone());
-        next(&mut first).await?;
+        while let Some(event) = next(&mut first).await? {
+            if wanted.secret_ids.is_empty() || matches!(event, WatchEvent::Synced) {
+                break;
+            }
+        }
+        report_missing(&first);
         let mut position = first.position().clone();
         position.index = index;
         request = request.after(position);
