@@ -3,6 +3,7 @@
 import os
 import random
 import re
+import socket
 import threading
 import weakref
 from collections.abc import Callable, Generator, Iterator, Sequence
@@ -14,7 +15,7 @@ from google.protobuf.message import DecodeError, Message
 
 from . import _errors, _fork
 from ._credentials import AccessKey
-from ._errors import ConfigError, Error, UnavailableError
+from ._errors import ConfigError, Error, UnauthenticatedError, UnavailableError
 from ._signer import sign
 from ._tls import TlsFiles
 
@@ -195,4 +196,17 @@ class Nodes(_fork.Participant):
         error = _errors.from_status(status, address)
         if isinstance(error, UnavailableError) and status.code() != grpc.StatusCode.CANCELLED:
             self.avoid(position)
+        # A node that rejects a certificate only closes the connection. That is a loss of access, not an outage.
+        is_disconnected = error.code is None and status.code() == grpc.StatusCode.UNAVAILABLE
+        if is_disconnected and (message := self._tls.expiry_message()) and _is_listening(address):
+            return UnauthenticatedError(message, code="UnrecognizedClientException", outcome_unknown=True)
         return error
+
+
+def _is_listening(address: str) -> bool:
+    host, _, port = address.rpartition(":")
+    try:
+        with socket.create_connection((host.strip("[]"), int(port)), timeout=1):
+            return True
+    except OSError:
+        return False

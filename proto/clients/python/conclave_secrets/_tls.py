@@ -1,7 +1,9 @@
 """TLS files that may be renewed while the client runs."""
 
+import base64
 import logging
 import ssl
+from datetime import UTC, datetime
 
 import grpc
 
@@ -32,6 +34,12 @@ class TlsFiles:
                 self._warning = error.message
                 _log.warning("%s; still using the previous TLS files", error)
         return self._credentials
+
+    def expiry_message(self) -> str | None:
+        """Describes the client certificate if it has expired. Any thread may call this."""
+        if not self._identity or (expiry := _not_after(self._content[-1])) > datetime.now(UTC):
+            return None
+        return f"the client certificate in {self._identity.certificate_file} expired on {expiry:%Y-%m-%dT%H:%M:%SZ}"
 
     def _reload(self) -> None:
         # Reading again shows whether the validated files are the ones that were read.
@@ -65,3 +73,27 @@ class TlsFiles:
                 f"cannot use the client certificate in {certificate} with the private key in {key}: "
                 "both must be unencrypted PEM, and they must match"
             ) from None
+
+
+def _not_after(pem: bytes) -> datetime:
+    """Returns the expiry of the first certificate, which OpenSSL has validated. `ssl` offers no public parser."""
+    der = base64.b64decode(pem.partition(b"CERTIFICATE-----")[2].partition(b"-----")[0])
+    fields = _elements(_elements(_elements(der)[0])[0])
+    # The validity follows the serial number, the algorithm and the issuer, and the version unless that is 1.
+    text = _elements(fields[4 if len(fields) > 6 else 3])[1].decode()
+    if len(text) == len("YYMMDDhhmmssZ"):
+        text = ("20" if text < "50" else "19") + text
+    return datetime.strptime(text, "%Y%m%d%H%M%S%z")
+
+
+def _elements(der: bytes) -> list[bytes]:
+    """Returns the contents of consecutive DER elements."""
+    elements = []
+    while der:
+        start, length = 2, der[1]
+        if length >= 0x80:
+            start += length - 0x80
+            length = int.from_bytes(der[2:start])
+        elements.append(der[start : start + length])
+        der = der[start + length :]
+    return elements

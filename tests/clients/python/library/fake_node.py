@@ -44,11 +44,12 @@ def until(condition):
     return result
 
 
-def issue(name):
+def issue(name, expiry=None):
     """Returns a new self-signed certificate for the loopback address, and its key."""
     key, now = ec.generate_private_key(ec.SECP256R1()), datetime.datetime.now(datetime.UTC)
     subject, day = x509.Name([x509.NameAttribute(x509.NameOID.COMMON_NAME, name)]), datetime.timedelta(days=1)
-    builder = x509.CertificateBuilder(subject, subject, key.public_key(), 1, now - day, now + day)
+    validity = datetime.datetime(2000, 1, 1), expiry or now + day
+    builder = x509.CertificateBuilder(subject, subject, key.public_key(), 1, *validity)
     builder = builder.add_extension(x509.BasicConstraints(ca=True, path_length=None), critical=True)
     address = x509.IPAddress(ipaddress.ip_address("127.0.0.1"))
     builder = builder.add_extension(x509.SubjectAlternativeName([address]), critical=False)

@@ -13,6 +13,7 @@ import tomllib
 import traceback
 import unittest
 from concurrent.futures import ThreadPoolExecutor
+from datetime import datetime
 from pathlib import Path
 from unittest import mock
 
@@ -372,6 +373,19 @@ class Credentials(Fixture):
             self.file(name, content)
             client.get("db")
         self.assertEqual([read["peer"] for read in node.reads], [[b"old"], [b"old"], [b"new"]])
+
+    def test_expired_certificate_is_not_an_outage(self):
+        # Years from 2050 on have another encoding.
+        expired, valid = issue("expired", datetime(2020, 2, 3, 4, 5, 6)), issue("valid", datetime(2120, 1, 1))
+        node = self.start_node(client_cas=expired[0])
+        files = Certificate(self.file("cert", expired[0]), self.file("key", expired[1]))
+        client = self.client(node, credentials=files)
+        with self.assertRaisesRegex(conclave.UnauthenticatedError, "expired on 2020-02-03T04:05:06Z"):
+            client.get("db", timeout=TIMEOUT)
+        files = Certificate(self.file("valid-cert", valid[0]), self.file("valid-key", valid[1]))
+        self.assertRaises(conclave.UnavailableError, self.client(node, credentials=files).get, "db", timeout=0.3)
+        with mock.patch("socket.create_connection", side_effect=ConnectionRefusedError):
+            self.assertRaises(conclave.UnavailableError, client.get, "db", timeout=0.3)
 
     def test_configuration_errors_name_the_cause(self):
         valid = {"CONCLAVE_ENDPOINTS": self.node.address, "CONCLAVE_CA": str(self.ca)}
