@@ -72,6 +72,15 @@ impl Plan {
         arns.peek().is_some() && arns.all(|(source, destination)| source == destination)
     }
 
+    /// Has the cluster validate the resource policies, so that [`Self::preview`] reports those that it would reject.
+    ///
+    /// # Errors
+    /// Fails if the cluster is unavailable or rejects the caller.
+    pub async fn validate_policies(&mut self, client: &Client) -> Result<(), Error> {
+        let items = self.items.iter_mut().filter(|item| item.steps.iter().any(|step| matches!(step, Step::SetPolicy)));
+        stream::iter(items).map(Ok).try_for_each_concurrent(MAX_IN_FLIGHT, |item| item.validate_policy(client)).await
+    }
+
     /// Returns what [`Self::apply`] would do if the cluster accepts every write.
     pub fn preview(&self) -> Report {
         Report { secrets: self.items.iter().map(|item| item.outcome.clone()).collect(), error: None }
@@ -124,10 +133,32 @@ impl Item {
         Ok(Self { outcome, secret, arn: arn.unwrap_or_default(), steps })
     }
 
+    async fn validate_policy(&mut self, client: &Client) -> Result<(), Error> {
+        let Self { outcome, secret, arn, steps } = self;
+        // For an existing secret, the cluster also checks that the caller is not locked out.
+        let existing = Some(arn.clone()).filter(|arn| !arn.is_empty());
+        let arn = existing.clone().unwrap_or_else(|| expected_arn(secret, &outcome.name));
+        let policy = secret.policy_for(&arn).unwrap_or_default();
+        let problem = match retry_throttled(|| client.validate_resource_policy(existing.clone(), &policy)).await {
+            Ok(findings) => findings.into_iter().next().map(|finding| finding.error_message),
+            Err(error) if is_fatal(&error) => return Err(error),
+            Err(error) if error.code() == Some(ErrorCode::AccessDenied) => {
+                outcome.warnings.push(format!("the resource policy cannot be validated: {error}"));
+                None
+            }
+            Err(error) => Some(error.to_string()),
+        };
+        if let Some(problem) = problem {
+            record_rejected_policy(outcome, secret, steps, &problem);
+        }
+        Ok(())
+    }
+
     /// Performs the steps and records the outcome. Returns only errors that must stop the import.
     async fn write(&mut self, client: &Client, kms_key_id: Option<&str>) -> Result<(), Error> {
         let Self { outcome, secret, arn, steps } = self;
-        let destination = Destination { client, name: &outcome.name, secret };
+        let name = outcome.name.clone();
+        let destination = Destination { client, name: &name, secret };
         outcome.versions = 0;
         for step in &*steps {
             // The plan could only predict the ARN.
@@ -141,21 +172,28 @@ impl Item {
                 outcome.versions += usize::from(step.adds_version());
                 continue;
             };
-            let is_policy_rejected = matches!(step, Step::SetPolicy) && is_invalid_policy(&error);
-            if is_policy_rejected && steps.len() > 1 && secret.policy.as_deref().is_some_and(only_allows) {
-                outcome.warnings.push(format!("the resource policy is not imported: {error}"));
-                continue;
+            if matches!(step, Step::SetPolicy) && is_invalid_policy(&error) {
+                record_rejected_policy(outcome, secret, steps, &error.to_string());
+                match outcome.action {
+                    Action::Fail => break,
+                    _ => continue,
+                }
             }
-            outcome.action = Action::Fail;
-            outcome.reason = Some(match is_policy_rejected {
-                true => format!(
-                    "the resource policy was rejected; correct it, or pass --no-policies --on-conflict update: {error}"
-                ),
-                false => error.to_string(),
-            });
+            (outcome.action, outcome.reason) = (Action::Fail, Some(error.to_string()));
             return if is_fatal(&error) { Err(error) } else { Ok(()) };
         }
         Ok(())
+    }
+}
+
+/// Fails the secret, unless there are other steps and omitting the policy cannot grant access to anyone.
+fn record_rejected_policy(outcome: &mut Outcome, secret: &Secret, steps: &[Step], problem: &str) {
+    if steps.len() > 1 && secret.policy.as_deref().is_some_and(only_allows) {
+        outcome.warnings.push(format!("the resource policy is not imported: {problem}"));
+    } else {
+        let advice = "correct it, or pass --no-policies --on-conflict update";
+        outcome.action = Action::Fail;
+        outcome.reason = Some(format!("the resource policy was rejected; {advice}: {problem}"));
     }
 }
 

@@ -1,12 +1,11 @@
-//! Maps source names to secret names, and applies the cluster's limits before anything is written.
+//! Maps source names to secret names, and applies the cluster's rules before anything is written. The rules come
+//! from `types`, where the server takes them from too.
 
 use std::collections::HashMap;
 
-use types::{SecretName, limits};
+use types::{SecretName, StagingLabel, Tag, VersionId, limits};
 
 use crate::secret::{Content, Entry, Secret, Version};
-
-const RESERVED_TAG_PREFIX: &str = "aws:";
 
 /// How names in the source become names in the cluster.
 #[derive(Clone, Debug, Default)]
@@ -38,6 +37,7 @@ pub(crate) fn prepare(mut entries: Vec<Entry>, naming: &Naming, drops_tags: bool
         let checked = check_name(name)
             .and_then(|()| check_collision(name, source, sources.get(name.as_str()).map_or(&[], Vec::as_slice)))
             .and_then(|()| fit_versions(secret, warnings))
+            .and_then(|()| check_metadata(secret))
             .and_then(|()| fit_tags(&mut secret.tags, drops_tags, warnings));
         if let Err(reason) = checked {
             *content = Content::Failed(reason);
@@ -46,15 +46,14 @@ pub(crate) fn prepare(mut entries: Vec<Entry>, naming: &Naming, drops_tags: bool
     named
 }
 
-/// `!` occurs in the names that AWS services assign, but `CreateSecret` rejects it.
 fn is_name_char(c: char) -> bool {
-    c != '!' && SecretName::parse(c.encode_utf8(&mut [0; 4])).is_ok()
+    SecretName::parse_new(c.encode_utf8(&mut [0; 4])).is_ok()
 }
 
 fn check_name(name: &str) -> Result<(), String> {
     match name.chars().find(|c| !is_name_char(*c)) {
         Some(c) => Err(format!("a secret name cannot contain {c:?}: pass --replace-invalid to use a hyphen instead")),
-        None if SecretName::parse(name).is_ok() => Ok(()),
+        None if SecretName::parse_new(name).is_ok() => Ok(()),
         None => {
             Err(format!("the name has {} characters, but must have 1 to {}", name.len(), limits::SECRET_NAME_CHARS))
         }
@@ -66,6 +65,20 @@ fn check_collision(name: &str, source: &str, sources: &[String]) -> Result<(), S
     match sources.iter().find(|other| *other != source) {
         Some(other) if !source.chars().all(is_name_char) => {
             Err(format!("its new name {name} collides with {other:?}: rename one of them in the source"))
+        }
+        _ => Ok(()),
+    }
+}
+
+fn check_metadata(secret: &Secret) -> Result<(), String> {
+    for version in secret.versions() {
+        let labels = version.labels.iter().map(|label| StagingLabel::parse(label).map(drop));
+        let checked = VersionId::parse(&version.id).and_then(|_| labels.collect::<Result<(), _>>());
+        checked.map_err(|error| format!("version {} is invalid: {error}", version.id))?;
+    }
+    match &secret.description {
+        Some(text) if text.chars().count() > limits::DESCRIPTION_CHARS => {
+            Err(format!("the description has more than {} characters", limits::DESCRIPTION_CHARS))
         }
         _ => Ok(()),
     }
@@ -96,7 +109,7 @@ fn fit_versions(secret: &mut Secret, warnings: &mut Vec<String>) -> Result<(), S
 fn fit_tags(tags: &mut Vec<(String, String)>, drops_tags: bool, warnings: &mut Vec<String>) -> Result<(), String> {
     let (mut kept, mut reserved) = (Vec::new(), Vec::new());
     for (key, value) in tags.drain(..) {
-        if key.to_ascii_lowercase().starts_with(RESERVED_TAG_PREFIX) {
+        if Tag::is_reserved_key(&key) {
             reserved.push(key);
             continue;
         }
@@ -114,8 +127,7 @@ fn fit_tags(tags: &mut Vec<(String, String)>, drops_tags: bool, warnings: &mut V
 }
 
 fn tag_problem(key: &str, value: &str, earlier_tags: usize) -> Option<String> {
-    let is_allowed = |c: char| c.is_alphanumeric() || c.is_whitespace() && !c.is_control() || "+-=._:/@".contains(c);
-    if let Some(c) = key.chars().chain(value.chars()).find(|c| !is_allowed(*c)) {
+    if let Some(c) = key.chars().chain(value.chars()).find(|c| !Tag::is_valid_char(*c)) {
         Some(format!("contains the invalid character {c:?}"))
     } else if !(1..=limits::TAG_KEY_CHARS).contains(&key.chars().count()) {
         Some(format!("does not have a key of 1 to {} characters", limits::TAG_KEY_CHARS))
@@ -167,6 +179,15 @@ mod tests {
         assert_eq!((secret.history.len(), warnings.len()), (1, 1));
         secret.history.push(version(65_537));
         assert!(fit_versions(&mut secret, &mut warnings).unwrap_err().contains("65537 bytes"));
+    }
+
+    #[test]
+    fn invalid_metadata_fails() {
+        let described = |chars| Secret { description: Some("é".repeat(chars)), ..Secret::from_text("v") };
+        assert_eq!(check_metadata(&described(2_048)), Ok(()));
+        assert!(check_metadata(&described(2_049)).unwrap_err().contains("2048"));
+        let short_id = Secret { history: vec![Version::text("v1".to_owned(), "v")], ..Secret::default() };
+        assert!(check_metadata(&short_id).unwrap_err().contains("32 to 64"));
     }
 
     #[test]

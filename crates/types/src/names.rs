@@ -122,6 +122,14 @@ text_id!(
     |t| (1..=limits::SECRET_NAME_CHARS).contains(&t.len())
         && t.bytes().all(|b| b.is_ascii_alphanumeric() || b"/_+=.@-!".contains(&b))
 );
+
+impl SecretName {
+    /// Parses a name that a caller chose for a new secret. `!` is reserved for names that services assign.
+    pub fn parse_new(text: &str) -> Result<Self, NameError> {
+        if text.contains('!') { Err(NameError::SecretName) } else { Self::parse(text) }
+    }
+}
+
 text_id!(
     /// A secret version ID: the verbatim ClientRequestToken of the request that created the version.
     VersionId, VersionId,
@@ -314,6 +322,19 @@ pub struct Tag {
     pub key: Arc<str>,
     /// Up to 256 characters. Empty if the request omitted it.
     pub value: Arc<str>,
+}
+
+impl Tag {
+    /// Returns whether a key starts with `aws:`, in any case. Only services may set such tags.
+    pub fn is_reserved_key(key: &str) -> bool {
+        const PREFIX: &str = "aws:";
+        key.get(..PREFIX.len()).is_some_and(|start| start.eq_ignore_ascii_case(PREFIX))
+    }
+
+    /// Returns whether a key or a value may contain `c`.
+    pub fn is_valid_char(c: char) -> bool {
+        c.is_alphanumeric() || c.is_whitespace() && !c.is_control() || "+-=._:/@".contains(c)
+    }
 }
 
 impl fmt::Debug for Tag {

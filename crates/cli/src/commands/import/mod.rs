@@ -71,10 +71,14 @@ async fn import_entries(
     args: &CommonArgs,
     output: Output,
 ) -> anyhow::Result<()> {
-    let plan = with_progress("Comparing", async |progress| Plan::new(client, entries, options, progress).await).await?;
+    let mut plan =
+        with_progress("Comparing", async |progress| Plan::new(client, entries, options, progress).await).await?;
     if plan.is_circular() {
         let problem = "the source is the destination cluster itself: select the source with --profile";
         return Err(Usage(problem.to_owned()).into());
+    }
+    if args.dry_run {
+        Box::pin(plan.validate_policies(client)).await?;
     }
     let preview = plan.preview();
     // Saving the preview also shows that the file is writable, before anything changes.

@@ -9,8 +9,6 @@ use types::{ApiError, ErrorCode, Tag, limits};
 
 use super::Constraints;
 
-const RESERVED_PREFIX: &str = "aws:";
-
 /// Extracts the keys of the tags to remove, without duplicates.
 pub(crate) fn take_keys(constraints: &mut Constraints, input: Option<Vec<String>>) -> Vec<Arc<str>> {
     let Some(keys) = input else {
@@ -42,10 +40,10 @@ pub(crate) fn take(constraints: &mut Constraints, input: Option<Vec<TagInput>>) 
 pub(crate) fn check(tags: &[Tag]) -> Result<(), ApiError> {
     let mut keys = HashSet::new();
     for tag in tags {
-        if tag.key.get(..RESERVED_PREFIX.len()).is_some_and(|start| start.eq_ignore_ascii_case(RESERVED_PREFIX)) {
+        if Tag::is_reserved_key(&tag.key) {
             return Err(invalid(format!("You can't modify system tags. Tag key: '{}'.", tag.key)));
         }
-        if !tag.key.chars().chain(tag.value.chars()).all(is_allowed) {
+        if !tag.key.chars().chain(tag.value.chars()).all(Tag::is_valid_char) {
             return Err(invalid(
                 "Tag keys and values can contain only letters, digits, spaces and the characters + - = . _ : / @",
             ));
@@ -58,10 +56,6 @@ pub(crate) fn check(tags: &[Tag]) -> Result<(), ApiError> {
         return Err(ApiError::new(ErrorCode::InvalidRequest, "The request included too many tags."));
     }
     Ok(())
-}
-
-fn is_allowed(c: char) -> bool {
-    c.is_alphanumeric() || c.is_whitespace() && !c.is_control() || "+-=._:/@".contains(c)
 }
 
 fn invalid(message: impl Into<Cow<'static, str>>) -> ApiError {

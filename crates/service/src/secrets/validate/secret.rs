@@ -42,7 +42,7 @@ pub(crate) fn create_secret(input: CreateSecretInput, namespace: &Namespace) -> 
     let primary = constraints.text("crossAccountPrimaryARN", input.cross_account_primary_arn, limits::SECRET_ARN_CHARS);
     constraints.finish()?;
 
-    let name = new_name(&name)?;
+    let name = SecretName::parse_new(&name).map_err(invalid_name)?;
     let token = token.ok_or(ApiError::new(ErrorCode::InvalidRequest, NO_TOKEN))?;
     let value = one_value(input.secret_string, input.secret_binary)?;
     tags::check(&tags)?;
@@ -243,12 +243,6 @@ fn one_value(string: Option<Plaintext>, binary: Option<Plaintext>) -> Result<Opt
         (None, Some(binary)) => Ok(Some(SecretValue::Binary(binary))),
         (None, None) => Ok(None),
     }
-}
-
-/// Parses the name of a new secret. `!` is reserved for names that services assign.
-fn new_name(text: &str) -> Result<SecretName, ApiError> {
-    let name = SecretName::parse(text).map_err(invalid_name)?;
-    if text.contains('!') { Err(invalid_name(types::names::NameError::SecretName)) } else { Ok(name) }
 }
 
 fn window_days(days: i64) -> Result<u32, ApiError> {
