@@ -36,6 +36,7 @@ pub(crate) enum Credential {
     AccessKey,
     /// Temporary credentials from the environment or an AWS profile.
     SessionToken,
+    WebIdentity,
     /// A saved session. `advice` names the commands that replace or discard it.
     LoginSession {
         advice: String,
@@ -55,6 +56,7 @@ impl Credential {
             Self::SessionToken => {
                 "the temporary credentials (AWS_SESSION_TOKEN, or the profile) were revoked or belong to another cluster"
             }
+            Self::WebIdentity => "the session of the role (AWS_ROLE_ARN) was revoked",
             Self::LoginSession { advice } => &format!("the login session was revoked: {advice}"),
         };
         hint.to_owned()

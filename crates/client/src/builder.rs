@@ -14,8 +14,11 @@ use crate::cache::Cache;
 use crate::caller::{Caller, Credential};
 use crate::client::Client;
 use crate::connect::channel;
+use crate::credential_source::{Source, WebIdentity};
 use crate::failover::{Cluster, DEFAULT_DEADLINE, Endpoint};
 use crate::link::Transport;
+use crate::provider::CredentialProvider;
+use crate::renewal::Renewer;
 use crate::signer::Signer;
 use crate::tls::{Pem, Tls, TlsMaterial};
 
@@ -24,6 +27,13 @@ const CA: &str = "CONCLAVE_CA";
 const CERTIFICATE: &str = "CONCLAVE_CERT";
 const KEY: &str = "CONCLAVE_KEY";
 const REGION: &str = "AWS_REGION";
+const ACCESS_KEY_ID: &str = "AWS_ACCESS_KEY_ID";
+const SECRET_ACCESS_KEY: &str = "AWS_SECRET_ACCESS_KEY";
+const SESSION_TOKEN: &str = "AWS_SESSION_TOKEN";
+const TOKEN_FILE: &str = "AWS_WEB_IDENTITY_TOKEN_FILE";
+const ROLE_ARN: &str = "AWS_ROLE_ARN";
+const ROLE_SESSION_NAME: &str = "AWS_ROLE_SESSION_NAME";
+const DEFAULT_SESSION_NAME: &str = "conclave-client";
 
 /// Names of the PEM inputs in error messages.
 const CA_TEXT: &str = "CA";
@@ -38,6 +48,12 @@ pub enum ConfigError {
     /// A required environment variable is not set.
     #[error("the environment variable {0} is not set")]
     NotSet(&'static str),
+    /// The environment contains no credentials.
+    #[error(
+        "no credentials found: set {CERTIFICATE} and {KEY}, or {ACCESS_KEY_ID} and {SECRET_ACCESS_KEY}, or \
+         {TOKEN_FILE} and {ROLE_ARN}"
+    )]
+    NoCredentials,
     /// An environment variable is not valid UTF-8.
     #[error("the environment variable {0} is not valid UTF-8")]
     NotUtf8(&'static str),
@@ -157,7 +173,7 @@ fn in_file(path: Option<&Path>) -> String {
     path.map(|path| format!(" in {}", path.display())).unwrap_or_default()
 }
 
-/// Builds a [`Client`]. Endpoints, a CA, and either a client certificate or an access key are required.
+/// Builds a [`Client`]. Endpoints, a CA and credentials are required.
 #[derive(Default)]
 #[must_use]
 pub struct Builder {
@@ -174,6 +190,8 @@ pub struct Builder {
 enum Identity {
     Certificate { certificate: Pem, key: Pem },
     AccessKey { id: String, secret: Zeroizing<String>, session_token: Option<Zeroizing<String>> },
+    Web(WebIdentity),
+    Provider(CredentialProvider),
     Anonymous,
 }
 
@@ -181,9 +199,15 @@ impl Builder {
     /// Creates a builder from environment variables:
     ///
     /// * `CONCLAVE_ENDPOINTS`: comma-separated `host:port` addresses
-    /// * `CONCLAVE_CA`, `CONCLAVE_CERT` and `CONCLAVE_KEY`: paths of PEM files, which are reloaded when they change, as
-    ///   with [`Self::identity_files`]
+    /// * `CONCLAVE_CA`: the path of a PEM file, which is reloaded when it changes
     /// * `AWS_REGION` (optional)
+    ///
+    /// The credentials come from the first of these sources that is set:
+    ///
+    /// 1. `CONCLAVE_CERT` and `CONCLAVE_KEY`, as in [`Self::identity_files`]
+    /// 2. `AWS_ACCESS_KEY_ID`, `AWS_SECRET_ACCESS_KEY` and optionally `AWS_SESSION_TOKEN`, as in [`Self::access_key`]
+    /// 3. `AWS_WEB_IDENTITY_TOKEN_FILE`, `AWS_ROLE_ARN` and optionally `AWS_ROLE_SESSION_NAME`, as in
+    ///    [`Self::web_identity`]
     ///
     /// # Errors
     /// Returns a [`ConfigError`] if a required variable is not set or a file cannot be read.
@@ -204,12 +228,23 @@ impl Builder {
         let mut builder =
             Self::default().endpoints(endpoints.split(',').map(str::trim).filter(|endpoint| !endpoint.is_empty()));
         builder.ca = Some(file(CA, CA_TEXT)?);
-        let (certificate, key) = (file(CERTIFICATE, CERTIFICATE_TEXT)?, file(KEY, KEY_TEXT)?);
-        builder.identity = Some(Identity::Certificate { certificate, key });
-        Ok(match given(REGION) {
-            Some(region) => builder.region(text(REGION, region)?),
-            None => builder,
-        })
+        let optional = |name| given(name).map(|value| text(name, value)).transpose();
+        builder = if given(CERTIFICATE).or_else(|| given(KEY)).is_some() {
+            let (certificate, key) = (file(CERTIFICATE, CERTIFICATE_TEXT)?, file(KEY, KEY_TEXT)?);
+            Self { identity: Some(Identity::Certificate { certificate, key }), ..builder }
+        } else if let Some(id) = optional(ACCESS_KEY_ID)? {
+            builder.access_key(id, text(SECRET_ACCESS_KEY, needed(SECRET_ACCESS_KEY)?)?, optional(SESSION_TOKEN)?)
+        } else if let Some(path) = given(TOKEN_FILE).map(PathBuf::from) {
+            let role_arn = text(ROLE_ARN, needed(ROLE_ARN)?)?;
+            let name = optional(ROLE_SESSION_NAME)?.unwrap_or_else(|| DEFAULT_SESSION_NAME.to_owned());
+            if let Err(source) = std::fs::metadata(&path) {
+                return Err(ConfigError::File { variable: TOKEN_FILE, path, source });
+            }
+            builder.web_identity(role_arn, name, path)
+        } else {
+            return Err(ConfigError::NoCredentials);
+        };
+        Ok(optional(REGION)?.into_iter().fold(builder, Self::region))
     }
 
     /// Sets the `host:port` addresses of the nodes' client ports. By default, requests start at a randomly chosen
@@ -277,6 +312,26 @@ impl Builder {
         self
     }
 
+    /// Assumes a role with the OIDC token in a file, such as a Kubernetes service account token. The session is created
+    /// on the first call and renewed automatically, and the file is read again each time.
+    pub fn web_identity(
+        mut self,
+        role_arn: impl Into<String>,
+        role_session_name: impl Into<String>,
+        token_file: impl Into<PathBuf>,
+    ) -> Self {
+        let (role_arn, role_session_name) = (role_arn.into(), role_session_name.into());
+        self.identity = Some(Identity::Web(WebIdentity { role_arn, role_session_name, token_file: token_file.into() }));
+        self
+    }
+
+    /// Signs requests with the credentials that `provider` returns, and asks it for new ones when they are about to
+    /// expire or have been rejected. Calls and watches continue with the new credentials.
+    pub fn credential_provider(mut self, provider: CredentialProvider) -> Self {
+        self.identity = Some(Identity::Provider(provider));
+        self
+    }
+
     /// Connects without credentials. Such a client can only start sessions, with
     /// [`sign_in`](crate::sessions::Sessions::sign_in) or
     /// [`assume_role_with_web_identity`](crate::sessions::Sessions::assume_role_with_web_identity).
@@ -322,16 +377,11 @@ impl Builder {
         }
         let ca = self.ca.ok_or(ConfigError::Missing("a CA"))?;
         let identity = self.identity.ok_or(ConfigError::Missing("a client certificate and its private key"))?;
-        let (identity, proof) = match identity {
-            Identity::Certificate { certificate, key } => (Some((certificate, key)), Credential::Certificate),
-            // Requests then carry only what the connection has, which is nothing.
-            Identity::Anonymous => (None, Credential::Certificate),
-            Identity::AccessKey { id, secret, session_token } => {
-                let signer = Signer::new(&id, secret, session_token.as_ref().map(|token| token.as_str()));
-                (None, Credential::Signature(Arc::new(signer.ok_or(ConfigError::AccessKey)?)))
-            }
+        let key_pair = match &identity {
+            Identity::Certificate { certificate, key } => Some((certificate.clone(), key.clone())),
+            _ => None,
         };
-        let tls = Tls::new(TlsMaterial { ca, identity })?;
+        let tls = Tls::new(TlsMaterial { ca, identity: key_pair })?;
         let endpoint = |address: String| {
             let link = Transport::Channel(channel(&address, &tls)?);
             Ok(Endpoint { address: address.into(), link })
@@ -343,7 +393,26 @@ impl Builder {
         };
         let deadline = self.deadline.unwrap_or(DEFAULT_DEADLINE);
         let cluster = Cluster::new(endpoints, self.in_order, region.as_ref(), self.consistency, deadline);
-        Ok(Client::new(cluster.with_caller(Caller::Fixed(proof)), self.cache))
+        Ok(Client::new(cluster.with_caller(identity.into_caller(&cluster)?), self.cache))
+    }
+}
+
+impl Identity {
+    fn into_caller(self, anonymous: &Cluster) -> Result<Caller, ConfigError> {
+        Ok(match self {
+            // Requests carry only what the connection has.
+            Self::Certificate { .. } | Self::Anonymous => Caller::Fixed(Credential::Certificate),
+            Self::AccessKey { id, secret, session_token } => {
+                let signer = Signer::new(&id, secret, session_token.as_ref().map(|token| token.as_str()));
+                Caller::Fixed(Credential::Signature(Arc::new(signer.ok_or(ConfigError::AccessKey)?)))
+            }
+            Self::Web(identity) => {
+                Caller::Renewed(Renewer::new(Source::Web { base: anonymous.linearizable(), identity }))
+            }
+            Self::Provider(provider) => {
+                Caller::Renewed(Renewer::with_provider(provider, true).ok_or(ConfigError::AccessKey)?)
+            }
+        })
     }
 }
 
@@ -421,6 +490,27 @@ mod tests {
         let builder = Builder::from_variables(|name| Environment::good().variables.get(name).cloned());
         // The files belonged to an environment that has been dropped.
         assert!(matches!(builder, Err(ConfigError::File { variable: CA, .. })));
+    }
+
+    #[tokio::test]
+    async fn credentials_follow_precedence() {
+        let mut environment = Environment::good();
+        environment.set(ACCESS_KEY_ID, "AKIA1");
+        environment.set(SECRET_ACCESS_KEY, "hunter2");
+        environment.set(ROLE_ARN, "arn:aws:iam::123456789012:role/pod");
+        environment.file(TOKEN_FILE, "token");
+        let mut without = |name| {
+            environment.variables.remove(name);
+            Builder::from_variables(|name| environment.variables.get(name).cloned()).map(|it| it.identity.unwrap())
+        };
+        assert!(matches!(without(REGION), Ok(Identity::Certificate { .. })));
+        // An incomplete source is an error, because the next one would be another identity.
+        assert!(matches!(without(CERTIFICATE), Err(ConfigError::NotSet(CERTIFICATE))));
+        assert!(matches!(without(KEY), Ok(Identity::AccessKey { session_token: None, .. })));
+        assert!(matches!(without(SECRET_ACCESS_KEY), Err(ConfigError::NotSet(SECRET_ACCESS_KEY))));
+        assert!(matches!(without(ACCESS_KEY_ID), Ok(Identity::Web(_))));
+        assert!(matches!(without(ROLE_ARN), Err(ConfigError::NotSet(ROLE_ARN))));
+        assert!(matches!(without(TOKEN_FILE), Err(ConfigError::NoCredentials)));
     }
 
     #[tokio::test]

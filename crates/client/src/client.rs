@@ -11,8 +11,11 @@ use types::{Consistency, Region};
 use crate::builder::{Builder, ConfigError};
 use crate::cache::Cache;
 use crate::cache_refresh::SecretCache;
-use crate::caller::{Caller, Credential, SessionRenewer, WebIdentity};
+use crate::caller::{Caller, Credential};
+use crate::credential_source::{Source, WebIdentity};
 use crate::failover::Cluster;
+use crate::provider::CredentialProvider;
+use crate::renewal::Renewer;
 
 /// A client for a Conclave cluster. Clones are cheap and share connections and cached values.
 #[derive(Clone)]
@@ -69,6 +72,18 @@ impl Client {
         Ok(self.with_separate_cache(self.cluster.with_caller(Caller::Fixed(proof))))
     }
 
+    /// Like [`Self::in_session`], but asks `provider` for a new session when the current one is about to expire or
+    /// has been rejected.
+    ///
+    /// # Errors
+    /// Returns a [`ConfigError`] if the initial session token is malformed or this client uses an access key.
+    pub fn in_sessions_from(&self, provider: CredentialProvider) -> Result<Self, ConfigError> {
+        if self.cluster.signs() {
+            return Err(ConfigError::SessionOfAccessKey);
+        }
+        Ok(self.renewed_by(Renewer::with_provider(provider, false).ok_or(ConfigError::SessionToken)?))
+    }
+
     /// Returns a client that assumes a role. The session is created on the first call and renewed automatically.
     ///
     /// # Errors
@@ -77,8 +92,8 @@ impl Client {
         if request.token_code.is_some() {
             return Err(ConfigError::OneTimeCode);
         }
-        let renewal = SessionRenewer::new(&self.cluster, request);
-        Ok(self.with_separate_cache(self.cluster.with_caller(Caller::InSession(renewal))))
+        Ok(self
+            .renewed_by(Renewer::new(Source::Role { base: self.cluster.linearizable(), request: Box::new(request) })))
     }
 
     /// Returns a client that assumes a role with the OIDC token in a file, such as a Kubernetes service account token.
@@ -93,13 +108,16 @@ impl Client {
     ) -> Self {
         let (role_arn, role_session_name) = (role_arn.into(), role_session_name.into());
         let identity = WebIdentity { role_arn, role_session_name, token_file: token_file.into() };
-        let renewal = SessionRenewer::with_web_identity(&self.cluster, identity);
-        self.with_separate_cache(self.cluster.with_caller(Caller::InSession(renewal)))
+        self.renewed_by(Renewer::new(Source::Web { base: self.cluster.linearizable(), identity }))
     }
 
     pub(crate) fn new(cluster: Cluster, cache: Cache) -> Self {
         let keeper = SecretCache::new(&cluster, cache);
         Self { cluster: Arc::new(cluster), keeper: Arc::new(keeper) }
+    }
+
+    fn renewed_by(&self, renewer: Arc<Renewer>) -> Self {
+        self.with_separate_cache(self.cluster.with_caller(Caller::Renewed(renewer)))
     }
 
     /// Derives a client with a separate cache, because it sees different secrets or has different permissions.

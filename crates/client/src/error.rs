@@ -138,7 +138,7 @@ impl AttemptError {
     pub fn request_id(&self) -> Option<&str> {
         match &self.why {
             Why::Answer(refusal) => refusal.request_id.as_deref(),
-            Why::Connection(_) | Why::Certificate(_) | Why::NoAnswer => None,
+            Why::Connection(_) | Why::Certificate(_) | Why::Credentials(_) | Why::NoAnswer => None,
         }
     }
 }
@@ -153,6 +153,8 @@ pub enum Why {
     Connection(String),
     /// The node rejected the client certificate. The message names the problem.
     Certificate(String),
+    /// Nothing was sent, because the token file or the credential provider failed.
+    Credentials(String),
     /// The attempt timed out.
     NoAnswer,
 }
@@ -161,7 +163,7 @@ impl fmt::Display for Why {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Answer(refusal) => write!(f, "{refusal}"),
-            Self::Connection(what) | Self::Certificate(what) => f.write_str(what),
+            Self::Connection(what) | Self::Certificate(what) | Self::Credentials(what) => f.write_str(what),
             Self::NoAnswer => f.write_str("timed out waiting for a response"),
         }
     }

@@ -18,6 +18,7 @@ use types::{Consistency, Region};
 use zeroize::Zeroizing;
 
 use crate::caller::{CallCredential, Caller, Credential, unresolved_rejection};
+use crate::credential_source::RenewalError;
 use crate::error::{AttemptError, Error, Why};
 use crate::link::{ResponseFuture, Transport, unary};
 use crate::retry::{AttemptOutcome, BestFailure, RetryPolicy, final_error};
@@ -273,14 +274,18 @@ impl Cluster {
     /// Returns the caller's credential, or a replacement for a rejected one.
     ///
     /// # Errors
-    /// Fails if a session cannot be created before `deadline`. In that case, the call itself is not sent.
+    /// Fails if a credential cannot be obtained before `deadline`. In that case, the call itself is not sent.
     pub(crate) async fn credential(
         &self,
         rejected: Option<&CallCredential>,
         deadline: Instant,
     ) -> Result<CallCredential, Error> {
-        let late = |_| self.endpoints.at(self.endpoints.preferred()).timeout_error(RetryPolicy::Read);
-        timeout_at(deadline, self.caller.credential(rejected)).await.map_err(late)?
+        let endpoint = self.endpoints.at(self.endpoints.preferred());
+        let held = timeout_at(deadline, self.caller.credential(rejected)).await;
+        held.map_err(|_| endpoint.timeout_error(RetryPolicy::Read))?.map_err(|error| match error {
+            RenewalError::Cluster(error) => error,
+            local => Error::Unavailable(endpoint.error(Why::Credentials(local.to_string()))),
+        })
     }
 
     /// Builds the request for an endpoint, including its metadata and credential.

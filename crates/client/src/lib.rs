@@ -10,7 +10,8 @@
 //! # }
 //! ```
 //!
-//! A caller without a client certificate can sign requests with an access key instead. See [`Builder::access_key`].
+//! A caller without a client certificate can use an access key, a web identity or its own source of credentials
+//! instead. See [`Builder::from_env`] and [`Builder::credential_provider`].
 //!
 //! # Retries and failover
 //! A call goes to one node, and moves to the next if that node is unreachable or unavailable. Whether it is retried
@@ -66,6 +67,7 @@ mod client;
 mod cluster;
 mod connect;
 pub mod console;
+mod credential_source;
 mod error;
 mod failover;
 pub mod health;
@@ -76,9 +78,11 @@ mod link;
 mod listing;
 mod messages;
 mod preface;
+mod provider;
 #[doc(hidden)]
 pub mod raw;
 mod recovery;
+mod renewal;
 mod replication;
 mod resource_policies;
 mod resume;
@@ -106,6 +110,7 @@ pub use cluster::{
 };
 pub use error::{AttemptError, Error, Refusal, Why};
 pub use listing::{Entries, Listing};
+pub use provider::{CredentialProvider, ProvidedCredentials};
 pub use recovery::RecoveredSecret;
 pub use replication::{ReplicateSecretToRegions, ReplicatedSecret, ReplicationStatus};
 pub use resource_policies::{PolicyFinding, PutResourcePolicy, ResourcePolicy};

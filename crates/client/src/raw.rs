@@ -4,6 +4,7 @@
 //! This module is not part of the crate's stable API.
 
 use std::fmt;
+use std::sync::Arc;
 use std::time::Duration;
 
 use jiff::Timestamp;
@@ -17,6 +18,8 @@ use crate::caller::Credential;
 use crate::client::Client;
 use crate::error::{Error, Why};
 use crate::link::unary;
+use crate::provider::CredentialProvider;
+use crate::renewal::{Lease, Renewer};
 use crate::retry::{AttemptOutcome, RetryPolicy, final_error};
 use crate::signer::Signer;
 
@@ -61,19 +64,54 @@ pub async fn sign_aws(
     Some(request)
 }
 
-/// Signs requests to an AWS API that is not part of a client's cluster.
-pub struct AwsSigner(Signer);
+/// Renews the credentials for an AWS API that is not part of a client's cluster.
+pub struct AwsCredentials(Arc<Renewer>);
 
-impl AwsSigner {
-    /// Returns `None` if the credentials are malformed.
-    pub fn new(access_key_id: &str, secret_access_key: &str, session_token: Option<&str>) -> Option<Self> {
-        Signer::new(access_key_id, Zeroizing::new(secret_access_key.to_owned()), session_token).map(Self)
+impl AwsCredentials {
+    /// Returns `None` if the provider's initial credentials are malformed. Must be called within a Tokio runtime.
+    pub fn new(provider: CredentialProvider) -> Option<Self> {
+        Renewer::with_provider(provider, true).map(Self)
     }
 
+    /// Returns a signer with the current credentials, or one that replaces a `rejected` signer.
+    ///
+    /// # Errors
+    /// Returns the reason if new credentials are needed and cannot be obtained.
+    pub async fn signer(&self, rejected: Option<&AwsSigner>) -> Result<AwsSigner, String> {
+        let lease = match rejected {
+            Some(rejected) => self.0.replace(Some(&rejected.0)).await,
+            None => self.0.current().await,
+        };
+        lease.map(AwsSigner).map_err(|error| error.to_string())
+    }
+}
+
+impl fmt::Debug for AwsCredentials {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("AwsCredentials")
+    }
+}
+
+/// Signs requests with one set of [`AwsCredentials`].
+pub struct AwsSigner(Lease);
+
+impl AwsSigner {
     /// Signs a POST request, which must have a `host` header. Returns `None` if a header is not ASCII.
     pub fn sign(&self, mut request: http::Request<Bytes>, region: &str, service: &str) -> Option<http::Request<Bytes>> {
-        self.0.sign_http(&mut request, [region, service], Timestamp::now())?;
+        self.signer()?.sign_http(&mut request, [region, service], Timestamp::now())?;
         Some(request)
+    }
+
+    /// Returns the session token, so that it can be removed from a server's error message.
+    pub fn session_token(&self) -> Option<&str> {
+        self.signer()?.session_token()
+    }
+
+    fn signer(&self) -> Option<&Signer> {
+        match &self.0.proof {
+            Credential::Signature(signer) => Some(signer),
+            Credential::Certificate | Credential::Token(_) => None,
+        }
     }
 }
 

@@ -104,7 +104,7 @@ impl Why {
     const fn rank(&self) -> u8 {
         match self {
             Self::Answer(Refusal { code: Some(_), .. }) => 3,
-            Self::Certificate(_) => 2,
+            Self::Certificate(_) | Self::Credentials(_) => 2,
             Self::Answer(_) => 1,
             Self::Connection(_) | Self::NoAnswer => 0,
         }

@@ -47,6 +47,10 @@ impl Signer {
         })
     }
 
+    pub(crate) fn session_token(&self) -> Option<&str> {
+        self.session_token.as_ref()?.to_str().ok()
+    }
+
     /// Signs a request for the method at `path` on the node at `authority`. The signature covers the metadata set so
     /// far.
     pub(crate) fn sign(&self, request: &mut Request<Bytes>, authority: &str, path: &str, now: Timestamp) {

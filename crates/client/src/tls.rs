@@ -216,7 +216,7 @@ impl LoadedTls {
             None => error.to_string(),
         };
         if self.unusable.as_deref() != Some(text.as_str()) {
-            tracing::warn!(error = text, "cannot reload the client's TLS files; keeping the previous ones");
+            tracing::warn!(target: "client::renewal", "cannot reload the TLS files, so the previous ones are used: {text}");
             self.unusable = Some(text.into());
         }
     }

@@ -9,10 +9,12 @@
 //! 5. the only saved cluster.
 //!
 //! Command-line options always override individual settings. Without a certificate, the caller uses the access key that
-//! `aws` would use.
+//! `aws` would use, and without that, the web identity in the AWS variables.
 
 pub(crate) mod aws;
+pub(crate) mod renewal;
 pub(crate) mod saved_clusters;
+pub(crate) mod web_identity;
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
@@ -23,6 +25,7 @@ use types::report::Usage;
 
 use self::aws::AccessKey;
 use self::saved_clusters::SavedCluster;
+use self::web_identity::WebIdentity;
 
 const CLUSTER: &str = "CONCLAVE_CLUSTER";
 const ENDPOINTS: &str = "CONCLAVE_ENDPOINTS";
@@ -118,6 +121,8 @@ pub(crate) struct Details {
     pub(crate) cluster: Option<String>,
     /// Used when the caller has no certificate.
     pub(crate) access_key: Option<AccessKey>,
+    /// Used when the caller has neither a certificate nor an access key.
+    pub(crate) web_identity: Option<WebIdentity>,
     /// Warning about an ignored setting that may point to a different cluster.
     pub(crate) ignored_setting: Option<String>,
     /// Why settings are missing, if the reason is more specific than "not provided".
@@ -137,6 +142,7 @@ pub(crate) struct CertificateConnection<'a> {
 pub(crate) enum Caller<'a> {
     Certificate { cert: &'a Path, key: &'a Path },
     AccessKey(&'a AccessKey),
+    WebIdentity { token_file: &'a Path, role_arn: &'a str, role_session_name: &'a str },
 }
 
 impl Connection {
@@ -191,12 +197,18 @@ impl Connection {
         signed.with(|details| details.access_key = Some(access_key))
     }
 
-    /// Returns the same connection without a certificate or an access key.
+    /// Returns the same connection without credentials.
     pub(crate) fn without_credentials(self) -> Self {
-        Self { cert: None, key: None, ..self }.with(|details| details.access_key = None)
+        Self { cert: None, key: None, ..self }.with(|details| (details.access_key, details.web_identity) = (None, None))
     }
 
-    /// Builds a connection from the options and the environment, ignoring saved clusters.
+    /// Returns the same connection with a web identity as its only credential.
+    pub(crate) fn with_web_identity(self, identity: WebIdentity) -> Self {
+        self.without_credentials().with(|details| details.web_identity = Some(identity))
+    }
+
+    /// Builds a connection from the options and the environment, ignoring saved clusters. `options.cluster` names the
+    /// cluster that the caller is logging in to, whose previous session is not a source of credentials.
     pub(crate) fn from_options(options: ConnectionOptions, environment: Environment<'_>) -> Self {
         let options = options.without_empty();
         let given = Self {
@@ -207,16 +219,17 @@ impl Connection {
             region: options.region.or_else(|| environment.text(REGION)),
             ..Self::default()
         };
-        given.with_aws_settings(environment)
+        let is_own_login = options.cluster.is_some_and(|name| aws::uses_login_of(&name, environment));
+        given.with_aws_settings(is_own_login, environment)
     }
 
     /// Fills in missing settings from the AWS configuration. The configuration is not read if the caller has a
     /// certificate.
-    fn with_aws_settings(self, environment: Environment<'_>) -> Self {
+    fn with_aws_settings(self, is_own_login: bool, environment: Environment<'_>) -> Self {
         if self.cert.is_some() || self.key.is_some() {
             return self;
         }
-        let needs_key = |endpoint: Option<&str>| self.endpoints.is_some() || endpoint.is_some();
+        let needs_key = |endpoint: Option<&str>| !is_own_login && (self.endpoints.is_some() || endpoint.is_some());
         let settings = match aws::Settings::resolve(environment, needs_key) {
             Ok(settings) => settings,
             Err(problem) => {
@@ -230,11 +243,12 @@ impl Connection {
         // A profile without an endpoint is intended for AWS itself, so its errors are not the reason that no cluster
         // was found.
         let (access_key, problem) = (settings.access_key, settings.problem.filter(|_| endpoints.is_some()));
+        let web_identity = settings.web_identity;
         Self {
             endpoints,
             ca: self.ca.or(settings.ca),
             region: self.region.or(settings.region),
-            details: Box::new(Details { access_key, problem, ..*self.details }),
+            details: Box::new(Details { access_key, web_identity, problem, ..*self.details }),
             ..self
         }
     }
@@ -265,7 +279,9 @@ impl Connection {
             Err(problem) => (None, Some(problem)),
         };
         let region = options.region.or_else(|| environment.text(REGION)).or(cluster.region);
-        let details = Details { cluster: Some(name.to_owned()), access_key, ignored_setting: None, problem };
+        let web_identity = WebIdentity::from_env(environment).filter(|_| problem.is_none());
+        let details =
+            Details { cluster: Some(name.to_owned()), access_key, web_identity, ignored_setting: None, problem };
         Self {
             endpoints: options.endpoints.or(Some(cluster.endpoints)),
             ca: options.ca.or(Some(cluster.ca)),
@@ -305,7 +321,7 @@ impl Connection {
         }
     }
 
-    /// Returns the client certificate, or the access key if there is no certificate.
+    /// Returns the first that the caller has of a client certificate, an access key and a web identity.
     ///
     /// # Errors
     /// Returns [`Usage`] listing the missing settings.
@@ -313,11 +329,22 @@ impl Connection {
         match (&self.cert, &self.key, &*self.details) {
             (Some(cert), Some(key), _) => Ok(Caller::Certificate { cert, key }),
             (None, None, Details { access_key: Some(access_key), .. }) => Ok(Caller::AccessKey(access_key)),
+            (
+                None,
+                None,
+                Details { web_identity: Some(WebIdentity { token_file, role_arn, role_session_name }), .. },
+            ) => {
+                let missing = || Usage(format!("a web identity token needs a role: set {}", web_identity::ROLE_ARN));
+                let role_arn = role_arn.as_deref().ok_or_else(missing)?;
+                Ok(Caller::WebIdentity { token_file, role_arn, role_session_name })
+            }
             (None, None, Details { problem: None, .. }) => Err(Usage(format!(
-                "no credentials found: set a client certificate ({CERTIFICATE} and {KEY}) or an AWS access key ({} \
-                 and {}), or run `conclave login --user NAME` or `conclave login --sso`",
+                "no credentials found: set a client certificate ({CERTIFICATE} and {KEY}), an AWS access key ({} and \
+                 {}) or a web identity ({} and {}), or run `conclave login --user NAME` or `conclave login --sso`",
                 aws::ACCESS_KEY_ID,
                 aws::SECRET_ACCESS_KEY,
+                web_identity::TOKEN_FILE,
+                web_identity::ROLE_ARN,
             ))),
             _ => Err(self.missing_credentials_error()),
         }
@@ -460,6 +487,23 @@ pub(crate) mod tests {
         let both = Home::new(&[&DEV[..], &aws].concat()).connection(ConnectionOptions::default());
         assert!(matches!(both.caller().unwrap(), Caller::Certificate { .. }));
         assert_eq!(both.endpoints.as_deref(), Some("dev:1"));
+    }
+
+    #[test]
+    fn web_identity_is_used_only_without_other_credentials() {
+        let pod = [DEV[0], DEV[1], (web_identity::TOKEN_FILE, "/token"), (web_identity::ROLE_ARN, "arn")];
+        let caller = |variables: &[(&'static str, &str)], credentials: &str| {
+            let home = Home::new(variables);
+            home.file(".aws/credentials", credentials);
+            home.connection(ConnectionOptions::default()).caller().map_or_else(|it| it.0, |it| format!("{it:?}"))
+        };
+        assert!(caller(&pod, "[default]\nregion = eu\n").starts_with("WebIdentity"));
+        assert!(caller(&pod[..3], "").contains("set AWS_ROLE_ARN"));
+        assert!(caller(&[&pod[..], &DEV].concat(), "").starts_with("Certificate"));
+        let key = "[default]\naws_access_key_id = AKIA\n";
+        assert!(caller(&pod, &format!("{key}aws_secret_access_key = s\n")).starts_with("AccessKey"));
+        // A broken profile must not select another identity.
+        assert!(caller(&pod, key).contains("has no aws_secret_access_key"));
     }
 
     #[test]

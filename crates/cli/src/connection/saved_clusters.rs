@@ -96,7 +96,7 @@ impl SavedCluster {
         }
         let Some(id) = &self.access_key_id else { return Ok(None) };
         let in_environment = aws::access_key_from_env(environment).filter(|key| key.id == *id);
-        let by_id = AccessKey { id: id.clone(), secret: None, session_token: None, profile: None };
+        let by_id = AccessKey { id: id.clone(), secret: None, session_token: None, expires_at: None, profile: None };
         Ok(Some(in_environment.unwrap_or(by_id)))
     }
 }

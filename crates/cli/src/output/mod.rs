@@ -3,6 +3,7 @@
 //! Plain text lines that scripts may parse are stable across releases. On a terminal, the same result is shown as a
 //! table with headings or as a sentence.
 
+pub(crate) mod client_log;
 pub(crate) mod format;
 pub mod live;
 pub mod progress;

@@ -6,12 +6,12 @@ use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::fmt;
 use std::sync::Arc;
 
-use anyhow::{Context, ensure};
+use anyhow::{Context, anyhow, ensure};
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use bytes::Bytes;
-use client::SecretValue;
-use client::raw::AwsSigner;
+use client::raw::{AwsCredentials, AwsSigner};
+use client::{CredentialProvider, SecretValue};
 use http::header::{CONTENT_TYPE, HOST};
 use http::{Request, Response, Uri};
 use serde::Deserialize;
@@ -20,14 +20,14 @@ use serde_json::{Value, json};
 use types::limits::PAGE_ENTRIES;
 use types::report::Usage;
 
-use super::server::{Connection, Server, parse, unexpected_response};
+use super::server::{Connection, Server, parse, status_error, unexpected_response};
 use super::{MAX_ENTRIES, ReadError, check_count, read_each};
 use crate::progress::Progress;
 use crate::secret::{CURRENT, Entry, Lineage, PREVIOUS, Secret, Version};
 
 const SERVICE: &str = "secretsmanager";
 const THROTTLING_CODES: [&str; 3] = ["ThrottlingException", "TooManyRequestsException", "RequestLimitExceeded"];
-/// Errors that every further request would get too.
+/// Errors that every further request with the same credentials would get too.
 const CREDENTIAL_CODES: [&str; 3] =
     ["ExpiredTokenException", "InvalidSignatureException", "UnrecognizedClientException"];
 
@@ -51,24 +51,19 @@ pub fn default_url(region: &str) -> String {
 /// A Secrets Manager endpoint.
 pub struct SecretsManager {
     connection: Connection,
-    signer: AwsSigner,
+    credentials: AwsCredentials,
     region: String,
 }
 
 impl SecretsManager {
-    /// Creates a client from an access key ID and its secret. It connects on demand.
+    /// Creates a client that renews its credentials through `provider`. It connects on demand.
     ///
     /// # Errors
     /// Fails if a setting is invalid.
-    pub fn new(
-        server: &Server,
-        region: &str,
-        (id, secret): (&str, &str),
-        session_token: Option<&str>,
-    ) -> anyhow::Result<Self> {
-        let signer = AwsSigner::new(id, secret, session_token);
-        let signer = signer.ok_or_else(|| Usage("the source's AWS credentials are malformed".to_owned()))?;
-        Ok(Self { connection: Connection::new(server, session_token)?, signer, region: region.to_owned() })
+    pub fn new(server: &Server, region: &str, provider: CredentialProvider) -> anyhow::Result<Self> {
+        let credentials = AwsCredentials::new(provider);
+        let credentials = credentials.ok_or_else(|| Usage("the source's AWS credentials are malformed".to_owned()))?;
+        Ok(Self { connection: Connection::new(server)?, credentials, region: region.to_owned() })
     }
 
     /// Reads the selected secrets.
@@ -181,30 +176,49 @@ impl SecretsManager {
     }
 
     async fn try_call<T: DeserializeOwned>(&self, operation: &str, request: &Value) -> Result<T, CallError> {
+        let fatal = |error| CallError::Other(ReadError::Fatal(error));
+        let signer = self.credentials.signer(None).await;
+        let signer = signer.map_err(|cause| fatal(anyhow!("cannot get the source's credentials: {cause}")))?;
+        let rejection = match self.call_with(&signer, operation, request).await {
+            Err(CallError::Credentials(rejection)) => rejection.into_fatal(),
+            result => return result,
+        };
+        let signer = self.credentials.signer(Some(&signer)).await;
+        let signer = signer.map_err(|cause| fatal(anyhow!("{rejection} (cannot renew the credentials: {cause})")))?;
+        self.call_with(&signer, operation, request).await
+    }
+
+    async fn call_with<T: DeserializeOwned>(
+        &self,
+        signer: &AwsSigner,
+        operation: &str,
+        request: &Value,
+    ) -> Result<T, CallError> {
         let is_throttled = |response: &Response<Bytes>| {
             !response.status().is_success() && THROTTLING_CODES.contains(&ErrorBody::of(response).code())
         };
-        let sent = self.connection.send(|| self.signed(operation, request), is_throttled);
+        let sent = self.connection.send(|| self.signed(signer, operation, request), is_throttled);
         let response = sent.await.map_err(CallError::Other)?;
         if response.status().is_success() {
             return parse(response.body()).map_err(CallError::Other);
         }
         let body = ErrorBody::of(&response);
-        let error = self.connection.status_error(response.status(), &format!("{} {}", body.code(), body.message));
+        let error =
+            status_error(response.status(), &format!("{} {}", body.code(), body.message), signer.session_token());
         Err(match body.code() {
             "ResourceNotFoundException" => CallError::NotFound(error),
-            code if CREDENTIAL_CODES.contains(&code) => CallError::Other(ReadError::Fatal(error.into_fatal())),
+            code if CREDENTIAL_CODES.contains(&code) => CallError::Credentials(error),
             _ => CallError::Other(error),
         })
     }
 
-    fn signed(&self, operation: &str, body: &Value) -> Option<Request<Bytes>> {
+    fn signed(&self, signer: &AwsSigner, operation: &str, body: &Value) -> Option<Request<Bytes>> {
         let uri: Uri = format!("{}/", self.connection.url).parse().ok()?;
         let request = Request::post(uri.clone())
             .header(HOST, uri.authority()?.as_str())
             .header(CONTENT_TYPE, "application/x-amz-json-1.1")
             .header("x-amz-target", format!("{SERVICE}.{operation}"));
-        self.signer.sign(request.body(Bytes::from(body.to_string())).ok()?, &self.region, SERVICE)
+        signer.sign(request.body(Bytes::from(body.to_string())).ok()?, &self.region, SERVICE)
     }
 }
 
@@ -231,13 +245,16 @@ fn order(versions: Versions) -> Result<(Versions, Versions), ReadError> {
 
 enum CallError {
     NotFound(ReadError),
+    Credentials(ReadError),
     Other(ReadError),
 }
 
 impl From<CallError> for ReadError {
     fn from(error: CallError) -> Self {
-        let (CallError::NotFound(error) | CallError::Other(error)) = error;
-        error
+        match error {
+            CallError::NotFound(error) | CallError::Other(error) => error,
+            CallError::Credentials(error) => Self::Fatal(error.into_fatal()),
+        }
     }
 }
 

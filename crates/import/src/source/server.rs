@@ -12,7 +12,6 @@ use net::pki::PrivateKeyPem;
 use net::{ClientTls, FetchError, HttpClient, Proxies, Route, Trust};
 use serde::Deserialize;
 use types::report::Usage;
-use zeroize::Zeroizing;
 
 use super::ReadError;
 use crate::backoff::{Backoff, THROTTLE_TIMEOUT};
@@ -71,12 +70,10 @@ pub(super) struct Connection {
     client: HttpClient,
     /// The server's URL, without a trailing slash.
     pub(super) url: String,
-    /// The token that requests carry, which a server's error message might repeat.
-    token: Option<Zeroizing<String>>,
 }
 
 impl Connection {
-    pub(super) fn new(server: &Server, token: Option<&str>) -> anyhow::Result<Self> {
+    pub(super) fn new(server: &Server) -> anyhow::Result<Self> {
         let uri = server.uri()?;
         let url = uri.to_string().trim_end_matches('/').to_owned();
         let tls = ClientTls {
@@ -87,7 +84,7 @@ impl Connection {
         let proxies = if is_loopback(&uri) { Proxies::default() } else { server.proxies.clone() };
         let client = HttpClient::new(&uri, tls, Route { proxies, ..Route::default() })
             .with_context(|| format!("cannot connect to {url}"))?;
-        Ok(Self { client, url, token: token.map(|token| Zeroizing::new(token.to_owned())) })
+        Ok(Self { client, url })
     }
 
     /// Sends a read request until the server neither throttles it nor reports a temporary failure, or the retries are
@@ -119,29 +116,29 @@ impl Connection {
         }
     }
 
-    /// Converts an error response. `message` is the server's explanation.
-    pub(super) fn status_error(&self, status: StatusCode, message: &str) -> ReadError {
-        let message = match &self.token {
-            Some(token) => message.replace(token.as_str(), "[token]"),
-            None => message.to_owned(),
-        };
-        let words = message.split_whitespace().collect::<Vec<_>>().join(" ");
-        let message: String = words.chars().take(MAX_MESSAGE_CHARS).collect();
-        let separator = if message.is_empty() { "" } else { ": " };
-        let reason = format!("the source responded with {status}{separator}{message}");
-        match status {
-            StatusCode::BAD_GATEWAY | StatusCode::SERVICE_UNAVAILABLE | StatusCode::GATEWAY_TIMEOUT => {
-                ReadError::Fatal(anyhow::Error::msg(reason))
-            }
-            _ => ReadError::Secret(reason),
-        }
-    }
-
     fn fetch_error(&self, error: FetchError) -> ReadError {
         match error {
             FetchError::Body => ReadError::Secret(format!("the response exceeds {MAX_RESPONSE_BYTES} bytes")),
             error => ReadError::Fatal(anyhow::Error::new(error).context(format!("cannot reach {}", self.url))),
         }
+    }
+}
+
+/// Converts an error response. `message` is the server's explanation, which might repeat the request's `token`.
+pub(super) fn status_error(status: StatusCode, message: &str, token: Option<&str>) -> ReadError {
+    let message = match token {
+        Some(token) => message.replace(token, "[token]"),
+        None => message.to_owned(),
+    };
+    let words = message.split_whitespace().collect::<Vec<_>>().join(" ");
+    let message: String = words.chars().take(MAX_MESSAGE_CHARS).collect();
+    let separator = if message.is_empty() { "" } else { ": " };
+    let reason = format!("the source responded with {status}{separator}{message}");
+    match status {
+        StatusCode::BAD_GATEWAY | StatusCode::SERVICE_UNAVAILABLE | StatusCode::GATEWAY_TIMEOUT => {
+            ReadError::Fatal(anyhow::Error::msg(reason))
+        }
+        _ => ReadError::Secret(reason),
     }
 }
 

@@ -2,7 +2,9 @@
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
+use std::time::SystemTime;
 
+use client::{CredentialProvider, ProvidedCredentials};
 use serde_json::json;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{TcpListener, TcpStream};
@@ -50,9 +52,13 @@ impl Mock {
 
     async fn read_aws(&self) -> anyhow::Result<Vec<Entry>> {
         let selection = aws::Selection { prefix: "", versions: 1, includes_policies: true, has_new_key: false };
-        let source = SecretsManager::new(&self.server, "us-east-1", ("AKIA", "secret"), Some(TOKEN))?;
+        let source = SecretsManager::new(&self.server, "us-east-1", provider())?;
         source.read(selection, &Progress::default()).await
     }
+}
+
+fn provider() -> CredentialProvider {
+    CredentialProvider::new(|| async { anyhow::Ok(ProvidedCredentials::new("AKIA", "secret", Some(TOKEN))) })
 }
 
 async fn serve(mut stream: BufReader<TcpStream>, respond: Arc<impl Fn(&str) -> Reply>) -> std::io::Result<()> {
@@ -80,6 +86,7 @@ fn reply(status: &str, body: impl ToString) -> Reply {
 fn engine(request: &str, secret: impl FnOnce() -> Reply) -> Reply {
     match request {
         _ if request.contains("/ui/mounts/") => reply("200 OK", MOUNT),
+        _ if request.contains("/lookup-self") => reply("200 OK", r#"{"data":{"ttl":0}}"#),
         _ if request.contains("?list=true") => reply("200 OK", r#"{"data":{"keys":["db"]}}"#),
         _ => secret(),
     }
@@ -132,7 +139,7 @@ async fn namespaces_work_as_a_header_and_in_the_path() {
     mock.read_vault("child/kv/app", Some("parent")).await.unwrap();
     let requests = mock.requests.lock().unwrap();
     assert!(requests.iter().all(|request| request.contains("x-vault-namespace: parent\r\n")));
-    assert!(requests[2].starts_with("GET /v1/child/kv/app/db "), "{requests:?}");
+    assert!(requests[3].starts_with("GET /v1/child/kv/app/db "), "{requests:?}");
 }
 
 #[tokio::test]
@@ -149,4 +156,62 @@ async fn aws_listing_is_paged_and_an_unreadable_policy_fails_the_secret() {
     })
     .await;
     assert!(failure(&mock.read_aws().await.unwrap()).contains("--no-policies"));
+}
+
+#[tokio::test]
+async fn aws_credentials_are_renewed() {
+    let mock = Mock::start(|request| match request {
+        _ if !request.contains(TOKEN) => reply("400 Bad Request", json!({ "__type": "ExpiredTokenException" })),
+        _ if request.contains("ListSecrets") => reply("200 OK", json!({ "SecretList": [{ "Name": "db" }] })),
+        _ => reply("200 OK", json!({ "ARN": "arn", "DeletedDate": 1 })),
+    })
+    .await;
+    let expiry = SystemTime::now() + std::time::Duration::from_secs(3_600);
+    let rejected = ProvidedCredentials::new("ASIA", "secret", Some("old")).expires_at(Some(expiry));
+    let source = SecretsManager::new(&mock.server, "us-east-1", provider().starting_with(rejected)).unwrap();
+    // A provider is called at most once per second.
+    tokio::time::sleep(std::time::Duration::from_secs(1)).await;
+    let selection = aws::Selection { prefix: "", versions: 1, includes_policies: false, has_new_key: false };
+    assert_eq!(source.read(selection, &Progress::default()).await.unwrap().len(), 1);
+    assert!(mock.requests.lock().unwrap()[0].contains("x-amz-security-token: old"));
+}
+
+/// Starts a Vault whose token has one second left, and which throttles reads until it has been renewed.
+async fn vault_with_expiring_token(is_renewable: bool) -> Mock {
+    let (lookups, renewals) = (AtomicUsize::new(0), AtomicUsize::new(0));
+    Mock::start(move |request| match request {
+        _ if request.starts_with("POST /v1/auth/token/renew-self ") => {
+            renewals.fetch_add(1, Ordering::Relaxed);
+            reply("200 OK", "{}")
+        }
+        _ if request.contains("/lookup-self") => match lookups.fetch_add(1, Ordering::Relaxed) {
+            1.. if !is_renewable => reply("403 Forbidden", r#"{"errors":["permission denied"]}"#),
+            _ => reply("200 OK", json!({ "data": { "ttl": 1, "renewable": is_renewable } })),
+        },
+        _ => engine(request, || match renewals.load(Ordering::Relaxed) {
+            0 => reply("429 Too Many Requests", ""),
+            _ => reply("200 OK", r#"{"data":{"a":1}}"#),
+        }),
+    })
+    .await
+}
+
+#[tokio::test]
+async fn vault_token_is_renewed_or_its_expiry_is_reported() {
+    let entries = vault_with_expiring_token(true).await.read_vault("kv", None).await.unwrap();
+    assert_eq!(entries[0].size(), r#"{"a":1}"#.len());
+    let error = vault_with_expiring_token(false).await.read_vault("kv", None).await.unwrap_err();
+    assert!(error.to_string().contains("token has expired"), "{error}");
+}
+
+#[tokio::test]
+async fn empty_vault_name_does_not_hide_its_siblings() {
+    let mock = Mock::start(|request| match request.contains("?list=true") {
+        true => reply("200 OK", r#"{"data":{"keys":["","db"]}}"#),
+        false => engine(request, || reply("200 OK", r#"{"data":{"a":1}}"#)),
+    })
+    .await;
+    let entries = mock.read_vault("kv", None).await.unwrap();
+    assert!(failure(&entries[..1]).contains("empty name"));
+    assert!(matches!(&entries[1..], [Entry { source, content: Content::Secret(_), .. }] if source == "db"));
 }

@@ -5,21 +5,23 @@
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
+use std::time::Duration;
 
 use anyhow::{Context, anyhow, ensure};
 use bytes::Bytes;
 use futures_util::{StreamExt, stream};
-use http::{HeaderMap, HeaderValue, Request, Response, StatusCode};
+use http::{HeaderMap, HeaderValue, Method, Request, Response, StatusCode};
 use jiff::Timestamp;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::Deserialize;
 use serde_json::value::RawValue;
 use sha2::{Digest, Sha256};
+use tokio::time::sleep;
 use types::limits::SECRET_NAME_CHARS;
 use types::report::Usage;
 use uuid::Uuid;
 
-use super::server::{Connection, Server, parse, unexpected_response};
+use super::server::{Connection, Server, parse, status_error, unexpected_response};
 use super::{MAX_IN_FLIGHT, ReadError, check_count, read_each};
 use crate::progress::Progress;
 use crate::secret::{Entry, Lineage, Secret, Version};
@@ -27,6 +29,10 @@ use crate::value::compact;
 
 /// The characters to percent-encode in a path.
 const ENCODED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'/').remove(b'-').remove(b'_').remove(b'.');
+
+const TOKEN_HEADER: &str = "x-vault-token";
+/// Minimum interval between renewals of the token.
+const MIN_RENEWAL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// What to read from Vault.
 #[derive(Clone, Copy, Debug)]
@@ -55,19 +61,20 @@ impl Vault {
         let invalid = |what: &str| Usage(format!("the Vault {what} contains invalid characters"));
         let mut value = HeaderValue::from_str(token).map_err(|_| invalid("token"))?;
         value.set_sensitive(true);
-        headers.insert("x-vault-token", value);
+        headers.insert(TOKEN_HEADER, value);
         // Vault Agent and Vault Proxy can require this header.
         headers.insert("x-vault-request", HeaderValue::from_static("true"));
         if let Some(namespace) = namespace {
             headers.insert("x-vault-namespace", HeaderValue::from_str(namespace).map_err(|_| invalid("namespace"))?);
         }
-        Ok(Self { connection: Connection::new(server, Some(token))?, headers })
+        Ok(Self { connection: Connection::new(server)?, headers })
     }
 
-    /// Reads the selected secrets. A directory that cannot be listed becomes a failed entry.
+    /// Reads the selected secrets. A directory that cannot be listed becomes a failed entry. The token is renewed
+    /// meanwhile.
     ///
     /// # Errors
-    /// Fails if the server or the mount is unusable, or if nothing matches.
+    /// Fails if the server or the mount is unusable, if the token expires, or if nothing matches.
     pub async fn read(&self, selection: Selection<'_>, progress: &Progress) -> anyhow::Result<Vec<Entry>> {
         let mount = selection.mount.trim_matches('/');
         let engine = Engine::find(self, mount).await.map_err(|error| match error {
@@ -77,17 +84,58 @@ impl Vault {
             ReadError::Fatal(error) => error,
         })?;
         let prefix = selection.prefix.trim_start_matches('/');
-        let (names, mut entries) = engine.walk(prefix, progress).await?;
-        entries.extend(read_each(&names, progress, async |name| engine.read(name, selection.versions).await).await?);
+        let token = self.look_up_token().await.ok();
+        let read = async {
+            let (names, mut entries) = engine.walk(prefix, progress).await?;
+            entries
+                .extend(read_each(&names, progress, async |name| engine.read(name, selection.versions).await).await?);
+            anyhow::Ok(entries)
+        };
+        let entries = tokio::select! {
+            entries = Box::pin(read) => entries?,
+            Some(expired) = Box::pin(self.keep_token_valid(token)) => return Err(expired),
+        };
         ensure!(!entries.is_empty(), "there are no secrets in {mount}/{prefix}");
         Ok(entries)
     }
 
-    /// Returns the response if its status is 200 or 404. Vault describes a deleted version in a 404 response.
+    /// Renews the token after each half of its remaining lifetime, and returns an error once it has expired. Returns
+    /// `None` at once if it never expires, or if its policy forbids looking it up.
+    async fn keep_token_valid(&self, token: Option<Token>) -> Option<anyhow::Error> {
+        let mut token = token.filter(|token| token.ttl > 0)?;
+        loop {
+            sleep((Duration::from_secs(token.ttl) / 2).max(MIN_RENEWAL_INTERVAL)).await;
+            if token.renewable {
+                // The lookup shows whether this worked.
+                let _renewed = self.send(Method::POST, "auth/token/renew-self", "").await;
+            }
+            match self.look_up_token().await {
+                Ok(current) => token = current,
+                Err(ReadError::Secret(reason)) => {
+                    return Some(anyhow!(
+                        "the Vault token has expired or was revoked (use one with a longer maximum TTL, or import \
+                         less at a time with --prefix): {reason}"
+                    ));
+                }
+                // The reads report an unavailable server.
+                Err(ReadError::Fatal(_)) => token.ttl /= 2,
+            }
+        }
+    }
+
+    async fn look_up_token(&self) -> Result<Token, ReadError> {
+        data(&self.get("auth/token/lookup-self", "").await?)?.ok_or_else(unexpected_response)
+    }
+
     async fn get(&self, path: &str, query: &str) -> Result<Response<Bytes>, ReadError> {
+        self.send(Method::GET, path, query).await
+    }
+
+    /// Returns the response if its status is 200 or 404. Vault describes a deleted version in a 404 response.
+    async fn send(&self, method: Method, path: &str, query: &str) -> Result<Response<Bytes>, ReadError> {
         let url = format!("{}/v1/{}{query}", self.connection.url, utf8_percent_encode(path, ENCODED));
         let request = || {
-            let mut request = Request::get(&url).body(Bytes::new()).ok()?;
+            let mut request = Request::builder().method(&method).uri(&url).body(Bytes::new()).ok()?;
             *request.headers_mut() = self.headers.clone();
             Some(request)
         };
@@ -98,7 +146,10 @@ impl Vault {
         // A 404 with a message means that the route is unknown, and one without JSON comes from another server.
         match parse::<Errors>(response.body()).map(|body| body.errors.unwrap_or_default().join("; ")) {
             Ok(message) if message.is_empty() && response.status() == StatusCode::NOT_FOUND => Ok(response),
-            message => Err(self.connection.status_error(response.status(), &message.unwrap_or_default())),
+            message => {
+                let token = self.headers.get(TOKEN_HEADER).and_then(|token| token.to_str().ok());
+                Err(status_error(response.status(), &message.unwrap_or_default(), token))
+            }
         }
     }
 }
@@ -115,6 +166,14 @@ fn data<'r, T: Deserialize<'r>>(response: &'r Response<Bytes>) -> Result<Option<
         None if response.status() == StatusCode::OK => Err(unexpected_response()),
         data => Ok(data),
     }
+}
+
+/// A key in a directory's listing.
+enum Listed {
+    /// The name of a secret, or of a subdirectory if it ends with a slash.
+    Name(String),
+    /// An empty key in this directory. It cannot be read, because its path is that of the directory.
+    EmptyName(String),
 }
 
 /// A mounted key/value engine.
@@ -151,7 +210,7 @@ impl<'v> Engine<'v> {
         [self.mount.as_str(), if self.is_versioned { section } else { "" }, self.root.as_str(), name].concat()
     }
 
-    /// Returns the names that start with `prefix`, and an entry for each subdirectory that could not be listed.
+    /// Returns the names that start with `prefix`, and an entry for each part that cannot be read.
     async fn walk(&self, prefix: &str, progress: &Progress) -> anyhow::Result<(Vec<String>, Vec<Entry>)> {
         let start = prefix.rfind('/').map_or("", |slash| &prefix[..=slash]);
         let listed = self.list(start).await.map_err(ReadError::into_fatal);
@@ -159,12 +218,18 @@ impl<'v> Engine<'v> {
             let path = self.path("metadata/", start);
             format!("cannot list {path} (to start in a subdirectory, pass --prefix DIRECTORY/)")
         })?;
-        found.retain(|name| name.starts_with(prefix));
+        found.retain(|(Listed::Name(name) | Listed::EmptyName(name))| name.starts_with(prefix));
         let (mut names, mut failures, mut count) = (Vec::new(), Vec::new(), found.len());
         while !found.is_empty() {
-            let (directories, secrets): (Vec<_>, Vec<_>) = found.drain(..).partition(|name| name.ends_with('/'));
-            progress.advance(secrets.len());
-            names.extend(secrets);
+            let (mut directories, known) = (Vec::new(), names.len());
+            for listed in found.drain(..) {
+                match listed {
+                    Listed::Name(name) if name.ends_with('/') => directories.push(name),
+                    Listed::Name(name) => names.push(name),
+                    Listed::EmptyName(directory) => failures.push(Entry::failed(directory, EMPTY_NAME)),
+                }
+            }
+            progress.advance(names.len() - known);
             let lists = stream::iter(&directories).map(|name| async move { (name, self.list(name).await) });
             let mut lists = lists.buffer_unordered(MAX_IN_FLIGHT);
             while let Some((directory, listed)) = lists.next().await {
@@ -185,17 +250,17 @@ impl<'v> Engine<'v> {
         Ok((names, failures))
     }
 
-    async fn list(&self, directory: &str) -> Result<Vec<String>, ReadError> {
+    async fn list(&self, directory: &str) -> Result<Vec<Listed>, ReadError> {
         if directory.len() > SECRET_NAME_CHARS {
             return Err(ReadError::Secret(format!("its path exceeds {SECRET_NAME_CHARS} characters")));
         }
         let response = self.vault.get(&self.path("metadata/", directory), "?list=true").await?;
         let keys = data::<Listing>(&response)?.and_then(|listing| listing.keys).unwrap_or_default();
-        // An empty key would name the directory itself.
-        if keys.iter().any(String::is_empty) {
-            return Err(ReadError::Secret("it contains a secret with an empty name".to_owned()));
-        }
-        Ok(keys.into_iter().map(|key| format!("{directory}{key}")).collect())
+        let child = |key: String| match key.is_empty() {
+            true => Listed::EmptyName(directory.to_owned()),
+            false => Listed::Name(format!("{directory}{key}")),
+        };
+        Ok(keys.into_iter().map(child).collect())
     }
 
     async fn read(&self, name: &str, versions: usize) -> Result<Entry, ReadError> {
@@ -259,6 +324,7 @@ impl<'v> Engine<'v> {
     }
 }
 
+const EMPTY_NAME: &str = "this directory contains a secret with an empty name, which cannot be read";
 const NO_VALUE: &str = "it has no value in Vault";
 
 /// Returns the first two groups of the UUID-shaped IDs of a secret's versions.
@@ -275,6 +341,14 @@ struct Envelope<T> {
 #[derive(Deserialize)]
 struct Errors {
     errors: Option<Vec<String>>,
+}
+
+#[derive(Deserialize)]
+struct Token {
+    /// The remaining lifetime in seconds. It is 0 for a token that never expires.
+    ttl: u64,
+    #[serde(default)]
+    renewable: bool,
 }
 
 #[derive(Deserialize)]

@@ -57,6 +57,8 @@ fn sessions_are_renewed() {
     fs::write(&token_file, format!("{}\n", tokens[0])).unwrap();
     let variables =
         [("AWS_ROLE_ARN", pod_role.as_str()), ("AWS_WEB_IDENTITY_TOKEN_FILE", token_file.to_str().unwrap())];
+    let command = without_credentials(&cluster).envs(variables).args(["secret", "get", "db"]);
+    assert_eq!(command.run().unwrap().success().unwrap(), "one");
     let pod = Agent::start(without_credentials(&cluster).envs(variables), WATCH_ONLY);
 
     let (user, _) = as_new_user(&cluster, "host", &["sts:AssumeRole"]);

@@ -1,5 +1,6 @@
 //! Finds the settings for `conclave import aws`.
 
+use anyhow::Context;
 use import::Entry;
 use import::source::Server;
 use import::source::aws::{SecretsManager, Selection, default_url};
@@ -47,8 +48,6 @@ fn connect(args: &AwsArgs) -> anyhow::Result<SecretsManager> {
         ..Server::default()
     };
     warn_if_insecure(&server);
-    let key = settings.access_key;
-    let secret = key.secret.unwrap_or_default();
-    let session_token = key.session_token.as_ref().map(|token| token.as_str());
-    SecretsManager::new(&server, &region, (key.id.as_str(), secret.as_str()), session_token)
+    let provider = settings.access_key.provider().context("the source has no secret access key")?;
+    SecretsManager::new(&server, &region, provider)
 }

@@ -1,20 +1,27 @@
 //! `conclave credential-process`: hands the login session to the AWS CLI and SDKs.
 
+use std::fs;
 use std::io::Write;
-use std::time::Duration;
+use std::path::Path;
+use std::time::{Duration, SystemTime};
 
 use client::ErrorCode;
 use client::sessions::GetCallerIdentityRequest;
+use files::Access;
 use serde::Serialize;
 use types::report::Usage;
 
-use super::session::{Session, login_command};
+use super::session::{Session, check_path, login_command};
 use crate::commands::{block_on, builder_for};
 use crate::connection::Connection;
 use crate::output::{stdio, warn};
 
 /// How long an unreachable cluster can delay the program that asked for credentials.
 const CHECK_TIMEOUT: Duration = Duration::from_secs(5);
+/// The AWS SDKs run this command for every request when the session has less than this left.
+const SDK_REFRESH_WINDOW: Duration = Duration::from_mins(15);
+/// How long the result of a check is reused in that window.
+const CHECK_INTERVAL: Duration = Duration::from_mins(1);
 
 /// The format that AWS defines for `credential_process`.
 #[derive(Serialize)]
@@ -33,7 +40,13 @@ pub(crate) fn run(connection: &Connection) -> anyhow::Result<()> {
     let session = Session::of(connection)?.ok_or_else(|| {
         Usage(format!("no active session: run `{}`, with `--sso` for single sign-on", login_command(connection)))
     })?;
-    check_accepted(&session, connection)?;
+    let is_ending = session.expires_at().is_some_and(|end| end <= SystemTime::now() + SDK_REFRESH_WINDOW);
+    let record = check_path(connection).filter(|_| is_ending);
+    if !record.as_deref().is_some_and(|record| was_checked_recently(record, &session)) {
+        check_accepted(&session, connection)?;
+        // If this fails, the next run checks again.
+        let _recorded = record.map(|record| record_check(&record, &session));
+    }
     let credentials = Credentials {
         version: 1,
         access_key_id: &session.access_key_id,
@@ -45,6 +58,16 @@ pub(crate) fn run(connection: &Connection) -> anyhow::Result<()> {
     serde_json::to_writer_pretty(&mut out, &credentials)?;
     writeln!(out)?;
     Ok(out.flush()?)
+}
+
+fn was_checked_recently(record: &Path, session: &Session) -> bool {
+    let age = fs::metadata(record).ok().and_then(|metadata| metadata.modified().ok()?.elapsed().ok());
+    age.is_some_and(|age| age < CHECK_INTERVAL) && files::read_text(record).is_ok_and(|id| id == session.access_key_id)
+}
+
+fn record_check(record: &Path, session: &Session) -> anyhow::Result<()> {
+    record.parent().map(files::private_dir).transpose()?;
+    files::replace(record, Access::Private, session.access_key_id.as_bytes())
 }
 
 /// Fails if the cluster rejects the session, because the AWS tools would only report an invalid security token. If the

@@ -4,6 +4,7 @@ pub(crate) mod args;
 pub(crate) mod credential_process;
 pub(crate) mod identity_mismatch;
 mod password;
+pub(crate) mod renewal;
 pub(crate) mod session;
 mod sso;
 mod standalone;
@@ -21,11 +22,9 @@ use self::session::Session;
 use super::iam::sessions::prompt_mfa_code;
 use super::{block_on, connect, connect_in, warn_certificate_validity, warn_ignored_env};
 use crate::connection::saved_clusters::{self, PasswordUser, SavedCluster, SsoAccount};
-use crate::connection::{Connection, ConnectionOptions, Environment};
+use crate::connection::web_identity::DEFAULT_SESSION_NAME;
+use crate::connection::{Connection, ConnectionOptions, Environment, aws};
 use crate::output::{Output, note, stdio, warn};
-
-/// Default role session name.
-const SESSION_NAME: &str = "conclave-cli";
 
 /// A profile in `config.toml`.
 #[derive(Debug, Default, Deserialize)]
@@ -61,12 +60,14 @@ pub(crate) fn login(args: LoginArgs, output: Output) -> anyhow::Result<()> {
         if !wanted.is_standalone() && !has_certificate {
             (wanted.user, wanted.sso) = previous_login(&connection, environment);
         }
-        let session = start_session(wanted, &connection, output)?;
+        let mut session = start_session(wanted, &connection, output)?;
+        let arn = caller_arn(Some(&session), &connection)?;
+        session.arn = Some(arn.clone());
         revoke_previous(Some(&session), &connection)?;
         session.save(&connection)?;
         if session.sso.is_some() {
             // The person and the role were chosen elsewhere, so show them.
-            let (arn, until) = (caller_arn(Some(&session), &connection)?, &session.expiration);
+            let until = &session.expiration;
             let response = json!({ "Arn": arn, "Expiration": until });
             return output.print(&response, |out| writeln!(out, "logged in as {arn} until {until}"));
         }
@@ -87,7 +88,7 @@ pub(crate) fn login(args: LoginArgs, output: Output) -> anyhow::Result<()> {
     };
     warn_certificate_validity(&connection);
     let cluster = entry(&connection, &wanted)?;
-    let session = match wanted.is_requested() || cluster.access_key_id.is_some() {
+    let mut session = match wanted.is_requested() || cluster.access_key_id.is_some() {
         true => Some(start_session(wanted, &connection, output)?),
         false => None,
     };
@@ -95,11 +96,16 @@ pub(crate) fn login(args: LoginArgs, output: Output) -> anyhow::Result<()> {
     revoke_previous(session.as_ref(), &connection)?;
     revoke_displaced(&name, &cluster, environment)?;
     saved_clusters::save_cluster(&name, &cluster, environment)?;
-    match &session {
-        Some(session) => session.save(&connection)?,
+    match &mut session {
+        Some(session) => {
+            session.arn = Some(arn.clone());
+            session.save(&connection)?;
+        }
         None => drop(session::delete_session(&connection)?),
     }
-    if Connection::find(ConnectionOptions::default(), environment).details.cluster.as_ref() != Some(&name) {
+    if !aws::uses_login_of(&name, environment)
+        && Connection::find(ConnectionOptions::default(), environment).details.cluster.as_ref() != Some(&name)
+    {
         warn(&format!("commands in this shell use this login only if you pass `--cluster {name}`"));
     }
     let until = session.map(|session| session.expiration.clone());
@@ -155,9 +161,9 @@ fn resolve_named_cluster(
 ) -> anyhow::Result<Connection> {
     let known = saved_clusters::look_up(name, environment).map_err(Usage)?;
     let is_by_option = options.endpoints.is_some() || options.cert.is_some();
-    let given = Connection::from_options(ConnectionOptions { cluster: None, ..options.clone() }, environment);
+    let given = Connection::from_options(options.clone(), environment);
     let Some(known) = known else { return Ok(given.with_cluster_name(name)) };
-    if given.endpoints.is_none() {
+    if given.endpoints.is_none() || given.cert.is_none() && aws::uses_login_of(name, environment) {
         return Ok(Connection::from_saved(name, known, options, environment));
     }
     let new = entry(&given, &SessionOptions::default())?;
@@ -275,7 +281,7 @@ fn start_session(wanted: SessionOptions, connection: &Connection, output: Output
             Some(role_arn) => {
                 let request = AssumeRoleRequest {
                     role_arn,
-                    role_session_name: role_session_name.unwrap_or_else(|| SESSION_NAME.to_owned()),
+                    role_session_name: role_session_name.unwrap_or_else(|| DEFAULT_SESSION_NAME.to_owned()),
                     duration_seconds,
                     external_id,
                     serial_number,

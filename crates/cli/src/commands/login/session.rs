@@ -11,6 +11,7 @@ use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
 use anyhow::Context;
+use client::ProvidedCredentials;
 use client::sessions::Credentials;
 use files::Access;
 use serde::{Deserialize, Serialize};
@@ -31,6 +32,9 @@ pub(crate) struct Session {
     pub(crate) secret_access_key: String,
     pub(crate) session_token: String,
     pub(crate) expiration: String,
+    /// The session's principal, which a running command compares with that of a later login.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) arn: Option<String>,
     /// The user whose password started the session.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) user: Option<PasswordUser>,
@@ -56,6 +60,7 @@ impl Session {
             secret_access_key: credentials.secret_access_key.clone(),
             session_token: credentials.session_token.clone(),
             expiration: date(expiration),
+            arn: None,
             user: None,
             sso: None,
         })
@@ -71,8 +76,17 @@ impl Session {
         self.user.is_some() || self.sso.is_some()
     }
 
+    pub(super) fn expires_at(&self) -> Option<SystemTime> {
+        self.expiration.parse::<jiff::Timestamp>().ok().map(SystemTime::from)
+    }
+
     pub(super) fn is_expired(&self) -> bool {
-        self.expiration.parse::<jiff::Timestamp>().is_ok_and(|end| end <= jiff::Timestamp::now())
+        self.expires_at().is_some_and(|end| end <= SystemTime::now())
+    }
+
+    pub(super) fn credentials(&self) -> ProvidedCredentials {
+        ProvidedCredentials::new(&self.access_key_id, &self.secret_access_key, Some(&self.session_token))
+            .expires_at(self.expires_at())
     }
 
     /// Returns the current login session, if there is one.
@@ -147,6 +161,12 @@ fn read(path: &Path, connection: &Connection) -> anyhow::Result<Option<Session>>
     session
         .map(Some)
         .with_context(|| format!("{} is not a valid session file: run {}", path.display(), logout_advice(connection)))
+}
+
+/// Returns the file in which `conclave credential-process` records its last check of the session.
+pub(super) fn check_path(connection: &Connection) -> Option<PathBuf> {
+    let directory = saved_clusters::directory(Environment::from_process())?;
+    Some(directory.join("session-checks").join(session_path(connection)?.file_stem()?))
 }
 
 /// Returns the session file for this caller and cluster, or `None` if there is no configuration directory or no CA.

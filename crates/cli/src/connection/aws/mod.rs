@@ -10,13 +10,19 @@ mod tests;
 
 use std::fmt;
 use std::path::PathBuf;
+use std::time::SystemTime;
 
+use anyhow::Context;
 use backup_store::AddressingStyle;
+use client::{CredentialProvider, ProvidedCredentials};
 use http::Uri;
 use zeroize::Zeroizing;
 
+use self::process::Mode;
 use self::profile::{DEFAULT_PROFILE, Profile};
 use super::Environment;
+use super::renewal::blocking_provider;
+use super::web_identity::WebIdentity;
 
 pub(crate) const ACCESS_KEY_ID: &str = "AWS_ACCESS_KEY_ID";
 pub(crate) const SECRET_ACCESS_KEY: &str = "AWS_SECRET_ACCESS_KEY";
@@ -38,8 +44,31 @@ pub(crate) struct AccessKey {
     /// `None` if the secret is unavailable because only a session was saved for this key.
     pub(crate) secret: Option<Zeroizing<String>>,
     pub(crate) session_token: Option<Zeroizing<String>>,
+    /// Known only for the output of `credential_process`.
+    pub(crate) expires_at: Option<SystemTime>,
     /// Profile that supplied the key, or `None` for the environment.
     pub(crate) profile: Option<String>,
+}
+
+impl AccessKey {
+    /// Returns a provider that starts with this key, and later reads its profile again. Returns `None` if the secret is
+    /// unavailable.
+    pub(crate) fn provider(&self) -> Option<CredentialProvider> {
+        let key = self.clone();
+        Some(blocking_provider(self.credentials()?, move || {
+            let current = match &key.profile {
+                Some(name) => read_access_key(name, Mode::Background, Environment::from_process()),
+                // The environment of a running process does not change.
+                None => Ok(key.clone()),
+            };
+            current.map_err(anyhow::Error::msg)?.credentials().context("the profile has no secret access key")
+        }))
+    }
+
+    fn credentials(&self) -> Option<ProvidedCredentials> {
+        let token = self.session_token.as_ref().map(|token| token.as_str());
+        Some(ProvidedCredentials::new(&self.id, self.secret.as_ref()?, token).expires_at(self.expires_at))
+    }
 }
 
 impl fmt::Debug for AccessKey {
@@ -52,6 +81,8 @@ impl fmt::Debug for AccessKey {
 #[derive(Debug, Default)]
 pub(crate) struct Settings {
     pub(crate) access_key: Option<AccessKey>,
+    /// `None` if a source of an access key has failed, because the web identity would be another principal.
+    pub(crate) web_identity: Option<WebIdentity>,
     /// `host:port` of the endpoint for Secrets Manager.
     pub(crate) endpoint: Option<String>,
     pub(crate) ca: Option<PathBuf>,
@@ -83,6 +114,7 @@ impl Settings {
         } else {
             sources.access_key()
         };
+        let web_identity = WebIdentity::from_env(environment).filter(|_| access_key.is_ok());
         let (access_key, problem) = match access_key {
             Ok(None) if sources.profile.has_files() => (
                 None,
@@ -94,7 +126,7 @@ impl Settings {
             Ok(access_key) => (access_key, None),
             Err(problem) => (None, Some(problem)),
         };
-        Ok(Self { access_key, endpoint, ca, region, problem })
+        Ok(Self { access_key, web_identity, endpoint, ca, region, problem })
     }
 }
 
@@ -158,8 +190,19 @@ impl SourceSettings {
 
 /// Returns a profile's access key, failing if it has none.
 pub(crate) fn profile_access_key(profile: &str, environment: Environment<'_>) -> Result<AccessKey, String> {
+    read_access_key(profile, Mode::Interactive, environment)
+}
+
+fn read_access_key(profile: &str, mode: Mode, environment: Environment<'_>) -> Result<AccessKey, String> {
     let profile = Profile::read(profile, environment)?;
-    profile.access_key()?.ok_or_else(|| profile.missing_key())
+    profile.access_key(mode)?.ok_or_else(|| profile.missing_key())
+}
+
+/// Returns whether the AWS tools in this shell use the login session of the saved cluster `name`.
+pub(crate) fn uses_login_of(name: &str, environment: Environment<'_>) -> bool {
+    let command_line = Sources::read(None, environment).ok().and_then(|sources| sources.profile.process_command_line());
+    environment.text(ACCESS_KEY_ID).is_none()
+        && command_line.is_some_and(|line| process::prints_login_session(&line, Some(name)))
 }
 
 /// Returns the access key in the environment.
@@ -168,6 +211,7 @@ pub(super) fn access_key_from_env(environment: Environment<'_>) -> Option<Access
         id: environment.text(ACCESS_KEY_ID)?,
         secret: Some(Zeroizing::new(environment.text(SECRET_ACCESS_KEY)?)),
         session_token: SESSION_TOKEN.iter().find_map(|name| environment.text(name)).map(Zeroizing::new),
+        expires_at: None,
         profile: None,
     })
 }
@@ -250,7 +294,7 @@ impl<'a> Sources<'a> {
                 let incomplete = || format!("{ACCESS_KEY_ID} is set, but {SECRET_ACCESS_KEY} is not");
                 access_key_from_env(environment).map(Some).ok_or_else(incomplete)
             }
-            None => self.profile.access_key(),
+            None => self.profile.access_key(Mode::Interactive),
         }
     }
 }

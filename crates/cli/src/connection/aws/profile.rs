@@ -7,14 +7,16 @@ use std::path::{Path, PathBuf};
 use files::read_text;
 use zeroize::Zeroizing;
 
+use super::AccessKey;
 use super::ini::{self, Entry, Section};
-use super::{AccessKey, process};
+use super::process::{self, Mode};
 use crate::connection::Environment;
 
 /// Profile used if none is specified.
 pub(super) const DEFAULT_PROFILE: &str = "default";
 const ACCESS_KEY_ID: &str = "aws_access_key_id";
 const SECRET_ACCESS_KEY: &str = "aws_secret_access_key";
+const PROCESS: &str = "credential_process";
 
 /// The config file or the credentials file. A missing file has no sections.
 struct File {
@@ -87,6 +89,7 @@ impl<'a> Scope<'a> {
             id: required(&id)?,
             secret: Some(Zeroizing::new(required(&secret)?)),
             session_token: token.map_or(Ok(None), |token| token.text())?.map(Zeroizing::new),
+            expires_at: None,
             profile: Some(profile.to_owned()),
         }))
     }
@@ -194,28 +197,31 @@ impl Profile {
 
     /// Returns whether the profile gets its credentials from a program.
     pub(super) fn has_process(&self) -> bool {
-        self.setting("credential_process").is_some()
+        self.setting(PROCESS).is_some()
+    }
+
+    pub(super) fn process_command_line(&self) -> Option<Zeroizing<String>> {
+        let Entry { value, continued, .. } = &self.setting(PROCESS)?.entry;
+        let lines: Vec<&str> =
+            [value].into_iter().chain(continued.iter().map(|line| &line.1)).map(|line| line.as_str()).collect();
+        Some(Zeroizing::new(lines.join("\n")))
     }
 
     /// Returns the credentials from the first source that botocore would use. This may run `credential_process`.
     ///
     /// An unsupported source is an error, so that a request is never sent unsigned or under a different identity.
-    pub(super) fn access_key(&self) -> Result<Option<AccessKey>, String> {
+    pub(super) fn access_key(&self, mode: Mode) -> Result<Option<AccessKey>, String> {
         let of = |scope: Option<Scope<'_>>| scope.map_or(Ok(None), |scope| scope.access_key(&self.name));
         self.reject(&["role_arn", "sso_account_id", "sso_role_name"])?;
         if let Some(key) = of(self.in_credentials())? {
             return Ok(Some(key));
         }
         self.reject(&["login_session"])?;
-        if let Some(setting) = self.setting("credential_process") {
-            let Entry { value, continued, .. } = &setting.entry;
-            let lines: Vec<&str> =
-                [value].into_iter().chain(continued.iter().map(|line| &line.1)).map(|line| line.as_str()).collect();
-            let command_line = Zeroizing::new(lines.join("\n"));
-            if process::prints_login_session(&command_line) {
+        if let Some((setting, command_line)) = self.setting(PROCESS).zip(self.process_command_line()) {
+            if process::prints_login_session(&command_line, None) {
                 return Ok(None);
             }
-            return process::run(&command_line, &self.name).map(Some).map_err(|problem| setting.error(&problem));
+            return process::run(&command_line, &self.name, mode).map(Some).map_err(|problem| setting.error(&problem));
         }
         if let Some(key) = of(self.in_config())? {
             return Ok(Some(key));

@@ -1,0 +1,134 @@
+//! Creates the client for a connection. Every client renews its credentials, because any command may outlive them.
+
+use std::path::Path;
+use std::sync::Once;
+use std::time::SystemTime;
+
+use client::{Builder, Client, ConfigError, Consistency};
+use files::read_text;
+use files::validity::invalidity_message;
+use types::report::Usage;
+use zeroize::Zeroizing;
+
+use super::login::session::{self, Session};
+use super::login::{identity_mismatch, renewal};
+use super::secret::args::FreshnessArgs;
+use crate::connection::aws::AccessKey;
+use crate::connection::{Caller, Connection};
+use crate::error::{self, Credential};
+use crate::input::{read_certificates, read_key_pair, read_token};
+use crate::output::client_log::print_renewal_warnings;
+use crate::output::warn;
+
+/// Creates a client with linearizable reads, from the options or the environment.
+pub(super) fn connect(connection: &Connection) -> anyhow::Result<Client> {
+    build_client(connection, Consistency::Linearizable)
+}
+
+/// Creates a client with the requested read consistency.
+pub(super) fn connect_for(connection: &Connection, freshness: FreshnessArgs) -> anyhow::Result<Client> {
+    build_client(connection, freshness.consistency()?)
+}
+
+fn build_client(connection: &Connection, consistency: Consistency) -> anyhow::Result<Client> {
+    warn_ignored_env(connection);
+    warn_certificate_validity(connection);
+    let session = Session::of(connection)?;
+    identity_mismatch::warn_on_mismatch(connection);
+    print_renewal_warnings();
+    connect_in(session.as_ref(), connection, |builder| builder.consistency(consistency))
+}
+
+/// Returns a client builder that has the cluster's settings, but no credentials yet.
+pub(super) fn builder_for(connection: &Connection) -> anyhow::Result<Builder> {
+    let (endpoints, ca) = connection.endpoints_and_ca()?;
+    let builder =
+        Client::builder().endpoints(endpoints.split(',').map(str::trim).filter(|endpoint| !endpoint.is_empty()));
+    let certificates = read_certificates(ca)?;
+    // A pipe can be read only once.
+    let builder = if ca.is_file() { builder.ca_file(ca).map_err(usage)? } else { builder.ca_pem(certificates) };
+    Ok(connection.region.iter().fold(builder, Builder::region))
+}
+
+/// Creates a client that uses `session`, or the caller's own credentials if there is none.
+pub(super) fn connect_in(
+    session: Option<&Session>,
+    connection: &Connection,
+    adjust: impl FnOnce(Builder) -> Builder,
+) -> anyhow::Result<Client> {
+    let builder = adjust(builder_for(connection)?);
+    let Some(session) = session else { return connect_as_caller(builder, connection) };
+    error::set_credential(Credential::LoginSession { advice: session::recovery_advice(connection) });
+    let provider = renewal::provider(session, connection);
+    // A password or single sign-on session does not depend on a certificate or an access key.
+    if !session.is_standalone()
+        && let Caller::Certificate { cert, key } = connection.caller()?
+    {
+        return Ok(with_certificate(builder, cert, key)?.connect().map_err(usage)?.in_sessions_from(provider)?);
+    }
+    Ok(builder.credential_provider(provider).connect().map_err(usage)?)
+}
+
+fn connect_as_caller(builder: Builder, connection: &Connection) -> anyhow::Result<Client> {
+    let (credential, builder) = match connection.caller()? {
+        Caller::Certificate { cert, key } => (Credential::Certificate, with_certificate(builder, cert, key)?),
+        Caller::AccessKey(key) => {
+            let credential = if key.session_token.is_some() { Credential::SessionToken } else { Credential::AccessKey };
+            (credential, with_access_key(builder, key).ok_or_else(|| session::no_session_error(connection))?)
+        }
+        Caller::WebIdentity { token_file, role_arn, role_session_name } => {
+            drop(Zeroizing::new(read_token(token_file).map_err(|error| Usage(format!("{error:#}")))?));
+            (Credential::WebIdentity, builder.web_identity(role_arn, role_session_name, token_file))
+        }
+    };
+    error::set_credential(credential);
+    Ok(builder.connect().map_err(usage)?)
+}
+
+/// Returns `None` if the key's secret is unavailable.
+fn with_access_key(builder: Builder, key: &AccessKey) -> Option<Builder> {
+    if key.profile.is_some() {
+        return Some(builder.credential_provider(renewal::provider_behind_profile(key).or_else(|| key.provider())?));
+    }
+    let token = key.session_token.as_ref().map(|token| token.as_str());
+    Some(builder.access_key(&key.id, key.secret.as_ref()?.as_str(), token))
+}
+
+fn with_certificate(builder: Builder, cert: &Path, key: &Path) -> anyhow::Result<Builder> {
+    let (chain, private_key) = read_key_pair(cert, key)?;
+    // A pipe can be read only once.
+    Ok(match cert.is_file() && key.is_file() {
+        true => builder.identity_files(cert, key).map_err(usage)?,
+        false => builder.identity_pem(chain, private_key.expose_secret()),
+    })
+}
+
+fn usage(error: ConfigError) -> Usage {
+    Usage(format!("{:#}", anyhow::Error::from(error)))
+}
+
+/// Warns once per process if an ignored environment variable points to a different cluster.
+pub(super) fn warn_ignored_env(connection: &Connection) {
+    static WARNED: Once = Once::new();
+    if let Some(ignored_setting) = &connection.details.ignored_setting {
+        WARNED.call_once(|| warn(ignored_setting));
+    }
+}
+
+/// Warns once per process if the client certificate has expired or is not yet valid. Nodes reject such a certificate
+/// with a TLS alert, but the alert is often lost and the client only sees a closed connection.
+pub(super) fn warn_certificate_validity(connection: &Connection) {
+    static WARNED: Once = Once::new();
+    let Some(path) = &connection.cert else { return };
+    let pem = read_text(path);
+    let valid = pem.ok().and_then(|pem| net::pki::validities(&pem).ok()?.into_iter().next());
+    if let Some(reason) = valid.and_then(|valid| invalidity_message(SystemTime::now(), path, &valid)) {
+        // Continue anyway: validity is decided by the node's clock.
+        WARNED.call_once(|| {
+            warn(&format!(
+                "{reason}: issue a new certificate with `conclave operator issue-client`, or `issue-root` for a \
+                 root user"
+            ));
+        });
+    }
+}

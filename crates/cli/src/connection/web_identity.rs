@@ -1,0 +1,29 @@
+//! Web identity: a role that is assumed with the OIDC token in a file, such as a Kubernetes service account token.
+
+use std::path::PathBuf;
+
+use super::Environment;
+
+pub(crate) const TOKEN_FILE: &str = "AWS_WEB_IDENTITY_TOKEN_FILE";
+pub(crate) const ROLE_ARN: &str = "AWS_ROLE_ARN";
+pub(crate) const ROLE_SESSION_NAME: &str = "AWS_ROLE_SESSION_NAME";
+/// The session name if neither an option nor the environment sets one.
+pub(crate) const DEFAULT_SESSION_NAME: &str = "conclave-cli";
+
+#[derive(Clone, Debug)]
+pub(crate) struct WebIdentity {
+    pub(crate) token_file: PathBuf,
+    /// Required, but its absence is an error only if the caller has no other credentials.
+    pub(crate) role_arn: Option<String>,
+    pub(crate) role_session_name: String,
+}
+
+impl WebIdentity {
+    pub(super) fn from_env(environment: Environment<'_>) -> Option<Self> {
+        Some(Self {
+            token_file: environment.path(TOKEN_FILE)?,
+            role_arn: environment.text(ROLE_ARN),
+            role_session_name: environment.text(ROLE_SESSION_NAME).unwrap_or_else(|| DEFAULT_SESSION_NAME.to_owned()),
+        })
+    }
+}
