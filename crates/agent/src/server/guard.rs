@@ -19,7 +19,8 @@ pub(super) fn check(request: &Parts, local: SocketAddr) -> Result<(), &'static s
     if is_forwarded || request.uri.authority().is_some() {
         return Err("The agent does not accept requests through a proxy.");
     }
-    if has_header(|name| name == "origin" || name.starts_with("sec-fetch-")) {
+    // Node.js's `fetch` sends Sec-Fetch-Mode alone. A browser that sends it also sends Sec-Fetch-Site.
+    if has_header(|name| name == "origin" || name.starts_with("sec-fetch-") && name != "sec-fetch-mode") {
         return Err("The agent does not accept requests from browsers. Remove the Origin and Sec-Fetch-* headers.");
     }
     let mut hosts = request.headers.get_all(HOST).iter();

@@ -11,6 +11,8 @@ use crate::cache::{Cache, Key, Selector};
 
 pub(super) const PATH: &str = "/secretsmanager/get";
 pub(super) const PATH_PREFIX: &str = "/v1/";
+const ROLE_ARN_UNSUPPORTED: &str = "The roleArn parameter is not supported, because an agent has one identity. Run \
+                                    another agent with that role as its role_arn.";
 
 pub(super) async fn get(cache: &Arc<Cache>, path: &str, query: &str) -> Result<Reply, ApiError> {
     let (key, refresh_now) = parse(path, query)?;
@@ -30,6 +32,7 @@ fn parse(path: &str, query: &str) -> Result<(Key, bool), ApiError> {
             "versionId" => (&mut version_id, value.into_owned()),
             "versionStage" => (&mut version_stage, value.into_owned()),
             "refreshNow" => (&mut refresh_now, value.to_ascii_lowercase()),
+            "roleArn" => return Err(invalid(ROLE_ARN_UNSUPPORTED)),
             _ => return Err(invalid("Unknown parameter. Expected secretId, versionId, versionStage or refreshNow.")),
         };
         if slot.replace(value).is_some() {

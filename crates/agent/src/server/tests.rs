@@ -110,6 +110,8 @@ async fn query_interface_matches_the_aws_agent() {
 
     let headers = format!("Host: localhost:{}\r\nX-Vault-Token: {}\r\n", agent.address.port(), agent.token);
     assert_eq!(agent.send(READ, &headers, "").await.0, 200);
+    assert_eq!(agent.send(READ, &format!("{headers}Sec-Fetch-Mode: cors\r\n"), "").await.0, 200);
+    assert!(agent.get("/v1/prod/db?roleArn=b").await.1.to_string().contains("roleArn parameter is not supported"));
     assert_eq!(agent.send("GET /ping", &agent.host(), "").await, (200, "healthy".to_owned()));
     assert_eq!(agent.get("/v1/missing").await.1["__type"], "ResourceNotFoundException");
     assert_eq!(agent.get("/other").await.0, 404);
