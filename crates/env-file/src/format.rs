@@ -15,6 +15,12 @@ const DOCKER_LINE_BYTES: usize = 64 << 10;
 pub enum Format {
     /// `NAME='value'`, limited to what POSIX shells and the dotenv libraries for Node.js and Python all read alike.
     Dotenv,
+    /// Dotenv for Docker Compose only.
+    Compose,
+    /// Dotenv for Node's dotenv package only.
+    Node,
+    /// Dotenv for python-dotenv only.
+    Python,
     /// `export NAME='value'`, for POSIX shells.
     Shell,
     /// `NAME=value`, for `docker run --env-file`. Docker has no quoting, so a shell must never source this format.
@@ -62,6 +68,16 @@ impl Format {
                 let quote = dotenv_quote(value)?;
                 [name, "=", quote, value, quote, "\n"].concat()
             }
+            Self::Compose => [name, "=\"", &escape(value, "$"), "\"\n"].concat(),
+            Self::Node => {
+                let quote = node_quote(value)?;
+                [name, "=", quote, value, quote, "\n"].concat()
+            }
+            Self::Python if has_interpolation(value) => return Err("python-dotenv expands ${...} even in quotes"),
+            // python-dotenv takes the closing quote after an escaped backslash for an escaped quote.
+            Self::Python if value.ends_with('\\') && is_plain_word(value) => [name, "=", value, "\n"].concat(),
+            Self::Python if value.ends_with('\\') => return Err("python-dotenv cannot quote a trailing backslash"),
+            Self::Python => [name, "=\"", &escape(value, ""), "\"\n"].concat(),
             Self::Docker if value.contains(['\n', '\r']) => return Err("Docker env files cannot contain line breaks"),
             Self::Docker if name.len() + value.len() + 2 > DOCKER_LINE_BYTES => {
                 return Err("it exceeds Docker's limit of 64 KiB per line");
@@ -94,6 +110,35 @@ fn dotenv_quote(value: &str) -> Result<&'static str, &'static str> {
     }
 }
 
+/// Selects a quotation mark that `value` does not contain, or none. Node's dotenv cannot escape quotation marks.
+fn node_quote(value: &str) -> Result<&'static str, &'static str> {
+    if value.contains('\r') {
+        return Err("Node's dotenv converts carriage returns to line feeds");
+    }
+    let has_escapes = value.contains("\\n") || value.contains("\\r");
+    let fits = |quote: &&str| !(value.contains(quote) || value.ends_with('\\') || *quote == "\"" && has_escapes);
+    let unquoted = (is_plain_word(value) && !value.contains('#')).then_some("");
+    ["'", "`", "\""].into_iter().find(fits).or(unquoted).ok_or("no kind of quotes lets Node's dotenv read its value")
+}
+
+fn is_plain_word(value: &str) -> bool {
+    !value.starts_with(['\'', '"', '`', '#']) && value.chars().all(|c| c.is_ascii_graphic())
+}
+
+/// Escapes a value for double quotes, including the characters in `extra`.
+fn escape(value: &str, extra: &str) -> Zeroizing<String> {
+    let mut escaped = Zeroizing::new(String::with_capacity(2 * value.len()));
+    for c in value.chars() {
+        match c {
+            '\n' => escaped.push_str("\\n"),
+            '\r' => escaped.push_str("\\r"),
+            _ if c == '\\' || c == '"' || extra.contains(c) => escaped.extend(['\\', c]),
+            _ => escaped.push(c),
+        }
+    }
+    escaped
+}
+
 #[cfg(test)]
 mod tests {
     use std::process::Command;
@@ -122,7 +167,7 @@ mod tests {
         #[test]
         fn written_files_parse_to_the_same_value(value in AWKWARD) {
             // The parser reads CRLF as a line ending.
-            let formats = if value.contains("\r\n") { &[Format::Dotenv][..] } else { &[Format::Dotenv, Format::Shell] };
+            let formats = if value.contains("\r\n") { &[Format::Dotenv, Format::Compose][..] } else { &[Format::Dotenv, Format::Compose, Format::Shell] };
             for text in formats.iter().filter_map(|format| format.write([("A", value.as_str()), ("B", "b")]).ok()) {
                 let entries = parse(&text).unwrap();
                 prop_assert_eq!(entries.iter().map(|entry| entry.value.as_str()).collect::<Vec<_>>(), [&value, "b"]);

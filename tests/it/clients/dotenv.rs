@@ -56,4 +56,16 @@ fn exported_values_are_portable_or_refused() {
             "{value:?}"
         );
     }
+
+    let common = ["both ' and \"", "it's $HOME", r"trailing\", r"a\\b\n'", r#"a'"`$\\b"#, "#'\""];
+    for (name, reader, more) in [
+        ("python", cluster.python(&["-c", PYTHON]), ["a\r\nb", "'\"`#"]),
+        ("node", cluster.javascript(&["-e", NODE]), ["${HOME}", "a\n'b"]),
+    ] {
+        let values: BTreeMap<String, &str> =
+            (0..).map(|number| format!("V{number}")).zip(PORTABLE.into_iter().chain(common).chain(more)).collect();
+        write(&cluster, "secret put values", &json!(values).to_string());
+        write(&cluster, &format!("export values --format dotenv --reader {name} --out out"), "");
+        assert_eq!(reader.unwrap().in_directory(cluster.dir()).run().unwrap().json().unwrap(), json!(values), "{name}");
+    }
 }
