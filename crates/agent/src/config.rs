@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::Context;
+use inject::Reload;
 use inject::file::{self, FileOptions};
 use ipnet::IpNet;
 use jiff::{Span, SpanRelativeTo};
@@ -69,7 +70,8 @@ pub(crate) struct FileConfig {
     pub(crate) owner: Option<u32>,
     #[serde(default, deserialize_with = "group")]
     pub(crate) group: Option<u32>,
-    pub(crate) on_change: Option<String>,
+    #[serde(default, deserialize_with = "reload")]
+    pub(crate) on_change: Option<Reload>,
 }
 
 impl Default for Config {
@@ -177,6 +179,20 @@ fn group<'de, D: Deserializer<'de>>(from: D) -> Result<Option<u32>, D::Error> {
     parsed(from, file::group_id).map(Some)
 }
 
+fn reload<'de, D: Deserializer<'de>>(from: D) -> Result<Option<Reload>, D::Error> {
+    #[derive(Deserialize)]
+    #[serde(untagged, expecting = "expected a shell command, or a list of a program and its arguments")]
+    enum Command {
+        Shell(String),
+        Program(Vec<String>),
+    }
+    let reload = match Command::deserialize(from)? {
+        Command::Shell(line) => Reload::shell(&line),
+        Command::Program(words) => Reload::program(&words),
+    };
+    reload.map(Some).map_err(D::Error::custom)
+}
+
 fn duration<'de, D: Deserializer<'de>>(from: D) -> Result<Duration, D::Error> {
     parsed(from, |text| {
         let signed = text.parse::<Span>().and_then(|span| span.to_duration(SpanRelativeTo::days_are_24_hours()));
@@ -227,6 +243,7 @@ mod tests {
             ("allowed_networks = ['0.0.0.0/0']", "every address"),
             ("allowed_networks = ['docker']", "expected a network"),
             ("token_file = 'p'\n[[file]]\ntemplate = 't'\npath = 'p'", "written twice"),
+            ("[[file]]\ntemplate = 't'\npath = 'p'\non_change = []", "start with a program"),
         ] {
             let error = read(text).unwrap_err();
             assert!(error.contains(expected), "{text}: {error}");

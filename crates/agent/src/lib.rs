@@ -27,7 +27,6 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use client::Client;
-use inject::follow::RenderedFile;
 
 pub use crate::config::Config;
 pub use crate::server::routes;
@@ -35,6 +34,7 @@ pub use crate::status::{State, Status};
 
 use crate::cache::Cache;
 use crate::readiness::Readiness;
+use crate::render::Files;
 use crate::server::{Listener, Routes};
 use crate::token::Token;
 
@@ -45,7 +45,7 @@ pub struct Agent {
     client: Client,
     listener: Listener,
     token: Token,
-    files: Vec<RenderedFile>,
+    files: Files,
 }
 
 impl Agent {
@@ -56,7 +56,7 @@ impl Agent {
     /// Returns [`Usage`](types::report::Usage) if the configuration is invalid.
     pub fn bind(config: Config, client: Client) -> anyhow::Result<Self> {
         config.validate()?;
-        let files = render::load(&config.files)?;
+        let files = Files::load(&config.files)?;
         let listener = Listener::bind(config.listen, config.allowed_networks.clone())?;
         let token = Token::load_or_create(&config.token_file, config.token_options())?;
         Ok(Self { config, client, listener, token, files })
@@ -75,10 +75,7 @@ impl Agent {
             let step = readiness.step("the secrets in `prefetch` are not loaded yet".to_owned());
             tasks::spawn(prefetch::run(cache.clone(), config.prefetch, step));
         }
-        for (position, file) in (1..).zip(files) {
-            let step = readiness.step(format!("`[[file]]` {position} is not written yet"));
-            tasks::spawn(render::follow(client.clone(), file, position, step));
-        }
+        files.spawn(client, &mut readiness);
         listener.serve(Arc::new(Routes::new(cache, token, config.region, readiness))).await
     }
 }

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use client::ListSecrets;
 use futures_util::{StreamExt, TryStreamExt, stream};
+use inject::fetch::has_value;
 use tokio::time::sleep;
 
 use crate::cache::{Cache, Failure, FailureKind, Key};
@@ -74,6 +75,7 @@ async fn load(cache: &Arc<Cache>, target: &str) -> Result<Option<Failure>, Failu
 
 async fn list(cache: &Cache, prefix: &str) -> Result<Vec<String>, Failure> {
     let secrets = cache.client().list(ListSecrets::default().filter("name", [prefix]));
-    let names = secrets.map_ok(|secret| secret.name).try_filter(|name| ready(name.starts_with(prefix)));
+    let secrets = secrets.try_filter(|secret| ready(secret.name.starts_with(prefix) && has_value(secret)));
+    let names = secrets.map_ok(|secret| secret.name);
     Ok(names.take(cache.limits().max_entries).try_collect().await?)
 }

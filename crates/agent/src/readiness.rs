@@ -10,7 +10,11 @@ const MAX_PROBLEMS: usize = 50;
 
 /// The steps that must complete before the agent is ready.
 #[derive(Default)]
-pub(crate) struct Readiness(Vec<Step>);
+pub(crate) struct Readiness {
+    steps: Vec<Step>,
+    /// The steps that belong to rendered files.
+    files: Vec<Step>,
+}
 
 /// A background task's part of the status.
 #[derive(Clone)]
@@ -26,22 +30,34 @@ impl Readiness {
     /// Adds a step. The status reports `pending` until the step completes.
     pub(crate) fn step(&mut self, pending: String) -> Step {
         let step = Step(Arc::new(Mutex::new(Progress { pending: Some(pending), problems: Vec::new() })));
-        self.0.push(step.clone());
+        self.steps.push(step.clone());
         step
+    }
+
+    /// Adds the step of a rendered file.
+    pub(crate) fn file_step(&mut self, pending: String) -> Step {
+        let step = self.step(pending);
+        self.files.push(step.clone());
+        step
+    }
+
+    /// Returns the number of files that cannot be rendered, written or reloaded.
+    pub(crate) fn failing_files(&self) -> usize {
+        self.files.iter().filter(|step| !step.lock().problems.is_empty()).count()
     }
 
     pub(crate) fn status(&self, cache: &Cache) -> Status {
         let mut problems: Vec<String> = match cache.access() {
             Access::Rejected(reason) => return Status { state: State::Rejected, problems: vec![reason.to_owned()] },
             Access::Unknown => vec!["the cluster has not responded yet".to_owned()],
-            Access::Accepted => self.0.iter().filter_map(|step| step.lock().pending.clone()).collect(),
+            Access::Accepted => self.steps.iter().filter_map(|step| step.lock().pending.clone()).collect(),
         };
         let state = if problems.is_empty() { State::Ready } else { State::Starting };
         let denied = cache.stats().denied_entries;
         if denied > 0 {
             problems.push(format!("the cluster now refuses to return {denied} of the cached entries"));
         }
-        problems.extend(self.0.iter().flat_map(|step| step.lock().problems.clone()));
+        problems.extend(self.steps.iter().flat_map(|step| step.lock().problems.clone()));
         problems.truncate(MAX_PROBLEMS);
         Status { state, problems }
     }
@@ -53,8 +69,8 @@ impl Step {
         *self.lock() = Progress { pending: None, problems };
     }
 
-    pub(crate) fn fail(&self, problem: String) {
-        self.lock().problems = vec![problem];
+    pub(crate) fn set_problems(&self, problems: Vec<String>) {
+        self.lock().problems = problems;
     }
 
     fn lock(&self) -> MutexGuard<'_, Progress> {

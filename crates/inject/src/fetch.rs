@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::Context;
 use client::console::{DescribeSecretHistoryRequest, NumberedVersion};
-use client::{Client, ErrorCode, GetSecretValue, ListSecrets, Refusal, Secret};
+use client::{Client, ErrorCode, GetSecretValue, ListSecrets, Refusal, Secret, SecretDescription};
 use futures_util::{StreamExt, TryStreamExt, stream};
 use types::shell::quoted;
 
@@ -40,17 +40,45 @@ pub async fn read_all(client: &Client, sources: BTreeSet<Source>) -> anyhow::Res
     reads.buffered(MAX_IN_FLIGHT).try_collect().await
 }
 
-/// Lists the names of the secrets in a path, in order. Fails if there are none.
-pub async fn list_path(client: &Client, path: &str) -> anyhow::Result<Vec<String>> {
+/// The secrets in a path, in order of their names.
+#[derive(Debug, Default)]
+pub struct Listing {
+    /// The secrets that have a current value.
+    pub names: Vec<String>,
+    /// A warning for each secret that does not, such as a placeholder that Terraform created.
+    pub warnings: Vec<String>,
+}
+
+impl Listing {
+    /// Fails if no secret has a value, which usually means that the path is mistyped.
+    pub fn ensure_not_empty(&self, path: &str) -> anyhow::Result<()> {
+        let what = if self.warnings.is_empty() { "secrets" } else { "secrets with a value" };
+        anyhow::ensure!(!self.names.is_empty(), "there are no {what} in the path {path:?}; see `conclave secret list`");
+        Ok(())
+    }
+}
+
+/// Lists the secrets in a path.
+pub async fn list_path(client: &Client, path: &str) -> anyhow::Result<Listing> {
     let mut request = ListSecrets::default().sort_by("name");
     if !path.is_empty() {
         request = request.filter("name", [path]);
     }
     let secrets = client.list(request).all().await.with_context(|| format!("cannot list the secrets in {path:?}"))?;
-    let names = secrets.into_iter().map(|secret| secret.name);
-    let names: Vec<String> = names.filter(|name| relative_name(path, name).is_some()).collect();
-    anyhow::ensure!(!names.is_empty(), "there are no secrets in the path {path:?}; see `conclave secret list`");
-    Ok(names)
+    let mut listing = Listing::default();
+    for secret in secrets.into_iter().filter(|secret| relative_name(path, &secret.name).is_some()) {
+        if has_value(&secret) {
+            listing.names.push(secret.name);
+        } else {
+            listing.warnings.push(format!("skipping {}, which has no value yet", secret.name));
+        }
+    }
+    Ok(listing)
+}
+
+/// Returns whether a secret has a current version.
+pub fn has_value(secret: &SecretDescription) -> bool {
+    secret.version_ids_to_stages.values().flatten().any(|stage| stage == "AWSCURRENT")
 }
 
 /// Returns the part of `name` below `path`. The path `prod/app` contains `prod/app` and `prod/app/db`, but not

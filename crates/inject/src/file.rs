@@ -1,16 +1,22 @@
-//! Atomic replacement of files that contain secrets.
+//! Atomic replacement of files that contain secrets and belong to another program.
 
-use std::fs::{self, Metadata, Permissions};
+use std::fs::{self, File, Metadata, Permissions};
 use std::hash::{BuildHasher, RandomState};
 use std::io::{self, Write};
 use std::os::unix::fs::{MetadataExt, PermissionsExt, fchown};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use anyhow::{Context, bail};
 use atomic_file::{PRIVATE, Replacement};
+use rustix::fs::{XattrFlags, fsetxattr, lgetxattr};
 use zeroize::Zeroizing;
 
-/// The mode and ownership of a file. The default is mode 0600, owned by the current user.
+/// The extended attributes that decide who can read a file.
+const ACCESS_ATTRIBUTES: [&str; 2] = ["security.selinux", "system.posix_acl_access"];
+/// The kernel's limit for an extended attribute.
+const MAX_ATTRIBUTE_BYTES: usize = 64 << 10;
+
+/// The mode and ownership of a file. The default is mode 0600, with the owner and group of the file that is replaced.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FileOptions {
     /// The permission bits. The umask does not apply.
@@ -23,7 +29,7 @@ pub struct FileOptions {
 
 impl Default for FileOptions {
     fn default() -> Self {
-        Self { mode: 0o600, owner: None, group: None }
+        Self { mode: PRIVATE, owner: None, group: None }
     }
 }
 
@@ -35,18 +41,107 @@ impl FileOptions {
     }
 }
 
-/// Replaces a file atomically and durably, unless it is already up to date. Returns whether it was replaced.
-///
-/// The new file is private until it is complete. On failure, the old file is untouched.
-pub fn replace(path: &Path, contents: &[u8], options: FileOptions) -> anyhow::Result<bool> {
-    let replace = || match fs::symlink_metadata(path) {
+/// The result of bringing a file up to date.
+#[derive(Debug, Default)]
+pub struct Written {
+    pub is_changed: bool,
+    /// Set if the file could not keep its owner or group.
+    pub warning: Option<String>,
+}
+
+/// What makes an existing file up to date.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Compare {
+    ContentsAndOptions,
+    Contents,
+}
+
+/// A complete new file that has not yet replaced the old one.
+#[derive(Debug)]
+pub(crate) struct Staged {
+    path: PathBuf,
+    replacement: Replacement,
+    warning: Option<String>,
+}
+
+/// Replaces a file atomically and durably, unless it is already up to date. On failure, the old file is untouched.
+pub fn replace(path: &Path, contents: &[u8], options: FileOptions) -> anyhow::Result<Written> {
+    stage(path, contents, options, Compare::ContentsAndOptions)?.map_or_else(|| Ok(Written::default()), Staged::commit)
+}
+
+/// Prepares the replacement of a file. Returns `None` if it is up to date.
+pub(crate) fn stage(
+    path: &Path,
+    contents: &[u8],
+    options: FileOptions,
+    compare: Compare,
+) -> anyhow::Result<Option<Staged>> {
+    let is_current =
+        |old: &Metadata| (compare == Compare::Contents || options.matches(old)) && has_contents(path, old, contents);
+    let stage = || match fs::symlink_metadata(path) {
         // Renaming would replace a symbolic link or a device such as `/dev/null` instead of writing to it.
         Ok(old) if !old.is_file() => bail!("it is not a regular file"),
-        Ok(old) if options.matches(&old) && has_contents(path, &old, contents) => Ok(false),
+        Ok(old) if is_current(&old) => Ok(None),
         Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error.into()),
-        _ => Ok(write(path, contents, options).map(|()| true)?),
+        old => Ok(Some(Staged::write(path, contents, options, old.ok().as_ref())?)),
     };
-    replace().with_context(|| format!("cannot write {}", path.display()))
+    stage().with_context(|| format!("cannot write {}", path.display()))
+}
+
+impl Staged {
+    fn write(path: &Path, contents: &[u8], options: FileOptions, old: Option<&Metadata>) -> io::Result<Self> {
+        // The name is hidden, so that a service that includes the whole directory does not read it.
+        let temporary = path.with_file_name(format!(".conclave-{:016x}.tmp", RandomState::new().hash_one(path)));
+        let mut warning = None;
+        let replacement = Replacement::write(path, temporary, PRIVATE, |file| {
+            file.write_all(contents)?;
+            fchown(&*file, options.owner, options.group)?;
+            if let Some(old) = old {
+                warning = inherit_access(file, path, old, options)?;
+            }
+            file.set_permissions(Permissions::from_mode(options.mode))
+        })?;
+        Ok(Self { path: path.to_owned(), replacement, warning })
+    }
+
+    pub(crate) fn commit(self) -> anyhow::Result<Written> {
+        self.replacement.commit().with_context(|| format!("cannot write {}", self.path.display()))?;
+        Ok(Written { is_changed: true, warning: self.warning })
+    }
+}
+
+/// Gives `file` the ownership of the file at `path`, where the options do not set it, and its security label and ACL.
+/// Returns a warning if the ownership changes nevertheless.
+fn inherit_access(file: &File, path: &Path, old: &Metadata, options: FileOptions) -> io::Result<Option<String>> {
+    let wanted = (options.owner.unwrap_or(old.uid()), options.group.unwrap_or(old.gid()));
+    // In a directory such as `/tmp`, another user could have created the old file in order to receive the secret.
+    let is_shared = fs::metadata(path.with_file_name("."))?.mode() & 0o002 != 0;
+    let is_trusted = !is_shared || old.uid() == file.metadata()?.uid();
+    if is_trusted {
+        // An ordinary user may be able to change only the group. A failure shows in the comparison below.
+        let _ = (fchown(file, None, Some(wanted.1)), fchown(file, Some(wanted.0), None));
+    }
+    // An ACL includes the mode, and would grant the old access until the new mode is set.
+    if is_trusted && old.mode() & 0o7777 == options.mode {
+        let mut value = vec![0; MAX_ATTRIBUTE_BYTES];
+        for name in ACCESS_ATTRIBUTES {
+            // Most files have neither attribute.
+            let _ = lgetxattr(path, name, &mut value[..])
+                .and_then(|length| fsetxattr(file, name, &value[..length], XattrFlags::empty()));
+        }
+    }
+    let new = file.metadata()?;
+    Ok(((new.uid(), new.gid()) != wanted).then(|| {
+        let cause = if is_trusted { "this user cannot assign it" } else { "every user can write to its directory" };
+        format!(
+            "the ownership of {} changed from {}:{} to {}:{}, because {cause}; check that its readers still have access",
+            path.display(),
+            old.uid(),
+            old.gid(),
+            new.uid(),
+            new.gid()
+        )
+    }))
 }
 
 /// Parses an octal file mode, such as `0640`.
@@ -77,17 +172,6 @@ fn has_contents(path: &Path, metadata: &Metadata, contents: &[u8]) -> bool {
     metadata.len() == contents.len() as u64 && fs::read(path).map(Zeroizing::new).is_ok_and(|old| *old == contents)
 }
 
-fn write(path: &Path, contents: &[u8], options: FileOptions) -> io::Result<()> {
-    // The name is hidden, so that a service that includes the whole directory does not read it.
-    let temporary = path.with_file_name(format!(".conclave-{:016x}.tmp", RandomState::new().hash_one(path)));
-    let replacement = Replacement::write(path, temporary, PRIVATE, |file| {
-        file.write_all(contents)?;
-        fchown(&*file, options.owner, options.group)?;
-        file.set_permissions(Permissions::from_mode(options.mode))
-    });
-    replacement?.commit()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -98,14 +182,35 @@ mod tests {
         let path = dir.path().join("out");
         fs::write(&path, "a").unwrap();
         fs::set_permissions(&path, Permissions::from_mode(0o644)).unwrap();
-        let reader = fs::File::open(&path).unwrap();
+        let reader = File::open(&path).unwrap();
         for (contents, is_replaced) in [("a", true), ("a", false), ("b", true)] {
-            assert_eq!(replace(&path, contents.as_bytes(), FileOptions::default()).unwrap(), is_replaced);
+            assert_eq!(replace(&path, contents.as_bytes(), FileOptions::default()).unwrap().is_changed, is_replaced);
             assert_eq!(fs::read_to_string(&path).unwrap(), contents);
             assert_eq!(fs::metadata(&path).unwrap().mode() & 0o777, 0o600);
         }
         assert_eq!(io::read_to_string(reader).unwrap(), "a");
         assert_eq!(fs::read_dir(&dir).unwrap().count(), 1);
+    }
+
+    #[test]
+    fn replaced_file_keeps_its_owner_except_in_a_shared_directory() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("out");
+        let ownership = || fs::metadata(&path).map(|it| (it.uid(), it.gid())).unwrap();
+        fs::write(&path, "old").unwrap();
+        let own = ownership();
+        // Only root can give a file away.
+        let is_root = std::os::unix::fs::chown(&path, Some(4321), Some(4322)).is_ok();
+        let before = ownership();
+        assert_eq!(replace(&path, b"a", FileOptions::default()).unwrap().warning, None);
+        assert_eq!(ownership(), before);
+
+        replace(&path, b"b", FileOptions { group: Some(own.1), ..FileOptions::default() }).unwrap();
+        assert_eq!(ownership(), (before.0, own.1));
+
+        fs::set_permissions(&dir, Permissions::from_mode(0o1777)).unwrap();
+        assert_eq!(replace(&path, b"c", FileOptions::default()).unwrap().warning.is_some(), is_root);
+        assert_eq!(ownership(), own);
     }
 
     #[test]

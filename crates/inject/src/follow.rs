@@ -1,130 +1,179 @@
-//! Keeps a rendered file up to date, and runs a command after each update.
+//! Keeps rendered files up to date, and reloads their services.
+//!
+//! A round renders every outdated group from one snapshot of the secrets and writes it. Only then do the commands
+//! start. A group that fails, or whose command hangs, does not hold up the others.
 
 use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use anyhow::{Context, ensure};
 use client::Client;
-use tokio::process::Command;
-use tokio::task::spawn_blocking;
-use tokio::time::timeout;
+use futures_util::future::join_all;
+use rustix::process::WaitOptions;
+use tokio::signal::unix::Signal;
+use tokio::task::JoinSet;
+use tokio::time::{MissedTickBehavior, interval};
 
-use crate::file::{self, FileOptions};
-use crate::{Changes, Template};
+use crate::file::Written;
+use crate::group::{FileGroup, Stage, UpdateError};
+use crate::{Changes, Snapshot, Template, children};
 
-/// A command that runs for longer is killed, because it blocks further updates.
-const COMMAND_TIMEOUT: Duration = Duration::from_mins(5);
+/// Interval at which failures are retried and deleted files are noticed.
+const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 
-/// A file and the template that produces it.
-#[derive(Debug)]
-pub struct RenderedFile {
-    pub template: Template,
-    pub path: PathBuf,
-    pub options: FileOptions,
-    /// A shell command to run after the file has changed. It is retried until it succeeds.
-    pub command: Option<String>,
-}
-
-/// A failed update.
-#[derive(Debug)]
-pub enum UpdateError {
-    /// The template cannot be rendered. The outermost message is the template's name and line.
-    Render(anyhow::Error),
-    /// The file cannot be written, or the command failed.
-    Apply(anyhow::Error),
-}
-
-/// What a [`Follower`] reports.
+/// What happened to a file.
 #[derive(Debug)]
 pub enum Event {
     /// The file is up to date.
-    Rendered { is_changed: bool },
+    Written(Written),
+    /// The file is up to date, and its command, if any, has succeeded since it last changed.
+    Delivered,
     /// An update failed and will be retried. The same error is not reported twice in a row.
-    Failed(UpdateError),
+    Failed(Stage, anyhow::Error),
+    /// The template was read again. After an error, the previous one stays in use.
+    TemplateRead(anyhow::Result<()>),
 }
 
-/// Keeps a rendered file up to date.
-#[derive(Debug)]
-pub struct Follower {
+/// Updates the files now, whenever one of their secrets changes, and with fresh templates after each `hangup`. `report`
+/// receives the ID of a file with each event. Run this on the main thread.
+pub async fn follow(
     client: Client,
-    file: RenderedFile,
-    /// The secrets that the last successful rendering read.
-    secrets: BTreeSet<String>,
-    /// Whether the file has changed since the command last succeeded.
-    is_command_due: bool,
+    groups: Vec<FileGroup>,
+    mut hangup: Signal,
+    mut report: impl FnMut(usize, Event),
+) -> Infallible {
+    let mut groups: Vec<Followed> = groups.into_iter().map(Followed::new).collect();
+    let (mut watched, mut changes) = (BTreeSet::new(), Changes::new(&client, BTreeSet::new(), Vec::new()));
+    let mut commands = JoinSet::new();
+    let mut checks = interval(CHECK_INTERVAL);
+    checks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    checks.reset();
+    loop {
+        write_outdated(&client, &mut groups, &mut report).await;
+        for (position, followed) in groups.iter_mut().enumerate().filter(|(_, it)| it.state == State::Written) {
+            match followed.group.due_reload() {
+                Some(reload) => {
+                    followed.state = State::Reloading;
+                    commands.spawn(async move { (position, reload.await) });
+                }
+                None => followed.deliver(&mut report).await,
+            }
+        }
+        let secrets: BTreeSet<String> = groups.iter().flat_map(|it| it.group.secrets()).cloned().collect();
+        if watched != secrets {
+            changes = Changes::new(&client, secrets.clone(), Vec::new());
+            watched = secrets;
+        }
+        tokio::select! {
+            () = changes.wait() => groups.iter_mut().for_each(|followed| followed.is_outdated = true),
+            Some(()) = hangup.recv() => groups.iter_mut().for_each(|followed| followed.read_templates(&mut report)),
+            Some(Ok((position, result))) = commands.join_next() => groups[position].finish_reload(result, &mut report),
+            _ = checks.tick() => {
+                for followed in &mut groups {
+                    followed.check().await;
+                }
+                // The first process of a container inherits the background processes of the commands.
+                while std::process::id() == 1 && commands.is_empty() && children::next_status(WaitOptions::empty()).is_some() {}
+            }
+        }
+    }
 }
 
-impl UpdateError {
-    pub fn into_inner(self) -> anyhow::Error {
-        let (Self::Render(error) | Self::Apply(error)) = self;
-        error
-    }
-
-    fn summary(&self) -> String {
-        let (Self::Render(error) | Self::Apply(error)) = self;
-        error.to_string()
+async fn write_outdated(client: &Client, groups: &mut [Followed], report: &mut impl FnMut(usize, Event)) {
+    let snapshot = &Snapshot::new(client);
+    let outdated = groups.iter_mut().filter(|followed| followed.is_outdated && followed.state != State::Reloading);
+    let writes = outdated.map(|followed| async move { (followed.group.write(snapshot).await, followed) });
+    for (result, followed) in join_all(writes.collect::<Vec<_>>()).await {
+        followed.is_outdated = false;
+        match result {
+            Ok(results) => {
+                followed.state = State::Written;
+                for (file, written) in followed.group.files.iter().zip(results) {
+                    report(file.id, Event::Written(written));
+                }
+            }
+            Err(error) => followed.fail(error, report),
+        }
     }
 }
 
-impl Follower {
-    pub const fn new(client: Client, file: RenderedFile) -> Self {
-        Self { client, file, secrets: BTreeSet::new(), is_command_due: false }
+/// A group and the progress of its update.
+struct Followed {
+    group: FileGroup,
+    state: State,
+    /// Whether the next round should render the files.
+    is_outdated: bool,
+    last_failure: Option<(usize, String)>,
+    /// The files that existed after the last delivery. A command may remove a file once the service has loaded it.
+    expected: Vec<PathBuf>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum State {
+    /// Waiting for a change.
+    Idle,
+    Written,
+    Reloading,
+    /// Waiting for the next check.
+    Failed(Stage),
+}
+
+impl Followed {
+    const fn new(group: FileGroup) -> Self {
+        Self { group, state: State::Idle, is_outdated: true, last_failure: None, expected: Vec::new() }
     }
 
-    /// Returns the secrets that the last successful rendering read.
-    pub const fn secrets(&self) -> &BTreeSet<String> {
-        &self.secrets
-    }
-
-    /// Renders the file once, without running the command. Returns whether the file changed.
-    pub async fn write(&mut self) -> Result<bool, UpdateError> {
-        let rendered = self.file.template.render(&self.client).await.map_err(UpdateError::Render)?;
-        self.secrets = rendered.secret_ids();
-        let (path, options) = (self.file.path.clone(), self.file.options);
-        let written = spawn_blocking(move || file::replace(&path, &rendered.content, options)).await;
-        let is_changed = written.unwrap_or_else(|error| Err(error.into())).map_err(UpdateError::Apply)?;
-        self.is_command_due |= is_changed;
-        Ok(is_changed)
-    }
-
-    /// Updates the file now, and again whenever one of its secrets changes.
-    pub async fn run(mut self, mut report: impl FnMut(Event)) -> Infallible {
-        let mut followed = BTreeSet::new();
-        let mut changes = Changes::new(&self.client, BTreeSet::new(), Vec::new());
-        let mut last_failure = None;
-        loop {
-            let result = match self.write().await {
-                Ok(is_changed) => {
-                    report(Event::Rendered { is_changed });
-                    self.run_command().await.map_err(UpdateError::Apply)
-                }
-                Err(error) => Err(error),
-            };
-            if followed != self.secrets {
-                followed.clone_from(&self.secrets);
-                changes = Changes::new(&self.client, followed.clone(), Vec::new());
+    async fn deliver(&mut self, report: &mut impl FnMut(usize, Event)) {
+        (self.state, self.last_failure) = (State::Idle, None);
+        self.expected.clear();
+        for file in &self.group.files {
+            if tokio::fs::try_exists(&file.path).await.unwrap_or(false) {
+                self.expected.push(file.path.clone());
             }
-            let previous = std::mem::replace(&mut last_failure, result.as_ref().err().map(UpdateError::summary));
-            if let Err(error) = result {
-                changes.retry();
-                if last_failure != previous {
-                    report(Event::Failed(error));
-                }
-            }
-            changes.wait().await;
+            report(file.id, Event::Delivered);
         }
     }
 
-    async fn run_command(&mut self) -> anyhow::Result<()> {
-        if let Some(command) = self.file.command.as_ref().filter(|_| self.is_command_due) {
-            let status = Command::new("/bin/sh").arg("-c").arg(command).kill_on_drop(true).status();
-            let status = timeout(COMMAND_TIMEOUT, status).await.context("the on-change command timed out")?;
-            let status = status.context("cannot start the on-change command")?;
-            ensure!(status.success(), "the on-change command failed ({status})");
-            self.is_command_due = false;
+    fn finish_reload(&mut self, result: Result<(), UpdateError>, report: &mut impl FnMut(usize, Event)) {
+        match result {
+            Ok(()) => {
+                self.group.mark_reloaded();
+                self.state = State::Written;
+            }
+            Err(error) => self.fail(error, report),
         }
-        Ok(())
+    }
+
+    fn fail(&mut self, UpdateError { file, stage, error }: UpdateError, report: &mut impl FnMut(usize, Event)) {
+        self.state = State::Failed(stage);
+        let summary = Some((file, error.to_string()));
+        if self.last_failure != summary {
+            self.last_failure = summary;
+            report(file, Event::Failed(stage, error));
+        }
+    }
+
+    /// Schedules a retry, or a round for a file that has been deleted.
+    async fn check(&mut self) {
+        match self.state {
+            // The files are complete, so the command can run even while the cluster is down.
+            State::Failed(Stage::Reload) => self.state = State::Written,
+            State::Failed(Stage::Render | Stage::Write) => self.is_outdated = true,
+            State::Idle => {
+                for path in &self.expected {
+                    self.is_outdated |= !tokio::fs::try_exists(path).await.unwrap_or(false);
+                }
+            }
+            State::Written | State::Reloading => {}
+        }
+    }
+
+    fn read_templates(&mut self, report: &mut impl FnMut(usize, Event)) {
+        for file in &mut self.group.files {
+            let result = Template::read(&file.template_path).map(|template| file.template = template);
+            report(file.id, Event::TemplateRead(result));
+        }
+        self.is_outdated = true;
     }
 }

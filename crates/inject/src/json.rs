@@ -84,7 +84,8 @@ impl<'t> JsonObject<'t> {
     /// Fails if the value resembles an object but is invalid. A password that merely starts with `{` is plain text.
     pub fn detect(text: &'t str) -> Result<Option<Self>, JsonError> {
         let content = text.trim_start_matches('\u{feff}').trim();
-        let has_quoted_key = content.get(1..).is_some_and(|rest| rest.trim_start().starts_with(['"', '\'', '“']));
+        let first_key = content.get(1..).unwrap_or_default().trim_start().strip_prefix(['"', '\'', '“']);
+        let has_quoted_key = first_key.is_some_and(|rest| rest.ends_with('}') || rest.contains(['"', '\'', '”']));
         let resembles_object = content.contains(':') && (has_quoted_key || content.contains(char::is_whitespace));
         match Self::parse(text) {
             Ok(object) => Ok(Some(object)),
@@ -192,7 +193,7 @@ mod tests {
 
     #[test]
     fn broken_objects_are_not_mistaken_for_plain_text() {
-        for text in ["hunter2", "{x:9\"k}", "[1]", "\"a\"", "{SSHA}abc"] {
+        for text in ["hunter2", "{x:9\"k}", "[1]", "\"a\"", "{SSHA}abc", "{'k9:Zq"] {
             assert!(JsonObject::detect(text).unwrap().is_none(), "{text}");
         }
         for text in [r#"{"a":1,}"#, "{'a':1}", "{a: 1}", r#"{"a":1"#, r#"{"a":1,"a":2}"#, r#"{"a":1} x"#] {

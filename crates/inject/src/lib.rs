@@ -4,14 +4,18 @@
 //! and follows changes to the secrets. It does not print anything, and its errors never quote a value.
 
 mod changes;
+pub mod children;
 pub mod fetch;
 pub mod file;
 pub mod follow;
+pub mod group;
 pub mod json;
 mod reference;
+mod reload;
 mod template;
 pub mod variables;
 
 pub use crate::changes::Changes;
 pub use crate::reference::{Reference, SCHEME, Source, Version};
-pub use crate::template::{Rendered, Template};
+pub use crate::reload::Reload;
+pub use crate::template::{Rendered, Snapshot, Template};

@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 use std::fmt;
 
-use anyhow::{Context, bail, ensure};
+use anyhow::{Context, anyhow, bail, ensure};
 use client::SecretValue;
 use env_file::name;
 use zeroize::Zeroizing;
@@ -49,13 +49,15 @@ impl fmt::Debug for Variable {
     }
 }
 
-/// How variable names are derived from the names and keys of secrets. Check the results with [`check_derived`].
+/// How variable names are derived from the names and keys of secrets. Check the results with [`Naming::check`].
 #[derive(Clone, Debug, Default)]
 pub struct Naming {
     /// Text to put before each name.
     pub prefix: String,
     /// Whether to normalize keys that would otherwise be used as they are.
     pub upper: bool,
+    /// Names that may be derived although they control which code a program runs.
+    pub allowed: Vec<String>,
 }
 
 impl Naming {
@@ -80,7 +82,11 @@ impl Naming {
     }
 
     fn derive(&self, secret: &str, stem: &str, value: &SecretValue) -> anyhow::Result<Vec<Variable>> {
-        let object = JsonObject::detect(text(secret, value)?).with_context(|| format!("cannot read {secret}"))?;
+        let object = JsonObject::detect(text(secret, value)?).map_err(|error| {
+            anyhow!(
+                "cannot read {secret}: {error}. If it is plain text, pass it with `conclave run --env VAR={secret}`"
+            )
+        })?;
         let Some(object) = object else {
             let stem = if stem.is_empty() { secret.rsplit('/').next().unwrap_or(secret) } else { stem };
             let name = format!("{}{}", self.prefix, name::normalize(stem));
@@ -93,33 +99,34 @@ impl Naming {
         };
         object.fields().map(|(key, field)| Variable::from_field(name(key), secret, key, field)).collect()
     }
-}
 
-/// Checks variables whose names were chosen by whoever wrote the secrets.
-///
-/// # Errors
-/// Fails if a name is dangerous, invalid or repeated.
-pub fn check_derived(variables: &[Variable]) -> anyhow::Result<()> {
-    let dangerous = variables.iter().filter(|variable| name::is_dangerous(&variable.name));
-    let dangerous: Vec<String> =
-        dangerous.map(|it| format!("{} (from {})", it.name.escape_debug(), it.origin)).collect();
-    ensure!(
-        dangerous.is_empty(),
-        "refusing to set {}: such variables control which code a program runs. Rename them with --env-prefix",
-        dangerous.join(", ")
-    );
-    let mut origins = HashMap::new();
-    for Variable { name, origin, .. } in variables {
+    /// Checks variables whose names were chosen by whoever wrote the secrets.
+    ///
+    /// # Errors
+    /// Fails if a name is dangerous, invalid or repeated.
+    pub fn check(&self, variables: &[Variable]) -> anyhow::Result<()> {
+        let dangerous = variables.iter().filter(|it| name::is_dangerous(&it.name) && !self.allowed.contains(&it.name));
+        let dangerous: Vec<String> =
+            dangerous.map(|it| format!("{} (from {})", it.name.escape_debug(), it.origin)).collect();
         ensure!(
-            name::is_valid(name),
-            "{name:?} (from {origin}) is not a valid variable name: --upper replaces punctuation, and --env-prefix \
-             avoids a leading digit"
+            dangerous.is_empty(),
+            "refusing to set {}: such variables can control which code a program runs. If you trust everyone who can \
+             write the secret, pass --allow-variable NAME for each; otherwise rename all variables with --env-prefix",
+            dangerous.join(", ")
         );
-        if let Some(earlier) = origins.insert(name, origin) {
-            bail!("both {earlier} and {origin} would set the variable {name}");
+        let mut origins = HashMap::new();
+        for Variable { name, origin, .. } in variables {
+            ensure!(
+                name::is_valid(name),
+                "{name:?} (from {origin}) is not a valid variable name: --upper replaces punctuation, and --env-prefix \
+                 avoids a leading digit"
+            );
+            if let Some(earlier) = origins.insert(name, origin) {
+                bail!("both {earlier} and {origin} would set the variable {name}");
+            }
         }
+        Ok(())
     }
-    Ok(())
 }
 
 /// Returns a warning for each derived variable that lets the secret's writers redirect a program's connections.
@@ -147,7 +154,7 @@ mod tests {
     fn derive(naming: &Naming, path: &str, secrets: &[(&str, &str)]) -> Result<Vec<String>, String> {
         let values: Vec<SecretValue> = secrets.iter().map(|(_, value)| SecretValue::string(*value)).collect();
         let variables = naming.of_path(path, secrets.iter().map(|(name, _)| *name).zip(&values));
-        let variables = variables.and_then(|variables| check_derived(&variables).map(|()| variables));
+        let variables = variables.and_then(|variables| naming.check(&variables).map(|()| variables));
         let variables = variables.map_err(|error| format!("{error:#}"))?;
         Ok(variables.iter().map(|variable| format!("{}={}", variable.name, *variable.value)).collect())
     }
@@ -159,8 +166,15 @@ mod tests {
         assert_eq!(derive(&Naming::default(), "p/", &secrets).unwrap(), expected);
         assert_eq!(derive(&Naming::default(), "p/db", &secrets[1..]).unwrap()[0], "host=h");
         assert_eq!(derive(&Naming::default(), "p/api-key", &secrets[..1]).unwrap(), ["API_KEY=k"]);
-        let naming = Naming { prefix: "X_".to_owned(), upper: true };
+        let naming = Naming { prefix: "X_".to_owned(), upper: true, ..Naming::default() };
         assert_eq!(derive(&naming, "s", &[("s", r#"{"path":"p","a-b":""}"#)]).unwrap(), ["X_PATH=p", "X_A_B="]);
+    }
+
+    #[test]
+    fn only_the_allowed_dangerous_names_are_accepted() {
+        let naming = Naming { allowed: vec!["GIT_TOKEN".to_owned()], ..Naming::default() };
+        assert_eq!(derive(&naming, "s", &[("s", r#"{"GIT_TOKEN":"t"}"#)]).unwrap(), ["GIT_TOKEN=t"]);
+        assert!(derive(&naming, "s", &[("s", r#"{"GIT_SSH":"t"}"#)]).unwrap_err().contains("--allow-variable"));
     }
 
     #[test]

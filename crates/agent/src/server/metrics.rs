@@ -3,6 +3,7 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use crate::cache::Cache;
+use crate::readiness::Readiness;
 
 #[derive(Default)]
 pub(super) struct Metrics {
@@ -26,7 +27,7 @@ impl Counter {
 }
 
 impl Metrics {
-    pub(super) fn render(&self, cache: &Cache) -> String {
+    pub(super) fn render(&self, cache: &Cache, readiness: &Readiness) -> String {
         let stats = cache.stats();
         let metrics = [
             ("responses_total", "Successful reads", self.responses.value()),
@@ -37,6 +38,7 @@ impl Metrics {
             ("cache_entries", "Entries in the cache", stats.entries as u64),
             ("cache_stale_entries", "Entries that would be marked stale", stats.stale_entries as u64),
             ("cache_bytes", "Estimated size of the cache", stats.bytes as u64),
+            ("failing_files", "Files that cannot be rendered, written or reloaded", readiness.failing_files() as u64),
         ];
         let lines = metrics.map(|(name, help, value)| {
             let (name, kind) =

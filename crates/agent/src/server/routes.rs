@@ -162,7 +162,8 @@ impl Routes {
                 Ok(response(code, TEXT, status.to_string().into()))
             }
             Page::Metrics => {
-                Ok(response(StatusCode::OK, "text/plain; version=0.0.4", self.metrics.render(&self.cache).into()))
+                let metrics = self.metrics.render(&self.cache, &self.readiness);
+                Ok(response(StatusCode::OK, "text/plain; version=0.0.4", metrics.into()))
             }
             Page::Credentials => {
                 self.require_token(request, &[AUTHORIZATION.as_str()], slot)?;

@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use clap::{Args, ValueEnum};
 use client::Secret;
 use env_file::{Format, name};
-use inject::file::FileOptions;
+use inject::file::{FileOptions, Written};
 use inject::variables::{self, Naming, Variable};
 use inject::{Source, fetch};
 use serde_json::json;
@@ -28,6 +28,9 @@ pub(crate) struct ExportArgs {
     /// File format.
     #[arg(long, value_enum, default_value_t)]
     format: ExportFormat,
+    /// Quote the dotenv format for this reader only, which allows more values.
+    #[arg(long, value_enum)]
+    reader: Option<Reader>,
     /// Replace this file atomically, with mode 0600, instead of printing.
     #[arg(long, value_name = "FILE")]
     out: Option<PathBuf>,
@@ -53,15 +56,36 @@ enum ExportFormat {
     Docker,
 }
 
+#[derive(Clone, Copy, Debug, ValueEnum)]
+enum Reader {
+    /// Docker Compose.
+    Compose,
+    /// The dotenv package for Node.js.
+    Node,
+    /// python-dotenv.
+    Python,
+}
+
 pub(crate) fn run(args: &ExportArgs, output: Output) -> anyhow::Result<()> {
+    let dotenv = match args.reader {
+        None => Format::Dotenv,
+        Some(_) if args.format != ExportFormat::Dotenv => {
+            return Err(Usage("--reader applies only to --format dotenv".to_owned()).into());
+        }
+        Some(Reader::Compose) => Format::Compose,
+        Some(Reader::Node) => Format::Node,
+        Some(Reader::Python) => Format::Python,
+    };
     let is_terminal = args.out.is_none() && stdio::stdout_is_terminal();
     if is_terminal && !args.reveal {
         return Err(Usage("this would show secrets on the terminal: pass --out FILE or --reveal".to_owned()).into());
     }
     let secrets = block_on(async {
         let client = connect(&args.connection)?;
-        let names = fetch::list_path(&client, &args.path).await?;
-        fetch::read_all(&client, names.into_iter().map(Source::current).collect()).await
+        let listing = fetch::list_path(&client, &args.path).await?;
+        listing.ensure_not_empty(&args.path)?;
+        listing.warnings.iter().for_each(|message| warn(message));
+        fetch::read_all(&client, listing.names.into_iter().map(Source::current).collect()).await
     })?;
     let secrets: Vec<Secret> = secrets.into_values().collect();
     let naming = Naming::from(&args.naming);
@@ -69,12 +93,13 @@ pub(crate) fn run(args: &ExportArgs, output: Output) -> anyhow::Result<()> {
         ExportFormat::Json if !naming.upper && naming.prefix.is_empty() => as_json(&secrets),
         ExportFormat::Json => as_json_variables(args, &secrets),
         _ if output == Output::Json && args.out.is_none() => as_json_variables(args, &secrets),
-        ExportFormat::Dotenv => as_variables(args, &secrets, Format::Dotenv),
+        ExportFormat::Dotenv => as_variables(args, &secrets, dotenv),
         ExportFormat::Shell => as_variables(args, &secrets, Format::Shell),
         ExportFormat::Docker => as_variables(args, &secrets, Format::Docker),
     }?;
     let Some(path) = &args.out else { return print_document(&text) };
-    let is_changed = inject::file::replace(path, text.as_bytes(), FileOptions::default())?;
+    let Written { is_changed, warning } = inject::file::replace(path, text.as_bytes(), FileOptions::default())?;
+    warning.as_deref().into_iter().for_each(warn);
     let json = json!({ "Path": path.to_string_lossy(), "Changed": is_changed, "Count": secrets.len() });
     output.print_done(&json, &format!("{}: {}", path.display(), if is_changed { "written" } else { "unchanged" }), "")
 }
@@ -109,8 +134,9 @@ fn as_json_variables(args: &ExportArgs, secrets: &[Secret]) -> anyhow::Result<Ze
 
 fn to_variables(args: &ExportArgs, secrets: &[Secret]) -> anyhow::Result<Vec<Variable>> {
     let values = secrets.iter().map(|secret| (secret.name.as_str(), &secret.value));
-    let variables = Naming::from(&args.naming).of_path(&args.path, values)?;
-    variables::check_derived(&variables)?;
+    let naming = Naming::from(&args.naming);
+    let variables = naming.of_path(&args.path, values)?;
+    naming.check(&variables)?;
     variables::traffic_warnings(&variables).iter().for_each(|message| warn(message));
     Ok(variables)
 }
@@ -118,13 +144,22 @@ fn to_variables(args: &ExportArgs, secrets: &[Secret]) -> anyhow::Result<Vec<Var
 fn as_variables(args: &ExportArgs, secrets: &[Secret], format: Format) -> anyhow::Result<Zeroizing<String>> {
     let write = || -> anyhow::Result<_> {
         let variables = to_variables(args, secrets)?;
-        let special = variables.iter().find(|it| matches!(format, Format::Shell) && name::is_shell_parameter(&it.name));
+        let allowed = Naming::from(&args.naming).allowed;
+        let is_special = |name: &String| name::is_shell_parameter(name) && !allowed.contains(name);
+        let special = variables.iter().find(|it| matches!(format, Format::Shell) && is_special(&it.name));
         if let Some(Variable { name, origin, .. }) = special {
             anyhow::bail!(
-                "refusing to set {name} (from {origin}): assigning it can run code in zsh. Rename it with --env-prefix"
+                "refusing to set {name} (from {origin}): assigning it can run code in zsh. Pass --allow-variable \
+                 {name}, or rename all variables with --env-prefix"
             );
         }
         Ok(format.write(variables.iter().map(|variable| (variable.name.as_str(), variable.value.as_str())))?)
     };
-    write().map_err(|error| with_hint(error, "`--format json` can represent any text value".to_owned()))
+    let hint = match format {
+        Format::Dotenv => {
+            "`--reader compose`, `node` or `python` can represent more values, and `--format json` any text"
+        }
+        _ => "`--format json` can represent any text value",
+    };
+    write().map_err(|error| with_hint(error, hint.to_owned()))
 }

@@ -3,9 +3,11 @@
 use std::path::{Path, PathBuf};
 
 use clap::Args;
+use client::Client;
 use inject::file::{self, FileOptions};
-use inject::follow::{Event, Follower, RenderedFile, UpdateError};
-use inject::{Rendered, Template};
+use inject::follow::{self, Event};
+use inject::group::{FileGroup, RenderedFile};
+use inject::{Reload, Rendered, Snapshot, Template};
 use serde_json::json;
 use tokio::signal::unix::{SignalKind, signal};
 use types::report::Usage;
@@ -25,10 +27,10 @@ pub(crate) struct RenderArgs {
     /// Mode of the output file [default: 0600].
     #[arg(long, value_parser = file::parse_mode, requires = "out")]
     mode: Option<u32>,
-    /// Owner of the output file, by name or ID.
+    /// Owner of the output file, by name or ID [default: that of the existing file].
     #[arg(long, value_name = "USER", value_parser = file::user_id, requires = "out")]
     owner: Option<u32>,
-    /// Group of the output file, by name or ID.
+    /// Group of the output file, by name or ID [default: that of the existing file].
     #[arg(long, value_parser = file::group_id, requires = "out")]
     group: Option<u32>,
     /// Verify that the template renders and list the secrets that it reads, without writing anything.
@@ -42,24 +44,29 @@ pub(crate) struct RenderArgs {
 }
 
 pub(crate) fn run(args: &RenderArgs, output: Output) -> anyhow::Result<()> {
-    let template = Template::parse(&args.template.to_string_lossy(), &files::read_text(&args.template)?)?;
+    let template = Template::read(&args.template)?;
+    let reload = args.on_change.as_deref().map(Reload::shell).transpose()?;
     let original = args.template.canonicalize().ok();
     if original.is_some() && original == args.out.as_ref().and_then(|path| path.canonicalize().ok()) {
         return Err(Usage("--out would overwrite the template".to_owned()).into());
     }
     block_on(async {
         let client = connect(&args.connection)?;
+        let snapshot = Snapshot::new(&client);
         let Some(path) = args.out.as_ref().filter(|_| !args.check) else {
-            return print(&template.render(&client).await?, args.check, output);
+            return print(&template.render(&snapshot).await?, args.check, output);
         };
         let options = FileOptions { mode: args.mode.unwrap_or(0o600), owner: args.owner, group: args.group };
-        let file = RenderedFile { template, path: path.clone(), options, command: args.on_change.clone() };
-        let mut follower = Follower::new(client, file);
-        let is_changed = follower.write().await.map_err(UpdateError::into_inner)?;
-        let json = json!({ "Path": path.to_string_lossy(), "Changed": is_changed, "Secrets": follower.secrets() });
+        let file = RenderedFile { id: 0, template_path: args.template.clone(), template, path: path.clone(), options };
+        let mut group = FileGroup::new(file, reload);
+        let written = group.write(&snapshot).await.map_err(|failure| failure.error)?;
+        drop(snapshot);
+        written.iter().filter_map(|written| written.warning.as_deref()).for_each(warn);
+        let is_changed = written.iter().any(|written| written.is_changed);
+        let json = json!({ "Path": path.to_string_lossy(), "Changed": is_changed, "Secrets": group.secrets() });
         let sentence = format!("{}: {}", path.display(), if is_changed { "written" } else { "unchanged" });
         output.print_done(&json, &sentence, "")?;
-        if args.on_change.is_some() { follow(follower, path).await } else { Ok(()) }
+        if args.on_change.is_some() { keep_current(client, group, path).await } else { Ok(()) }
     })
 }
 
@@ -78,15 +85,21 @@ fn print(rendered: &Rendered, only_secrets: bool, output: Output) -> anyhow::Res
 }
 
 /// Keeps the file up to date until SIGINT or SIGTERM.
-async fn follow(follower: Follower, path: &Path) -> anyhow::Result<()> {
-    let report = |event: Event| match event {
-        Event::Rendered { is_changed: true } => note(&format!("{}: written", path.display())),
-        Event::Rendered { is_changed: false } => {}
-        Event::Failed(error) => warn(&stdio::escape(&format!("{:#}; retrying", error.into_inner()))),
+async fn keep_current(client: Client, group: FileGroup, path: &Path) -> anyhow::Result<()> {
+    let report = |_, event: Event| match event {
+        Event::Written(written) if written.is_changed => {
+            note(&format!("{}: written", path.display()));
+            written.warning.as_deref().into_iter().for_each(warn);
+        }
+        Event::Failed(_, error) => warn(&stdio::escape(&format!("{error:#}; retrying"))),
+        Event::TemplateRead(Err(error)) => {
+            warn(&stdio::escape(&format!("{error:#}; the previous template stays in use")));
+        }
+        Event::Written(_) | Event::Delivered | Event::TemplateRead(Ok(())) => {}
     };
     let (mut interrupt, mut terminate) = (signal(SignalKind::interrupt())?, signal(SignalKind::terminate())?);
     tokio::select! {
-        _ = Box::pin(follower.run(report)) => {}
+        _ = Box::pin(follow::follow(client, vec![group], signal(SignalKind::hangup())?, report)) => {}
         _ = interrupt.recv() => {}
         _ = terminate.recv() => {}
     }

@@ -76,6 +76,9 @@ fn strict(
     move |state, arguments| {
         let mut arguments = arguments.into_values();
         ensure_defined(&arguments, input)?;
+        if let (Input::Complete, [elements, .., options]) = (input, &arguments[..]) {
+            ensure_attribute(elements, options)?;
+        }
         if let (Input::Text, [first, ..]) = (input, &mut arguments[..])
             && first.kind() != ValueKind::String
         {
@@ -97,6 +100,23 @@ fn ensure_defined(arguments: &[Value], input: Input) -> Result<(), Error> {
             _ => {}
         }
         budget = budget.checked_sub(pending.len() - before).ok_or(ErrorKind::OutOfFuel)?;
+    }
+    Ok(())
+}
+
+/// Checks that every element has the attribute that the options of a filter such as `sort` or `unique` name.
+fn ensure_attribute(elements: &Value, options: &Value) -> Result<(), Error> {
+    if !options.is_kwargs() || !options.get_attr("default")?.is_undefined() {
+        return Ok(());
+    }
+    let attribute = options.get_attr("attribute")?;
+    let step = |value: Value, key: &str| value.get_item(&key.parse::<i64>().map_or_else(|_| key.into(), Value::from));
+    for path in attribute.as_str().into_iter().flat_map(|paths| paths.split(',')) {
+        for element in elements.try_iter()? {
+            if path.trim().split('.').try_fold(element, step)?.is_undefined() {
+                return Err(ErrorKind::UndefinedError.into());
+            }
+        }
     }
     Ok(())
 }

@@ -9,6 +9,7 @@ mod value;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
+use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use anyhow::{Context, anyhow, ensure};
@@ -56,6 +57,32 @@ impl fmt::Debug for Rendered {
     }
 }
 
+/// Reads secrets for several templates. Each secret keeps the value that was read first, so that a certificate and its
+/// key come from the same version even if they are in different files.
+#[derive(Clone, Debug)]
+pub struct Snapshot {
+    client: Client,
+    values: Arc<Mutex<BTreeMap<Source, SecretValue>>>,
+}
+
+impl Snapshot {
+    pub fn new(client: &Client) -> Self {
+        Self { client: client.clone(), values: Arc::default() }
+    }
+
+    async fn read(&self, source: &Source) -> anyhow::Result<SecretValue> {
+        if let Some(value) = lock(&self.values).get(source) {
+            return Ok(copy(value));
+        }
+        let value = fetch::read(&self.client, source).await?.value;
+        Ok(copy(lock(&self.values).entry(source.clone()).or_insert(value)))
+    }
+}
+
+fn copy(value: &SecretValue) -> SecretValue {
+    value.expose_str().map_or_else(|| SecretValue::binary(value.expose_bytes()), SecretValue::string)
+}
+
 /// The state of one rendering.
 #[derive(Default)]
 struct Reads {
@@ -69,6 +96,11 @@ struct Reads {
 type MissingKey = Arc<Mutex<Option<(String, String)>>>;
 
 impl Template {
+    /// Reads a template from a file and checks its syntax.
+    pub fn read(path: &Path) -> anyhow::Result<Self> {
+        Self::parse(&path.to_string_lossy(), &files::read_text(path)?)
+    }
+
     /// Checks a template's syntax. `name` identifies it in errors.
     pub fn parse(name: &str, text: &str) -> anyhow::Result<Self> {
         let template = Self { name: name.to_owned(), text: text.into() };
@@ -82,9 +114,9 @@ impl Template {
     }
 
     /// Renders the template with secrets from the cluster.
-    pub async fn render(&self, client: &Client) -> anyhow::Result<Rendered> {
-        let (template, client, runtime) = (self.clone(), client.clone(), Handle::current());
-        let read = move |source: &Source| Ok(runtime.block_on(fetch::read(&client, source))?.value);
+    pub async fn render(&self, snapshot: &Snapshot) -> anyhow::Result<Rendered> {
+        let (template, snapshot, runtime) = (self.clone(), snapshot.clone(), Handle::current());
+        let read = move |source: &Source| runtime.block_on(snapshot.read(source));
         tokio::task::spawn_blocking(move || template.render_with(read)).await?
     }
 

@@ -23,6 +23,16 @@ fn render(text: &str) -> Result<String, String> {
 }
 
 #[test]
+fn attribute_option_must_name_an_existing_key() {
+    for filter in ["sort", "unique", "groupby"] {
+        let template =
+            |key| format!("{{{{ [{{'a': 1}}, {{'a': 2}}] | {filter}(attribute='{key}') | list | length }}}}");
+        assert_eq!(render(&template("a")).unwrap(), "2");
+        assert!(render(&template("b")).unwrap_err().contains("undefined"), "{filter}");
+    }
+}
+
+#[test]
 fn values_print_as_stored_or_quoted() {
     for (expression, expected) in [
         ("db", DB),
