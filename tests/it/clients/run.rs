@@ -1,12 +1,13 @@
 //! Tests `conclave run`, `render` and `export`: programs get exactly the stored values, or nothing is started or written.
 
 use std::fs;
-use std::os::unix::fs::MetadataExt;
+use std::os::unix::fs::{MetadataExt, PermissionsExt};
+use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
-use std::process::Child;
+use std::process::{Child, Stdio};
 use std::time::Instant;
 
-use rustix::process::Signal;
+use rustix::process::{Pid, Signal, kill_process_group};
 use serde_json::json;
 use testkit::process::{is_alive, signal};
 use testkit::{Cluster, Program, WAIT_TIMEOUT, until};
@@ -25,7 +26,7 @@ pub(super) fn write(cluster: &Cluster, line: &str, value: &str) {
     conclave(cluster, line).stdin(value).run().unwrap().success().unwrap();
 }
 
-fn shell(cluster: &Cluster, options: &str, script: &str) -> Program {
+pub(super) fn shell(cluster: &Cluster, options: &str, script: &str) -> Program {
     conclave(cluster, &format!("run {options} -- sh -c")).args([script])
 }
 
@@ -47,7 +48,7 @@ fn reader(cluster: &Cluster) -> Vec<(&'static str, String)> {
 }
 
 /// Waits for a line that starts with `first`, and returns the process IDs that follow.
-fn wait_for_line(path: &Path, first: &str) -> Vec<u32> {
+pub(super) fn wait_for_line(path: &Path, first: &str) -> Vec<u32> {
     let find = || {
         let text = fs::read_to_string(path).unwrap_or_default();
         let rest = text.lines().find_map(|line| line.strip_prefix(first));
@@ -56,26 +57,32 @@ fn wait_for_line(path: &Path, first: &str) -> Vec<u32> {
     until(&format!("{first:?} in {}", path.display()), WAIT_TIMEOUT, find).unwrap()
 }
 
-/// A background `conclave` process, whose service is stopped on drop.
-struct Background {
-    child: Child,
-    log: PathBuf,
+/// A background `conclave` process, whose process group is killed on drop.
+pub(super) struct Background {
+    pub(super) child: Child,
+    pub(super) log: PathBuf,
     stderr: PathBuf,
 }
 
 impl Background {
-    fn start(cluster: &Cluster, name: &str, program: &Program) -> Self {
+    pub(super) fn start(cluster: &Cluster, name: &str, program: &Program) -> Self {
         let (log, stderr) = (cluster.dir().join(name), cluster.dir().join(format!("{name}.stderr")));
-        let child =
-            program.command().stdin(std::process::Stdio::null()).stderr(fs::File::create(&stderr).unwrap()).spawn();
+        let mut command = program.command();
+        // As in a shell with job control. The kernel does not suspend an orphaned process group.
+        let child = command.process_group(0).stdin(Stdio::null()).stderr(fs::File::create(&stderr).unwrap()).spawn();
         Self { child: child.unwrap(), log, stderr }
     }
 
-    fn service(cluster: &Cluster, name: &str, options: &str, variables: &[(&str, String)]) -> Self {
+    pub(super) fn service(cluster: &Cluster, name: &str, options: &str, variables: &[(&str, String)]) -> Self {
         Self::start(cluster, name, &shell(cluster, options, SERVICE).args([name]).envs(variables.iter().cloned()))
     }
 
-    fn terminate(&mut self) -> Option<i32> {
+    pub(super) fn wait_for_warning(&self, text: &str) {
+        let is_warned = || Ok(fs::read_to_string(&self.stderr)?.contains(text).then_some(()));
+        until(&format!("the warning {text:?}"), WAIT_TIMEOUT, is_warned).unwrap();
+    }
+
+    pub(super) fn terminate(&mut self) -> Option<i32> {
         signal(self.child.id(), Signal::TERM);
         self.child.wait().unwrap().code()
     }
@@ -83,9 +90,8 @@ impl Background {
 
 impl Drop for Background {
     fn drop(&mut self) {
-        if matches!(self.child.try_wait(), Ok(None)) {
-            self.terminate();
-        }
+        let _gone = kill_process_group(Pid::from_child(&self.child), Signal::KILL);
+        let _reaped = self.child.wait();
     }
 }
 
@@ -112,6 +118,10 @@ fn run_becomes_the_program_or_starts_nothing() {
     let printed = shell(&cluster, "--path app --only", "echo $DB_PASSWORD $N_7 $CONCLAVE_CA").run().unwrap();
     assert_eq!(printed.success().unwrap(), "hunter2 v7\n");
 
+    let uname = cluster.dir().join("bin/uname");
+    fs::create_dir_all(uname.parent().unwrap()).unwrap();
+    fs::write(&uname, "#!/bin/sh\necho from PATH").unwrap();
+    fs::set_permissions(uname, fs::Permissions::from_mode(0o755)).unwrap();
     for options in ["--secret app/db", "--secret app/db --on-change restart"] {
         // At a scale of 64, this covers every exit code.
         for code in (0..testkit::scaled(4)).map(|round| round * 255 % 256) {
@@ -119,6 +129,15 @@ fn run_becomes_the_program_or_starts_nothing() {
             assert_eq!(done.code.unwrap().to_string(), code.to_string());
         }
         assert_eq!(Terminal::start(&shell(&cluster, options, "test -t 0 && test -t 1")).wait_for_exit().0, Some(0));
+        let path = format!("{}/bin:{}", cluster.dir().display(), std::env::var("PATH").unwrap());
+        let own_uname = conclave(&cluster, &format!("run {options} --only -- uname")).envs([("PATH", path)]);
+        assert_eq!(own_uname.run().unwrap().success().unwrap(), "from PATH\n");
+        let only = conclave(&cluster, &format!("run {options} --only -- env")).run().unwrap();
+        assert_eq!(only.success().unwrap(), "password=hunter2\nrate=1.10\n");
+        // The loader complains once for each program that it starts with this variable.
+        let preload = conclave(&cluster, &format!("run {options} --env LD_PRELOAD=app/n/1 -- env")).run().unwrap();
+        assert_eq!(preload.stderr.matches("LD_PRELOAD").count(), 1, "{preload:?}");
+        assert_eq!(preload.stdout.matches("hunter2").count(), 1, "{preload:?}");
         let limits = "ulimit -Sn; ulimit -Hc";
         let direct = cluster.program("sh").args(["-c", limits]).run().unwrap();
         assert_eq!(shell(&cluster, options, limits).run().unwrap().stdout, direct.stdout);
@@ -164,7 +183,7 @@ fn on_change_follows_secrets_through_an_outage() {
     let first = [&watching, &polling, &exit, &hup, &render].map(|service| wait_for_line(&service.log, "one"));
 
     cluster.kill_9(&[1]).unwrap();
-    wait_for_warning(&watching);
+    watching.wait_for_warning("keeps running");
     assert!(first.concat().into_iter().all(is_alive));
     cluster.restart(1).unwrap();
     write(&cluster, "secret put app/db", r#"{"password":"two"}"#);
@@ -229,11 +248,6 @@ fn run_overhead_with_ten_secrets() {
     println!(
         "`run` with ten secrets adds {median:.1?} (median) and {p95:.1?} (p95), over {ROUNDS} runs on three nodes"
     );
-}
-
-fn wait_for_warning(service: &Background) {
-    let is_warned = || Ok(fs::read_to_string(&service.stderr)?.contains("keeps running").then_some(()));
-    until("a warning about the outage", WAIT_TIMEOUT, is_warned).unwrap();
 }
 
 #[ignore = "needs `cargo xtask test`"]
@@ -302,5 +316,6 @@ fn keys_cannot_run_code_or_silently_redirect_traffic() {
             assert_eq!(output.stderr.split(':').next(), Some(expected), "{line}: {}", output.stderr);
             assert_eq!(output.stdout.contains("touch ran"), expected != "error", "{line}");
         }
+        write(&cluster, &format!("export {key} --format shell --allow-variable {key}"), "");
     }
 }

@@ -47,6 +47,10 @@ impl Terminal {
         Self { keyboard, line, screen, program }
     }
 
+    pub(crate) fn pid(&self) -> u32 {
+        self.program.id()
+    }
+
     /// Returns all output so far.
     pub(crate) fn screen(&self) -> String {
         self.screen.lock().unwrap().clone()

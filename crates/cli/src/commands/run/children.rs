@@ -3,74 +3,105 @@
 //! The program stays in the supervisor's process group, so terminal access and job control work as usual. The
 //! supervisor is a subreaper: descendants whose parent exits become its children, and it stops them too.
 
-use std::ffi::OsString;
 use std::fs;
-use std::process::{Command, ExitCode};
 
 use anyhow::Context;
 use rustix::process::{self, Pid, Signal, WaitOptions};
 
 use super::environment::Environment;
-use super::{NOT_STARTED, RunArgs, exec, set_environment};
-use crate::output::Output;
+use super::signals::{JOB_CONTROL, Received};
+use super::{RunArgs, launch};
 
-/// The internal option in `conclave run --supervised-by PID COMMAND...`.
-const SUPERVISED_BY: &str = "--supervised-by";
 /// By shell convention, a process killed by a signal exits with this value plus the signal number.
 const SIGNAL_EXIT_BASE: i32 = 128;
 
-/// If a supervisor started this process, replaces it with the program. Returns an exit code if that fails.
-///
-/// This intermediate step makes the kernel kill the program when the supervisor dies. Requesting that between `fork`
-/// and `exec` would need unsafe code.
-pub(crate) fn exec_if_supervised() -> Option<ExitCode> {
-    let words: Vec<OsString> = std::env::args_os().collect();
-    let [_, run, option, supervisor, command @ ..] = words.as_slice() else { return None };
-    if run != "run" || option != SUPERVISED_BY {
-        return None;
-    }
-    let is_tied = process::set_parent_process_death_signal(Some(Signal::KILL)).is_ok()
-        && *supervisor == *Pid::as_raw(process::getppid()).to_string();
-    Some(if is_tied { exec(command, Output::default(), |_| {}) } else { ExitCode::from(NOT_STARTED) })
-}
-
 pub(super) struct Children {
     /// The program, until it is reaped.
-    program: Option<Pid>,
+    program: Option<Program>,
+    /// The ID of the program that exited last. A signal that it sent can arrive after it has been reaped.
+    previous: Option<Pid>,
     /// Children from before this process became `conclave`, such as a shell's background jobs.
     inherited: Vec<Pid>,
+}
+
+struct Program {
+    pid: Pid,
+    /// The job control signal that the supervisor last received.
+    suspend_request: Option<Signal>,
+    /// The number of the signal that has suspended the program.
+    suspended_by: Option<i32>,
 }
 
 impl Children {
     pub(super) fn new() -> anyhow::Result<Self> {
         process::set_child_subreaper(Some(process::getpid())).context("cannot become a subreaper")?;
-        Ok(Self { program: None, inherited: own_children() })
+        Ok(Self { program: None, previous: None, inherited: own_children() })
     }
 
     /// Starts the program. Call this on the main thread: the program is killed when the calling thread exits.
     pub(super) fn start(&mut self, args: &RunArgs, environment: &Environment) -> anyhow::Result<()> {
-        let mut command = Command::new("/proc/self/exe");
-        command.args(["run", SUPERVISED_BY, &std::process::id().to_string()]).args(&args.command);
-        set_environment(&mut command, environment, args.only);
-        self.program = Some(Pid::from_child(&command.spawn().context("cannot start the program")?));
+        let child = launch::supervised(args, environment).spawn().context("cannot start the program")?;
+        self.program = Some(Program { pid: Pid::from_child(&child), suspend_request: None, suspended_by: None });
         Ok(())
     }
 
     pub(super) fn signal_program(&self, signal: Signal) {
-        if let Some(program) = self.program {
-            send(program, signal);
+        if let Some(program) = &self.program {
+            send(program.pid, signal);
         }
     }
 
+    /// Passes on a signal, unless the program already has it. Returns whether it came from outside the program.
+    pub(super) fn forward(&mut self, received: Received) -> bool {
+        let Received { signal, sender, is_from_terminal } = received;
+        if signal == Signal::CHILD || sender.is_some() && sender == self.previous {
+            return false;
+        }
+        let Some(program) = &mut self.program else { return true };
+        if JOB_CONTROL.contains(&signal) || signal == Signal::CONT {
+            program.suspend_request = Some(signal).filter(|signal| *signal != Signal::CONT);
+        }
+        // The program has signalled its own process group, as in `trap 'kill 0' TERM`.
+        if sender == Some(program.pid) {
+            return false;
+        }
+        // Programs such as `timeout` start a process group of their own, which the terminal does not know.
+        match process::getpgid(Some(program.pid)) {
+            Ok(group) if group == program.pid && (is_from_terminal || signal == Signal::CONT) => {
+                let _gone = process::kill_process_group(group, signal);
+            }
+            // Many programs abort on a second Ctrl-C.
+            Ok(group) if group == process::getpgrp() && is_from_terminal => {}
+            _ => {
+                send(program.pid, signal);
+            }
+        }
+        true
+    }
+
     /// Reaps all children that have exited. Returns the program's exit code if it is one of them.
+    ///
+    /// If a job control signal has suspended the program, this also suspends the supervisor, which is the process that
+    /// the shell waits for.
     pub(super) fn reap(&mut self) -> Option<u8> {
         let mut code = None;
-        while let Ok(Some((pid, status))) = process::wait(WaitOptions::NOHANG) {
-            self.inherited.retain(|inherited| *inherited != pid);
-            if self.program.take_if(|program| *program == pid).is_some() {
+        while let Some((pid, status)) = inject::children::next_status(WaitOptions::UNTRACED | WaitOptions::CONTINUED) {
+            let program = self.program.as_mut().filter(|program| program.pid == pid);
+            if status.stopped() || status.continued() {
+                if let Some(program) = program {
+                    program.suspended_by = status.stopping_signal();
+                }
+            } else if program.is_some() {
                 let status = status.exit_status().or(status.terminating_signal().map(|it| SIGNAL_EXIT_BASE + it));
                 code = Some(status.and_then(|status| u8::try_from(status).ok()).unwrap_or(u8::MAX));
+                (self.program, self.previous) = (None, Some(pid));
+            } else {
+                self.inherited.retain(|inherited| *inherited != pid);
             }
+        }
+        if let Some(program) = self.program.as_mut().filter(|program| program.is_suspended_on_request()) {
+            (program.suspend_request, program.suspended_by) = (None, None);
+            send(process::getpid(), Signal::STOP);
         }
         code
     }
@@ -78,6 +109,16 @@ impl Children {
     /// Returns the children that came from the program. Their IDs cannot be reused until they are reaped.
     pub(super) fn remaining(&self) -> Vec<Pid> {
         own_children().into_iter().filter(|pid| !self.inherited.contains(pid)).collect()
+    }
+}
+
+impl Program {
+    /// Returns false if someone else has suspended the program, because they would not resume the supervisor.
+    fn is_suspended_on_request(&self) -> bool {
+        // A program that restores the terminal first may suspend itself with SIGSTOP.
+        self.suspend_request.zip(self.suspended_by).is_some_and(|(request, cause)| {
+            cause == request.as_raw() || request == Signal::TSTP && cause == Signal::STOP.as_raw()
+        })
     }
 }
 

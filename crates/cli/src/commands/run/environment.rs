@@ -28,10 +28,12 @@ enum Assignment {
 }
 
 /// The resolved variables.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(super) struct Environment {
     pub(super) variables: BTreeMap<String, Zeroizing<String>>,
     pub(super) warnings: Vec<String>,
+    /// The variables of each path and then of each secret, before later ones override earlier ones.
+    derived: Vec<Vec<Variable>>,
 }
 
 impl Plan {
@@ -57,10 +59,17 @@ impl Plan {
     }
 
     /// Reads all secrets and builds the variables. Fails if any of them is missing or unusable.
-    pub(super) async fn resolve(&self, client: &Client) -> anyhow::Result<Environment> {
-        let mut listed = Vec::new();
+    ///
+    /// A variable of `previous` whose secret or key has disappeared from a path or a secret keeps its value.
+    pub(super) async fn resolve(&self, client: &Client, previous: Option<&Environment>) -> anyhow::Result<Environment> {
+        let (mut listed, mut warnings) = (Vec::new(), Vec::new());
         for path in &self.paths {
-            listed.push(fetch::list_path(client, path).await?);
+            let listing = fetch::list_path(client, path).await?;
+            if previous.is_none() {
+                listing.ensure_not_empty(path)?;
+            }
+            warnings.extend(listing.warnings);
+            listed.push(listing.names);
         }
         let sources = listed.iter().flatten().map(Source::current).chain(self.named_sources().cloned());
         let secrets = fetch::read_all(client, sources.collect()).await?;
@@ -73,13 +82,18 @@ impl Plan {
         for source in &self.secrets {
             derived.push(self.naming.of_secret(&secrets[source].name, &secrets[source].value)?);
         }
+        for (group, old) in derived.iter_mut().zip(previous.iter().flat_map(|previous| &previous.derived)) {
+            warnings.extend(keep_missing(group, old));
+        }
         let named = self.assignments.iter().map(|assignment| match assignment {
             Assignment::Literal(variable) => Ok(variable.clone()),
             Assignment::Secret(name, Reference { source, key }) => {
                 Variable::named(name, &source.secret_id, &secrets[source].value, key.as_deref())
             }
         });
-        merge(derived, named.collect::<anyhow::Result<_>>()?)
+        let mut environment = merge(&self.naming, derived, named.collect::<anyhow::Result<_>>()?)?;
+        environment.warnings.extend(warnings);
+        Ok(environment)
     }
 
     fn named_sources(&self) -> impl Iterator<Item = &Source> {
@@ -91,16 +105,29 @@ impl Plan {
     }
 }
 
+/// Adds the variables of `old` that `group` lacks, and returns a warning for each. Without them, the program would
+/// fail, or silently use a default or the value of an earlier source.
+fn keep_missing(group: &mut Vec<Variable>, old: &[Variable]) -> Vec<String> {
+    let names: BTreeSet<&String> = group.iter().map(|variable| &variable.name).collect();
+    let missing: Vec<Variable> = old.iter().filter(|variable| !names.contains(&variable.name)).cloned().collect();
+    let warning = |Variable { name, origin, .. }: &Variable| {
+        format!("{origin} no longer exists; {name} keeps its last value until `conclave run` is started again")
+    };
+    let warnings = missing.iter().map(warning).collect();
+    group.extend(missing);
+    warnings
+}
+
 /// Combines groups of variables with derived names and the variables that the user named. Later ones win.
-fn merge(mut derived: Vec<Vec<Variable>>, named: Vec<Variable>) -> anyhow::Result<Environment> {
+fn merge(naming: &Naming, mut derived: Vec<Vec<Variable>>, named: Vec<Variable>) -> anyhow::Result<Environment> {
     let explicit: BTreeSet<&String> = named.iter().map(|variable| &variable.name).collect();
     for group in &mut derived {
         // A dangerous key is harmless if the user's own assignment replaces it.
         group.retain(|variable| !(name::is_dangerous(&variable.name) && explicit.contains(&variable.name)));
-        variables::check_derived(group)?;
+        naming.check(group)?;
     }
     let warnings = variables::traffic_warnings(derived.iter().flatten().filter(|it| !explicit.contains(&it.name)));
-    let mut environment = Environment { warnings, ..Environment::default() };
+    let mut environment = Environment { warnings, derived: derived.clone(), ..Environment::default() };
     let mut origins = BTreeMap::new();
     for Variable { name, value, origin } in derived.into_iter().flatten().chain(named) {
         if let Some(earlier) = origins.insert(name.clone(), origin.clone()).filter(|earlier| *earlier != origin) {
@@ -159,7 +186,7 @@ mod tests {
     #[test]
     fn later_sources_override_earlier_ones_with_a_warning() {
         let derived = vec![vec![variable("A", "first")], vec![variable("A", "second")]];
-        let environment = merge(derived, vec![variable("A", "named")]).unwrap();
+        let environment = merge(&Naming::default(), derived, vec![variable("A", "named")]).unwrap();
         assert_eq!(*environment.variables["A"], "named");
         assert_eq!(environment.warnings.len(), 2);
     }
@@ -167,7 +194,10 @@ mod tests {
     #[test]
     fn only_the_user_can_set_a_dangerous_variable() {
         let derived = || vec![vec![variable("PATH", "secret")]];
-        assert!(merge(derived(), vec![variable("A", "named")]).is_err());
-        assert_eq!(*merge(derived(), vec![variable("PATH", "named")]).unwrap().variables["PATH"], "named");
+        assert!(merge(&Naming::default(), derived(), vec![variable("A", "named")]).is_err());
+        assert_eq!(
+            *merge(&Naming::default(), derived(), vec![variable("PATH", "named")]).unwrap().variables["PATH"],
+            "named"
+        );
     }
 }

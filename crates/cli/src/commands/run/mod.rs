@@ -2,13 +2,14 @@
 
 mod children;
 mod environment;
+mod launch;
+mod signals;
 mod supervisor;
 
 use std::ffi::OsString;
-use std::io;
-use std::os::unix::process::CommandExt;
 use std::path::PathBuf;
-use std::process::{Command, ExitCode};
+use std::process::ExitCode;
+use std::time::Duration;
 
 use anyhow::Context;
 use clap::{ArgGroup, Args, ValueEnum};
@@ -16,12 +17,13 @@ use inject::Reference;
 use inject::variables::Naming;
 use rustix::process::{DumpableBehavior, set_dumpable_behavior};
 
-pub(crate) use self::children::exec_if_supervised;
-use self::environment::{Environment, Plan};
+use self::environment::Plan;
+pub(crate) use self::launch::exec_if_supervised;
 use super::{block_on, connect};
 use crate::connection::Connection;
 use crate::error;
 use crate::output::{Output, warn};
+use crate::parser::values::parse_duration;
 
 /// Exit codes for failures before the program starts, as used by `env` and `docker run`.
 const NOT_STARTED: u8 = 125;
@@ -51,6 +53,12 @@ pub(crate) struct RunArgs {
     /// Keep running as the program's parent, and act when a variable changes.
     #[arg(long, value_enum, value_name = "ACTION", ignore_case = true)]
     on_change: Option<OnChange>,
+    /// Wait a random time up to this long, such as 30s, before acting on a change, so that instances restart in turn.
+    #[arg(long, value_name = "DURATION", value_parser = parse_duration, requires = "on_change")]
+    restart_delay: Option<Duration>,
+    /// Time between SIGTERM and SIGKILL when the program is stopped after a change [default: 10s].
+    #[arg(long, value_name = "DURATION", value_parser = parse_duration, requires = "on_change")]
+    grace_period: Option<Duration>,
     /// Program to run, and its arguments.
     #[arg(last = true, required = true, value_name = "COMMAND")]
     command: Vec<OsString>,
@@ -67,11 +75,14 @@ pub(crate) struct NamingArgs {
     /// Convert keys to upper case, and replace their punctuation with underscores.
     #[arg(long)]
     upper: bool,
+    /// Let a secret set this variable although it can control which code a program runs (repeatable).
+    #[arg(long = "allow-variable", value_name = "NAME")]
+    allowed: Vec<String>,
 }
 
 impl From<&NamingArgs> for Naming {
     fn from(args: &NamingArgs) -> Self {
-        Self { prefix: args.env_prefix.clone().unwrap_or_default(), upper: args.upper }
+        Self { prefix: args.env_prefix.clone().unwrap_or_default(), upper: args.upper, allowed: args.allowed.clone() }
     }
 }
 
@@ -104,30 +115,13 @@ fn start(args: &RunArgs, output: Output) -> anyhow::Result<ExitCode> {
     let plan = Plan::new(args)?;
     block_on(async {
         let client = connect(&args.connection)?;
-        let environment = plan.resolve(&client).await?;
+        let environment = plan.resolve(&client, None).await?;
         environment.warnings.iter().for_each(|message| warn(message));
         let Some(action) = args.on_change else {
-            return Ok(exec(&args.command, output, |command| set_environment(command, &environment, args.only)));
+            return Ok(launch::exec(args, &environment, output));
         };
         Box::pin(supervisor::supervise(args, action, &client, &plan, environment)).await
     })
-}
-
-fn set_environment(command: &mut Command, environment: &Environment, only: bool) {
-    if only {
-        command.env_clear();
-    }
-    command.envs(environment.variables.iter().map(|(name, value)| (name, value.as_str())));
-}
-
-/// Replaces this process with a program. Returns only on failure.
-fn exec(words: &[OsString], output: Output, configure: impl FnOnce(&mut Command)) -> ExitCode {
-    let Some((program, arguments)) = words.split_first() else { return ExitCode::from(NOT_STARTED) };
-    let mut command = Command::new(program);
-    configure(command.args(arguments));
-    let error = command.exec();
-    let code = if error.kind() == io::ErrorKind::NotFound { NOT_FOUND } else { NOT_EXECUTABLE };
-    fail(&anyhow::Error::from(error).context(format!("cannot run {}", program.display())), output, code)
 }
 
 /// Reports an error with an exit code that cannot be mistaken for an ordinary one of the program.
