@@ -8,14 +8,17 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use lettre::message::header::{ContentTransferEncoding, ContentType, HeaderName, HeaderValue};
 use lettre::message::{Mailbox, SinglePart};
-use lettre::transport::smtp::authentication::Credentials;
-use lettre::transport::smtp::client::{Certificate, CertificateStore, Tls, TlsParameters};
+use lettre::transport::smtp::Error as SmtpError;
+use lettre::transport::smtp::authentication::{Credentials, DEFAULT_MECHANISMS};
+use lettre::transport::smtp::client::AsyncSmtpConnection;
 use lettre::transport::smtp::extension::ClientId;
-use lettre::{Address, AsyncSmtpTransport, AsyncTransport, Message, Tokio1Executor};
+use lettre::{Address, Message};
+use net::Trust;
 use state::Notice;
 use types::Plaintext;
 
 use super::receivers::{Failure, SEND_TIMEOUT};
+use super::smtp_connection::{ConnectError, Relay};
 
 /// Bytes of text per encoded word, chosen to keep lines within RFC 2047's limit of 76 characters.
 const ENCODED_WORD_BYTES: usize = 39;
@@ -53,7 +56,8 @@ pub enum MailTls {
 }
 
 pub(super) struct Mailer {
-    transport: AsyncSmtpTransport<Tokio1Executor>,
+    relay: Relay,
+    credentials: Option<Credentials>,
     from: Address,
     domains: Vec<String>,
 }
@@ -62,32 +66,18 @@ impl Mailer {
     pub(super) fn new(server: MailServer) -> Result<Self, String> {
         let MailServer { host, port, tls, authorities, login, from, domains, ehlo_name } = server;
         // The parser's error can quote the file, which may also hold a private key.
-        let authorities = authorities.map(|pem| Certificate::from_pem(pem.as_bytes())).transpose();
-        let authorities = authorities.map_err(|_| "ca: the file is not in PEM format")?;
-        let parameters = || {
-            let mut builder = TlsParameters::builder(host.clone());
-            if let Some(authorities) = authorities {
-                builder = builder.certificate_store(CertificateStore::None).add_root_certificate(authorities);
-            }
-            builder.build()
-        };
-        let tls = match tls {
-            MailTls::StartTls => parameters().map(Tls::Required),
-            MailTls::Tls => parameters().map(Tls::Wrapper),
-            MailTls::None => Ok(Tls::None),
-        };
-        let tls = tls.map_err(|error| format!("ca: {error}"))?;
-        let mut builder = AsyncSmtpTransport::<Tokio1Executor>::builder_dangerous(host).port(port).tls(tls);
-        if let Some((user, password)) = login {
-            let password = String::from_utf8_lossy(password.expose_secret()).into_owned();
-            builder = builder.credentials(Credentials::new(user, password));
+        if authorities.as_deref().is_some_and(|pem| Trust::Authorities(pem).client_config(None).is_err()) {
+            return Err("ca: the file does not contain valid certificates in PEM format".to_owned());
         }
+        let credentials = login.map(|(user, password)| {
+            Credentials::new(user, String::from_utf8_lossy(password.expose_secret()).into_owned())
+        });
         let from: Address = from.parse().map_err(|_| "from: expected an email address such as conclave@example.com")?;
-        let greeting = match ehlo_name {
+        let ehlo_name = match ehlo_name {
             Some(name) => client_id(&name).ok_or("ehlo_name: expected a host name or an IP address")?,
             None => default_client_id(std::fs::read_to_string("/proc/sys/kernel/hostname").ok().as_deref(), &from),
         };
-        Ok(Self { transport: builder.hello_name(greeting).build(), from, domains })
+        Ok(Self { relay: Relay { host, port, tls, authorities, ehlo_name }, credentials, from, domains })
     }
 
     pub(super) fn allows(&self, to: &Address) -> bool {
@@ -112,16 +102,43 @@ impl Mailer {
     }
 
     pub(super) async fn send(&self, message: Message) -> Result<(), Failure> {
-        let sent = tokio::time::timeout(SEND_TIMEOUT, self.transport.send(message)).await;
-        let Err(error) = sent.map_err(|_| Failure::transient("the mail server timed out"))? else { return Ok(()) };
-        Err(match error.status() {
+        let sent = tokio::time::timeout(SEND_TIMEOUT, Box::pin(self.deliver(message))).await;
+        sent.map_err(|_| Failure::transient("the mail server timed out"))?
+    }
+
+    async fn deliver(&self, message: Message) -> Result<(), Failure> {
+        let stream = self.relay.connect().await?;
+        let mut connection = AsyncSmtpConnection::connect_with_transport(stream, &self.relay.ehlo_name).await?;
+        if let Some(credentials) = &self.credentials {
+            connection.auth(DEFAULT_MECHANISMS, credentials).await?;
+        }
+        connection.send(message.envelope(), &message.formatted()).await?;
+        // This sends QUIT. The server has accepted the message, so a failure no longer matters.
+        connection.abort().await;
+        Ok(())
+    }
+}
+
+impl From<ConnectError> for Failure {
+    fn from(error: ConnectError) -> Self {
+        match error {
             // Omit the server's message, since it may contain the recipient's address.
-            Some(code) => Failure {
-                is_permanent: error.is_permanent(),
-                ..Failure::transient(format!("the mail server responded {code}"))
-            },
-            None => Failure { detail: Some(error.to_string()), ..Failure::transient("the SMTP connection failed") },
-        })
+            ConnectError::Reply(code) => {
+                Self { is_permanent: code / 100 == 5, ..Self::transient(format!("the mail server responded {code}")) }
+            }
+            ConnectError::Io(error) => {
+                Self { detail: Some(error.to_string()), ..Self::transient("the SMTP connection failed") }
+            }
+        }
+    }
+}
+
+impl From<SmtpError> for Failure {
+    fn from(error: SmtpError) -> Self {
+        match error.status() {
+            Some(code) => ConnectError::Reply(code.into()).into(),
+            None => ConnectError::Io(std::io::Error::other(error)).into(),
+        }
     }
 }
 

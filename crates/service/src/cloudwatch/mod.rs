@@ -26,6 +26,7 @@ mod metric_queries;
 mod publish;
 mod put_metric_data;
 mod receivers;
+mod smtp_connection;
 mod subscriptions;
 mod tags;
 mod targets;
