@@ -5,7 +5,6 @@ use std::fs::{self, File};
 use std::io::BufReader;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
@@ -17,14 +16,13 @@ use storage::backup::BackupReader;
 use tempfile::TempDir;
 use testkit::s3_server::{BUCKET, PROFILE};
 use testkit::{Canary, Cluster, Program, StoreServer, WAIT_TIMEOUT, requests, scaled, until};
-use tokio::io::{AsyncBufReadExt, AsyncWriteExt};
-use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 use types::SecretArn;
 use uuid::Uuid;
 
 use crate::docs::follow;
 use crate::support::bulk;
+use crate::support::proxy::Proxy;
 
 /// The number of times to kill the command. A node is killed the same number of times.
 const KILLS: u32 = 3;
@@ -253,33 +251,13 @@ async fn stores_receive_manual_and_scheduled_backups() {
     assert_eq!(names.collect::<Vec<_>>(), [&created["name"], &told["last"]["name"]]);
 }
 
-/// Starts an HTTP proxy whose tunnels all lead to the store. Returns its URL and the number of tunnels so far.
-async fn proxy_to(store: &StoreServer) -> Result<(String, Arc<AtomicUsize>)> {
-    let listener = TcpListener::bind("127.0.0.1:0").await?;
-    let (url, tunnels) = (format!("http://{}", listener.local_addr()?), Arc::new(AtomicUsize::new(0)));
-    let (target, count) = (store.endpoint().replace("https://", ""), tunnels.clone());
-    tokio::spawn(async move {
-        while let Ok((client, _)) = listener.accept().await {
-            count.fetch_add(1, Ordering::Relaxed);
-            let target = target.clone();
-            tokio::spawn(async move {
-                let (mut client, mut head) = (tokio::io::BufReader::new(client), String::new());
-                while client.read_line(&mut head).await? > "\r\n".len() {}
-                client.write_all(b"HTTP/1.1 200 OK\r\n\r\n").await?;
-                tokio::io::copy_bidirectional(&mut client, &mut TcpStream::connect(target).await?).await
-            });
-        }
-    });
-    Ok((url, tunnels))
-}
-
 #[ignore = "needs `cargo xtask test`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn proxied_versioned_bucket_lists_deleted_backups() {
     let store = StoreServer::start().await.unwrap();
     store.enable_versioning().await.unwrap();
-    let (proxy, tunnels) = proxy_to(&store).await.unwrap();
-    let cluster = Cluster::start_with(1, &[("HTTPS_PROXY", &proxy)]).unwrap();
+    let proxy = Proxy::start().unwrap();
+    let cluster = Cluster::start_with(1, &[("HTTPS_PROXY", proxy.url())]).unwrap();
     let json =
         |arguments: &[&str]| cluster.conclave(arguments).args(["--output", "json"]).run().unwrap().json().unwrap();
     cluster.conclave(["secret", "create", "ops/s3"]).stdin(store.credentials()).run().unwrap().success().unwrap();
@@ -290,7 +268,7 @@ async fn proxied_versioned_bucket_lists_deleted_backups() {
     json(&[&set[..], &["--endpoint-url", &endpoint, "--s3-ca", &ca, "--s3-addressing-style", "virtual"]].concat());
     let shown = wait_for_scheduled_backup(&cluster, false).unwrap();
     assert_eq!(shown["schedule"]["addressing_style"], "virtual");
-    assert_ne!(tunnels.load(Ordering::Relaxed), 0);
+    assert_ne!(proxy.targets().len(), 0);
 
     let name = shown["last"]["name"].as_str().unwrap();
     store.delete(&format!("prod/{name}")).await.unwrap();
@@ -298,9 +276,9 @@ async fn proxied_versioned_bucket_lists_deleted_backups() {
     let status = json(&["key", "shred-status", key["KeyMetadata"]["KeyId"].as_str().unwrap()]);
     assert_eq!(status["backups"], "1 of the scheduled backups may contain it");
 
-    let before = tunnels.load(Ordering::Relaxed);
+    let before = proxy.targets().len();
     let check = cluster.conclave(["backup", "check", &format!("{place}/{name}"), "--s3-profile", PROFILE]);
-    let check = check.envs([("AWS_CONFIG_FILE", store.aws_config())]).envs([("HTTPS_PROXY", &proxy)]);
+    let check = check.envs([("AWS_CONFIG_FILE", store.aws_config())]).envs([("HTTPS_PROXY", proxy.url())]);
     check.run().unwrap().success().unwrap();
-    assert!(tunnels.load(Ordering::Relaxed) > before);
+    assert!(proxy.targets().len() > before);
 }

@@ -9,6 +9,7 @@ mod health_fixes;
 mod interrupted;
 pub(crate) mod join;
 mod operator_errors;
+mod outbound;
 mod package;
 mod progress;
 mod prometheus;

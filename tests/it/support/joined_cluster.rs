@@ -94,6 +94,8 @@ pub(crate) struct JoinedCluster {
     machines: BTreeMap<u64, Machine>,
     /// Environment variables for servers that are started from now on.
     pub(crate) server_env: BTreeMap<&'static str, String>,
+    /// The name that nodes advertise.
+    host: String,
     provision: Provision,
     dir: TempDir,
 }
@@ -110,21 +112,33 @@ impl JoinedCluster {
 
     /// Runs `init --no-start` with more options and with `stdin`. Returns the command's JSON output.
     pub(crate) fn init(options: &[&str], stdin: &str) -> (Self, Value) {
+        Self::init_on(Provision::from_environment().unwrap(), HOST, options, stdin)
+    }
+
+    /// Like [`Self::init`], for nodes that reach each other at `host`, which must resolve to [`HOST`].
+    pub(crate) fn init_on(provision: Provision, host: &str, options: &[&str], stdin: &str) -> (Self, Value) {
         let mut cluster = Self {
             machines: BTreeMap::new(),
             // As in `conclave dev`, because the nodes share a machine.
             server_env: [("CONCLAVE_STORAGE_LOG_SEGMENT_BYTES", "4194304"), ("CONCLAVE_NODE_WORKER_THREADS", "1")]
                 .map(|(name, value)| (name, value.to_owned()))
                 .into(),
-            provision: Provision::from_environment().unwrap(),
+            host: host.to_owned(),
+            provision,
             dir: TempDir::with_prefix("conclave-test-").unwrap(),
         };
         let machine = cluster.new_machine();
-        let init = cluster.program(["init", "--host", HOST, "--no-start", "--output", "json", "--out"]);
+        let init =
+            cluster.program(["init"]).args(cluster.host_options()).args(["--no-start", "--output", "json", "--out"]);
         let init = init.args([cluster.safe()]).args(machine.options()).args(options).stdin(stdin);
         let created = init.run().unwrap().json().unwrap();
         cluster.machines.insert(1, machine);
         (cluster, created)
+    }
+
+    /// Commands connect to [`HOST`], so every certificate needs it.
+    fn host_options(&self) -> Vec<&str> {
+        if self.host == HOST { vec!["--host", HOST] } else { vec!["--host", &self.host, "--host", HOST] }
     }
 
     pub(crate) fn path(&self) -> &Path {
@@ -227,7 +241,7 @@ impl JoinedCluster {
 
     /// Creates a join token. Returns the reserved node ID and the token.
     pub(crate) fn create_token(&self) -> (u64, String) {
-        token_of(&self.json(&["cluster", "join-token", "create", "--host", HOST]))
+        token_of(&self.json(&[vec!["cluster", "join-token", "create"], self.host_options()].concat()))
     }
 
     /// Runs `cluster replace-node`. Returns the new node's ID and its token.

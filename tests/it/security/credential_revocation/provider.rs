@@ -3,17 +3,16 @@
 use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use aws_lc_rs::signature::{Ed25519KeyPair, KeyPair};
 use axum::Router;
 use axum::extract::{Path, State};
 use axum::routing::{get, post};
-use base64::Engine as _;
-use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use net::ListenerLimits;
 use net::pki::CertificateAuthority;
 use serde_json::json;
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
+
+use crate::support::token_signer::TokenSigner;
 
 pub(super) const AUDIENCE: &str = "sts.amazonaws.com";
 pub(super) const SUBJECT: &str = "workload";
@@ -21,7 +20,7 @@ pub(super) const SUBJECT: &str = "workload";
 pub(super) struct Provider {
     url: String,
     pub(super) ca: String,
-    key: Ed25519KeyPair,
+    signer: TokenSigner,
 }
 
 impl Provider {
@@ -31,7 +30,7 @@ impl Provider {
         let tls = net::tls::client_port_server_config(authority.to_pem().0, &own.certificate, &own.key).unwrap();
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let (url, ca) = (format!("https://{}", listener.local_addr().unwrap()), authority.to_pem().0.to_owned());
-        let provider = Arc::new(Self { url, ca, key: Ed25519KeyPair::generate().unwrap() });
+        let provider = Arc::new(Self { url, ca, signer: TokenSigner::new() });
         let app = Router::new()
             .route("/{name}/.well-known/openid-configuration", get(discovery))
             .route("/{name}/token", post(token))
@@ -45,8 +44,7 @@ impl Provider {
     }
 
     pub(super) fn jwks(&self) -> String {
-        let key = URL_SAFE_NO_PAD.encode(self.key.public_key());
-        json!({"keys": [{"kty": "OKP", "kid": "one", "crv": "Ed25519", "x": key}]}).to_string()
+        self.signer.jwks()
     }
 
     pub(super) fn token(&self, name: &str, nonce: Option<&str>) -> String {
@@ -55,9 +53,7 @@ impl Provider {
             "iss": self.issuer(name), "sub": SUBJECT, "aud": AUDIENCE, "iat": now, "exp": now + 3_600,
             "nonce": nonce, "preferred_username": name,
         });
-        let parts = [json!({"alg": "EdDSA", "kid": "one"}), claims];
-        let signed = parts.map(|part| URL_SAFE_NO_PAD.encode(part.to_string())).join(".");
-        format!("{signed}.{}", URL_SAFE_NO_PAD.encode(self.key.sign(signed.as_bytes())))
+        self.signer.sign(&claims)
     }
 }
 
