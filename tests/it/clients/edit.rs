@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use client::{PutSecretValue, SecretValue};
+use client::{CreateSecret, PutSecretValue, SecretValue};
 use testkit::{Canary, Cluster, Program};
 
 use super::run::{conclave, write};
@@ -119,6 +119,12 @@ fn set_and_copy_keep_values_exact() {
     assert_eq!(stdout(&cluster, "secret get db").matches("new").count(), 8);
     assert_eq!(conclave(&cluster, "secret set db k=v").run().unwrap().code, Some(2));
 
+    write(&cluster, "secret set db k0 --remove", "");
+    assert_eq!(stdout(&cluster, "secret get db").matches("new").count(), 7);
+    write(&cluster, "secret copy db stage/", "");
+    write(&cluster, "secret copy stage/db prod/", "");
+    assert_eq!(stdout(&cluster, "secret get prod/db"), stdout(&cluster, "secret get db"));
+
     conclave(&other, "login --cluster other").envs([("HOME", cluster.dir())]).run().unwrap().success().unwrap();
     let copy = |options: &str| {
         let line = format!("secret copy db --to-cluster other {options}");
@@ -130,6 +136,27 @@ fn set_and_copy_keep_values_exact() {
     assert!(stdout(&other, "secret describe db").contains("team=a"));
     copy("--overwrite").success().unwrap();
     assert_eq!(stdout(&other, "secret get db"), stdout(&cluster, "secret get db"));
+}
+
+#[ignore = "needs `cargo xtask test`"]
+#[tokio::test]
+async fn set_and_edit_write_the_first_value() {
+    let cluster = Cluster::start(1).unwrap();
+    for name in ["db", "keys"] {
+        cluster.client().unwrap().create_secret(CreateSecret::new(name)).await.unwrap();
+    }
+    edit(&cluster, "true").run().unwrap().success().unwrap();
+    edit(&cluster, r#"echo first > "$1""#).run().unwrap().success().unwrap();
+    assert_eq!(stdout(&cluster, "secret get db"), "first");
+
+    std::thread::scope(|scope| {
+        for key in 0..4 {
+            let set = conclave(&cluster, &format!("secret set keys k{key}")).stdin("new");
+            scope.spawn(move || set.run().unwrap().success().unwrap());
+        }
+    });
+    assert_eq!(stdout(&cluster, "secret get keys").matches("new").count(), 4);
+    assert_eq!(conclave(&cluster, "secret set missing k").stdin("new").run().unwrap().code, Some(4));
 }
 
 #[ignore = "needs `cargo xtask test`"]

@@ -82,7 +82,7 @@ pub(crate) enum SecretCommand {
         #[command(flatten)]
         connection: Connection,
     },
-    /// Add or change one key of a JSON secret.
+    /// Add, change or remove one key of a JSON secret.
     ///
     /// Reads the value from stdin, a file or a prompt. The rest of the secret stays exactly as it is.
     Set(SetArgs),

@@ -18,7 +18,7 @@ pub(crate) struct CopyArgs {
     /// Name or ARN of the secret to copy.
     #[arg(value_name = "SOURCE")]
     secret_id: String,
-    /// Name of the copy [default: the same name, in another cluster or region].
+    /// Name of the copy, or a path that ends with `/` to copy into [default: the same name, in another cluster or region].
     destination: Option<String>,
     /// Version to copy, by number, ID or staging label [default: AWSCURRENT].
     #[arg(long, value_name = "VERSION")]
@@ -52,7 +52,10 @@ pub(super) async fn copy(args: CopyArgs, output: Output) -> anyhow::Result<()> {
     let from = connect(&args.connection)?;
     let source = Source { secret_id: args.secret_id.clone(), version: args.version.clone() };
     let secret = fetch::read(&from, &source).await.with_context(|| format!("cannot read {}", args.secret_id))?;
-    let name = args.destination.clone().unwrap_or_else(|| secret.name.clone());
+    let name = match &args.destination {
+        Some(path) if path.ends_with('/') => format!("{path}{}", last_segment(&secret.name)),
+        name => name.clone().unwrap_or_else(|| secret.name.clone()),
+    };
     let request = create_request(&args, &from, &secret, &name).await?;
     // Connect last, so that the hint for an authentication error describes the right credential.
     let to = connect(&destination(&args))?;
@@ -68,6 +71,10 @@ pub(super) async fn copy(args: CopyArgs, output: Output) -> anyhow::Result<()> {
             _ => error,
         }
     })
+}
+
+fn last_segment(name: &str) -> &str {
+    name.rsplit('/').find(|segment| !segment.is_empty()).unwrap_or(name)
 }
 
 fn destination(args: &CopyArgs) -> Connection {

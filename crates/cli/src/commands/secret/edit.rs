@@ -4,9 +4,8 @@ use std::io::{self, Write};
 
 use anyhow::{Context, anyhow, bail, ensure};
 use clap::Args;
-use client::{Client, Secret, SecretVersion};
+use client::{Client, SecretVersion};
 use inject::json::JsonObject;
-use inject::variables;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::oneshot;
 use types::limits;
@@ -15,7 +14,7 @@ use zeroize::Zeroizing;
 
 use super::editor::Draft;
 use super::print_version;
-use super::set::{check_rotation, print_unchanged, replace};
+use super::set::{Base, check_rotation};
 use crate::commands::connect;
 use crate::connection::Connection;
 use crate::output::{Output, note, stdio, warn};
@@ -41,8 +40,8 @@ pub(crate) struct EditArgs {
 pub(super) async fn edit(args: EditArgs, output: Output) -> anyhow::Result<()> {
     let client = connect(&args.connection)?;
     check_rotation(&client, &args.secret_id, args.force).await?;
-    let base = client.get_secret_value(&args.secret_id).await?;
-    let text = variables::text(&base.name, &base.value)?;
+    let base = Base::read(&client, &args.secret_id).await?;
+    let text = base.text()?.unwrap_or_default();
     // From here on, no signal may end the process before the draft is wiped.
     let (mut terminate, mut hangup) = (signal(SignalKind::terminate())?, signal(SignalKind::hangup())?);
     let _quit = signal(SignalKind::quit())?;
@@ -59,15 +58,14 @@ pub(super) async fn edit(args: EditArgs, output: Output) -> anyhow::Result<()> {
         Some(version) => print_version(&session.client, &version, output).await,
         None => {
             note("No changes. If the editor returned immediately, make it wait, as in VISUAL='code --wait'.");
-            print_unchanged(&session.base, output)
+            session.base.print_unchanged(output)
         }
     }
 }
 
 struct Session {
     client: Client,
-    /// The version that the edit replaces.
-    base: Secret,
+    base: Base,
     draft: Draft,
     /// Whether the result must be a JSON object, because the original was one.
     is_json: bool,
@@ -101,12 +99,12 @@ impl Session {
     }
 
     fn base_text(&self) -> &str {
-        self.base.value.expose_str().unwrap_or_default()
+        self.base.text().ok().flatten().unwrap_or_default()
     }
 
     fn validated_text(&self) -> anyhow::Result<Zeroizing<String>> {
         let text = self.draft.read(self.base_text())?;
-        ensure!(!text.is_empty(), "the value is empty");
+        ensure!(!text.is_empty() || self.base.current.is_none(), "the value is empty");
         ensure!(text.len() <= limits::SECRET_VALUE_BYTES, "the value exceeds {} bytes", limits::SECRET_VALUE_BYTES);
         if self.is_json {
             JsonObject::parse(&text).context("the value cannot be saved")?;
@@ -125,14 +123,15 @@ impl Session {
 
     /// Saves the text. After a conflict, the other client's version becomes the base for the next attempt.
     async fn save(&mut self, text: &str) -> anyhow::Result<SecretVersion> {
-        if let Some(version) = replace(&self.client, &self.base, text).await? {
+        if let Some(version) = self.base.replace(&self.client, text).await? {
             return Ok(version);
         }
-        let newer = self.client.get_secret_value(&self.base.arn).await?;
+        let newer = Base::read(&self.client, &self.base.arn).await?;
         note("Changes by another client, which your edit does not include:");
-        show_changes(self.base_text(), newer.value.expose_str().unwrap_or_default());
+        show_changes(self.base_text(), newer.text().ok().flatten().unwrap_or_default());
         self.base = newer;
-        bail!("{} has changed since you began, to version {}; nothing was saved", self.base.name, self.base.version_id)
+        let version = self.base.current.as_ref().map_or("none", |current| &current.version_id);
+        bail!("{} has changed since you began, to version {version}; nothing was saved", self.base.name)
     }
 
     /// Leaves a draft that could not be saved in place, so that the user's work is not lost.

@@ -9,6 +9,7 @@ mod editor;
 mod hints;
 mod history;
 mod json;
+mod keys;
 pub(crate) mod policy;
 mod replication;
 mod rotation;

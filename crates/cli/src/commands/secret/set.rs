@@ -2,16 +2,15 @@
 
 use anyhow::{Context, bail, ensure};
 use clap::Args;
-use client::{Client, ErrorCode, PutSecretValue, Secret, SecretDescription, SecretValue, SecretVersion};
-use inject::json::{self, Field, JsonObject};
+use client::{Client, ErrorCode, PutSecretValue, Reason, Secret, SecretDescription, SecretValue, SecretVersion};
 use inject::variables;
 use serde_json::json;
-use serde_json::value::RawValue;
+use sha2::{Digest, Sha256};
 use types::report::Usage;
 use types::shell::quoted;
-use zeroize::Zeroizing;
 
 use super::args::ValueArgs;
+use super::keys::{self, Change, Changed};
 use super::{print_version, read_value};
 use crate::commands::connect;
 use crate::connection::Connection;
@@ -24,13 +23,16 @@ const MAX_ATTEMPTS: usize = 50;
 pub(crate) struct SetArgs {
     /// Secret name or ARN.
     pub(super) secret_id: String,
-    /// Key to add or change.
+    /// Key to add or change. If `db` is a nested object, `db.password` is a key within it.
     #[arg(value_name = "KEY")]
     field: String,
-    /// Parse the value as JSON [default: store a string, unless a number replaces a number or a boolean replaces a
-    /// boolean].
+    /// Parse the value as JSON [default: store a string, unless the value has the same JSON type as the one that it
+    /// replaces].
     #[arg(long)]
     json: bool,
+    /// Remove the key.
+    #[arg(long, conflicts_with_all = ["json", "from_file", "binary", "trim"])]
+    remove: bool,
     /// Change the secret even if rotation is enabled. This does not change the password in the database.
     #[arg(long)]
     force: bool,
@@ -42,7 +44,7 @@ pub(crate) struct SetArgs {
 
 /// Changes one key. After a concurrent write, applies the change again to the new version.
 pub(super) async fn set(args: SetArgs, output: Output) -> anyhow::Result<()> {
-    if args.field.contains('=') && args.value.from_file.is_none() {
+    if args.field.contains('=') && args.value.from_file.is_none() && !args.remove {
         let message = "KEY=VALUE is refused, because arguments are visible in the process list: pass the value on \
                        stdin or at the prompt. If the key really contains `=`, use --from-file";
         return Err(Usage(message.to_owned()).into());
@@ -50,48 +52,93 @@ pub(super) async fn set(args: SetArgs, output: Output) -> anyhow::Result<()> {
     if args.value.binary {
         return Err(Usage("JSON cannot hold a binary value: encode it, for example with `base64`".to_owned()).into());
     }
-    let value = read_value(&args.value)?;
-    let text = value.expose_str().unwrap_or_default();
+    ensure!(!args.remove || !args.value.refused.is_present(), Usage("--remove takes a key, but no value".to_owned()));
+    let value = if args.remove { None } else { Some(read_value(&args.value)?) };
+    let change = match value.as_ref().map(|value| value.expose_str().unwrap_or_default()) {
+        Some(text) if args.json => Change::Json(text),
+        Some(text) => Change::Text(text),
+        None => Change::Remove,
+    };
     let client = connect(&args.connection)?;
     check_rotation(&client, &args.secret_id, args.force).await?;
     for _ in 0..MAX_ATTEMPTS {
-        let current = client.get_secret_value(&args.secret_id).await?;
-        let before = variables::text(&current.name, &current.value)?;
-        let object = JsonObject::parse(before).with_context(|| format!("cannot set a key of {}", current.name))?;
-        let after = object.with(&args.field, &encode(text, object.get(&args.field), args.json)?);
-        if *after == before {
-            return print_unchanged(&current, output);
+        let base = Base::read(&client, &args.secret_id).await?;
+        let before = base.text()?.unwrap_or("{}");
+        let Changed { document, lost_type } = keys::apply(before, &args.field, change)
+            .with_context(|| format!("cannot change a key of {}", base.name))?;
+        if *document == before {
+            return base.print_unchanged(output);
         }
-        if let Some(version) = replace(&client, &current, &after).await? {
+        if let Some(version) = base.replace(&client, &document).await? {
+            if let Some(old) = lost_type {
+                warn(&format!("{:?} was {old}, and is now a string", args.field));
+            }
             return print_version(&client, &version, output).await;
         }
     }
     bail!("{} keeps being changed by other clients; nothing was saved", args.secret_id)
 }
 
-/// Returns the JSON text for a key's new value.
-fn encode(text: &str, old: Option<Field<'_>>, is_json: bool) -> anyhow::Result<Zeroizing<String>> {
-    let is_number = |raw: &str| raw.starts_with(|c: char| c == '-' || c.is_ascii_digit());
-    let is_boolean = |raw: &str| raw.parse::<bool>().is_ok();
-    let keeps_type = |new: &str| {
-        old.is_some_and(|old| is_number(old.raw()) && is_number(new) || is_boolean(old.raw()) && is_boolean(new))
-    };
-    match serde_json::from_str::<&RawValue>(text) {
-        Ok(raw) if is_json || keeps_type(raw.get()) => Ok(Zeroizing::new(raw.get().to_owned())),
-        Err(error) if is_json => {
-            bail!("the value has invalid JSON on line {}, column {}", error.line(), error.column())
+/// The state of a secret that a change is based on.
+pub(super) struct Base {
+    pub(super) arn: String,
+    pub(super) name: String,
+    /// `None` if the secret has no value yet.
+    pub(super) current: Option<Secret>,
+}
+
+impl Base {
+    pub(super) async fn read(client: &Client, secret_id: &str) -> anyhow::Result<Self> {
+        match client.get_secret_value(secret_id).await {
+            Ok(secret) => Ok(Self { arn: secret.arn.clone(), name: secret.name.clone(), current: Some(secret) }),
+            Err(error) if error.reason() == Some(Reason::VersionNotFound) => {
+                let SecretDescription { arn, name, .. } = client.describe_secret(secret_id).await?;
+                Ok(Self { arn, name, current: None })
+            }
+            Err(error) => Err(error.into()),
         }
-        _ => Ok(json::quote(text)),
+    }
+
+    /// Fails if the value is binary.
+    pub(super) fn text(&self) -> anyhow::Result<Option<&str>> {
+        self.current.as_ref().map(|secret| variables::text(&self.name, &secret.value)).transpose()
+    }
+
+    /// Stores a new version. Returns `None`, and stores nothing, if the secret has changed since it was read.
+    pub(super) async fn replace(&self, client: &Client, text: &str) -> anyhow::Result<Option<SecretVersion>> {
+        let request = PutSecretValue::new(&self.arn, SecretValue::string(text));
+        let request = match &self.current {
+            Some(current) => request.expected_current_version_id(&current.version_id),
+            None if Self::read(client, &self.arn).await?.current.is_some() => return Ok(None),
+            // A write cannot require that there is no value. Instead, all first writes of `set` and `edit` use the same
+            // version ID, so that only one of them succeeds.
+            None => request.client_request_token(first_version_id(&self.arn)),
+        };
+        match client.put_secret_value(request).await {
+            Err(error) if matches!(error.code(), Some(ErrorCode::PreconditionNotMet | ErrorCode::ResourceExists)) => {
+                Ok(None)
+            }
+            result => Ok(Some(result?)),
+        }
+    }
+
+    pub(super) fn print_unchanged(&self, output: Output) -> anyhow::Result<()> {
+        let mut json = json!({ "ARN": self.arn, "Name": self.name });
+        let mut line = String::new();
+        if let Some(Secret { version_id, version_stages, .. }) = &self.current {
+            json["VersionId"] = json!(version_id);
+            json["VersionStages"] = json!(version_stages);
+            line = format!("{version_id} {}", version_stages.join(","));
+        }
+        json["Unchanged"] = json!(true);
+        output.print_done(&json, &format!("{}: unchanged", self.name), &line)
     }
 }
 
-/// Stores a new version. Returns `None`, and stores nothing, if `current` is no longer the current version.
-pub(super) async fn replace(client: &Client, current: &Secret, text: &str) -> anyhow::Result<Option<SecretVersion>> {
-    let request = PutSecretValue::new(&current.arn, SecretValue::string(text));
-    match client.put_secret_value(request.expected_current_version_id(&current.version_id)).await {
-        Err(error) if error.code() == Some(ErrorCode::PreconditionNotMet) => Ok(None),
-        result => Ok(Some(result?)),
-    }
+fn first_version_id(arn: &str) -> String {
+    let mut bytes = [0; 16];
+    bytes.copy_from_slice(&Sha256::digest(arn)[..16]);
+    uuid::Builder::from_random_bytes(bytes).into_uuid().to_string()
 }
 
 /// Refuses to change a secret that has rotation enabled, unless `force` is set.
@@ -118,38 +165,4 @@ pub(super) fn ensure_not_rotated(secret: &SecretDescription) -> anyhow::Result<(
         quoted(&secret.name)
     );
     Ok(())
-}
-
-pub(super) fn print_unchanged(secret: &Secret, output: Output) -> anyhow::Result<()> {
-    let json = json!({
-        "ARN": secret.arn,
-        "Name": secret.name,
-        "VersionId": secret.version_id,
-        "VersionStages": secret.version_stages,
-        "Unchanged": true,
-    });
-    let line = format!("{} {}", secret.version_id, secret.version_stages.join(","));
-    output.print_done(&json, &format!("{}: unchanged", secret.name), &line)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn numbers_and_booleans_keep_their_type() {
-        let object = JsonObject::parse(r#"{"port":1,"tls":true,"pin":"1"}"#).unwrap();
-        let encoded = |key, text, is_json| encode(text, object.get(key), is_json).ok().map(|raw| raw.to_string());
-        for (key, text, expected) in [
-            ("port", "1.10", "1.10"),
-            ("port", "007", "\"007\""),
-            ("tls", "false", "false"),
-            ("pin", "2", "\"2\""),
-            ("new", "1,\"a\":2", r#""1,\"a\":2""#),
-        ] {
-            assert_eq!(encoded(key, text, false).unwrap(), expected);
-        }
-        assert_eq!(encoded("pin", "[1]\n", true).unwrap(), "[1]");
-        assert_eq!(encoded("pin", "1,\"a\":2", true), None);
-    }
 }
