@@ -77,8 +77,14 @@ pub(super) fn import(file: &Path) -> anyhow::Result<UpdateSettingsRequest> {
     let table = files::read_text(file).and_then(|text| files::parse_toml::<Table>(&text));
     let table = table.map_err(|error| Usage(format!("{}: {error:#}", file.display())))?;
     let mut entries = Vec::new();
-    for (name, value) in table.iter().filter(|(name, _)| SettingKey::matching(name).next().is_some()) {
-        flatten(name.clone(), value, &mut entries);
+    for (section, value) in &table {
+        let mut keys = Vec::new();
+        flatten(section.clone(), value, &mut keys);
+        if SettingKey::matching(section).next().is_some() {
+            entries.extend(keys);
+        } else if !keys.is_empty() && !keys.iter().any(|(name, _)| is_file_only(name)) {
+            return Err(unknown_key(section));
+        }
     }
     // The cluster records the regions of the nodes' files by itself.
     let is_node_file = table.contains_key("node");
@@ -108,7 +114,7 @@ pub(super) fn import(file: &Path) -> anyhow::Result<UpdateSettingsRequest> {
 }
 
 fn flatten<'a>(name: String, value: &'a Value, entries: &mut Vec<(String, &'a Value)>) {
-    match value.as_table() {
+    match value.as_table().filter(|_| !is_file_only(&name)) {
         Some(table) => table.iter().for_each(|(field, value)| flatten(format!("{name}.{field}"), value, entries)),
         None => entries.push((name, value)),
     }
@@ -198,5 +204,11 @@ mod tests {
 
         std::fs::write(&file, "[oidc]\nallow_host = ['a']").unwrap();
         assert!(import(&file).unwrap_err().to_string().contains("oidc.allow_hosts"));
+
+        let known = "[usage]\ncurrency = 'EUR'\n[metrics]\n[peer.dial]\n2 = 'a:1'\n";
+        std::fs::write(&file, known).unwrap();
+        assert_eq!(import(&file).unwrap().values.len(), 1);
+        std::fs::write(&file, format!("{known}[audits.file]\npath = 'a'")).unwrap();
+        assert!(import(&file).unwrap_err().to_string().starts_with("audits is not a cluster setting"));
     }
 }
