@@ -227,4 +227,12 @@ mod tests {
     fn cli_definition_is_valid() {
         tree().debug_assert();
     }
+
+    #[test]
+    fn subject_may_start_with_a_hyphen() {
+        let line = "conclave iam revoke-sessions --subject -Abc --provider arn:aws:iam::123456789012:oidc-provider/id";
+        let matches = help::command().try_get_matches_from(line.split(' ')).unwrap();
+        let revoke = matches.subcommand_matches("iam").unwrap().subcommand_matches("revoke-sessions").unwrap();
+        assert_eq!(revoke.get_one::<String>("subject").unwrap(), "-Abc");
+    }
 }
