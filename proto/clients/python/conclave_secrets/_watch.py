@@ -35,7 +35,7 @@ class Watch:
         self._cancel: Callable[[], object] = lambda: None
         # The entries that the initial state has not reported yet. None once it is complete.
         self._unreported: set[Entry] | None = None
-        self._failures = 0
+        self._failures = self._failures_since_sync = 0
         self._is_refused = False
         threading.Thread(target=self._run, name="conclave-watch", daemon=True).start()
 
@@ -100,7 +100,7 @@ class Watch:
         elif event == "synced":
             for entry in self._unreported or ():
                 entry.on_not_reported()
-            self._unreported, self._is_refused = None, False
+            self._unreported, self._is_refused, self._failures_since_sync = None, False, 0
         elif event == "progress":
             # A node that closes each stream right after the initial state must not reset the backoff.
             self._failures = 0
@@ -123,7 +123,8 @@ class Watch:
 
     def _on_failure(self, error: Error) -> None:
         self._failures += 1
-        if self._failures == len(self._cluster.nodes.addresses) + 1:
+        self._failures_since_sync += 1
+        if self._failures_since_sync == len(self._cluster.nodes.addresses) + 1:
             _log.warning("cannot watch secrets on any node; cached values may be outdated: %s", error)
         if isinstance(error, UnavailableError):
             return
