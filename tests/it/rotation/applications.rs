@@ -8,7 +8,9 @@ use std::time::{Duration, SystemTime};
 use client::{Client, CreateSecret, SecretValue};
 use net::pki::{CertificateAuthority, LEAF_VALIDITY, PrivateKeyPem};
 use rustix::process::Signal;
+use serde_json::Value;
 use tempfile::TempDir;
+use testkit::databases::{MASTER, MASTER_PASSWORD};
 use testkit::process::{is_alive, signal};
 use testkit::provision::source_root;
 use testkit::{Cluster, DatabaseKind, DatabaseServer, Program, WAIT_TIMEOUT, until, until_async};
@@ -26,6 +28,13 @@ const READ: &str = r#"{"Version":"2012-10-17","Statement":{"Effect":"Allow","Res
 const FIRST_CERTIFICATE: Duration = Duration::from_secs(30);
 /// The number of additional queries needed to count as progress.
 const MORE_QUERIES: usize = 10;
+const ALTERNATING_ROTATIONS: usize = 10;
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Strategy {
+    SingleUser,
+    AlternatingUsers,
+}
 
 /// A running service, killed on drop.
 struct Service {
@@ -55,16 +64,6 @@ impl Service {
         lines.lines().count()
     }
 
-    fn wait_for_progress(&self) {
-        let enough = self.queries() + MORE_QUERIES;
-        until(
-            &format!("{} to make progress", self.name),
-            WAIT_TIMEOUT,
-            || Ok((self.queries() >= enough).then_some(())),
-        )
-        .unwrap();
-    }
-
     /// Stops the service with SIGTERM.
     fn stop(mut self) {
         signal(self.process.id(), Signal::TERM);
@@ -89,8 +88,26 @@ struct Fixture {
 }
 
 impl Fixture {
+    /// Starts the services with the certificate in `dir`.
+    fn start_services(&mut self, programs: Vec<(&'static str, Program)>, dir: &Path) {
+        let identity = [("CONCLAVE_CERT", "client.pem"), ("CONCLAVE_KEY", "client.key")];
+        for (name, program) in programs {
+            let program = program.envs(identity.map(|(name, file)| (name, dir.join(file))));
+            self.services.push(Service::start(name, &program, dir));
+        }
+        self.wait_for_progress();
+    }
+
+    fn wait_for_progress(&self) {
+        let targets: Vec<usize> = self.services.iter().map(|service| service.queries() + MORE_QUERIES).collect();
+        for (service, target) in self.services.iter().zip(targets) {
+            let has_progressed = || Ok((service.queries() >= target).then_some(()));
+            until(&format!("{} to make progress", service.name), WAIT_TIMEOUT, has_progressed).unwrap();
+        }
+    }
+
     async fn sessions(&self) -> Vec<String> {
-        self.server.query(&format!("SELECT pid FROM pg_stat_activity WHERE usename = '{APP}'")).await.unwrap()
+        self.server.query(&format!("SELECT pid FROM pg_stat_activity WHERE usename LIKE '{APP}%'")).await.unwrap()
     }
 
     /// Rotates the password, and waits until each service has connected with the new one.
@@ -104,8 +121,21 @@ impl Fixture {
             Ok((are_new && now.len() >= self.services.len()).then_some(()))
         });
         connected.await.unwrap();
-        self.services.iter().for_each(Service::wait_for_progress);
+        self.wait_for_progress();
     }
+}
+
+/// Builds the example service of each language.
+fn programs(cluster: &Cluster, languages: &Languages) -> Vec<(&'static str, Program)> {
+    let rust = cluster.program(cluster.provision().sibling_binary("examples/follow_password").unwrap());
+    let sources = [
+        ("python", "python/examples/follow_password.py"),
+        ("javascript", "javascript/follow_password.js"),
+        ("go", "go/examples/follow_password/main.go"),
+    ];
+    let clients = source_root().join("proto/clients");
+    let others = sources.map(|(name, source)| (name, languages.program(cluster, &clients.join(source)).unwrap()));
+    others.into_iter().chain([("rust", rust)]).collect()
 }
 
 /// Writes a service certificate that expires at `end`, as a certificate renewal tool would.
@@ -118,17 +148,25 @@ fn issue(cluster: &Cluster, dir: &Path, end: SystemTime) {
     fs::write(dir.join("client.key"), issued.key.expose_secret()).unwrap();
 }
 
-async fn start_fixture(cluster: &Cluster, dir: &Path) -> Fixture {
+async fn start_fixture(cluster: &Cluster, dir: &Path, strategy: Strategy) -> Fixture {
     let server = DatabaseServer::start(DatabaseKind::Postgres).await.unwrap();
     server.create_user(APP, "the first").await.unwrap();
     let client = cluster.client().unwrap();
-    let value = SecretValue::string(server.secret(APP, "the first").to_string());
-    client.create_secret(CreateSecret::new(APP).value(value)).await.unwrap();
+    let create_secret = async |name: &str, value: Value| {
+        client.create_secret(CreateSecret::new(name).value(SecretValue::string(value.to_string()))).await.unwrap().arn
+    };
+    let master = create_secret(MASTER, server.secret(MASTER, MASTER_PASSWORD)).await;
+    let (mut value, mut options) = (server.secret(APP, "the first"), Vec::new());
+    if strategy == Strategy::AlternatingUsers {
+        value["masterarn"] = master.as_str().into();
+        options.extend(["--master-secret", &master, "--allow-user", "app*", "--allow-cidr", "127.0.0.1/32"]);
+    }
+    create_secret(APP, value).await;
     let ca = dir.join("database-ca.pem");
     fs::write(&ca, server.ca()).unwrap();
     let run = |arguments: &[&str]| cluster.conclave(arguments).run().unwrap().success().unwrap();
     let create = ["rotator", "create", "db", "--builtin", "postgres", "--rotator-ca", &ca.display().to_string()];
-    let rotator = run(&create).trim().to_owned();
+    let rotator = run(&[&create[..], &options].concat()).trim().to_owned();
     run(&["iam", "create-user", "--user-name", APP]);
     run(&["iam", "put-user-policy", "--user-name", APP, "--policy-name", "read", "--policy-document", READ]);
     run(&["iam", "bind-certificate", "--certificate-uri", URI, "--user-name", APP]);
@@ -140,27 +178,12 @@ async fn start_fixture(cluster: &Cluster, dir: &Path) -> Fixture {
 async fn services_survive_rotation_failover_and_renewal() {
     let cluster = Cluster::start_with(3, &[RETRIES]).unwrap();
     let dir = TempDir::new().unwrap();
-    let mut stage = start_fixture(&cluster, dir.path()).await;
-    let languages = Languages::generate(&cluster).unwrap();
-    let clients = source_root().join("proto/clients");
-    let mut programs =
-        vec![("rust", cluster.program(cluster.provision().sibling_binary("examples/follow_password").unwrap()))];
-    for (name, source) in [
-        ("python", "python/follow_password.py"),
-        ("javascript", "javascript/follow_password.js"),
-        ("go", "go/follow_password.go"),
-    ] {
-        programs.push((name, languages.program(&cluster, &clients.join(source)).unwrap()));
-    }
-
+    let mut stage = start_fixture(&cluster, dir.path(), Strategy::SingleUser).await;
+    let languages = Languages::install(&cluster).unwrap();
+    let programs = programs(&cluster, &languages);
     let end = SystemTime::now() + FIRST_CERTIFICATE;
     issue(&cluster, dir.path(), end);
-    let identity = [("CONCLAVE_CERT", "client.pem"), ("CONCLAVE_KEY", "client.key")];
-    for (name, program) in programs {
-        let program = program.envs(identity.map(|(name, file)| (name, dir.path().join(file))));
-        stage.services.push(Service::start(name, &program, dir.path()));
-    }
-    stage.services.iter().for_each(Service::wait_for_progress);
+    stage.start_services(programs, dir.path());
     // An open connection keeps using the first certificate until it expires.
     issue(&cluster, dir.path(), SystemTime::now() + LEAF_VALIDITY);
     stage.rotate().await;
@@ -186,9 +209,29 @@ async fn services_survive_rotation_failover_and_renewal() {
 
 #[ignore = "needs `cargo xtask test`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn services_survive_alternating_users() {
+    let (cluster, dir) = (Cluster::start_with(1, &[RETRIES]).unwrap(), TempDir::new().unwrap());
+    let mut fixture = start_fixture(&cluster, dir.path(), Strategy::AlternatingUsers).await;
+    let languages = Languages::install(&cluster).unwrap();
+    issue(&cluster, dir.path(), SystemTime::now() + LEAF_VALIDITY);
+    fixture.start_services(programs(&cluster, &languages), dir.path());
+    for user in ["app_clone", APP].into_iter().cycle().take(ALTERNATING_ROTATIONS) {
+        fixture.rotate().await;
+        let users = format!("SELECT DISTINCT usename::text FROM pg_stat_activity WHERE usename LIKE '{APP}%'");
+        let switched = until_async(&format!("all services to use {user}"), WAIT_TIMEOUT, async || {
+            Ok((fixture.server.query(&users).await? == [user]).then_some(()))
+        })
+        .await;
+        switched.unwrap();
+    }
+    fixture.services.into_iter().for_each(Service::stop);
+}
+
+#[ignore = "needs `cargo xtask test`"]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn refused_rollback_keeps_the_password_working() {
     let (cluster, dir) = (Cluster::start_with(1, &[RETRIES]).unwrap(), TempDir::new().unwrap());
-    let fixture = start_fixture(&cluster, dir.path()).await;
+    let fixture = start_fixture(&cluster, dir.path(), Strategy::SingleUser).await;
     let run = |line: &str| cluster.conclave(line.split(' ')).run().unwrap();
     let started = run("secret rotate app --rotator db --automatically-after-days 30 --output json").json().unwrap();
     wait_for_rotation(&fixture.client, APP, started["VersionId"].as_str().unwrap()).await;

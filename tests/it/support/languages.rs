@@ -1,64 +1,39 @@
-//! Builds and runs Python, JavaScript and Go programs as users would, with code that protoc generates from `proto/`.
+//! Builds and runs Python, JavaScript and Go programs as users would, with the client libraries installed.
 
 use std::ffi::OsStr;
-use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Result, bail};
 use tempfile::TempDir;
 use testkit::provision::source_root;
 use testkit::{Cluster, Program};
 
-use crate::support::python::generate;
+use crate::support::python::install_library;
 
-/// The directory of Debian's Go libraries.
-const GO_LIBRARIES: &str = "/usr/share/gocode";
-
-/// The generated client code.
+/// The installed Python library, and the Go programs that have been built.
 pub(crate) struct Languages {
     python: TempDir,
-    /// A Go workspace.
     go: TempDir,
 }
 
 impl Languages {
-    pub(crate) fn generate(cluster: &Cluster) -> Result<Self> {
-        let go = tempfile::tempdir()?;
-        let sources = go.path().join("src");
-        fs::create_dir(&sources)?;
-        let sources = sources.display();
-        let compiler = cluster.python(&["-m", "grpc_tools.protoc", "-Iproto"])?.in_directory(&source_root());
-        let compiler = compiler.args([format!("--go_out={sources}"), format!("--go-grpc_out={sources}")]);
-        compiler.args(["proto/conclave/secrets/v1/secrets.proto"]).run()?.success()?;
-        Ok(Self { python: generate(cluster)?, go })
+    pub(crate) fn install(cluster: &Cluster) -> Result<Self> {
+        Ok(Self { python: install_library(cluster.provision())?, go: tempfile::tempdir()? })
     }
 
-    /// Returns a command that runs `source` from the repository root, with the cluster's environment.
+    /// Returns a command that runs `source` with the cluster's environment.
     pub(crate) fn program(&self, cluster: &Cluster, source: &Path) -> Result<Program> {
         let path = source.display().to_string();
-        let program = match source.extension().and_then(OsStr::to_str) {
+        Ok(match source.extension().and_then(OsStr::to_str) {
             Some("py") => cluster.python(&[&path])?.envs([("PYTHONPATH", self.python.path())]),
-            Some("js") => cluster.javascript(&[&path])?,
-            Some("go") => cluster.program(self.build_go(cluster, source)?),
+            // JavaScript programs load `proto/` at run time.
+            Some("js") => cluster.javascript(&[&path])?.in_directory(&source_root()),
+            Some("go") => {
+                let program = cluster.program(testkit::go::build(cluster.provision(), source, self.go.path())?);
+                // By default, a data race changes only the exit code, which a killed program never reports.
+                program.envs([("GORACE", "halt_on_error=1")])
+            }
             _ => bail!("{path} has an unsupported file type"),
-        };
-        Ok(program.in_directory(&source_root()))
-    }
-
-    fn build_go(&self, cluster: &Cluster, source: &Path) -> Result<PathBuf> {
-        let package = source.file_stem().and_then(OsStr::to_str).context("the source has no name")?;
-        let dir = self.go.path().join("src").join(package);
-        fs::create_dir(&dir)?;
-        fs::copy(source, dir.join("main.go"))?;
-        fs::copy(source_root().join("tests/clients/go/codec.go"), dir.join("codec.go"))?;
-        let program = dir.join("program");
-        let target =
-            cluster.provision().binary().ancestors().nth(2).context("the binary is not in a target directory")?;
-        let build = cluster.program(cluster.provision().go()?).args(["build", "-o"]).args([&program]).args([package]);
-        let workspaces = format!("{}:{GO_LIBRARIES}", self.go.path().display());
-        let cache = target.join("go-build").display().to_string();
-        let settings = [("GOPATH", &*workspaces), ("GOCACHE", &cache), ("GO111MODULE", "off"), ("CGO_ENABLED", "0")];
-        build.envs(settings).run()?.success()?;
-        Ok(program)
+        })
     }
 }

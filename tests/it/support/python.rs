@@ -1,16 +1,29 @@
-//! The Python client programs, and the gRPC code that they import.
+//! The Python client programs, and the library and gRPC code that they import.
 
 use std::fs;
 use std::path::Path;
 
-use anyhow::Result;
+use anyhow::{Context, Result};
 use tempfile::TempDir;
-use testkit::Cluster;
 use testkit::provision::source_root;
+use testkit::{Cluster, Program, Provision};
 
 /// Returns the path of a script in `clients/python`.
 pub(crate) fn script(name: &str) -> String {
     source_root().join("tests/clients/python").join(name).display().to_string()
+}
+
+/// Builds the client library's wheel and installs it. Returns the directory to use as `PYTHONPATH`.
+pub(crate) fn install_library(provision: &Provision) -> Result<TempDir> {
+    let (wheels, site) = (tempfile::tempdir()?, tempfile::tempdir()?);
+    let pip = Program::new(provision.python()?, wheels.path()).args(["-B", "-m", "pip", "--no-cache-dir"]);
+    let offline = ["--no-index", "--no-deps", "--disable-pip-version-check"];
+    let build = pip.clone().args(["wheel", "--no-build-isolation"]).args(offline).in_directory(wheels.path());
+    build.args([source_root().join("proto/clients/python")]).run()?.success()?;
+    let mut files = fs::read_dir(wheels.path())?.flatten().map(|entry| entry.path());
+    let wheel = files.find(|path| path.extension().is_some_and(|end| end == "whl")).context("pip built no wheel")?;
+    pip.args(["install"]).args(offline).args([Path::new("--target"), site.path(), &wheel]).run()?.success()?;
+    Ok(site)
 }
 
 /// Generates Python code from `proto/` with plain protoc, as a user would.

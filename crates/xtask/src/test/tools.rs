@@ -47,7 +47,9 @@ pub(super) const TOOLS: &[Tool] = &[
             "clients::interop::",
             "clients::kms_tools::",
             "clients::kubernetes::",
+            "clients::libraries::",
             "docs::",
+            "operations::package::signed_bundle_",
             "operations::released_data::",
             "rotation::applications::",
             "rotation::rotators::python_",
@@ -65,12 +67,23 @@ pub(super) const TOOLS: &[Tool] = &[
             "clients::agent::sdks::sdks_",
             "clients::console::browser_",
             "clients::dotenv::",
-            "docs::programs_",
+            "docs::grpc::",
             "faults::chaos_check::reports_render_",
             "rotation::applications::",
         ],
     ),
-    Tool::new("go", sources::GO, &["docs::programs_", "rotation::applications::"]),
+    Tool::new(
+        "go",
+        sources::GO,
+        &[
+            "clients::go_library::",
+            "operations::package::signed_bundle_",
+            "clients::libraries::access::",
+            "clients::libraries::faults::",
+            "docs::grpc::",
+            "rotation::applications::",
+        ],
+    ),
     Tool::new("aws-cli", sources::AWS_CLI, &["audit::lookup::aws_cli_2_", "aws::cloudwatch::clients_"]),
     Tool::new("chromium", sources::CHROMIUM, &["clients::console::browser_", "faults::chaos_check::reports_render_"]),
     Tool::new(
@@ -151,7 +164,12 @@ pub(super) const TOOLS: &[Tool] = &[
     Tool::new(
         "mount",
         sources::MOUNT,
-        &["audit::completeness::full_audit_disk_", "faults::disk_full::", "operations::cluster_health::filling_"],
+        &[
+            "audit::completeness::full_audit_disk_",
+            "faults::disk_full::",
+            "operations::cluster_health::filling_",
+            "operations::outbound::",
+        ],
     )
     .requires(check_can_mount),
     Tool::new(

@@ -1,0 +1,11 @@
+//! The client libraries for Python, Go and Rust. Every scenario runs for all three, on one cluster.
+//!
+//! `rotation::applications` covers password rotation and certificate renewal, and `docs` runs the manual's programs.
+//! The scenarios print the delays that they observe, but assert none.
+
+#![expect(clippy::print_stdout, reason = "the scenarios report their measurements")]
+
+mod access;
+mod driver;
+mod faults;
+mod python;
