@@ -13,6 +13,8 @@ const { Pool } = require('pg');
 
 // Idle timeout before failing over to the next node. A healthy node reports progress every 10 seconds.
 const SILENCE_MS = 30_000;
+// Detects a hung node within seconds.
+const KEEPALIVE = { 'grpc.keepalive_time_ms': 10_000, 'grpc.keepalive_timeout_ms': 3_000 };
 
 const proto = protoLoader.loadSync('conclave/secrets/v1/secrets.proto', {
   includeDirs: [path.join(__dirname, '../..')],
@@ -35,8 +37,10 @@ async function follow(name, use) {
 async function watch(node, request, use) {
   // Reload the TLS files to pick up renewals. A node closes the connection when the client certificate expires.
   const [ca, key, cert] = ['CA', 'KEY', 'CERT'].map((name) => fs.readFileSync(process.env[`CONCLAVE_${name}`]));
-  const client = new Secrets(node, grpc.credentials.createSsl(ca, key, cert));
-  const stream = client.WatchSecrets(request);
+  const client = new Secrets(node, grpc.credentials.createSsl(ca, key, cert), KEEPALIVE);
+  const metadata = new grpc.Metadata();
+  if (process.env.AWS_REGION) metadata.set('conclave-region', process.env.AWS_REGION);
+  const stream = client.WatchSecrets(request, metadata);
   // The loop below throws stream errors. Ignore those emitted after it exits, such as the one caused by `cancel`.
   stream.on('error', () => {});
   const silence = setTimeout(() => stream.cancel(), SILENCE_MS);

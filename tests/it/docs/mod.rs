@@ -2,6 +2,7 @@
 //!
 //! Some steps need another machine, root or a phone. These are skipped, and `overrides.rs` lists them with reasons.
 
+mod grpc;
 mod markdown;
 mod migration;
 mod overrides;
@@ -20,7 +21,7 @@ use markdown::{Block, Command, blocks};
 use overrides::{EXCLUDED, GUIDE, MIGRATION, Page, README, Skipped};
 use shell::CommandResult;
 
-use crate::support::languages::Languages;
+use crate::support::python::install_library;
 
 /// The number of characters of command output to show on failure.
 const SHOWN_CHARS: usize = 1_500;
@@ -34,7 +35,11 @@ fn readme_examples_run() {
     let places =
         [("/tmp/conclave-dev-x1Y2z3", dir.to_string()), ("/tmp/c ", format!("{dir} ")), ("/tmp/c/", format!("{dir}/"))];
     let agent = format!("127.0.0.1:{}", testkit::free_port().unwrap());
+    let library = install_library(cluster.provision()).unwrap();
+    let use_library = format!("export PYTHONPATH={}", library.path().display());
     run_pages(README, |command| {
+        // Other tests share the Python environment, so the library must not be installed into it.
+        let command = command.replace("pip install ./proto/clients/python", &use_library);
         places.iter().fold(command.replace("127.0.0.1:2773", &agent), |text, (shown, real)| text.replace(shown, real))
     });
 }
@@ -68,32 +73,6 @@ fn every_page_with_commands_is_run_or_excluded() {
         }
     }
     assert_eq!(found, listed, "list each page that shows commands in overrides.rs");
-}
-
-/// The languages of the gRPC examples, with their file extensions.
-const LANGUAGES: [(&str, &str); 3] = [("python", "py"), ("javascript", "js"), ("go", "go")];
-
-#[ignore = "needs `cargo xtask test`"]
-#[test]
-fn programs_fail_over_to_another_node() {
-    let cluster = Cluster::start(3).unwrap();
-    cluster.conclave(["secret", "create", "db"]).stdin("hunter2").run().unwrap().success().unwrap();
-    let languages = Languages::generate(&cluster).unwrap();
-    let dir = tempfile::tempdir().unwrap();
-    let blocks = read_blocks("deploy/docs/guides/grpc.md");
-    let mut programs = Vec::new();
-    for block in blocks.iter().filter(|block| block.heading == "Example clients") {
-        let Some((_, end)) = LANGUAGES.iter().find(|(language, _)| *language == block.language) else { continue };
-        let source = dir.path().join(format!("get_secret.{end}"));
-        fs::write(&source, &block.text).unwrap();
-        programs.push(languages.program(&cluster, &source).unwrap().args(["db"]));
-    }
-    assert_eq!(programs.len(), LANGUAGES.len());
-    // Kill the first node in the examples' endpoint lists.
-    cluster.kill_9(&[cluster.ids().unwrap()[0]]).unwrap();
-    for program in programs {
-        assert_eq!(program.run().unwrap().success().unwrap(), "hunter2\n", "{program}");
-    }
 }
 
 /// Runs the commands under `headings` in one shell, after rewriting each with `adapt`. All must succeed.

@@ -336,7 +336,7 @@ pub(super) const EXCLUDED: &[(&str, &str)] = &[
     ),
     ("deploy/docs/reference/release-builds.md", "it needs a release build"),
     ("deploy/docs/guides/alarms.md", "`aws/cloudwatch.rs` runs the alarms; the usage report is an illustration"),
-    ("deploy/docs/guides/grpc.md", "it installs code generators; its example clients have their own test"),
+    ("deploy/docs/reference/grpc.md", "it installs code generators; `grpc.rs` runs its example client"),
     ("deploy/docs/guides/kubernetes.md", "`clients/kubernetes/mod.rs` runs it against Kubernetes"),
     ("deploy/docs/guides/sso.md", "it needs an identity provider and a browser; `sso.cjs` runs the same commands"),
     ("deploy/docs/operations/drills.md", "it needs a spare machine; `operations/drill.rs` runs the same commands"),
