@@ -25,6 +25,8 @@ pub(crate) enum Measure {
     Restart,
     /// Time from starting one node to its first get.
     NodeRestart,
+    /// The same as `restart`, on additional clusters with 1,000 secrets.
+    SmallRestart,
     /// Gets of secrets that have not been read before.
     FirstReads,
     /// Gets of secrets that have been read before.
@@ -37,6 +39,8 @@ pub(crate) enum Measure {
     Puts,
     /// Puts over HTTPS.
     HttpsPuts,
+    /// Time from killing the leader to the next successful put.
+    Failover,
     /// Duration of a checkpoint (Conclave only).
     Checkpoints,
 }
@@ -79,9 +83,9 @@ pub(crate) struct PlanArgs {
     /// Number of gRPC connections (at most one per client, at least one per node).
     #[arg(long, default_value_t = CONNECTIONS, value_parser = count(1, MAX_CLIENTS))]
     connections: usize,
-    /// Number of HTTPS connections, each with one request in flight.
-    #[arg(long, default_value_t = 16, value_parser = count(1, MAX_CLIENTS))]
-    https_clients: usize,
+    /// Numbers of HTTPS connections, each with one request in flight.
+    #[arg(long, value_delimiter = ',', default_values_t = [16, 64], value_parser = count(1, MAX_CLIENTS))]
+    https_clients: Vec<usize>,
     /// Number of secrets that HTTPS requests are spread over.
     #[arg(long, default_value = "4k", value_parser = size)]
     https_secrets: usize,
@@ -91,12 +95,15 @@ pub(crate) struct PlanArgs {
     /// Number of rounds per measurement. Each round runs every cluster once.
     #[arg(long, value_parser = count(1, MAX_ROUNDS))]
     rounds: Option<usize>,
-    /// Number of rounds for restarts.
+    /// Number of rounds for restarts and failovers.
     #[arg(long, value_parser = count(1, MAX_ROUNDS))]
     restarts: Option<usize>,
     /// Duration of each run, in seconds.
     #[arg(long, value_parser = seconds)]
     seconds: Option<Duration>,
+    /// Duration of each run of concurrent puts over gRPC, which should be long enough to contain checkpoints.
+    #[arg(long, value_parser = seconds)]
+    put_seconds: Option<Duration>,
     /// Count the servers' sync calls with strace, in an extra run of puts.
     #[arg(long)]
     strace: bool,
@@ -114,20 +121,24 @@ pub(crate) struct Preset {
     /// `None` for the same number as `rounds`.
     pub(crate) restarts: Option<usize>,
     pub(crate) run: Duration,
+    pub(crate) put_run: Duration,
 }
 
 /// [`PlanArgs`] with all defaults resolved.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Plan {
+    /// Distinguishes the rows of a second data set in the same report.
+    pub(crate) qualifier: &'static str,
     pub(crate) measures: Vec<Measure>,
     pub(crate) clients: Vec<usize>,
     pub(crate) connections: usize,
-    pub(crate) https_clients: usize,
+    pub(crate) https_clients: Vec<usize>,
     pub(crate) https_secrets: usize,
     pub(crate) value_bytes: usize,
     pub(crate) rounds: usize,
     pub(crate) restarts: usize,
     pub(crate) run: Duration,
+    pub(crate) put_run: Duration,
     pub(crate) strace: bool,
     pub(crate) output: Output,
 }
@@ -137,15 +148,17 @@ impl PlanArgs {
     pub(crate) fn resolve(&self, preset: &Preset, secrets: usize) -> Result<Plan> {
         let rounds = self.rounds.unwrap_or(preset.rounds);
         let plan = Plan {
+            qualifier: "",
             measures: self.measure.clone().unwrap_or_else(|| preset.measures.to_vec()),
             clients: self.clients.clone().unwrap_or_else(|| preset.clients.to_vec()),
             connections: self.connections,
-            https_clients: self.https_clients,
+            https_clients: self.https_clients.clone(),
             https_secrets: self.https_secrets.min(secrets),
             value_bytes: self.value_bytes,
             rounds,
             restarts: self.restarts.or(preset.restarts).unwrap_or(rounds),
             run: self.seconds.unwrap_or(preset.run),
+            put_run: self.put_seconds.or(self.seconds).unwrap_or(preset.put_run),
             strace: self.strace,
             output: self.output,
         };

@@ -16,23 +16,28 @@ use super::systems::{self, Conclave, Etcd, System, Vault};
 const FULL: Preset = Preset {
     measures: &[
         Measure::Restart,
+        Measure::SmallRestart,
         Measure::FirstReads,
         Measure::Gets,
         Measure::HttpsGets,
         Measure::Puts,
         Measure::HttpsPuts,
+        Measure::Failover,
     ],
     clients: &[1, 64],
     rounds: 5,
     restarts: None,
     run: Duration::from_secs(2),
+    put_run: Duration::from_secs(15),
 };
 const FULL_SECRETS: usize = 100_000;
+const SMALL_SECRETS: usize = 1_000;
 
 const QUICK: Preset = Preset {
     measures: &[Measure::FirstReads, Measure::Gets, Measure::Puts],
     rounds: 3,
     run: Duration::from_millis(750),
+    put_run: Duration::from_millis(750),
     ..FULL
 };
 const QUICK_SECRETS: usize = 10_000;
@@ -86,9 +91,20 @@ pub(crate) async fn run(args: &ComparisonArgs) -> Result<()> {
     ratios.extend((1..builds).map(|other| (0, other)));
     let mut report = Report::new(contestants.iter().map(|contestant| contestant.name.clone()).collect(), ratios);
     report.note(format!("{} secrets. {}", grouped(secrets as f64), rounds::method(&plan, &args.nodes)));
-    let measured = Box::pin(rounds::measure(&plan, &mut contestants, &mut report)).await;
+    let mut measured = Box::pin(rounds::measure(&plan, &mut contestants, &mut report)).await;
+    drop(contestants);
+    if measured.is_ok() && plan.has(Measure::SmallRestart) {
+        measured = Box::pin(measure_small(args, &plan, &mut report)).await;
+    }
     report.print(plan.output)?;
     measured.and_then(|()| report.check_errors())
+}
+
+/// Measures the restart of nearly empty clusters, which shows the fixed costs.
+async fn measure_small(args: &ComparisonArgs, plan: &Plan, report: &mut Report) -> Result<()> {
+    let plan = Plan { measures: vec![Measure::Restart], qualifier: ", 1,000 secrets", ..plan.clone() };
+    let mut contestants = Box::pin(start(args, &plan, &Dataset::new(SMALL_SECRETS, plan.value_bytes))).await?;
+    Box::pin(rounds::measure(&plan, &mut contestants, report)).await
 }
 
 /// Starts the empty clusters, beginning with the Conclave builds.

@@ -40,8 +40,8 @@ const CPUS_PER_THREAD: usize = 4;
 
 /// Compare Conclave with etcd and Vault.
 ///
-/// By default, measures restarts, first reads, gets and puts with 100,000 secrets, at 1 and 64 clients and over HTTPS,
-/// in five rounds of two seconds.
+/// By default, measures restarts, first reads, gets, puts and failovers with 100,000 secrets, over gRPC and HTTPS, in
+/// five rounds.
 #[derive(Debug, clap::Args)]
 #[command(args_conflicts_with_subcommands = true)]
 pub(crate) struct Args {

@@ -15,7 +15,10 @@ use crate::output::print_line;
 pub(crate) enum Metric {
     Rate,
     Memory,
+    PeakMemory,
+    DiskSpace,
     StartTime,
+    Failover,
     Checkpoint,
     P99,
     ServerCpu,
@@ -24,7 +27,6 @@ pub(crate) enum Metric {
     GeneratorCpu,
     Written,
     Syncs,
-    DiskSpace,
 }
 
 impl Metric {
@@ -49,8 +51,10 @@ impl Row {
         let subject = &self.subject;
         match self.metric {
             Metric::Rate => format!("{subject}: requests per second"),
-            Metric::Memory => "Memory per node after a restart (MB)".to_owned(),
-            Metric::StartTime => format!("Time from starting {subject} to the first get (s)"),
+            Metric::Memory => format!("Memory per node after a restart{subject} (MB)"),
+            Metric::PeakMemory => format!("Peak memory per node {subject} (MB)"),
+            Metric::Failover => "Time from killing the leader to the next put (s)".to_owned(),
+            Metric::StartTime => format!("Time to the first get after starting {subject} (s)"),
             Metric::Checkpoint => format!("Checkpoint of {subject} (s)"),
             Metric::P99 => format!("{subject}: p99 latency (ms)"),
             Metric::ServerCpu => format!("{subject}: server CPU per request (µs)"),
@@ -58,14 +62,18 @@ impl Row {
             Metric::GeneratorCpu => format!("{subject}: generator CPU per request (µs)"),
             Metric::Written => format!("{subject}: disk writes per request (bytes)"),
             Metric::Syncs => format!("{subject}: sync calls per request"),
-            Metric::DiskSpace => "Disk space per node (MB)".to_owned(),
+            Metric::DiskSpace => format!("Disk space per node{subject} (MB)"),
         }
     }
 
     /// Returns the median of the per-round ratios of two contestants.
     pub(crate) fn ratio(&self, numerator: usize, denominator: usize) -> Option<f64> {
+        median(self.ratios(numerator, denominator).into_iter())
+    }
+
+    fn ratios(&self, numerator: usize, denominator: usize) -> Vec<f64> {
         let rounds = self.values[numerator].iter().zip(&self.values[denominator]);
-        median(rounds.filter(|(_, base)| **base > 0.0).map(|(value, base)| value / base))
+        rounds.filter(|(_, base)| **base > 0.0).map(|(value, base)| value / base).collect()
     }
 
     fn median(&self, contestant: usize) -> Option<f64> {
@@ -171,10 +179,11 @@ impl Report {
     fn table(&self, title: &str, rows: &[&Row]) -> String {
         let names = &self.contestants;
         let medians = names.iter().enumerate().map(|(contestant, name)| {
-            (name.clone(), rows.iter().map(|row| row.median(contestant).map(rounded)).collect::<Vec<_>>())
+            (name.clone(), rows.iter().map(|row| with_range(&row.values[contestant], rounded)).collect::<Vec<_>>())
         });
         let ratios = self.ratios.iter().map(|&(numerator, denominator)| {
-            let cells = rows.iter().map(|row| row.ratio(numerator, denominator).map(|ratio| format!("{ratio:.2}")));
+            let cells =
+                rows.iter().map(|row| with_range(&row.ratios(numerator, denominator), |ratio| format!("{ratio:.2}")));
             (format!("{} / {}", names[numerator], names[denominator]), cells.collect())
         });
         let columns: Vec<_> = medians.chain(ratios).filter(|(_, cells)| cells.iter().any(Option::is_some)).collect();
@@ -244,6 +253,14 @@ pub(crate) fn median(values: impl Iterator<Item = f64>) -> Option<f64> {
     Some(f64::midpoint(values[lower], values[upper]))
 }
 
+/// Formats the median, followed by the lowest and highest value unless they look the same.
+fn with_range(values: &[f64], format: impl Fn(f64) -> String) -> Option<String> {
+    let extreme = |pick| values.iter().copied().reduce(pick).map(&format);
+    let (lowest, highest) = (extreme(f64::min as fn(f64, f64) -> f64)?, extreme(f64::max)?);
+    let middle = format(median(values.iter().copied())?);
+    Some(if lowest == highest { middle } else { format!("{middle} ({lowest}-{highest})") })
+}
+
 /// Rounds to an integer and separates the thousands with commas.
 pub(crate) fn grouped(value: f64) -> String {
     let mut text = format!("{value:.0}");
@@ -291,7 +308,7 @@ mod tests {
         let expected = "\
 | gRPC | A | B | A / B |
 |---|--:|--:|--:|
-| Gets: requests per second | 200 | 300 | 2.00 |
+| Gets: requests per second | 200 (100-900) | 300 (50.0-400) | 2.00 (0.50-3.00) |
 | Memory per node after a restart (MB) | 300 |  |  |";
         assert_eq!(report.markdown().trim_end(), expected);
     }

@@ -89,6 +89,16 @@ pub(crate) fn resident(pids: &[u32]) -> Result<u64> {
     pids.iter().map(|pid| Ok(testkit::process::resident(*pid)? as u64)).sum()
 }
 
+/// Returns the mean of the highest resident sizes that the processes have had, in bytes.
+pub(crate) fn mean_peak(pids: &[u32]) -> Result<f64> {
+    let peak = |pid: &u32| -> Result<f64> {
+        let status = fs::read_to_string(format!("/proc/{pid}/status"))?;
+        let kilobytes = status.lines().find_map(|line| line.strip_prefix("VmHWM:")?.trim().strip_suffix(" kB"));
+        Ok(kilobytes.context("the process status has no VmHWM")?.parse::<f64>()? * 1024.0)
+    };
+    Ok(pids.iter().map(peak).sum::<Result<f64>>()? / pids.len() as f64)
+}
+
 /// Returns the disk usage of a directory tree, in bytes. Files that disappear during the scan are skipped.
 pub(crate) fn disk_usage(directory: &Path) -> Result<u64> {
     let mut bytes = 0;

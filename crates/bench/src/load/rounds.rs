@@ -15,7 +15,7 @@ use super::clients::Operation;
 use super::dataset::{Dataset, Sequence};
 use super::driver::{Driver, StopCondition};
 use super::report::{Metric, Report, grouped};
-use super::restart::restart;
+use super::restart::{fail_over, restart};
 use super::sync_calls::SyncCount;
 use super::systems::{Api, NODES, System};
 use super::{progress, resource_usage};
@@ -67,12 +67,13 @@ pub(crate) fn method(plan: &Plan, nodes: &NodeArgs) -> String {
     let threads = nodes.threads.map_or("the default".to_owned(), |threads| threads.to_string());
     format!(
         "Values are {} bytes. Three nodes per cluster and the load generator share {} CPUs. Threads per Conclave \
-         node: {threads}. Rounds: {} of {} s, and {} for restarts. Results are medians, and ratios are medians of the \
-         ratios within each round.",
+         node: {threads}. Rounds: {} of {} s ({} s for concurrent puts over gRPC), and {} for restarts and failovers. \
+         Results are medians with ranges, and ratios are taken within each round.",
         plan.value_bytes,
         resource_usage::cpus(),
         plan.rounds,
         plan.run.as_secs_f64(),
+        plan.put_run.as_secs_f64(),
         plan.restarts,
     )
 }
@@ -93,6 +94,9 @@ pub(crate) async fn measure(plan: &Plan, contestants: &mut [Contestant], report:
     }
     if plan.has(Measure::HttpsPuts) {
         bench.https("Puts", Operation::Put).await?;
+    }
+    if plan.has(Measure::Failover) {
+        bench.failovers().await?;
     }
     if plan.has(Measure::Checkpoints) {
         bench.checkpoints().await?;
@@ -122,20 +126,26 @@ struct Bench<'a> {
 }
 
 impl Bench<'_> {
-    async fn fill(&self) -> Result<()> {
-        for contestant in self.contestants.iter() {
+    async fn fill(&mut self) -> Result<()> {
+        for (number, contestant) in self.contestants.iter().enumerate() {
             let (name, secrets) = (&contestant.name, contestant.dataset.secrets);
             progress(format_args!("{name}: creating {} secrets", grouped(secrets as f64)))?;
             let driver = contestant.driver(Api::Grpc, self.plan).await?;
             let run = driver.prepare(Operation::Create, &Sequence::in_order(secrets)).await;
             progress(format_args!("  {:.0}/s", run.with_context(|| format!("cannot fill {name}"))?.per_second))?;
+            if contestant.system.serves(Api::Grpc) {
+                let subject = format!("while creating the secrets{}", self.plan.qualifier);
+                let peak = resource_usage::mean_peak(&driver.pids)?;
+                self.report.record(Api::Grpc, Metric::PeakMemory, &subject, number, peak / 1e6);
+            }
         }
         Ok(())
     }
 
     /// Measures restarts of the first `count` nodes of each cluster.
     async fn restarts(&mut self, count: usize) -> Result<()> {
-        let subject = if count == NODES { "all nodes" } else { "one node" };
+        let qualifier = self.plan.qualifier;
+        let subject = &format!("{}{qualifier}", if count == NODES { "all nodes" } else { "one node" });
         for round in 0..self.plan.restarts {
             for number in self.turns(round, |contestant| contestant.system.serves(Api::Grpc)) {
                 let Contestant { name, system, dataset } = &mut self.contestants[number];
@@ -147,9 +157,31 @@ impl Bench<'_> {
                 if count == NODES {
                     let dirs = system.data_dirs()?;
                     let disk = dirs.iter().map(|dir| resource_usage::disk_usage(dir)).sum::<Result<u64>>()?;
-                    self.report.record(Api::Grpc, Metric::Memory, "", number, megabytes);
-                    self.report.record(Api::Grpc, Metric::DiskSpace, "", number, disk as f64 / 1e6 / NODES as f64);
+                    self.report.record(Api::Grpc, Metric::Memory, qualifier, number, megabytes);
+                    let (when, peak) =
+                        (format!("during a restart{qualifier}"), resource_usage::mean_peak(&system.pids()?)?);
+                    self.report.record(Api::Grpc, Metric::PeakMemory, &when, number, peak / 1e6);
+                    self.report.record(
+                        Api::Grpc,
+                        Metric::DiskSpace,
+                        qualifier,
+                        number,
+                        disk as f64 / 1e6 / NODES as f64,
+                    );
                 }
+            }
+        }
+        Ok(())
+    }
+
+    async fn failovers(&mut self) -> Result<()> {
+        for round in 0..self.plan.restarts {
+            for number in self.turns(round, |contestant| contestant.system.serves(Api::Grpc)) {
+                let Contestant { name, system, dataset } = &mut self.contestants[number];
+                let time =
+                    Box::pin(fail_over(system, dataset)).await.with_context(|| format!("{name} did not fail over"))?;
+                progress(format_args!("  Failover, {name}: {:.2} s", time.as_secs_f64()))?;
+                self.report.record(Api::Grpc, Metric::Failover, "", number, time.as_secs_f64());
             }
         }
         Ok(())
@@ -217,12 +249,17 @@ impl Bench<'_> {
     }
 
     async fn https(&mut self, name: &str, operation: Operation) -> Result<()> {
-        self.timed_rounds(&Workload::new(name, Api::Https, operation, self.plan.https_clients)).await
+        for &clients in &self.plan.https_clients {
+            self.timed_rounds(&Workload::new(name, Api::Https, operation, clients)).await?;
+        }
+        Ok(())
     }
 
     async fn timed_rounds(&mut self, workload: &Workload) -> Result<()> {
         let plan = self.plan;
         let Workload { api, operation, clients, .. } = *workload;
+        // A single client would need minutes to reach a checkpoint.
+        let time = if (api, operation) == (Api::Grpc, Operation::Put) && clients > 1 { plan.put_run } else { plan.run };
         // Each run continues its cluster's sequence, so the rounds together cover the working set evenly.
         let orders: Vec<_> = self.contestants.iter().map(|contestant| contestant.working_set(api, plan)).collect();
         for number in self.turns(0, |contestant| contestant.supports(workload)) {
@@ -233,7 +270,7 @@ impl Bench<'_> {
         for round in 0..plan.rounds {
             self.report.record_sync_latency(resource_usage::sync_p50()?);
             for number in self.turns(round, |contestant| contestant.supports(workload)) {
-                self.run(number, workload, &orders[number], StopCondition::After(plan.run)).await?;
+                self.run(number, workload, &orders[number], StopCondition::After(time)).await?;
             }
         }
         if plan.strace && operation == Operation::Put {

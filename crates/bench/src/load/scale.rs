@@ -20,6 +20,7 @@ const PRESET: Preset = Preset {
     rounds: 5,
     restarts: Some(1),
     run: Duration::from_secs(2),
+    put_run: Duration::from_secs(15),
 };
 /// The minimum ratio of a read rate at the largest size to the rate at the smallest size.
 const READS_TARGET: f64 = 0.9;

@@ -1,4 +1,4 @@
-//! Requests to etcd's KV service. The messages declare only the fields that the benchmark uses.
+//! Requests to etcd. The messages declare only the fields that the benchmark uses.
 
 use anyhow::{Result, bail, ensure};
 use prost::Message;
@@ -9,6 +9,7 @@ use crate::load::dataset::{Dataset, name};
 
 const PUT: &str = "/etcdserverpb.KV/Put";
 const RANGE: &str = "/etcdserverpb.KV/Range";
+const STATUS: &str = "/etcdserverpb.Maintenance/Status";
 
 pub(super) async fn send(pool: &mut GrpcPool, operation: Operation, secret: usize, dataset: &Dataset) -> Result<()> {
     let key = name(secret);
@@ -24,6 +25,19 @@ pub(super) async fn send(pool: &mut GrpcPool, operation: Operation, secret: usiz
         }
         Operation::GetByArn | Operation::ListByPrefix => bail!(NO_LOOKUP),
     }
+}
+
+pub(super) async fn is_leader(pool: &mut GrpcPool) -> Result<bool> {
+    let status: StatusResponse = pool.call(STATUS, &()).await?;
+    Ok(status.header.is_some_and(|header| header.member_id == status.leader))
+}
+
+#[derive(Message)]
+struct StatusResponse {
+    #[prost(message, optional, tag = "1")]
+    header: Option<ResponseHeader>,
+    #[prost(uint64, tag = "4")]
+    leader: u64,
 }
 
 #[derive(Message)]
@@ -42,6 +56,8 @@ struct PutResponse {
 
 #[derive(Message)]
 struct ResponseHeader {
+    #[prost(uint64, tag = "2")]
+    member_id: u64,
     #[prost(int64, tag = "3")]
     revision: i64,
 }

@@ -87,6 +87,11 @@ impl Target {
         })
     }
 
+    /// Returns whether the target's only node is the leader of its etcd cluster.
+    pub(crate) async fn is_etcd_leader(&self) -> Result<bool> {
+        etcd::is_leader(&mut self.pools(1, 1).await?.next().context("the target has no nodes")?).await
+    }
+
     /// Opens at least one connection per node and returns a pool of all of them for each client.
     async fn pools(&self, clients: usize, connections: usize) -> Result<impl Iterator<Item = GrpcPool>> {
         let mut opened = Vec::new();

@@ -3,21 +3,29 @@
 use std::collections::HashMap;
 use std::fs;
 use std::num::NonZeroUsize;
+use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
 
 use anyhow::{Context, Result};
 use net::pki::PrivateKeyPem;
 use proto::secrets::v1::ListSecretsRequest;
+use serde_json::json;
 use testkit::Cluster;
+use tokio::sync::OnceCell;
 use tokio::task::JoinSet;
 
 use super::NODES;
 use crate::load::clients::{Credentials, Protocol, Target};
 use crate::load::dataset::{self, MAX_SECRETS};
 
-/// The production log segment size. `conclave dev` uses short segments by default.
-const SEGMENT_BYTES: (&str, &str) = ("CONCLAVE_STORAGE_LOG_SEGMENT_BYTES", "67108864");
+/// `conclave dev` uses short log segments, so the benchmark sets the production size of the release under test.
+const SEGMENT_VARIABLE: &str = "CONCLAVE_STORAGE_LOG_SEGMENT_BYTES";
+const SEGMENT_BYTES_BEFORE_0_4: u64 = 64 << 20;
+/// The name of the user that assumes the role, and of the role.
+const ROLE: &str = "bench";
+/// The number of statements in the role's policy, of which the last one applies.
+const STATEMENTS: usize = 10;
 const THREADS_VARIABLE: &str = "CONCLAVE_NODE_WORKER_THREADS";
 const THREADS_KEY: &str = "worker_threads";
 /// The highest value of the `versions-per-secret` quota.
@@ -26,15 +34,19 @@ const MAX_VERSIONS: u64 = 1_000;
 #[derive(Debug)]
 pub(crate) struct Conclave {
     pub(crate) cluster: Cluster,
+    role: OnceCell<Target>,
 }
 
 impl Conclave {
     /// Starts an empty cluster with additional `settings`. Without `threads`, the nodes use the binary's default.
     pub(crate) async fn start(binary: &Path, threads: Option<NonZeroUsize>, settings: &[(&str, &str)]) -> Result<Self> {
         let count = threads.map(|threads| threads.to_string());
-        let mut settings = [&[SEGMENT_BYTES], settings].concat();
+        let is_old = ["0.1.", "0.2.", "0.3."].contains(&super::version(binary)?.get(..4).unwrap_or_default());
+        let segment_bytes =
+            if is_old { SEGMENT_BYTES_BEFORE_0_4 } else { types::limits::LOG_SEGMENT_BYTES }.to_string();
+        let mut settings = [&[(SEGMENT_VARIABLE, segment_bytes.as_str())], settings].concat();
         settings.extend(count.as_deref().map(|count| (THREADS_VARIABLE, count)));
-        let conclave = Self { cluster: Cluster::start_build(binary, NODES, &settings)? };
+        let conclave = Self { cluster: Cluster::start_build(binary, NODES, &settings)?, role: OnceCell::new() };
         if threads.is_none() {
             conclave.restart_with_default_threads()?;
         }
@@ -80,6 +92,41 @@ impl Conclave {
         self.aws(element("AccessKeyId")?, element("SecretAccessKey")?, Some(element("SessionToken")?))
     }
 
+    /// Returns the AWS API, authenticated as a role, like a typical service. The session lasts an hour.
+    pub(crate) async fn https_in_role(&self) -> Result<Target> {
+        self.role.get_or_try_init(|| Box::pin(self.assume_new_role())).await.cloned()
+    }
+
+    async fn assume_new_role(&self) -> Result<Target> {
+        let root = self.cluster.signed(self.cluster.ids()?[0])?;
+        let document = |statements| json!({ "Version": "2012-10-17", "Statement": statements }).to_string();
+        let user = root.iam("CreateUser", &[("UserName", ROLE)]).await?.success()?;
+        let trust =
+            json!({ "Effect": "Allow", "Action": "sts:AssumeRole", "Principal": { "AWS": user.element("Arn")? } });
+        let parameters = [("RoleName", ROLE), ("AssumeRolePolicyDocument", &document(vec![trust]))];
+        let role = root.iam("CreateRole", &parameters).await?.success()?;
+        let allow = |prefix: String| {
+            let actions = ["secretsmanager:GetSecretValue", "secretsmanager:PutSecretValue"];
+            json!({ "Effect": "Allow", "Action": actions, "Resource": format!("arn:aws:secretsmanager:*:*:secret:{prefix}/*") })
+        };
+        let prefixes = (1..STATEMENTS).map(|team| format!("team-{team}")).chain(["bench".to_owned()]);
+        let policy = document(prefixes.map(allow).collect());
+        let parameters = [("RoleName", ROLE), ("PolicyName", "secrets"), ("PolicyDocument", &policy)];
+        root.iam("PutRolePolicy", &parameters).await?.success()?;
+
+        let key = root.iam("CreateAccessKey", &[("UserName", ROLE)]).await?.success()?;
+        let user = root.with_key(key.element("AccessKeyId")?, key.element("SecretAccessKey")?);
+        let session = user.sts("AssumeRole", &[("RoleArn", role.element("Arn")?), ("RoleSessionName", ROLE)]).await?;
+        let session = session.success()?;
+        let element = |name| session.element(name);
+        self.aws(element("AccessKeyId")?, element("SecretAccessKey")?, Some(element("SessionToken")?))
+    }
+
+    pub(super) async fn leader(&self) -> Result<usize> {
+        let leader = self.cluster.leader(None).await?;
+        self.cluster.ids()?.iter().position(|id| *id == leader).context("the leader is not one of the nodes")
+    }
+
     pub(crate) fn pids(&self) -> Result<Vec<u32>> {
         Ok(self.cluster.nodes()?.iter().map(|node| node.pid).collect())
     }
@@ -101,14 +148,14 @@ impl Conclave {
         Ok(arns.context("a secret is missing from the listing")?.into())
     }
 
-    pub(super) fn kill(&self, count: usize) -> Result<()> {
-        self.cluster.kill_9(&self.cluster.ids()?[..count])
+    pub(super) fn kill(&self, nodes: Range<usize>) -> Result<()> {
+        self.cluster.kill_9(&self.cluster.ids()?[nodes])
     }
 
     /// Starts nodes concurrently. Each launcher exits once its node is listening.
-    pub(super) fn respawn(&self, count: usize) -> Result<JoinSet<Result<()>>> {
+    pub(super) fn respawn(&self, nodes: Range<usize>) -> Result<JoinSet<Result<()>>> {
         let mut launchers = JoinSet::new();
-        for id in self.cluster.ids()?.into_iter().take(count) {
+        for &id in &self.cluster.ids()?[nodes] {
             let command = self.cluster.restart_command(id);
             launchers.spawn_blocking(move || command.run()?.success().map(drop));
         }

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use anyhow::Result;
+use anyhow::{Result, bail};
 use testkit::{Program, WAIT_TIMEOUT, until_async};
 
 use super::servers::{CA, CERTIFICATE, KEY, Servers, free_addresses};
@@ -35,6 +35,15 @@ impl Etcd {
 
     pub(super) fn target(&self) -> Target {
         Target { addresses: self.addresses.clone(), tls: self.servers.tls.clone(), protocol: Protocol::Etcd }
+    }
+
+    pub(super) async fn leader(&self) -> Result<usize> {
+        for number in 0..self.addresses.len() {
+            if self.target().node(number).is_etcd_leader().await? {
+                return Ok(number);
+            }
+        }
+        bail!("etcd has no leader")
     }
 
     fn member(&self, binary: &Path, number: usize, peers: &[String]) -> Program {

@@ -5,9 +5,10 @@ mod etcd;
 mod servers;
 mod vault;
 
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, bail};
 use tokio::task::JoinSet;
 
 pub(crate) use conclave::Conclave;
@@ -48,7 +49,7 @@ impl System {
     pub(crate) async fn target(&self, api: Api) -> Result<Target> {
         match (self, api) {
             (Self::Conclave(conclave), Api::Grpc) => conclave.grpc(),
-            (Self::Conclave(conclave), Api::Https) => conclave.https(),
+            (Self::Conclave(conclave), Api::Https) => conclave.https_in_role().await,
             (Self::Etcd(etcd), _) => Ok(etcd.target()),
             (Self::Vault(vault), _) => vault.target().await,
         }
@@ -70,20 +71,29 @@ impl System {
         }
     }
 
-    /// Sends SIGKILL to the first `count` nodes and waits for them to exit.
-    pub(crate) fn kill(&mut self, count: usize) -> Result<()> {
+    /// Returns the number of the node that leads.
+    pub(crate) async fn leader(&self) -> Result<usize> {
         match self {
-            Self::Conclave(conclave) => conclave.kill(count),
-            Self::Etcd(Etcd { servers, .. }) | Self::Vault(Vault { servers, .. }) => servers.kill(count),
+            Self::Conclave(conclave) => conclave.leader().await,
+            Self::Etcd(etcd) => etcd.leader().await,
+            Self::Vault(_) => bail!("failovers are measured over gRPC only"),
         }
     }
 
-    /// Starts the first `count` nodes again, without waiting. Returns the launchers that are still running.
-    pub(crate) fn respawn(&mut self, count: usize) -> Result<JoinSet<Result<()>>> {
+    /// Sends SIGKILL to some nodes and waits for them to exit.
+    pub(crate) fn kill(&mut self, nodes: Range<usize>) -> Result<()> {
         match self {
-            Self::Conclave(conclave) => conclave.respawn(count),
+            Self::Conclave(conclave) => conclave.kill(nodes),
+            Self::Etcd(Etcd { servers, .. }) | Self::Vault(Vault { servers, .. }) => servers.kill(nodes),
+        }
+    }
+
+    /// Starts killed nodes again, without waiting. Returns the launchers that are still running.
+    pub(crate) fn respawn(&mut self, nodes: Range<usize>) -> Result<JoinSet<Result<()>>> {
+        match self {
+            Self::Conclave(conclave) => conclave.respawn(nodes),
             Self::Etcd(Etcd { servers, .. }) | Self::Vault(Vault { servers, .. }) => {
-                servers.respawn(count).map(|()| JoinSet::new())
+                servers.respawn(nodes).map(|()| JoinSet::new())
             }
         }
     }

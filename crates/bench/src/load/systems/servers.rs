@@ -1,6 +1,7 @@
 //! The processes, files and certificates of a cluster of another product.
 
 use std::fs::{self, File};
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Stdio};
 use std::sync::Arc;
@@ -68,18 +69,18 @@ impl Servers {
         Ok(())
     }
 
-    pub(super) fn kill(&mut self, count: usize) -> Result<()> {
-        for (_, server) in self.running.iter_mut().take(count) {
+    pub(super) fn kill(&mut self, nodes: Range<usize>) -> Result<()> {
+        for (_, server) in &mut self.running[nodes.clone()] {
             server.kill()?;
         }
-        for (_, server) in self.running.iter_mut().take(count) {
+        for (_, server) in &mut self.running[nodes] {
             server.wait()?;
         }
         Ok(())
     }
 
-    pub(super) fn respawn(&mut self, count: usize) -> Result<()> {
-        for number in 0..count.min(self.running.len()) {
+    pub(super) fn respawn(&mut self, nodes: Range<usize>) -> Result<()> {
+        for number in nodes {
             self.running[number].1 = spawn(&self.running[number].0, &self.log(number))?;
         }
         Ok(())
@@ -92,7 +93,7 @@ impl Servers {
 
 impl Drop for Servers {
     fn drop(&mut self) {
-        let _gone = self.kill(self.running.len());
+        let _gone = self.kill(0..self.running.len());
     }
 }
 
