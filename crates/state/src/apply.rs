@@ -151,7 +151,7 @@ impl State {
             }
             return replay_create(existing, &command).map(|applied| self.created(existing, applied));
         }
-        if self.arns.get(&command.arn).is_some() {
+        if self.secret_by_arn(&command.arn).is_some() {
             // The proposer retries with a new ARN suffix.
             return Err(Refusal::Conflict);
         }

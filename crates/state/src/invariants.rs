@@ -84,7 +84,7 @@ impl State {
     fn check_secret_indexed(&self, uid: SecretUid, secret: &Secret) -> Checked {
         let index = self.namespaces.get(&secret.namespace);
         let found = secret.uid == uid
-            && self.arns.get(&secret.arn) == Some(&uid)
+            && self.secret_by_arn(&secret.arn).is_some_and(|found| found.uid == uid)
             && index.is_some_and(|i| i.by_name.get(&secret.name) == Some(&uid) && i.by_creation.contains(&uid));
         require(found, || key_of(secret), "is missing from the name, ARN or UID index")?;
         let scheduled = secret.deletion.is_none_or(|deletion| self.scheduled.contains(&(deletion.due, uid)));

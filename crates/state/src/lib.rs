@@ -149,6 +149,7 @@ pub use rotation::rotator::{
     CreateRotator, Database, DeleteRotator, RegisteredRotator, RotatorAllowlist, RotatorKind, RotatorTerms,
 };
 pub use secrets::change_history::{BeginHistory, GoneSecret, History};
+pub use secrets::ciphertexts::Ciphertexts;
 pub use secrets::date_order::{DateOrder, DateOrdering, DatePosition, SecretDate};
 pub use secrets::provenance::PastRotations;
 pub use secrets::replication::{

@@ -133,7 +133,7 @@ impl State {
 
     /// Returns the secret with exactly this ARN, including the suffix, even if it is scheduled for deletion.
     pub fn secret_by_arn(&self, arn: &SecretArn) -> Option<&Arc<Secret>> {
-        self.secret(*self.arns.get(arn)?)
+        self.arns.candidates(arn).filter_map(|uid| self.secret(uid)).find(|secret| secret.arn == *arn)
     }
 
     /// Resolves `id` for a request made in `namespace`.
@@ -251,7 +251,7 @@ impl State {
     /// Reverses [`Self::add_to_lookups`].
     pub(crate) fn remove_from_lookups(&mut self, secret: &Secret) {
         self.end_stretch(secret);
-        self.arns.remove(&secret.arn);
+        self.arns.remove(&secret.arn, secret.uid);
         let Some(index) = self.namespaces.get_mut(&secret.namespace) else { return };
         index.by_name.remove(&secret.name);
         index.by_creation.remove(&secret.uid);

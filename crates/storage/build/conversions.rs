@@ -66,6 +66,7 @@ const PAIRS: &[(&str, &str, &str)] = &[
     ("state", "ends_ms", "state"),
     ("text", "principals", "document"),
     ("user", "enabled_ms", "enabled"),
+    ("wrapped_key", "ciphertext", "ciphertexts"),
 ];
 
 /// Messages that have no Rust type. Their fields are inlined into an enum variant.

@@ -141,9 +141,8 @@ fn value() -> SealedValue {
         kind: ValueKind::Binary,
         key: key_id(),
         material: 3,
-        wrapped_key: sealed_bytes("wrapped data key"),
+        ciphertexts: state::Ciphertexts::new(&sealed_bytes("wrapped data key"), &sealed_bytes("ciphertext")),
         replica_wraps: RegionWraps::default(),
-        ciphertext: sealed_bytes("ciphertext"),
         fingerprint: *b"a fingerprint of thirty-two byte",
     }
 }

@@ -134,7 +134,7 @@ fn data_keys(state: &State, materials: &[KeyMaterial]) -> Vec<[u8; 32]> {
             let is_its = |material: &&KeyMaterial| (material.key(), material.number()) == (value.key, value.material);
             let material = materials.iter().find(is_its).unwrap();
             let context = secret_context(&secret.arn, &entry.version.id);
-            keys.push(material.unwrap_data_key(&value.wrapped_key, &context).unwrap().danger_expose());
+            keys.push(material.unwrap_data_key(value.ciphertexts.wrapped_key(), &context).unwrap().danger_expose());
         }
     }
     keys

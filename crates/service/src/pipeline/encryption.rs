@@ -112,9 +112,8 @@ impl Vault {
             kind: value.kind(),
             key: keys.own.id,
             material: newest,
-            wrapped_key: wrapped_key.into(),
+            ciphertexts: state::Ciphertexts::new(&wrapped_key, &ciphertext),
             replica_wraps: RegionWraps::new(wraps.collect()).ok_or(ErrorCode::InternalService)?,
-            ciphertext: ciphertext.into(),
             fingerprint,
         })
     }

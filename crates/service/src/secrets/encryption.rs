@@ -50,7 +50,7 @@ pub(super) fn open(
     may_decrypt_version(secret, version, ctx)?;
     let arn = ctx.state().sealed_under(secret, version);
     let wrapped = WrappedDataKey { arn, version: &version.id, by: wrap.by, wrapped_key: wrap.wrapped_key };
-    ctx.vault.open(ctx.state(), &wrapped, sealed.kind, &sealed.ciphertext).map(Some)
+    ctx.vault.open(ctx.state(), &wrapped, sealed.kind, sealed.ciphertexts.value()).map(Some)
 }
 
 /// Decrypts a secret's current value from a backup, provided that the caller may also use its key.
@@ -70,8 +70,8 @@ pub(crate) fn decrypt_backup_value(
     let arn = version.sealed_under.as_ref().unwrap_or(&secret.arn);
     may_decrypt(sealed.key, arn, &version.id, ctx)?;
     let by = sealed.wrapped_by();
-    let wrapped = WrappedDataKey { arn, version: &version.id, by, wrapped_key: &sealed.wrapped_key };
-    ctx.vault.open(ctx.state(), &wrapped, sealed.kind, &sealed.ciphertext)
+    let wrapped = WrappedDataKey { arn, version: &version.id, by, wrapped_key: sealed.ciphertexts.wrapped_key() };
+    ctx.vault.open(ctx.state(), &wrapped, sealed.kind, sealed.ciphertexts.value())
 }
 
 /// Checks that the caller may let a rotator, or any other cluster service, use a secret's current value. This requires
@@ -181,9 +181,9 @@ pub(super) fn rewrap_version(
     let (state, value) = (ctx.state(), version.value.as_ref()?);
     let from = value.wrapped_by();
     let arn = state.sealed_under(secret, version);
-    let wrapped = WrappedDataKey { arn, version: &version.id, by: from, wrapped_key: &value.wrapped_key };
+    let wrapped = WrappedDataKey { arn, version: &version.id, by: from, wrapped_key: value.ciphertexts.wrapped_key() };
     let wrapped_key = match from == newest_key_version(key) {
-        true => Some(value.wrapped_key.clone()),
+        true => Some(wrapped.wrapped_key.into()),
         false => ctx.vault.rewrap(state, &wrapped, key).inspect_err(|unopened| unopened.log(from)).ok(),
     };
     Some(VersionWrap { version: version.id.clone(), from, wrapped_key })

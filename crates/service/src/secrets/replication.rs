@@ -402,7 +402,8 @@ pub(crate) fn missing_wraps(replica: &Secret, state: &State, vault: &Vault) -> O
         let value = version.value.as_ref().filter(|value| value.replica_wraps.of(region).is_none())?;
         let from = value.wrapped_by();
         let arn = state.sealed_under(replica, version);
-        let wrapped = WrappedDataKey { arn, version: &version.id, by: from, wrapped_key: &value.wrapped_key };
+        let wrapped =
+            WrappedDataKey { arn, version: &version.id, by: from, wrapped_key: value.ciphertexts.wrapped_key() };
         let wrapped_key = vault.rewrap(state, &wrapped, key).ok()?;
         Some(ReplicaWrap { part: version.part, from, wrapped_key })
     };

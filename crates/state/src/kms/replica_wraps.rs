@@ -147,7 +147,7 @@ impl State {
         if let Some(RegionWrap { by, wrapped_key, .. }) = own {
             return Some(UsedWrap { by: *by, wrapped_key, is_borrowed: false });
         }
-        Some(UsedWrap { by: value.wrapped_by(), wrapped_key: &value.wrapped_key, is_borrowed: is_replica })
+        Some(UsedWrap { by: value.wrapped_by(), wrapped_key: value.ciphertexts.wrapped_key(), is_borrowed: is_replica })
     }
 
     /// Returns the versions that `replica` decrypts with the primary's wrapped key, excluding those whose wrapping key
@@ -284,15 +284,15 @@ impl SealedValue {
     pub(crate) fn of_region(&self, region: &Region) -> Self {
         let mut value = Self { replica_wraps: RegionWraps::default(), ..self.clone() };
         if let Some(wrap) = self.replica_wraps.of(region) {
-            value = value.with_wrapped_key(wrap.by, wrap.wrapped_key.clone());
+            value = value.with_wrapped_key(wrap.by, &wrap.wrapped_key);
         }
         value
     }
 
     /// Replaces the wrapped key for the secret's own region.
-    pub(super) fn with_wrapped_key(self, by: KeyVersion, wrapped_key: Arc<[u8]>) -> Self {
+    pub(super) fn with_wrapped_key(self, by: KeyVersion, wrapped_key: &[u8]) -> Self {
         let KeyVersion { key, material } = by;
-        Self { key, material, wrapped_key, ..self }
+        Self { key, material, ciphertexts: self.ciphertexts.with_wrapped_key(wrapped_key), ..self }
     }
 
     /// Returns the wrapping key material for a replica's region, or for the secret's own region if `region` is `None`.
@@ -306,7 +306,7 @@ impl SealedValue {
     /// Replaces the wrapped key for a replica's region, or for the secret's own region if `region` is `None`.
     pub(super) fn rewrapped_in(&self, region: Option<&Region>, by: KeyVersion, wrapped_key: Arc<[u8]>) -> Self {
         match region {
-            None => self.clone().with_wrapped_key(by, wrapped_key),
+            None => self.clone().with_wrapped_key(by, &wrapped_key),
             Some(region) => {
                 let wrap = RegionWrap { region: region.clone(), by, wrapped_key };
                 Self { replica_wraps: self.replica_wraps.with(wrap), ..self.clone() }

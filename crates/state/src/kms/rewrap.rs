@@ -202,7 +202,7 @@ fn is_wrapped_by(version: &Version, by: KeyVersion) -> bool {
 /// Returns a copy of the version with its wrapped data key replaced.
 fn rewrapped(entry: &VersionEntry, to: KeyVersion, wrapped_key: Arc<[u8]>) -> VersionEntry {
     let version = entry.version.as_ref();
-    let value = version.value.clone().map(|value| value.with_wrapped_key(to, wrapped_key));
+    let value = version.value.clone().map(|value| value.with_wrapped_key(to, &wrapped_key));
     VersionEntry::new(Arc::new(Version { value, ..version.clone() }), entry.last_accessed)
 }
 

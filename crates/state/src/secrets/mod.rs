@@ -2,6 +2,7 @@
 
 pub(crate) mod arn_index;
 pub(crate) mod change_history;
+pub(crate) mod ciphertexts;
 pub(crate) mod condition_keys;
 pub(crate) mod date_order;
 pub(crate) mod labels;

@@ -12,6 +12,7 @@ use types::{KeyId, Namespace, SecretArn, SecretName, StagingLabel, Tag, Timestam
 
 use crate::kms::RegionWraps;
 use crate::rotation::config::Rotation;
+use crate::secrets::ciphertexts::Ciphertexts;
 use crate::secrets::labels;
 use crate::secrets::versions::Versions;
 
@@ -249,12 +250,9 @@ pub struct SealedValue {
     pub key: KeyId,
     /// The version of the key material, starting at 1.
     pub material: u32,
-    /// The wrapped data key. Its encryption context is {SecretARN, SecretVersionId}.
-    pub wrapped_key: Arc<[u8]>,
+    pub ciphertexts: Ciphertexts,
     /// The same data key, wrapped for each replica region.
     pub replica_wraps: RegionWraps,
-    /// The value, encrypted with the data key.
-    pub ciphertext: Arc<[u8]>,
     /// HMAC of (account, region, name, token, kind, value). Identical requests have the same fingerprint even though
     /// their ciphertexts differ.
     pub fingerprint: [u8; 32],

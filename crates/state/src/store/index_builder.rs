@@ -37,14 +37,15 @@ impl IndexBuilder {
         self.arns.push(arn_index::Entry::new(&secret.arn, secret.uid));
     }
 
-    /// Installs the indexes in a state that has none yet.
+    /// Installs the indexes in a state that has all of the secrets but no indexes yet.
     ///
     /// # Errors
     /// Fails if a secret has the same name or ARN as an earlier one.
     pub(crate) fn finish(self, state: &mut State) -> Result<(), BrokenInvariant> {
         let Self { namespaces, arns } = self;
+        let arn_of = |uid| state.secret(uid).map(|secret| &secret.arn);
         let (indexes, arns) = thread::scope(|scope| {
-            let arns = scope.spawn(|| ArnIndex::from_entries(arns));
+            let arns = scope.spawn(|| ArnIndex::from_entries(arns, |one, other| arn_of(one) == arn_of(other)));
             let indexes = namespaces.into_iter().map(|(namespace, names)| Ok((namespace, index(names)?)));
             let indexes = indexes.collect::<Result<_, _>>();
             (indexes, arns.join().unwrap_or_else(|panicked| panic::resume_unwind(panicked)))

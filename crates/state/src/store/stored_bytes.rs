@@ -266,10 +266,9 @@ fn secret_size(secret: &Secret) -> usize {
 fn version_size(version: &Version) -> usize {
     let Version { id, value, sealed_under, author, part: _, created: _ } = version;
     let value = value.as_ref().map_or(0, |value| {
-        let SealedValue { wrapped_key, replica_wraps, ciphertext, kind: _, key: _, material: _, fingerprint: _ } =
-            value;
+        let SealedValue { ciphertexts, replica_wraps, kind: _, key: _, material: _, fingerprint: _ } = value;
         let wraps: usize = replica_wraps.iter().map(|wrap| ENTRY_OVERHEAD + wrap.wrapped_key.len()).sum();
-        wrapped_key.len() + ciphertext.len() + wraps
+        ciphertexts.wrapped_key().len() + ciphertexts.value().len() + wraps
     });
     let origin = sealed_under.as_ref().map_or(0, |arn| arn.as_str().len());
     VERSION_OVERHEAD + id.as_str().len() + value + origin + author.as_deref().map_or(0, str::len)

@@ -257,10 +257,9 @@ fn new_secrets_share_region_and_unset_details() {
     assert!(Arc::ptr_eq(&a.details, &b.details));
 }
 
-/// With the header of an `Arc`, and the 7 bytes that mimalloc adds for alignment, these sizes fit the size classes of
-/// 192 and 160 bytes.
+/// With the header of an `Arc`, these sizes fit mimalloc's size classes of 192 and 160 bytes.
 #[test]
 fn secrets_and_versions_stay_small() {
-    assert!(size_of::<Secret>() <= 168, "{}", size_of::<Secret>());
-    assert!(size_of::<Version>() <= 136, "{}", size_of::<Version>());
+    assert!(size_of::<Secret>() <= 176, "{}", size_of::<Secret>());
+    assert!(size_of::<Version>() <= 144, "{}", size_of::<Version>());
 }

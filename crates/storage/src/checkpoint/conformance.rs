@@ -239,9 +239,8 @@ impl History {
             kind: ValueKind::String,
             key: KeyId([1; 16]),
             material: 1,
-            wrapped_key: [fill; 60].as_slice().into(),
+            ciphertexts: state::Ciphertexts::new(&[fill; 60], &vec![fill; bytes]),
             replica_wraps: state::RegionWraps::default(),
-            ciphertext: vec![fill; bytes].into(),
             fingerprint: [fill; 32],
         }
     }

@@ -119,9 +119,8 @@ fn sealed_value() -> impl Strategy<Value = SealedValue> {
             kind,
             key,
             material,
-            wrapped_key,
+            ciphertexts: state::Ciphertexts::new(&wrapped_key, &ciphertext),
             replica_wraps,
-            ciphertext,
             fingerprint,
         },
     )

@@ -2,7 +2,11 @@
 
 use std::sync::Arc;
 
-use state::{AddReplicas, Deletion, KmsKeyId, RegionWrap, RegionWraps, Secret, SecretDetails, SecretRecord, Versions};
+use bytes::Bytes;
+use state::{
+    AddReplicas, Ciphertexts, Deletion, KmsKeyId, RegionWrap, RegionWraps, Secret, SecretDetails, SecretRecord,
+    Versions,
+};
 use types::{SecretArn, StagingLabel, Timestamp, VersionId};
 
 use super::DecodeError;
@@ -83,6 +87,20 @@ impl InSchema<(Option<String>, Option<String>)> for Option<KmsKeyId> {
 
     fn from_schema((arn, given): (Option<String>, Option<String>), _: Field) -> Result<Self, DecodeError> {
         Ok(arn.map(|arn| KmsKeyId { arn: arn.into(), given: given.map(Into::into) }))
+    }
+}
+
+/// Stored as the wrapped key and the encrypted value.
+impl InSchema<(Bytes, Bytes)> for Ciphertexts {
+    fn to_schema(&self) -> (Bytes, Bytes) {
+        let block = Bytes::from_owner(self.clone());
+        (block.slice_ref(self.wrapped_key()), block.slice_ref(self.value()))
+    }
+
+    fn from_schema((wrapped_key, value): (Bytes, Bytes), _: Field) -> Result<Self, DecodeError> {
+        required("SealedValue.wrapped_key", wrapped_key.first())?;
+        required("SealedValue.ciphertext", value.first())?;
+        Ok(Self::new(&wrapped_key, &value))
     }
 }
 

@@ -389,7 +389,10 @@ async fn new_replica_key_covers_versions_wrapped_later() {
 async fn replica_keeps_key_if_primary_is_corrupt() {
     let (mut world, ..) = replicated().await;
     let other = key_in(&mut world, ABROAD).await;
-    let damaged = |value: state::SealedValue| state::SealedValue { wrapped_key: (*b"damaged").into(), ..value };
+    let damaged = |value: state::SealedValue| state::SealedValue {
+        ciphertexts: value.ciphertexts.with_wrapped_key(b"damaged"),
+        ..value
+    };
     world.cluster.lock().rewrite(|record| match record {
         state::Record::Version(version) => state::Record::Version(std::sync::Arc::new(state::Version {
             value: version.value.clone().map(damaged),

@@ -66,7 +66,7 @@ async fn proposal_contains_no_plaintext() {
     let state = world.state();
     let secret = state.secret_named(&home(), &"prod/db".parse_name()).unwrap();
     let sealed = secret.versions[0].version.value.as_ref().unwrap();
-    assert!(!sealed.ciphertext.windows(6).any(|window| window == b"canary"));
+    assert!(!sealed.ciphertexts.value().windows(6).any(|window| window == b"canary"));
 }
 
 trait ParseName {

@@ -66,8 +66,8 @@ fn key_change_rewraps_labelled_versions() {
     assert_eq!(node.secret("s").last_changed, node.now);
     assert_eq!(value(&node, "s", "1"), before[0], "an unlabelled version is unchanged");
     for (version, before) in ["2", "3", "4"].into_iter().zip(&before[1..]) {
-        let wrapped_key = bytes(&format!("{version} rewrapped"));
-        let expected = SealedValue { key: own.key, material: 1, wrapped_key, ..before.clone() };
+        let ciphertexts = before.ciphertexts.with_wrapped_key(&bytes(&format!("{version} rewrapped")));
+        let expected = SealedValue { key: own.key, material: 1, ciphertexts, ..before.clone() };
         assert_eq!(value(&node, "s", version), expected);
     }
     assert_eq!(node.stages("s", "3"), "AWSCURRENT");

@@ -63,8 +63,9 @@ pub(crate) fn grant(number: u32, terms: &Arc<GrantTerms>) -> KeyChange {
 
 /// Returns a value encrypted under the given key version.
 pub(crate) fn sealed_under(text: &str, by: KeyVersion) -> SealedValue {
-    let wrapped_key = bytes(&format!("{text} by {} of {}", by.material, by.key));
-    SealedValue { key: by.key, material: by.material, wrapped_key, ..sealed(text, ValueKind::String, 0) }
+    let value = sealed(text, ValueKind::String, 0);
+    let ciphertexts = value.ciphertexts.with_wrapped_key(&bytes(&format!("{text} by {} of {}", by.material, by.key)));
+    SealedValue { key: by.key, material: by.material, ciphertexts, ..value }
 }
 
 pub(crate) fn refused_by_key(outcome: &Outcome) -> KeyRefusal {

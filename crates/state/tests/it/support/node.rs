@@ -67,9 +67,8 @@ pub(crate) fn sealed(text: &str, kind: ValueKind, seal: u64) -> SealedValue {
         kind,
         key: DEFAULT_KEY,
         material: 1,
-        wrapped_key: Arc::from(seal.to_be_bytes().as_slice()),
+        ciphertexts: state::Ciphertexts::new(&seal.to_be_bytes(), &(!seal).to_be_bytes()),
         replica_wraps: state::RegionWraps::default(),
-        ciphertext: Arc::from((!seal).to_be_bytes().as_slice()),
         fingerprint,
     }
 }
