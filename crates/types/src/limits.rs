@@ -329,7 +329,7 @@ pub const WATCH_PROGRESS: Duration = Duration::from_secs(10);
 /// Size of an encrypted log payload: a value, its wrapped data key and the secret's metadata.
 pub const LOG_PAYLOAD_BYTES: usize = 512 << 10;
 /// Size of a log segment, which is preallocated and zero-filled.
-pub const LOG_SEGMENT_BYTES: u64 = 64 << 20;
+pub const LOG_SEGMENT_BYTES: u64 = 8 << 20;
 /// Size of the frames that the log writes and syncs in one batch.
 pub const LOG_BATCH_BYTES: usize = 4 << 20;
 /// Size of the frames queued for the log writer before callers have to wait.

@@ -49,7 +49,9 @@ const ROTATIONS_PER_SECOND: RangeInclusive<u32> = 1..=100;
 
 /// The audit log's segment size, and the log size above which older records are compressed.
 const AUDIT_SEGMENT_BYTES: u64 = 8 << 20;
-const AUDIT_LOG_BYTES: u64 = 64 << 20;
+const AUDIT_LOG_BYTES: u64 = 16 << 20;
+/// The lowest limit on the size of the audit archive.
+const MIN_AUDIT_BYTES: u64 = 64 << 20;
 /// The allowed audit retention, in days.
 const AUDIT_DAYS: RangeInclusive<u32> = 1..=3_650;
 /// The allowed syslog message size limits. RFC 5425 requires every server to accept the lower bound.
@@ -522,7 +524,7 @@ impl Audit {
 
     fn check(&self) -> anyhow::Result<()> {
         anyhow::ensure!(AUDIT_DAYS.contains(&self.days), "[audit] days: must be 1 to 3650");
-        anyhow::ensure!(self.max_bytes >= AUDIT_LOG_BYTES, "[audit] max_bytes: must be at least {AUDIT_LOG_BYTES}");
+        anyhow::ensure!(self.max_bytes >= MIN_AUDIT_BYTES, "[audit] max_bytes: must be at least {MIN_AUDIT_BYTES}");
         let is_https = |https: &HttpsCollector| https.url.starts_with("https://");
         anyhow::ensure!(self.https.as_ref().is_none_or(is_https), "[audit.https] url must start with https://");
         self.syslog.as_ref().map_or(Ok(()), SyslogServer::check)
