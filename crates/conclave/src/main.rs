@@ -13,14 +13,14 @@ mod unfence;
 
 use std::process::ExitCode;
 
+use allocator::Allocator;
 use cli::output::Output;
 use cli::{Binary, ServerArgs};
-use mimalloc::MiMalloc;
 use server::{CheckReport, Options, Outcome};
 
 /// Allocations dominate the cost of a put.
 #[global_allocator]
-static ALLOCATOR: MiMalloc = MiMalloc;
+static ALLOCATOR: Allocator = Allocator;
 
 fn main() -> ExitCode {
     // Any command may handle secrets: an operator key, an unseal share or a secret value.

@@ -3,6 +3,8 @@
 //! Every connection uses a file descriptor, and an I/O error in the log stops the node. Client connections are
 //! therefore capped at the open file limit minus the descriptors reserved for other uses.
 
+use std::fs;
+use std::path::Path;
 use std::sync::{Mutex, PoisonError};
 
 use rustix::mm::MlockAllFlags;
@@ -23,12 +25,12 @@ pub(crate) fn log_pending_warnings() {
     }
 }
 
-/// Sets the process name, disables core dumps and debugger attachment, locks memory if permitted, and raises the open
-/// file limit.
+/// Sets the process name, disables core dumps and debugger attachment, keeps memory out of swap if permitted, and raises
+/// the open file limit.
 pub fn process(name: &str) {
     // A process started through `/proc/self/exe` would otherwise be named `exe`. The name is cosmetic, so ignore
     // errors.
-    let _unnamed = std::fs::write("/proc/self/comm", name);
+    let _unnamed = fs::write("/proc/self/comm", name);
     if let Err(error) = set_dumpable_behavior(DumpableBehavior::NotDumpable) {
         defer_warning(format!("cannot make the process non-dumpable: {error}"));
     }
@@ -73,7 +75,20 @@ fn raise_open_file_limit() {
     }
 }
 
+/// Returns whether the process's control group, or one of its ancestors, forbids swapping. `membership` is the content
+/// of `/proc/self/cgroup`. Only version 2 of control groups has this setting.
+fn is_swap_forbidden(membership: &str, mount: &Path) -> bool {
+    let Some(own) = membership.lines().find_map(|line| line.strip_prefix("0::/")) else { return false };
+    let forbids = |group: &Path| fs::read(mount.join(group).join("memory.swap.max")).is_ok_and(|max| max == b"0\n");
+    // A group outside this process's namespace is shown relative to it, and the mounted groups do not apply to it.
+    !own.starts_with("..") && Path::new(own).ancestors().any(forbids)
+}
+
 fn lock_pages() {
+    // Locked pages cannot be returned to the operating system, so lock them only if they could be swapped out.
+    if is_swap_forbidden(&fs::read_to_string("/proc/self/cgroup").unwrap_or_default(), Path::new("/sys/fs/cgroup")) {
+        return;
+    }
     // With a finite limit, later allocations would fail instead of being left unlocked, so skip locking entirely.
     if getrlimit(Resource::Memlock).current.is_some() {
         defer_warning("memory is not locked: the limit on locked memory is not `unlimited`".to_owned());
@@ -88,6 +103,27 @@ fn lock_pages() {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_a_zero_limit_on_an_own_group_forbids_swap() {
+        let mount = tempfile::tempdir().unwrap();
+        for (group, max) in [("a", "max\n"), ("a/none", "0\n"), ("a/none/child", "max\n"), ("a/some", "4096\n")] {
+            fs::create_dir(mount.path().join(group)).unwrap();
+            fs::write(mount.path().join(group).join("memory.swap.max"), max).unwrap();
+        }
+        for (membership, expected) in [
+            ("0::/a/none\n", true),
+            ("1:cpu:/\n0::/a/none/child\n", true),
+            ("0::/a/some\n", false),
+            ("0::/a\n", false),
+            ("0::/unknown\n", false),
+            ("4:memory:/a/none\n", false),
+            ("", false),
+        ] {
+            assert_eq!(is_swap_forbidden(membership, mount.path()), expected, "{membership}");
+        }
+        assert!(!is_swap_forbidden("0::/../some\n", &mount.path().join("a/none")));
+    }
 
     #[test]
     fn connection_limit_reserves_file_descriptors() {

@@ -6,6 +6,7 @@
 mod audit;
 mod clock;
 mod config;
+mod free_memory;
 pub mod hardening;
 mod health;
 mod listeners;

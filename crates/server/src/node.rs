@@ -188,6 +188,7 @@ async fn open(
     };
     let replica =
         replica.map_err(|error| diagnosis::explain_start_error(error, &config.node.data_dir, &config.keys.keyring))?;
+    tasks::spawn(crate::free_memory::release_periodically());
     Ok(Some(OpenedNode {
         client_port,
         peer_port,

@@ -51,12 +51,13 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("aws", &["api", "audit", "service", "proto", "net"]),
     ("diff", &[]),
     ("env-file", &[]),
-    ("inject", &["client", "env-file"]),
+    ("inject", &["client", "env-file", "files"]),
     ("import", &["client", "env-file", "inject", "net", "policy"]),
     ("health", &[]),
     ("version", &[]),
     ("files", &["net"]),
     ("tasks", &[]),
+    ("allocator", &[]),
     ("atomic-file", &[]),
     ("worst-case", &[]),
     ("console", &["api", "service", "net", "diff", "env-file"]),
@@ -66,6 +67,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     (
         "server",
         &[
+            "allocator",
             "version",
             "files",
             "state",
