@@ -64,7 +64,8 @@ pub trait Custody: Send + Sync {
 /// A follower that receives no heartbeats assumes that its leader is alive for `election_max`, waits a further random
 /// time between the two bounds, and then starts an election. With the defaults this happens 1.2 to 1.6 seconds after
 /// the last heartbeat, so a three-node cluster has a new leader within two seconds of a crash, and a leader must miss
-/// seven heartbeats before it is challenged. All intervals are scaled up when round trips are long.
+/// seven heartbeats before it is challenged. The random wait is skipped if the leader refuses connections. All intervals
+/// are scaled up when round trips are long.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Timing {
     pub heartbeat: Duration,

@@ -20,6 +20,7 @@ use crate::peer::audit_replication::AuditTrail;
 use crate::peer::calls::PeerCalls;
 use crate::peer::client::Peers;
 use crate::raft::commit_delay::CommitDelay;
+use crate::raft::elections::Elections;
 use crate::raft::leader_state::LeaderState;
 use crate::raft::log_store::VoteReader;
 use crate::raft::state_machine::Publisher;
@@ -39,6 +40,7 @@ pub(crate) struct Handles {
     pub(crate) view: RaftView,
     pub(crate) leader_state: LeaderState,
     pub(crate) raft: Raft,
+    pub(crate) elections: Arc<Elections>,
     pub(crate) publisher: Publisher,
     pub(crate) vote: VoteReader,
     pub(crate) log: Arc<dyn LogStore>,

@@ -39,6 +39,7 @@ use crate::peer::server::PeerService;
 use crate::peer::trust::TrustUpdater;
 use crate::peer::{audit_replication, trust};
 use crate::raft::checkpoint::{self, CheckpointError, Retention};
+use crate::raft::elections::{self, Elections};
 use crate::raft::leader_state::LeaderState;
 use crate::raft::log_store::{Log, VoteReader, from_store};
 use crate::raft::state_machine::{AccessChanges, Published, StateMachine};
@@ -52,8 +53,8 @@ use crate::restore::fencing::Fencing;
 use crate::restore::{activity, epoch_check, fencing};
 use crate::status;
 use crate::status::Reporter;
-use crate::write::forward::{self, Forward};
 use crate::write::propose::{ProposeError, Receipt};
+use crate::write::queue::{self, ProposalQueue};
 use crate::write::storage_quota;
 use crate::write::{Writes, voter_poll};
 
@@ -181,10 +182,11 @@ impl Replica {
             guard.resume_from(lived_until, probation_file.read());
         }
         let (rounds, waiting) = ReadIndexRounds::channel();
-        let (forward, queue) = Forward::channel();
+        let (proposals, queued) = ProposalQueue::channel();
         let (incoming, view) = (config.data_dir.join("incoming"), RaftView::new(&raft));
         peers.view.get_or_init(|| view.clone());
         let end_recorder = EndRecorder::new(config.data_dir.join(LOG), membership.as_ref());
+        let calls = PeerCalls::new(peers.clone(), view.clone());
         let handles = Handles {
             id: config.node,
             cluster: config.cluster,
@@ -192,8 +194,9 @@ impl Replica {
             version: config.version,
             silence,
             timeouts: config.timeouts,
-            view: view.clone(),
+            view,
             leader_state: LeaderState::new(raft.clone()),
+            elections: Elections::new(config.node, &raft, calls.clone(), config.timing, loss.is_none()),
             raft,
             publisher: publisher.clone(),
             vote: VoteReader::new(log.clone()),
@@ -201,7 +204,7 @@ impl Replica {
             dir,
             level,
             refill: Arc::new(Refill::new(loss)),
-            calls: PeerCalls::new(peers.clone(), view),
+            calls,
             dialer: peers.tls.clone(),
             dial: peers.dial.clone(),
             standing: peers.standing.clone(),
@@ -216,7 +219,7 @@ impl Replica {
         };
         let epoch_check = EpochCheck::new(&handles);
         let reads = Reads::new(&handles, &epoch_check, rounds, config.timing);
-        let writes = Writes::new(&handles, &reads, codec, forward);
+        let writes = Writes::new(&handles, &reads, codec, proposals);
         let follower = Follower::new(&handles);
         let store = LocalStore::new(&handles, segments, end_recorder, checkpoints, retention, incoming);
         let reporter = Reporter::new(&handles, &reads);
@@ -252,9 +255,10 @@ impl Replica {
             cleanup,
         });
         inner.epoch_check.check_epoch_if_sole_voter().await;
-        tasks::spawn(forward::run(Arc::downgrade(&inner.writes), queue));
+        tasks::spawn(queue::run(Arc::downgrade(&inner.writes), queued));
         tasks::spawn(read_index::run_rounds(Arc::downgrade(&inner.reads), waiting));
         tasks::spawn(read_index::detect_catch_up(Arc::downgrade(&inner.reads)));
+        tasks::spawn(elections::run(Arc::downgrade(&inner.handles.elections)));
         tasks::spawn(quorum::watch(Arc::downgrade(&inner.reads)));
         tasks::spawn(status::log_changes(inner.handles.view.server.clone()));
         tasks::spawn(checkpoint::run(Arc::downgrade(&inner.store)));

@@ -38,8 +38,9 @@ use crate::data_dir::repair::remove_damaged_files;
 use crate::data_dir::rollback_detection::lock;
 use crate::handles::Handles;
 use crate::peer::client::{Peers, Traffic};
+use crate::raft::elections::Elections;
 use crate::raft::log_store::to_store;
-use crate::raft::type_config::{Membership, Node, Raft};
+use crate::raft::type_config::{Membership, Node};
 use crate::raft::view::RaftView;
 use crate::raft::{adaptive_clock, wire};
 use crate::read::Reads;
@@ -135,7 +136,7 @@ pub(crate) async fn run(refiller: Weak<Refiller>, loss: Loss, membership: Option
 pub(crate) struct Refiller {
     id: NodeId,
     view: RaftView,
-    raft: Raft,
+    elections: Arc<Elections>,
     log: Arc<dyn LogStore>,
     dir: Arc<Mutex<DataDir>>,
     refill: Arc<Refill>,
@@ -149,7 +150,7 @@ impl Refiller {
         Arc::new(Self {
             id: handles.id,
             view: handles.view.clone(),
-            raft: handles.raft.clone(),
+            elections: handles.elections.clone(),
             log: handles.log.clone(),
             dir: handles.dir.clone(),
             refill: handles.refill.clone(),
@@ -204,7 +205,7 @@ impl Refiller {
         });
         finish.await.map_err(io::Error::other)??;
         *lock(&self.refill.0) = None;
-        self.raft.runtime_config().elect(true);
+        self.elections.set_enabled(true);
         tracing::info!("this node has been refilled");
         Ok(())
     }

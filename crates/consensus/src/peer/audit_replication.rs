@@ -78,8 +78,8 @@ pub trait TrailSource: Send + Sync {
     /// Returns whether the trail is accepting records.
     fn is_ready(&self) -> bool;
 
-    /// Starts writing pending intent records without waiting for completion. Called when reads start waiting for the
-    /// quorum, so that disk I/O overlaps with the round trip.
+    /// Starts writing pending intent records without waiting for completion. Called once for each round of reads or
+    /// writes, so that disk I/O overlaps with the round trip.
     fn flush_soon(&self);
 
     /// Returns the pending intent records, to be sent with a read index request or heartbeat. Returns `None` if the

@@ -25,7 +25,7 @@ use crate::membership::leader_transfer::Transfers;
 use crate::peer::calls::PeerCalls;
 use crate::peer::client::PeerClient;
 use crate::raft::adaptive_clock;
-use crate::raft::type_config::Raft;
+use crate::raft::elections::Elections;
 use crate::raft::view::RaftView;
 use crate::replica::Replica;
 use crate::write::Writes;
@@ -258,7 +258,7 @@ pub(crate) struct LatencyMonitor {
     round_trips: RoundTrips,
 
     // Shared with other parts.
-    raft: Raft,
+    elections: Arc<Elections>,
     id: NodeId,
     view: RaftView,
     calls: PeerCalls,
@@ -276,7 +276,7 @@ impl LatencyMonitor {
     ) -> Arc<Self> {
         Arc::new(Self {
             round_trips: RoundTrips::new(timing.heartbeat),
-            raft: handles.raft.clone(),
+            elections: handles.elections.clone(),
             id: handles.id,
             view: handles.view.clone(),
             calls: handles.calls.clone(),
@@ -305,13 +305,13 @@ impl LatencyMonitor {
         }
         self.round_trips.with_measurements(|known| known.unreachable_rounds = 0);
         tracing::warn!("transferring leadership, because most voters cannot connect to this node's peer port");
-        self.raft.runtime_config().elect(false);
+        self.elections.set_enabled(false);
         // The new leader cannot call this node either, so the outcome is normally unknown here.
         if let Err(error) = self.transfers.hand_over(None).await {
             tracing::info!(%error, "the transfer of leadership was not confirmed");
         }
         _ = tokio::time::timeout(ABSTENTION, self.view.stopped()).await;
-        self.raft.runtime_config().elect(true);
+        self.elections.set_enabled(true);
     }
 
     async fn measure(&self) {

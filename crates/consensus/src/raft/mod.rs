@@ -4,6 +4,7 @@
 pub(crate) mod adaptive_clock;
 pub(crate) mod checkpoint;
 pub(crate) mod commit_delay;
+pub(crate) mod elections;
 pub(crate) mod leader_state;
 pub(crate) mod log_store;
 pub(crate) mod state_machine;

@@ -7,6 +7,7 @@ mod clock;
 mod compaction;
 mod conformance;
 mod disk;
+mod elections;
 mod harness;
 mod intercepted_log;
 mod join;

@@ -1,116 +1,62 @@
-//! Forwards proposals to the leader. Queued proposals are batched, because most of a request's cost is independent of
-//! how many proposals it carries.
+//! Forwards a round of proposals to the leader.
 
 use std::error::Error;
-use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
+use futures_util::future::join_all;
 use proto::raft::v1 as pb;
-use tokio::sync::{Semaphore, mpsc, oneshot};
+use storage::codec;
 use tonic::{Code, Status};
 use types::{NodeId, limits};
 
 use crate::peer::client::Traffic;
 use crate::peer::stream;
 use crate::write::propose::Attempt;
+use crate::write::queue::{Queued, Waiter};
 use crate::write::{Writes, batch};
 
-/// Maximum number of concurrent requests to the leader. While this many are in flight, proposals accumulate for the
-/// next one.
-const MAX_CONCURRENT_CALLS: usize = 4;
-/// Maximum proposals per request.
-const PROPOSALS_PER_CALL: usize = 256;
-
-struct QueuedProposal {
-    proposal: Bytes,
-    attempt: oneshot::Sender<Attempt>,
-}
-
-/// The queue of proposals to forward to the leader.
-pub(crate) struct Forward(mpsc::Sender<QueuedProposal>);
-
-/// The receiving end of the queue, consumed by [`run`].
-pub(crate) struct Queue(mpsc::Receiver<QueuedProposal>);
-
-impl Forward {
-    pub(crate) fn channel() -> (Self, Queue) {
-        let (waiting, queue) = mpsc::channel(limits::PROPOSALS_IN_FLIGHT);
-        (Self(waiting), Queue(queue))
-    }
-
-    /// Makes one attempt to forward an encoded proposal to the leader.
-    pub(crate) async fn send(&self, proposal: Bytes) -> Attempt {
-        if proposal.len() > limits::LOG_PAYLOAD_BYTES {
-            tracing::error!(bytes = proposal.len(), "a proposal is too large for the log");
-            return Attempt::Busy;
-        }
-        let (attempt, created) = oneshot::channel();
-        if self.0.try_send(QueuedProposal { proposal, attempt }).is_err() {
-            return Attempt::Busy;
-        }
-        created.await.unwrap_or(Attempt::Unknown)
-    }
-}
-
-impl Queue {
-    /// Returns the next batch, or `None` once the queue is closed.
-    async fn next(&mut self) -> Option<Vec<QueuedProposal>> {
-        let first = self.0.recv().await?;
-        // Yield so that requests that arrived at the same time as the first one can share its batch.
-        tokio::task::yield_now().await;
-        let mut bytes = first.proposal.len();
-        let mut batch = vec![first];
-        while batch.len() < PROPOSALS_PER_CALL && bytes < limits::APPEND_BYTES {
-            let Ok(waiting) = self.0.try_recv() else { break };
-            bytes += waiting.proposal.len();
-            batch.push(waiting);
-        }
-        // Skip proposals whose callers have already timed out.
-        batch.retain(|waiting| !waiting.attempt.is_closed());
-        Some(batch)
-    }
-}
-
-/// Forwards proposals until the replica is dropped.
-pub(crate) async fn run(writes: Weak<Writes>, mut queue: Queue) {
-    let calls = Arc::new(Semaphore::new(MAX_CONCURRENT_CALLS));
-    while let Ok(call) = calls.clone().acquire_owned().await {
-        let Some(batch) = queue.next().await else { return };
-        if batch.is_empty() {
-            continue;
-        }
-        let Some(writes) = writes.upgrade() else { return };
-        tasks::spawn(async move {
-            let (proposals, waiting) = batch.into_iter().map(|w| (w.proposal, w.attempt)).unzip();
-            writes.forward_all(proposals, waiting).await;
-            drop(call);
-        });
-    }
+/// The proposals of one request to the leader.
+#[derive(Default)]
+struct Call {
+    proposals: Vec<Bytes>,
+    waiters: Vec<Waiter>,
+    bytes: usize,
 }
 
 impl Writes {
-    async fn forward_all(&self, proposals: Vec<Bytes>, waiting: Vec<oneshot::Sender<Attempt>>) {
-        let answer = match self.call_leader(proposals).await {
-            Ok(response) => response.results,
-            Err(attempt) => {
-                // A send fails only if the caller has been cancelled.
-                waiting.into_iter().for_each(|waiting| drop(waiting.send(attempt())));
-                return;
+    /// Forwards proposals in one request, unless they are too large for one.
+    pub(super) async fn forward(&self, leader: NodeId, proposals: Vec<Queued>) {
+        let mut calls: Vec<Call> = Vec::new();
+        for Queued { proposal, waiter, .. } in proposals {
+            let encoded = Bytes::from(codec::encode_proposal(&proposal));
+            if encoded.len() > limits::LOG_PAYLOAD_BYTES {
+                tracing::error!(bytes = encoded.len(), "a proposal is too large for the log");
+                waiter.complete(Attempt::Busy);
+                continue;
             }
-        };
-        // Dropping a sender without a result reports an unknown outcome.
-        for (waiting, result) in waiting.into_iter().zip(answer) {
-            drop(waiting.send(result.into()));
+            let mut call = calls.pop_if(|call| call.bytes < limits::APPEND_BYTES).unwrap_or_default();
+            call.bytes += encoded.len();
+            call.proposals.push(encoded);
+            call.waiters.push(waiter);
+            calls.push(call);
+        }
+        join_all(calls.into_iter().map(|call| self.forward_call(leader, call))).await;
+    }
+
+    async fn forward_call(&self, leader: NodeId, Call { proposals, waiters, .. }: Call) {
+        match self.call_leader(leader, &proposals).await {
+            // Dropping a waiter without a result reports an unknown outcome.
+            Ok(response) => {
+                waiters.into_iter().zip(response.results).for_each(|(it, result)| it.complete(result.into()))
+            }
+            Err(attempt) => waiters.into_iter().for_each(|waiter| waiter.complete(attempt())),
         }
     }
 
     /// Sends one batch to the leader. On failure, the error is a function that returns the result for each proposal in
     /// the batch.
-    async fn call_leader(&self, proposals: Vec<Bytes>) -> Result<pb::ProposeResponse, fn() -> Attempt> {
-        let Some(leader) = self.view.leader().filter(|leader| *leader != self.id) else {
-            return Err(|| Attempt::NotLeader);
-        };
-        let call = self.view.unless_replaced(leader, self.send_batch(leader, &proposals));
+    async fn call_leader(&self, leader: NodeId, proposals: &[Bytes]) -> Result<pb::ProposeResponse, fn() -> Attempt> {
+        let call = self.view.unless_replaced(leader, self.send_batch(leader, proposals));
         match tokio::time::timeout(limits::FORWARD_TIMEOUT, call).await {
             Ok(Some(Ok(response))) => Ok(response),
             Ok(Some(Err(status))) => {

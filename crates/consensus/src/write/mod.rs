@@ -1,9 +1,11 @@
 //! The write path: admitting and proposing a command, and forwarding proposals from a follower to the leader.
 
+mod append;
 pub(crate) mod batch;
 pub(crate) mod forward;
 mod memory_limit;
 pub(crate) mod propose;
+pub(crate) mod queue;
 pub(crate) mod storage_quota;
 pub(crate) mod voter_poll;
 
@@ -15,21 +17,20 @@ use types::NodeId;
 use crate::clock::Clock;
 use crate::handles::Handles;
 use crate::membership::eviction::EvictionState;
+use crate::peer::audit_replication::AuditTrail;
 use crate::peer::calls::PeerCalls;
 use crate::peer::stream::ProposeStream;
 use crate::raft::state_machine::Publisher;
 use crate::raft::type_config::Raft;
 use crate::raft::view::RaftView;
 use crate::read::Reads;
-use crate::write::forward::Forward;
-use crate::write::propose::InFlight;
+use crate::write::queue::ProposalQueue;
 use crate::write::storage_quota::StorageMeter;
 
 /// The write path.
 pub(crate) struct Writes {
     codec: LogCodec,
-    forward: Forward,
-    in_flight: InFlight,
+    queue: ProposalQueue,
     storage: StorageMeter,
     propose_stream: ProposeStream,
 
@@ -42,15 +43,15 @@ pub(crate) struct Writes {
     standing: Arc<EvictionState>,
     barrier: Arc<Barrier>,
     clock: Arc<dyn Clock>,
+    trail: Arc<AuditTrail>,
     reads: Arc<Reads>,
 }
 
 impl Writes {
-    pub(crate) fn new(handles: &Handles, reads: &Arc<Reads>, codec: LogCodec, forward: Forward) -> Arc<Self> {
+    pub(crate) fn new(handles: &Handles, reads: &Arc<Reads>, codec: LogCodec, queue: ProposalQueue) -> Arc<Self> {
         Arc::new(Self {
             codec,
-            forward,
-            in_flight: InFlight::default(),
+            queue,
             storage: StorageMeter::new(handles.id),
             propose_stream: ProposeStream::default(),
             id: handles.id,
@@ -61,6 +62,7 @@ impl Writes {
             standing: handles.standing.clone(),
             barrier: handles.barrier.clone(),
             clock: handles.clock.clone(),
+            trail: handles.trail.clone(),
             reads: reads.clone(),
         })
     }

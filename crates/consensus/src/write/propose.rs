@@ -8,23 +8,20 @@
 //! first determines the outcome, and the others receive the stored result. A proposal whose outcome is still unknown at
 //! the deadline fails with [`ProposeError::Unknown`].
 
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use bytes::Bytes;
 use futures_util::future::join_all;
-use openraft::errors::{ClientWriteError, RaftError};
 use proto::raft::v1 as pb;
 use proto::raft::v1::propose_result::Result as Answer;
-use state::{Command, Envelope, Level, Outcome, Proposal, Refusal};
+use state::{Command, Level, Outcome, Proposal, Refusal};
 use storage::{OpenError, codec};
 use tokio::time::Instant;
-use types::{NodeId, Principal, ProposalId, Timestamp, limits};
+use types::{NodeId, Principal, ProposalId, limits};
 
-use crate::raft::type_config::SealedCommand;
 use crate::raft::wire;
 use crate::write::Writes;
 use crate::write::batch::{self, DecryptError};
+use crate::write::queue::Origin;
 
 /// A proposal that was committed and applied.
 #[derive(Clone, Debug)]
@@ -57,40 +54,6 @@ pub(crate) enum Attempt {
     Unknown,
 }
 
-/// Counts the local and forwarded proposals that this node has appended and not yet completed.
-#[derive(Default)]
-pub(crate) struct InFlight(AtomicUsize);
-
-struct InFlightGuard<'a>(&'a InFlight);
-
-impl InFlight {
-    /// Reserves a slot, or returns `None` if the limit is reached.
-    fn enter(&self) -> Option<InFlightGuard<'_>> {
-        let counted = InFlightGuard(self);
-        let before = self.0.fetch_add(1, Ordering::Relaxed);
-        (before < limits::PROPOSALS_IN_FLIGHT).then_some(counted)
-    }
-}
-
-impl Drop for InFlightGuard<'_> {
-    fn drop(&mut self) {
-        self.0.0.fetch_sub(1, Ordering::Relaxed);
-    }
-}
-
-/// A proposal and its cached encoding, reused across attempts.
-struct Pending {
-    envelope: Envelope,
-    /// Encoded when the proposal is first forwarded.
-    encoded: Option<Bytes>,
-}
-
-impl Pending {
-    fn encoded(&mut self) -> Bytes {
-        self.encoded.get_or_insert_with(|| codec::encode_proposal(&self.envelope.proposal).into()).clone()
-    }
-}
-
 impl Writes {
     /// Proposes a command as the system principal. `decided_at` is the log index of the state that the command is based
     /// on.
@@ -109,19 +72,18 @@ impl Writes {
 
     /// Proposes a command, retrying until it has a result or the deadline passes.
     pub(crate) async fn propose(&self, proposal: Proposal, deadline: Instant) -> Result<Receipt, ProposeError> {
-        let mut pending = Pending { envelope: Envelope { proposal, stamped: Timestamp::ZERO }, encoded: None };
         let mut perhaps_appended = false;
         loop {
-            let command = &pending.envelope.proposal.command;
+            let command = &proposal.command;
             if !self.allows(command)
                 && let Some(rejected) = Box::pin(self.level_rejection(command, deadline)).await
             {
                 return if perhaps_appended { Err(ProposeError::Unknown) } else { Ok(rejected) };
             }
-            if let Some(rejected) = self.quota_rejection(&pending.envelope.proposal, deadline).await {
+            if let Some(rejected) = self.quota_rejection(&proposal, deadline).await {
                 return if perhaps_appended { Err(ProposeError::Unknown) } else { Ok(rejected) };
             }
-            match tokio::time::timeout_at(deadline, self.attempt(&mut pending)).await {
+            match tokio::time::timeout_at(deadline, self.attempt(&proposal)).await {
                 Ok(Attempt::Applied(receipt)) => {
                     // The result of the earlier attempt has been garbage collected, so its outcome is unknown.
                     let forgotten = matches!(receipt.outcome, Err(Refusal::Forgotten));
@@ -143,50 +105,11 @@ impl Writes {
         }
     }
 
-    async fn attempt(&self, pending: &mut Pending) -> Attempt {
+    async fn attempt(&self, proposal: &Proposal) -> Attempt {
         match self.view.leader() {
             _ if self.reads.must_wait() => Attempt::Busy,
-            Some(leader) if leader == self.id => self.append(&mut pending.envelope).await,
-            Some(_) => self.forward.send(pending.encoded()).await,
+            Some(_) => self.queue.submit(proposal.clone(), Origin::Local).await,
             None => Attempt::NotLeader,
-        }
-    }
-
-    /// Timestamps, encrypts and appends a proposal on this node, which is expected to be the leader.
-    async fn append(&self, envelope: &mut Envelope) -> Attempt {
-        if !self.may_timestamp().await || self.reads.must_wait() {
-            return Attempt::NotLeader;
-        }
-        if !self.allows(&envelope.proposal.command) {
-            // Either the proposer or this node has not applied a level change yet. The proposer checks again and
-            // retries.
-            return Attempt::NotLeader;
-        }
-        let Some(_counted) = self.in_flight.enter() else { return Attempt::Busy };
-        envelope.stamped = self.clock.now();
-        let sealed = self.codec.seal_command(envelope);
-        if sealed.len() > limits::LOG_PAYLOAD_BYTES {
-            tracing::error!(
-                kind = envelope.proposal.command.kind(),
-                bytes = sealed.len(),
-                "a proposal is too large for the log"
-            );
-            return Attempt::Busy;
-        }
-        // Cache the plaintext so that this node need not decrypt it again. The in-flight limit bounds the cache.
-        let _kept = self.codec.cache_envelope(&sealed, envelope);
-        match self.raft.client_write(SealedCommand(sealed)).await {
-            Ok(response) => match response.data {
-                Some(applied) => {
-                    debug_assert_eq!(applied.proposal, envelope.proposal.id);
-                    Attempt::Applied(Receipt { index: response.log_id.index, outcome: applied.outcome })
-                }
-                None => Attempt::Unknown,
-            },
-            // openraft returns this only if it has appended nothing.
-            Err(RaftError::APIError(ClientWriteError::ForwardToLeader(_))) => Attempt::NotLeader,
-            // The entry was appended here and then superseded by another leader, or this node is stopping.
-            Err(_) => Attempt::Unknown,
         }
     }
 
@@ -202,7 +125,7 @@ impl Writes {
             Ok(proposal) => match self.quota_error(&proposal).await {
                 // The follower lags. It checks again, because only it knows whether an earlier attempt may be applied.
                 Some(_) => Attempt::NotLeader,
-                None => self.append(&mut Envelope { proposal, stamped: Timestamp::ZERO }).await,
+                None => self.queue.submit(proposal, Origin::Follower).await,
             },
             // The follower has applied a keyring change that this node has not applied yet. It will retry.
             Err(DecryptError::Open(OpenError::UnknownTerm(_))) => Attempt::NotLeader,
@@ -261,23 +184,7 @@ impl Writes {
     }
 
     /// Returns whether the level of the local state allows `command`.
-    fn allows(&self, command: &Command) -> bool {
+    pub(super) fn allows(&self, command: &Command) -> bool {
         command.level() == Level::FIRST || self.publisher.current().state.check_level(command).is_ok()
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn in_flight_proposals_are_bounded() {
-        let in_flight = InFlight::default();
-        let mut all: Vec<_> = (0..limits::PROPOSALS_IN_FLIGHT).map(|_| in_flight.enter().unwrap()).collect();
-        assert!(in_flight.enter().is_none());
-        all.pop();
-        assert!(in_flight.enter().is_some());
-        drop(all);
-        assert_eq!(in_flight.0.load(Ordering::Relaxed), 0);
     }
 }

@@ -315,7 +315,6 @@ impl<R: Replicated> Pipeline<R> {
         let _turn = self.enter(caller)?;
         record.check_recordable()?;
         self.record_intent(caller, call, record);
-        record.flush_soon();
         if call.shows_access_dates() {
             self.access_dates.flush().await;
         }

@@ -344,14 +344,6 @@ impl<'a> OpenRecord<'a> {
         record
     }
 
-    /// Syncs a write's intent record while the write is being replicated. For reads, waiting for the read index
-    /// triggers the sync, but writes skip that step. Under load, the trail delays the sync so that requests share it.
-    pub(crate) fn flush_soon(&self) {
-        if self.beginning.is_some() {
-            self.recording.trail.flush_soon();
-        }
-    }
-
     /// Captures the recordable response fields.
     pub(crate) fn capture_response(&mut self, output: &dyn Output, applied_index: u64) {
         if !IS_AUDITED {
