@@ -78,9 +78,14 @@ pub trait TrailSource: Send + Sync {
     /// Returns whether the trail is accepting records.
     fn is_ready(&self) -> bool;
 
-    /// Starts writing pending intent records without waiting for completion. Called once for each round of reads or
-    /// writes, so that disk I/O overlaps with the round trip.
+    /// Starts writing pending intent records without waiting for completion. Called once for each round of reads, so
+    /// that disk I/O overlaps with the round trip. Does nothing if reads rely on a witness.
     fn flush_soon(&self);
+
+    /// Like [`Self::flush_soon`], for a round of writes, which always wait for the disk.
+    fn flush_for_writes(&self) {
+        self.flush_soon();
+    }
 
     /// Returns the pending intent records, to be sent with a read index request or heartbeat. Returns `None` if the
     /// trail relies only on its own disk.

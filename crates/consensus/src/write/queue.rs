@@ -111,7 +111,7 @@ impl Writes {
     async fn run_round(&self, mut proposals: Vec<Queued>) {
         // The writes' intent records are synced while the writes are replicated.
         if let Some(trail) = self.trail.get() {
-            trail.flush_soon();
+            trail.flush_for_writes();
         }
         let leader = self.view.leader();
         if leader == Some(self.id) {

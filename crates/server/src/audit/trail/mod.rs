@@ -103,6 +103,10 @@ impl TrailSource for PeerTrailSource {
         }
     }
 
+    fn flush_for_writes(&self) {
+        self.trail.flush_soon();
+    }
+
     fn note(&self) -> Option<TrailNote> {
         let (sealed, receipt) = (self.durable == Durable::TwoMachines).then(|| self.trail.note())??;
         Some(TrailNote { sealed, confirm: Box::new(|| receipt.confirm()) })
