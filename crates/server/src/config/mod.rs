@@ -47,6 +47,9 @@ const MAX_RETRY_DELAY_S: u64 = 24 * 60 * 60;
 const CONCURRENT_ROTATIONS: RangeInclusive<usize> = 1..=1_024;
 const ROTATIONS_PER_SECOND: RangeInclusive<u32> = 1..=100;
 
+/// The default segment size divides the retained Raft log into at most this many files, up to the size that follows.
+const USUAL_SEGMENTS: u64 = 64;
+const MAX_DEFAULT_SEGMENT_BYTES: u64 = 64 << 20;
 /// The audit log's segment size, and the log size above which older records are compressed.
 const AUDIT_SEGMENT_BYTES: u64 = 8 << 20;
 const AUDIT_LOG_BYTES: u64 = 16 << 20;
@@ -348,7 +351,7 @@ impl Raft {
 #[serde(deny_unknown_fields, default)]
 pub(crate) struct Storage {
     /// The size of a log segment. There are always at least two: the active one and the next.
-    log_segment_bytes: u64,
+    log_segment_bytes: Option<u64>,
     /// Takes a checkpoint after this many bytes of log.
     checkpoint_log_bytes: u64,
     /// Takes a checkpoint after this many seconds, if anything has changed.
@@ -361,9 +364,9 @@ pub(crate) struct Storage {
 
 impl Default for Storage {
     fn default() -> Self {
-        let (log, retention) = (LogOptions::default(), consensus::Retention::default());
+        let retention = consensus::Retention::default();
         Self {
-            log_segment_bytes: log.segment_bytes,
+            log_segment_bytes: None,
             checkpoint_log_bytes: retention.log_bytes,
             checkpoint_age_s: retention.age.as_secs(),
             kept_log_entries: retention.kept_entries,
@@ -373,9 +376,16 @@ impl Default for Storage {
 }
 
 impl Storage {
+    /// Every segment holds a file descriptor, so the default size grows with the log that is retained.
+    fn segment_bytes(&self) -> u64 {
+        let share = self.checkpoint_log_bytes.saturating_add(self.kept_log_bytes) / USUAL_SEGMENTS;
+        let default = share.next_power_of_two().clamp(LogOptions::default().segment_bytes, MAX_DEFAULT_SEGMENT_BYTES);
+        self.log_segment_bytes.unwrap_or(default)
+    }
+
     pub(crate) fn tuning(&self) -> consensus::Tuning {
         consensus::Tuning {
-            log: LogOptions { segment_bytes: self.log_segment_bytes, ..LogOptions::default() },
+            log: LogOptions { segment_bytes: self.segment_bytes(), ..LogOptions::default() },
             retention: consensus::Retention {
                 log_bytes: self.checkpoint_log_bytes,
                 age: Duration::from_secs(self.checkpoint_age_s),
@@ -386,7 +396,7 @@ impl Storage {
     }
 
     fn check(&self) -> anyhow::Result<()> {
-        let bytes = self.log_segment_bytes;
+        let bytes = self.segment_bytes();
         anyhow::ensure!(
             SEGMENT_BYTES.contains(&bytes) && bytes.is_multiple_of(SEGMENT_UNIT_BYTES),
             "[storage] log_segment_bytes: must be 1 MiB to 1 GiB, in whole KiB"
@@ -511,9 +521,8 @@ impl Audit {
     /// Returns the trail options. Audit log segments are never larger than Raft log segments.
     pub(crate) fn options(&self, storage: &Storage) -> TrailOptions {
         TrailOptions {
-            segment_bytes: storage.log_segment_bytes.min(AUDIT_SEGMENT_BYTES),
-            log_bytes: AUDIT_LOG_BYTES
-                .min(storage.checkpoint_log_bytes.max(storage.log_segment_bytes.saturating_mul(2))),
+            segment_bytes: storage.segment_bytes().min(AUDIT_SEGMENT_BYTES),
+            log_bytes: AUDIT_LOG_BYTES.min(storage.checkpoint_log_bytes.max(storage.segment_bytes().saturating_mul(2))),
             archive_bytes: self.max_bytes,
             days: self.days,
             region: String::new(),

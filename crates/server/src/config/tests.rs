@@ -268,3 +268,14 @@ fn invalid_values_are_rejected() {
     }
     assert!(parse(EXAMPLE, &[("CONCLAVE_RAFT_HEARTBEAT_MS", "100000")]).is_err());
 }
+
+#[test]
+fn default_segment_size_grows_with_the_retained_log() {
+    let segment_mib =
+        |variables: &[(&str, &str)]| parse(EXAMPLE, variables).unwrap().storage.tuning().log.segment_bytes >> 20;
+    let kept = |bytes| ("CONCLAVE_STORAGE_KEPT_LOG_BYTES", bytes);
+    assert_eq!(segment_mib(&[]), 8);
+    assert_eq!(segment_mib(&[kept("1073741824")]), 32);
+    assert_eq!(segment_mib(&[kept("1099511627776")]), 64);
+    assert_eq!(segment_mib(&[kept("1073741824"), ("CONCLAVE_STORAGE_LOG_SEGMENT_BYTES", "1048576")]), 1);
+}
