@@ -8,6 +8,7 @@ const INTERVAL: Duration = Duration::from_secs(5);
 /// Releases free memory now and then periodically. Run this on the thread that applies commands, which owns most of it.
 pub(crate) async fn release_periodically() {
     loop {
+        crate::hardening::recheck_swap();
         allocator::release_free_memory();
         tokio::time::sleep(INTERVAL).await;
     }

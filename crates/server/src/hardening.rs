@@ -5,6 +5,7 @@
 
 use std::fs;
 use std::path::Path;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, PoisonError};
 
 use rustix::mm::MlockAllFlags;
@@ -13,6 +14,9 @@ use types::limits;
 
 /// Warnings about failed hardening steps, buffered because logging is not yet initialized.
 static PENDING_WARNINGS: Mutex<Vec<String>> = Mutex::new(Vec::new());
+
+/// Whether the memory is unlocked because it cannot be swapped out anyway.
+static RELIES_ON_CONTROL_GROUP: AtomicBool = AtomicBool::new(false);
 
 fn defer_warning(what: String) {
     PENDING_WARNINGS.lock().unwrap_or_else(PoisonError::into_inner).push(what);
@@ -84,9 +88,20 @@ fn is_swap_forbidden(membership: &str, mount: &Path) -> bool {
     !own.starts_with("..") && Path::new(own).ancestors().any(forbids)
 }
 
+/// Locks the memory if the control group has forbidden swapping so far, but no longer does.
+pub(crate) fn recheck_swap() {
+    if RELIES_ON_CONTROL_GROUP.load(Ordering::Relaxed) {
+        lock_pages();
+        log_pending_warnings();
+    }
+}
+
 fn lock_pages() {
     // Locked pages cannot be returned to the operating system, so lock them only if they could be swapped out.
-    if is_swap_forbidden(&fs::read_to_string("/proc/self/cgroup").unwrap_or_default(), Path::new("/sys/fs/cgroup")) {
+    let membership = fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
+    let is_forbidden = is_swap_forbidden(&membership, Path::new("/sys/fs/cgroup"));
+    RELIES_ON_CONTROL_GROUP.store(is_forbidden, Ordering::Relaxed);
+    if is_forbidden {
         return;
     }
     // With a finite limit, later allocations would fail instead of being left unlocked, so skip locking entirely.
