@@ -65,6 +65,19 @@ fn program_gets_each_signal_once() {
         signal(terminal.pid(), Signal::TERM);
         terminal.wait_for_exit();
     }
+
+    let program = supervisor(&cluster, &["setsid", "--ctty"]).args(["sh", "-c", "echo started; exec sleep 600"]);
+    let mut terminal = Terminal::start(&program);
+    terminal.wait_for_text("started");
+    terminal.type_text("\x03");
+    assert_eq!(terminal.wait_for_exit().0, None, "the supervisor should die of the signal, like the program");
+
+    // In a new PID namespace, the IDs of the process group and the session read as zero. Creating one needs privileges.
+    let unshare = ["unshare", "--pid", "--fork", "--mount-proc"];
+    if cluster.program("env").args(unshare).args(["true"]).run().unwrap().code == Some(0) {
+        let script = "trap 'exit 7' HUP; sh -c 'kill -HUP 1; exec sleep 600' & wait";
+        assert_eq!(supervisor(&cluster, &unshare).args(["sh", "-c", script]).run().unwrap().code, Some(7));
+    }
 }
 
 #[ignore = "needs `cargo xtask test`"]

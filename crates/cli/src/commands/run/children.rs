@@ -66,15 +66,13 @@ impl Children {
             return false;
         }
         // Programs such as `timeout` start a process group of their own, which the terminal does not know.
-        match process::getpgid(Some(program.pid)) {
-            Ok(group) if group == program.pid && (is_from_terminal || signal == Signal::CONT) => {
-                let _gone = process::kill_process_group(group, signal);
-            }
-            // Many programs abort on a second Ctrl-C.
-            Ok(group) if group == process::getpgrp() && is_from_terminal => {}
-            _ => {
-                send(program.pid, signal);
-            }
+        // rustix's `getpgid` cannot represent a group that is outside this PID namespace.
+        let has_own_group = process::test_kill_process_group(program.pid).is_ok();
+        if has_own_group && (is_from_terminal || signal == Signal::CONT) {
+            let _gone = process::kill_process_group(program.pid, signal);
+        } else if !is_from_terminal {
+            // The terminal has sent its signals to the program too, and many programs abort on a second Ctrl-C.
+            send(program.pid, signal);
         }
         true
     }
@@ -108,7 +106,10 @@ impl Children {
 
     /// Returns the children that came from the program. Their IDs cannot be reused until they are reaped.
     pub(super) fn remaining(&self) -> Vec<Pid> {
-        own_children().into_iter().filter(|pid| !self.inherited.contains(pid)).collect()
+        own_children()
+            .into_iter()
+            .filter(|pid| !self.inherited.contains(pid) && inject::children::is_own(*pid))
+            .collect()
     }
 }
 

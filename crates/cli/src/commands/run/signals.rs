@@ -2,7 +2,7 @@
 
 use std::io;
 
-use rustix::process::{self, Pid, Signal};
+use rustix::process::{Pid, Signal};
 use rustix_libc_wrappers::process::SignalExt;
 use signal_hook::iterator::SignalsInfo;
 use signal_hook::iterator::exfiltrator::WithOrigin;
@@ -46,7 +46,7 @@ impl Received {
         let is_for_group = match signal {
             Signal::INT | Signal::QUIT | Signal::WINCH => true,
             // A hangup goes to the session leader alone, and to the foreground group when the leader exits.
-            Signal::HUP => process::getsid(None).is_ok_and(|session| session != process::getpid()),
+            Signal::HUP => !is_session_leader(),
             _ => JOB_CONTROL.contains(&signal),
         };
         let sender = origin.process.and_then(|process| Pid::from_raw(process.pid));
@@ -85,6 +85,13 @@ impl Signals {
             None => std::future::pending().await,
         }
     }
+}
+
+/// rustix's `getsid` cannot represent a session that is outside this PID namespace.
+fn is_session_leader() -> bool {
+    let stat = std::fs::read_to_string("/proc/self/stat").unwrap_or_default();
+    // The session is the fourth field after the command name, which ends at the last parenthesis.
+    stat.rsplit_once(") ").is_some_and(|(start, rest)| start.split(' ').next() == rest.split(' ').nth(3))
 }
 
 /// Returns a mask with one bit for each signal that this process ignores, starting at signal 1.
