@@ -1,23 +1,24 @@
 //! `conclave agent`: resolves the agent's settings and credentials, and runs it.
 
 use std::net::SocketAddr;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::Duration;
 
 use agent::{Agent, Config, State, Status};
 use anyhow::ensure;
 use clap::{Args, Subcommand};
+use client::Client;
 use client::sessions::AssumeRoleRequest;
-use client::{Builder, Client, ConfigError};
 use serde_json::{Map, Value, json};
 use tokio::signal::unix::{SignalKind, signal};
 use types::report::Usage;
 use types::shell::quoted;
 
-use super::{block_on, warn_certificate_validity, warn_ignored_env};
-use crate::connection::aws::ACCESS_KEY_ID;
+use super::login::session::Session;
+use super::{block_on, connect_in, warn_certificate_validity, warn_ignored_env};
+use crate::connection::aws::{ACCESS_KEY_ID, AccessKey};
+use crate::connection::web_identity::{ROLE_ARN, ROLE_SESSION_NAME, TOKEN_FILE, WebIdentity};
 use crate::connection::{Caller, Connection, ConnectionOptions, Environment};
-use crate::input::read_token;
 use crate::output::{Output, warn};
 
 const DEFAULT_SESSION_NAME: &str = "conclave-agent";
@@ -71,11 +72,12 @@ async fn print_status(address: SocketAddr, output: Output) -> anyhow::Result<()>
 
 fn serve(mut config: Config, options: ConnectionOptions, output: Output) -> anyhow::Result<()> {
     agent::init_logging();
+    warn_about_aws_token(&config);
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let result = runtime.block_on(async {
         let (mut interrupt, mut terminate) = (signal(SignalKind::interrupt())?, signal(SignalKind::terminate())?);
         let connection = Connection::find(with_config(options, &config), Environment::from_process());
-        let client = connect(&connection, &config)?;
+        let client = connect(&connection, &config).map_err(|error| Usage(format!("{error:#}")))?;
         config.region = connection.region;
         let token_file = config.token_file.to_string_lossy().into_owned();
         let agent = Agent::bind(config, client)?;
@@ -94,6 +96,19 @@ fn serve(mut config: Config, options: ConnectionOptions, output: Output) -> anyh
     result
 }
 
+/// AWS's agent takes its token from this variable, so programs that were set up for it may send that token.
+fn warn_about_aws_token(config: &Config) {
+    let names_token_file = |value: &String| {
+        value.strip_prefix("file://").is_some_and(|path| config.token_file == std::path::Path::new(path))
+    };
+    if Environment::from_process().text("AWS_TOKEN").is_some_and(|value| !names_token_file(&value)) {
+        warn(&format!(
+            "AWS_TOKEN is ignored: programs must send the token in {}. To use another file, set `token_file`",
+            config.token_file.display()
+        ));
+    }
+}
+
 /// Fills in the options that the command line omits. The environment supplies the rest.
 fn with_config(options: ConnectionOptions, config: &Config) -> ConnectionOptions {
     if options.cluster.is_some() {
@@ -109,57 +124,35 @@ fn with_config(options: ConnectionOptions, config: &Config) -> ConnectionOptions
     }
 }
 
-/// Creates a client for a long-running process. Unlike other commands' clients, it reloads its certificate and renews
-/// its session, and it ignores `conclave login`, whose sessions cannot be renewed.
+/// Creates the agent's client. Unlike other commands, the agent uses the session of `conclave login` only if it has no
+/// credentials of its own, so that a person's login cannot change a service's identity.
 fn connect(connection: &Connection, config: &Config) -> anyhow::Result<Client> {
     warn_ignored_env(connection);
     let environment = Environment::from_process();
-    let (endpoints, ca) = connection.endpoints_and_ca()?;
-    let endpoints = endpoints.split(',').map(str::trim).filter(|endpoint| !endpoint.is_empty());
-    let builder = Client::builder().endpoints(endpoints).ca_file(ca).map_err(usage)?;
-    let builder = connection.region.iter().fold(builder, Builder::region);
-    let session_name = config.role_session_name.clone().or_else(|| environment.text("AWS_ROLE_SESSION_NAME"));
+    let session_name = config.role_session_name.clone().or_else(|| environment.text(ROLE_SESSION_NAME));
     let role_session_name = session_name.unwrap_or_else(|| DEFAULT_SESSION_NAME.to_owned());
-
     if let Some(token_file) = web_identity_token_file(connection, config, environment) {
-        let role_arn = config.role_arn.clone().or_else(|| environment.text("AWS_ROLE_ARN"));
-        let missing = || Usage("a web identity token needs a role: set `role_arn` or AWS_ROLE_ARN".to_owned());
-        let role_arn = role_arn.ok_or_else(missing)?;
-        check_token_file(&token_file)?;
-        let client = builder.anonymous().connect().map_err(usage)?;
-        return Ok(client.in_role_with_web_identity(role_arn, role_session_name, token_file));
+        let role_arn = config.role_arn.clone().or_else(|| environment.text(ROLE_ARN));
+        ensure!(role_arn.is_some(), Usage(format!("a web identity token needs a role: set `role_arn` or {ROLE_ARN}")));
+        let connection = connection.clone().with_web_identity(WebIdentity { token_file, role_arn, role_session_name });
+        return connect_in(None, &connection, |builder| builder);
     }
-    let client = with_identity(builder, connection)?.connect().map_err(usage)?;
+    warn_certificate_validity(connection);
+    let session = match connection.caller() {
+        Ok(Caller::AccessKey(AccessKey { secret: None, .. })) | Err(_) => Session::of(connection)?,
+        Ok(_) => None,
+    };
+    let client = connect_in(session.as_ref(), connection, |builder| builder)?;
     let Some(role_arn) = config.role_arn.clone() else { return Ok(client) };
     Ok(client.in_role(AssumeRoleRequest { role_arn, role_session_name, ..Default::default() })?)
 }
 
-/// As in the AWS SDKs, explicit credentials take precedence over a token that the environment names.
+/// As in the AWS SDKs, a token that the environment names takes precedence over a profile, but not over explicit
+/// credentials.
 fn web_identity_token_file(connection: &Connection, config: &Config, environment: Environment<'_>) -> Option<PathBuf> {
     let has_credentials = connection.cert.is_some() || environment.text(ACCESS_KEY_ID).is_some();
-    let from_environment = environment.path("AWS_WEB_IDENTITY_TOKEN_FILE").filter(|_| !has_credentials);
+    let from_environment = environment.path(TOKEN_FILE).filter(|_| !has_credentials);
     config.web_identity_token_file.clone().or(from_environment)
-}
-
-fn check_token_file(path: &Path) -> Result<(), Usage> {
-    read_token(path).map(zeroize::Zeroizing::new).map(drop).map_err(|error| Usage(format!("{error:#}")))
-}
-
-fn with_identity(builder: Builder, connection: &Connection) -> Result<Builder, Usage> {
-    warn_certificate_validity(connection);
-    match connection.caller()? {
-        Caller::Certificate { cert, key } => builder.identity_files(cert, key).map_err(usage),
-        Caller::AccessKey(key) => {
-            let missing =
-                || Usage("the agent cannot use a login session: give it a certificate or an access key".into());
-            let token = key.session_token.as_ref().map(|token| token.as_str());
-            Ok(builder.access_key(&key.id, key.secret.as_ref().ok_or_else(missing)?.as_str(), token))
-        }
-    }
-}
-
-fn usage(error: ConfigError) -> Usage {
-    Usage(format!("{:#}", anyhow::Error::from(error)))
 }
 
 fn print_environment(config: &Config, output: Output) -> anyhow::Result<()> {
