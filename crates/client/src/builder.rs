@@ -27,6 +27,7 @@ const CA: &str = "CONCLAVE_CA";
 const CERTIFICATE: &str = "CONCLAVE_CERT";
 const KEY: &str = "CONCLAVE_KEY";
 const REGION: &str = "AWS_REGION";
+const DEFAULT_REGION: &str = "AWS_DEFAULT_REGION";
 const ACCESS_KEY_ID: &str = "AWS_ACCESS_KEY_ID";
 const SECRET_ACCESS_KEY: &str = "AWS_SECRET_ACCESS_KEY";
 const SESSION_TOKEN: &str = "AWS_SESSION_TOKEN";
@@ -200,7 +201,7 @@ impl Builder {
     ///
     /// * `CONCLAVE_ENDPOINTS`: comma-separated `host:port` addresses
     /// * `CONCLAVE_CA`: the path of a PEM file, which is reloaded when it changes
-    /// * `AWS_REGION` (optional)
+    /// * `AWS_REGION`, or else `AWS_DEFAULT_REGION` (optional)
     ///
     /// The credentials come from the first of these sources that is set:
     ///
@@ -244,7 +245,7 @@ impl Builder {
         } else {
             return Err(ConfigError::NoCredentials);
         };
-        Ok(optional(REGION)?.into_iter().fold(builder, Self::region))
+        Ok(optional(REGION)?.or(optional(DEFAULT_REGION)?).into_iter().fold(builder, Self::region))
     }
 
     /// Sets the `host:port` addresses of the nodes' client ports. By default, requests start at a randomly chosen

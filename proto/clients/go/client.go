@@ -41,8 +41,8 @@ type Client struct {
 // FromEnv creates a client from environment variables. It does not wait for a connection.
 //
 // CONCLAVE_ENDPOINTS lists the nodes as comma-separated host:port pairs, and CONCLAVE_CA names the file with the
-// cluster's CA certificate. AWS_REGION selects a region other than the cluster's first. The client uses the first of
-// these credentials that is set:
+// cluster's CA certificate. AWS_REGION, or else AWS_DEFAULT_REGION, selects a region other than the cluster's first.
+// The client uses the first of these credentials that is set:
 //
 //   - A client certificate: CONCLAVE_CERT and CONCLAVE_KEY. The files are read again for each connection.
 //   - An access key: AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and, if it is temporary, AWS_SESSION_TOKEN.

@@ -30,8 +30,12 @@ func readConfig(getenv func(string) string) (*config, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := &config{endpoints: endpoints, region: getenv("AWS_REGION"), tls: tlsFiles{ca: getenv("CONCLAVE_CA")}}
-	if err := checkHeaderValues(getenv, "AWS_REGION"); err != nil {
+	region := "AWS_REGION"
+	if getenv(region) == "" {
+		region = "AWS_DEFAULT_REGION"
+	}
+	c := &config{endpoints: endpoints, region: getenv(region), tls: tlsFiles{ca: getenv("CONCLAVE_CA")}}
+	if err := checkHeaderValues(getenv, region); err != nil {
 		return nil, err
 	}
 	if err := c.readCredential(getenv); err != nil {

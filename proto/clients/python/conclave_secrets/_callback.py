@@ -1,5 +1,6 @@
 """Runs an `on_change` callback on its own thread, so that it cannot stall the watch."""
 
+import inspect
 import logging
 import threading
 import traceback
@@ -49,11 +50,14 @@ class Callback:
             self._delivered = None
         elif secret.version_id != self._delivered:
             try:
-                self._function(secret)
+                result = self._function(secret)
             except Exception as error:
                 # The exception's message may contain the secret, for example in a connection string.
                 stack = "".join(traceback.format_tb(error.__traceback__)).rstrip()
                 _log.error("on_change for %s raised %s; retrying\n%s", secret.name, type(error).__name__, stack)
                 return False
+            if inspect.iscoroutine(result):
+                result.close()
+                _log.error("on_change for %s returned a coroutine: use asyncio.run_coroutine_threadsafe", secret.name)
             self._delivered = secret.version_id
         return True

@@ -48,7 +48,8 @@ class Client:
         3. `AWS_ROLE_ARN` and `AWS_WEB_IDENTITY_TOKEN_FILE`, optionally with `AWS_ROLE_SESSION_NAME`
         """
         endpoints = [endpoint.strip() for endpoint in _required("CONCLAVE_ENDPOINTS").split(",") if endpoint.strip()]
-        ca_file, region = _required("CONCLAVE_CA"), os.environ.get("AWS_REGION") or None
+        ca_file = _required("CONCLAVE_CA")
+        region = os.environ.get("AWS_REGION") or os.environ.get("AWS_DEFAULT_REGION") or None
         return cls(endpoints, ca_file=ca_file, credentials=_credentials.from_env(), region=region)
 
     def get(

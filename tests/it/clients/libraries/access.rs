@@ -38,12 +38,12 @@ fn cached_values_follow_access_sessions_and_restores() {
     let common = [
         ("CONCLAVE_ENDPOINTS", format!("{},{}", cluster.variable("CONCLAVE_ENDPOINTS").unwrap(), restored.address())),
         ("CONCLAVE_CA", cluster.variable("CONCLAVE_CA").unwrap().to_owned()),
-        ("AWS_REGION", REGION.to_owned()),
     ];
     let libraries = Libraries::install(&cluster);
     let mut drivers = Vec::new();
     for (label, mut environment) in ["certificate", "access key", "web identity"].into_iter().zip(credentials) {
         environment.extend(common.clone());
+        environment.insert(if label == "access key" { "AWS_DEFAULT_REGION" } else { "AWS_REGION" }, REGION.to_owned());
         drivers.extend(libraries.start(label, &environment));
     }
 
