@@ -131,7 +131,8 @@ impl RustDriver {
     fn new(runtime: Arc<Runtime>, environment: &Environment) -> Self {
         let variable = |name| environment[name].as_str();
         let builder = Client::builder().endpoints(variable("CONCLAVE_ENDPOINTS").split(','));
-        let builder = builder.ca_file(variable("CONCLAVE_CA")).unwrap().region(variable("AWS_REGION"));
+        let region = environment.get("AWS_REGION").unwrap_or_else(|| &environment["AWS_DEFAULT_REGION"]);
+        let builder = builder.ca_file(variable("CONCLAVE_CA")).unwrap().region(region);
         let client = runtime.block_on(async {
             if let Some(certificate) = environment.get("CONCLAVE_CERT") {
                 builder.identity_files(certificate, variable("CONCLAVE_KEY")).unwrap().connect().unwrap()
