@@ -3,7 +3,7 @@
 //! The program stays in the supervisor's process group, so terminal access and job control work as usual. The
 //! supervisor is a subreaper: descendants whose parent exits become its children, and it stops them too.
 
-use std::fs;
+use std::{fs, io};
 
 use anyhow::Context;
 use rustix::process::{self, Pid, Signal, WaitOptions};
@@ -20,6 +20,8 @@ pub(super) struct Children {
     program: Option<Program>,
     /// The ID of the program that exited last. A signal that it sent can arrive after it has been reaped.
     previous: Option<Pid>,
+    /// Whether SIGINT killed that program.
+    was_interrupted: bool,
     /// Children from before this process became `conclave`, such as a shell's background jobs.
     inherited: Vec<Pid>,
 }
@@ -35,7 +37,7 @@ struct Program {
 impl Children {
     pub(super) fn new() -> anyhow::Result<Self> {
         process::set_child_subreaper(Some(process::getpid())).context("cannot become a subreaper")?;
-        Ok(Self { program: None, previous: None, inherited: own_children() })
+        Ok(Self { program: None, previous: None, was_interrupted: false, inherited: own_children() })
     }
 
     /// Starts the program. Call this on the main thread: the program is killed when the calling thread exits.
@@ -90,6 +92,7 @@ impl Children {
                     program.suspended_by = status.stopping_signal();
                 }
             } else if program.is_some() {
+                self.was_interrupted = status.terminating_signal() == Some(Signal::INT.as_raw());
                 let status = status.exit_status().or(status.terminating_signal().map(|it| SIGNAL_EXIT_BASE + it));
                 code = Some(status.and_then(|status| u8::try_from(status).ok()).unwrap_or(u8::MAX));
                 (self.program, self.previous) = (None, Some(pid));
@@ -102,6 +105,15 @@ impl Children {
             send(process::getpid(), Signal::STOP);
         }
         code
+    }
+
+    /// On a terminal, dies of SIGINT if the program did. A shell abandons a script or loop only then. The first process
+    /// of a container cannot die of its own signal.
+    pub(super) fn mirror_interrupt(&self) -> io::Result<()> {
+        if self.was_interrupted && std::process::id() != 1 && fs::File::open("/dev/tty").is_ok() {
+            signal_hook::low_level::emulate_default_handler(Signal::INT.as_raw())?;
+        }
+        Ok(())
     }
 
     /// Returns the children that came from the program. Their IDs cannot be reused until they are reaped.

@@ -17,8 +17,6 @@ use crate::output::{note, stdio, warn};
 
 /// Default time between SIGTERM and SIGKILL.
 const GRACE_PERIOD: Duration = Duration::from_secs(10);
-/// The exit code of a program that SIGINT has killed.
-const INTERRUPTED: u8 = 130;
 /// Interval at which a stop checks for newly orphaned processes, which no signal announces.
 const ORPHAN_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
@@ -98,21 +96,15 @@ struct Supervisor {
 impl Supervisor {
     async fn run(mut self, args: &RunArgs, action: OnChange) -> anyhow::Result<u8> {
         self.children.start(args, &self.environment.borrow_and_update())?;
-        let mut saw_ctrl_c = false;
         loop {
             tokio::select! {
                 biased;
                 received = self.signals.next() => {
                     // A program may survive SIGINT, as an interactive shell does, but SIGTERM always requests a shutdown.
                     self.may_restart &= !(self.children.forward(received) && received.signal == Signal::TERM);
-                    saw_ctrl_c |= received.is_from_terminal && received.signal == Signal::INT;
                     if let Some(code) = self.children.reap() {
                         self.stop(Some(code)).await;
-                        if saw_ctrl_c && code == INTERRUPTED && std::process::id() != 1 {
-                            // A shell abandons a script or loop only if its command dies of the signal, which the
-                            // first process of a container cannot.
-                            signal_hook::low_level::emulate_default_handler(Signal::INT.as_raw())?;
-                        }
+                        self.children.mirror_interrupt()?;
                         return Ok(code);
                     }
                 }
