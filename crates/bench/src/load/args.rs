@@ -39,6 +39,8 @@ pub(crate) enum Measure {
     Puts,
     /// Puts over HTTPS.
     HttpsPuts,
+    /// ECDSA P-256 signatures over HTTPS. Builds without signing keys are skipped.
+    HttpsSigns,
     /// Time from killing the leader to the next successful put.
     Failover,
     /// Duration of a checkpoint (Conclave only).
@@ -190,7 +192,7 @@ impl Plan {
 
 impl Measure {
     fn is_https(self) -> bool {
-        matches!(self, Self::HttpsGets | Self::HttpsPuts)
+        matches!(self, Self::HttpsGets | Self::HttpsPuts | Self::HttpsSigns)
     }
 }
 

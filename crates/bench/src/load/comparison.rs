@@ -22,6 +22,7 @@ const FULL: Preset = Preset {
         Measure::HttpsGets,
         Measure::Puts,
         Measure::HttpsPuts,
+        Measure::HttpsSigns,
         Measure::Failover,
     ],
     clients: &[1, 64],

@@ -20,11 +20,13 @@ pub(crate) struct Dataset {
     value_bytes: usize,
     /// Indexed by secret number. Empty unless secrets are looked up by ARN.
     pub(crate) arns: Arc<[String]>,
+    /// The cluster's P-256 public key in DER. `None` until the cluster has a signing key.
+    pub(crate) public_key: Option<Arc<[u8]>>,
 }
 
 impl Dataset {
     pub(crate) fn new(secrets: usize, value_bytes: usize) -> Self {
-        Self { secrets, value_bytes, arns: Arc::default() }
+        Self { secrets, value_bytes, arns: Arc::default(), public_key: None }
     }
 
     /// Returns a secret's value. It starts with the secret's number, so a response for the wrong secret is detected.

@@ -6,6 +6,7 @@
 //!
 //! A put is PutSecretValue with a fresh ClientRequestToken, and a get is a linearizable GetSecretValue. The etcd
 //! equivalents are Put and a linearizable single-key Range, and Vault's are a write and a read of a KV secret.
+//! A signature is ECDSA P-256 with SHA-256 over a secret's value, from KMS's Sign or from Vault's transit engine.
 
 mod args;
 mod clients;
@@ -40,8 +41,8 @@ const CPUS_PER_THREAD: usize = 4;
 
 /// Compare Conclave with etcd and Vault.
 ///
-/// By default, measures restarts, first reads, gets, puts and failovers with 100,000 secrets, over gRPC and HTTPS, in
-/// five rounds.
+/// By default, measures restarts, first reads, gets, puts, signatures and failovers with 100,000 secrets, over gRPC
+/// and HTTPS, in five rounds.
 #[derive(Debug, clap::Args)]
 #[command(args_conflicts_with_subcommands = true)]
 pub(crate) struct Args {

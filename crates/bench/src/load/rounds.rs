@@ -57,8 +57,12 @@ impl Contestant {
     }
 
     fn supports(&self, workload: &Workload) -> bool {
-        let is_lookup = matches!(workload.operation, Operation::GetByArn | Operation::ListByPrefix);
-        self.system.serves(workload.api) && (!is_lookup || self.system.conclave().is_some())
+        let has_operation = match workload.operation {
+            Operation::Create | Operation::Put | Operation::Get => true,
+            Operation::GetByArn | Operation::ListByPrefix => self.system.conclave().is_some(),
+            Operation::Sign => self.dataset.public_key.is_some(),
+        };
+        has_operation && self.system.serves(workload.api)
     }
 }
 
@@ -94,6 +98,9 @@ pub(crate) async fn measure(plan: &Plan, contestants: &mut [Contestant], report:
     }
     if plan.has(Measure::HttpsPuts) {
         bench.https("Puts", Operation::Put).await?;
+    }
+    if plan.has(Measure::HttpsSigns) {
+        bench.signatures().await?;
     }
     if plan.has(Measure::Failover) {
         bench.failovers().await?;
@@ -239,6 +246,17 @@ impl Bench<'_> {
             driver.prepare(Operation::Get, &contestant.working_set(api, self.plan)).await?;
         }
         Ok(())
+    }
+
+    async fn signatures(&mut self) -> Result<()> {
+        for Contestant { name, system, dataset } in self.contestants.iter_mut() {
+            let created = Box::pin(system.create_signing_key()).await;
+            dataset.public_key = created.with_context(|| format!("cannot create a key in {name}"))?.map(Arc::from);
+            if dataset.public_key.is_none() && system.serves(Api::Https) {
+                self.report.note(format!("{name} has no signing keys."));
+            }
+        }
+        self.https("P-256 signatures", Operation::Sign).await
     }
 
     async fn grpc(&mut self, name: &str, operation: Operation) -> Result<()> {

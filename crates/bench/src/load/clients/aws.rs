@@ -1,10 +1,12 @@
-//! Requests to Conclave's Secrets Manager API, each with its own SigV4 signature.
+//! Requests to Conclave's Secrets Manager and KMS APIs, each with its own SigV4 signature.
 
 use std::fmt;
 
 use anyhow::{Result, bail};
 use aws_lc_rs::digest::{SHA256, digest};
 use aws_lc_rs::hmac::{self, HMAC_SHA256, Key};
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use http::header::AUTHORIZATION;
 use http::{HeaderMap, HeaderValue, Request};
@@ -12,11 +14,20 @@ use http_body_util::Full;
 use jiff::Timestamp;
 use serde::Deserialize;
 
-use super::{HttpsConnection, NO_LOOKUP, Operation, token, verify_value, verify_version};
+use super::{HttpsConnection, NO_LOOKUP, Operation, token, verify_signature, verify_value, verify_version};
 use crate::load::dataset::{Dataset, name};
 
+pub(crate) const SIGNING_ALIAS: &str = "alias/bench";
 const ALGORITHM: &str = "AWS4-HMAC-SHA256";
 const JSON: &str = "application/x-amz-json-1.1";
+const SECRETS_MANAGER: Service = Service { signing_name: "secretsmanager", target_prefix: "secretsmanager" };
+const KMS: Service = Service { signing_name: "kms", target_prefix: "TrentService" };
+
+#[derive(Clone, Copy)]
+struct Service {
+    signing_name: &'static str,
+    target_prefix: &'static str,
+}
 
 #[derive(Clone)]
 pub(crate) struct Credentials {
@@ -38,6 +49,7 @@ pub(crate) struct AwsClient {
     connection: HttpsConnection,
     get: Signer,
     put: Signer,
+    sign: Signer,
 }
 
 #[derive(Deserialize)]
@@ -47,10 +59,22 @@ struct Version<'a> {
     secret_string: Option<&'a str>,
 }
 
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct Signed<'a> {
+    signature: &'a str,
+}
+
 impl AwsClient {
     pub(super) fn new(connection: HttpsConnection, credentials: &Credentials) -> Result<Self> {
-        let signer = |operation| Signer::new(operation, connection.host()?, credentials, Timestamp::now());
-        Ok(Self { get: signer("GetSecretValue")?, put: signer("PutSecretValue")?, connection })
+        let signer =
+            |service, operation| Signer::new(service, operation, connection.host()?, credentials, Timestamp::now());
+        Ok(Self {
+            get: signer(SECRETS_MANAGER, "GetSecretValue")?,
+            put: signer(SECRETS_MANAGER, "PutSecretValue")?,
+            sign: signer(KMS, "Sign")?,
+            connection,
+        })
     }
 
     pub(super) async fn send(&mut self, operation: Operation, secret: usize, dataset: &Dataset) -> Result<()> {
@@ -67,6 +91,14 @@ impl AwsClient {
                 let response = self.connection.send(self.get.request(format!(r#"{{"SecretId":"{name}"}}"#))?).await?;
                 let found: Version<'_> = serde_json::from_slice(&response)?;
                 verify_value(found.secret_string.map(str::as_bytes), secret, dataset)
+            }
+            Operation::Sign => {
+                let message = STANDARD.encode(dataset.value(secret));
+                let body = format!(
+                    r#"{{"KeyId":"{SIGNING_ALIAS}","SigningAlgorithm":"ECDSA_SHA_256","Message":"{message}"}}"#
+                );
+                let response = self.connection.send(self.sign.request(body)?).await?;
+                verify_signature(serde_json::from_slice::<Signed<'_>>(&response)?.signature, secret, dataset)
             }
             Operation::Create => bail!("secrets are created over gRPC"),
             Operation::GetByArn | Operation::ListByPrefix => bail!(NO_LOOKUP),
@@ -94,10 +126,10 @@ impl fmt::Debug for Signer {
 }
 
 impl Signer {
-    fn new(operation: &str, host: &str, credentials: &Credentials, time: Timestamp) -> Result<Self> {
+    fn new(service: Service, operation: &str, host: &str, credentials: &Credentials, time: Timestamp) -> Result<Self> {
         let date_time = time.strftime("%Y%m%dT%H%M%SZ").to_string();
-        let scope = format!("{}/{}/secretsmanager/aws4_request", time.strftime("%Y%m%d"), credentials.region);
-        let target = format!("secretsmanager.{operation}");
+        let scope = format!("{}/{}/{}/aws4_request", time.strftime("%Y%m%d"), credentials.region, service.signing_name);
+        let target = format!("{}.{operation}", service.target_prefix);
         // Signed headers must be sorted by name.
         let mut signed = vec![("content-type", JSON), ("host", host), ("x-amz-date", &date_time)];
         signed.extend(credentials.session_token.as_deref().map(|token| ("x-amz-security-token", token)));
@@ -158,7 +190,8 @@ mod tests {
                 session_token,
                 region: "eu-west-1".to_owned(),
             };
-            let signer = Signer::new("GetSecretValue", host, &credentials, now.try_into().unwrap()).unwrap();
+            let signer =
+                Signer::new(SECRETS_MANAGER, "GetSecretValue", host, &credentials, now.try_into().unwrap()).unwrap();
             let expected = reference.sign(reference.request("GetSecretValue", body), now).unwrap();
             assert_eq!(signer.request(body.to_owned()).unwrap().headers(), expected.headers());
         }

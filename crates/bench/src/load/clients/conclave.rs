@@ -1,6 +1,6 @@
 //! Requests to Conclave's gRPC API.
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, bail, ensure};
 use proto::secrets::v1::{
     CreateSecretResponse, Filter, GetSecretValueResponse, ListSecretsRequest, ListSecretsResponse,
     PutSecretValueResponse,
@@ -9,7 +9,7 @@ use testkit::requests;
 use tonic::{Code, Status};
 
 use super::grpc::GrpcPool;
-use super::{Operation, token, verify_value, verify_version};
+use super::{NO_SIGNING, Operation, token, verify_value, verify_version};
 use crate::load::dataset::{Dataset, family, name};
 
 const CREATE: &str = "/conclave.secrets.v1.Secrets/CreateSecret";
@@ -30,6 +30,7 @@ pub(super) async fn send(pool: &mut GrpcPool, operation: Operation, secret: usiz
             get(pool, dataset.arns.get(secret).context("the secret's ARN is unknown")?, secret, dataset).await
         }
         Operation::ListByPrefix => list_family(pool, secret, dataset).await,
+        Operation::Sign => bail!(NO_SIGNING),
     }
 }
 

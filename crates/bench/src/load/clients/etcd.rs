@@ -4,7 +4,7 @@ use anyhow::{Result, bail, ensure};
 use prost::Message;
 
 use super::grpc::GrpcPool;
-use super::{NO_LOOKUP, Operation, verify_value};
+use super::{NO_LOOKUP, NO_SIGNING, Operation, verify_value};
 use crate::load::dataset::{Dataset, name};
 
 const PUT: &str = "/etcdserverpb.KV/Put";
@@ -24,6 +24,7 @@ pub(super) async fn send(pool: &mut GrpcPool, operation: Operation, secret: usiz
             verify_value(response.kvs.first().map(|pair| pair.value.as_slice()), secret, dataset)
         }
         Operation::GetByArn | Operation::ListByPrefix => bail!(NO_LOOKUP),
+        Operation::Sign => bail!(NO_SIGNING),
     }
 }
 

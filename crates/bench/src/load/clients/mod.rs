@@ -2,7 +2,8 @@
 //!
 //! The generator shares its cores with the servers, so its own cost lowers every result and pulls the ratios towards
 //! one. These clients therefore use the HTTP libraries directly, without retries, load balancing or middleware. All
-//! systems share the same two transports, and every response is decoded and verified.
+//! systems share the same two transports, and every response is decoded and verified, except that only a sample of
+//! the signatures is verified.
 
 mod aws;
 mod conclave;
@@ -14,6 +15,9 @@ mod vault;
 use std::sync::Arc;
 
 use anyhow::{Context, Result, ensure};
+use aws_lc_rs::signature::{ECDSA_P256_SHA256_ASN1, UnparsedPublicKey};
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
 use http::HeaderValue;
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
@@ -22,14 +26,17 @@ use tokio_rustls::rustls::ClientConfig;
 use tokio_rustls::rustls::pki_types::ServerName;
 use uuid::Uuid;
 
-pub(crate) use aws::Credentials;
+pub(crate) use aws::{Credentials, SIGNING_ALIAS};
 pub(crate) use https::HttpsConnection;
-pub(crate) use vault::{KV_MOUNT, TOKEN_HEADER};
+pub(crate) use vault::{KV_MOUNT, TOKEN_HEADER, TRANSIT_KEY, TRANSIT_MOUNT};
 
 use crate::load::dataset::Dataset;
 use grpc::{GrpcConnection, GrpcPool};
 
 const NO_LOOKUP: &str = "lookups are measured over Conclave's gRPC API only";
+const NO_SIGNING: &str = "signatures are measured over HTTPS only";
+/// One signature in this many is verified, because verifying costs the generator more than signing costs the server.
+const SIGNATURE_SAMPLE: usize = 64;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Operation {
@@ -39,6 +46,8 @@ pub(crate) enum Operation {
     GetByArn,
     /// ListSecrets, filtered to the few secrets that share the secret's name prefix.
     ListByPrefix,
+    /// Signs the secret's value, which the request contains.
+    Sign,
 }
 
 /// One API of one cluster.
@@ -55,9 +64,9 @@ pub(crate) enum Protocol {
     /// Conclave's gRPC API.
     Conclave,
     Etcd,
-    /// Conclave's Secrets Manager API.
+    /// Conclave's Secrets Manager and KMS APIs.
     Aws(Credentials),
-    /// Vault's KV API, with a token.
+    /// Vault's KV and transit APIs, with a token.
     Vault(HeaderValue),
 }
 
@@ -144,6 +153,18 @@ fn verify_value(found: Option<&[u8]>, secret: usize, dataset: &Dataset) -> Resul
     Ok(())
 }
 
+/// Decodes a base64 signature of a secret's value, and verifies it if the secret is in the sample.
+fn verify_signature(found: &str, secret: usize, dataset: &Dataset) -> Result<()> {
+    let signature = STANDARD.decode(found)?;
+    ensure!(!signature.is_empty(), "the response has no signature");
+    if secret.is_multiple_of(SIGNATURE_SAMPLE) {
+        let key = dataset.public_key.as_ref().context("the public key is unknown")?;
+        let key = UnparsedPublicKey::new(&ECDSA_P256_SHA256_ASN1, key);
+        ensure!(key.verify(dataset.value(secret).as_bytes(), &signature).is_ok(), "the signature is invalid");
+    }
+    Ok(())
+}
+
 /// Verifies that a put created the version that its ClientRequestToken names.
 fn verify_version(found: &str, token: &str) -> Result<()> {
     ensure!(found == token, "the response has the wrong version ID");
@@ -157,6 +178,9 @@ fn token() -> String {
 
 #[cfg(test)]
 mod tests {
+    use aws_lc_rs::rand::SystemRandom;
+    use aws_lc_rs::signature::{ECDSA_P256_SHA256_ASN1_SIGNING, EcdsaKeyPair, KeyPair};
+
     use super::*;
 
     #[test]
@@ -165,5 +189,16 @@ mod tests {
         assert!(verify_value(Some(dataset.value(1).as_bytes()), 1, &dataset).is_ok());
         assert!(verify_value(Some(dataset.value(11).as_bytes()), 1, &dataset).is_err());
         assert!(verify_value(None, 1, &dataset).is_err());
+    }
+
+    #[test]
+    fn missing_or_foreign_signature_is_an_error() {
+        let key = EcdsaKeyPair::generate(&ECDSA_P256_SHA256_ASN1_SIGNING).unwrap();
+        let mut dataset = Dataset::new(100, 16);
+        dataset.public_key = Some(key.public_key().as_ref().into());
+        let signature = STANDARD.encode(key.sign(&SystemRandom::new(), dataset.value(0).as_bytes()).unwrap());
+        assert!(verify_signature(&signature, 0, &dataset).is_ok());
+        assert!(verify_signature(&signature, SIGNATURE_SAMPLE, &dataset).is_err());
+        assert!(verify_signature("", 1, &dataset).is_err());
     }
 }

@@ -8,6 +8,8 @@ use std::path::Path;
 use std::sync::Arc;
 
 use anyhow::{Context, Result};
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
 use net::pki::PrivateKeyPem;
 use proto::secrets::v1::ListSecretsRequest;
 use serde_json::json;
@@ -16,7 +18,7 @@ use tokio::sync::OnceCell;
 use tokio::task::JoinSet;
 
 use super::NODES;
-use crate::load::clients::{Credentials, Protocol, Target};
+use crate::load::clients::{Credentials, Protocol, SIGNING_ALIAS, Target};
 use crate::load::dataset::{self, MAX_SECRETS};
 
 /// `conclave dev` uses short log segments, so the benchmark sets the production size of the release under test.
@@ -120,6 +122,29 @@ impl Conclave {
         let session = session.success()?;
         let element = |name| session.element(name);
         self.aws(element("AccessKeyId")?, element("SecretAccessKey")?, Some(element("SessionToken")?))
+    }
+
+    /// Creates a P-256 key that the role may sign with, and returns its public key. Returns `None` if the build
+    /// predates signing keys.
+    pub(super) async fn create_signing_key(&self) -> Result<Option<Vec<u8>>> {
+        let root = self.cluster.signed(self.cluster.ids()?[0])?;
+        let kms = root.kms();
+        let created = kms.call("CreateKey", &json!({ "KeySpec": "ECC_NIST_P256", "KeyUsage": "SIGN_VERIFY" })).await?;
+        if created.error_code() == "UnsupportedOperationException" {
+            return Ok(None);
+        }
+        let arn = &created.success()?.json()?["KeyMetadata"]["Arn"];
+        kms.call("CreateAlias", &json!({ "AliasName": SIGNING_ALIAS, "TargetKeyId": arn })).await?.success()?;
+
+        // This creates the role unless an earlier measurement has.
+        self.https_in_role().await?;
+        let allow = json!({ "Effect": "Allow", "Action": "kms:Sign", "Resource": arn });
+        let policy = json!({ "Version": "2012-10-17", "Statement": [allow] }).to_string();
+        let parameters = [("RoleName", ROLE), ("PolicyName", "signing"), ("PolicyDocument", &policy)];
+        root.iam("PutRolePolicy", &parameters).await?.success()?;
+
+        let key = kms.call("GetPublicKey", &json!({ "KeyId": arn })).await?.success()?.json()?;
+        Ok(Some(STANDARD.decode(key["PublicKey"].as_str().context("the response has no public key")?)?))
     }
 
     pub(super) async fn leader(&self) -> Result<usize> {

@@ -7,10 +7,12 @@ use anyhow::{Context, Result};
 use http::{HeaderValue, Request};
 use serde_json::{Value, json};
 use testkit::{Program, WAIT_TIMEOUT, until_async};
+use tokio_rustls::rustls::pki_types::SubjectPublicKeyInfoDer;
+use tokio_rustls::rustls::pki_types::pem::PemObject;
 
 use super::NODES;
 use super::servers::{CA, CERTIFICATE, KEY, Servers, free_addresses};
-use crate::load::clients::{HttpsConnection, KV_MOUNT, Protocol, TOKEN_HEADER, Target};
+use crate::load::clients::{HttpsConnection, KV_MOUNT, Protocol, TOKEN_HEADER, TRANSIT_KEY, TRANSIT_MOUNT, Target};
 
 /// Turns off update checks and usage reporting.
 const OFFLINE: [(&str, &str); 2] = [("CHECKPOINT_DISABLE", "1"), ("OPTOUT_LICENSE_REPORTING", "true")];
@@ -57,6 +59,16 @@ impl Vault {
             tls: self.servers.tls.clone(),
             protocol: Protocol::Vault(self.token.clone()),
         })
+    }
+
+    /// Mounts the transit engine, creates a P-256 key in it, and returns the public key.
+    pub(super) async fn create_signing_key(&self) -> Result<Vec<u8>> {
+        self.call(0, &format!("sys/mounts/{TRANSIT_MOUNT}"), Some(&json!({"type": "transit"}))).await?;
+        let path = format!("{TRANSIT_MOUNT}/keys/{TRANSIT_KEY}");
+        self.call(0, &path, Some(&json!({"type": "ecdsa-p256"}))).await?;
+        let key = self.call(0, &path, None).await?;
+        let pem = key["data"]["keys"]["1"]["public_key"].as_str().context("Vault returned no public key")?;
+        Ok(SubjectPublicKeyInfoDer::from_pem_slice(pem.as_bytes())?.to_vec())
     }
 
     /// Writes a node's configuration and returns its command.
