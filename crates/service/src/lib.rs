@@ -46,6 +46,7 @@ mod startup;
 mod sts;
 #[cfg(test)]
 mod tests;
+mod workers;
 
 pub use ::cloudwatch::{Prices, TrialKind, presets as alarm_presets};
 pub use admin::backups::{

@@ -20,9 +20,10 @@ use types::{AccountId, Namespace, Steps, Timestamp, limits};
 
 use super::propose;
 use super::topic_policy::state_edit;
-use super::workers::Workers;
+use super::workers;
 use crate::pipeline::Pipeline;
 use crate::pipeline::replicated::Replicated;
+use crate::workers::Workers;
 
 const EVALUATION_POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// Work budget for evaluating one alarm.
@@ -68,7 +69,7 @@ struct Schedule {
 /// Runs until the service is dropped. Evaluates only while this node is the leader.
 pub(super) async fn run(pipeline: Weak<Pipeline<Replica>>, rules: Arc<RuleCache>) {
     let evaluator =
-        Arc::new(Evaluator { pipeline, rules, workers: Workers::for_leader(), proposals: FairPool::new(PROPOSALS) });
+        Arc::new(Evaluator { pipeline, rules, workers: workers::for_leader(), proposals: FairPool::new(PROPOSALS) });
     let mut schedule = Schedule::default();
     loop {
         tokio::time::sleep(EVALUATION_POLL_INTERVAL).await;

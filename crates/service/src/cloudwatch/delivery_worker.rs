@@ -21,9 +21,10 @@ use types::{AccountId, Namespace, Steps, Timestamp};
 
 use super::delivery::POLL_INTERVAL;
 use super::receivers::{Failure, Receivers};
-use super::workers::Workers;
+use super::workers;
 use crate::pipeline::Pipeline;
 use crate::pipeline::live::Live;
+use crate::workers::Workers;
 
 /// Limits on in-flight attempts. The queues need no limit of their own, since each subscription has at most one waiter.
 const ATTEMPTS: PoolLimits = PoolLimits { capacity: 128, share_percent: 25, waiters: usize::MAX };
@@ -125,7 +126,7 @@ impl DeliveryWorkers {
         resumed_at: Timestamp,
     ) -> Self {
         let (attempts, retries) = (FairPool::new(ATTEMPTS), FairPool::new(RETRIES));
-        Self { pipeline, receivers, attempts, retries, workers: Workers::for_leader(), reports, resumed_at }
+        Self { pipeline, receivers, attempts, retries, workers: workers::for_leader(), reports, resumed_at }
     }
 
     /// Delivers a subscription's messages until none are pending.

@@ -70,12 +70,12 @@ pub(crate) use self::tags::{
 pub(crate) use self::targets::LOG_GROUP;
 pub(crate) use self::topics::{CreateTopic, DeleteTopic, GetTopicAttributes, ListTopics, SetTopicAttributes};
 pub(crate) use self::usage::GetUsageReport;
-use self::workers::Workers;
 use crate::pipeline::Pipeline;
 use crate::pipeline::egress::{Destinations, EgressPolicy};
 use crate::pipeline::live::Live;
 use crate::pipeline::replicated::Replicated;
 use crate::service::Service;
+use crate::workers::Workers;
 
 /// The monitoring settings that a node starts with.
 #[derive(Debug, Default)]
@@ -134,7 +134,7 @@ impl Service {
         let Monitoring { mut receivers, destinations, prices, skips_counting, ports } = settings;
         receivers.reach = self.reach(destinations, ports);
         let receivers = Arc::new(Live::new(receivers));
-        let (rules, workers) = (Arc::<RuleCache>::default(), Workers::for_requests());
+        let (rules, workers) = (Arc::<RuleCache>::default(), workers::for_requests());
         self.pipeline.extension::<OnceLock<Monitor>>().get_or_init(|| Monitor {
             receivers: receivers.clone(),
             prices: Live::new(prices),
