@@ -100,7 +100,8 @@ pub(crate) const SECRET: &[&str] = &[
     "web_identity_token",
 ];
 /// Fields that are not secret but, like encryption contexts, are omitted from `Debug` output.
-pub(crate) const OMITTED_FROM_DEBUG: &[&str] = &["endpoint", "grant_token", "grant_tokens"];
+pub(crate) const OMITTED_FROM_DEBUG: &[&str] =
+    &["endpoint", "grant_token", "grant_tokens", "mac", "message", "signature"];
 /// Fields without `optional` that count as present when empty, because AWS requires them but allows them to be empty.
 pub(crate) const PRESENT_WHEN_EMPTY: &[&str] = &[
     "conclave.secrets.v1.Tag.value",

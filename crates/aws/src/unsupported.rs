@@ -42,19 +42,12 @@ pub(crate) fn unknown_query_action(action: &str, version: &str) -> ApiError {
 /// there is no known reason.
 fn reason(service: AwsService, operation: &str) -> &'static str {
     match (service, operation) {
-        (
-            AwsService::Kms,
-            "Decapsulate"
-            | "DeriveSharedSecret"
-            | "Encapsulate"
-            | "GenerateDataKeyPair"
-            | "GenerateDataKeyPairWithoutPlaintext"
-            | "GenerateMac"
-            | "GetPublicKey"
-            | "Sign"
-            | "Verify"
-            | "VerifyMac",
-        ) => " It supports only symmetric encryption keys, which cannot be used for signing, MACs or key agreement.",
+        (AwsService::Kms, "Decapsulate" | "DeriveSharedSecret" | "Encapsulate") => {
+            " Key agreement and key encapsulation are not supported."
+        }
+        (AwsService::Kms, "GenerateDataKeyPair" | "GenerateDataKeyPairWithoutPlaintext") => {
+            " Data key pairs are not supported. Create a signing key instead."
+        }
         (AwsService::Kms, "DeleteImportedKeyMaterial" | "GetParametersForImport" | "ImportKeyMaterial") => {
             " The cluster generates all key material; importing it is not supported."
         }
@@ -81,7 +74,7 @@ mod tests {
     #[test]
     fn unsupported_operation_explains_without_endpoint_advice() {
         for (service, name, reason) in [
-            (AwsService::Kms, "GetPublicKey", "symmetric"),
+            (AwsService::Kms, "DeriveSharedSecret", "not supported"),
             (AwsService::Kms, "DescribeCustomKeyStores", "Custom key stores are not supported"),
             (AwsService::Logs, "StartQuery", "FilterLogEvents"),
             (AwsService::CloudWatch, "PutDashboard", "monitoring"),

@@ -7,6 +7,8 @@ use std::collections::BTreeMap;
 
 use types::{AccountId, ClusterId, KeyId, Namespace, Region, SecretArn, SecretName, VersionId};
 
+use crate::KeyIdentity;
+
 pub(crate) const CLUSTER: ClusterId = ClusterId(*b"golden-cluster-1");
 pub(crate) const KEY: KeyId = KeyId(*b"golden-key-id--1");
 
@@ -39,6 +41,10 @@ impl Golden {
 
 pub(crate) fn account() -> AccountId {
     "000000000042".parse().unwrap()
+}
+
+pub(crate) fn identity() -> KeyIdentity {
+    KeyIdentity { account: account(), key: KEY }
 }
 
 pub(crate) fn namespace() -> Namespace {

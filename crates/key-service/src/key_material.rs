@@ -129,7 +129,7 @@ impl fmt::Debug for KeyMaterial {
     }
 }
 
-fn term_name(barrier: &Barrier, term: u32) -> SealingKey {
+pub(crate) fn term_name(barrier: &Barrier, term: u32) -> SealingKey {
     SealingKey { kind: KeyKind::Term, account: None, id: barrier.cluster().0, number: term }
 }
 

@@ -104,6 +104,12 @@ actions! {
     GenerateDataKey = "kms:GenerateDataKey", Root;
     GenerateDataKeyWithoutPlaintext = "kms:GenerateDataKeyWithoutPlaintext", Operator;
     GenerateRandom = "kms:GenerateRandom", Operator;
+    /// Signatures and MACs can serve as credentials, for example in an identity provider's tokens.
+    Sign = "kms:Sign", Root;
+    Verify = "kms:Verify", Operator;
+    GetPublicKey = "kms:GetPublicKey", Reader;
+    GenerateMac = "kms:GenerateMac", Root;
+    VerifyMac = "kms:VerifyMac", Operator;
     PutKeyPolicy = "kms:PutKeyPolicy", Root;
     GetKeyPolicy = "kms:GetKeyPolicy", Reader;
     ListKeyPolicies = "kms:ListKeyPolicies", Reader;
@@ -487,6 +493,11 @@ impl Action {
                 | Self::ReEncryptTo
                 | Self::GenerateDataKey
                 | Self::GenerateDataKeyWithoutPlaintext
+                | Self::Sign
+                | Self::Verify
+                | Self::GetPublicKey
+                | Self::GenerateMac
+                | Self::VerifyMac
                 | Self::CreateGrant
                 | Self::ListGrants
                 | Self::RevokeGrant

@@ -13,6 +13,7 @@ use crate::admin::settings::SettingsValidator;
 use crate::cloudwatch::Monitor;
 use crate::console::{ConsoleEndpoint, Hashing, Load, Searches};
 use crate::iam::SimulationMemory;
+use crate::kms::Signer;
 use crate::offload::Offload;
 use crate::pipeline::Pipeline;
 use crate::pipeline::audit::Recorder;
@@ -76,6 +77,7 @@ pub(crate) fn new_pipeline<R: Replicated + Clone + 'static>(
     let extensions = &mut pipeline.extensions;
     extensions.insert(DateOrders::default());
     extensions.insert(Arc::<Watchers>::default());
+    extensions.insert(Arc::new(Signer::new(barrier.clone())));
     extensions.insert(IdentityProviders::new(barrier));
     extensions.insert(RotationState::default());
     extensions.insert(BackupState::default());

@@ -15,7 +15,7 @@ use crate::command::{
     PutSecretValue, RestoreSecret, TagResource, UntagResource, UpdateSecret, UpdateSecretVersionStage,
 };
 use crate::iam::{AccessKey, Binding, CertificateName, Cluster, Holder, Owner};
-use crate::kms::{EncryptionKey, KeyManager, KeyState, rewrap_labelled};
+use crate::kms::{EncryptionKey, KeyKind, KeyManager, KeyState, rewrap_labelled};
 use crate::outcome::{Applied, Outcome, Refusal};
 use crate::proposal_results::ProposalResult;
 use crate::refusals::{label_quota, name_exists, name_scheduled_for_deletion, secret_quota, tag_quota, token_in_use};
@@ -59,7 +59,7 @@ impl State {
         {
             return Err(Refusal::Conflict);
         }
-        self.check_wrapping_keys_enabled(&command)?;
+        self.check_wrapping_keys(&command)?;
         let before = self.secret_before_attribute_change(&command);
         let may_revoke = matches!(
             command,
@@ -126,6 +126,7 @@ impl State {
             account,
             region: None,
             manager: KeyManager::Service,
+            kind: KeyKind::Symmetric,
             state: KeyState::Enabled,
             created: self.time,
             description: "".into(),

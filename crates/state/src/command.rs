@@ -185,7 +185,7 @@ commands! {
         UpdateSecret on target from level: |state, by, command| state.update_secret(by.index, by.principal, command);
         ReplicateSecretToRegions on target: |state, by, command| state.replicate(by.index, &command);
         /// Changes an existing encryption key.
-        ChangeKey: |state, by, command| state.change_key(by.index, by.principal, command);
+        ChangeKey from level: |state, by, command| state.change_key(by.index, by.principal, command);
         CreateAlias: |state, by, command| state.create_alias(by.index, command);
         UpdateAlias: |state, by, command| state.update_alias(by.index, command);
         /// Rewraps data keys after a key rotation.
@@ -218,7 +218,7 @@ commands! {
         RotateSecret on target: |state, _, command| state.rotate_secret(command);
         CancelRotateSecret on target: |state, _, command| state.cancel_rotate_secret(&command);
         /// Creates a customer managed key, or a region's service-managed key.
-        CreateKey: |state, by, command| state.create_key(by.index, command);
+        CreateKey from level: |state, by, command| state.create_key(by.index, command);
         DeleteAlias: |state, by, command| state.delete_alias(by.index, &command);
         /// Destroys keys whose deletion windows have expired.
         PurgeKeys: |state, by, command| Ok(state.purge_keys(by.index, &command));

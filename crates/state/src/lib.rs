@@ -130,10 +130,10 @@ pub use iam::{EnabledFor, MfaChange, MfaDevice, NewMfaDevice, OidcProvider, Prov
 pub use invariants::BrokenInvariant;
 pub use kms::{
     Alias, ChangeKey, CreateAlias, CreateKey, DeleteAlias, DestroyedKey, EncryptionKey, EndedGrant, Grant,
-    GrantConstraints, GrantId, GrantOperation, GrantTerms, GrantUse, KeyChange, KeyManager, KeyRefusal, KeyRotation,
-    KeyState, KeyVersion, MaterialRotation, NewGrant, PurgeKeys, RegionWrap, RegionWraps, ReplicaWrap, Rewrap,
-    RewrapDataKeys, RewrapJob, RotateKey, RotationKind, UpdateAlias, UsedWrap, VersionWrap, VersionWraps,
-    WrapForReplica,
+    GrantConstraints, GrantId, GrantOperation, GrantTerms, GrantUse, KeyChange, KeyKind, KeyManager, KeyRefusal,
+    KeyRotation, KeyState, KeyVersion, MaterialRotation, NewGrant, PurgeKeys, RegionWrap, RegionWraps, ReplicaWrap,
+    Rewrap, RewrapDataKeys, RewrapJob, RotateKey, RotationKind, SymmetricKey, UpdateAlias, UsedWrap, VersionWrap,
+    VersionWraps, WrapForReplica,
 };
 pub use outcome::{Applied, Outcome, Refusal};
 pub use proposal_results::{ProposalResult, Proposals};

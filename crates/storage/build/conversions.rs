@@ -80,9 +80,10 @@ const INLINE: &str = "
 /// Messages, enums and `oneof`s that have a different shape in `state`, or no type there.
 const MANUAL_CONVERSIONS: &str = "
     AccessKey AccountState AddReplicas ApiError Binding BuiltInRotator ContextPair ContextPairs Document EncryptionKey
-    GrantTerms IdentityRefused KeyDetails KeyRefused Label ManagedPolicy NamedPrincipal Outcome Outcome.api_error
-    Outcome.conflict Outcome.forgotten Outcome.identity_refused Outcome.key_refused PackEntry Quotas RewrapJob RotationEnd
-    RotatorTerms.kind Secret SetRotation SnapshotFrame SnapshotFrame.kind SnapshotRecord SnapshotTrailer TagKeys Tags";
+    GrantTerms IdentityRefused KeyDetails KeyKind KeyRefused Label ManagedPolicy NamedPrincipal Outcome
+    Outcome.api_error Outcome.conflict Outcome.forgotten Outcome.identity_refused Outcome.key_refused PackEntry Quotas
+    RewrapJob RotationEnd RotatorTerms.kind Secret SetRotation SnapshotFrame SnapshotFrame.kind SnapshotRecord
+    SnapshotTrailer TagKeys Tags";
 
 /// Returns the source code of `conversions.rs`.
 pub(super) fn write(descriptors: &FileDescriptorSet) -> Result<String, DescriptorError> {

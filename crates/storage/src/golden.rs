@@ -483,6 +483,7 @@ pub(crate) fn records() -> Vec<(&'static str, RecordKey, Record)> {
         account: account(),
         region: None,
         manager: KeyManager::Service,
+        kind: state::KeyKind::Symmetric,
         state: KeyState::Enabled,
         created: Timestamp::ZERO,
         description: "".into(),

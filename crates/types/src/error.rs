@@ -150,7 +150,7 @@ error_codes! {
     DryRunOperation = "DryRunOperationException", 400, false, FailedPrecondition;
     /// The key material is temporarily unavailable.
     KeyUnavailable = "KeyUnavailableException", 500, false, Unavailable;
-    /// The key does not support the requested algorithm.
+    /// The key does not support the operation or the requested algorithm.
     InvalidKeyUsage = "InvalidKeyUsageException", 400, false, InvalidArgument;
     /// The user, group, role, policy, version, attachment or access key does not exist.
     NoSuchEntity = "NoSuchEntity", 404, false, NotFound;
@@ -188,6 +188,10 @@ error_codes! {
     InvalidParameterCombination = "InvalidParameterCombinationException", 400, false, InvalidArgument;
     /// The password is too short or too long.
     PasswordPolicyViolation = "PasswordPolicyViolation", 400, true, InvalidArgument;
+    /// The signature passed to Verify does not match the message and key.
+    KmsInvalidSignature = "KMSInvalidSignatureException", 400, false, InvalidArgument;
+    /// The MAC passed to VerifyMac does not match the message and key.
+    KmsInvalidMac = "KMSInvalidMacException", 400, false, InvalidArgument;
 }
 
 impl ErrorCode {

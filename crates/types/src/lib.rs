@@ -14,6 +14,7 @@ pub mod edit_distance;
 pub mod error;
 pub mod identity;
 pub mod ids;
+pub mod key_spec;
 pub mod limits;
 pub mod month;
 pub mod names;
@@ -36,6 +37,7 @@ pub use crate::decimal::Decimal;
 pub use crate::error::{ApiError, ErrorCode, GrpcStatus};
 pub use crate::identity::{GroupName, IamPath, IdentityKind, PolicyName, RoleName, SessionName, UniqueId, UserName};
 pub use crate::ids::{ClusterId, KeyId, NodeId, ProposalId};
+pub use crate::key_spec::{HmacSpec, KeySpec, KeyUsage, MessageType, SigningAlgorithm, SigningSpec};
 pub use crate::month::Month;
 pub use crate::names::{
     AccountId, AliasName, NameError, Namespace, Region, SecretArn, SecretId, SecretName, StagingLabel, Tag, ValueKind,

@@ -107,6 +107,10 @@ pub const DEFAULT_KEY_ROTATION_DAYS: u32 = 365;
 /// Size of the plaintext that Encrypt accepts.
 pub const ENCRYPTED_PLAINTEXT_BYTES: usize = 4_096;
 pub const CIPHERTEXT_BLOB_BYTES: usize = 6_144;
+/// Size of a message to sign or to compute a MAC of.
+pub const SIGNED_MESSAGE_BYTES: usize = 4_096;
+/// Size of a signature or MAC to verify.
+pub const SIGNATURE_BYTES: usize = 6_144;
 /// Allowed size of a data key and of the output of GenerateRandom.
 pub const GENERATED_BYTES: std::ops::RangeInclusive<i64> = 1..=1_024;
 pub const GRANT_TOKENS_PER_REQUEST: usize = 10;
@@ -150,6 +154,8 @@ pub const GRANTS_PURGED_PER_COMMAND: usize = 4_096;
 pub const REWRAPS_PER_COMMAND: usize = 256;
 /// Number of stored keys that one command re-encrypts under a newer barrier key term.
 pub const RESEALS_PER_COMMAND: usize = 256;
+/// Size of those keys, beyond which no more are added to the command. An RSA key takes up to 2.5 KiB.
+pub const RESEAL_BYTES_PER_COMMAND: usize = 64 << 10;
 /// Size of a keyring that is replicated through the Raft log.
 pub const KEYRING_BYTES: usize = 128 << 10;
 
@@ -248,6 +254,12 @@ pub const BARRIER_WAITERS: usize = 65_536;
 pub const CACHED_ACCESS_KEYS: usize = 4_096;
 /// Decrypted key material versions that a node caches.
 pub const CACHED_KEY_MATERIAL: usize = 1_024;
+/// Decrypted signing keys that a node caches. The same limit applies to HMAC keys.
+pub const CACHED_SIGNING_KEYS: usize = 1_024;
+/// Requests that wait for a thread to sign or verify on.
+pub const WAITING_SIGNATURES: usize = 1_024;
+/// Requests that wait for a thread to generate an RSA key on. More would not finish within the request deadline.
+pub const WAITING_KEY_GENERATIONS: usize = 8;
 /// Proposals in flight per node.
 pub const PROPOSALS_IN_FLIGHT: usize = 8_192;
 

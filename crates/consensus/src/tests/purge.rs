@@ -151,6 +151,7 @@ fn create_key(key: KeyId) -> Command {
         key,
         material: [5; 40][..].into(),
         manager: KeyManager::Customer,
+        kind: state::KeyKind::Symmetric,
         alias: None,
         description: "".into(),
         policy: None,

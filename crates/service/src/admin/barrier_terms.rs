@@ -24,7 +24,7 @@ use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 use consensus::{Holdings, Proposal, Published, Replica, Role};
-use key_service::{Barrier, IdempotencyKey, KeyMaterial, SealedKind, TermBounds, record_term};
+use key_service::{Barrier, IdempotencyKey, KeyIdentity, KeyMaterial, SealedKind, TermBounds, record_term};
 use state::{Applied, Authority, Command, Keyring, Reseal, Resealed, SealedKey, SetKeyring, State};
 use types::{NodeId, Principal, ProposalId, Timestamp, limits};
 
@@ -365,7 +365,13 @@ fn next_reseal(state: &State, barrier: &Barrier, newest: u32) -> Result<Option<R
         term.is_none_or(|term| term < newest)
     };
     let older = state.sealed_keys().filter(|(key, sealed)| is_older(key, sealed));
-    let keys = older.take(limits::RESEALS_PER_COMMAND).map(|(key, from)| {
+    let mut bytes = 0;
+    let fitting = older.take(limits::RESEALS_PER_COMMAND).take_while(|(_, sealed)| {
+        let has_capacity = bytes < limits::RESEAL_BYTES_PER_COMMAND;
+        bytes += sealed.len();
+        has_capacity
+    });
+    let keys = fitting.map(|(key, from)| {
         let to = resealed(state, barrier, barrier, &key, from)?;
         Ok(Resealed { key, from: from.clone(), to: to.into() })
     });
@@ -408,9 +414,12 @@ fn resealed(state: &State, from: &Barrier, to: &Barrier, key: &SealedKey, sealed
             again(SealedKind::AuthorityKey, Authority::key_name(*role, number).as_bytes())
         }
         SealedKey::Material { key: id, number } => {
-            let account = state.encryption_key(id).ok_or_else(|| failed(&"the KMS key no longer exists"))?.account;
-            let opened = KeyMaterial::open(from, account, *id, *number, sealed).map_err(|error| failed(&error))?;
-            Ok(opened.seal(to))
+            let key = state.encryption_key(id).ok_or_else(|| failed(&"the KMS key no longer exists"))?;
+            let resealed = match key.as_symmetric() {
+                Some(key) => KeyMaterial::open(from, key.account, *id, *number, sealed).map(|opened| opened.seal(to)),
+                None => KeyIdentity { account: key.account, key: *id }.reseal(key.kind.spec(), sealed, from, to),
+            };
+            resealed.map_err(|error| failed(&error))
         }
     }
 }

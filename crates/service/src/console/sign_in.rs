@@ -386,7 +386,7 @@ impl<R: Replicated> Pipeline<R> {
                     Err(_) => break,
                 },
                 Plan::Refuse(command, _) => drop(self.propose(ctx, command).await?),
-                Plan::Respond(()) | Plan::Prepare(_) => {}
+                Plan::Respond(()) | Plan::Prepare(_) | Plan::Compute(_) => {}
             }
         }
         Err(ApiError::new(

@@ -37,7 +37,7 @@ impl Write for CreateAlias {
 }
 
 use_case! {
-    /// Points an existing alias at another key.
+    /// Points an existing alias at a key with the same usage.
     UpdateAlias(UpdateAliasInput => AliasRequest) -> () = shape::update_alias;
 }
 
@@ -171,6 +171,10 @@ fn refused(what: KeyRefusal, request: &AliasRequest, action: Action, ctx: &Reque
     if what == KeyRefusal::AliasExists {
         let arn = arn_of_alias(&request.name, &ctx.namespace);
         return ApiError::new(ErrorCode::AlreadyExists, format!("An alias with the name {arn} already exists"));
+    }
+    if what == KeyRefusal::WrongUsage {
+        let (name, rule) = (&request.name, "The key usage of the current key and the new key must be the same.");
+        return ApiError::new(ErrorCode::Validation, format!("Alias {name} cannot be changed to that key. {rule}"));
     }
     super::refusal_of(what, &request.key, action, ctx)
 }

@@ -5,7 +5,7 @@
 use std::sync::Arc;
 
 use key_service::{BlobHeader, EncryptionContext, KeyMaterial, random_plaintext};
-use state::{EncryptionKey, KeyManager};
+use state::{EncryptionKey, KeyManager, SymmetricKey};
 use types::{ApiError, ErrorCode, Plaintext};
 
 use super::messages::{
@@ -17,7 +17,7 @@ use super::targets::Source;
 use super::validate::{
     self as shape, DecryptRequest, EncryptRequest, GenerateDataKeyRequest, GenerateRandomRequest, ReEncryptRequest,
 };
-use super::{SYMMETRIC_DEFAULT, arn_of, check_usable, material_id, usable};
+use super::{SYMMETRIC_DEFAULT, arn_of, check_usable, material_id, stop_if_dry_run, usable_for_encryption};
 use crate::pipeline::authorize::{Action, Authorized, authorize};
 use crate::pipeline::macros::use_case;
 use crate::pipeline::resource_id::{KeyTarget, find};
@@ -34,7 +34,7 @@ use_case! {
 
 impl Read for Encrypt {
     async fn act(request: Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Self::Output, ApiError> {
-        let key = usable(&request.key, Self::ACTION, ctx)?;
+        let key = usable_for_encryption(&request.key, Self::ACTION, ctx)?;
         stop_if_dry_run(request.dry_run)?;
         let (_, material) = newest(key, ctx)?;
         Ok(EncryptOutput {
@@ -80,7 +80,7 @@ impl Read for ReEncrypt {
         let source = request.source.as_ref();
         let opened =
             decrypt(source, &request.ciphertext, &request.source_context.canonical, Action::ReEncryptFrom, &from)?;
-        let to = usable(&request.destination, Self::ACTION, ctx)?;
+        let to = usable_for_encryption(&request.destination, Self::ACTION, ctx)?;
         stop_if_dry_run(request.dry_run)?;
         let (number, material) = newest(to, ctx)?;
         Ok(ReEncryptOutput {
@@ -142,7 +142,7 @@ impl Read for GenerateRandom {
 
 /// A plaintext, with the key and material version that decrypted it.
 struct Decrypted<'a> {
-    key: &'a Arc<EncryptionKey>,
+    key: SymmetricKey<'a>,
     material: u32,
     plaintext: Plaintext,
 }
@@ -181,16 +181,15 @@ fn decrypt<'a>(
         return Err(ApiError::new(ErrorCode::IncorrectKey, OTHER_KEY));
     }
     check_usable(key, action, ctx)?;
-    if key.material_version(header.material).is_none() {
-        return Err(invalid_ciphertext());
-    }
+    let has_material = |key: &SymmetricKey<'_>| key.material_version(header.material).is_some();
+    let key = key.as_symmetric().filter(has_material).ok_or_else(invalid_ciphertext)?;
     let material = ctx.vault.material(key, header.material).ok_or(ErrorCode::KeyUnavailable)?;
     let plaintext = material.decrypt(context, ciphertext).map_err(|_| invalid_ciphertext())?;
     Ok(Decrypted { key, material: header.material, plaintext })
 }
 
 struct GeneratedDataKey<'a> {
-    key: &'a Arc<EncryptionKey>,
+    key: SymmetricKey<'a>,
     material: u32,
     plaintext: Plaintext,
     ciphertext: Vec<u8>,
@@ -201,7 +200,7 @@ fn data_key<'a>(
     action: Action,
     ctx: &'a RequestContext<'_>,
 ) -> Result<GeneratedDataKey<'a>, ApiError> {
-    let key = usable(&request.key, action, ctx)?;
+    let key = usable_for_encryption(&request.key, action, ctx)?;
     stop_if_dry_run(request.dry_run)?;
     let (number, material) = newest(key, ctx)?;
     let plaintext = random_plaintext(request.bytes);
@@ -214,13 +213,8 @@ fn encrypt(material: &KeyMaterial, context: &EncryptionContext, plaintext: &Plai
     material.encrypt(context, plaintext).map_err(|_| ErrorCode::InternalService.into())
 }
 
-fn newest(key: &EncryptionKey, ctx: &RequestContext<'_>) -> Result<(u32, Arc<KeyMaterial>), ApiError> {
+fn newest(key: SymmetricKey<'_>, ctx: &RequestContext<'_>) -> Result<(u32, Arc<KeyMaterial>), ApiError> {
     ctx.vault.newest_usable_material(key).ok_or(ErrorCode::KeyUnavailable.into())
-}
-
-/// Fails with `DryRunOperation` if this is a dry run. Call it once all checks have passed.
-fn stop_if_dry_run(dry_run: bool) -> Result<(), ApiError> {
-    if dry_run { Err(ErrorCode::DryRunOperation.into()) } else { Ok(()) }
 }
 
 fn invalid_ciphertext() -> ApiError {

@@ -19,7 +19,7 @@ use super::validate::{
     self as shape, CreateGrantRequest, ListGrantsRequest, ListRetirableGrantsRequest, RetireGrantRequest, RetiredGrant,
     RevokeGrantRequest, no_grant, no_such_token,
 };
-use super::{arn_of, change, refusal, refusal_of, usable};
+use super::{arn_of, change, refusal, refusal_of, stop_if_dry_run, usable};
 use crate::pipeline::authorize::Authorized;
 use crate::pipeline::macros::use_case;
 use crate::pipeline::resource_id::find;
@@ -33,6 +33,11 @@ impl Write for CreateGrant {
     fn plan(request: &Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Plan<Self::Output>, ApiError> {
         let key = usable(&request.key, Self::ACTION, ctx)?;
         let terms = &request.terms;
+        if !key.kind.accepts_grant(terms) {
+            let usage = key.kind.spec().usage();
+            let message = format!("The grant has operations or constraints that key usage {usage} does not support.");
+            return Err(ApiError::new(ErrorCode::Validation, message));
+        }
         [Some(&terms.grantee), terms.retiring.as_ref()]
             .into_iter()
             .flatten()
@@ -199,11 +204,6 @@ fn check_principal_exists(principal: &str, ctx: &RequestContext<'_>) -> Result<(
         return Ok(());
     }
     Err(ApiError::new(ErrorCode::InvalidArn, format!("ARN does not refer to a valid principal: {principal}")))
-}
-
-/// Fails with `DryRunOperation` if this is a dry run. Call it once all checks have passed.
-fn stop_if_dry_run(dry_run: bool) -> Result<(), ApiError> {
-    if dry_run { Err(ErrorCode::DryRunOperation.into()) } else { Ok(()) }
 }
 
 fn entry(grant: &Grant, ctx: &RequestContext<'_>) -> GrantListEntry {

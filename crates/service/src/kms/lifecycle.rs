@@ -1,14 +1,18 @@
 //! KMS key lifecycle: creating, describing, enabling, disabling and deleting keys.
 
-use key_service::KeyMaterial;
-use state::{Applied, Command, EncryptionKey, KeyChange, KeyManager, KeyRefusal, KeyState};
-use types::{ApiError, KeyId, Namespace};
+use std::sync::Arc;
+
+use key_service::{KeyIdentity, KeyMaterial, MacKey};
+use state::{Applied, Command, EncryptionKey, KeyChange, KeyKind, KeyManager, KeyRefusal, KeyState};
+use types::{ApiError, KeyId, KeySpec, Namespace};
 
 use super::messages::{
     CancelKeyDeletionInput, CancelKeyDeletionOutput, CreateKeyInput, CreateKeyOutput, DescribeKeyInput,
     DescribeKeyOutput, DisableKeyInput, EnableKeyInput, KeyMetadata, ScheduleKeyDeletionInput,
     ScheduleKeyDeletionOutput, UpdateKeyDescriptionInput,
 };
+use super::signer::{Signer, library_failure};
+use super::signing::algorithm_names;
 use super::targets::NewKey;
 use super::validate::{
     self as shape, CreateKeyRequest, KeyRequest, ScheduleKeyDeletionRequest, UpdateKeyDescriptionRequest,
@@ -31,7 +35,12 @@ impl Write for CreateKey {
     const RESPONDS_FROM_STATE: bool = true;
 
     fn plan(request: &Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Plan<Self::Output>, ApiError> {
-        let key = KeyId(new_uuid());
+        let generated = request.generated.get();
+        let key = generated.map_or_else(|| KeyId(new_uuid()), |(id, _)| *id);
+        if let Some(created) = generated.and_then(|_| ctx.state().encryption_key(&key)) {
+            // An earlier proposal was applied, but its outcome was lost. A private key must belong to only one key.
+            return Ok(Plan::Respond(CreateKeyOutput { key_metadata: metadata(created, &ctx.namespace) }));
+        }
         may_tag(ctx, Action::TagKey, &request.tags, &NewKey { request, id: key })?;
         let policy = match &request.policy {
             Some(read) => {
@@ -46,11 +55,32 @@ impl Write for CreateKey {
             }
             None => policies::default_policy(ctx.namespace.account).into(),
         };
+        ctx.state().require_level(KeyKind::level_of(request.spec))?;
+        let identity = KeyIdentity { account: ctx.namespace.account, key };
+        let (kind, material) = match (request.spec, generated) {
+            (KeySpec::Symmetric, _) => {
+                (KeyKind::Symmetric, KeyMaterial::generate(identity.account, key, 1).seal(ctx.barrier))
+            }
+            (KeySpec::Hmac(spec), _) => (KeyKind::Hmac(spec), MacKey::generate(spec).seal(ctx.barrier, identity)),
+            (KeySpec::Signing(spec), Some((_, pair))) => {
+                let public_key = pair.public_key().map_err(library_failure)?.into();
+                (KeyKind::Signing { spec, public_key }, pair.seal(ctx.barrier, identity).map_err(library_failure)?)
+            }
+            (KeySpec::Signing(spec), None) => {
+                let (pair, slot) = (Signer::of(ctx).generate(spec, ctx), Arc::clone(&request.generated));
+                return Ok(Plan::Compute(Box::pin(async move {
+                    let pair = pair.await?;
+                    slot.get_or_init(|| (key, pair));
+                    Ok(())
+                })));
+            }
+        };
         Ok(Plan::Propose(Command::CreateKey(state::CreateKey {
             namespace: ctx.namespace.clone(),
             key,
-            material: KeyMaterial::generate(ctx.namespace.account, key, 1).seal(ctx.barrier).into(),
+            material: material.into(),
             manager: KeyManager::Customer,
+            kind,
             alias: None,
             description: request.description.clone(),
             policy: Some(policy),
@@ -140,6 +170,12 @@ impl Write for CancelKeyDeletion {
 }
 
 fn metadata(key: &EncryptionKey, namespace: &Namespace) -> KeyMetadata {
+    let spec = key.kind.spec();
+    let (encryption_algorithms, signing_algorithms, mac_algorithms) = match spec {
+        KeySpec::Symmetric => (vec![SYMMETRIC_DEFAULT], Vec::new(), Vec::new()),
+        KeySpec::Signing(spec) => (Vec::new(), algorithm_names(spec), Vec::new()),
+        KeySpec::Hmac(spec) => (Vec::new(), Vec::new(), vec![spec.algorithm()]),
+    };
     KeyMetadata {
         account: key.account,
         key_id: key.id.to_string(),
@@ -147,7 +183,7 @@ fn metadata(key: &EncryptionKey, namespace: &Namespace) -> KeyMetadata {
         creation_date: key.created,
         enabled: key.is_enabled(),
         description: key.description.as_ref().to_owned(),
-        key_usage: "ENCRYPT_DECRYPT",
+        key_usage: spec.usage().name(),
         key_state: match key.state {
             KeyState::Enabled => "Enabled",
             KeyState::Disabled => "Disabled",
@@ -160,9 +196,11 @@ fn metadata(key: &EncryptionKey, namespace: &Namespace) -> KeyMetadata {
             KeyManager::Service => "AWS",
             KeyManager::Customer => "CUSTOMER",
         },
-        key_spec: SYMMETRIC_DEFAULT,
-        encryption_algorithms: vec![SYMMETRIC_DEFAULT],
+        key_spec: spec.name(),
+        encryption_algorithms,
+        signing_algorithms,
+        mac_algorithms,
         multi_region: false,
-        current_key_material_id: Some(material_id(key.id, key.newest_material())),
+        current_key_material_id: key.as_symmetric().map(|key| material_id(key.id, key.newest_material())),
     }
 }

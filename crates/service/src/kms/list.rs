@@ -9,6 +9,7 @@ use super::messages::{
 };
 use super::pagination::{self, Listing};
 use super::policies::DEFAULT_NAME;
+use super::rotation::rotatable;
 use super::validate::{
     self as shape, ListKeyPoliciesRequest, ListKeyRotationsRequest, ListKeysRequest, ListResourceTagsRequest,
 };
@@ -16,7 +17,7 @@ use super::{arn_of, material_id};
 use crate::pipeline::authorize::Authorized;
 use crate::pipeline::macros::use_case;
 use crate::pipeline::resource_id::find;
-use crate::pipeline::{Read, RequestContext};
+use crate::pipeline::{Read, RequestContext, UseCase};
 
 /// Returns one page of `entries`, and the page's last entry if there are more pages.
 pub(super) fn page<T: Clone>(entries: impl Iterator<Item = T>, limit: usize) -> (Vec<T>, Option<T>) {
@@ -77,7 +78,7 @@ use_case! {
 
 impl Read for ListKeyRotations {
     async fn act(request: Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Self::Output, ApiError> {
-        let key = find(&request.key, ctx)?;
+        let key = rotatable(find(&request.key, ctx)?, Self::ACTION, ctx)?;
         let of = [&key.id.0[..], &[u8::from(request.all_material)]];
         let open = |marker: &String| pagination::open_number(ctx, Listing::Rotations, &of, marker);
         let after = request.page.marker.as_ref().map(open).transpose()?;
@@ -88,7 +89,7 @@ impl Read for ListKeyRotations {
         let (numbers, last) = page(materials.filter(is_listed), request.page.limit);
         let next_marker =
             last.map(|number| pagination::seal(ctx, Listing::Rotations, &of, &u64::from(number).to_le_bytes()));
-        let entry = |number| rotation(key, number, &ctx.namespace);
+        let entry = |number| rotation(&key, number, &ctx.namespace);
         Ok(ListKeyRotationsOutput { rotations: numbers.into_iter().map(entry).collect(), next_marker })
     }
 }

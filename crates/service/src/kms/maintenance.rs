@@ -14,11 +14,12 @@ use std::time::{Duration, Instant};
 use consensus::{Proposal, Published, Replica};
 use key_service::Barrier;
 use state::{
-    ChangeKey, Command, EncryptionKey, KeyChange, KeyVersion, Rewrap, RewrapDataKeys, RewrapJob, RotationKind, Secret,
-    SecretUid, State, VersionEntry,
+    ChangeKey, Command, KeyChange, KeyVersion, Rewrap, RewrapDataKeys, RewrapJob, RotationKind, Secret, SecretUid,
+    State, SymmetricKey, VersionEntry,
 };
 use types::{KeyId, Principal, ProposalId, Timestamp, limits};
 
+use super::Signer;
 use super::rotation::new_material;
 use crate::pipeline::Pipeline;
 use crate::pipeline::encryption::{UnwrapError, Vault, WrappedDataKey};
@@ -82,6 +83,7 @@ async fn forget(pipeline: Weak<Pipeline<Replica>>) {
         };
         let Some(pipeline) = pipeline.upgrade() else { return };
         pipeline.evict_unusable(&published.state);
+        pipeline.extension::<Arc<Signer>>().evict_unusable(&published.state);
         pipeline.extension::<DateOrders>().evict_unused();
     }
 }
@@ -183,8 +185,8 @@ fn plan(state: &State, now: Timestamp, vault: &Vault, barrier: &Barrier, first: 
 
 /// Plans the first automatic rotation that is due.
 fn due_rotation(state: &State, now: Timestamp, barrier: &Barrier) -> Option<Command> {
-    let can_rotate = |key: &&Arc<EncryptionKey>| key.material.len() < limits::MATERIALS_PER_KEY;
-    let mut due = state.rotations_due(now).filter_map(|id| state.encryption_key(&id)).filter(can_rotate);
+    let can_rotate = |key: &SymmetricKey<'_>| key.material.len() < limits::MATERIALS_PER_KEY;
+    let mut due = state.rotations_due(now).filter_map(|id| state.symmetric_key(&id)).filter(can_rotate);
     let key = due.next()?;
     let change = KeyChange::Rotate(new_material(key, RotationKind::Automatic, barrier));
     Some(Command::ChangeKey(ChangeKey { key: key.id, change }))
@@ -207,13 +209,13 @@ fn next_wraps(state: &State, vault: &Vault, first: SecretUid) -> Planned {
 /// Plans the next step of the first rewrap that can proceed. A rewrap is paused while its key is disabled.
 fn next_rewrap(state: &State, vault: &Vault) -> Option<Command> {
     state.rewrap_jobs().filter(|job| job.finished.is_none()).find_map(|job| {
-        let key = state.encryption_key(&job.key).filter(|key| key.newest_material() == job.material)?;
+        let key = state.symmetric_key(&job.key).filter(|key| key.newest_material() == job.material)?;
         vault.newest_usable_material(key)?;
         Some(Command::RewrapDataKeys(step(state, vault, job, key)))
     })
 }
 
-fn step(state: &State, vault: &Vault, job: &RewrapJob, key: &EncryptionKey) -> RewrapDataKeys {
+fn step(state: &State, vault: &Vault, job: &RewrapJob, key: SymmetricKey<'_>) -> RewrapDataKeys {
     let to = KeyVersion { key: key.id, material: job.material };
     let mut step = RewrapDataKeys { to, cursor: job.cursor, next: None, secrets: 0, failed: 0, rewraps: Vec::new() };
     let (mut tried, mut first_failure) = (0, None);

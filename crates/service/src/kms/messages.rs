@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 pub use api::keys::*;
-use api::{Entries, Value, responses};
+use api::{Entries, Value, omit_if_empty, responses};
 use types::{AccountId, Plaintext, Tag, Timestamp};
 
 /// A key's metadata, as returned by CreateKey and DescribeKey.
@@ -21,7 +21,7 @@ pub struct KeyMetadata {
     pub enabled: bool,
     /// May be empty.
     pub description: String,
-    /// `ENCRYPT_DECRYPT`.
+    /// `ENCRYPT_DECRYPT`, `SIGN_VERIFY` or `GENERATE_VERIFY_MAC`.
     pub key_usage: &'static str,
     /// `Enabled`, `Disabled` or `PendingDeletion`.
     pub key_state: &'static str,
@@ -33,13 +33,15 @@ pub struct KeyMetadata {
     pub origin: &'static str,
     /// `CUSTOMER` or `AWS`.
     pub key_manager: &'static str,
-    /// `SYMMETRIC_DEFAULT`. Also returned as `CustomerMasterKeySpec`.
+    /// Also returned as `CustomerMasterKeySpec`.
     pub key_spec: &'static str,
-    /// `SYMMETRIC_DEFAULT`.
+    /// Of the three lists of algorithms, only the one for the key's usage has entries.
     pub encryption_algorithms: Vec<&'static str>,
+    pub signing_algorithms: Vec<&'static str>,
+    pub mac_algorithms: Vec<&'static str>,
     /// Always false.
     pub multi_region: bool,
-    /// 64 hexadecimal digits.
+    /// 64 hexadecimal digits. `None` for a signing or HMAC key.
     pub current_key_material_id: Option<String>,
 }
 
@@ -206,6 +208,53 @@ pub struct GenerateRandomOutput {
     pub plaintext: Plaintext,
 }
 
+#[derive(Debug)]
+pub struct SignOutput {
+    /// The key's ARN.
+    pub key_id: String,
+    /// Treated as a secret, so that the response waits for its audit record.
+    pub signature: Plaintext,
+    pub signing_algorithm: &'static str,
+}
+
+/// Returned only for a valid signature.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct VerifyOutput {
+    /// The key's ARN.
+    pub key_id: String,
+    pub signing_algorithm: &'static str,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct GetPublicKeyOutput {
+    /// The key's ARN.
+    pub key_id: String,
+    /// A DER-encoded SubjectPublicKeyInfo.
+    pub public_key: Vec<u8>,
+    /// Also returned as `CustomerMasterKeySpec`.
+    pub key_spec: &'static str,
+    /// `SIGN_VERIFY`.
+    pub key_usage: &'static str,
+    pub signing_algorithms: Vec<&'static str>,
+}
+
+#[derive(Debug)]
+pub struct GenerateMacOutput {
+    /// Treated as a secret, so that the response waits for its audit record.
+    pub mac: Plaintext,
+    pub mac_algorithm: &'static str,
+    /// The key's ARN.
+    pub key_id: String,
+}
+
+/// Returned only for a valid MAC.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct VerifyMacOutput {
+    /// The key's ARN.
+    pub key_id: String,
+    pub mac_algorithm: &'static str,
+}
+
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct GetKeyPolicyOutput {
     /// The policy, exactly as submitted.
@@ -300,7 +349,9 @@ responses! {
         "KeyManager": key.key_manager,
         "KeySpec": key.key_spec,
         aws "CustomerMasterKeySpec": key.key_spec,
-        "EncryptionAlgorithms": key.encryption_algorithms,
+        "EncryptionAlgorithms": omit_if_empty(&key.encryption_algorithms),
+        "SigningAlgorithms": omit_if_empty(&key.signing_algorithms),
+        "MacAlgorithms": omit_if_empty(&key.mac_algorithms),
         "MultiRegion": key.multi_region,
         "CurrentKeyMaterialId": key.current_key_material_id,
     }
@@ -395,6 +446,34 @@ responses! {
     }
     GenerateRandomOutput: |output| {
         "Plaintext": Value::SecretBlob(&output.plaintext),
+    }
+    SignOutput: |output| {
+        "KeyId": output.key_id,
+        "Signature": Value::SecretBlob(&output.signature),
+        "SigningAlgorithm": output.signing_algorithm,
+    }
+    VerifyOutput: |output| {
+        "KeyId": output.key_id,
+        "SignatureValid": true,
+        "SigningAlgorithm": output.signing_algorithm,
+    }
+    GetPublicKeyOutput: |output| {
+        "KeyId": output.key_id,
+        "PublicKey": output.public_key,
+        aws "CustomerMasterKeySpec": output.key_spec,
+        "KeySpec": output.key_spec,
+        "KeyUsage": output.key_usage,
+        "SigningAlgorithms": output.signing_algorithms,
+    }
+    GenerateMacOutput: |output| {
+        "Mac": Value::SecretBlob(&output.mac),
+        "MacAlgorithm": output.mac_algorithm,
+        "KeyId": output.key_id,
+    }
+    VerifyMacOutput: |output| {
+        "KeyId": output.key_id,
+        "MacValid": true,
+        "MacAlgorithm": output.mac_algorithm,
     }
     GetKeyPolicyOutput: |output| {
         "Policy": output.policy,

@@ -10,23 +10,26 @@ mod grants;
 mod lifecycle;
 mod list;
 mod lockout;
+mod mac;
 pub(crate) mod maintenance;
 pub(crate) mod messages;
 mod pagination;
 mod policies;
 mod rotation;
 pub(crate) mod shredding;
+mod signer;
+mod signing;
 mod tags;
 pub(crate) mod targets;
 pub(crate) mod validate;
 
 use std::sync::Arc;
 
-use state::{Applied, EncryptionKey, KeyChange, KeyManager, KeyRefusal, KeyState};
-use types::{AliasName, ApiError, ErrorCode, KeyId, Namespace, Reason};
+use state::{Applied, EncryptionKey, KeyChange, KeyManager, KeyRefusal, KeyState, SymmetricKey};
+use types::{AliasName, ApiError, ErrorCode, KeyId, KeySpec, Namespace, Reason};
 
 use crate::pipeline::authorize::Action;
-use crate::pipeline::resource_id::{KeyTarget, alias_arn, find, key_arn};
+use crate::pipeline::resource_id::{KeyTarget, alias_arn, find, key_arn, wrong_usage};
 use crate::pipeline::{Change, Plan, RequestContext};
 use targets::NamesKey;
 
@@ -39,11 +42,14 @@ pub(crate) use lifecycle::{
     CancelKeyDeletion, CreateKey, DescribeKey, DisableKey, EnableKey, ScheduleKeyDeletion, UpdateKeyDescription,
 };
 pub(crate) use list::{ListKeyPolicies, ListKeyRotations, ListKeys, ListResourceTags};
+pub(crate) use mac::{GenerateMac, VerifyMac};
 pub(crate) use policies::{GetKeyPolicy, PutKeyPolicy};
 pub(crate) use rotation::{DisableKeyRotation, EnableKeyRotation, GetKeyRotationStatus, RotateKeyOnDemand};
+pub(crate) use signer::Signer;
+pub(crate) use signing::{GetPublicKey, Sign, Verify};
 pub(crate) use tags::{TagKey, UntagKey};
 
-/// The only supported key spec.
+/// The only supported encryption algorithm.
 const SYMMETRIC_DEFAULT: &str = "SYMMETRIC_DEFAULT";
 
 /// Resolves a key and checks that it can be used.
@@ -59,6 +65,16 @@ fn usable<'a>(
     let key = find(target, ctx)?;
     check_usable(key, action, ctx)?;
     Ok(key)
+}
+
+/// Like [`usable`], but also fails with `InvalidKeyUsage` for a signing or HMAC key.
+fn usable_for_encryption<'a>(
+    target: &KeyTarget,
+    action: Action,
+    ctx: &'a RequestContext<'_>,
+) -> Result<SymmetricKey<'a>, ApiError> {
+    let key = usable(target, action, ctx)?;
+    key.as_symmetric().ok_or_else(|| wrong_usage(key, action, &ctx.namespace))
 }
 
 /// Like [`usable`], for a key that is already resolved.
@@ -97,6 +113,11 @@ fn refusal(rejection: KeyRefusal, key: KeyId, action: Action, ctx: &RequestConte
         KeyRefusal::PolicyTooLong => limit("The key policy is too long."),
         KeyRefusal::OnDemandRotationQuota => limit("The key has reached its quota of on-demand rotations."),
         KeyRefusal::MaterialQuota => limit("The key has reached its quota of key material versions."),
+        // Grants and aliases report this themselves, which leaves the rotation operations.
+        KeyRefusal::WrongUsage => ApiError::new(
+            ErrorCode::UnsupportedOperation,
+            format!("{arn} is a signing or HMAC key. Only symmetric encryption keys support rotation."),
+        ),
         KeyRefusal::KeyringTooLong => ErrorCode::InternalService.into(),
     }
 }
@@ -107,6 +128,15 @@ fn refusal_of(what: KeyRefusal, target: &KeyTarget, action: Action, ctx: &Reques
         Ok(key) => refusal(what, key.id, action, ctx),
         Err(error) => error,
     }
+}
+
+fn wrong_algorithm(algorithm: &str, spec: KeySpec) -> ApiError {
+    ApiError::new(ErrorCode::InvalidKeyUsage, format!("Algorithm {algorithm} is incompatible with key spec {spec}."))
+}
+
+/// Fails with `DryRunOperation` if this is a dry run. Call it once all checks have passed.
+fn stop_if_dry_run(dry_run: bool) -> Result<(), ApiError> {
+    if dry_run { Err(ErrorCode::DryRunOperation.into()) } else { Ok(()) }
 }
 
 fn limit(message: &'static str) -> ApiError {

@@ -1,7 +1,7 @@
 //! KMS key rotation. Old key material is retained permanently, so existing ciphertexts remain decryptable.
 
 use key_service::{Barrier, KeyMaterial};
-use state::{Applied, EncryptionKey, KeyChange, KeyRefusal, KeyState, RotateKey, RotationKind};
+use state::{Applied, EncryptionKey, KeyChange, KeyRefusal, KeyState, RotateKey, RotationKind, SymmetricKey};
 use types::{ApiError, limits};
 
 use super::messages::{
@@ -9,8 +9,8 @@ use super::messages::{
     RotateKeyOnDemandInput, RotateKeyOnDemandOutput,
 };
 use super::validate::{self as shape, EnableKeyRotationRequest, KeyRequest};
-use super::{arn_of, change, refusal_of, usable};
-use crate::pipeline::authorize::Authorized;
+use super::{arn_of, change, refusal, refusal_of, usable};
+use crate::pipeline::authorize::{Action, Authorized};
 use crate::pipeline::macros::{changes, use_case};
 use crate::pipeline::resource_id::find;
 use crate::pipeline::{Plan, Read, RequestContext, UseCase, Write};
@@ -54,8 +54,8 @@ use_case! {
 
 impl Write for RotateKeyOnDemand {
     fn plan(request: &Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Plan<Self::Output>, ApiError> {
-        let key = usable(&request.key, Self::ACTION, ctx)?;
-        Ok(change(key, KeyChange::Rotate(new_material(key, RotationKind::OnDemand, ctx.barrier))))
+        let key = rotatable(usable(&request.key, Self::ACTION, ctx)?, Self::ACTION, ctx)?;
+        Ok(change(&key, KeyChange::Rotate(new_material(key, RotationKind::OnDemand, ctx.barrier))))
     }
 
     fn output(applied: Applied, _: &Self::Request, ctx: &RequestContext<'_>) -> Option<Self::Output> {
@@ -68,8 +68,17 @@ impl Write for RotateKeyOnDemand {
     }
 }
 
+/// Fails with `UnsupportedOperation` for a signing or HMAC key.
+pub(super) fn rotatable<'a>(
+    key: &'a EncryptionKey,
+    action: Action,
+    ctx: &RequestContext<'_>,
+) -> Result<SymmetricKey<'a>, ApiError> {
+    key.as_symmetric().ok_or_else(|| refusal(KeyRefusal::WrongUsage, key.id, action, ctx))
+}
+
 /// Generates and encrypts a key's next material version.
-pub(super) fn new_material(key: &EncryptionKey, kind: RotationKind, barrier: &Barrier) -> RotateKey {
+pub(super) fn new_material(key: SymmetricKey<'_>, kind: RotationKind, barrier: &Barrier) -> RotateKey {
     let number = key.newest_material().saturating_add(1);
     let material = KeyMaterial::generate(key.account, key.id, number).seal(barrier).into();
     RotateKey { number, material, kind }

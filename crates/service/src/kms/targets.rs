@@ -12,10 +12,11 @@ use types::{AccountId, KeyId};
 use super::retired_grant;
 use super::validate::{
     AliasRequest, CreateGrantRequest, CreateKeyRequest, DecryptRequest, DeleteAliasRequest, EnableKeyRotationRequest,
-    EncryptRequest, GenerateDataKeyRequest, GenerateRandomRequest, GetKeyPolicyRequest, KeyRequest, ListAliasesRequest,
-    ListGrantsRequest, ListKeyPoliciesRequest, ListKeyRotationsRequest, ListKeysRequest, ListResourceTagsRequest,
-    ListRetirableGrantsRequest, PutKeyPolicyRequest, ReEncryptRequest, RetireGrantRequest, RetiredGrant,
-    RevokeGrantRequest, ScheduleKeyDeletionRequest, TagKeyRequest, UntagKeyRequest, UpdateKeyDescriptionRequest,
+    EncryptRequest, GenerateDataKeyRequest, GenerateMacRequest, GenerateRandomRequest, GetKeyPolicyRequest, KeyRequest,
+    ListAliasesRequest, ListGrantsRequest, ListKeyPoliciesRequest, ListKeyRotationsRequest, ListKeysRequest,
+    ListResourceTagsRequest, ListRetirableGrantsRequest, Message, PutKeyPolicyRequest, ReEncryptRequest,
+    RetireGrantRequest, RetiredGrant, RevokeGrantRequest, ScheduleKeyDeletionRequest, SignRequest, TagKeyRequest,
+    UntagKeyRequest, UpdateKeyDescriptionRequest, VerifyMacRequest, VerifyRequest,
 };
 use crate::pipeline::RequestContext;
 use crate::pipeline::authorize::object::{KeyObject, Object};
@@ -83,6 +84,20 @@ key_targets! {
     PutKeyPolicyRequest: |request, keys| {
         keys.flag("kms:BypassPolicyLockoutSafetyCheck", request.bypass_lockout_check);
     };
+
+    SignRequest: |request, keys| set_signing_keys(&request.message, keys);
+
+    VerifyRequest: |request, keys| set_signing_keys(&request.message, keys);
+
+    GenerateMacRequest: |request, keys| keys.set("kms:MacAlgorithm", request.algorithm.algorithm());
+
+    VerifyMacRequest: |request, keys| keys.set("kms:MacAlgorithm", request.algorithm.algorithm());
+}
+
+/// The message type is set even if the request omits it, so that omitting it does not evade a Deny.
+fn set_signing_keys(message: &Message, keys: &mut Conditions<'_, '_>) {
+    keys.set("kms:SigningAlgorithm", message.algorithm.name());
+    keys.set("kms:MessageType", message.kind.name());
 }
 
 impl Target for CreateGrantRequest {
@@ -261,8 +276,8 @@ impl Target for CreateKeyRequest {
 
     fn conditions<'v>(&'v self, keys: &mut Conditions<'_, 'v>, _: &'v RequestContext<'_>) {
         keys.request_tags(&self.tags);
-        keys.set("kms:KeySpec", "SYMMETRIC_DEFAULT");
-        keys.set("kms:KeyUsage", "ENCRYPT_DECRYPT");
+        keys.set("kms:KeySpec", self.spec.name());
+        keys.set("kms:KeyUsage", self.spec.usage().name());
         keys.set("kms:KeyOrigin", "AWS_KMS");
         keys.flag("kms:MultiRegion", false);
         keys.flag("kms:BypassPolicyLockoutSafetyCheck", self.bypass_lockout_check);

@@ -170,6 +170,8 @@ impl Request {
         match self.name {
             "GetSecretValue" | "DescribeSecret" | "Encrypt" | "Decrypt" | "GenerateDataKey" => true,
             "CreateSecret" | "PutSecretValue" | "UpdateSecret" | "UpdateSecretVersionStage" | "DeleteSecret" => true,
+            // The slow algorithms continue on worker threads of their own.
+            "Sign" | "Verify" | "GenerateMac" | "VerifyMac" => true,
             // Sealing must not wait behind other work.
             _ if self.action == Action::SealCluster => true,
             _ => {

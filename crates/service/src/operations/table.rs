@@ -64,9 +64,10 @@ use crate::iam::{
 use crate::kms::{
     CancelKeyDeletion, CreateAlias, CreateGrant, CreateKey, Decrypt, DeleteAlias, DescribeKey, DisableKey,
     DisableKeyRotation, EnableKey, EnableKeyRotation, Encrypt, GenerateDataKey, GenerateDataKeyWithoutPlaintext,
-    GenerateRandom, GetKeyPolicy, GetKeyRotationStatus, ListAliases, ListGrants, ListKeyPolicies, ListKeyRotations,
-    ListKeys, ListResourceTags, ListRetirableGrants, PutKeyPolicy, ReEncrypt, RetireGrant, RevokeGrant,
-    RotateKeyOnDemand, ScheduleKeyDeletion, TagKey, UntagKey, UpdateAlias, UpdateKeyDescription,
+    GenerateMac, GenerateRandom, GetKeyPolicy, GetKeyRotationStatus, GetPublicKey, ListAliases, ListGrants,
+    ListKeyPolicies, ListKeyRotations, ListKeys, ListResourceTags, ListRetirableGrants, PutKeyPolicy, ReEncrypt,
+    RetireGrant, RevokeGrant, RotateKeyOnDemand, ScheduleKeyDeletion, Sign, TagKey, UntagKey, UpdateAlias,
+    UpdateKeyDescription, Verify, VerifyMac,
 };
 use crate::pipeline::UseCase;
 use crate::pipeline::authorize::Action;
@@ -283,6 +284,11 @@ operations! {
     read GenerateDataKey;
     read GenerateDataKeyWithoutPlaintext;
     read GenerateRandom;
+    read Sign;
+    read Verify;
+    read GetPublicKey;
+    read GenerateMac;
+    read VerifyMac;
     write CreateKey;
     read ListKeys;
     write CreateAlias;

@@ -8,7 +8,9 @@ use std::sync::Arc;
 
 use api::Value;
 use key_service::{Barrier, DataKey, DecryptionError, IdempotencyKey, KeyMaterial, secret_context};
-use state::{Cluster, EncryptionKey, KeyRefusal, KeyState, KeyVersion, RegionWrap, RegionWraps, SealedValue, State};
+use state::{
+    Cluster, EncryptionKey, KeyRefusal, KeyState, KeyVersion, RegionWrap, RegionWraps, SealedValue, State, SymmetricKey,
+};
 use types::{
     ApiError, ErrorCode, KeyId, Namespace, Plaintext, Reason, Region, SecretArn, SecretName, ValueKind, VersionId,
     limits,
@@ -37,9 +39,9 @@ pub(crate) struct VersionRef<'a> {
 /// The KMS keys that a new version is encrypted under.
 pub(crate) struct SealingKeys<'a> {
     /// The secret's own key.
-    pub(crate) own: &'a EncryptionKey,
+    pub(crate) own: SymmetricKey<'a>,
     /// The keys of its replicas, one per region.
-    pub(crate) replicas: Vec<(Region, &'a EncryptionKey)>,
+    pub(crate) replicas: Vec<(Region, SymmetricKey<'a>)>,
 }
 
 /// A wrapped data key, as stored in the state.
@@ -91,11 +93,12 @@ impl Vault {
         value: &SecretValue,
     ) -> Result<SealedValue, ApiError> {
         let cluster = state.cluster().ok_or(ErrorCode::ServiceUnavailable)?;
-        let (newest, material) = self.newest_usable_material(keys.own).ok_or_else(|| cannot_encrypt(Some(keys.own)))?;
+        let (newest, material) =
+            self.newest_usable_material(keys.own).ok_or_else(|| cannot_encrypt(Some(&*keys.own)))?;
         let context = secret_context(of.arn, of.version);
         let (data_key, wrapped_key) = material.generate_data_key(&context);
         let wraps = keys.replicas.iter().filter_map(|(region, key)| {
-            let (number, material) = self.newest_usable_material(key)?;
+            let (number, material) = self.newest_usable_material(*key)?;
             let by = KeyVersion { key: key.id, material: number };
             let wrapped_key = material.wrap_data_key(&data_key, &context).into();
             Some(RegionWrap { region: region.clone(), by, wrapped_key })
@@ -148,7 +151,7 @@ impl Vault {
         &self,
         state: &State,
         wrapped: &WrappedDataKey<'_>,
-        to: &EncryptionKey,
+        to: SymmetricKey<'_>,
     ) -> Result<Arc<[u8]>, UnwrapError> {
         let data_key = self.data_key(state, wrapped)?;
         let material = self.cached_material(to, to.newest_material())?;
@@ -156,7 +159,7 @@ impl Vault {
     }
 
     /// Returns the number and the material of a key's newest version, or `None` if the key is unusable.
-    pub(crate) fn newest_usable_material(&self, key: &EncryptionKey) -> Option<(u32, Arc<KeyMaterial>)> {
+    pub(crate) fn newest_usable_material(&self, key: SymmetricKey<'_>) -> Option<(u32, Arc<KeyMaterial>)> {
         let newest = key.newest_material();
         Some((newest, self.material(key, newest)?))
     }
@@ -166,7 +169,7 @@ impl Vault {
     /// # Correctness
     /// Material may remain cached after its key is disabled. Whether it may be used is decided by the caller's state
     /// snapshot, not by the cache.
-    pub(crate) fn material(&self, key: &EncryptionKey, number: u32) -> Option<Arc<KeyMaterial>> {
+    pub(crate) fn material(&self, key: SymmetricKey<'_>, number: u32) -> Option<Arc<KeyMaterial>> {
         let by = KeyVersion { key: key.id, material: number };
         self.cached_material(key, number).inspect_err(|unopened| unopened.log(by)).ok()
     }
@@ -176,7 +179,7 @@ impl Vault {
         self.materials.retain(|(key, _), _| state.encryption_key(key).is_some_and(|key| key.is_enabled()));
     }
 
-    fn cached_material(&self, key: &EncryptionKey, number: u32) -> Result<Arc<KeyMaterial>, UnwrapError> {
+    fn cached_material(&self, key: SymmetricKey<'_>, number: u32) -> Result<Arc<KeyMaterial>, UnwrapError> {
         let sealed = key.material_version(number).filter(|_| key.is_enabled()).ok_or(UnwrapError::Unusable)?;
         let open = || KeyMaterial::open(&self.barrier, key.account, key.id, number, sealed);
         self.materials.get_or_open(&(key.id, number), key.changed_at, open).map_err(UnwrapError::Material)
@@ -185,7 +188,7 @@ impl Vault {
     /// Unwraps a version's data key.
     fn data_key(&self, state: &State, wrapped: &WrappedDataKey<'_>) -> Result<DataKey, UnwrapError> {
         let KeyVersion { key, material } = wrapped.by;
-        let material = self.cached_material(state.encryption_key(&key).ok_or(UnwrapError::Unusable)?, material)?;
+        let material = self.cached_material(state.symmetric_key(&key).ok_or(UnwrapError::Unusable)?, material)?;
         let context = secret_context(wrapped.arn, wrapped.version);
         material.unwrap_data_key(wrapped.wrapped_key, &context).map_err(UnwrapError::DataKey)
     }

@@ -13,7 +13,7 @@ pub(crate) mod egress;
 pub(crate) mod encryption;
 mod extensions;
 pub(crate) mod intake;
-mod key_cache;
+pub(crate) mod key_cache;
 pub(crate) mod last_accessed;
 pub(crate) mod live;
 pub(crate) mod macros;
@@ -352,6 +352,10 @@ impl<R: Replicated> Pipeline<R> {
                 },
                 // The outcome becomes visible when the request is planned again.
                 Ok(Plan::Prepare(command)) => self.propose(here, command).await?.0.err(),
+                Ok(Plan::Compute(work)) => {
+                    work.await?;
+                    None
+                }
                 Ok(Plan::Refuse(command, error)) => match self.propose(&ctx, command).await?.0 {
                     Ok(_) | Err(Refusal::Api(_)) => return Err(error),
                     Err(rejection) => Some(rejection),

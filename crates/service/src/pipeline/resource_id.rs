@@ -7,6 +7,7 @@ use state::EncryptionKey;
 use types::{AccountId, AliasName, ApiError, ErrorCode, KeyId, Namespace, Region, SecretId, limits};
 
 use super::RequestContext;
+use super::authorize::Action;
 use super::validate::Constraints;
 
 /// The secret specified in a request.
@@ -95,6 +96,13 @@ pub(crate) fn no_alias(namespace: &Namespace, name: impl fmt::Display) -> ApiErr
 
 pub(crate) fn no_key(namespace: &Namespace, id: impl fmt::Display) -> ApiError {
     not_found(format!("Key '{}' does not exist", key_arn(namespace, id)))
+}
+
+/// Returns the error for an operation on the wrong kind of key.
+pub(crate) fn wrong_usage(key: &EncryptionKey, action: Action, namespace: &Namespace) -> ApiError {
+    let (arn, usage) = (key_arn(namespace, key.id), key.kind.spec().usage());
+    let operation = action.name().trim_start_matches("kms:");
+    ApiError::new(ErrorCode::InvalidKeyUsage, format!("{arn} key usage is {usage} which is not valid for {operation}."))
 }
 
 pub(crate) fn not_found(message: String) -> ApiError {

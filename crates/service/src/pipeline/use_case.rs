@@ -51,6 +51,8 @@ pub(crate) enum Plan<T> {
     Prepare(Command),
     /// Propose this command, then fail the request with this error.
     Refuse(Command, ApiError),
+    /// Await this slow work, which stores its result in the request, then plan the request again.
+    Compute(BoxFuture<'static, Result<(), ApiError>>),
 }
 
 /// A use case that writes.
@@ -247,6 +249,7 @@ impl<U: Write> DynWrite for Call<U> {
             }
             Plan::Prepare(command) => Plan::Prepare(command),
             Plan::Refuse(command, error) => Plan::Refuse(command, error),
+            Plan::Compute(work) => Plan::Compute(work),
         })
     }
 

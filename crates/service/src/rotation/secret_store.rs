@@ -133,6 +133,10 @@ impl<R: Replicated + 'static> SecretStore<R> {
                 Plan::Prepare(command) => (command, false),
                 Plan::Respond(()) => return Ok(()),
                 Plan::Refuse(_, error) => return Err(api_failure(error)),
+                Plan::Compute(work) => {
+                    work.await.map_err(api_failure)?;
+                    continue;
+                }
             };
             if self.propose(&published, command).await? && is_all {
                 return Ok(());

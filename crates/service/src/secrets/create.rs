@@ -40,7 +40,7 @@ impl Write for CreateSecret {
         let keys = SealingKeys { own, replicas: replica_keys };
         let arn = &request.arn;
         if request.kms_key_id.is_some() {
-            authorize_key_assignment(own, arn, ctx)?;
+            authorize_key_assignment(&own, arn, ctx)?;
         }
         for (_, key) in &keys.replicas {
             authorize_key_assignment(key, arn, ctx)?;
@@ -52,7 +52,7 @@ impl Write for CreateSecret {
             name: request.name.clone(),
             token: request.token.clone(),
             description: request.description.clone(),
-            kms_key_id: kms_key_id(own, request.kms_key_id.as_deref(), &ctx.namespace),
+            kms_key_id: kms_key_id(&own, request.kms_key_id.as_deref(), &ctx.namespace),
             key_alias: given_alias(request.kms_key_id.as_deref(), &ctx.namespace),
             tags: request.tags.clone(),
             value,

@@ -3,12 +3,15 @@
 use std::sync::Arc;
 
 use key_service::KeyMaterial;
-use state::{Command, CreateKey, EncryptionKey, KeyManager, KeyState, KmsKeyId, Secret, State, Version};
+use state::{
+    Command, CreateKey, EncryptionKey, KeyKind, KeyManager, KeyState, KmsKeyId, Secret, State, SymmetricKey, Version,
+};
 use types::{AliasName, ApiError, ErrorCode, KeyId, Namespace, Reason};
 
 use crate::pipeline::RequestContext;
+use crate::pipeline::authorize::Action;
 use crate::pipeline::encryption::{SealingKeys, cannot_encrypt};
-use crate::pipeline::resource_id::{DEFAULT_ALIAS, KeyName, KeyTarget, key_arn};
+use crate::pipeline::resource_id::{DEFAULT_ALIAS, KeyName, KeyTarget, key_arn, wrong_usage};
 
 /// Prefix that AWS puts before the KMS error message.
 const INVALID_KEY: &str = "The operation failed because of an invalid KMS key: ";
@@ -20,18 +23,19 @@ const DEFAULT_KEY_DESCRIPTION: &str = "Default key that protects my Secrets Mana
 /// The key that encrypts a secret.
 pub(super) enum SecretKmsKey<'a> {
     /// The default key of the account and region.
-    Default(&'a Arc<EncryptionKey>),
+    Default(SymmetricKey<'a>),
     /// The default key, which has not been created yet.
     Missing,
     /// A customer managed key.
-    Customer(&'a Arc<EncryptionKey>),
+    Customer(SymmetricKey<'a>),
 }
 
 impl<'a> SecretKmsKey<'a> {
     /// Resolves the key specified in a request, or the default key if none is specified.
     ///
     /// # Errors
-    /// `InvalidParameter` if the key does not exist or is disabled, or `PreconditionNotMet` if it is pending deletion.
+    /// `InvalidParameter` if the key does not exist, cannot encrypt or is disabled, or `PreconditionNotMet` if it is
+    /// pending deletion.
     pub(super) fn from_request(
         given: Option<&str>,
         namespace: &Namespace,
@@ -47,11 +51,12 @@ impl<'a> SecretKmsKey<'a> {
             None => None,
         };
         let key = found.filter(|key| key.is_visible_in(namespace)).ok_or_else(|| no_such_key(given, namespace))?;
+        let key = key.as_symmetric().ok_or_else(|| not_for_encryption(key, namespace))?;
         match key.manager {
             KeyManager::Service => Ok(Self::Default(key)),
             KeyManager::Customer if key.is_enabled() => Ok(Self::Customer(key)),
             KeyManager::Customer if matches!(key.state, KeyState::PendingDeletion { .. }) => {
-                Err(is_pending_deletion(key, namespace))
+                Err(is_pending_deletion(&key, namespace))
             }
             KeyManager::Customer => {
                 Err(ApiError::new(ErrorCode::InvalidParameter, DISABLED_KEY).with_reason(Reason::KeyDisabled))
@@ -63,16 +68,16 @@ impl<'a> SecretKmsKey<'a> {
     pub(super) fn of(secret: &Secret, ctx: &'a RequestContext<'_>) -> Result<Self, ApiError> {
         match &secret.kms_key_id {
             None => Self::default_of(&secret.namespace, ctx),
-            Some(key) => match customer_key(key, ctx.state()) {
+            Some(key) => match customer_key(key, ctx.state()).and_then(|key| key.as_symmetric()) {
                 Some(key) if key.is_enabled() => Ok(Self::Customer(key)),
-                key => Err(cannot_encrypt(key.map(Arc::as_ref))),
+                key => Err(cannot_encrypt(key.as_deref())),
             },
         }
     }
 
     fn default_of(namespace: &Namespace, ctx: &'a RequestContext<'_>) -> Result<Self, ApiError> {
         ctx.state().cluster().ok_or(ErrorCode::ServiceUnavailable)?;
-        Ok(default_key(namespace, ctx.state()).map_or(Self::Missing, Self::Default))
+        Ok(default_key(namespace, ctx.state()).and_then(|key| key.as_symmetric()).map_or(Self::Missing, Self::Default))
     }
 
     /// Returns the key. If it does not exist yet, returns `Err` with the command that creates it.
@@ -80,7 +85,7 @@ impl<'a> SecretKmsKey<'a> {
         self,
         namespace: &Namespace,
         ctx: &RequestContext<'_>,
-    ) -> Result<&'a Arc<EncryptionKey>, Box<Command>> {
+    ) -> Result<SymmetricKey<'a>, Box<Command>> {
         match self {
             Self::Default(key) | Self::Customer(key) => Ok(key),
             Self::Missing => Err(Box::new(make_default_key(namespace, ctx))),
@@ -91,7 +96,7 @@ impl<'a> SecretKmsKey<'a> {
 /// Returns the keys that encrypt a new version of a secret, or the command that creates the first missing key. Replicas
 /// with unusable keys are skipped, because they must not block the write.
 pub(super) fn sealing_keys<'a>(
-    own: &'a EncryptionKey,
+    own: SymmetricKey<'a>,
     secret: &Secret,
     ctx: &'a RequestContext<'_>,
 ) -> Result<SealingKeys<'a>, Box<Command>> {
@@ -99,7 +104,7 @@ pub(super) fn sealing_keys<'a>(
     for replica in ctx.state().materialized_replicas(secret) {
         if let Ok(key) = SecretKmsKey::of(replica, ctx) {
             let key = key.or_create_command(&replica.namespace, ctx)?;
-            replicas.push((replica.namespace.region.clone(), key.as_ref()));
+            replicas.push((replica.namespace.region.clone(), key));
         }
     }
     Ok(SealingKeys { own, replicas })
@@ -146,8 +151,7 @@ fn default_key<'a>(namespace: &Namespace, state: &'a State) -> Option<&'a Arc<En
 
 /// Resolves a secret's `KmsKeyId` to its key.
 pub(super) fn customer_key<'a>(key: &KmsKeyId, state: &'a State) -> Option<&'a Arc<EncryptionKey>> {
-    let (_, id) = key.arn.rsplit_once('/')?;
-    state.encryption_key(&id.parse::<KeyId>().ok()?)
+    state.encryption_key(&key.id()?)
 }
 
 /// Returns the display name of the key that decrypts a version in this region, for use in listings. The name remains
@@ -172,6 +176,7 @@ pub(super) fn make_default_key(namespace: &Namespace, ctx: &RequestContext<'_>) 
         key,
         material: KeyMaterial::generate(namespace.account, key, 1).seal(ctx.barrier).into(),
         manager: KeyManager::Service,
+        kind: KeyKind::Symmetric,
         alias: AliasName::parse(DEFAULT_ALIAS).ok(),
         description: DEFAULT_KEY_DESCRIPTION.into(),
         policy: None,
@@ -184,6 +189,11 @@ fn is_pending_deletion(key: &EncryptionKey, namespace: &Namespace) -> ApiError {
     let arn = key_arn(namespace, key.id);
     ApiError::new(ErrorCode::PreconditionNotMet, format!("{INVALID_KEY}{arn} is pending deletion."))
         .with_reason(Reason::KeyPendingDeletion)
+}
+
+fn not_for_encryption(key: &EncryptionKey, namespace: &Namespace) -> ApiError {
+    let cause = wrong_usage(key, Action::GenerateDataKey, namespace).message;
+    ApiError::new(ErrorCode::InvalidParameter, format!("{INVALID_KEY}{cause}"))
 }
 
 fn no_such_key(given: &str, namespace: &Namespace) -> ApiError {

@@ -8,7 +8,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use state::{EncryptionKey, KeyVersion, SealedValue, Secret, State, Version, VersionWrap};
+use state::{EncryptionKey, KeyVersion, SealedValue, Secret, State, SymmetricKey, Version, VersionWrap};
 use types::{ApiError, ErrorCode, KeyId, SecretArn, StagingLabel, VersionId};
 
 use super::backup_targets::SavedSecret;
@@ -32,7 +32,7 @@ pub(super) fn seal(
     value: &SecretValue,
     ctx: &RequestContext<'_>,
 ) -> Result<SealedValue, ApiError> {
-    may_encrypt(keys.own, of.arn, of.version, ctx)?;
+    may_encrypt(&keys.own, of.arn, of.version, ctx)?;
     ctx.vault.seal(ctx.state(), keys, of, value)
 }
 
@@ -175,7 +175,7 @@ pub(crate) fn may_encrypt(
 pub(super) fn rewrap_version(
     secret: &Secret,
     version: &Version,
-    key: &EncryptionKey,
+    key: SymmetricKey<'_>,
     ctx: &RequestContext<'_>,
 ) -> Option<VersionWrap> {
     let (state, value) = (ctx.state(), version.value.as_ref()?);
@@ -189,7 +189,7 @@ pub(super) fn rewrap_version(
     Some(VersionWrap { version: version.id.clone(), from, wrapped_key })
 }
 
-pub(super) fn newest_key_version(key: &EncryptionKey) -> KeyVersion {
+pub(super) fn newest_key_version(key: SymmetricKey<'_>) -> KeyVersion {
     KeyVersion { key: key.id, material: key.newest_material() }
 }
 

@@ -4,11 +4,10 @@
 //! either succeeded or failed, and is never in progress.
 
 use std::convert::Infallible;
-use std::sync::Arc;
 
 use state::{
-    AddReplicas, Applied, Command, EncryptionKey, KmsKeyId, RegionStatus, ReplicaRegion, ReplicaStatus, ReplicaWrap,
-    Secret, State, VersionEntry, VersionWrap, VersionWraps, WrapForReplica,
+    AddReplicas, Applied, Command, KmsKeyId, RegionStatus, ReplicaRegion, ReplicaStatus, ReplicaWrap, Secret, State,
+    SymmetricKey, VersionEntry, VersionWrap, VersionWraps, WrapForReplica,
 };
 use types::{AliasName, ApiError, ErrorCode, Namespace, Region, SecretArn, SecretName, VersionId, limits};
 
@@ -180,7 +179,7 @@ pub(super) struct NewReplica<'a> {
 /// The KMS key of a requested replica.
 #[derive(Clone, Copy)]
 enum ReplicaKey<'a> {
-    Found(&'a Arc<EncryptionKey>),
+    Found(SymmetricKey<'a>),
     /// The default key, which has not been created yet.
     Missing,
     /// The key does not exist or is unusable. Only this replica fails; the primary secret is unaffected.
@@ -192,7 +191,7 @@ impl NewReplica<'_> {
         match self.key {
             ReplicaKey::Found(key) => {
                 let there = Namespace { account: key.account, region: self.region.clone() };
-                kms_key_id(key, self.given, &there)
+                kms_key_id(&key, self.given, &there)
             }
             ReplicaKey::Missing => None,
             ReplicaKey::Unusable => self.given.map(|given| KmsKeyId { arn: "".into(), given: Some(given.into()) }),
@@ -265,9 +264,9 @@ pub(super) fn record_overwritten(applied: &Applied, asked: &RequestedReplicas, c
 
 impl<'a> NewReplicas<'a> {
     /// Returns the usable keys by region, or the command that creates the first missing default key.
-    pub(super) fn keys(&self, ctx: &RequestContext<'_>) -> Result<Vec<(Region, &'a EncryptionKey)>, Box<Command>> {
+    pub(super) fn keys(&self, ctx: &RequestContext<'_>) -> Result<Vec<(Region, SymmetricKey<'a>)>, Box<Command>> {
         let key = |replica: &NewReplica<'a>| match replica.key {
-            ReplicaKey::Found(key) => Some(Ok((replica.region.clone(), key.as_ref()))),
+            ReplicaKey::Found(key) => Some(Ok((replica.region.clone(), key))),
             ReplicaKey::Missing => {
                 let there = Namespace { region: replica.region.clone(), ..ctx.namespace };
                 Some(Err(Box::new(make_default_key(&there, ctx))))
@@ -307,7 +306,11 @@ fn check_wrap_count(versions: usize, regions: usize) -> Result<(), ApiError> {
 
 /// Checks that the caller may rewrap a secret's data keys under the new replicas' keys. Fails with AccessDenied
 /// otherwise.
-fn may_wrap_for(keys: &[(Region, &EncryptionKey)], secret: &Secret, ctx: &RequestContext<'_>) -> Result<(), ApiError> {
+fn may_wrap_for(
+    keys: &[(Region, SymmetricKey<'_>)],
+    secret: &Secret,
+    ctx: &RequestContext<'_>,
+) -> Result<(), ApiError> {
     for version in secret.versions.iter().map(|entry| &entry.version) {
         let Some(value) = &version.value else { continue };
         let arn = ctx.state().sealed_under(secret, version);
@@ -318,7 +321,7 @@ fn may_wrap_for(keys: &[(Region, &EncryptionKey)], secret: &Secret, ctx: &Reques
 }
 
 /// Rewraps each version's data key under a new replica's key, skipping versions that have no value.
-fn wraps(secret: &Secret, key: &EncryptionKey, ctx: &RequestContext<'_>) -> VersionWraps {
+fn wraps(secret: &Secret, key: SymmetricKey<'_>, ctx: &RequestContext<'_>) -> VersionWraps {
     let wrap = |entry: &VersionEntry| rewrap_version(secret, &entry.version, key, ctx);
     VersionWraps { by: newest_key_version(key), versions: secret.versions.iter().filter_map(wrap).collect() }
 }
@@ -332,7 +335,7 @@ fn wraps(secret: &Secret, key: &EncryptionKey, ctx: &RequestContext<'_>) -> Vers
 fn rewrap_replica(
     replica: &Secret,
     primary: &Secret,
-    key: &EncryptionKey,
+    key: SymmetricKey<'_>,
     ctx: &RequestContext<'_>,
 ) -> Result<VersionWraps, ApiError> {
     let state = ctx.state();
@@ -375,12 +378,12 @@ pub(super) fn plan_replica_key_change<T>(
         Ok(key) => key,
         Err(make) => return Ok(Plan::Prepare(*make)),
     };
-    authorize_key_assignment(key, &replica.arn, ctx)?;
+    authorize_key_assignment(&key, &replica.arn, ctx)?;
     let primary = ctx.state().primary(replica).ok_or_else(ApiError::secret_not_found)?;
     check_wrap_count(primary.versions.len(), 1)?;
     let region = ReplicaRegion {
         region: there.region.clone(),
-        kms_key_id: kms_key_id(key, Some(given), there),
+        kms_key_id: kms_key_id(&key, Some(given), there),
         key_alias: given_alias(Some(given), there),
         wraps: Some(rewrap_replica(replica, primary, key, ctx)?),
         lacks_key: false,
@@ -395,7 +398,7 @@ pub(crate) fn missing_wraps(replica: &Secret, state: &State, vault: &Vault) -> O
     if !state.lacks_wraps(replica) {
         return None;
     }
-    let key = key_of(replica, state).filter(|key| key.is_enabled())?;
+    let key = key_of(replica, state)?.as_symmetric().filter(|key| key.is_enabled())?;
     let region = &replica.namespace.region;
     let wrap = |entry: &VersionEntry| {
         let version = &entry.version;

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use state::{Applied, Command, EncryptionKey, Secret, Version, VersionWrap, VersionWraps};
+use state::{Applied, Command, EncryptionKey, Secret, SymmetricKey, Version, VersionWrap, VersionWraps};
 use types::ApiError;
 
 use super::default_key::{SecretKmsKey, given_alias, key_of, kms_key_id, sealing_keys};
@@ -49,7 +49,7 @@ impl Write for UpdateSecret {
             Err(make) => return Ok(Plan::Prepare(*make)),
         };
         if let Some(key) = key.filter(|_| asked.is_some()) {
-            authorize_key_assignment(key, &secret.arn, ctx)?;
+            authorize_key_assignment(&key, &secret.arn, ctx)?;
         }
         let keys = key.filter(|_| value.is_some()).map(|key| sealing_keys(key, secret, ctx));
         let keys = match keys.transpose() {
@@ -75,7 +75,7 @@ impl Write for UpdateSecret {
             kms_key_id: key.filter(|_| asked.is_some()).map(|key| {
                 // An empty ID means the default key. Responses omit that key, regardless of how the request specified
                 // it.
-                kms_key_id(key, asked, &secret.namespace).unwrap_or_else(|| "".into())
+                kms_key_id(&key, asked, &secret.namespace).unwrap_or_else(|| "".into())
             }),
             key_alias: given_alias(asked, &secret.namespace),
             value: match (value, &keys) {
@@ -111,7 +111,7 @@ fn unusable_key<'a>(secret: &Secret, ctx: &'a RequestContext<'_>) -> Option<&'a 
 
 /// Rewraps the data keys of a secret's labelled versions under another key. As on AWS, a version keeps its old key if
 /// it cannot be decrypted or the caller may not use that key.
-fn rewrap(secret: &Secret, to: &EncryptionKey, ctx: &RequestContext<'_>) -> VersionWraps {
+fn rewrap(secret: &Secret, to: SymmetricKey<'_>, ctx: &RequestContext<'_>) -> VersionWraps {
     let by = newest_key_version(to);
     let labelled = secret.versions.iter().map(|entry| &entry.version).filter(|version| secret.is_labelled(&version.id));
     let wrap = |version: &Arc<Version>| {

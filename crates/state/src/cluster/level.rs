@@ -12,7 +12,7 @@
 use std::fmt;
 use std::sync::Arc;
 
-use types::{ApiError, ErrorCode, Namespace, Timestamp};
+use types::{ApiError, ErrorCode, Namespace, Region, Timestamp};
 
 use crate::command::Command;
 use crate::outcome::{Applied, Outcome, Refusal};
@@ -175,7 +175,12 @@ impl State {
     /// Rejects a command that requires a higher level than the cluster's, with an error that explains how to raise the
     /// level. Before bootstrap there is no level, because the first command sets it.
     pub fn check_level(&self, command: &Command) -> Result<(), Refusal> {
-        let (needed, level) = (command.level(), self.level());
+        Ok(self.require_level(command.level())?)
+    }
+
+    /// Like [`Self::check_level`], for a command that is expensive to build.
+    pub fn require_level(&self, needed: Level) -> Result<(), ApiError> {
+        let level = self.level();
         if needed <= level || self.cluster.is_none() {
             return Ok(());
         }
@@ -183,7 +188,7 @@ impl State {
             "This needs level {needed}, and the cluster has level {level}, at which its nodes can still go back to the \
              release before. Once all nodes are upgraded, `conclave cluster upgrade finalize` raises the level."
         );
-        Err(ApiError::new(ErrorCode::InvalidRequest, message).into())
+        Err(ApiError::new(ErrorCode::InvalidRequest, message))
     }
 
     /// Checks that no record requires a level above `to`. Called before a downgrade is proposed.
@@ -219,6 +224,16 @@ impl State {
             RecordKind::MetricFilter => {
                 find(&monitoring.filters, key.id).map(|it| named("metric filter", &it.name, &it.home))
             }
+            RecordKind::EncryptionKey => find(&self.keys.by_id, key.id).map(|it| {
+                let region = it.region.as_ref().map_or("all regions", Region::as_str);
+                let remedy = match it.deletion_date() {
+                    Some(ends) => format!("it is deleted in {} h", ends.since(now).as_secs().div_ceil(3_600)),
+                    None => "schedule its deletion, which takes at least 7 days".to_owned(),
+                };
+                format!("{} key {} (account {}, {region}; {remedy})", it.kind.spec(), it.id, it.account)
+            }),
+            RecordKind::Grant => find(&self.keys.grants.by_uid, key.id)
+                .map(|it| format!("a grant on key {} (it is deleted with the key)", it.key)),
             RecordKind::LoginProfile => {
                 let user = self.identities.users.get(&find(&self.sign_ins.profiles, key.id)?.user)?;
                 Some(format!("the console password of user {} (account {})", user.name, user.account))

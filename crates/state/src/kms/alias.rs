@@ -8,10 +8,14 @@ use types::{AliasName, KeyId, Namespace, Timestamp};
 
 use super::error::KeyRefusal;
 use super::key::{EncryptionKey, KeyManager, KeyState};
+use crate::cluster::level::Level;
 use crate::cluster::quotas::Quota;
 use crate::outcome::{Applied, Outcome, Refusal};
 use crate::state::State;
 use crate::store::table::{Check, Stored, Table, ensure};
+
+/// The level from which pointing an alias at its current key advances [`Alias::updated`].
+const REFRESH_SINCE: Level = Level(4);
 
 #[derive(Clone, PartialEq, Eq)]
 pub struct Alias {
@@ -22,7 +26,7 @@ pub struct Alias {
     /// The target key.
     pub key: KeyId,
     pub created: Timestamp,
-    /// When the alias was created or last retargeted.
+    /// When the alias was created or last updated.
     pub updated: Timestamp,
     /// The log index of the last change.
     pub changed_at: u64,
@@ -37,7 +41,7 @@ pub struct CreateAlias {
     pub key: KeyId,
 }
 
-/// Points an alias at a different key.
+/// Points an alias at a key with the same usage as its current one.
 #[derive(Clone, PartialEq, Eq)]
 pub struct UpdateAlias {
     pub namespace: Namespace,
@@ -181,12 +185,20 @@ impl State {
         }
         let alias = self.alias(&namespace, &name).ok_or(Refusal::Conflict)?.clone();
         self.check_alias_target(&namespace, key)?;
+        let usage = |key: &KeyId| self.encryption_key(key).map(|key| key.kind.spec().usage());
+        if usage(&alias.key) != usage(&key) {
+            return Err(KeyRefusal::WrongUsage.into());
+        }
         if alias.key != key {
             self.check_new_alias(&namespace, &name, key)?;
             let updated = Alias { key, updated: self.time, changed_at: index, ..alias.as_ref().clone() };
             self.keys.aliases.put(updated);
             self.mark_aliases_changed(index, alias.key);
             self.mark_aliases_changed(index, key);
+        } else if self.level() >= REFRESH_SINCE {
+            // SPIRE uses the date as a heartbeat, and deletes keys whose alias looks abandoned. No access changes, so
+            // writes that are in flight stay valid.
+            self.keys.aliases.put(Alias { updated: self.time, ..alias.as_ref().clone() });
         }
         Ok(Applied::KeyChanged { key })
     }

@@ -8,6 +8,8 @@ use types::{AliasName, KeyId, Namespace, Tag};
 
 use super::grant::{GrantId, NewGrant};
 use super::key::{KeyManager, RotationKind};
+use super::kind::KeyKind;
+use crate::cluster::level::Level;
 
 #[derive(Clone, PartialEq, Eq)]
 pub struct CreateKey {
@@ -17,6 +19,7 @@ pub struct CreateKey {
     /// The first version of the key material, encrypted.
     pub material: Arc<[u8]>,
     pub manager: KeyManager,
+    pub kind: KeyKind,
     /// An alias to create with the key. For a service-managed key, an existing alias means that another request won the
     /// race, and the command fails with `Conflict`.
     pub alias: Option<AliasName>,
@@ -83,6 +86,21 @@ pub struct RotateKey {
     pub material: Arc<[u8]>,
     /// An automatic rotation fails with `Conflict` if it is not due.
     pub kind: RotationKind,
+}
+
+impl CreateKey {
+    pub(crate) const fn level(&self) -> Level {
+        KeyKind::level_of(self.kind.spec())
+    }
+}
+
+impl ChangeKey {
+    pub(crate) fn level(&self) -> Level {
+        match &self.change {
+            KeyChange::Grant(grant) => grant.terms.level(),
+            _ => Level::FIRST,
+        }
+    }
 }
 
 impl KeyChange {

@@ -27,6 +27,8 @@ pub enum KeyRefusal {
     MaterialQuota,
     /// The keyring exceeds the size limit.
     KeyringTooLong,
+    /// The operation does not apply to this kind of key.
+    WrongUsage,
 }
 
 impl KeyRefusal {
@@ -46,5 +48,6 @@ impl KeyRefusal {
         Self::OnDemandRotationQuota,
         Self::MaterialQuota,
         Self::KeyringTooLong,
+        Self::WrongUsage,
     ];
 }

@@ -10,10 +10,12 @@ use std::ops::Bound;
 use std::sync::Arc;
 
 use imbl::{OrdMap, OrdSet};
-use types::{AccountId, KeyId, Namespace, Principal, Region, Timestamp, UniqueId};
+use types::{AccountId, KeyId, KeyUsage, Namespace, Principal, Region, Timestamp, UniqueId};
 
 use super::error::KeyRefusal;
 use super::grant_index::GrantUses;
+use super::kind::SIGNING_SINCE;
+use crate::cluster::level::Level;
 use crate::cluster::quotas::Quota;
 use crate::iam::is_cross_account;
 use crate::invariants::BrokenInvariant;
@@ -56,7 +58,7 @@ impl fmt::Debug for GrantId {
 
 macro_rules! operations {
     ($($(#[$doc:meta])* $name:ident = $number:literal),+ $(,)?) => {
-        /// The operations that a grant on a symmetric encryption key can permit. The discriminants are stored on disk.
+        /// The operations that a grant can permit. The discriminants are stored on disk.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
         #[repr(u8)]
         pub enum GrantOperation {
@@ -94,6 +96,30 @@ operations! {
     DescribeKey = 9,
     GenerateDataKeyPair = 10,
     GenerateDataKeyPairWithoutPlaintext = 11,
+    Sign = 12,
+    Verify = 13,
+    GetPublicKey = 14,
+    GenerateMac = 15,
+    VerifyMac = 16,
+}
+
+impl GrantOperation {
+    /// Returns the usage that a key needs for this operation, or `None` if it applies to all keys.
+    pub const fn usage(self) -> Option<KeyUsage> {
+        match self {
+            Self::CreateGrant | Self::RetireGrant | Self::DescribeKey => None,
+            Self::Decrypt
+            | Self::Encrypt
+            | Self::GenerateDataKey
+            | Self::GenerateDataKeyWithoutPlaintext
+            | Self::ReEncryptFrom
+            | Self::ReEncryptTo
+            | Self::GenerateDataKeyPair
+            | Self::GenerateDataKeyPairWithoutPlaintext => Some(KeyUsage::EncryptDecrypt),
+            Self::Sign | Self::Verify | Self::GetPublicKey => Some(KeyUsage::SignVerify),
+            Self::GenerateMac | Self::VerifyMac => Some(KeyUsage::GenerateVerifyMac),
+        }
+    }
 }
 
 #[derive(Clone, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -133,6 +159,13 @@ pub struct GrantTerms {
     /// Sorted, without duplicates.
     pub operations: Vec<GrantOperation>,
     pub constraints: GrantConstraints,
+}
+
+impl GrantTerms {
+    pub(super) fn level(&self) -> Level {
+        let mut usages = self.operations.iter().filter_map(|operation| operation.usage());
+        if usages.all(|usage| usage == KeyUsage::EncryptDecrypt) { Level::FIRST } else { SIGNING_SINCE }
+    }
 }
 
 /// A grant to create.
@@ -450,6 +483,10 @@ impl Stored for Grant {
         self.uid
     }
 
+    fn level(&self) -> Level {
+        self.terms.level()
+    }
+
     fn check(&self, state: &State) -> Check {
         let is_left = state.keys.left_grants.contains(&self.key) && state.destroyed_key(&self.key).is_some();
         ensure(state.keys.by_id.contains_key(&self.key) != is_left, "refers to a key that does not exist")?;
@@ -478,6 +515,6 @@ mod tests {
             assert_eq!(GrantOperation::parse(operation.name()), Some(*operation));
             assert_eq!(*operation as usize, place + 1);
         }
-        assert_eq!(GrantOperation::parse("Sign"), None);
+        assert_eq!(GrantOperation::parse("DeriveSharedSecret"), None);
     }
 }

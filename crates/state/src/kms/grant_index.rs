@@ -47,7 +47,7 @@ impl GrantUse<'_> {
     }
 
     /// Returns the bit mask of the operations that a grant must permit.
-    fn operations(&self) -> u16 {
+    fn operations(&self) -> u32 {
         bits(&[self.operation]) | self.granting.map_or(0, |new| bits(&new.operations))
     }
 }
@@ -57,7 +57,7 @@ const fn has_context(operation: GrantOperation) -> bool {
 }
 
 /// Returns a bit mask of `operations`, indexed by discriminant.
-fn bits(operations: &[GrantOperation]) -> u16 {
+fn bits(operations: &[GrantOperation]) -> u32 {
     operations.iter().fold(0, |bits, operation| bits | 1 << (*operation as u8))
 }
 
@@ -96,7 +96,7 @@ impl Group<'_> {
 
 /// A set of (group hash, operation mask, grant UID) entries.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct GrantUses(OrdSet<(u64, u16, u64)>);
+pub(super) struct GrantUses(OrdSet<(u64, u32, u64)>);
 
 impl GrantUses {
     pub(super) fn insert(&mut self, grant: &Grant) {
@@ -145,7 +145,7 @@ fn groups(terms: &GrantTerms) -> Vec<u64> {
 
 /// A search for a grant that permits a use.
 struct Search<'s, 'u> {
-    uses: &'s OrdSet<(u64, u16, u64)>,
+    uses: &'s OrdSet<(u64, u32, u64)>,
     grants: &'s Table<Grant>,
     grantee: &'u str,
     wanted: &'u GrantUse<'u>,
@@ -211,7 +211,7 @@ impl<'s> Search<'s, '_> {
 
     /// Returns the first entry of `group` at or after the given position. Returns `None` if there is none or the step
     /// budget is exhausted.
-    fn seek(&self, group: u64, operations: u16, uid: u64) -> Option<(u64, u16, u64)> {
+    fn seek(&self, group: u64, operations: u32, uid: u64) -> Option<(u64, u32, u64)> {
         self.steps.take(STEPS_PER_LOOKUP);
         let next = self.uses.range((group, operations, uid)..).next().copied();
         next.filter(|(of, ..)| *of == group && !self.steps.is_exhausted())

@@ -1,10 +1,12 @@
-//! The record of a KMS encryption key.
+//! The record of a KMS key.
 
 use std::fmt;
 use std::sync::Arc;
 
 use types::{AccountId, KeyId, Namespace, Principal, Region, Tag, Timestamp, limits};
 
+use super::kind::KeyKind;
+use crate::cluster::level::Level;
 use crate::iam::Document;
 use crate::state::State;
 use crate::store::table::{Check, Stored, ensure};
@@ -65,10 +67,9 @@ pub struct MaterialRotation {
     pub kind: RotationKind,
 }
 
-/// An encryption key with all versions of its key material.
+/// A KMS key of any kind, with all versions of its key material. To encrypt with it, call [`Self::as_symmetric`].
 ///
-/// All keys are symmetric encryption keys that the cluster generated. All are single-region, except for the default key
-/// created at bootstrap.
+/// The cluster generates all keys. All are single-region, except for the default key created at bootstrap.
 #[derive(Clone, PartialEq, Eq)]
 pub struct EncryptionKey {
     pub uid: u64,
@@ -77,6 +78,7 @@ pub struct EncryptionKey {
     /// `None` for the default key created at bootstrap, which is visible in all regions.
     pub region: Option<Region>,
     pub manager: KeyManager,
+    pub kind: KeyKind,
     pub state: KeyState,
     pub created: Timestamp,
     /// May be empty.
@@ -126,7 +128,7 @@ impl EndedGrant {
 }
 
 impl EncryptionKey {
-    /// Returns `true` if the key may encrypt and decrypt.
+    /// Returns `true` if the key may be used.
     pub const fn is_enabled(&self) -> bool {
         matches!(self.state, KeyState::Enabled)
     }
@@ -225,8 +227,14 @@ impl Stored for EncryptionKey {
         self.uid
     }
 
+    fn level(&self) -> Level {
+        KeyKind::level_of(self.kind.spec())
+    }
+
     fn check(&self, state: &State) -> Check {
         ensure(self.rotations.len() < self.material.len(), "has too many rotations for its key material versions")?;
+        let rotates = self.material.len() > 1 || self.rotation.is_some();
+        ensure(self.kind == KeyKind::Symmetric || !rotates, "is a signing or HMAC key that rotates")?;
         let is_sorted = self.rotations.is_sorted_by(|one, next| one.at <= next.at);
         let has_ended = self.rotations.last().is_none_or(|last| last.at <= state.time);
         let is_dated = is_sorted && has_ended && self.created <= state.time;

@@ -7,16 +7,20 @@ use types::{KeyId, Principal, Tag, limits};
 use super::command::{ChangeKey, CreateKey, KeyChange, RotateKey};
 use super::error::KeyRefusal;
 use super::key::{EncryptionKey, KeyManager, KeyRotation, KeyState, MaterialRotation, RotationKind};
+use super::kind::KeyKind;
 use crate::cluster::quotas::Quota;
 use crate::outcome::{Applied, Outcome, Refusal};
 use crate::state::State;
 
 impl State {
     pub(crate) fn create_key(&mut self, index: u64, command: CreateKey) -> Outcome {
-        let CreateKey { namespace, key, material, manager, alias, .. } = command;
+        let CreateKey { namespace, key, material, manager, kind, alias, .. } = command;
         if self.keys.by_id.contains_key(&key) || self.destroyed_key(&key).is_some() || self.cluster.is_none() {
             // The proposer retries with a new ID. No key may be created before bootstrap.
             return Err(Refusal::Conflict);
+        }
+        if kind != KeyKind::Symmetric && (manager == KeyManager::Service || command.rotation_period_days.is_some()) {
+            return Err(KeyRefusal::WrongUsage.into());
         }
         let taken = alias.as_ref().is_some_and(|alias| self.alias(&namespace, alias).is_some());
         match (&alias, manager) {
@@ -43,6 +47,7 @@ impl State {
             account: namespace.account,
             region: Some(namespace.region.clone()),
             manager,
+            kind,
             state: KeyState::Enabled,
             created: self.time,
             description: command.description,
@@ -248,7 +253,16 @@ fn check_change_allowed(key: &EncryptionKey, change: &KeyChange) -> Result<(), K
         (AllowedStates::WhilePendingDeletion, KeyState::Enabled | KeyState::Disabled) => {
             Err(KeyRefusal::NotPendingDeletion)
         }
+        _ if !applies_to_kind(change, &key.kind) => Err(KeyRefusal::WrongUsage),
         _ => Ok(()),
+    }
+}
+
+fn applies_to_kind(change: &KeyChange, kind: &KeyKind) -> bool {
+    match change {
+        KeyChange::Rotation(_) | KeyChange::Rotate(_) | KeyChange::Rewrap => *kind == KeyKind::Symmetric,
+        KeyChange::Grant(grant) => kind.accepts_grant(&grant.terms),
+        _ => true,
     }
 }
 

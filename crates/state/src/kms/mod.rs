@@ -1,4 +1,4 @@
-//! KMS state: encryption keys, their aliases and grants, and the rewrapping of their data keys.
+//! KMS state: keys, their aliases and grants, and the rewrapping of their data keys.
 //!
 //! This module manages the key lifecycle. Key material arrives encrypted under a barrier key term and is stored as is.
 //! A change to a key is treated as an access change: `apply` returns `Conflict` for commands that were authorized
@@ -12,6 +12,7 @@ mod grant_index;
 mod index;
 mod invariants;
 mod key;
+mod kind;
 mod lifecycle;
 mod preconditions;
 mod purge;
@@ -25,6 +26,7 @@ pub use error::KeyRefusal;
 pub use grant::{Grant, GrantConstraints, GrantId, GrantOperation, GrantTerms, NewGrant};
 pub use grant_index::GrantUse;
 pub use key::{EncryptionKey, EndedGrant, KeyManager, KeyRotation, KeyState, MaterialRotation, RotationKind};
+pub use kind::{KeyKind, SymmetricKey};
 pub use purge::{DestroyedKey, PurgeKeys};
 pub use replica_wraps::{RegionWrap, RegionWraps, ReplicaWrap, UsedWrap, VersionWrap, VersionWraps, WrapForReplica};
 pub use rewrap::{KeyVersion, Rewrap, RewrapDataKeys, RewrapJob};

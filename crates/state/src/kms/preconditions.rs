@@ -18,12 +18,13 @@ use types::{AliasName, KeyId, Namespace, Principal, SecretArn};
 
 use super::alias::{CreateAlias, UpdateAlias};
 use super::command::ChangeKey;
+use super::error::KeyRefusal;
 use super::replica_wraps::{VersionWraps, WrapForReplica};
 use super::rewrap::RewrapDataKeys;
 use crate::command::{Command, CreateSecret, PutSecretValue, UpdateSecret};
 use crate::outcome::Refusal;
 use crate::secrets::replication::{ReplicaRegion, ReplicateSecretToRegions};
-use crate::secrets::secret::SealedValue;
+use crate::secrets::secret::{KmsKeyId, SealedValue};
 use crate::state::State;
 
 impl State {
@@ -93,13 +94,18 @@ impl State {
         self.secret_by_arn(secret).is_none_or(|secret| secret.key_changed_at <= decided_at)
     }
 
-    /// Rejects a command that wraps a data key with a key that is not enabled.
-    pub(crate) fn check_wrapping_keys_enabled(&self, command: &Command) -> Result<(), Refusal> {
+    /// Rejects a command that wraps a data key with a key that is not enabled, or that would use a signing or HMAC key
+    /// for a secret.
+    pub(crate) fn check_wrapping_keys(&self, command: &Command) -> Result<(), Refusal> {
         if is_key_management(command) {
-            Ok(())
-        } else {
-            required_keys(command).try_for_each(|key| self.check_key_enabled(key))
+            return Ok(());
         }
+        required_keys(command).try_for_each(|key| self.check_key_enabled(key))?;
+        let KeyDependencies { assigned, replicas, .. } = command.uses();
+        let of_replicas = replicas.iter().filter_map(|to| to.kms_key_id.as_ref());
+        let assigned = assigned.into_iter().chain(of_replicas).filter_map(KmsKeyId::id);
+        let mut keys = required_keys(command).copied().chain(assigned).filter_map(|id| self.encryption_key(&id));
+        if keys.all(|key| key.as_symmetric().is_some()) { Ok(()) } else { Err(KeyRefusal::WrongUsage.into()) }
     }
 }
 
@@ -108,6 +114,8 @@ impl State {
 pub(crate) struct KeyDependencies<'a> {
     /// The key that the command operates on.
     named: Option<&'a KeyId>,
+    /// The key that the command sets on a secret, which need not have a value yet.
+    assigned: Option<&'a KmsKeyId>,
     value: Option<&'a SealedValue>,
     rewrap: Option<&'a VersionWraps>,
     /// The replicas that the command creates.
@@ -123,6 +131,7 @@ pub(crate) trait UsesKeys {
 impl UsesKeys for CreateSecret {
     fn uses(&self) -> KeyDependencies<'_> {
         KeyDependencies {
+            assigned: self.kms_key_id.as_ref(),
             value: self.value.as_ref(),
             replicas: &self.add_replicas.regions,
             ..KeyDependencies::default()
@@ -138,7 +147,12 @@ impl UsesKeys for PutSecretValue {
 
 impl UsesKeys for UpdateSecret {
     fn uses(&self) -> KeyDependencies<'_> {
-        KeyDependencies { value: self.value.as_ref(), rewrap: self.rewrap.as_ref(), ..KeyDependencies::default() }
+        KeyDependencies {
+            assigned: self.kms_key_id.as_ref(),
+            value: self.value.as_ref(),
+            rewrap: self.rewrap.as_ref(),
+            ..KeyDependencies::default()
+        }
     }
 }
 
@@ -185,7 +199,7 @@ const fn is_key_management(command: &Command) -> bool {
 
 /// Returns the keys that must exist and be unchanged for `command` to apply.
 fn required_keys(command: &Command) -> impl Iterator<Item = &KeyId> {
-    let KeyDependencies { named, value, rewrap, replicas, for_replica } = command.uses();
+    let KeyDependencies { named, value, rewrap, replicas, for_replica, assigned: _ } = command.uses();
     let wraps = rewrap.into_iter().chain(replicas.iter().filter_map(|to| to.wraps.as_ref()));
     let wrapped = wraps.flat_map(keys_of_wraps).chain(for_replica.into_iter().flat_map(keys_of_replica_wraps));
     named.into_iter().chain(value.into_iter().flat_map(keys_of_value)).chain(wrapped)

@@ -405,7 +405,7 @@ impl State {
         let has_values = secret.versions.iter().any(|entry| entry.version.value.is_some());
         !has_values
             || there.all(|replica| {
-                let id = replica.kms_key_id.as_ref().and_then(|key| key.arn.rsplit_once('/')?.1.parse().ok());
+                let id = replica.kms_key_id.as_ref().and_then(KmsKeyId::id);
                 to.lacks_key
                     || replica.kms_key_id == to.kms_key_id
                     // A destroyed key can no longer decrypt anything.

@@ -34,6 +34,11 @@ impl KmsKeyId {
     pub fn as_given(&self) -> &str {
         self.given.as_ref().unwrap_or(&self.arn)
     }
+
+    /// Returns the key ID in the ARN.
+    pub fn id(&self) -> Option<KeyId> {
+        self.arn.rsplit_once('/')?.1.parse().ok()
+    }
 }
 
 impl From<&str> for KmsKeyId {

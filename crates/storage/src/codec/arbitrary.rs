@@ -22,15 +22,15 @@ use state::{
     Access, AddReplicas, Alias, Applied, Boot, Boots, Bootstrap, CancelRotateSecret, ChangeKey, Command, Counters,
     CreateAlias, CreateKey, CreateSecret, DataId, DeleteAlias, DeleteMode, DeleteResourcePolicy, DeleteSecret,
     Deletion, DestroyedKey, EncryptionKey, EndedGrant, Envelope, Grant, GrantConstraints, GrantId, GrantOperation,
-    GrantTerms, IdentityApplied, IdentityRefusal, KeyChange, KeyManager, KeyRefusal, KeyRotation, KeyState, KeyVersion,
-    Keyring, KmsKeyId, MarkReverted, MaterialRotation, NewGrant, NodeBoot, Outcome, Proposal, ProposalResult, Purge,
-    PurgeKeys, PutResourcePolicy, PutSecretValue, Record, RecordKey, RecordKind, Refusal, RegionStatus, RegionWrap,
-    RegionWraps, RegisterBoot, RemoveRegionsFromReplication, Replica, ReplicaRegion, ReplicaStatus, ReplicaWrap,
-    ReplicateSecretToRegions, Reseal, Resealed, ResourcePolicy, RestoreSecret, Rewrap, RewrapDataKeys, RewrapJob,
-    RotateKey, RotateSecret, Rotation, RotationKind, RotationRules, RotationSchedule, SealedKey, SealedValue, Secret,
-    SecretDetails, SecretRecord, SecretUid, SetKeyring, StopReplicationToReplica, TagResource, Touch, UntagResource,
-    UpdateAlias, UpdateSecret, UpdateSecretVersionStage, Version, VersionPart, VersionWrap, VersionWraps, Versions,
-    WrapForReplica,
+    GrantTerms, IdentityApplied, IdentityRefusal, KeyChange, KeyKind, KeyManager, KeyRefusal, KeyRotation, KeyState,
+    KeyVersion, Keyring, KmsKeyId, MarkReverted, MaterialRotation, NewGrant, NodeBoot, Outcome, Proposal,
+    ProposalResult, Purge, PurgeKeys, PutResourcePolicy, PutSecretValue, Record, RecordKey, RecordKind, Refusal,
+    RegionStatus, RegionWrap, RegionWraps, RegisterBoot, RemoveRegionsFromReplication, Replica, ReplicaRegion,
+    ReplicaStatus, ReplicaWrap, ReplicateSecretToRegions, Reseal, Resealed, ResourcePolicy, RestoreSecret, Rewrap,
+    RewrapDataKeys, RewrapJob, RotateKey, RotateSecret, Rotation, RotationKind, RotationRules, RotationSchedule,
+    SealedKey, SealedValue, Secret, SecretDetails, SecretRecord, SecretUid, SetKeyring, StopReplicationToReplica,
+    TagResource, Touch, UntagResource, UpdateAlias, UpdateSecret, UpdateSecretVersionStage, Version, VersionPart,
+    VersionWrap, VersionWraps, Versions, WrapForReplica,
 };
 use state::{Quota, Quotas, SetQuota};
 use types::{
@@ -304,19 +304,31 @@ fn grant_terms() -> impl Strategy<Value = Arc<GrantTerms>> {
     )
 }
 
+fn key_kind() -> impl Strategy<Value = KeyKind> {
+    use types::KeySpec;
+    (proptest::sample::select(KeySpec::ALL), vec(any::<u8>(), 1..100)).prop_map(|(spec, public_key)| match spec {
+        KeySpec::Symmetric => KeyKind::Symmetric,
+        KeySpec::Signing(spec) => KeyKind::Signing { spec, public_key: public_key.into() },
+        KeySpec::Hmac(spec) => KeyKind::Hmac(spec),
+    })
+}
+
 fn create_key() -> impl Strategy<Value = CreateKey> {
     let texts = (option::of(alias_name()), some_text(), text(), tags());
-    (namespace(), key_id(), bytes(), key_manager(), texts, option::of(any::<u32>())).prop_map(
-        |(namespace, key, material, manager, (alias, description, policy, tags), rotation_period_days)| CreateKey {
-            namespace,
-            key,
-            material,
-            manager,
-            alias,
-            description,
-            policy,
-            tags,
-            rotation_period_days,
+    (namespace(), key_id(), bytes(), key_manager(), key_kind(), texts, option::of(any::<u32>())).prop_map(
+        |(namespace, key, material, manager, kind, (alias, description, policy, tags), rotation_period_days)| {
+            CreateKey {
+                namespace,
+                key,
+                material,
+                manager,
+                kind,
+                alias,
+                description,
+                policy,
+                tags,
+                rotation_period_days,
+            }
         },
     )
 }
@@ -635,6 +647,7 @@ fn bare_key() -> impl Strategy<Value = EncryptionKey> {
             account,
             region: None,
             manager: KeyManager::Service,
+            kind: KeyKind::Symmetric,
             state: KeyState::Enabled,
             created: Timestamp::ZERO,
             description: "".into(),
@@ -662,7 +675,7 @@ fn detailed_key() -> impl Strategy<Value = EncryptionKey> {
     let rotations = vec((timestamp(), rotation_kind()).prop_map(|(at, kind)| MaterialRotation { at, kind }), 0..4);
     let life = (state, timestamp(), option::of(rotation), rotations);
     (
-        bare_key(),
+        (bare_key(), key_kind()).prop_map(|(bare, kind)| EncryptionKey { kind, ..bare }),
         option::of(region()),
         key_manager(),
         life,

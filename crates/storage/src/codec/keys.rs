@@ -3,8 +3,10 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use state::{EncryptionKey, GrantConstraints, GrantOperation, GrantTerms, KeyManager, KeyState, KeyVersion, RewrapJob};
-use types::{Tag, Timestamp};
+use state::{
+    EncryptionKey, GrantConstraints, GrantOperation, GrantTerms, KeyKind, KeyManager, KeyState, KeyVersion, RewrapJob,
+};
+use types::{KeySpec, Tag, Timestamp};
 
 use super::DecodeError;
 use super::convert::{Field, InSchema, required};
@@ -22,6 +24,7 @@ impl InSchema<pb::EncryptionKey> for EncryptionKey {
             narrowed_at: Some(self.narrowed_at).filter(|at| *at != self.changed_at),
             tagged_at: Some(self.tagged_at).filter(|at| *at != self.changed_at),
             ended_grants: self.ended_grants.to_schema(),
+            kind: self.kind.to_schema(),
         }
     }
 
@@ -32,6 +35,7 @@ impl InSchema<pb::EncryptionKey> for EncryptionKey {
             account: InSchema::from_schema(form.account, "EncryptionKey.account")?,
             region: None,
             manager: KeyManager::Service,
+            kind: InSchema::from_schema(form.kind, "EncryptionKey.kind")?,
             state: KeyState::Enabled,
             created: Timestamp::ZERO,
             description: "".into(),
@@ -86,6 +90,26 @@ fn with_details(bare: EncryptionKey, details: pb::KeyDetails) -> Result<Encrypti
         rotations: InSchema::from_schema(details.rotations, "KeyDetails.rotations")?,
         ..bare
     })
+}
+
+impl InSchema<Option<pb::KeyKind>> for KeyKind {
+    fn to_schema(&self) -> Option<pb::KeyKind> {
+        let spec = self.spec().name().to_owned();
+        match self {
+            Self::Symmetric => None,
+            Self::Signing { public_key, .. } => Some(pb::KeyKind { spec, public_key: public_key.to_schema() }),
+            Self::Hmac(_) => Some(pb::KeyKind { spec, ..pb::KeyKind::default() }),
+        }
+    }
+
+    fn from_schema(form: Option<pb::KeyKind>, field: Field) -> Result<Self, DecodeError> {
+        let Some(pb::KeyKind { spec, public_key }) = form else { return Ok(Self::Symmetric) };
+        match (KeySpec::parse(&spec), public_key.is_empty()) {
+            (Some(KeySpec::Signing(spec)), false) => Ok(Self::Signing { spec, public_key: public_key[..].into() }),
+            (Some(KeySpec::Hmac(spec)), true) => Ok(Self::Hmac(spec)),
+            _ => Err(DecodeError::Invalid(field)),
+        }
+    }
 }
 
 impl InSchema<Option<pb::GrantTerms>> for GrantTerms {

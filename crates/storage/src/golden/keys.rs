@@ -5,10 +5,10 @@ use std::sync::Arc;
 
 use state::{
     Alias, Applied, ChangeKey, Command, CreateAlias, CreateKey, DeleteAlias, DestroyedKey, Document, EncryptionKey,
-    EndedGrant, Grant, GrantConstraints, GrantId, GrantOperation, GrantTerms, KeyChange, KeyManager, KeyRefusal,
-    KeyRotation, KeyState, KeyVersion, MaterialRotation, NewGrant, Outcome, PurgeKeys, Record, RecordKey, RecordKind,
-    Refusal, ReplicaWrap, ReplicateSecretToRegions, Reseal, Resealed, Rewrap, RewrapDataKeys, RewrapJob, RotateKey,
-    RotationKind, SealedKey, SecretUid, SetKeyring, UpdateAlias, UpdateSecret, VersionWrap, VersionWraps,
+    EndedGrant, Grant, GrantConstraints, GrantId, GrantOperation, GrantTerms, KeyChange, KeyKind, KeyManager,
+    KeyRefusal, KeyRotation, KeyState, KeyVersion, MaterialRotation, NewGrant, Outcome, PurgeKeys, Record, RecordKey,
+    RecordKind, Refusal, ReplicaWrap, ReplicateSecretToRegions, Reseal, Resealed, Rewrap, RewrapDataKeys, RewrapJob,
+    RotateKey, RotationKind, SealedKey, SecretUid, SetKeyring, UpdateAlias, UpdateSecret, VersionWrap, VersionWraps,
     WrapForReplica,
 };
 use types::{AccessKeyId, AliasName, KeyId, Principal, UniqueId};
@@ -23,6 +23,7 @@ pub(super) fn key_commands() -> Vec<(&'static str, Command)> {
         key: key_id(),
         material: sealed_bytes("sealed material"),
         manager: KeyManager::Customer,
+        kind: KeyKind::Symmetric,
         alias: Some(alias_name()),
         description: "for databases".into(),
         policy: Some(policy()),
@@ -166,6 +167,7 @@ pub(super) fn key_records() -> Vec<(&'static str, EncryptionKey)> {
         account: account(),
         region: Some(region("us-west-2")),
         manager: KeyManager::Customer,
+        kind: KeyKind::Symmetric,
         state: KeyState::Enabled,
         created: at(0),
         description: "for databases".into(),

@@ -2,9 +2,13 @@
 
 use std::sync::Arc;
 
-use state::{Bootstrap, Command, Level, Quota, Record, RecordKey, RecordKind, RepairTime, SetLevel, SetQuota, Upgrade};
-use types::Timestamp;
+use state::{
+    Bootstrap, Command, CreateKey, EncryptionKey, KeyKind, Level, Quota, Record, RecordKey, RecordKind, RepairTime,
+    SetLevel, SetQuota, Upgrade,
+};
+use types::{HmacSpec, SigningSpec, Timestamp};
 
+use super::keys::{key_commands, key_records};
 use super::{Golden, commands, envelope_of};
 use crate::codec::{decode_envelope, decode_record, encode_envelope, encode_record};
 
@@ -44,5 +48,24 @@ fn level_4_commands_match_golden() {
         let envelope = envelope_of(command);
         golden.check(name, &encode_envelope(&envelope));
         assert_eq!(decode_envelope(golden.bytes(name)), Ok(envelope), "{name}");
+    }
+}
+
+#[test]
+fn key_kinds_match_golden() {
+    let golden = Golden::parse(include_str!("../../../../tests/golden/storage/key-kinds.txt"));
+    let command = key_commands().into_iter().find(|(name, _)| *name == "create-bare-key");
+    let Some((_, Command::CreateKey(create))) = command else { panic!("no CreateKey") };
+    let (_, key) = key_records().into_iter().find(|(name, _)| *name == "key-of-every-region").unwrap();
+    let signing = KeyKind::Signing { spec: SigningSpec::P256, public_key: b"public key"[..].into() };
+    for (name, kind) in [("signing-key", signing), ("hmac-key", KeyKind::Hmac(HmacSpec::Sha256))] {
+        let envelope = envelope_of(Command::CreateKey(CreateKey { kind: kind.clone(), ..create.clone() }));
+        golden.check(&format!("create-{name}"), &encode_envelope(&envelope));
+        assert_eq!(decode_envelope(golden.bytes(&format!("create-{name}"))), Ok(envelope), "{name}");
+
+        let record = Record::EncryptionKey(Arc::new(EncryptionKey { kind, ..key.clone() }));
+        golden.check(name, &encode_record(&record));
+        let place = RecordKey { kind: RecordKind::EncryptionKey, id: key.uid, part: 0 };
+        assert_eq!(decode_record(place, golden.bytes(name)), Ok(record), "{name}");
     }
 }

@@ -238,7 +238,7 @@ fn take_modifiers(constraints: &mut Constraints, given: Option<&[String]>) {
     }
 }
 
-/// Rejects asymmetric algorithms, because all keys are symmetric.
+/// Rejects asymmetric algorithms, because all encryption keys are symmetric.
 fn must_be_symmetric(algorithm: &str) -> Result<(), ApiError> {
     if algorithm == SYMMETRIC {
         return Ok(());

@@ -43,16 +43,16 @@ const OPERATIONS: &[(&str, Option<GrantOperation>)] = &[
     ("GenerateDataKeyWithoutPlaintext", Some(GrantOperation::GenerateDataKeyWithoutPlaintext)),
     ("ReEncryptFrom", Some(GrantOperation::ReEncryptFrom)),
     ("ReEncryptTo", Some(GrantOperation::ReEncryptTo)),
-    ("Sign", None),
-    ("Verify", None),
-    ("GetPublicKey", None),
+    ("Sign", Some(GrantOperation::Sign)),
+    ("Verify", Some(GrantOperation::Verify)),
+    ("GetPublicKey", Some(GrantOperation::GetPublicKey)),
     ("CreateGrant", Some(GrantOperation::CreateGrant)),
     ("RetireGrant", Some(GrantOperation::RetireGrant)),
     ("DescribeKey", Some(GrantOperation::DescribeKey)),
     ("GenerateDataKeyPair", Some(GrantOperation::GenerateDataKeyPair)),
     ("GenerateDataKeyPairWithoutPlaintext", Some(GrantOperation::GenerateDataKeyPairWithoutPlaintext)),
-    ("GenerateMac", None),
-    ("VerifyMac", None),
+    ("GenerateMac", Some(GrantOperation::GenerateMac)),
+    ("VerifyMac", Some(GrantOperation::VerifyMac)),
     ("DeriveSharedSecret", None),
     ("Encapsulate", None),
     ("Decapsulate", None),
@@ -143,10 +143,7 @@ pub(crate) fn create_grant(input: CreateGrantInput, namespace: &Namespace) -> Re
     must_be_principal(&grantee)?;
     retiring.as_deref().map_or(Ok(()), must_be_principal)?;
     let operations = operations.into_iter().collect::<Option<Vec<_>>>().ok_or_else(|| {
-        ApiError::new(
-            ErrorCode::Validation,
-            "The grant includes operations that symmetric encryption keys do not support.",
-        )
+        ApiError::new(ErrorCode::Validation, "Grants for key agreement and key encapsulation are not supported.")
     })?;
     let terms = GrantTerms {
         name: name.map(Into::into),

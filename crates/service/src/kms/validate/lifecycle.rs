@@ -1,12 +1,14 @@
 //! Parsing of KMS key lifecycle operations: creation, listing, enabling, rotation, tagging and deletion.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
-use types::{ApiError, ErrorCode, Namespace, Tag, limits};
+use key_service::SigningKey;
+use types::{ApiError, ErrorCode, KeyId, KeySpec, Namespace, SigningSpec, Tag, limits};
 
 use super::policies::{ParsedPolicy, parse_key_policy, take_policy};
 use super::{
-    AcceptedKeyIds, KeyRequest, Page, check_tags, take_grant_tokens, take_key_id, take_page, take_tags, unsupported,
+    AcceptedKeyIds, KeyRequest, Page, check_tags, take_enum, take_grant_tokens, take_key_id, take_page, take_tags,
+    unsupported,
 };
 use crate::kms::messages::{
     CancelKeyDeletionInput, CreateKeyInput, DescribeKeyInput, DisableKeyInput, DisableKeyRotationInput, EnableKeyInput,
@@ -18,43 +20,37 @@ use crate::pipeline::validate::{Constraints, Pattern};
 
 const TWO_SPECS: &str =
     "You cannot specify KeySpec and CustomerMasterKeySpec in the same request. CustomerMasterKeySpec is deprecated.";
-const SYMMETRIC_ONLY: &str = "Only KeySpec SYMMETRIC_DEFAULT is supported.";
+const NO_USAGE: &str = "You must specify a KeyUsage value for all KMS keys except for symmetric encryption keys.";
 const OWN_MATERIAL_ONLY: &str = "Only Origin AWS_KMS is supported.";
 const ONE_REGION_ONLY: &str = "Multi-Region keys are not supported.";
 const NO_STORES: &str = "Custom and external key stores are not supported.";
-const WITH_SYMMETRIC: &str = "is not compatible with KeySpec SYMMETRIC_DEFAULT";
 
-const KEY_SPECS: &[(&str, Spec)] = &[
-    ("RSA_2048", Spec::Other),
-    ("RSA_3072", Spec::Other),
-    ("RSA_4096", Spec::Other),
-    ("ECC_NIST_P256", Spec::Other),
-    ("ECC_NIST_P384", Spec::Other),
-    ("ECC_NIST_P521", Spec::Other),
-    ("ECC_SECG_P256K1", Spec::Other),
-    ("SYMMETRIC_DEFAULT", Spec::Symmetric),
-    ("HMAC_224", Spec::Other),
-    ("HMAC_256", Spec::Other),
-    ("HMAC_384", Spec::Other),
-    ("HMAC_512", Spec::Other),
-    ("SM2", Spec::Other),
-    ("ML_DSA_44", Spec::Other),
-    ("ML_DSA_65", Spec::Other),
-    ("ML_DSA_87", Spec::Other),
-    ("ECC_NIST_EDWARDS25519", Spec::Other),
-    ("ML_KEM_512", Spec::Other),
-    ("ML_KEM_768", Spec::Other),
-    ("ML_KEM_1024", Spec::Other),
+const KEY_SPECS: &[&str] = &[
+    "RSA_2048",
+    "RSA_3072",
+    "RSA_4096",
+    "ECC_NIST_P256",
+    "ECC_NIST_P384",
+    "ECC_NIST_P521",
+    "ECC_SECG_P256K1",
+    "SYMMETRIC_DEFAULT",
+    "HMAC_224",
+    "HMAC_256",
+    "HMAC_384",
+    "HMAC_512",
+    "SM2",
+    "ML_DSA_44",
+    "ML_DSA_65",
+    "ML_DSA_87",
+    "ECC_NIST_EDWARDS25519",
+    "ML_KEM_512",
+    "ML_KEM_768",
+    "ML_KEM_1024",
 ];
 /// How many leading entries of `KEY_SPECS` are also valid for the deprecated CustomerMasterKeySpec field.
 const MASTER_KEY_SPECS: usize = 13;
-const KEY_USAGES: &[(&str, bool)] = &[
-    ("SIGN_VERIFY", false),
-    ("ENCRYPT_DECRYPT", true),
-    ("GENERATE_VERIFY_MAC", false),
-    ("KEY_AGREEMENT", false),
-    ("ENCAPSULATE_DECAPSULATE", false),
-];
+const KEY_USAGES: &[&str] =
+    &["SIGN_VERIFY", "ENCRYPT_DECRYPT", "GENERATE_VERIFY_MAC", "KEY_AGREEMENT", "ENCAPSULATE_DECAPSULATE"];
 const ORIGINS: &[(&str, bool)] =
     &[("AWS_KMS", true), ("EXTERNAL", false), ("AWS_CLOUDHSM", false), ("EXTERNAL_KEY_STORE", false)];
 const RESOURCE_OWNERS: &[(&str, bool)] = &[("SELF", true), ("OTHER_ACCOUNTS_VIA_RAM", false)];
@@ -64,14 +60,11 @@ const XKS_KEY_ID: Pattern = Pattern {
     matches: |text| !text.is_empty() && text.bytes().all(|b| b.is_ascii_alphanumeric() || b"-_.".contains(&b)),
 };
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Spec {
-    Symmetric,
-    Other,
-}
-
 #[derive(Debug)]
 pub(crate) struct CreateKeyRequest {
+    pub(crate) spec: KeySpec,
+    /// The ID and key pair of a signing key, once generated. They are reused if the request is planned again.
+    pub(crate) generated: Arc<OnceLock<(KeyId, SigningKey)>>,
     /// May be empty.
     pub(crate) description: Arc<str>,
     /// `None` selects the default key policy.
@@ -140,11 +133,10 @@ pub(crate) fn create_key(input: CreateKeyInput) -> Result<CreateKeyRequest, ApiE
     let mut constraints = Constraints::default();
     let policy = input.policy.map(|policy| take_policy(&mut constraints, Some(policy)));
     let description = constraints.text("description", input.description, 0..=limits::KEY_DESCRIPTION_CHARS);
-    let usage = input.key_usage.as_deref();
-    let can_encrypt = constraints.one_of("keyUsage", usage, KEY_USAGES);
+    let usage = take_enum(&mut constraints, "keyUsage", input.key_usage.as_deref(), KEY_USAGES);
     let old_spec = input.customer_master_key_spec.as_deref();
-    let old_spec = constraints.one_of("customerMasterKeySpec", old_spec, &KEY_SPECS[..MASTER_KEY_SPECS]);
-    let spec = constraints.one_of("keySpec", input.key_spec.as_deref(), KEY_SPECS);
+    let old_spec = take_enum(&mut constraints, "customerMasterKeySpec", old_spec, &KEY_SPECS[..MASTER_KEY_SPECS]);
+    let spec = take_enum(&mut constraints, "keySpec", input.key_spec.as_deref(), KEY_SPECS);
     let origin = constraints.one_of("origin", input.origin.as_deref(), ORIGINS);
     let store = constraints.text("customKeyStoreId", input.custom_key_store_id, 1..=limits::CUSTOM_KEY_STORE_ID_CHARS);
     let tags = take_tags(&mut constraints, input.tags);
@@ -157,12 +149,7 @@ pub(crate) fn create_key(input: CreateKeyInput) -> Result<CreateKeyRequest, ApiE
     if spec.is_some() && old_spec.is_some() {
         return Err(ApiError::new(ErrorCode::Validation, TWO_SPECS));
     }
-    if spec.or(old_spec).is_some_and(|spec| spec != Spec::Symmetric) {
-        return Err(unsupported(SYMMETRIC_ONLY));
-    }
-    if let (Some(usage), Some(false)) = (usage, can_encrypt) {
-        return Err(ApiError::new(ErrorCode::Validation, format!("The KeyUsage {usage} {WITH_SYMMETRIC}")));
-    }
+    let spec = supported_spec(spec.or(old_spec), usage)?;
     if store.is_some() || xks.is_some() {
         return Err(unsupported(NO_STORES));
     }
@@ -174,11 +161,37 @@ pub(crate) fn create_key(input: CreateKeyInput) -> Result<CreateKeyRequest, ApiE
     }
     check_tags(&tags)?;
     Ok(CreateKeyRequest {
+        spec,
+        generated: Arc::default(),
         description: description.unwrap_or_default().into(),
         policy: policy.map(parse_key_policy).transpose()?,
         bypass_lockout_check: input.bypass_policy_lockout_safety_check.unwrap_or(false),
         tags,
     })
+}
+
+/// Checks that a key spec is supported, and that the usage fits it.
+fn supported_spec(spec: Option<&str>, usage: Option<&str>) -> Result<KeySpec, ApiError> {
+    let spec = match spec {
+        Some(name) => KeySpec::parse(name).ok_or_else(|| unsupported(format!("KeySpec {name} is not supported.")))?,
+        None => KeySpec::Symmetric,
+    };
+    let is_valid_in_aws = |usage: &str| match spec {
+        KeySpec::Signing(SigningSpec::P256 | SigningSpec::P384 | SigningSpec::P521) => usage == "KEY_AGREEMENT",
+        KeySpec::Signing(spec) => spec.is_rsa() && usage == "ENCRYPT_DECRYPT",
+        KeySpec::Symmetric | KeySpec::Hmac(_) => false,
+    };
+    match usage {
+        None if spec == KeySpec::Symmetric => Ok(spec),
+        None => Err(ApiError::new(ErrorCode::Validation, NO_USAGE)),
+        Some(usage) if usage == spec.usage().name() => Ok(spec),
+        Some(usage) if is_valid_in_aws(usage) => {
+            Err(unsupported(format!("KeyUsage {usage} is not supported for KeySpec {spec}. Only SIGN_VERIFY is.")))
+        }
+        Some(usage) => {
+            Err(ApiError::new(ErrorCode::Validation, format!("KeyUsage {usage} is not compatible with KeySpec {spec}")))
+        }
+    }
 }
 
 pub(crate) fn describe_key(input: DescribeKeyInput, namespace: &Namespace) -> Result<KeyRequest, ApiError> {

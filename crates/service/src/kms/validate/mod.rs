@@ -8,7 +8,9 @@ mod crypto;
 mod grants;
 mod lifecycle;
 mod policies;
+mod signing;
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, HashSet};
 use std::fmt;
 use std::sync::Arc;
@@ -42,6 +44,10 @@ pub(crate) use lifecycle::{
 pub(crate) use policies::{
     GetKeyPolicyRequest, ListKeyPoliciesRequest, PutKeyPolicyRequest, get_key_policy, list_key_policies, malformed,
     put_key_policy,
+};
+pub(crate) use signing::{
+    GenerateMacRequest, Message, SignRequest, VerifyMacRequest, VerifyRequest, generate_mac, get_public_key, sign,
+    verify, verify_mac,
 };
 
 const RESERVED_TAG_PREFIX: &str = "aws:";
@@ -157,6 +163,21 @@ fn take_key_id(constraints: &mut Constraints, path: &str, given: Option<String>)
     constraints.required(path, given, 1..=limits::KMS_KEY_ID_CHARS)
 }
 
+/// Checks that a field has one of the values in AWS's model, which may include unsupported ones.
+fn take_enum(
+    constraints: &mut Constraints,
+    path: &str,
+    given: Option<&str>,
+    names: &[&'static str],
+) -> Option<&'static str> {
+    let given = given?;
+    let found = names.iter().copied().find(|name| *name == given);
+    if found.is_none() {
+        constraints.violation(path, given, &format!("Member must satisfy enum value set: [{}]", names.join(", ")));
+    }
+    found
+}
+
 fn take_page(constraints: &mut Constraints, limit: Option<i64>, default: usize, marker: Option<String>) -> Page {
     let limit = constraints.number("limit", limit, limits::KEY_PAGE_ENTRIES);
     if let Some(marker) = &marker {
@@ -236,7 +257,7 @@ fn is_tag_character(c: char) -> bool {
     c.is_alphanumeric() || c.is_whitespace() && !c.is_control() || "+-=._:/@".contains(c)
 }
 
-fn unsupported(message: &'static str) -> ApiError {
+fn unsupported(message: impl Into<Cow<'static, str>>) -> ApiError {
     ApiError::new(ErrorCode::UnsupportedOperation, message)
 }
 

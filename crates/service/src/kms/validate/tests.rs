@@ -115,9 +115,15 @@ fn unsupported_key_types_are_rejected() {
     assert!(create(|_| {}).is_ok());
     assert!(create(|input| input.key_spec = text("SYMMETRIC_DEFAULT")).is_ok());
     assert!(create(|input| input.customer_master_key_spec = text("SYMMETRIC_DEFAULT")).is_ok());
-    let unsupported: [fn(&mut CreateKeyInput); 6] = [
-        |input| input.key_spec = text("RSA_2048"),
-        |input| input.customer_master_key_spec = text("HMAC_256"),
+    let by_old_name = create(|input| {
+        (input.customer_master_key_spec, input.key_usage) = (text("ECC_NIST_P256"), text("SIGN_VERIFY"));
+    });
+    assert_eq!(by_old_name.unwrap().spec.name(), "ECC_NIST_P256");
+    let unsupported: [fn(&mut CreateKeyInput); 8] = [
+        |input| input.key_spec = text("ML_DSA_44"),
+        |input| input.customer_master_key_spec = text("SM2"),
+        |input| (input.key_spec, input.key_usage) = (text("RSA_2048"), text("ENCRYPT_DECRYPT")),
+        |input| (input.key_spec, input.key_usage) = (text("ECC_NIST_P256"), text("KEY_AGREEMENT")),
         |input| input.origin = text("EXTERNAL"),
         |input| input.multi_region = Some(true),
         |input| input.custom_key_store_id = text("cks-1234567890abcdef0"),
@@ -126,8 +132,11 @@ fn unsupported_key_types_are_rejected() {
     for change in unsupported {
         assert_eq!(refusal(create(change)).0, ErrorCode::UnsupportedOperation);
     }
-    let invalid: [fn(&mut CreateKeyInput); 9] = [
+    let invalid: [fn(&mut CreateKeyInput); 12] = [
         |input| input.key_spec = text("AES"),
+        |input| input.key_spec = text("HMAC_256"),
+        |input| (input.key_spec, input.key_usage) = (text("HMAC_256"), text("SIGN_VERIFY")),
+        |input| (input.key_spec, input.key_usage) = (text("RSA_2048"), text("KEY_AGREEMENT")),
         |input| input.key_usage = text("SIGN"),
         |input| input.key_usage = text("SIGN_VERIFY"),
         |input| input.origin = text("MOON"),
@@ -301,7 +310,7 @@ fn grants_require_account_principals() {
         |input| input.operations = None,
         |input| input.operations = Some(Vec::new()),
         |input| input.operations = Some(vec!["Sing".to_owned()]),
-        |input| input.operations = Some(vec!["Sign".to_owned()]),
+        |input| input.operations = Some(vec!["DeriveSharedSecret".to_owned()]),
         |input| input.name = text("a b"),
     ];
     for change in invalid {

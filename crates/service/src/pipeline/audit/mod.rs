@@ -314,6 +314,8 @@ impl<'a> OpenRecord<'a> {
                 | Action::GenerateDataKey
                 | Action::GenerateRandom
                 | Action::GetRandomPassword
+                | Action::Sign
+                | Action::GenerateMac
         )
     }
 
@@ -617,7 +619,7 @@ fn is_read_only(name: &str) -> bool {
     ];
     // This runs several times per request. Comparing the first letter rules out most names without a function call.
     let begins_with = |read: &&str| name.as_bytes().first() == read.as_bytes().first() && name.starts_with(read);
-    name != "GetSessionToken" && READS.iter().any(begins_with)
+    name == "Sign" || (name != "GetSessionToken" && READS.iter().any(begins_with))
 }
 
 pub(crate) fn not_recordable(reason: &Unavailable) -> ApiError {

@@ -174,8 +174,8 @@ fn set_kms_keys<'v>(conditions: &mut Conditions<'_, 'v>, object: &'v KeyObject<'
 }
 
 fn set_kms_metadata_keys<'v>(conditions: &mut Conditions<'_, 'v>, key: &'v EncryptionKey, ctx: &'v RequestContext<'_>) {
-    conditions.set("kms:KeySpec", "SYMMETRIC_DEFAULT");
-    conditions.set("kms:KeyUsage", "ENCRYPT_DECRYPT");
+    conditions.set("kms:KeySpec", key.kind.spec().name());
+    conditions.set("kms:KeyUsage", key.kind.spec().usage().name());
     conditions.set("kms:KeyOrigin", "AWS_KMS");
     conditions.flag("kms:MultiRegion", false);
     conditions.tags("aws:ResourceTag/", &key.tags);

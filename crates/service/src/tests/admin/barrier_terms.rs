@@ -20,8 +20,8 @@ use crate::iam::messages::{
 use crate::iam::{
     CreateOpenIDConnectProvider, UpdateOpenIDConnectProviderSignIn, UpdateOpenIDConnectProviderTokenReview,
 };
-use crate::kms::CreateKey;
 use crate::kms::messages::CreateKeyInput;
+use crate::kms::{CreateKey, GenerateMac, Sign};
 use crate::pipeline::Pipeline;
 use crate::pipeline::consistency::RelaxedReads;
 use crate::pipeline::encryption::SecretValue;
@@ -29,6 +29,7 @@ use crate::pipeline::replicated::Replicated;
 use crate::pipeline::throttle::ServiceLimits;
 use crate::secrets::GetSecretValue;
 use crate::startup::new_pipeline;
+use crate::tests::kms::signing;
 use crate::tests::support::world::{
     ACCESS_KEY, ACCESS_KEY_SECRET, Cluster, START, World, account, bytes, caller, region, signed, text,
 };
@@ -251,6 +252,9 @@ async fn old_term_is_rotated_and_retired_without_data_loss() {
     let mut leader = Leader::new(TermBounds::default());
     leader.world.create("app", Some("value")).await.unwrap();
     leader.world.write::<CreateKey>(CreateKeyInput::default()).await.unwrap();
+    let (rsa, hmac) =
+        (signing::create(&leader.world, "RSA_2048").await, signing::create(&leader.world, "HMAC_512").await);
+    let (signature, mac) = (signing::sign(&leader.world, &rsa).await, signing::mac(&leader.world, &hmac).await);
     review_tokens(&leader.world).await;
     leader.world.pass_days(89);
     assert!(!leader.turn().await);
@@ -287,6 +291,11 @@ async fn old_term_is_rotated_and_retired_without_data_loss() {
     };
     let read = leader.pipeline.read::<GetSecretValue>(&by_key, input).await.unwrap().output;
     assert!(matches!(&read.value, SecretValue::String(value) if value.expose_secret() == b"value"));
+    // The leader's pipeline has cached neither key, and both algorithms are deterministic.
+    let signed = leader.pipeline.read::<Sign>(&by_key, signing::sign_input(&rsa)).await.unwrap().output;
+    assert_eq!(signed.signature.expose_secret(), signature.unwrap());
+    let generated = leader.pipeline.read::<GenerateMac>(&by_key, signing::mac_input(&hmac)).await.unwrap().output;
+    assert_eq!(generated.mac.expose_secret(), mac.unwrap());
     assert!(!leader.turn().await, "there is nothing more to do");
     assert_eq!(account(), leader.world.state().cluster().unwrap().account);
 }

@@ -7,6 +7,8 @@ mod policies;
 mod regions;
 mod rotation;
 mod secrets;
+pub(crate) mod signing;
+mod signing_lifecycle;
 mod states;
 
 use std::collections::BTreeMap;

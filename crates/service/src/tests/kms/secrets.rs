@@ -242,7 +242,7 @@ async fn unusable_key_is_evicted_from_cache() {
     let blob = encrypt(&world, &key, &[]).await.unwrap();
     let opened = || {
         let state = world.state();
-        let key = state.encryption_key(&key.parse().unwrap()).unwrap();
+        let key = state.symmetric_key(&key.parse().unwrap()).unwrap();
         std::sync::Arc::downgrade(&world.pipeline.vault().material(key, 1).unwrap())
     };
     let kept = opened();

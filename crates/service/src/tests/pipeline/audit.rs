@@ -14,13 +14,14 @@ use audit::{
 use types::{ApiError, ErrorCode, NodeId, Timestamp};
 
 use crate::cloudtrail::{LookupEvents, SearchEvents};
-use crate::kms::GenerateRandom;
 use crate::kms::messages::GenerateRandomInput;
+use crate::kms::{GenerateMac, GenerateRandom, GetPublicKey, Sign, Verify, VerifyMac};
 use crate::pipeline::authorize::Action;
 use crate::rotation::messages::RetryRotationInput;
 use crate::rotation::progress::RetryRotation;
 use crate::secrets::messages::{BatchGetSecretValueInput, GetRandomPasswordInput, RestoreSecretInput};
 use crate::secrets::{BatchGetSecretValue, GetRandomPassword, RestoreSecret};
+use crate::tests::kms::signing;
 use crate::tests::support::principals::{People, USER_KEY};
 use crate::tests::support::world::{
     ACCESS_KEY, ACCESS_KEY_SECRET, START, World, caller, operation, signed, text, token,
@@ -94,6 +95,42 @@ async fn failed_audit_blocks_reads_and_writes() {
     full.is_known.store(false, Ordering::Relaxed);
     is_told(world.put("db", &token("v3"), "three", &[]).await.unwrap_err(), ErrorCode::OutcomeUnknown);
     assert_eq!(world.cluster.lock().proposals, before + 1);
+}
+
+#[tokio::test]
+async fn failed_audit_withholds_signatures_and_macs() {
+    let mut world = World::new();
+    let (key, hmac) = (signing::create(&world, "ECC_NIST_P256").await, signing::create(&world, "HMAC_256").await);
+    for is_known in [true, false] {
+        world.pipeline.recording.trail = Arc::new(FullTrail { is_known: AtomicBool::new(is_known) });
+        for result in [signing::sign(&world, &key).await, signing::mac(&world, &hmac).await] {
+            assert_eq!(result.unwrap_err().code, ErrorCode::ServiceUnavailable);
+        }
+        world.read::<GetPublicKey>(signing::public_key_input(&key)).await.unwrap();
+    }
+}
+
+#[tokio::test]
+async fn signing_records_name_the_key_but_omit_message_and_signature() {
+    let world = World::new();
+    let (key, hmac) = (signing::create(&world, "ECC_NIST_P256").await, signing::create(&world, "HMAC_256").await);
+    let before = records(&world).len();
+    let signed = world.read::<Sign>(signing::sign_input(&key)).await.unwrap();
+    let verify = signing::verify_input(signing::sign_input(&key), signed.signature.expose_secret());
+    world.read::<Verify>(verify).await.unwrap();
+    let mac = world.read::<GenerateMac>(signing::mac_input(&hmac)).await.unwrap().mac;
+    world.read::<VerifyMac>(signing::verify_mac_input(signing::mac_input(&hmac), mac.expose_secret())).await.unwrap();
+
+    let (signing, mac) = (("signingAlgorithm", "ECDSA_SHA_256"), ("macAlgorithm", "HMAC_SHA_256"));
+    let expected =
+        [("Sign", &key, signing), ("Verify", &key, signing), ("GenerateMac", &hmac, mac), ("VerifyMac", &hmac, mac)];
+    let records = records(&world).split_off(before);
+    assert_eq!(records.len(), expected.len());
+    for (record, (operation, key, (field, algorithm))) in records.iter().zip(expected) {
+        assert_eq!((&record.action, &record.resources[0].arn), (&format!("kms:{operation}"), &key.arn));
+        assert_eq!(record.parameters, [("keyId".to_owned(), shown(&key.arn)), (field.to_owned(), shown(algorithm))]);
+        assert!(record.read_only && record.response.is_empty(), "{record:?}");
+    }
 }
 
 /// An audit trail that simulates a crash after the intent records are written but before the outcomes are.

@@ -1,6 +1,6 @@
 //! Key aliases: each refers to one key and is unique within its region.
 
-use state::{Command, CreateAlias, CreateKey, KeyChange, KeyRefusal, Refusal};
+use state::{Command, CreateAlias, CreateKey, KeyChange, KeyRefusal, Level, Refusal};
 use types::limits;
 
 use crate::support::kms::{alias, create_key_command, key, refused_by_key};
@@ -23,6 +23,21 @@ fn alias_refers_to_one_key() {
     assert_eq!(node.delete_alias("app"), Err(Refusal::Conflict));
     assert_eq!(node.update_alias("app", one), Err(Refusal::Conflict));
     node.create_alias("app", one).unwrap();
+}
+
+#[test]
+fn update_to_the_same_key_advances_only_the_date() {
+    for (level, advances) in [(3, false), (4, true)] {
+        let mut node = Node::at_level(Level(level));
+        let key = node.create_key(1);
+        node.create_alias("app", key).unwrap();
+        let before = node.state.alias(&namespace(), &alias("app")).unwrap().clone();
+        node.pass(HOUR_MS);
+        node.update_alias("app", key).unwrap();
+        let updated = if advances { node.now } else { before.updated };
+        let expected = state::Alias { updated, ..before.as_ref().clone() };
+        assert_eq!(**node.state.alias(&namespace(), &alias("app")).unwrap(), expected, "level {level}");
+    }
 }
 
 #[test]

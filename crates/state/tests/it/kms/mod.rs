@@ -3,5 +3,6 @@
 mod aliases;
 mod grants;
 mod keys_random;
+mod kinds;
 mod lifecycle;
 mod rewrap;

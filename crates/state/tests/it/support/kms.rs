@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use state::{
     ChangeKey, Command, CreateAlias, CreateKey, DeleteAlias, EncryptionKey, GrantConstraints, GrantId, GrantOperation,
-    GrantTerms, KeyChange, KeyManager, KeyRefusal, KeyVersion, NewGrant, Outcome, Refusal, RotateKey, RotationKind,
-    SealedValue, UpdateAlias,
+    GrantTerms, KeyChange, KeyKind, KeyManager, KeyRefusal, KeyVersion, NewGrant, Outcome, Refusal, RotateKey,
+    RotationKind, SealedValue, UpdateAlias,
 };
 use types::{AliasName, KeyId, ValueKind};
 
@@ -29,6 +29,7 @@ pub(crate) fn create_key_command(number: u8) -> CreateKey {
         key: key(number),
         material: bytes("material 1"),
         manager: KeyManager::Customer,
+        kind: KeyKind::Symmetric,
         alias: None,
         description: "".into(),
         policy: Some("{}".into()),

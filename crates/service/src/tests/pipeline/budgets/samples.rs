@@ -102,7 +102,7 @@ impl Writer for Capture<'_> {
             Value::Text(text) => text.into(),
             Value::Formatted(shown) => shown.to_string().into(),
             Value::Blob(bytes) => bytes.into(),
-            Value::SecretText(secret) => secret.expose_secret().into(),
+            Value::SecretText(secret) | Value::SecretBlob(secret) => secret.expose_secret().into(),
             _ => return,
         };
         self.outputs.insert(format!("{}.{name}", self.label), bytes);

@@ -28,6 +28,7 @@ use crate::secrets::messages::{
     BatchGetSecretValueInput, CreateSecretInput, DeleteResourcePolicyInput, DescribeSecretInput, GetSecretValueInput,
     ListSecretsInput, PutResourcePolicyInput, PutSecretValueInput, RotateSecretInput, TagInput,
 };
+use crate::tests::kms::signing;
 use crate::tests::secrets::key_permissions::built_in;
 use crate::tests::support::world::{World, caller, certificate, signed, text, token};
 use crate::{cloudwatch, iam, kms, secrets};
@@ -651,4 +652,33 @@ async fn closed_account_is_inaccessible_until_reopened() {
     let gone = DeleteUserPolicyInput { user_name: text("anna"), policy_name: text("own") };
     tenants.write::<iam::DeleteUserPolicy>(tenant, gone).await.unwrap();
     assert_eq!(code(tenants.get(&user, "shared").await), Some(ErrorCode::AccessDenied));
+}
+
+#[tokio::test]
+async fn signing_and_hmac_keys_are_usable_across_accounts_only_if_shared() {
+    let tenants = Tenants::new().await;
+    let (owner, outsider) = (&tenants.tenant, &tenants.world.caller);
+    let create = async |spec| tenants.write::<kms::CreateKey>(owner, signing::create_input(spec)).await.unwrap();
+    let (key, hmac) = (create("ECC_NIST_P384").await.key_metadata, create("HMAC_256").await.key_metadata);
+    let signature = tenants.read::<kms::Sign>(owner, signing::sign_input(&key)).await.unwrap().signature;
+    let mac = tenants.read::<kms::GenerateMac>(owner, signing::mac_input(&hmac)).await.unwrap().mac;
+    let allowed = async || {
+        let verify = signing::verify_input(signing::sign_input(&key), signature.expose_secret());
+        let verify_mac = signing::verify_mac_input(signing::mac_input(&hmac), mac.expose_secret());
+        [
+            tenants.read::<kms::Sign>(outsider, signing::sign_input(&key)).await.is_ok(),
+            tenants.read::<kms::Verify>(outsider, verify).await.is_ok(),
+            tenants.read::<kms::GetPublicKey>(outsider, signing::public_key_input(&key)).await.is_ok(),
+            tenants.read::<kms::GenerateMac>(outsider, signing::mac_input(&hmac)).await.is_ok(),
+            tenants.read::<kms::VerifyMac>(outsider, verify_mac).await.is_ok(),
+        ]
+    };
+    assert_eq!(allowed().await, [false; 5]);
+    for key in [&key, &hmac] {
+        tenants.share_key(owner, &key.arn, TENANT, "123456789012").await;
+    }
+    assert_eq!(allowed().await, [true; 5]);
+    let close = CloseAccountInput { account_id: text(TENANT), ..Default::default() };
+    tenants.world.write::<CloseAccount>(close).await.unwrap();
+    assert_eq!(allowed().await, [false; 5]);
 }
