@@ -1,4 +1,4 @@
-//! KMS keys, which encrypt secrets and application data.
+//! KMS keys, which encrypt secrets and application data, sign messages, or compute MACs.
 //!
 //! ```no_run
 //! # async fn run() -> Result<(), Box<dyn std::error::Error>> {
@@ -20,6 +20,7 @@
 mod listings;
 mod requests;
 mod responses;
+mod signing;
 
 use std::sync::Arc;
 
@@ -31,6 +32,7 @@ pub use responses::{
     Alias, CreatedGrant, DataKey, Decrypted, Encrypted, Grant, KeyEntry, KeyMetadata, KeyRotation, Page, ReEncrypted,
     RotationStatus, ScheduledDeletion, SealedDataKey,
 };
+pub use signing::{GenerateMac, GeneratedMac, PublicKey, Sign, Signed, Verified, Verify, VerifyMac};
 
 use crate::client::Client;
 use crate::error::Error;

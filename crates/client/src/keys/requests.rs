@@ -1,6 +1,7 @@
 //! Request builders for KMS operations.
 
 use proto::keys::v1 as pb;
+use types::KeySpec;
 
 use crate::value::SecretValue;
 
@@ -10,6 +11,15 @@ use crate::value::SecretValue;
 pub struct CreateKey(pub(super) pb::CreateKeyRequest);
 
 impl CreateKey {
+    /// Sets the key type, such as `ECC_NIST_P256`, `RSA_3072` or `HMAC_256`, and the usage that it implies. The default
+    /// is `SYMMETRIC_DEFAULT`, an encryption key.
+    pub fn key_spec(mut self, key_spec: impl Into<String>) -> Self {
+        let key_spec = key_spec.into();
+        self.0.key_usage = KeySpec::parse(&key_spec).map(|spec| spec.usage().name().to_owned());
+        self.0.key_spec = Some(key_spec);
+        self
+    }
+
     /// Sets the key's description.
     pub fn description(mut self, description: impl Into<String>) -> Self {
         self.0.description = Some(description.into());

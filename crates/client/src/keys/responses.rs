@@ -43,14 +43,18 @@ pub struct KeyMetadata {
     pub deletion_date: Option<SystemTime>,
     /// `CUSTOMER`, or `AWS` for a key that the cluster created automatically.
     pub key_manager: String,
-    /// The key type: `SYMMETRIC_DEFAULT`.
+    /// The key type, such as `SYMMETRIC_DEFAULT` or `ECC_NIST_P256`.
     pub key_spec: String,
-    /// The key usage: `ENCRYPT_DECRYPT`.
+    /// The key usage: `ENCRYPT_DECRYPT`, `SIGN_VERIFY` or `GENERATE_VERIFY_MAC`.
     pub key_usage: String,
     /// The origin of the key material: `AWS_KMS`.
     pub origin: String,
     /// The ID of the key material that is used for encryption.
     pub current_key_material_id: Option<String>,
+    /// The algorithms of a signing key. Empty for other keys.
+    pub signing_algorithms: Vec<String>,
+    /// The algorithms of an HMAC key. Empty for other keys.
+    pub mac_algorithms: Vec<String>,
 }
 
 impl KeyMetadata {
@@ -70,6 +74,8 @@ impl KeyMetadata {
             key_usage: key.key_usage,
             origin: key.origin,
             current_key_material_id: key.current_key_material_id,
+            signing_algorithms: key.signing_algorithms,
+            mac_algorithms: key.mac_algorithms,
         })
     }
 }

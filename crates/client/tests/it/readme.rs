@@ -3,6 +3,7 @@
 use std::error::Error;
 use std::time::Duration;
 
+use client::keys::{CreateKey, Sign, Verify};
 use client::sessions::AssumeRoleRequest;
 use client::testing::TestCluster;
 use client::{Client, CreateSecret, ErrorCode, ListSecrets, WatchEvent, WatchSecrets};
@@ -80,4 +81,14 @@ async fn first_call() -> Result<String, Box<dyn Error>> {
     let secret = client.get_secret_value("prod/db").await?;
     let password = secret.value.expose_str().ok_or("the value is binary")?;
     Ok(password.to_owned())
+}
+
+/// Only compiled, because `TestCluster` has no keys.
+#[expect(dead_code, reason = "it is an example of the page")]
+async fn sign_data(client: &Client) -> Result<(), Box<dyn Error>> {
+    let keys = client.keys();
+    let key = keys.create_key(CreateKey::default().key_spec("ECC_NIST_P256")).await?;
+    let signed = keys.sign(Sign::new(&key.key_id, "ECDSA_SHA_256", "release 1.2")).await?;
+    keys.verify(Verify::new(&key.key_id, "ECDSA_SHA_256", "release 1.2", signed.signature)).await?;
+    Ok(())
 }
