@@ -1,5 +1,6 @@
-//! Reads and validates the files that users pass to commands: policies, certificates, tokens and JWKS documents.
+//! Reads and validates the files that users pass to commands: policies, certificates, tokens, signatures and so on.
 
+mod blob;
 mod json;
 mod jwks;
 mod pem;
@@ -9,6 +10,7 @@ mod testing;
 mod token;
 pub(crate) mod value;
 
+pub(crate) use self::blob::{read_ciphertext, read_signature};
 pub(crate) use self::json::diagnose_json;
 pub(crate) use self::jwks::read_jwks;
 pub(crate) use self::pem::{read_certificates, read_key_pair, read_private_key};

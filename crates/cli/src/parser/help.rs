@@ -141,7 +141,16 @@ const EXAMPLES: &[(&str, &[&str])] = &[
     ("secret watch", &["conclave secret watch prod/db"]),
     ("secret cancel-rotate", &["conclave secret cancel-rotate prod/db"]),
     ("secret policy get", &["conclave secret policy get prod/db"]),
-    ("key create", &["conclave key create --description app"]),
+    (
+        "key create",
+        &[
+            "conclave key create --description app",
+            "conclave key create --key-spec ECC_NIST_P256 --alias alias/release",
+        ],
+    ),
+    ("key sign", &["conclave key sign alias/release --from-file app.tar > app.sig"]),
+    ("key verify", &["conclave key verify alias/release --from-file app.tar --signature-file app.sig"]),
+    ("key public-key", &["conclave key public-key alias/release > release.pem"]),
     ("key alias create", &["conclave key alias create alias/app 1234abcd-12ab-34cd-56ef-1234567890ab"]),
     ("key encrypt", &["printf %s hunter2 | conclave key encrypt alias/app --context app=billing"]),
     ("key list", &["conclave key list"]),

@@ -13,7 +13,7 @@ const GENERAL: [(&str, &[&str]); 5] = [
     ("get", &["show"]),
 ];
 /// Synonyms for individual commands, keyed by subcommand path. They take precedence over [`GENERAL`].
-const SPECIFIC: [(&str, &[&str]); 29] = [
+const SPECIFIC: [(&str, &[&str]); 30] = [
     ("secret", &["secrets", "secretsmanager"]),
     ("key", &["keys", "kms"]),
     ("alarm", &["alarms"]),
@@ -38,6 +38,7 @@ const SPECIFIC: [(&str, &[&str]); 29] = [
     ("key create", &["create-key"]),
     ("key describe", &["describe-key"]),
     ("key list", &["list-keys"]),
+    ("key public-key", &["get-public-key"]),
     ("key schedule-deletion", &["schedule-key-deletion"]),
     ("alarm put", &["create"]),
     ("audit lookup", &["search"]),

@@ -2,7 +2,9 @@
 
 use std::path::PathBuf;
 
+use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::{Args, Subcommand};
+use types::{AliasName, KeySpec, SigningAlgorithm};
 
 use crate::commands::secret::args::{FreshnessArgs, InlineValueArgs};
 use crate::commands::secret::policy::DocumentArgs;
@@ -10,23 +12,8 @@ use crate::connection::Connection;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum KeyCommand {
-    /// Create a key.
-    Create {
-        /// Key description.
-        #[arg(long, value_name = "TEXT")]
-        description: Option<String>,
-        /// Tag to set (repeatable).
-        #[arg(long = "tag", value_name = "KEY=VALUE")]
-        tags: Vec<String>,
-        /// Key policy file (JSON), or `-` for stdin [default: a policy that grants access to the account's root user].
-        #[arg(long, value_name = "FILE")]
-        policy_file: Option<PathBuf>,
-        /// Accept the policy even if it would prevent you from changing it later.
-        #[arg(long, requires = "policy_file")]
-        bypass_policy_lockout_safety_check: bool,
-        #[command(flatten)]
-        connection: Connection,
-    },
+    /// Create an encryption, signing or HMAC key.
+    Create(CreateArgs),
     /// Show a key's metadata.
     Describe {
         /// Key ID, ARN or alias.
@@ -57,7 +44,7 @@ pub(crate) enum KeyCommand {
     Enable(SingleKeyArgs),
     /// Disable a key.
     ///
-    /// Data encrypted under the key cannot be decrypted until the key is enabled again.
+    /// Until it is enabled again, the key cannot sign or verify, and data encrypted under it cannot be decrypted.
     Disable(SingleKeyArgs),
     /// Schedule a key for deletion.
     ///
@@ -84,7 +71,7 @@ pub(crate) enum KeyCommand {
         #[command(flatten)]
         connection: Connection,
     },
-    /// Rotate a key now.
+    /// Rotate an encryption key now.
     ///
     /// Data encrypted under earlier key material can still be decrypted.
     Rotate(SingleKeyArgs),
@@ -223,6 +210,90 @@ pub(crate) enum KeyCommand {
         #[command(flatten)]
         connection: Connection,
     },
+    /// Sign a file and print the signature as base64.
+    ///
+    /// The file is hashed locally and can have any size, except with Ed25519, which signs 1 to 4096 bytes.
+    Sign {
+        #[command(flatten)]
+        message: MessageArgs,
+        #[command(flatten)]
+        connection: Connection,
+    },
+    /// Verify a file's signature. Exits 1 if it does not match.
+    ///
+    /// A failed request can also exit 1. With --output json, only a mismatch has the error code
+    /// `KMSInvalidSignatureException`. A missing or malformed file exits 2.
+    Verify {
+        #[command(flatten)]
+        message: MessageArgs,
+        /// Read the base64 signature from a file, or `-` for stdin.
+        #[arg(long, value_name = "FILE")]
+        signature_file: PathBuf,
+        #[command(flatten)]
+        connection: Connection,
+    },
+    /// Print a signing key's public key as PEM.
+    PublicKey {
+        /// Key ID, ARN or alias.
+        key_id: String,
+        #[command(flatten)]
+        connection: Connection,
+    },
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct CreateArgs {
+    /// Key type, which determines whether the key encrypts, signs or computes MACs [default: SYMMETRIC_DEFAULT].
+    #[arg(long, value_name = "SPEC", value_parser = key_spec())]
+    pub(crate) key_spec: Option<KeySpec>,
+    /// Also create this alias, starting with `alias/`.
+    #[arg(long, value_name = "ALIAS", value_parser = new_alias)]
+    pub(crate) alias: Option<String>,
+    /// Key description.
+    #[arg(long, value_name = "TEXT")]
+    pub(crate) description: Option<String>,
+    /// Tag to set (repeatable).
+    #[arg(long = "tag", value_name = "KEY=VALUE")]
+    pub(crate) tags: Vec<String>,
+    /// Key policy file (JSON), or `-` for stdin [default: a policy that grants access to the account's root user].
+    #[arg(long, value_name = "FILE")]
+    pub(crate) policy_file: Option<PathBuf>,
+    /// Accept the policy even if it would prevent you from changing it later.
+    #[arg(long, requires = "policy_file")]
+    pub(crate) bypass_policy_lockout_safety_check: bool,
+    #[command(flatten)]
+    pub(crate) connection: Connection,
+}
+
+/// The message to sign or verify, and the key to use.
+#[derive(Debug, Args)]
+pub(crate) struct MessageArgs {
+    /// Key ID, ARN or alias.
+    pub(crate) key_id: String,
+    /// Read the message verbatim from a file, or `-` for stdin [default: stdin].
+    #[arg(long, value_name = "FILE")]
+    pub(crate) from_file: Option<PathBuf>,
+    /// Signing algorithm [default: the key's first algorithm, which requires kms:DescribeKey].
+    #[arg(long, alias = "signing-algorithm", value_name = "ALGORITHM", value_parser = signing_algorithm())]
+    pub(crate) algorithm: Option<SigningAlgorithm>,
+}
+
+fn key_spec() -> impl TypedValueParser<Value = KeySpec> {
+    PossibleValuesParser::new(KeySpec::ALL.iter().map(|spec| spec.name()))
+        .try_map(|name| KeySpec::parse(&name).ok_or("unknown key spec"))
+}
+
+fn signing_algorithm() -> impl TypedValueParser<Value = SigningAlgorithm> {
+    PossibleValuesParser::new(SigningAlgorithm::ALL.iter().map(|algorithm| algorithm.name()))
+        .try_map(|name| SigningAlgorithm::parse(&name).ok_or("unknown algorithm"))
+}
+
+fn new_alias(name: &str) -> Result<String, &'static str> {
+    match AliasName::parse(name) {
+        Ok(alias) if alias.is_reserved() => Err("`alias/aws/` is reserved"),
+        Ok(_) => Ok(name.to_owned()),
+        Err(_) => Err("expected `alias/` followed by 1 to 250 letters, digits or any of / _ -"),
+    }
 }
 
 /// Arguments of a command that takes only a key.

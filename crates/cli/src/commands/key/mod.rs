@@ -1,58 +1,68 @@
 //! `conclave key`: KMS key management and cryptographic operations.
 
 pub(crate) mod args;
+mod create;
 mod shredding;
+mod signing;
 
-use std::fs::File;
+use std::collections::HashMap;
 use std::io::{self, Write};
 
-use anyhow::Context;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
-use client::SecretValue;
 use client::keys::{
-    Alias, CreateGrant, CreateKey, Decrypt, Encrypt, GenerateDataKey, Grant, KeyEntry, KeyMetadata, KeyRotation, Keys,
-    ListGrants, Page, ReEncrypt,
+    Alias, CreateGrant, Decrypt, Encrypt, GenerateDataKey, Grant, KeyEntry, KeyMetadata, KeyRotation, Keys, ListGrants,
+    Page, ReEncrypt,
 };
-use files::read_text_from;
+use client::{ErrorCode, SecretValue};
+use futures_util::future::join_all;
 use serde_json::{Value, json};
 use types::report::Usage;
 
-use self::args::{AliasCommand, CiphertextArgs, GrantCommand, KeyCommand, KeyPolicyCommand, SingleKeyArgs};
+use self::args::{AliasCommand, GrantCommand, KeyCommand, KeyPolicyCommand, SingleKeyArgs};
 use super::secret::args::{FreshnessArgs, ValueArgs};
-use super::secret::policy::{self, DocumentArgs};
+use super::secret::policy;
 use super::{block_on, connect, connect_for};
 use crate::connection::Connection;
-use crate::input::value;
+use crate::error::with_hint;
+use crate::input::{read_ciphertext, value};
 use crate::output::format::date;
 use crate::output::value::print_value;
 use crate::output::{Output, Table, stdio};
 use crate::parser::values::parse_key_value;
 
-/// Maximum size of base64 ciphertext input. Leaves room for line breaks plus a small margin, so that an oversized
-/// ciphertext is reported by the server.
-const CIPHERTEXT_TEXT_BYTES: usize = 16 << 10;
+/// The number of keys that `key list` describes concurrently.
+const DESCRIBE_BATCH: usize = 16;
 
 /// Runs a key command. JSON output uses the field names of the AWS API, with RFC 3339 dates.
 pub(crate) fn run(command: KeyCommand, output: Output) -> anyhow::Result<()> {
+    let (code, hint) = wrong_kind_hint(&command);
+    execute(command, output).map_err(|error| match error.downcast_ref::<client::Error>() {
+        Some(cause) if cause.code() == Some(code) => with_hint(error, hint.to_owned()),
+        _ => error,
+    })
+}
+
+/// Returns the error that a command gets for the wrong kind of key, and advice on it.
+const fn wrong_kind_hint(command: &KeyCommand) -> (ErrorCode, &'static str) {
+    match command {
+        KeyCommand::Rotate(_)
+        | KeyCommand::EnableRotation { .. }
+        | KeyCommand::DisableRotation(_)
+        | KeyCommand::Rotations { .. } => (
+            ErrorCode::UnsupportedOperation,
+            "to replace a signing or HMAC key, create a new one and run `conclave key alias update`",
+        ),
+        KeyCommand::PublicKey { .. } => (ErrorCode::UnsupportedOperation, "only signing keys have a public key"),
+        _ => (ErrorCode::InvalidKeyUsage, "`conclave key describe` shows a key's usage and algorithms"),
+    }
+}
+
+fn execute(command: KeyCommand, output: Output) -> anyhow::Result<()> {
     block_on(Box::pin(async move {
         match command {
-            KeyCommand::Create { description, tags, policy_file, bypass_policy_lockout_safety_check, connection } => {
-                let mut request = CreateKey::default();
-                if let Some(description) = description {
-                    request = request.description(description);
-                }
-                for tag in &tags {
-                    let (key, value) = parse_key_value(tag)?;
-                    request = request.tag(key, value);
-                }
-                if let Some(path) = policy_file {
-                    request = request.policy(policy::read(&DocumentArgs { from_file: Some(path) })?);
-                }
-                if bypass_policy_lockout_safety_check {
-                    request = request.bypass_policy_lockout_safety_check();
-                }
-                let key = keys(&connection)?.create_key(request).await?;
+            KeyCommand::Create(args) => {
+                let key = create::create(args).await?;
                 output.print(&json!({ "KeyMetadata": metadata_json(&key) }), |out| writeln!(out, "{}", key.arn))
             }
             KeyCommand::Describe { key_id, freshness, connection } => {
@@ -139,7 +149,7 @@ pub(crate) fn run(command: KeyCommand, output: Output) -> anyhow::Result<()> {
                 output.print(&json, |out| writeln!(out, "{blob}"))
             }
             KeyCommand::Decrypt { key_id, ciphertext, context, connection } => {
-                let mut request = Decrypt::new(read_ciphertext(&ciphertext)?);
+                let mut request = Decrypt::new(read_ciphertext(ciphertext.from_file.as_deref())?);
                 for (key, value) in context_pairs(&context.context)? {
                     request = request.context(key, value);
                 }
@@ -167,7 +177,7 @@ pub(crate) fn run(command: KeyCommand, output: Output) -> anyhow::Result<()> {
                 destination_context,
                 connection,
             } => {
-                let mut request = ReEncrypt::new(read_ciphertext(&ciphertext)?, destination_key_id);
+                let mut request = ReEncrypt::new(read_ciphertext(ciphertext.from_file.as_deref())?, destination_key_id);
                 for (key, value) in context_pairs(&source_context)? {
                     request = request.source_context(key, value);
                 }
@@ -207,6 +217,13 @@ pub(crate) fn run(command: KeyCommand, output: Output) -> anyhow::Result<()> {
                     request = request.context(key, value);
                 }
                 data_key(&keys(&connection)?, request, without_plaintext || output != Output::Json, output).await
+            }
+            KeyCommand::Sign { message, connection } => signing::sign(&keys(&connection)?, message, output).await,
+            KeyCommand::Verify { message, signature_file, connection } => {
+                signing::verify(&keys(&connection)?, message, &signature_file, output).await
+            }
+            KeyCommand::PublicKey { key_id, connection } => {
+                signing::public_key(&keys(&connection)?, key_id, output).await
             }
         }
     }))
@@ -263,21 +280,37 @@ async fn collect_pages<T>(
 async fn list(keys: &Keys, output: Output) -> anyhow::Result<()> {
     let entries = collect_pages(async |marker| keys.list_keys(marker).await).await?;
     let json = entries.iter().map(|key| json!({ "KeyId": key.key_id, "KeyArn": key.key_arn })).collect::<Value>();
-    let mut aliases = Vec::new();
+    let (mut aliases, mut specs) = (Vec::new(), HashMap::new());
     if output.is_human_readable() {
         // The caller may be allowed to list keys but not aliases.
         aliases = collect_pages(async |marker| keys.list_aliases(None, marker).await).await.unwrap_or_default();
+        specs = key_specs(keys, &entries).await;
     }
     let aliases_of = |key_id: &str| {
         let of_key = aliases.iter().filter(|alias| alias.target_key_id.as_deref() == Some(key_id));
         of_key.map(|alias| alias.alias_name.as_str()).collect::<Vec<_>>().join(", ")
     };
-    let row = |key: &KeyEntry| [key.key_id.clone(), aliases_of(&key.key_id)];
+    let spec_of = |key_id: &str| specs.get(key_id).map_or("unknown", String::as_str).to_owned();
+    let row = |key: &KeyEntry| [key.key_id.clone(), spec_of(&key.key_id), aliases_of(&key.key_id)];
     output.print_table(
         &json!({ "Keys": json }),
-        || Table::new(["KEY", "ALIASES"]).with(entries.iter().map(row)),
+        || Table::new(["KEY", "SPEC", "ALIASES"]).with(entries.iter().map(row)),
         |out| entries.iter().try_for_each(|key| writeln!(out, "{}", key.key_id)),
     )
+}
+
+/// Returns the specs that the caller can look up, by key ID. Gives up when a whole batch fails, so that a caller without
+/// `kms:DescribeKey` does not fill the audit trail with denials.
+async fn key_specs(keys: &Keys, entries: &[KeyEntry]) -> HashMap<String, String> {
+    let mut specs = HashMap::new();
+    for batch in entries.chunks(DESCRIBE_BATCH) {
+        let described = join_all(batch.iter().map(|key| keys.describe_key(&key.key_id))).await;
+        if described.iter().all(Result::is_err) {
+            break;
+        }
+        specs.extend(described.into_iter().flatten().map(|key| (key.key_id, key.key_spec)));
+    }
+    specs
 }
 
 async fn data_key(keys: &Keys, request: GenerateDataKey, sealed: bool, output: Output) -> anyhow::Result<()> {
@@ -503,6 +536,13 @@ fn describe(out: &mut dyn Write, key: &KeyMetadata) -> io::Result<()> {
     if !key.description.is_empty() {
         writeln!(out, "description  {}", key.description)?;
     }
+    writeln!(out, "spec         {}", key.key_spec)?;
+    writeln!(out, "usage        {}", key.key_usage)?;
+    for algorithms in [&key.signing_algorithms, &key.mac_algorithms] {
+        if !algorithms.is_empty() {
+            writeln!(out, "algorithms   {}", algorithms.join(", "))?;
+        }
+    }
     writeln!(out, "state        {}", key.key_state)?;
     writeln!(out, "manager      {}", key.key_manager)?;
     writeln!(out, "created      {}", date(key.creation_date))?;
@@ -535,35 +575,13 @@ fn metadata_json(key: &KeyMetadata) -> Value {
     if let Some(material) = &key.current_key_material_id {
         json["CurrentKeyMaterialId"] = json!(material);
     }
-    json
-}
-
-/// Reads a base64 ciphertext from a file or stdin.
-fn read_ciphertext(args: &CiphertextArgs) -> anyhow::Result<Vec<u8>> {
-    let (text, source) = match &args.from_file {
-        Some(path) if path.as_os_str() != "-" => {
-            let file = File::open(path).with_context(|| format!("cannot open {}", path.display()))?;
-            (read_text_from(file, CIPHERTEXT_TEXT_BYTES), path.display().to_string())
+    for (field, algorithms) in [("SigningAlgorithms", &key.signing_algorithms), ("MacAlgorithms", &key.mac_algorithms)]
+    {
+        if !algorithms.is_empty() {
+            json[field] = json!(algorithms);
         }
-        Some(_) | None => (read_text_from(io::stdin().lock(), CIPHERTEXT_TEXT_BYTES), "stdin".to_owned()),
-    };
-    let ciphertext = text.and_then(|text| Ok(decode_ciphertext(&text).map_err(Usage)?));
-    ciphertext.with_context(|| format!("cannot read the base64 ciphertext from {source}"))
-}
-
-fn decode_ciphertext(text: &str) -> Result<Vec<u8>, String> {
-    let is_foreign = |c: char| !(c.is_ascii_alphanumeric() || c.is_whitespace() || "+/=".contains(c));
-    let dense: String = text.split_whitespace().collect();
-    if dense.is_empty() {
-        return Err("it is empty".to_owned());
     }
-    if dense.starts_with(['{', '"']) {
-        return Err("it is JSON. Pass only the CiphertextBlob, without quotation marks".to_owned());
-    }
-    if let Some(index) = text.lines().position(|line| line.contains(is_foreign)) {
-        return Err(format!("line {} is not base64", index + 1));
-    }
-    BASE64.decode(dense).map_err(|_| "it is not base64: its length or padding is wrong".to_owned())
+    json
 }
 
 #[cfg(test)]
@@ -599,25 +617,16 @@ mod tests {
             &["grant", "retire", "--grant-id", "g"],
             &["grant", "retire", "--grant-token", "t", "--grant-id", "g", "--key-id", "k"],
             &["create", "--bypass-policy-lockout-safety-check"],
+            &["create", "--key-spec", "SM2"],
+            &["create", "--alias", "release"],
+            &["create", "--alias", "alias/aws/release"],
+            &["sign", "k", "--algorithm", "HMAC_SHA_256"],
+            &["verify", "k", "--from-file", "app.tar"],
             &["tag", "k"],
         ] {
             assert!(parsed(arguments).is_none(), "{arguments:?}");
         }
         assert!(parsed(&["grant", "retire", "--grant-token", "t"]).is_some());
         assert!(parsed(&["grant", "retire", "--grant-id", "g", "--key-id", "k"]).is_some());
-    }
-
-    #[test]
-    fn ciphertext_input_is_bounded_base64() {
-        let dir = tempfile::tempdir().unwrap();
-        let path = dir.path().join("blob");
-        let read = |text: &str| {
-            std::fs::write(&path, text).unwrap();
-            read_ciphertext(&CiphertextArgs { from_file: Some(path.clone()) })
-        };
-        assert_eq!(read("Zm9v\nYmFy\r\n").unwrap(), b"foobar");
-        assert!(format!("{:#}", read("\r\n").unwrap_err()).ends_with("blob: it is empty"));
-        assert!(read("Zm9v!").unwrap_err().is::<Usage>());
-        assert!(read(&"A".repeat(20 << 10)).is_err());
     }
 }
