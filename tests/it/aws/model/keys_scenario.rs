@@ -9,8 +9,8 @@ use super::checks::Checks;
 const ALGORITHM: &str = "SYMMETRIC_DEFAULT";
 
 /// Runs the scenario. Afterwards, requests in the error table can use these placeholders: `@kept`, `@disabled` and
-/// `@pending` for keys in those states, `@arn` for the ARN of the first, and `@root` for a principal with all
-/// permissions.
+/// `@pending` for keys in those states, `@arn` for the ARN of the first, `@signing` and `@hmac` for keys of those
+/// kinds, and `@root` for a principal with all permissions.
 pub(super) async fn play(checks: &mut Checks<'_>) {
     let kept = create(checks).await;
     let (kept, arn) = (text(&kept, "KeyId"), text(&kept, "Arn"));
@@ -18,6 +18,7 @@ pub(super) async fn play(checks: &mut Checks<'_>) {
     let root = format!("arn:aws:iam::{account}:root");
     aliases(checks, &kept).await;
     encryption(checks, &kept).await;
+    let (signing, hmac) = (signing(checks).await, macs(checks).await);
     rotation(checks, &kept).await;
     policies(checks, &kept).await;
     grants(checks, &kept, &root).await;
@@ -25,7 +26,7 @@ pub(super) async fn play(checks: &mut Checks<'_>) {
     let (disabled, pending) = states(checks).await;
     listings(checks).await;
     checks.names.extend([("@kept", kept), ("@disabled", disabled), ("@pending", pending), ("@arn", arn)]);
-    checks.names.push(("@root", root));
+    checks.names.extend([("@root", root), ("@signing", signing), ("@hmac", hmac)]);
 }
 
 async fn create(checks: &mut Checks<'_>) -> Value {
@@ -77,6 +78,36 @@ async fn encryption(checks: &mut Checks<'_>, key: &str) {
         checks.call_ok(operation, json!({"KeyId": key, "NumberOfBytes": 3})).await;
     }
     checks.call_ok("GenerateRandom", json!({"NumberOfBytes": 3})).await;
+}
+
+/// Returns a P-256 key.
+async fn signing(checks: &mut Checks<'_>) -> String {
+    let created = checks.call_ok("CreateKey", json!({"KeySpec": "ECC_NIST_P256", "KeyUsage": "SIGN_VERIFY"})).await;
+    let key = text(&created["KeyMetadata"], "KeyId");
+    for operation in ["DescribeKey", "GetPublicKey"] {
+        checks.call_ok(operation, json!({"KeyId": key, "GrantTokens": ["any"]})).await;
+    }
+    let mut request = json!({
+        "KeyId": key, "Message": STANDARD.encode("a message"), "MessageType": "RAW",
+        "SigningAlgorithm": "ECDSA_SHA_256", "GrantTokens": ["any"], "DryRun": false,
+    });
+    request["Signature"] = checks.call_ok("Sign", request.clone()).await["Signature"].clone();
+    checks.call_ok("Verify", request).await;
+    key
+}
+
+/// Returns an `HMAC_224` key, which has the model's first MAC algorithm.
+async fn macs(checks: &mut Checks<'_>) -> String {
+    let created = checks.call_ok("CreateKey", json!({"KeySpec": "HMAC_224", "KeyUsage": "GENERATE_VERIFY_MAC"})).await;
+    let key = text(&created["KeyMetadata"], "KeyId");
+    checks.call_ok("DescribeKey", json!({ "KeyId": key })).await;
+    let mut request = json!({
+        "KeyId": key, "Message": STANDARD.encode("a message"), "MacAlgorithm": "HMAC_SHA_224",
+        "GrantTokens": ["any"], "DryRun": false,
+    });
+    request["Mac"] = checks.call_ok("GenerateMac", request.clone()).await["Mac"].clone();
+    checks.call_ok("VerifyMac", request).await;
+    key
 }
 
 async fn rotation(checks: &mut Checks<'_>, key: &str) {

@@ -7,7 +7,7 @@ pub(super) const KMS: Tables = Tables {
     service: "kms",
     sheet: "KMS conformance sheet",
     capital_messages: false,
-    silent: &["InvalidCiphertextException"],
+    silent: &["InvalidCiphertextException", "KMSInvalidMacException", "KMSInvalidSignatureException"],
     beyond: &[(
         "Decrypt",
         "UnsupportedOperationException",
@@ -83,7 +83,7 @@ const OPERATIONS: &[&str] = &[
 ];
 
 const NO_STORES: &str = "Custom key stores require AWS CloudHSM or AWS's external key store proxy protocol.";
-const SYMMETRIC_ONLY: &str = "Only symmetric encryption keys exist, so there is no signing or key agreement.";
+const SIGNING_ONLY: &str = "Key pairs only sign, and their private keys never leave the cluster.";
 const OWN_MATERIAL: &str = "The cluster generates all key material. It cannot be imported.";
 const ONE_REGION: &str = "Keys are single-region.";
 const NO_USAGE: &str = "Key usage is recorded in the audit trail and is not tracked per key.";
@@ -95,26 +95,21 @@ const ONE_POLICY: &str = "A key has exactly one policy, so there is no second pa
 const NOT_SERVED: &[(&str, &str)] = &[
     ("ConnectCustomKeyStore", NO_STORES),
     ("CreateCustomKeyStore", NO_STORES),
-    ("Decapsulate", SYMMETRIC_ONLY),
+    ("Decapsulate", SIGNING_ONLY),
     ("DeleteCustomKeyStore", NO_STORES),
     ("DeleteImportedKeyMaterial", OWN_MATERIAL),
-    ("DeriveSharedSecret", SYMMETRIC_ONLY),
+    ("DeriveSharedSecret", SIGNING_ONLY),
     ("DescribeCustomKeyStores", NO_STORES),
     ("DisconnectCustomKeyStore", NO_STORES),
-    ("Encapsulate", SYMMETRIC_ONLY),
-    ("GenerateDataKeyPair", SYMMETRIC_ONLY),
-    ("GenerateDataKeyPairWithoutPlaintext", SYMMETRIC_ONLY),
-    ("GenerateMac", SYMMETRIC_ONLY),
+    ("Encapsulate", SIGNING_ONLY),
+    ("GenerateDataKeyPair", SIGNING_ONLY),
+    ("GenerateDataKeyPairWithoutPlaintext", SIGNING_ONLY),
     ("GetKeyLastUsage", NO_USAGE),
     ("GetParametersForImport", OWN_MATERIAL),
-    ("GetPublicKey", SYMMETRIC_ONLY),
     ("ImportKeyMaterial", OWN_MATERIAL),
     ("ReplicateKey", ONE_REGION),
-    ("Sign", SYMMETRIC_ONLY),
     ("UpdateCustomKeyStore", NO_STORES),
     ("UpdatePrimaryRegion", ONE_REGION),
-    ("Verify", SYMMETRIC_ONLY),
-    ("VerifyMac", SYMMETRIC_ONLY),
 ];
 
 const IGNORED: &[(&str, &str)] = &[];
@@ -138,10 +133,9 @@ const NOT_SHOWN: &[(&str, &str)] = &[
     ("*.CustomKeyStoreId", NO_STORES),
     ("*.CloudHsmClusterId", NO_STORES),
     ("*.XksKeyConfiguration", NO_STORES),
-    ("*.SigningAlgorithms", SYMMETRIC_ONLY),
-    ("*.KeyAgreementAlgorithms", SYMMETRIC_ONLY),
-    ("*.EncapsulationAlgorithms", SYMMETRIC_ONLY),
-    ("*.MacAlgorithms", SYMMETRIC_ONLY),
+    ("*.KeyAgreementAlgorithms", SIGNING_ONLY),
+    ("*.EncapsulationAlgorithms", SIGNING_ONLY),
+    ("GetPublicKey.EncryptionAlgorithms", SIGNING_ONLY),
     ("*.MultiRegionConfiguration", ONE_REGION),
     ("*.PendingDeletionWindowInDays", ONE_REGION),
     ("CreateKey.KeyMetadata.DeletionDate", "A new key is never pending deletion."),
@@ -175,12 +169,14 @@ const NO_STATE: ErrorTest = Not("The operation is allowed in every key state.");
 const NO_DEPENDENCY: ErrorTest =
     Not("Reports a timeout in a service that AWS KMS depends on. Conclave has no such dependencies.");
 const OF_STORES: ErrorTest = Not(NO_STORES);
-const ONE_USAGE: ErrorTest = Not("Every key supports encryption and decryption.");
+const ONLY_ENCRYPTS: ErrorTest = Here(r#"{"KeyId": "@kept"}"#);
+const ONLY_SIGNS: ErrorTest = Here(r#"{"KeyId": "@signing"}"#);
 const NO_TOKENS: ErrorTest = Not("Grants take effect without a grant token, so tokens are ignored.");
 const SUPPORTED: ErrorTest = Not("The operation supports every type of key that can be created.");
 const NO_QUOTA: ErrorTest = Not("No quota applies to this operation.");
 const CANNOT_OPEN: ErrorTest = Not("Occurs only if a node cannot decrypt its key material because of data corruption.");
 const NO_GRANT: ErrorTest = Not("A nonexistent grant returns `NotFoundException`.");
+const ACCEPTS_ALIASES: ErrorTest = Not("Operations that also accept aliases return `NotFoundException` instead.");
 const MISSING_ALIAS: ErrorTest = Here(r#"{"AliasName": "alias/none", "TargetKeyId": "@kept"}"#);
 
 const ERRORS: &[(&str, &str, ErrorTest)] = &[
@@ -188,16 +184,12 @@ const ERRORS: &[(&str, &str, ErrorTest)] = &[
     ("*", "KMSInternalException", Test("kms_errors_use_kms_spelling_and_names")),
     ("*", "NotFoundException", Here(r#"{"KeyId": "00000000-0000-4000-8000-000000000000"}"#)),
     ("*", "InvalidArnException", Here(r#"{"KeyId": "arn:nothing"}"#)),
-    (
-        "DescribeKey",
-        "InvalidArnException",
-        Not("Operations that also accept aliases return `NotFoundException` instead."),
-    ),
+    ("DescribeKey", "InvalidArnException", ACCEPTS_ALIASES),
     ("*", "DisabledException", Here(r#"{"KeyId": "@disabled"}"#)),
     ("*", "KMSInvalidStateException", Here(r#"{"KeyId": "@pending"}"#)),
     ("*", "InvalidMarkerException", Here(r#"{"KeyId": "@kept", "Marker": "made-up"}"#)),
     ("*", "DryRunOperationException", Here(r#"{"KeyId": "@kept", "DryRun": true}"#)),
-    ("*", "InvalidKeyUsageException", ONE_USAGE),
+    ("*", "InvalidKeyUsageException", ONLY_SIGNS),
     ("*", "InvalidGrantTokenException", NO_TOKENS),
     ("*", "KeyUnavailableException", CANNOT_OPEN),
     ("*", "UnsupportedOperationException", SUPPORTED),
@@ -212,7 +204,7 @@ const ERRORS: &[(&str, &str, ErrorTest)] = &[
     ("CreateKey", "LimitExceededException", Test("tag_and_policy_limits_are_enforced")),
     ("CreateKey", "MalformedPolicyDocumentException", Here(r#"{"Policy": "{}"}"#)),
     ("CreateKey", "TagException", Here(r#"{"Tags": [{"TagKey": "aws:a", "TagValue": ""}]}"#)),
-    ("CreateKey", "UnsupportedOperationException", Here(r#"{"KeySpec": "RSA_2048"}"#)),
+    ("CreateKey", "UnsupportedOperationException", Here(r#"{"KeySpec": "SM2"}"#)),
     ("CreateAlias", "AlreadyExistsException", Here(r#"{"AliasName": "alias/model", "TargetKeyId": "@kept"}"#)),
     ("CreateAlias", "InvalidAliasNameException", Here(r#"{"AliasName": "alias/", "TargetKeyId": "@kept"}"#)),
     (
@@ -242,15 +234,21 @@ const ERRORS: &[(&str, &str, ErrorTest)] = &[
     ("PutKeyPolicy", "LimitExceededException", Test("tag_and_policy_limits_are_enforced")),
     ("GetKeyPolicy", "KMSInvalidStateException", NO_STATE),
     ("ListKeyPolicies", "KMSInvalidStateException", NO_STATE),
+    ("EnableKeyRotation", "UnsupportedOperationException", ONLY_SIGNS),
+    ("DisableKeyRotation", "UnsupportedOperationException", ONLY_SIGNS),
+    ("ListKeyRotations", "UnsupportedOperationException", ONLY_SIGNS),
+    ("RotateKeyOnDemand", "UnsupportedOperationException", ONLY_SIGNS),
     ("RotateKeyOnDemand", "LimitExceededException", Test("rotation_adds_material_and_keeps_old")),
     ("RotateKeyOnDemand", "ConflictException", Not(NOT_ROTATING)),
     ("Decrypt", "NotFoundException", Not("The ciphertext is validated first.")),
+    ("Decrypt", "InvalidKeyUsageException", Here(r#"{"KeyId": "@kept", "EncryptionAlgorithm": "RSAES_OAEP_SHA_256"}"#)),
     ("Decrypt", "InvalidCiphertextException", Here(r#"{"CiphertextBlob": "AAAA"}"#)),
     ("Decrypt", "IncorrectKeyException", Test("boto3_and_the_aws_cli_use_keys_unchanged")),
     ("Decrypt", "DisabledException", Test("boto3_and_the_aws_cli_use_keys_unchanged")),
     ("Decrypt", "KMSInvalidStateException", Test("boto3_and_the_aws_cli_use_keys_unchanged")),
     ("Decrypt", "DryRunOperationException", Test("boto3_and_the_aws_cli_use_keys_unchanged")),
     ("ReEncrypt", "NotFoundException", Not("The ciphertext is validated first.")),
+    ("ReEncrypt", "InvalidKeyUsageException", Test("each_kind_rejects_the_operations_of_the_others")),
     ("ReEncrypt", "InvalidCiphertextException", Here(r#"{"CiphertextBlob": "AAAA", "DestinationKeyId": "@kept"}"#)),
     ("ReEncrypt", "IncorrectKeyException", Test("boto3_and_the_aws_cli_use_keys_unchanged")),
     ("ReEncrypt", "DisabledException", Test("boto3_and_the_aws_cli_use_keys_unchanged")),
@@ -268,6 +266,23 @@ const ERRORS: &[(&str, &str, ErrorTest)] = &[
         Here(r#"{"KeyId": "@pending", "KeySpec": "AES_256"}"#),
     ),
     ("GenerateDataKeyWithoutPlaintext", "NotFoundException", Here(r#"{"KeyId": "alias/none", "KeySpec": "AES_256"}"#)),
+    ("GenerateDataKey", "InvalidKeyUsageException", Here(SIGNING_DATA_KEY)),
+    ("GenerateDataKeyWithoutPlaintext", "InvalidKeyUsageException", Here(SIGNING_DATA_KEY)),
+    ("Sign", "InvalidKeyUsageException", ONLY_ENCRYPTS),
+    ("Sign", "DryRunOperationException", Here(DRY_SIGNATURE)),
+    ("Verify", "InvalidKeyUsageException", ONLY_ENCRYPTS),
+    ("Verify", "KMSInvalidSignatureException", Here(r#"{"KeyId": "@signing", "SigningAlgorithm": "ECDSA_SHA_256"}"#)),
+    ("Verify", "DryRunOperationException", Test("dry_run_reports_what_the_request_would_do")),
+    ("GetPublicKey", "InvalidArnException", ACCEPTS_ALIASES),
+    (
+        "GetPublicKey",
+        "InvalidKeyUsageException",
+        Not("A key without a public key returns `UnsupportedOperationException`."),
+    ),
+    ("GetPublicKey", "UnsupportedOperationException", ONLY_ENCRYPTS),
+    ("GenerateMac", "DryRunOperationException", Here(r#"{"KeyId": "@hmac", "DryRun": true}"#)),
+    ("VerifyMac", "KMSInvalidMacException", Here(r#"{"KeyId": "@hmac"}"#)),
+    ("VerifyMac", "DryRunOperationException", Test("dry_run_reports_what_the_request_would_do")),
     ("GenerateRandom", "UnsupportedOperationException", Here(r#"{"NumberOfBytes": 1, "CustomKeyStoreId": "a"}"#)),
     ("CreateGrant", "NotFoundException", Here(GRANT_OF_MISSING)),
     ("CreateGrant", "DisabledException", Here(GRANT_OF_DISABLED)),
@@ -303,6 +318,8 @@ const ERRORS: &[(&str, &str, ErrorTest)] = &[
 ];
 
 const DRY_DATA_KEY: &str = r#"{"KeyId": "@kept", "KeySpec": "AES_256", "DryRun": true}"#;
+const SIGNING_DATA_KEY: &str = r#"{"KeyId": "@signing", "KeySpec": "AES_256"}"#;
+const DRY_SIGNATURE: &str = r#"{"KeyId": "@signing", "SigningAlgorithm": "ECDSA_SHA_256", "DryRun": true}"#;
 const GRANT_OF_MISSING: &str =
     r#"{"KeyId": "00000000-0000-4000-8000-000000000000", "GranteePrincipal": "@root", "Operations": ["Decrypt"]}"#;
 const GRANT_OF_DISABLED: &str = r#"{"KeyId": "@disabled", "GranteePrincipal": "@root", "Operations": ["Decrypt"]}"#;
