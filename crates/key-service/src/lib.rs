@@ -3,6 +3,7 @@
 //! ```text
 //! root key            from a RootKeyProvider: Keyfile, Pkcs11 (unattended), Passphrase, Shamir (attended)
 //!  └ barrier terms    Keyring on disk, Barrier in memory: encrypts log payloads, state records, chunks
+//!     ├ private keys  SigningKey and MacKey: customer keys that never encrypt
 //!     └ key material  KeyMaterial: one version of a customer key
 //!        └ data key   DataKey: one per secret version, bound to an EncryptionContext
 //!           └ value
@@ -17,8 +18,9 @@
 //! passed to internal functions as an argument, so that golden tests can supply fixed values.
 //!
 //! Key policies, key states and authorization belong to `state` and `service`, and ciphertext storage belongs to
-//! `storage`. This crate neither reads the environment nor logs. Keys are `LockedKey`s, held in locked memory. Provider
-//! calls are blocking: deriving a key from a passphrase takes seconds, and a PKCS#11 token can be slow.
+//! `storage`. This crate neither reads the environment nor logs. Keys are `LockedKey`s, held in locked memory. Signing
+//! and HMAC keys do not fit in one: they are on the heap, and are zeroized on drop. Provider calls are blocking:
+//! deriving a key from a passphrase takes seconds, and a PKCS#11 token can be slow.
 
 mod barrier;
 pub mod blob;
@@ -35,6 +37,7 @@ mod key_term_proof;
 mod keyfile;
 mod keyring;
 mod local_terms;
+mod mac_key;
 pub mod memory;
 mod passphrase;
 pub mod password;
@@ -43,8 +46,10 @@ pub mod pkcs11;
 mod poly1305_collision;
 mod provider;
 mod random;
+mod sealed_key;
 mod secret_chain;
 pub mod shamir;
+mod signing_key;
 #[cfg(feature = "testing")]
 mod testing;
 mod transfer;
@@ -64,6 +69,7 @@ pub use crate::keyring::{
     ChangeError, Keyring, KeyringError, KeyringFormatError, PendingRekey, ProviderReport, UnsealError, Unsealed,
     VerifyError,
 };
+pub use crate::mac_key::MacKey;
 pub use crate::memory::LockedKey;
 pub use crate::passphrase::{Candidates, MAX_CANDIDATES, Passphrase, PassphraseCost, passphrase_cost};
 pub use crate::pkcs11::{Pkcs11, Pkcs11Config};
@@ -71,6 +77,8 @@ pub use crate::provider::{
     Attended, ProviderError, ProviderFailure, ProviderKind, ProviderName, RootKey, RootKeyProvider, Unattended,
 };
 pub use crate::random::{bytes as random, plaintext as random_plaintext};
+pub use crate::sealed_key::KeyIdentity;
 pub use crate::secret_chain::{open_successor, seal_successor};
 pub use crate::shamir::{Shamir, Share, ShareError, ShareSet};
+pub use crate::signing_key::{SignedMessage, SigningError, SigningKey, verify_signature};
 pub use crate::transfer::{TransferKey, TransferRefused};
