@@ -15,7 +15,7 @@ const FLASH_MESSAGES: &[(&str, &str)] = &[
     // Lists of secrets and keys
     ("scheduled", "Deletion scheduled. You can cancel it during the waiting period."),
     ("restored", "Deletion cancelled."),
-    ("key-kept", "Deletion cancelled. The key is still disabled: enable it to make its secrets readable again."),
+    ("key-kept", "Deletion cancelled. The key is still disabled: enable it to use it again."),
     // A single secret
     ("version", "New version saved. It is now current."),
     ("rolled-back", "Rolled back."),

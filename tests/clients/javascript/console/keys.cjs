@@ -1,6 +1,8 @@
-// The KMS key pages: aliases, confirmation of changes that stop reads, and users with few permissions.
+// The KMS key pages: aliases, confirmation of changes that stop reads, signing keys, and users with few permissions.
 
-const { PASSWORD, allow, assert, createUsers, open, python, run, secrets, shots, signIn, signedIn, valueOf: read } = require("./kit.cjs");
+const { verify } = require("node:crypto");
+const { PASSWORD, allow, assert, createUsers, open, python, run, secretUrl, secrets, shots, signIn, signedIn, valueOf: read } = require("./kit.cjs");
+const { download } = require("./operations_kit.cjs");
 
 const KEYS = "/us-east-1/keys";
 
@@ -63,6 +65,37 @@ async function movedAlias(page, key, other) {
   assert.equal(python(`print(*(kms.get_key_rotation_status(KeyId=key)["KeyRotationEnabled"] for key in ["${key}", "${other}"]))`), "False True");
 }
 
+async function createKey(page, alias, spec) {
+  await page.goto(KEYS);
+  await page.textbox("Alias").fill(alias);
+  await page.combobox("Key spec").selectOption(spec);
+  await page.send("Create key");
+}
+
+async function signingAndHmacKeys(page) {
+  await createKey(page, "tokens", "HMAC_256");
+  await page.sees("HMAC_SHA_256");
+  assert.equal(await page.link("Download public key").count(), 0);
+
+  await createKey(page, "release", "ECC_NIST_P256");
+  await page.sees("ECDSA_SHA_256");
+  await shots(page, "signing-key");
+  assert.deepEqual(await actions(page), ["Disable", "Save policy", "Schedule deletion"]);
+  assert.doesNotMatch(await page.locator("main").innerText(), /rotation|encrypt/i);
+  const { name, text } = await download(page, "Download public key");
+  const signature = python(`print(kms.sign(KeyId="alias/release", Message=b"app", SigningAlgorithm="ECDSA_SHA_256")["Signature"].hex())`);
+  assert.match(name, /^[0-9a-f-]{36}\.pem$/);
+  assert(verify("sha256", Buffer.from("app"), text, Buffer.from(signature, "hex")));
+  await page.send("Disable");
+  await page.sees("Requests to sign or verify with this key fail immediately");
+
+  for (const url of ["/us-east-1/store", secretUrl("prod/unrelated", "more")]) {
+    await page.goto(url);
+    const offered = await page.locator("select[name=kms] option").evaluateAll((options) => options.map((option) => option.value));
+    assert.deepEqual(offered.filter((value) => value.startsWith("alias/")), ["alias/moving", "alias/payments"]);
+  }
+}
+
 async function as(user) {
   const page = await open();
   await page.goto(KEYS);
@@ -110,5 +143,6 @@ run(async () => {
   const page = await signedIn();
   await disableAndDelete(page);
   await movedAlias(page, key, other);
+  await signingAndHmacKeys(page);
   await leastPrivilege(key, other);
 });

@@ -2,7 +2,6 @@
 
 use std::ops::RangeInclusive;
 
-use api::keys::ListAliasesInput;
 use api::secrets::{
     DeleteSecretInput, RemoveRegionsFromReplicationInput, ReplicaRegionInput, ReplicateSecretToRegionsInput,
     StopReplicationToReplicaInput, TagInput, TagResourceInput, UntagResourceInput, UpdateSecretInput,
@@ -14,7 +13,8 @@ use types::ApiError;
 
 use super::tabs::Head;
 use crate::confirmation::{AffectedSecret, Confirmation};
-use crate::request::{Visit, call, call_optional, form_error, input, new_token, unknown_action};
+use crate::pages::secrets::key_picker::encryption_aliases;
+use crate::request::{Visit, call, form_error, input, new_token, unknown_action};
 use crate::response_tree::Doc;
 
 const DEFAULT_KEY: &str = "aws/secretsmanager";
@@ -40,8 +40,7 @@ impl Page<'_> {
 
     /// Returns the keys to choose from, without the current one.
     fn other_keys(&self) -> Vec<&str> {
-        let aliases = self.aliases["Aliases"].list().iter().map(|alias| alias["AliasName"].text());
-        let keys = std::iter::once(DEFAULT_KEY).chain(aliases.filter(|alias| !alias.starts_with("alias/aws/")));
+        let keys = std::iter::once(DEFAULT_KEY).chain(self.aliases.list().iter().map(Doc::text));
         keys.filter(|key| *key != self.current_key()).collect()
     }
 }
@@ -52,10 +51,7 @@ fn key_name(id: &str) -> &str {
 
 pub(super) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
     let head = Head::load(visit, "more").await?;
-    let aliases = match head.denial("UpdateSecret").is_empty() && visit.can(Action::ListAliases) {
-        true => call_optional!(visit, ListAliasesInput { limit: 100 })?,
-        false => Doc::Absent,
-    };
+    let aliases = if head.denial("UpdateSecret").is_empty() { encryption_aliases(visit).await? } else { Doc::Absent };
     visit.show(&Page { visit, head, aliases })
 }
 

@@ -6,13 +6,15 @@
 use api::console::SearchSecretsInput;
 use api::keys::{
     CancelKeyDeletionInput, DescribeKeyInput, DisableKeyInput, DisableKeyRotationInput, EnableKeyInput,
-    EnableKeyRotationInput, GetKeyPolicyInput, GetKeyRotationStatusInput, ListAliasesInput, ListGrantsInput,
-    PutKeyPolicyInput, RotateKeyOnDemandInput, ScheduleKeyDeletionInput,
+    EnableKeyRotationInput, GetKeyPolicyInput, GetKeyRotationStatusInput, GetPublicKeyInput, ListAliasesInput,
+    ListGrantsInput, PutKeyPolicyInput, RotateKeyOnDemandInput, ScheduleKeyDeletionInput,
 };
 use askama::Template;
-use axum::response::Response;
+use axum::response::{IntoResponse, Response};
+use http::header::{CONTENT_DISPOSITION, CONTENT_TYPE};
+use pem::{EncodeConfig, LineEnding, Pem};
 use service::Action;
-use types::{ApiError, KeyId};
+use types::{ApiError, ErrorCode, KeyId, KeyUsage};
 
 use super::list::count_secrets;
 use crate::confirmation::{AffectedSecret, Confirmation};
@@ -21,8 +23,9 @@ use crate::request::{Visit, call, call_optional, form_error, input, redirect_to,
 use crate::response_tree::{Doc, last_segment};
 
 /// A user who has any of these actions on a key has a use for its page.
-const PAGE_ACTIONS: [Action; 11] = [
+const PAGE_ACTIONS: [Action; 12] = [
     Action::DescribeKey,
+    Action::GetPublicKey,
     Action::GetKeyPolicy,
     Action::GetKeyRotationStatus,
     Action::ListGrants,
@@ -70,6 +73,27 @@ impl Key {
         // Only an ARN can name a key in another account.
         let reference = metadata[if name.starts_with("arn:") { "Arn" } else { "KeyId" }].to_string();
         Ok(Self { reference, metadata })
+    }
+
+    fn may_encrypt(&self) -> bool {
+        may_have_usage(&self.metadata, KeyUsage::EncryptDecrypt)
+    }
+}
+
+/// Returns false if a key's metadata is available and shows another usage.
+fn may_have_usage(metadata: &Doc, usage: KeyUsage) -> bool {
+    !metadata.is_present() || metadata["KeyUsage"].text() == usage.name()
+}
+
+/// Returns false if the user can see that a key is a signing or HMAC key.
+pub(super) async fn may_encrypt(visit: &Visit<'_>, key: &str) -> Result<bool, ApiError> {
+    if !visit.can_on_key(Action::DescribeKey, key) {
+        return Ok(true);
+    }
+    match call!(visit, DescribeKeyInput { key_id: key }) {
+        Ok(found) => Ok(may_have_usage(&found["KeyMetadata"], KeyUsage::EncryptDecrypt)),
+        Err(error) if matches!(error.code, ErrorCode::AccessDenied | ErrorCode::NotFound) => Ok(true),
+        Err(error) => Err(error),
     }
 }
 
@@ -162,22 +186,37 @@ impl Page<'_> {
         self.key.metadata["KeyState"].text()
     }
 
+    /// Returns the algorithms of a signing or HMAC key.
+    fn algorithms(&self) -> &Doc {
+        let signing = &self.key.metadata["SigningAlgorithms"];
+        if signing.is_present() { signing } else { &self.key.metadata["MacAlgorithms"] }
+    }
+
+    /// Returns the URL of the public key, if the user can download it now.
+    fn public_key_url(&self) -> Option<String> {
+        let url = || format!("/{}/public-key?{}", self.visit.region, query([("name", self.key.reference.as_str())]));
+        self.offers(Action::GetPublicKey).then(url)
+    }
+
     fn secret_count(&self) -> String {
         count_secrets(self.secrets["TotalCount"].integer())
     }
 
-    /// Returns whether to offer `action`: the user may perform it, and the key's state, if known, admits it.
+    /// Returns whether to offer `action`: the user may perform it, and the key's state and usage, if known, admit it.
     fn offers(&self, action: Action) -> bool {
         let is_in = |states: &[&str]| self.state().is_empty() || states.contains(&self.state());
         let rotates =
             |is_on: bool| !self.rotation.is_present() || self.rotation["KeyRotationEnabled"].is_present() == is_on;
+        let may_rotate = is_in(&["Enabled"]) && self.key.may_encrypt();
         let is_possible = match action {
             Action::EnableKey => is_in(&["Disabled"]),
+            Action::DisableKey => is_in(&["Enabled"]),
             Action::CancelKeyDeletion => is_in(&["PendingDeletion"]),
             Action::ScheduleKeyDeletion => self.state() != "PendingDeletion",
-            Action::EnableKeyRotation => is_in(&["Enabled"]) && rotates(false),
-            Action::DisableKeyRotation => is_in(&["Enabled"]) && rotates(true),
-            Action::DisableKey | Action::RotateKeyOnDemand => is_in(&["Enabled"]),
+            Action::EnableKeyRotation => may_rotate && rotates(false),
+            Action::DisableKeyRotation => may_rotate && rotates(true),
+            Action::RotateKeyOnDemand => may_rotate,
+            Action::GetPublicKey => is_in(&["Enabled"]) && may_have_usage(&self.key.metadata, KeyUsage::SignVerify),
             _ => true,
         };
         is_possible
@@ -212,18 +251,29 @@ pub(super) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
     let reference = key.reference.as_str();
     let can = |action| visit.can_on_key(action, reference);
     let title = title(visit, reference).await?;
-    let rotation = section!(
-        can(Action::GetKeyRotationStatus),
-        "kms:GetKeyRotationStatus",
-        visit,
-        GetKeyRotationStatusInput { key_id: reference }
-    );
+    let (mut rotation, mut secrets) = (Doc::Absent, Doc::Absent);
+    if key.may_encrypt() {
+        rotation = section!(
+            can(Action::GetKeyRotationStatus),
+            "kms:GetKeyRotationStatus",
+            visit,
+            GetKeyRotationStatusInput { key_id: reference }
+        );
+        secrets = dependent_secrets(visit, reference, 1).await?;
+    }
     let policy =
         section!(can(Action::GetKeyPolicy), "kms:GetKeyPolicy", visit, GetKeyPolicyInput { key_id: reference });
     let grants =
         section!(can(Action::ListGrants), "kms:ListGrants", visit, ListGrantsInput { key_id: reference, limit: 100 });
-    let secrets = dependent_secrets(visit, reference, 1).await?;
     visit.show(&Page { visit, key, title, rotation, policy, grants, secrets })
+}
+
+pub(super) async fn download_public_key(visit: &Visit<'_>) -> Result<Response, ApiError> {
+    let key = call!(visit, GetPublicKeyInput { key_id: key_name(visit) })?;
+    let der = key["PublicKey"].bytes().ok_or(ErrorCode::InternalService)?;
+    let pem = pem::encode_config(&Pem::new("PUBLIC KEY", der), EncodeConfig::new().set_line_ending(LineEnding::LF));
+    let disposition = format!("attachment; filename={}.pem", key["KeyId"].last_part());
+    Ok(([(CONTENT_TYPE, "application/x-pem-file"), (CONTENT_DISPOSITION, disposition.as_str())], pem).into_response())
 }
 
 pub(super) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
@@ -240,7 +290,7 @@ pub(super) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
         "rotate" => call!(visit, RotateKeyOnDemandInput { key_id: key }),
         "policy" => {
             if let Some(confirmation) = Box::pin(review_policy(visit, key)).await? {
-                return list_secrets(visit, key, confirmation).await?.show(visit);
+                return confirmation.show(visit);
             }
             let policy = visit.form.lines("policy");
             visit.save_policy(input!(PutKeyPolicyInput { key_id: key, policy: policy.as_str() })).await
@@ -262,8 +312,15 @@ pub(super) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
 
 async fn review_policy(visit: &Visit<'_>, key: &str) -> Result<Option<Confirmation>, ApiError> {
     let stored = async { Ok(call!(visit, GetKeyPolicyInput { key_id: key })?["Policy"].clone()) };
-    let effect = "Principals can lose access to this key immediately, and with it to every secret that it encrypts.";
-    visit.review_draft(stored, Confirmation::new("Save the key policy?", effect, "Save policy")).await
+    let encrypts = may_encrypt(visit, key).await?;
+    let effect = match encrypts {
+        true => "Principals can lose access to this key immediately, and with it to every secret that it encrypts.",
+        false => "Principals can lose access to this key immediately.",
+    };
+    match visit.review_draft(stored, Confirmation::new("Save the key policy?", effect, "Save policy")).await? {
+        Some(confirmation) if encrypts => list_secrets(visit, key, confirmation).await.map(Some),
+        confirmation => Ok(confirmation),
+    }
 }
 
 fn waiting_period(visit: &Visit<'_>) -> Result<i64, ApiError> {
@@ -273,6 +330,10 @@ fn waiting_period(visit: &Visit<'_>) -> Result<i64, ApiError> {
 
 async fn confirm_disabling(visit: &Visit<'_>, key: &str) -> Result<Response, ApiError> {
     let title = format!("Disable {}?", title(visit, key).await?);
+    if !may_encrypt(visit, key).await? {
+        let effect = "Requests to sign or verify with this key fail immediately, until you enable it.";
+        return Confirmation::new(title, effect, "Disable key").show(visit);
+    }
     let effect = "Reads of every secret that this key encrypts fail immediately.";
     let confirmation = Confirmation::new(title, effect, "Disable key")
         .note("New versions and rotations fail too. Everything works again when you enable the key.");
@@ -282,13 +343,18 @@ async fn confirm_disabling(visit: &Visit<'_>, key: &str) -> Result<Response, Api
 async fn confirm_deletion(visit: &Visit<'_>, key: &str) -> Result<Response, ApiError> {
     let days = waiting_period(visit)?;
     let title = format!("Schedule the deletion of {}?", title(visit, key).await?);
-    let effect = format!("Reads of every secret that this key encrypts fail immediately, not after {days} days.");
+    let encrypts = may_encrypt(visit, key).await?;
+    let (failing, loss) = match encrypts {
+        true => ("Reads of every secret that this key encrypts", "the data that it encrypts is lost permanently"),
+        false => ("Requests to sign or verify with this key", "the cluster can never again verify what it signed"),
+    };
+    let effect = format!("{failing} fail immediately, not after {days} days.");
     let confirmation = Confirmation::new(title, effect, "Schedule deletion")
-        .note(format!("After {days} days the key is destroyed, and the data that it encrypts is lost permanently."))
+        .note(format!("After {days} days the key is destroyed, and {loss}."))
         .note("Until then you can cancel the deletion. The key then stays disabled until you enable it.")
         .keep(visit, &["days"])
         .require_typing("delete");
-    list_secrets(visit, key, confirmation).await?.show(visit)
+    if encrypts { list_secrets(visit, key, confirmation).await?.show(visit) } else { confirmation.show(visit) }
 }
 
 /// Adds the secrets that use `key` to a confirmation. A failed search must not look like an unused key.

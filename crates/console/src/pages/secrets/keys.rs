@@ -4,7 +4,7 @@ use api::keys::{CreateAliasInput, CreateKeyInput, DescribeKeyInput, ListAliasesI
 use askama::Template;
 use axum::response::Response;
 use service::Action;
-use types::{AliasName, ApiError, ErrorCode};
+use types::{AliasName, ApiError, ErrorCode, KeySpec, KeyUsage};
 
 use super::key::{alias_names, can_open, find_alias};
 use crate::request::{Visit, call, call_optional, form_error, partial_failure, redirect_to, unknown_action};
@@ -21,6 +21,22 @@ struct Page<'a> {
     rows: Vec<Row>,
     /// The reason why aliases are not shown.
     alias_error: Option<String>,
+}
+
+impl Page<'_> {
+    /// Returns the key specs to offer, grouped under the name of their usage.
+    fn spec_groups() -> [(&'static str, Vec<&'static str>); 3] {
+        let specs = |usage| KeySpec::ALL.iter().filter(|spec| spec.usage() == usage).map(|spec| spec.name()).collect();
+        [
+            ("Encrypt and decrypt", specs(KeyUsage::EncryptDecrypt)),
+            ("Sign and verify", specs(KeyUsage::SignVerify)),
+            ("Generate and verify MACs", specs(KeyUsage::GenerateVerifyMac)),
+        ]
+    }
+
+    fn is_chosen(&self, spec: &str) -> bool {
+        self.visit.form.get("spec") == spec
+    }
 }
 
 struct Row {
@@ -73,7 +89,11 @@ pub(super) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
         return Err(unknown_action());
     }
     let alias = alias(visit.form.get("alias").trim())?;
-    let id = create(visit, &alias, visit.form.non_empty("description")).await?;
+    let spec = match visit.form.get("spec") {
+        "" => KeySpec::Symmetric,
+        name => KeySpec::parse(name).ok_or_else(|| form_error("Choose a key spec from the list."))?,
+    };
+    let id = create(visit, &alias, spec, visit.form.non_empty("description")).await?;
     let page = if visit.can(Action::DescribeKey) { format!("key?name={id}") } else { "keys".to_owned() };
     Ok(redirect_to(&format!("/{}/{page}", visit.region), "created"))
 }
@@ -90,7 +110,12 @@ pub(crate) fn alias(typed: &str) -> Result<String, ApiError> {
 }
 
 /// Creates a key and its alias, and returns the key ID. The alias must not already exist.
-pub(crate) async fn create(visit: &Visit<'_>, alias: &str, description: Option<String>) -> Result<String, ApiError> {
+pub(crate) async fn create(
+    visit: &Visit<'_>,
+    alias: &str,
+    spec: KeySpec,
+    description: Option<String>,
+) -> Result<String, ApiError> {
     // A key cannot be deleted for seven days, so avoid creating one whose alias is bound to fail.
     if visit.can(Action::CreateKey) && !visit.can(Action::CreateAlias) {
         let message = "Naming a key requires the kms:CreateAlias permission. No key was created.";
@@ -99,7 +124,11 @@ pub(crate) async fn create(visit: &Visit<'_>, alias: &str, description: Option<S
     if is_known_alias(visit, alias).await? {
         return Err(form_error("A key with this alias already exists."));
     }
-    let id = call!(visit, CreateKeyInput { description: description })?["KeyMetadata"]["KeyId"].to_string();
+    let created = call!(
+        visit,
+        CreateKeyInput { description: description, key_spec: spec.name(), key_usage: spec.usage().name() }
+    )?;
+    let id = created["KeyMetadata"]["KeyId"].to_string();
     let named = call!(visit, CreateAliasInput { alias_name: alias, target_key_id: id.as_str() });
     named.map_err(|error| partial_failure(&format!("Key {id} was created, but creating its alias failed"), &error))?;
     Ok(id)

@@ -3,6 +3,7 @@
 mod bulk;
 mod filters;
 mod key;
+pub(super) mod key_picker;
 pub(super) mod keys;
 mod list;
 mod receipt;
@@ -15,6 +16,7 @@ pub(super) const ROUTES: &[Route] = &[
     (Method::GET, "/{region}/secrets", |visit| Box::pin(list::show(visit))),
     (Method::GET, "/{region}/keys", |visit| Box::pin(keys::show(visit))),
     (Method::GET, "/{region}/key", |visit| Box::pin(key::show(visit))),
+    (Method::GET, "/{region}/public-key", |visit| Box::pin(key::download_public_key(visit))),
     (Method::POST, "/{region}/secrets", |visit| Box::pin(bulk::submit(visit))),
     (Method::POST, "/{region}/keys", |visit| Box::pin(keys::submit(visit))),
     (Method::POST, "/{region}/key", |visit| Box::pin(key::submit(visit))),

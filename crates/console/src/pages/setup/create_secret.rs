@@ -11,7 +11,7 @@ use api::secrets::{
 use diff::Part;
 use service::Action;
 use sha2::{Digest, Sha256};
-use types::{ApiError, ErrorCode, KeyId, Plaintext, limits};
+use types::{ApiError, ErrorCode, KeyId, KeySpec, Plaintext, limits};
 
 use super::name_lookup::NAME_TAKEN;
 use super::progress::Progress;
@@ -210,7 +210,7 @@ async fn create_key(visit: &Visit<'_>, alias: &str) -> Result<(), ApiError> {
     match call!(visit, DescribeKeyInput { key_id: alias }) {
         Ok(found) if found["KeyMetadata"]["Description"].text() == description => Ok(()),
         Err(error) if error.code != ErrorCode::NotFound => Err(error),
-        _ => keys::create(visit, alias, Some(description)).await.map(drop),
+        _ => keys::create(visit, alias, KeySpec::Symmetric, Some(description)).await.map(drop),
     }
 }
 

@@ -3,7 +3,6 @@
 //! All steps are one form, which the script reveals step by step. The secret value is therefore sent only once, on
 //! "Store".
 
-use api::keys::ListAliasesInput;
 use askama::Template;
 use axum::response::Response;
 use diff::Part;
@@ -18,7 +17,8 @@ use super::rotator_form::FROM_SECRET;
 use crate::form::query;
 use crate::key_value_editor;
 use crate::layout::{render_page, status_of};
-use crate::request::{Visit, call_optional, is_signed_out, new_token, redirect_to};
+use crate::pages::secrets::key_picker::encryption_aliases;
+use crate::request::{Visit, is_signed_out, new_token, redirect_to};
 use crate::response_tree::Doc;
 
 const ENGINES: [(&str, &str); 6] = [
@@ -29,8 +29,6 @@ const ENGINES: [(&str, &str); 6] = [
     ("redshift", "Redshift"),
     ("", "Other"),
 ];
-/// Maximum number of aliases in the key picker. Any other key can be entered by ID or alias.
-const MAX_ALIASES: i64 = 100;
 
 #[derive(Template)]
 #[template(path = "store.html")]
@@ -58,8 +56,7 @@ impl Page<'_> {
     }
 
     fn keys(&self) -> Vec<Choice> {
-        let aliases = self.aliases["Aliases"].list().iter().map(|alias| alias["AliasName"].text());
-        let aliases = aliases.filter(|alias| !alias.starts_with("alias/aws/"));
+        let aliases = self.aliases.list().iter().map(Doc::text);
         let mut options = vec![("", "aws/secretsmanager (default)")];
         options.extend(aliases.map(|alias| (alias, alias.strip_prefix("alias/").unwrap_or(alias))));
         options.push((OTHER_KEY, "Enter an ID or alias"));
@@ -113,9 +110,7 @@ async fn render(visit: &Visit<'_>, rejection: Option<Rejection>) -> Result<Respo
     let (mut aliases, mut rotators) = (Doc::Absent, Doc::Absent);
     // Without a quorum, each picker would wait for its own timeout.
     if !status.is_server_error() {
-        if visit.can(Action::ListAliases) {
-            aliases = call_optional!(visit, ListAliasesInput { limit: MAX_ALIASES })?;
-        }
+        aliases = encryption_aliases(visit).await?;
         rotators = list_rotators(visit).await?;
     }
     let rotation = if visit.is_post() {
