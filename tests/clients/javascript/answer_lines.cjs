@@ -1,17 +1,29 @@
 // AWS's SDK for JavaScript: does what each line of JSON says and answers with a line.
 
 const readline = require('node:readline');
-const sdk = require('@aws-sdk/client-secrets-manager');
+const kms = require('@aws-sdk/client-kms');
+const secrets = require('@aws-sdk/client-secrets-manager');
+
+const SERVICES = {
+  kms: { sdk: kms, Client: kms.KMSClient, Exception: kms.KMSServiceException },
+  secretsmanager: {
+    sdk: secrets,
+    Client: secrets.SecretsManagerClient,
+    Exception: secrets.SecretsManagerServiceException,
+  },
+};
+const BLOBS = ['SecretBinary', 'Message', 'Signature', 'Mac'];
 
 const clients = new Map();
 
-function client(region) {
-  if (!clients.has(region)) clients.set(region, new sdk.SecretsManagerClient({ region }));
-  return clients.get(region);
+function client(service, region) {
+  const key = `${service} ${region}`;
+  if (!clients.has(key)) clients.set(key, new SERVICES[service].Client({ region }));
+  return clients.get(key);
 }
 
 function given(name, value) {
-  return name === 'SecretBinary' ? Buffer.from(value, 'base64') : value;
+  return BLOBS.includes(name) ? Buffer.from(value, 'base64') : value;
 }
 
 // Before JSON.stringify asks a date for its text.
@@ -25,13 +37,14 @@ function shown(value) {
   return value;
 }
 
-async function answer({ operation, region, input }) {
+async function answer({ service = 'secretsmanager', operation, region, input }) {
+  const { sdk, Exception } = SERVICES[service];
   const members = Object.fromEntries(Object.entries(input).map(([name, value]) => [name, given(name, value)]));
   try {
-    const { $metadata, ...output } = await client(region).send(new sdk[`${operation}Command`](members));
+    const { $metadata, ...output } = await client(service, region).send(new sdk[`${operation}Command`](members));
     return { output: shown(output) };
   } catch (error) {
-    if (!(error instanceof sdk.SecretsManagerServiceException)) throw error;
+    if (!(error instanceof Exception)) throw error;
     return { code: error.name, message: error.message };
   }
 }

@@ -9,13 +9,15 @@ import boto3
 import botocore.exceptions
 from botocore import xform_name
 
+BLOBS = {'SecretBinary', 'Message', 'Signature', 'Mac'}
+
 clients = {}
 
 
-def client(region):
-    if region not in clients:
-        clients[region] = boto3.client('secretsmanager', region_name=region)
-    return clients[region]
+def client(service, region):
+    if (service, region) not in clients:
+        clients[service, region] = boto3.client(service, region_name=region)
+    return clients[service, region]
 
 
 def shown(value):
@@ -26,11 +28,11 @@ def shown(value):
     raise TypeError(value)
 
 
-def answer(operation, region, input):
-    if 'SecretBinary' in input:
-        input['SecretBinary'] = base64.b64decode(input['SecretBinary'])
+def answer(operation, region, input, service='secretsmanager'):
+    for name in BLOBS & input.keys():
+        input[name] = base64.b64decode(input[name])
     try:
-        output = getattr(client(region), xform_name(operation))(**input)
+        output = getattr(client(service, region), xform_name(operation))(**input)
     except botocore.exceptions.ClientError as error:
         # A modelled error has a class of its own; of others there is only the code.
         name = type(error).__name__

@@ -38,7 +38,7 @@ def create():
     assert key['Arn'] == f"arn:aws:kms:us-east-1:{key['AWSAccountId']}:key/{key['KeyId']}", key
     age = datetime.datetime.now(datetime.timezone.utc) - key['CreationDate']
     assert abs(age) < datetime.timedelta(minutes=10), key
-    refused(failure.UnsupportedOperationException, kms.create_key, KeySpec='RSA_2048', KeyUsage='SIGN_VERIFY')
+    refused(failure.UnsupportedOperationException, kms.create_key, KeySpec='RSA_2048', KeyUsage='ENCRYPT_DECRYPT')
     return key
 
 

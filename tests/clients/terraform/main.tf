@@ -1,4 +1,4 @@
-# Applied, updated and destroyed by `tests/it/clients/terraform.rs`: a service, its secret and KMS key, and the users
+# Applied, updated and destroyed by `tests/it/clients/terraform.rs`: a service, its secret and KMS keys, and the users
 # who may read the secret. The endpoint and the CA come from the test cluster.
 
 terraform {
@@ -94,7 +94,7 @@ resource "aws_iam_openid_connect_provider" "pods" {
   thumbprint_list = ["990f4193972f2becf12ddeda5237f9c952f20d9e"]
 }
 
-# Its key and its secret.
+# Its keys and its secret.
 
 resource "aws_kms_key" "app" {
   description             = "of a test"
@@ -120,6 +120,22 @@ resource "aws_kms_grant" "app" {
   grantee_principal = aws_iam_role.app.arn
   operations        = ["Decrypt"]
 }
+
+resource "aws_kms_key" "signing" {
+  key_usage                = "SIGN_VERIFY"
+  customer_master_key_spec = "ECC_NIST_P256"
+  deletion_window_in_days  = 7
+}
+
+resource "aws_kms_key" "hmac" {
+  key_usage                = "GENERATE_VERIFY_MAC"
+  customer_master_key_spec = "HMAC_256"
+  deletion_window_in_days  = 7
+}
+
+data "aws_kms_public_key" "signing" { key_id = aws_kms_key.signing.arn }
+
+output "public_key" { value = data.aws_kms_public_key.signing }
 
 resource "aws_secretsmanager_secret" "db" {
   name                    = "terraform/db"

@@ -1,14 +1,18 @@
 //! Tests the audit trail through the tools that security teams use.
 
 use std::collections::BTreeSet;
+use std::fs;
 use std::io::{BufRead, BufReader};
 use std::process::Stdio;
 
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
 use serde_json::{Value, json};
 use testkit::provision::source_root;
 use testkit::{AwsCli, Cluster, Program};
 use uuid::Uuid;
 
+use crate::support::kms::blob;
 use crate::support::python::script;
 
 const READS: &str = "AttributeKey=EventName,AttributeValue=GetSecretValue";
@@ -140,9 +144,26 @@ fn no_secret_appears_in_audit_events() {
             response.pointer(member).unwrap_or_else(|| panic!("{command:?}: {response}")).as_str().unwrap().into(),
         );
     }
+    // The value also serves as the message of the signing operations, which carry it in base64.
+    secrets.push(STANDARD.encode(&value));
+    for (spec, [generate, verify], algorithm, [field, option]) in [
+        ("ECC_NIST_P256", ["sign", "verify"], "--signing-algorithm=ECDSA_SHA_256", ["Signature", "--signature"]),
+        ("HMAC_256", ["generate-mac", "verify-mac"], "--mac-algorithm=HMAC_SHA_256", ["Mac", "--mac"]),
+    ] {
+        let created = run_json(cluster.conclave(["key", "create", "--key-spec", spec, "--output", "json"]));
+        let request = ["--key-id", created["KeyMetadata"]["KeyId"].as_str().unwrap(), algorithm, "--message", &value];
+        let generated = aws(&cli, &[&["kms", generate][..], &request].concat())[field].take();
+        let file = tempfile::NamedTempFile::new().unwrap();
+        fs::write(&file, blob(&generated)).unwrap();
+        aws(&cli, &[&["kms", verify, option, &format!("fileb://{}", file.path().display())][..], &request].concat());
+        secrets.push(generated.as_str().unwrap().into());
+    }
     let events = run_json(cluster.conclave(["audit", "lookup", "--max-items", "1000", "--output", "json"]));
     let (events, written) = (events["events"].as_array().unwrap().len(), events.to_string());
     assert!(events >= 8, "{written}");
+    for name in ["Sign", "Verify", "GenerateMac", "VerifyMac"] {
+        assert!(written.contains(&format!(r#""eventName":"{name}""#)), "{name} was not recorded");
+    }
     for secret in secrets {
         assert!(!written.contains(&secret), "the audit trail contains a secret");
     }

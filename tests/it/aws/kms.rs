@@ -1,4 +1,4 @@
-//! Tests KMS with unmodified clients, and the effect of disabling a key on its secrets.
+//! Tests KMS with unmodified clients, and the effect of disabling a key on its secrets, signatures and MACs.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -14,6 +14,8 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 use uuid::Uuid;
+
+use crate::support::kms::{create_key, mac_request, sign_request};
 
 /// The timeout for an event that must happen eventually.
 const EVENTUAL_TIMEOUT: Duration = Duration::from_secs(60);
@@ -80,7 +82,17 @@ struct Read {
     code: Option<String>,
 }
 
-/// Reads a secret from one node in a tight loop, and publishes the read count.
+/// A request that needs an enabled key.
+#[derive(Clone, Debug)]
+struct KeyUse {
+    service: &'static str,
+    operation: &'static str,
+    body: Value,
+    /// The error code while the key is disabled.
+    rejection: &'static str,
+}
+
+/// Sends a request to one node in a tight loop, and publishes the read count.
 struct Reader {
     node: u64,
     stop: watch::Sender<bool>,
@@ -89,21 +101,20 @@ struct Reader {
 }
 
 impl Reader {
-    fn start(node: u64, client: SignedClient, secret: &'static str) -> Self {
+    fn start(cluster: &Cluster, node: u64, request: &KeyUse) -> Self {
+        let KeyUse { service, operation, body, .. } = request.clone();
+        let client = cluster.signed(node).unwrap().for_service(service).unwrap();
         let (stop, stopped) = watch::channel(false);
         let (counted, count) = watch::channel(0);
         let reads = tokio::spawn(async move {
             let mut reads = Vec::new();
             while !*stopped.borrow() {
                 let began = Instant::now();
-                let response = client.call("GetSecretValue", &json!({ "SecretId": secret })).await.unwrap();
-                let code = match response.status.is_success() {
-                    true => {
-                        assert_eq!(response.json().unwrap()["SecretString"], "hunter2");
-                        None
-                    }
-                    false => Some(response.error_code()),
-                };
+                let response = client.call(operation, &body).await.unwrap();
+                let code = (!response.status.is_success()).then(|| response.error_code());
+                if code.is_none() && operation == "GetSecretValue" {
+                    assert_eq!(response.json().unwrap()["SecretString"], "hunter2");
+                }
                 reads.push(Read { began, ended: Instant::now(), code });
                 counted.send_replace(reads.len());
             }
@@ -151,9 +162,23 @@ async fn disabling_a_key_takes_effect_everywhere_immediately() {
         "Name": SECRET, "ClientRequestToken": token, "SecretString": "hunter2", "KmsKeyId": "alias/app",
     });
     ok(&cluster.signed(ids[2]).unwrap(), "CreateSecret", secret).await;
+    let (signing, hmac) = (create_key(&kms(ids[0]), "ECC_NIST_P256").await, create_key(&kms(ids[0]), "HMAC_256").await);
 
-    let mut readers: Vec<Reader> =
-        ids.iter().map(|id| Reader::start(*id, cluster.signed(*id).unwrap(), SECRET)).collect();
+    let (service, body) = ("secretsmanager", json!({ "SecretId": SECRET }));
+    let read = KeyUse { service, operation: "GetSecretValue", body, rejection: "DecryptionFailure" };
+    let direct = |operation, body| KeyUse { service: "kms", operation, body, rejection: "DisabledException" };
+    let sign = direct("Sign", sign_request(&signing, "ECDSA_SHA_256", b"message"));
+    let mac = direct("GenerateMac", mac_request(&hmac, "HMAC_SHA_256", b"message"));
+    for (key, request) in [(key, read), (signing, sign), (hmac, mac)] {
+        toggle_under_load(&cluster, &key, &request).await;
+    }
+}
+
+/// Disables and enables `key` while every node serves `request`, and checks that no later response is outdated.
+async fn toggle_under_load(cluster: &Cluster, key: &str, request: &KeyUse) {
+    let ids = cluster.ids().unwrap();
+    let kms = |id: u64| cluster.signed(id).unwrap().kms();
+    let mut readers: Vec<Reader> = ids.iter().map(|id| Reader::start(cluster, *id, request)).collect();
     let mut rounds = Vec::new();
     // Each node disables the key once, and another node re-enables it.
     for turn in 0..ids.len() {
@@ -171,7 +196,7 @@ async fn disabling_a_key_takes_effect_everywhere_immediately() {
     for reader in readers {
         let (node, reads) = reader.finish().await;
         for (disabled, until, enabled, end) in &rounds {
-            let shut = assert_reads_between(&reads, *disabled, *until, Some("DecryptionFailure"));
+            let shut = assert_reads_between(&reads, *disabled, *until, Some(request.rejection));
             let open = assert_reads_between(&reads, *enabled, *end, None);
             assert!(shut >= READS && open >= READS, "node {node}: {shut} rejected, {open} served");
         }

@@ -9,6 +9,7 @@ mod replica_secrets;
 mod resource_policies;
 mod sdk_coverage;
 mod secrets;
+mod signing;
 mod sigv4;
 mod sts;
 mod traces;

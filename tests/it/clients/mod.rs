@@ -3,6 +3,7 @@
 mod agent;
 mod alarm;
 mod ansible;
+mod certificate_authorities;
 mod cli_contract;
 mod cli_usability;
 mod console;

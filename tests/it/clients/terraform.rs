@@ -135,6 +135,11 @@ async fn plan_applies_updates_and_destroys() {
         assert!(applied.contains(&format!("{policy} will be updated in-place")), "{policy}: {applied}");
     }
     terraform.assert_no_changes("a longer password");
+    let output = terraform.program("output", "").args(["-json", "public_key"]).run().unwrap().json().unwrap();
+    let export = cluster.conclave(["key", "public-key", output["arn"].as_str().unwrap()]);
+    assert_eq!(output["public_key_pem"], export.run().unwrap().success().unwrap());
+    assert!(output["customer_master_key_spec"] == "ECC_NIST_P256" && output["key_usage"] == "SIGN_VERIFY", "{output}");
+    assert_eq!(output["signing_algorithms"], json!(["ECDSA_SHA_256"]));
     for node in [&here, &abroad] {
         let value = json!({"password": "a longer password", "user": "app"}).to_string();
         assert_eq!(read(node).await, Some(value));

@@ -69,6 +69,14 @@ pub(super) const README: &[Page] = &[
         refused: &[("aws secretsmanager get-secret-value --secret-id app/token", "DecryptionFailure")],
         ..Page::new("deploy/docs/guides/keys.md")
     },
+    // `clients/kms_tools.rs` runs this page's cosign recipe.
+    Page {
+        before: &[(
+            "conclave key create --key-spec ECC_NIST_P256 --alias alias/release",
+            "seq 10000 > app.tar; echo '{}' > token.json",
+        )],
+        ..Page::new("deploy/docs/guides/signing.md")
+    },
     Page {
         left: &[Skipped {
             heading: "Require MFA",

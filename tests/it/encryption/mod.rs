@@ -7,4 +7,5 @@ pub(crate) mod plaintext_leaks;
 mod rewrap;
 pub(crate) mod seal;
 mod shredding;
+mod signing_keys;
 mod support_bundle;

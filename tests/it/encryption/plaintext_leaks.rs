@@ -4,12 +4,14 @@ use std::fs;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use client::keys::{GenerateMac, Sign, Verify, VerifyMac};
 use serde_json::{Value, json};
 use testkit::{Canary, Cluster, SignedClient, WAIT_TIMEOUT, until};
 use uuid::Uuid;
 
 use crate::support::agent::Agent;
 use crate::support::frontends::Frontend;
+use crate::support::kms;
 
 /// Returns a unique marker string.
 fn canary(kind: &str) -> String {
@@ -31,6 +33,7 @@ async fn no_plaintext_on_disk_or_in_logs() {
     for (number, id) in ids.iter().enumerate() {
         needles.extend(promote_canaries(&cluster.signed(*id).unwrap(), number).await);
     }
+    needles.extend(sign_canaries(&cluster).await);
     needles.push(("AWS_SECRET_ACCESS_KEY".into(), cluster.variable("AWS_SECRET_ACCESS_KEY").unwrap().into()));
     let scanner = Canary::new(needles.clone()).unwrap();
 
@@ -169,6 +172,54 @@ async fn promote_canaries(home: &SignedClient, number: usize) -> Vec<(String, Ve
     needles
         .map(|(kind, needle)| (format!("{kind} of a promoted replica at node {number}"), needle.into_bytes()))
         .to_vec()
+}
+
+/// Signs, authenticates and verifies a canary over both APIs on every node, and triggers errors. Returns the canaries,
+/// which include the signatures and MACs.
+async fn sign_canaries(cluster: &Cluster) -> Vec<(String, Vec<u8>)> {
+    let (ecdsa, hmac) = ("ECDSA_SHA_256", "HMAC_SHA_256");
+    let first = cluster.signed(cluster.ids().unwrap()[0]).unwrap();
+    let (key, mac_key) = (kms::create_key(&first, "ECC_NIST_P256").await, kms::create_key(&first, "HMAC_256").await);
+    let mut needles = Vec::new();
+    for id in cluster.ids().unwrap() {
+        let [message, other] = ["message", "other-message"].map(|kind| canary(kind).into_bytes());
+        let aws = cluster.signed(id).unwrap().kms();
+        let signature = kms::sign(&aws, &key, ecdsa, &message).await;
+        let mac = kms::generate_mac(&aws, &mac_key, hmac, &message).await;
+        let client = cluster.client_at(id).unwrap();
+        let grpc = client.keys();
+        let second = grpc.sign(Sign::new(&key, ecdsa, message.clone())).await.unwrap().signature;
+        grpc.generate_mac(GenerateMac::new(&mac_key, hmac, message.clone())).await.unwrap();
+
+        for (text, matches) in [(&message, true), (&other, false)] {
+            let mut verify = kms::sign_request(&key, ecdsa, text);
+            verify["Signature"] = json!(STANDARD.encode(&signature));
+            let mut verify_mac = kms::mac_request(&mac_key, hmac, text);
+            verify_mac["Mac"] = json!(STANDARD.encode(&mac));
+            let accepted = [
+                aws.call("Verify", &verify).await.unwrap().status.is_success(),
+                aws.call("VerifyMac", &verify_mac).await.unwrap().status.is_success(),
+                grpc.verify(Verify::new(&key, ecdsa, text.clone(), signature.clone())).await.is_ok(),
+                grpc.verify_mac(VerifyMac::new(&mac_key, hmac, text.clone(), mac.clone())).await.is_ok(),
+            ];
+            assert_eq!(accepted, [matches; 4]);
+        }
+        // A wrong key usage, a wrong digest length, and a message that is too long.
+        aws.call("Sign", &kms::sign_request(&mac_key, ecdsa, &other)).await.unwrap().success().unwrap_err();
+        grpc.sign(Sign::new(&key, ecdsa, other.clone()).prehashed()).await.unwrap_err();
+        let too_long = kms::mac_request(&mac_key, hmac, &other.repeat(100));
+        aws.call("GenerateMac", &too_long).await.unwrap().success().unwrap_err();
+
+        let found = [
+            ("message", message),
+            ("other message", other),
+            ("AWS signature", signature),
+            ("gRPC signature", second),
+            ("MAC", mac),
+        ];
+        needles.extend(found.map(|(kind, needle)| (format!("{kind} at node {id}"), needle)));
+    }
+    needles
 }
 
 async fn call_ok(node: &SignedClient, operation: &str, body: Value) -> Value {

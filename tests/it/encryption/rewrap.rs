@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Instant;
 
 use anyhow::{Context, Result, bail, ensure};
-use key_service::{Keyfile, Keyring, RootKeyProvider};
+use key_service::{Barrier, Keyfile, Keyring, RootKeyProvider};
 use regex::Regex;
 use serde_json::json;
 use state::{SecretUid, State};
@@ -104,13 +104,13 @@ fn is_complete(cluster: &Cluster) -> Result<bool> {
     Ok(told.contains(&true))
 }
 
-/// Decrypts the state in a node's last checkpoint, as the node itself would.
-fn state_on_disk(cluster: &Cluster, node: &Node) -> Result<State> {
+/// Decrypts the state in a node's last checkpoint, as the node itself would. Also returns the barrier.
+pub(super) fn state_on_disk(cluster: &Cluster, node: &Node) -> Result<(State, Arc<Barrier>)> {
     let keyfile = Keyfile::open(cluster.dir().join(format!("nodes/{}/root.keyfile", node.id)))?;
     let keyring = Keyring::decode(&fs::read(node.data_dir.join("keyring"))?)?;
     let barrier = Arc::new(keyring.unseal(&[&keyfile as &dyn RootKeyProvider])?.barrier);
-    let (_, loaded) = SledStateStore::open(&node.data_dir.join("state"), barrier)?;
-    Ok(loaded.context("there is no checkpoint")?.state)
+    let (_, loaded) = SledStateStore::open(&node.data_dir.join("state"), barrier.clone())?;
+    Ok((loaded.context("there is no checkpoint")?.state, barrier))
 }
 
 #[ignore = "needs `cargo xtask test`"]
@@ -182,7 +182,7 @@ async fn rewrap_survives_leader_crashes_transparently() {
     let nodes = cluster.nodes().unwrap();
     cluster.terminate().unwrap();
     for node in nodes {
-        let state = state_on_disk(&cluster, &node).unwrap();
+        let (state, _) = state_on_disk(&cluster, &node).unwrap();
         let key = state.encryption_key(&key.parse().unwrap()).unwrap();
         let job = state.rewrap_job(key).unwrap();
         assert_eq!((job.rewrapped, job.failed, job.finished.is_some()), (count as u64, 0, true), "node {}", node.id);

@@ -10,6 +10,7 @@ use serde_json::Value;
 use testkit::{Canary, Cluster, WAIT_TIMEOUT, until};
 
 use crate::encryption::seal::{NAME, VALUE, assert_readable, conclave, restart};
+use crate::support::kms::{create_key, sign};
 
 /// The length of a ciphertext sample, long enough to be unique.
 const PROBE_BYTES: usize = 64;
@@ -106,6 +107,10 @@ async fn barrier_term_retires_only_when_unused() {
     let ids = cluster.ids().unwrap();
     cluster.conclave(["secret", "create", NAME]).stdin(VALUE).run().unwrap().success().unwrap();
     let key = conclave(&cluster, &["key", "create"])["KeyMetadata"]["KeyId"].as_str().unwrap().to_owned();
+    // These signatures are deterministic.
+    let signing_key = create_key(&cluster.signed(ids[0]).unwrap(), "RSA_2048").await;
+    let sign_at = async |id| sign(&cluster.signed(id).unwrap(), &signing_key, "RSASSA_PKCS1_V1_5_SHA_256", b"m").await;
+    let signature = sign_at(ids[0]).await;
     conclave(&cluster, &["cluster", "snapshot"]);
     let leader = cluster.leader(None).await.unwrap();
     let away = *ids.iter().find(|id| **id != leader).unwrap();
@@ -124,6 +129,7 @@ async fn barrier_term_retires_only_when_unused() {
     restart(&cluster, &ids);
     for id in &ids {
         assert_readable(&cluster, *id).await;
+        assert_eq!(sign_at(*id).await, signature);
     }
     let described = conclave(&cluster, &["key", "describe", &key]);
     assert_eq!(described["KeyMetadata"]["KeyState"], "Enabled");

@@ -14,6 +14,7 @@ use proto::secrets::v1::secrets_client::SecretsClient;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use serde_json::{Value, json};
 use testkit::outcome::as_rejection;
+use testkit::signed_client::AwsResponse;
 use testkit::{Cluster, SignedClient, WAIT_TIMEOUT, expensive_requests, requests, scaled, until_async};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -30,6 +31,8 @@ use tonic::{Code, Status};
 use types::limits;
 use uuid::Uuid;
 
+use crate::support::kms::{create_key, sign_request};
+
 const NODE: u64 = 1;
 const SECRET: &str = "limits/pulse";
 const GET: &str = "/conclave.secrets.v1.Secrets/GetSecretValue";
@@ -44,6 +47,9 @@ const BYTES_PER_CLIENT: usize = 48 << 10;
 const OVERHEAD_BYTES: usize = 64 << 20;
 /// The number of concurrent requests that are as expensive as the limits allow.
 const COSTLY_REQUESTS: usize = 16;
+/// The number of concurrent clients that sign with RSA 4096, and the number of signatures that each needs.
+const SIGNERS: usize = 64;
+const SIGNATURES: usize = 8;
 /// The number of concurrent unauthenticated requests of the maximum size. The node may hold each body, plus a copy
 /// while the buffer grows.
 const UNAUTHENTICATED_REQUESTS: usize = 24;
@@ -103,7 +109,7 @@ async fn idle_and_partial_requests_use_bounded_memory() {
 /// Each node has a single thread. Without a work budget, these requests would occupy it for minutes.
 #[ignore = "needs `cargo xtask test`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn expensive_listings_cause_no_election() {
+async fn expensive_requests_cause_no_election() {
     let cluster = Cluster::start(3).unwrap();
     let leader = cluster.leader(None).await.unwrap();
     let client = cluster.signed(leader).unwrap();
@@ -122,6 +128,45 @@ async fn expensive_listings_cause_no_election() {
         assert!(matches!(response.status.as_u16(), 200 | 503), "{} {}", response.status, response.body);
     }
     assert_eq!(leadership(&cluster, leader).await, before);
+
+    read_while_signing(&cluster, &client).await;
+    assert_eq!(leadership(&cluster, leader).await, before);
+}
+
+/// Saturates the `leader` with RSA signatures, while every node must serve every read of a secret.
+async fn read_while_signing(cluster: &Cluster, leader: &SignedClient) {
+    cluster.conclave(["secret", "create", SECRET]).stdin("value").run().unwrap().success().unwrap();
+    let request = sign_request(&create_key(leader, "RSA_4096").await, "RSASSA_PSS_SHA_512", b"message");
+    let signers = (0..SIGNERS).map(|_| {
+        let (kms, request) = (leader.kms(), request.clone());
+        async move {
+            for _ in 0..SIGNATURES {
+                while !is_served(&kms.call("Sign", &request).await.unwrap()) {}
+            }
+        }
+    });
+    let mut signers: JoinSet<_> = signers.collect();
+    let nodes: Vec<_> = cluster.ids().unwrap().into_iter().map(|id| cluster.signed(id).unwrap()).collect();
+    until_async("all clients to sign", WAIT_TIMEOUT, async || {
+        for node in &nodes {
+            let read = node.call("GetSecretValue", &json!({ "SecretId": SECRET })).await?.success()?;
+            assert_eq!(read.json()?["SecretString"], "value");
+        }
+        while let Some(finished) = signers.try_join_next() {
+            finished?;
+        }
+        Ok(signers.is_empty().then_some(()))
+    })
+    .await
+    .unwrap();
+}
+
+/// Returns whether a request succeeded. It may fail only because the node is overloaded.
+fn is_served(response: &AwsResponse) -> bool {
+    let is_overloaded =
+        response.status == StatusCode::SERVICE_UNAVAILABLE || response.error_code() == "ThrottlingException";
+    assert!(response.status.is_success() || is_overloaded, "{} {}", response.status, response.body);
+    !is_overloaded
 }
 
 /// Returns the current leader, and the Raft term of the original `leader`.

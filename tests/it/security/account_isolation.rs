@@ -116,6 +116,8 @@ async fn foreign_resources_look_missing(tenants: &Tenants, secret: &str) {
             "SourceKeyId": key, "DestinationKeyId": key, "NumberOfBytes": 32, "GrantId": "0".repeat(64),
             "GranteePrincipal": format!("arn:aws:iam::{TENANT}:root"), "Operations": ["Decrypt"],
             "RetiringPrincipal": format!("arn:aws:iam::{FIRST}:root"), "Description": "d",
+            "Message": "dmFsdWU=", "Signature": "dmFsdWU=", "SigningAlgorithm": "ECDSA_SHA_256", "Mac": "dmFsdWU=",
+            "MacAlgorithm": "HMAC_SHA_256",
         })
     };
     let without_names = |response: &str, names: &[String; 2]| {

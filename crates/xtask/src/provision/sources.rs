@@ -54,6 +54,8 @@ pub(crate) const OLDER_DATABASES: [(&str, Source); 5] = [
 /// AWS CLI v2. PyPI only has v1.
 pub(crate) const AWS_CLI: Source = Conda { packages: &["awscli=2"], path: "bin/aws" };
 pub(crate) const COMPOSE: Source = Conda { packages: &["docker-compose"], path: "bin" };
+/// The exact version is pinned, because the options for offline use differ between versions.
+pub(crate) const COSIGN: Source = Conda { packages: &["cosign=3.0.4"], path: "bin" };
 pub(crate) const KUBERNETES: Source =
     Conda { packages: &["kubernetes-server=1", "kubernetes-client=1", "kubernetes-helm", "etcd=3"], path: "bin" };
 /// An S3-compatible store. The minor version is pinned, because options differ between versions.

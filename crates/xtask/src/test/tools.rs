@@ -37,6 +37,7 @@ pub(super) const TOOLS: &[Tool] = &[
             "aws::model::",
             "aws::sdk_coverage::aws_cli_",
             "aws::sdk_coverage::caching_library_",
+            "aws::signing::",
             "aws::sts::",
             "aws::*::boto3_",
             "clients::agent::sdks::",
@@ -125,6 +126,7 @@ pub(super) const TOOLS: &[Tool] = &[
     Tool::new("prometheus", sources::PROMETHEUS, &["operations::prometheus::"]),
     Tool::new("terraform", sources::TERRAFORM, &["clients::terraform::"]),
     Tool::new("sops", sources::SOPS, &["clients::kms_tools::sops_"]),
+    Tool::new("cosign", sources::COSIGN, &["clients::kms_tools::cosign_"]),
     Tool::new("vault", sources::VAULT, &["clients::import::vault::", "docs::migration::"]),
     Tool::new("kubernetes", sources::KUBERNETES, &["clients::kubernetes::", "deploy::chart::"]),
     Tool::new(
@@ -138,7 +140,17 @@ pub(super) const TOOLS: &[Tool] = &[
         ],
     ),
     Tool::new("jq", sources::JQ, &["clients::kubernetes::", "docs::"]),
-    Tool::new("openssl", sources::OPENSSL, &["clients::console::browser_sso::"]),
+    Tool::new(
+        "openssl",
+        sources::OPENSSL,
+        &[
+            "aws::signing::",
+            "clients::certificate_authorities::",
+            "clients::console::browser_sso::",
+            "docs::readme_",
+            "encryption::signing_keys::",
+        ],
+    ),
     Tool::new("vim", sources::VIM, &["clients::edit::vim_"]),
     Tool::new(
         "packaging",

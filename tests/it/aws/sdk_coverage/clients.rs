@@ -6,24 +6,31 @@ use serde_json::{Value, json};
 use testkit::provision::source_root;
 use testkit::{Cluster, JsonLinesProcess};
 
+use crate::aws::model;
 use crate::support::frontends::ErrorResponse;
 
-pub(super) trait Client {
+pub(crate) trait Client {
     fn call(&mut self, operation: &'static str, region: &str, body: &Value) -> Result<Value, ErrorResponse>;
 
     /// Returns the operations that this client is too old to support.
     fn unsupported_operations(&self) -> &'static [&'static str] {
         &[]
     }
+
+    fn supports_kms(&self) -> bool {
+        true
+    }
 }
 
 /// Operations that only boto3 supports so far.
 const NEWEST: &[&str] = &["AssociateCrossAccountReplica", "DisassociateCrossAccountReplica", "ListResourcePolicies"];
+/// The binary input fields.
+const BLOBS: [&str; 4] = ["SecretBinary", "Message", "Signature", "Mac"];
 
-pub(super) struct Boto3(JsonLinesProcess);
+pub(crate) struct Boto3(JsonLinesProcess);
 
 impl Boto3 {
-    pub(super) fn start(cluster: &Cluster) -> Result<Self> {
+    pub(crate) fn start(cluster: &Cluster) -> Result<Self> {
         Ok(Self(JsonLinesProcess::start(&cluster.python(&[&script("python/answer_lines.py")])?)?))
     }
 }
@@ -70,6 +77,16 @@ impl Client for RustSdk {
     fn unsupported_operations(&self) -> &'static [&'static str] {
         NEWEST
     }
+
+    /// The SDK has a large crate for each service, and the program is not linked with the one for KMS.
+    fn supports_kms(&self) -> bool {
+        false
+    }
+}
+
+/// Returns the service of an operation. If both services have it, Secrets Manager is meant.
+fn service(operation: &str) -> &'static str {
+    if model::OPERATIONS.contains(&operation) { "secretsmanager" } else { "kms" }
 }
 
 fn call_over_dialog(
@@ -78,7 +95,8 @@ fn call_over_dialog(
     region: &str,
     body: &Value,
 ) -> Result<Value, ErrorResponse> {
-    let response = dialog.call(&json!({"operation": operation, "region": region, "input": body})).unwrap();
+    let request = json!({"service": service(operation), "operation": operation, "region": region, "input": body});
+    let response = dialog.call(&request).unwrap();
     match response.get("output") {
         Some(output) => Ok(output.clone()),
         None => Err(ErrorResponse { code: text(&response["code"]), message: text(&response["message"]) }),
@@ -100,7 +118,7 @@ impl AwsCli {
     fn run(&self, operation: &str, region: &str, body: &Value) -> Result<Result<Value, ErrorResponse>> {
         let directory = tempfile::tempdir()?;
         let mut arguments: Vec<String> =
-            ["secretsmanager", &kebab(operation), "--region", region, "--no-paginate"].map(str::to_owned).into();
+            [service(operation), &kebab(operation), "--region", region, "--no-paginate"].map(str::to_owned).into();
         // The CLI prints dates in a human-readable format.
         arguments.extend(["--output", "json", "--cli-read-timeout", "60"].map(str::to_owned));
         for (name, value) in body.as_object().into_iter().flatten() {
@@ -109,9 +127,9 @@ impl AwsCli {
                 Value::Null => {}
                 Value::Bool(true) => arguments.push(format!("--{option}")),
                 Value::Bool(false) => arguments.push(format!("--no-{option}")),
-                Value::String(bytes) if name == "SecretBinary" => {
+                Value::String(bytes) if BLOBS.contains(&name.as_str()) => {
                     use base64::Engine;
-                    let file = directory.path().join("bytes");
+                    let file = directory.path().join(name);
                     std::fs::write(&file, base64::engine::general_purpose::STANDARD.decode(bytes)?)?;
                     arguments.extend([format!("--{option}"), format!("fileb://{}", file.display())]);
                 }

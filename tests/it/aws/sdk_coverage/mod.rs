@@ -1,20 +1,25 @@
 //! Runs one scenario over the whole API with unmodified AWS clients: boto3, the AWS CLI, and the AWS SDKs for
-//! JavaScript and Rust. Each client must call every supported operation. Also tests AWS's caching library.
+//! JavaScript and Rust. Each client must call every supported Secrets Manager operation, and all but the last also sign
+//! and generate MACs with KMS. Also tests AWS's caching library.
 
-mod clients;
+pub(super) mod clients;
 
 use std::collections::BTreeSet;
 
+use aws_lc_rs::signature::{ECDSA_P256_SHA256_ASN1, UnparsedPublicKey};
 use serde_json::{Value, json};
 use testkit::Cluster;
 
 use self::clients::{AwsCli, Boto3, Client, JavaScript, RustSdk};
 use crate::aws::model;
 use crate::support::frontends::ErrorResponse;
+use crate::support::kms::{blob, mac_request, sign_request};
 
 const NOT_FOUND: &str = "Secrets Manager can't find the specified secret.";
 const HOME: &str = "us-east-1";
 const ELSEWHERE: &str = "us-west-2";
+/// A message that is not valid UTF-8.
+const MESSAGE: &[u8] = b"\x00\xffmessage";
 
 #[ignore = "needs `cargo xtask test`"]
 #[test]
@@ -69,6 +74,10 @@ fn run_scenario(client: &mut dyn Client) {
     story.replication();
     story.rotation();
     story.deletion();
+    if story.client.supports_kms() {
+        story.signatures();
+        story.macs();
+    }
     let lacks = story.client.unsupported_operations();
     let served = model::OPERATIONS.iter().copied().filter(|operation| model::is_served(operation));
     let missed: Vec<&str> =
@@ -277,5 +286,31 @@ impl Scenario<'_> {
         assert_eq!(self.call_ok("GetSecretValue", get.clone())["SecretString"], "second");
         self.call_ok("DeleteSecret", json!({"SecretId": "kept/2", "ForceDeleteWithoutRecovery": true}));
         self.expect_error("DescribeSecret", get, &["ResourceNotFoundException"], NOT_FOUND);
+    }
+
+    fn signatures(&mut self) {
+        let created = self.call_ok("CreateKey", json!({"KeySpec": "ECC_NIST_P256", "KeyUsage": "SIGN_VERIFY"}));
+        assert_eq!(created["KeyMetadata"]["SigningAlgorithms"], json!(["ECDSA_SHA_256"]));
+        let key = created["KeyMetadata"]["Arn"].as_str().unwrap();
+        let public = blob(&self.call_ok("GetPublicKey", json!({ "KeyId": key }))["PublicKey"]);
+        let mut request = sign_request(key, "ECDSA_SHA_256", MESSAGE);
+        let signed = self.call_ok("Sign", request.clone());
+        assert_eq!((&signed["KeyId"], &signed["SigningAlgorithm"]), (&json!(key), &json!("ECDSA_SHA_256")));
+        UnparsedPublicKey::new(&ECDSA_P256_SHA256_ASN1, public).verify(MESSAGE, &blob(&signed["Signature"])).unwrap();
+
+        request["Signature"] = signed["Signature"].clone();
+        assert_eq!(self.call_ok("Verify", request.clone())["SignatureValid"], true);
+        request["Message"] = json!("AA==");
+        self.expect_error("Verify", request, &["KMSInvalidSignatureException"], "");
+    }
+
+    fn macs(&mut self) {
+        let created = self.call_ok("CreateKey", json!({"KeySpec": "HMAC_256", "KeyUsage": "GENERATE_VERIFY_MAC"}));
+        assert_eq!(created["KeyMetadata"]["MacAlgorithms"], json!(["HMAC_SHA_256"]));
+        let mut request = mac_request(created["KeyMetadata"]["Arn"].as_str().unwrap(), "HMAC_SHA_256", MESSAGE);
+        request["Mac"] = self.call_ok("GenerateMac", request.clone())["Mac"].take();
+        assert_eq!(self.call_ok("VerifyMac", request.clone())["MacValid"], true);
+        request["Message"] = json!("AA==");
+        self.expect_error("VerifyMac", request, &["KMSInvalidMacException"], "");
     }
 }
