@@ -13,6 +13,7 @@ use crate::data_dir::LocalStore;
 use crate::data_dir::rollback_detection::lock;
 use crate::membership::codec;
 use crate::raft::type_config::Membership;
+use crate::raft::view::RaftPosition;
 
 /// How often a growing log's end is recorded. A new vote or membership is recorded at once.
 const RECORD_INTERVAL: Duration = Duration::from_millis(500);
@@ -58,13 +59,14 @@ pub(crate) async fn run(store: Weak<LocalStore>) {
     let Some(mut server) = store.upgrade().map(|store| store.view.server.clone()) else { return };
     let mut was_failing = false;
     while let Some(store) = store.upgrade().filter(|store| !store.view.has_stopped()) {
+        let recorded = RaftPosition::of(&server);
         let failure = store.record_log_end().await.err();
         drop(store);
         if let Some(error) = failure.as_ref().filter(|_| !was_failing) {
             tracing::warn!(%error, "cannot record the end of the log; will retry");
         }
         was_failing = failure.is_some();
-        if matches!(tokio::time::timeout(RECORD_INTERVAL, server.changed()).await, Ok(Err(_))) {
+        if tokio::time::timeout(RECORD_INTERVAL, recorded.changed(&mut server)).await == Ok(None) {
             return;
         }
     }

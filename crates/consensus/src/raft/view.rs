@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use openraft::async_runtime::watch::WatchReceiver;
+use openraft::metrics::RaftServerMetrics;
 use openraft::type_config::alias::WatchReceiverOf;
 use types::NodeId;
 
@@ -12,8 +13,29 @@ use super::wire;
 /// What Raft last published about itself. It can lag slightly behind Raft's own state.
 #[derive(Clone)]
 pub(crate) struct RaftView {
+    /// On a follower, this changes with every message from the leader. See [`RaftPosition`].
     pub(crate) server: ServerMetrics,
     metrics: WatchReceiverOf<Config, Metrics>,
+}
+
+/// A node's vote, role, leader and membership at one moment.
+#[derive(PartialEq)]
+pub(crate) struct RaftPosition(RaftServerMetrics<Config>);
+
+impl RaftPosition {
+    pub(crate) fn of(server: &ServerMetrics) -> Self {
+        let mut metrics = RaftServerMetrics::clone(&server.borrow_watched());
+        metrics.last_leader_contact = None;
+        Self(metrics)
+    }
+
+    /// Waits until the position differs from this one. Returns `None` if Raft has stopped.
+    pub(crate) async fn changed(&self, server: &mut ServerMetrics) -> Option<()> {
+        while Self::of(server) == *self {
+            server.changed().await.ok()?;
+        }
+        Some(())
+    }
 }
 
 impl RaftView {
@@ -27,8 +49,7 @@ impl RaftView {
 
     /// Resolves when Raft has stopped.
     pub(crate) async fn stopped(&self) {
-        // The server metrics channel closes when Raft stops and, unlike the full metrics, is not updated for every
-        // entry.
+        // The server metrics channel closes when Raft stops, and is updated less often than the full metrics.
         let mut server = self.server.clone();
         while !self.has_stopped() && server.changed().await.is_ok() {}
     }

@@ -1,5 +1,6 @@
 //! Tests that a node with damaged files is repaired under its own ID, and that it cannot undo a write meanwhile.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::os::unix::fs::FileExt;
 use std::path::PathBuf;
@@ -49,6 +50,20 @@ async fn assert_refilled(cluster: &Cluster, id: u64, name: &str) {
     until("the node is refilled", || !node.is_refilling() && has(&node.local_state().state, name)).await;
     assert_eq!(node.eviction_reason(), None);
     assert!(!cluster.data_dir(id).join("log/damaged").exists());
+}
+
+#[tokio::test(start_paused = true)]
+async fn follower_does_not_record_its_log_end_for_every_write() {
+    const WRITES: usize = 40;
+    let cluster = Box::pin(cluster_with_a_write()).await;
+    let (leader, followers) = cluster.leader_and_followers().await;
+    let log = cluster.data_dir(followers[0]).join("log");
+    let mut recorded = BTreeSet::new();
+    for write in 0..WRITES {
+        cluster.write(leader, &format!("secret-{write}")).await;
+        recorded.extend(EndRecord::read(&log).unwrap().map(|record| record.end.sequence));
+    }
+    assert!((1..WRITES / 4).contains(&recorded.len()), "{recorded:?}");
 }
 
 #[tokio::test(start_paused = true)]
