@@ -12,10 +12,11 @@ from collections.abc import Callable
 
 from control_plane import ControlPlane
 from kubelet import Kubelet
-from sandbox import SOURCE, Json, Sandbox, enter, example, forward, report, run, until
+from sandbox import Json, Sandbox, enter, example, forward, report, run, until
 
 PODS = ["conclave-0", "conclave-1", "conclave-2"]
 NAMESPACE = "/api/v1/namespaces/conclave"
+INSTALLATION = "getting-started/helm.md"
 OPERATIONS = "operations/kubernetes.md"
 ACCOUNT = "123456789012"
 VALUES = {
@@ -146,10 +147,11 @@ class Release:
         return script
 
 
-def check_readme(release: Release) -> None:
-    script = example(SOURCE / "README.md", "Install", "sh", 2)
+def check_manual(release: Release) -> None:
+    install = example(INSTALLATION, "Install the chart", "sh")
+    script = install + "".join(example(INSTALLATION, "Store a first secret", "sh", index) for index in (0, 1))
     release.follow("\n".join(line for line in script.splitlines() if not line.startswith("docker ")))
-    report(f"followed the README to a first secret, with the default values: {release.voters()}")
+    report(f"followed the manual to a first secret, with the default values: {release.voters()}")
     release.purge()
     shutil.rmtree(release.sandbox.dir / "operator")
 
@@ -297,7 +299,7 @@ def check_restore(release: Release) -> None:
     assert not any((release.kubelet.pod(pod).volumes["data"] / "data").exists() for pod in PODS)
     report("with all volumes lost, no pod created a second cluster")
 
-    release.shell(example("getting-started/helm.md", "Prepare for production", "sh"))
+    release.shell(example(INSTALLATION, "Prepare for production", "sh"))
     release.purge()
     release.restart(release.commands("Restore from a backup"))
     release.wait_for_log(PODS[0], "paused")
@@ -311,7 +313,7 @@ def check_restore(release: Release) -> None:
 if __name__ == "__main__":
     with enter(__doc__) as entered:
         installed = Release(entered)
-        checks = [check_readme, check_install, check_disruptions, check_scaling, check_sidecar]
+        checks = [check_manual, check_install, check_disruptions, check_scaling, check_sidecar]
         for check in [*checks, check_keyfile_replacement, check_reinstall, check_recovery, check_restore]:
             check(installed)
         installed.uninstall()

@@ -50,7 +50,7 @@ def until(what: str, check: Callable[[], T | None], timeout: float = 240) -> T:
     raise TimeoutError(f"timed out waiting for {what}") from error
 
 
-def example(page: str | Path, heading: str, language: str, index: int = 0) -> str:
+def example(page: str, heading: str, language: str, index: int = 0) -> str:
     """Returns a code block that follows a heading in the manual."""
     section = (SOURCE / "deploy/docs" / page).read_text().split(f"# {heading}\n")[1]
     return section.split(f"```{language}\n")[index + 1].split("```")[0]

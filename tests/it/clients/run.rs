@@ -222,7 +222,7 @@ async fn on_change_survives_the_loss_of_its_node() {
     assert_eq!(fs::read_to_string(&service.log).unwrap().lines().count(), 4);
 }
 
-#[ignore = "a measurement for release builds; see tests/README.md"]
+#[ignore = "a measurement for release builds; see tests/benchmarks.md"]
 #[test]
 fn run_overhead_with_ten_secrets() {
     const ROUNDS: usize = 200;

@@ -97,6 +97,7 @@ pub(super) const README: &[Page] = &[
         )],
         ..Page::new("deploy/docs/guides/access-control.md")
     },
+    Page::new("deploy/docs/guides/accounts.md"),
     Page {
         left: &[Skipped {
             heading: "Rotate a database password",
@@ -236,6 +237,7 @@ pub(super) const GUIDE: &[Page] = &[
         }],
         ..Page::new("deploy/docs/operations/upgrades.md")
     },
+    Page::new("deploy/docs/operations/upgrade-notes.md"),
     Page {
         left: &[Skipped {
             heading: "Add a node",
@@ -294,6 +296,15 @@ pub(super) const GUIDE: &[Page] = &[
                     "shred -u /etc/conclave/root.keyfile",
                 ],
             },
+        ],
+        before: &[(
+            "conclave operator unseal",
+            "for port in 7410 7420 7430; do until (echo > /dev/tcp/127.0.0.1/$port) 2> /dev/null; do sleep 0.2; done; done",
+        )],
+        ..Page::new("deploy/docs/operations/sealing.md")
+    },
+    Page {
+        left: &[
             Skipped {
                 heading: "Manage providers",
                 why: "they need interactive input or a PKCS#11 module; the `encryption` tests cover them",
@@ -325,11 +336,7 @@ pub(super) const GUIDE: &[Page] = &[
                 commands: &["conclave operator rotate-root --with-shares"],
             },
         ],
-        before: &[(
-            "conclave operator unseal",
-            "for port in 7410 7420 7430; do until (echo > /dev/tcp/127.0.0.1/$port) 2> /dev/null; do sleep 0.2; done; done",
-        )],
-        ..Page::new("deploy/docs/operations/sealing.md")
+        ..Page::new("deploy/docs/operations/keyring.md")
     },
 ];
 
@@ -342,8 +349,8 @@ pub(super) const EXCLUDED: &[(&str, &str)] = &[
         "deploy/docs/getting-started/air-gap.md",
         "it needs a release build; `operations/package/mod.rs` verifies a bundle",
     ),
-    ("deploy/docs/reference/release-builds.md", "it needs a release build"),
-    ("deploy/docs/guides/alarms.md", "`aws/cloudwatch.rs` runs the alarms; the usage report is an illustration"),
+    ("deploy/docs/guides/alarms.md", "`aws/cloudwatch.rs` runs the alarms"),
+    ("deploy/docs/guides/usage.md", "the report is an illustration"),
     ("deploy/docs/reference/grpc.md", "it installs code generators; `grpc.rs` runs its example client"),
     ("deploy/docs/guides/kubernetes.md", "`clients/kubernetes/mod.rs` runs it against Kubernetes"),
     ("deploy/docs/guides/sso.md", "it needs an identity provider and a browser; `sso.cjs` runs the same commands"),

@@ -109,7 +109,7 @@ pub(super) fn compare(tables: &Tables, sheet: &str) -> Option<String> {
     let section = text.split_once(&begin).and_then(|(before, rest)| Some((before, rest.split_once(&end)?)));
     let Some((before, (committed, after))) = section else {
         return Some(format!(
-            "deploy/docs/reference/aws-compatibility.md has no section between {begin:?} and {end:?}"
+            "tests/conformance.md has no section between {begin:?} and {end:?}"
         ));
     };
     let wanted = format!("\n{sheet}\n");
@@ -126,7 +126,7 @@ pub(super) fn compare(tables: &Tables, sheet: &str) -> Option<String> {
     let come = new.iter().filter(|line| !old.contains(line)).map(|line| format!("+ {line}"));
     let changes: Vec<String> = gone.chain(come).collect();
     Some(format!(
-        "the {} in deploy/docs/reference/aws-compatibility.md is out of date; regenerate it with \
+        "the {} in tests/conformance.md is out of date; regenerate it with \
          `{REWRITE_VARIABLE}=1 cargo xtask test --all aws::model`:\n{}",
         tables.sheet,
         changes.join("\n")
@@ -134,5 +134,5 @@ pub(super) fn compare(tables: &Tables, sheet: &str) -> Option<String> {
 }
 
 fn path() -> PathBuf {
-    source_root().join("deploy/docs/reference/aws-compatibility.md")
+    source_root().join("tests/conformance.md")
 }
