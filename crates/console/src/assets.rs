@@ -17,7 +17,15 @@ const STYLE: &str = concat!(
     include_str!("../assets/styles/sign_in.css"),
 );
 const SCRIPT: &str = concat!(
-    include_str!("../assets/console.js"),
+    "\"use strict\";\n",
+    include_str!("../assets/scripts/dom.js"),
+    include_str!("../assets/scripts/requests.js"),
+    include_str!("../assets/scripts/values.js"),
+    include_str!("../assets/scripts/views.js"),
+    include_str!("../assets/scripts/forms.js"),
+    include_str!("../assets/scripts/value_fields.js"),
+    include_str!("../assets/scripts/controls.js"),
+    include_str!("../assets/scripts/shortcuts.js"),
     include_str!("../assets/scripts/iam.js"),
     include_str!("../assets/scripts/secrets.js"),
     include_str!("../assets/scripts/setup.js"),

@@ -1,14 +1,6 @@
-// The secrets list: live search results, and the number of selected secrets.
+// The secrets list: live search results, and the selection.
 
 if (document.querySelector("#search")) {
-  /**
-   * Functions from console.js, which the type checker does not see.
-   * @type {{
-   *   debouncedGet(address: () => string, use: (page: Document, url: string) => void): () => void,
-   *   announce(text: string, quiet: boolean): void,
-   * }}
-   */
-  const { debouncedGet, announce } = /** @type {never} */ (globalThis);
   const form = /** @type {HTMLFormElement} */ (document.querySelector("#search"));
 
   const address = () => {
@@ -26,6 +18,13 @@ if (document.querySelector("#search")) {
     announce(document.querySelector("#count")?.textContent ?? "", true);
   };
   form.addEventListener("input", debouncedGet(address, showResults));
+
+  onClick({
+    "#all": () => {
+      const checked = !one("[name=chosen]:checked");
+      for (const box of /** @type {HTMLInputElement[]} */ (all("[name=chosen]"))) box.checked = checked;
+    },
+  });
 
   const countSelected = () => {
     const label = document.querySelector("#selected");

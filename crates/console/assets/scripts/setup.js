@@ -3,15 +3,6 @@
 {
   /** @typedef {HTMLInputElement | HTMLSelectElement | HTMLTextAreaElement} Field */
   /** @typedef {[field: Field, message: string]} Problem */
-  /**
-   * Functions from console.js, which the type checker does not see.
-   * @type {{
-   *   invisibleCharacters(field: Field): string[],
-   *   debouncedGet(address: () => string, use: (page: Document) => void): () => void,
-   *   onRender(hook: () => void): void,
-   * }}
-   */
-  const { invisibleCharacters, debouncedGet, onRender } = /** @type {never} */ (globalThis);
 
   const MAX_VALUE_BYTES = 65_536;
   const SCHEDULE_FIELDS = ["frequency", "days", "hours", "weekday", "day", "hour", "schedule", "window"];
