@@ -11,8 +11,7 @@ use state::{
 use storage::SealedKind;
 use types::{NodeId, Timestamp};
 
-use super::harness::{Cluster, FAST, LIMIT, dialer};
-use super::membership::until;
+use super::harness::{Cluster, FAST, LIMIT, dialer, until};
 use crate::Replica;
 use crate::replica::Tuning;
 

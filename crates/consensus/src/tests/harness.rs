@@ -117,6 +117,15 @@ pub(super) fn soon() -> Instant {
     Instant::now() + LIMIT
 }
 
+pub(super) async fn until(what: &str, reached: impl Fn() -> bool) {
+    let reached = async {
+        while !reached() {
+            tokio::time::sleep(Duration::from_millis(5)).await;
+        }
+    };
+    tokio::time::timeout(LIMIT, reached).await.unwrap_or_else(|_| panic!("timed out waiting until {what}"));
+}
+
 struct Node {
     host: Host,
     log: Arc<BufferedLog>,

@@ -6,8 +6,7 @@ use openraft::ChangeMembers;
 use state::{AdvanceJoin, Command, CreateJoin, JoinStage, JoiningMember, RedeemJoin, RevokeJoin};
 use types::NodeId;
 
-use super::harness::{Cluster, LIMIT, member, wait};
-use super::membership::until;
+use super::harness::{Cluster, LIMIT, member, until, wait};
 use crate::{Member, MembershipError, Replica};
 
 const NEW: NodeId = NodeId(4);

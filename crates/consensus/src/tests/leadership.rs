@@ -12,8 +12,7 @@ use tokio::time::{Instant, timeout};
 use tonic::Code;
 use types::NodeId;
 
-use super::harness::{Cluster, LIMIT, create, has, soon, wait};
-use super::membership::until;
+use super::harness::{Cluster, LIMIT, create, has, soon, until, wait};
 use super::peer_auth::{client, code};
 use crate::membership::eviction::EvictionReason;
 use crate::raft::type_config::Vote;

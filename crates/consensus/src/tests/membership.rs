@@ -14,7 +14,7 @@ use tokio::time::Instant;
 use tonic::Code;
 use types::{NodeId, TrailChain};
 
-use super::harness::{Cluster, FAST, LIMIT, create, member, soon, wait};
+use super::harness::{Cluster, FAST, create, member, soon, until, wait};
 use super::peer_auth::{client, code};
 use crate::data_dir::node_file::DataId;
 use crate::membership::eviction::DATA_METADATA;
@@ -29,15 +29,6 @@ fn not_ready(id: u64, why: &str) -> Result<NodeId, TransferError> {
 
 fn ids(ids: impl IntoIterator<Item = NodeId>) -> Vec<u64> {
     ids.into_iter().map(|id| id.0).collect()
-}
-
-pub(super) async fn until(what: &str, reached: impl Fn() -> bool) {
-    let reached = async {
-        while !reached() {
-            tokio::time::sleep(Duration::from_millis(5)).await;
-        }
-    };
-    tokio::time::timeout(LIMIT, reached).await.unwrap_or_else(|_| panic!("timed out waiting until {what}"));
 }
 
 /// Background writers and readers that run against some nodes until stopped.

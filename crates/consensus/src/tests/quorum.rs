@@ -5,8 +5,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 use types::NodeId;
 
-use super::harness::{Cluster, FAST, create, soon, wait};
-use super::membership::until;
+use super::harness::{Cluster, FAST, create, soon, until, wait};
 use crate::replica::Tuning;
 use crate::{NoQuorum, ProposeError, Replica, Role, TransferError};
 

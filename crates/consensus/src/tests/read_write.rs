@@ -12,9 +12,10 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 use types::NodeId;
 
-use super::harness::{CLUSTER, Cluster, FAST, LIMIT, RAPID_ELECTIONS, config, create, find, has, member, soon, wait};
+use super::harness::{
+    CLUSTER, Cluster, FAST, LIMIT, RAPID_ELECTIONS, config, create, find, has, member, soon, until, wait,
+};
 use super::intercepted_log::AlteredLog;
-use super::membership::until;
 use crate::data_dir::repair::Stores;
 use crate::raft::checkpoint::Retention;
 use crate::replica::Tuning;

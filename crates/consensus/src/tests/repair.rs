@@ -9,8 +9,7 @@ use proto::raft::v1 as pb;
 use storage::log::EndRecord;
 use tonic::Code;
 
-use super::harness::{Cluster, FAST, has};
-use super::membership::until;
+use super::harness::{Cluster, FAST, has, until};
 use super::peer_auth::{client, code};
 use crate::raft::log_store::from_store;
 use crate::raft::wire;

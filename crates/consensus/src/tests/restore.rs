@@ -9,8 +9,7 @@ use storage::{Head, log, scratch};
 use types::NodeId;
 
 use super::clock::now;
-use super::harness::{Cluster, FAST, config, create, has, member, soon, start_alone, wait};
-use super::membership::until;
+use super::harness::{Cluster, FAST, config, create, has, member, soon, start_alone, until, wait};
 use crate::membership::codec;
 use crate::{
     DataDirError, EvictionReason, PriorMembership, Replica, ReplicaConfig, StartError, Tuning, create_first_node,

@@ -11,8 +11,7 @@ use storage::scratch;
 use tonic::Code;
 use types::NodeId;
 
-use super::harness::{Cluster, FAST, has, soon};
-use super::membership::until;
+use super::harness::{Cluster, FAST, has, soon, until};
 use super::peer_auth::{client, code};
 use crate::data_dir::rollback_detection::{BOOTS_METADATA, KNOWN_METADATA};
 use crate::replica::Tuning;

@@ -6,8 +6,7 @@ use std::time::Duration;
 use state::{Bootstrap, Command, Level, Levels, SetLevel};
 use types::NodeId;
 
-use super::harness::{Cluster, FAST, LIMIT, bootstrap, create, member, proposal};
-use super::membership::until;
+use super::harness::{Cluster, FAST, LIMIT, bootstrap, create, member, proposal, until};
 use crate::data_dir::rollback_detection::lock;
 use crate::replica::Tuning;
 use crate::{DataDirError, HourlyDigest, MembershipError, Replica, StartError, UpgradeError, UpgradeStatus};

@@ -10,8 +10,7 @@ use super::operator::FAILOVER;
 use super::scenario::{ATTEMPT_TIMEOUT, Nodes, Simulation, pause};
 use crate::Replica;
 use crate::tests::clock::now;
-use crate::tests::harness::SIMULATED_NODES;
-use crate::tests::membership::until;
+use crate::tests::harness::{SIMULATED_NODES, until};
 use crate::tests::network::Link;
 use crate::tests::restore::prior_membership;
 

@@ -6,9 +6,8 @@ use tokio::time::{Instant, sleep};
 use types::NodeId;
 
 use super::scenario::{ATTEMPT_TIMEOUT, Nodes, RECOVERY_TIMEOUT, Simulation, await_moment};
-use crate::tests::harness::{SIMULATED_NODES, member};
+use crate::tests::harness::{SIMULATED_NODES, member, until};
 use crate::tests::join::token_commands;
-use crate::tests::membership::until;
 use crate::{EvictionReason, Replica};
 
 const MAX_VOTERS: usize = 5;
