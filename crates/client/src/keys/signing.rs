@@ -9,6 +9,16 @@ use crate::retry::RetryPolicy;
 /// The message type of a message that the caller has already hashed.
 const DIGEST: &str = "DIGEST";
 
+/// Builds a request from values that convert into its fields. The requests implement `Drop` to erase their contents,
+/// which rules out the struct update syntax.
+macro_rules! request {
+    ($name:ident { $($field:ident: $value:expr),+ }) => {{
+        let mut request = pb::$name::default();
+        $(request.$field = $value.into();)+
+        request
+    }};
+}
+
 /// Signatures and MACs.
 impl Keys {
     /// Signs a message or its digest.
@@ -29,7 +39,7 @@ impl Keys {
     pub async fn verify(&self, request: Verify) -> Result<Verified, Error> {
         let response = self.cluster.call(RetryPolicy::Read, request.0).await?;
         let pb::VerifyResponse { key_id, signature_valid, applied_index, .. } = response;
-        signature_valid.then_some(Verified { key_id, applied_index }).ok_or(Error::Incomplete("signature_valid"))
+        Verified { key_id, applied_index }.only_if(signature_valid, "signature_valid")
     }
 
     /// Returns the public half of a signing key.
@@ -60,7 +70,7 @@ impl Keys {
     pub async fn verify_mac(&self, request: VerifyMac) -> Result<Verified, Error> {
         let response = self.cluster.call(RetryPolicy::Read, request.0).await?;
         let pb::VerifyMacResponse { key_id, mac_valid, applied_index, .. } = response;
-        mac_valid.then_some(Verified { key_id, applied_index }).ok_or(Error::Incomplete("mac_valid"))
+        Verified { key_id, applied_index }.only_if(mac_valid, "mac_valid")
     }
 }
 
@@ -73,15 +83,11 @@ impl Sign {
     /// Creates a request to sign 1 to 4096 bytes. The key is identified by its ID, ARN or alias, and `algorithm` is one
     /// of its [`signing_algorithms`](super::KeyMetadata::signing_algorithms).
     pub fn new(key_id: impl Into<String>, algorithm: impl Into<String>, message: impl Into<Vec<u8>>) -> Self {
-        let mut request = Self(pb::SignRequest::default());
-        request.0.key_id = key_id.into();
-        request.0.signing_algorithm = algorithm.into();
-        request.0.message = message.into();
-        request
+        Self(request!(SignRequest { key_id: key_id, signing_algorithm: algorithm, message: message }))
     }
 
-    /// Declares that the message is a digest, computed with the algorithm's hash function. Use this to sign more than
-    /// 4096 bytes. Ed25519 keys cannot sign a digest.
+    /// Declares that the message is a digest, computed with the algorithm's hash function: 32 bytes for SHA-256, 48 for
+    /// SHA-384 and 64 for SHA-512. Use this to sign more than 4096 bytes. Ed25519 keys cannot sign a digest.
     pub fn prehashed(mut self) -> Self {
         self.0.message_type = Some(DIGEST.to_owned());
         self
@@ -101,12 +107,12 @@ impl Verify {
         message: impl Into<Vec<u8>>,
         signature: impl Into<Vec<u8>>,
     ) -> Self {
-        let mut request = Self(pb::VerifyRequest::default());
-        request.0.key_id = key_id.into();
-        request.0.signing_algorithm = algorithm.into();
-        request.0.message = message.into();
-        request.0.signature = signature.into();
-        request
+        Self(request!(VerifyRequest {
+            key_id: key_id,
+            signing_algorithm: algorithm,
+            message: message,
+            signature: signature
+        }))
     }
 
     /// Declares that the message is a digest. It does not matter whether the signer sent the message or its digest.
@@ -125,11 +131,7 @@ impl GenerateMac {
     /// Creates a request for the MAC of 1 to 4096 bytes. The key is identified by its ID, ARN or alias, and `algorithm`
     /// is one of its [`mac_algorithms`](super::KeyMetadata::mac_algorithms).
     pub fn new(key_id: impl Into<String>, algorithm: impl Into<String>, message: impl Into<Vec<u8>>) -> Self {
-        let mut request = Self(pb::GenerateMacRequest::default());
-        request.0.key_id = key_id.into();
-        request.0.mac_algorithm = algorithm.into();
-        request.0.message = message.into();
-        request
+        Self(request!(GenerateMacRequest { key_id: key_id, mac_algorithm: algorithm, message: message }))
     }
 }
 
@@ -146,12 +148,7 @@ impl VerifyMac {
         message: impl Into<Vec<u8>>,
         mac: impl Into<Vec<u8>>,
     ) -> Self {
-        let mut request = Self(pb::VerifyMacRequest::default());
-        request.0.key_id = key_id.into();
-        request.0.mac_algorithm = algorithm.into();
-        request.0.message = message.into();
-        request.0.mac = mac.into();
-        request
+        Self(request!(VerifyMacRequest { key_id: key_id, mac_algorithm: algorithm, message: message, mac: mac }))
     }
 }
 
@@ -177,6 +174,13 @@ pub struct Verified {
     pub key_id: String,
     /// The log index of the state that was read, or a later index.
     pub applied_index: u64,
+}
+
+impl Verified {
+    /// The cluster reports a mismatch as an error, so a response that does not set `field` is malformed.
+    fn only_if(self, is_valid: bool, field: &'static str) -> Result<Self, Error> {
+        if is_valid { Ok(self) } else { Err(Error::Incomplete(field)) }
+    }
 }
 
 /// The public half of a signing key.
