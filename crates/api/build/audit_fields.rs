@@ -15,6 +15,7 @@ pub(crate) const RECORDED: &[&str] = &[
     "AWSAccountId",
     "AccessKey",
     "AccessKeyId",
+    "AccessibleOnly",
     "Account",
     "AccountId",
     "ActionName",

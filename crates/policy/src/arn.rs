@@ -160,6 +160,16 @@ impl ArnTemplate {
         }
     }
 
+    /// Returns the pattern for the last part, if the other parts match those of `arn`. Valid only if they have no
+    /// variables.
+    pub(crate) fn last_part(&self, arn: &Arn<'_>) -> Option<Vec<Token>> {
+        if self.is_star() {
+            return Some(vec![Token::Star]);
+        }
+        let [first @ .., last] = split_parts(self.template.tokens())?;
+        first.iter().zip(&arn.parts).all(|(part, text)| matches_without_variables(part, text)).then_some(last)
+    }
+
     pub(crate) const fn has_variables_before_the_last_part(&self) -> bool {
         self.borders_may_move
     }

@@ -16,6 +16,7 @@
 
 mod access_analysis;
 mod action;
+mod allowed_resources;
 mod analysis_limits;
 mod arn;
 mod compiled;
@@ -42,6 +43,7 @@ mod web_identity;
 
 pub use access_analysis::{Access, access};
 pub use action::{Action, Tier};
+pub use allowed_resources::allowed_resources;
 pub use analysis_limits::{ANALYSIS_STEPS, TooComplex};
 pub use condition::{Condition, Family, Operator, Order, Quantifier};
 pub use context::Context;

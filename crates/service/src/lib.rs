@@ -83,6 +83,7 @@ pub use operations::{Request, UseCases};
 pub use pipeline::audit::rotation_event::{RotationEvent, RotationEventKind};
 pub use pipeline::audit::{Record, Recorder, Rejected, RequestMetrics, RequestOutcome, Totals, TracingRecorder};
 pub use pipeline::authorize::capability::Resource;
+pub use pipeline::authorize::discovery::AllowedNames;
 pub use pipeline::authorize::{Action, Decision, Effect};
 pub use pipeline::caller::{CallSignature, Caller, Credential, ServiceResponse, SignatureCheck};
 pub use pipeline::consistency::RelaxedReads;

@@ -76,6 +76,11 @@ impl ResourceSet {
         beginnings.reduce(common_prefix).unwrap_or_default()
     }
 
+    /// Returns whether this is a `NotResource` element.
+    pub(crate) const fn is_negated(&self) -> bool {
+        self.is_not
+    }
+
     pub(crate) fn patterns(&self) -> &[ArnTemplate] {
         &self.patterns
     }

@@ -14,6 +14,7 @@ use crate::pipeline::authenticate::Authenticated;
 use crate::pipeline::authenticate::session::{Claims, Purpose, Session};
 use crate::pipeline::authorize::Action;
 use crate::pipeline::authorize::capability::{Resource, is_capable};
+use crate::pipeline::authorize::discovery::{AllowedNames, allowed_names, may_search};
 use crate::pipeline::budget::RequestBudget;
 use crate::pipeline::caller::Caller;
 use crate::pipeline::{RequestContext, deadline};
@@ -75,7 +76,21 @@ impl Service {
 impl Permissions {
     /// Predicts whether the session could perform `action` on `resource`.
     pub fn check(&self, action: Action, resource: Resource<'_>) -> Permission {
-        let allows = |session: &Arc<Session>| is_capable(&self.context(session), action, resource);
+        self.predict(|ctx| is_capable(ctx, action, resource))
+    }
+
+    /// Predicts whether the session could search the secrets that it may describe.
+    pub fn check_accessible_search(&self) -> Permission {
+        self.predict(|ctx| ctx.work.steps.is_exhausted() || may_search(ctx))
+    }
+
+    /// Returns the patterns of the secret names that the session's policies allow it to read or describe.
+    pub fn allowed_names(&self) -> Vec<AllowedNames> {
+        allowed_names(&self.context(&self.session))
+    }
+
+    fn predict(&self, is_allowed: impl Fn(&RequestContext<'_>) -> bool) -> Permission {
+        let allows = |session: &Arc<Session>| is_allowed(&self.context(session));
         if allows(&self.session) {
             Permission::Allowed
         } else if self.with_mfa.get_or_init(|| self.hypothetical_mfa_session()).as_ref().is_some_and(allows) {

@@ -3,6 +3,9 @@
 //!
 //! Scanning avoids maintaining a word index on every node, and also matches substrings of names. The scan runs on a
 //! blocking thread. A listing by name reads only the name index, and its first page takes bounded time.
+//!
+//! A search with `accessible_only` first selects the secrets that the caller may describe. Its counts, folders and
+//! tokens are derived from those alone.
 
 use std::collections::BTreeMap;
 use std::ops::Bound::Excluded;
@@ -15,9 +18,10 @@ use state::{NamespaceIndex, RotationResult, Secret, SecretUid, State};
 use tasks::{FairPool, PoolLimits};
 use types::{AccountId, ApiError, ErrorCode, KeyId, Namespace, Region, SecretName, Steps, Timestamp};
 
-use crate::pipeline::authorize::Authorized;
+use crate::pipeline::authorize::discovery::accessible_secrets;
+use crate::pipeline::authorize::{Authorized, Object, Target};
 use crate::pipeline::budget::budget_exceeded;
-use crate::pipeline::macros::{no_resource, use_case};
+use crate::pipeline::macros::use_case;
 use crate::pipeline::validate::Constraints;
 use crate::pipeline::{Read, RequestContext};
 use crate::rotation::rotate_secret::describe as describe_rotation;
@@ -67,9 +71,22 @@ pub(crate) struct Search {
     order: Order,
     size: usize,
     cursor: Option<Cursor>,
+    accessible_only: bool,
 }
 
-no_resource!(Search);
+impl Target for Search {
+    fn resource(&self) -> Option<&str> {
+        None
+    }
+
+    fn object<'v>(&'v self, _: &'v RequestContext<'_>) -> Object<'v> {
+        Object::Any
+    }
+
+    fn is_allowed_by_default(&self) -> bool {
+        self.accessible_only
+    }
+}
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Order {
@@ -156,6 +173,7 @@ fn parse(input: SearchSecretsInput, _: &Namespace) -> Result<Search, ApiError> {
             .and_then(|size| size.try_into().ok())
             .unwrap_or(50),
         cursor,
+        accessible_only: input.accessible_only.unwrap_or_default(),
     };
     constraints.finish().map(|()| search)
 }
@@ -166,24 +184,29 @@ impl Read for SearchSecrets {
     async fn act(search: Authorized<'_, Search>, ctx: &RequestContext<'_>) -> Result<SearchResults, ApiError> {
         let (search, state, home, now) = (Search::clone(&search), ctx.state().clone(), ctx.namespace.clone(), ctx.now);
         if search.needs_only_names() && search.prefix.is_empty() && search.cursor.is_none() {
-            return search.find(&state, &home, now, &ctx.work.steps);
+            return search.find(&state, &home, None, now, &ctx.work.steps);
         }
         let slot =
             tokio::time::timeout_at(ctx.deadline.into(), ctx.extension::<Searches>().0.acquire(home.account)).await;
         let Ok(Ok(slot)) = slot else {
-            return Err(ApiError::new(ErrorCode::Throttling, "The node is busy with other searches."));
+            return Err(ApiError::new(
+                ErrorCode::Throttling,
+                "The node is busy with other searches. Try again in a moment.",
+            ));
         };
+        let accessible = if search.accessible_only { Some(accessible_secrets(ctx).await?) } else { None };
         let work = ctx.work.clone();
-        let found = tasks::blocking(move || (search.find(&state, &home, now, &work.steps), slot).0).await;
-        found.map_err(|_| ErrorCode::InternalService)?
+        let find = move || (search.find(&state, &home, accessible.as_deref(), now, &work.steps), slot).0;
+        tasks::blocking(find).await.map_err(|_| ErrorCode::InternalService)?
     }
 }
 
 impl Search {
     /// Returns whether this is a listing by name with no filter other than the prefix.
     fn needs_only_names(&self) -> bool {
-        let Self { words, tags, names, key, state, unread_days, order, .. } = self;
-        words.is_empty()
+        let Self { words, tags, names, key, state, unread_days, order, accessible_only, .. } = self;
+        !accessible_only
+            && words.is_empty()
             && tags.is_empty()
             && names.is_none()
             && key.is_none()
@@ -192,10 +215,21 @@ impl Search {
             && *order == Order::Name
     }
 
-    fn find(&self, state: &State, home: &Namespace, now: Timestamp, steps: &Steps) -> Result<SearchResults, ApiError> {
+    /// Searches the `accessible` secrets, which must be sorted, or all secrets if that is `None`.
+    fn find(
+        &self,
+        state: &State,
+        home: &Namespace,
+        accessible: Option<&[SecretUid]>,
+        now: Timestamp,
+        steps: &Steps,
+    ) -> Result<SearchResults, ApiError> {
         let Some(index) = state.namespace(home) else { return Ok(SearchResults::default()) };
-        let Page { total, offset, secrets, folders: matching_folders } =
-            if self.needs_only_names() { self.list(index, state) } else { self.scan(index, state, now, steps)? };
+        let Page { total, offset, secrets, folders: matching_folders } = if self.needs_only_names() {
+            self.list(index, state)
+        } else {
+            self.scan(index, accessible, state, now, steps)?
+        };
         let token = |secret: &&Arc<Secret>| format!("{}:{}", self.rank(secret, state), secret.name);
         let rows = secrets.get(offset.min(1)..).unwrap_or_default();
         Ok(SearchResults {
@@ -204,7 +238,8 @@ impl Search {
             secrets: rows.iter().map(|secret| Row::of(secret, state, now)).collect(),
             total,
             offset,
-            folders: folders(index, &self.prefix),
+            folders: accessible
+                .map_or_else(|| folders(index, &self.prefix), |uids| folders_of(uids, state, &self.prefix)),
             matching_folders,
         })
     }
@@ -238,15 +273,20 @@ impl Search {
     fn scan<'a>(
         &self,
         index: &NamespaceIndex,
+        accessible: Option<&[SecretUid]>,
         state: &'a State,
         now: Timestamp,
         steps: &Steps,
     ) -> Result<Page<'a>, ApiError> {
-        let candidates: Box<dyn Iterator<Item = &SecretUid>> = match &self.names {
-            Some(names) => Box::new(names.iter().filter_map(|name| index.by_name.get(name))),
+        let candidates: Box<dyn Iterator<Item = &SecretUid>> = match (&self.names, accessible) {
+            (Some(names), _) => {
+                let named = names.iter().filter_map(|name| index.by_name.get(name));
+                Box::new(named.filter(move |uid| accessible.is_none_or(|uids| uids.binary_search(*uid).is_ok())))
+            }
+            (None, Some(uids)) => Box::new(uids.iter()),
             // Creation order matches the order of secrets in the state.
-            None if self.prefix.is_empty() => Box::new(index.by_creation.iter()),
-            None => Box::new(names_under(index, &self.prefix).map(|(_, uid)| uid)),
+            (None, None) if self.prefix.is_empty() => Box::new(index.by_creation.iter()),
+            (None, None) => Box::new(names_under(index, &self.prefix).map(|(_, uid)| uid)),
         };
         let mut matches: Vec<(SortKey<'a>, &'a Arc<Secret>)> = Vec::new();
         for secret in candidates.filter_map(|uid| state.secret(*uid)) {
@@ -395,6 +435,13 @@ fn folders(index: &NamespaceIndex, prefix: &str) -> Vec<String> {
         steps += 1;
     }
     found
+}
+
+/// Like [`folders`], but only those that contain one of `secrets`.
+fn folders_of(secrets: &[SecretUid], state: &State, prefix: &str) -> Vec<String> {
+    let names = secrets.iter().filter_map(|uid| state.secret(*uid)).map(|secret| &secret.name);
+    let folders = count_folders(names.filter(|name| name.as_str().starts_with(prefix)), prefix);
+    folders.into_iter().map(|folder| folder.name).collect()
 }
 
 #[derive(Default)]

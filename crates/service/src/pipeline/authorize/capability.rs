@@ -101,13 +101,14 @@ fn is_capable_anywhere(ctx: &RequestContext<'_>, action: Action) -> bool {
     if !has_resource(action) {
         return is_possible(ctx, action, &Object::Any, is_request_key);
     }
-    // The resource is hypothetical, so it could have any tags.
-    let is_open = |key: &str| is_request_key(key) || key.to_ascii_lowercase().contains(":resourcetag/");
-    is_possible(ctx, action, &Object::Any, is_open)
+    is_possible(ctx, action, &Object::Any, is_request_or_tag_key)
         || !ctx.work.steps.is_exhausted()
-            && example_arns(ctx, action)
-                .into_iter()
-                .any(|arn| is_possible(ctx, action, &Object::Named { arn: arn.into(), tags: &[] }, is_open))
+            && example_arns(ctx, action).into_iter().any(|arn| is_capable_on_example(ctx, action, arn))
+}
+
+/// Returns whether the action could be allowed on a hypothetical resource, which may have any tags.
+pub(super) fn is_capable_on_example(ctx: &RequestContext<'_>, action: Action, arn: String) -> bool {
+    is_possible(ctx, action, &Object::Named { arn: arn.into(), tags: &[] }, is_request_or_tag_key)
 }
 
 /// Returns whether a statement on a specific ARN can allow the action.
@@ -165,6 +166,10 @@ fn example_arn(pattern: &str, [service, region, account]: [&str; 3], user: &str)
 fn is_request_key(key: &str) -> bool {
     let key = key.to_ascii_lowercase();
     REQUEST_KEYS.iter().any(|prefix| key.starts_with(prefix)) && !key.contains(":resourcetag/")
+}
+
+fn is_request_or_tag_key(key: &str) -> bool {
+    is_request_key(key) || key.to_ascii_lowercase().contains(":resourcetag/")
 }
 
 /// Returns whether the action is allowed for some values of the absent condition keys that `is_open` accepts.

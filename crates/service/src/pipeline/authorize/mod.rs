@@ -20,6 +20,7 @@ pub(crate) mod access_analysis;
 pub(crate) mod capability;
 mod condition_keys;
 mod cross_account;
+pub(crate) mod discovery;
 pub(crate) mod explain;
 pub(crate) mod object;
 mod second_factor;
@@ -118,6 +119,12 @@ pub(crate) trait Target {
         None
     }
 
+    /// Returns whether the request is allowed unless a policy explicitly denies it. Its use case must then authorize
+    /// everything that it returns.
+    fn is_allowed_by_default(&self) -> bool {
+        false
+    }
+
     /// Returns whether requests of this type are always authorized against `*`.
     #[cfg(test)]
     fn has_no_resource() -> bool
@@ -172,6 +179,11 @@ pub(crate) fn authorize_any(
     match decided {
         Ok(decision) => {
             *trace = Some(Decision { resource, ..decision });
+            Ok(())
+        }
+        Err(denied) if request.is_allowed_by_default() && denied.is_implicit() => {
+            *trace =
+                Some(Decision { resource, ..Decision::without_policy(Effect::Allow, policy::Layer::Unconditional) });
             Ok(())
         }
         Err(denied) => {
@@ -331,6 +343,15 @@ pub(crate) fn must_be_allowed(
 struct Denied {
     decision: Decision,
     error: ApiError,
+}
+
+impl Denied {
+    /// Returns whether the only reason is that the caller's policies lack an Allow.
+    fn is_implicit(&self) -> bool {
+        self.error.code == ErrorCode::AccessDenied
+            && self.decision.statement.is_none()
+            && self.decision.layer != policy::Layer::Guardrail
+    }
 }
 
 /// Evaluates all applicable policies. Never checks whether the resource exists.

@@ -1,5 +1,6 @@
 //! Tests of the use cases behind the console.
 
+mod accessible_search;
 mod alarm_creation;
 mod password_session;
 mod policy_edits;

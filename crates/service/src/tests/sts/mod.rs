@@ -1,5 +1,5 @@
 //! Tests of the STS operations.
 
 mod ancestors;
-mod sessions;
+pub(crate) mod sessions;
 mod web_identity;

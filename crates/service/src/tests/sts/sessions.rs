@@ -51,7 +51,7 @@ fn assume() -> AssumeRoleInput {
 }
 
 /// Returns a caller that uses the session's credentials.
-pub(super) fn in_session(credentials: &Credentials) -> Caller {
+pub(crate) fn in_session(credentials: &Credentials) -> Caller {
     let token = String::from_utf8(credentials.session_token.expose_secret().to_vec()).unwrap();
     with(credentials.access_key_id.clone(), credentials.secret_access_key.expose_secret(), token)
 }
