@@ -56,13 +56,13 @@ const GROUPS: [(&str, &[Section]); 5] = [
                 name: "secrets",
                 label: "Secrets",
                 purpose: "Browse and search secrets",
-                actions: &[Action::ListSecrets],
+                actions: &[],
                 pages: &["secret", "store", "grant"],
                 icon: "M3 7h10v7H3zM5 7V5a3 3 0 0 1 6 0v2M8 9.5v2",
             },
             Section {
                 name: "rotators",
-                label: "Rotation functions",
+                label: "Rotators",
                 purpose: "See what rotates your secrets",
                 actions: &[Action::ListRotators, Action::CreateRotator],
                 pages: &[],
@@ -228,6 +228,7 @@ impl Visit<'_> {
 
     fn section_permission(&self, name: &str) -> Permission {
         match sections().find(|section| section.name == name).map(|section| section.actions) {
+            _ if name == "secrets" => self.permissions.check_accessible_search(),
             Some([]) => Permission::Allowed,
             Some(actions) => self.best_permission(actions, Resource::Any),
             None if name == "store" => self.permissions.check(Action::CreateSecret, Resource::Any),
@@ -255,9 +256,21 @@ impl Visit<'_> {
         self.url_in(&self.region, section)
     }
 
-    /// Returns the URL of the user's first page: the secrets list if the user may open it, or else the home page.
+    /// Returns the URL of the user's first page: the secrets list if it would be complete, or else the home page.
     pub(crate) fn start_url(&self) -> String {
-        self.section_url(if self.section_permission("secrets") == Permission::Allowed { "secrets" } else { "home" })
+        let may_list = self.permissions.check(Action::ListSecrets, Resource::Any) == Permission::Allowed;
+        self.section_url(if may_list { "secrets" } else { "home" })
+    }
+
+    /// Returns the URL of the list of secrets whose names start with `prefix`.
+    pub(crate) fn prefix_url(&self, prefix: &str) -> String {
+        format!("{}?{}", self.section_url("secrets"), query([("prefix", prefix)]))
+    }
+
+    /// Returns the label of the section that this page belongs to.
+    pub(crate) fn section_label(&self) -> Option<&'static str> {
+        let name = self.current_section()?;
+        sections().find(|section| section.name == name).map(|section| section.label)
     }
 
     /// Returns the URL of a section. Global sections carry the region in the query, so that it stays selected when the

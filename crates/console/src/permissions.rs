@@ -38,6 +38,11 @@ impl Visit<'_> {
         self.is_allowed(self.best_permission(&SECRET_PAGE_ACTIONS, Resource::Secret(secret)))
     }
 
+    /// Returns whether searches must be limited to the secrets that the user may describe.
+    pub(crate) fn searches_accessible_only(&self) -> bool {
+        !self.can(Action::ListSecrets)
+    }
+
     /// Returns the best permission that the user has for any of `actions`.
     pub(crate) fn best_permission(&self, actions: &[Action], resource: Resource<'_>) -> Permission {
         let mut best = Permission::Denied;

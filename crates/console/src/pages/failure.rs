@@ -13,7 +13,7 @@ use http::request::Parts;
 use http::uri::PathAndQuery;
 use http::{Method, StatusCode};
 use service::Service;
-use types::{ApiError, ErrorCode};
+use types::{ApiError, ErrorCode, SecretName};
 
 use super::home;
 use crate::cookies::ORIGINAL_SESSION;
@@ -153,7 +153,12 @@ pub(super) fn error_page(visit: &Visit<'_>, error: &ApiError) -> Response {
         _ => "Cannot display this page",
     };
     let is_secret = visit.page() == "secret" && matches!(status, StatusCode::FORBIDDEN | StatusCode::NOT_FOUND);
-    render_page(status, &ErrorPage { visit, title, message: &cause.message, exits: exits(visit, status), is_secret })
+    let mut exits = exits(visit, status);
+    // The user may have entered a folder without its slash.
+    if is_secret && SecretName::parse(visit.name()).is_ok() && visit.can_open("secrets") {
+        exits.insert(0, ("Search by this prefix", visit.prefix_url(visit.name())));
+    }
+    render_page(status, &ErrorPage { visit, title, message: &cause.message, exits, is_secret })
 }
 
 /// Returns the pages to continue with. The home page makes no calls, so it always works.

@@ -3,7 +3,7 @@
 
 const { execFileSync } = require("node:child_process");
 const { crawl } = require("./crawler.cjs");
-const { CANARY, PASSWORD, allow, assert, conclave, createUsers, open, python, run, secretUrl, secrets, shots, signIn, signedIn, signedInAs, totp, valueOf: storedValue } = require("./kit.cjs");
+const { CANARY, PASSWORD, allow, assert, conclave, createUsers, open, python, run, screenshot, secretUrl, secrets, shots, signIn, signedIn, signedInAs, totp, valueOf: storedValue } = require("./kit.cjs");
 
 const SECRET = "prod/checkout/db";
 const PREFIX = "arn:aws:secretsmanager:*:*:secret:prod/checkout/*";
@@ -92,12 +92,40 @@ async function root() {
 async function developer(user, name) {
   const page = await signedInAs(user);
   await page.heading("Home").waitFor();
-  assert.deepEqual(await sections(page), ["Home"]);
+  assert.deepEqual(await sections(page), ["Home", "Secrets"]);
+  await page.getByRole("region", { name: "Your secrets in us-east-1" }).getByText("prod/checkout/*").waitFor();
+  assert.equal(await page.link("prod/checkout/*").count(), user === "developer" ? 1 : 0);
   if (user === "developer") await shots(page, "home-developer");
   await openByName(page, name);
   await readsValue(page);
   await explore(page, user, ["/", page.url()]);
   return page;
+}
+
+/** Without ListSecrets, every way to the list shows the developer's own secret, and no trace of the others. */
+async function findsOwnSecrets(page) {
+  const onlyOwn = async () => {
+    await page.link(SECRET).waitFor();
+    assert.equal(await page.locator("#count").textContent(), "1 secret");
+    assert.doesNotMatch(await page.content(), /billing|legacy/);
+  };
+  await page.send("Home", "link");
+  await page.send("prod/checkout/*", "link");
+  await onlyOwn();
+  await shots(page, "secrets-developer");
+  await page.send("Home", "link");
+  await openByName(page, "prod/");
+  await onlyOwn();
+
+  await page.send("Home", "link");
+  await page.setViewportSize({ width: 390, height: 800 });
+  assert.equal(await section(page).count(), 0);
+  await page.button("Menu Home").click();
+  await screenshot(page, "menu-narrow");
+  await page.send("Secrets", "link");
+  await page.button("Menu Secrets").waitFor();
+  await onlyOwn();
+  await page.setViewportSize({ width: 1280, height: 800 });
 }
 
 /** An error page offers only pages that work, and never itself. */
@@ -110,7 +138,7 @@ async function errorPages(page) {
   await openByName(page, "prod/checkout/typo");
   await page.heading("Not found").waitFor();
   assert.equal(await page.textbox("Secret name or ARN").inputValue(), "prod/checkout/typo");
-  for (const url of ["/us-east-1/secrets", "/audit", "/cluster", "/nowhere"]) {
+  for (const url of ["/people", "/audit", "/cluster", "/nowhere"]) {
     assert([403, 404].includes((await page.goto(url)).status()), url);
     const links = await page.locator("a[href^='/']").evaluateAll((all) => all.map((link) => link.getAttribute("href")));
     assert(links.includes("/home") && !links.includes(url), `${url}: ${links}`);
@@ -195,6 +223,7 @@ async function stepUp({ page, other, seed, step }) {
 run(async () => {
   await fill();
   const page = await developer("developer", SECRET);
+  await findsOwnSecrets(page);
   await developer("reader", (await secrets.describeSecret({ SecretId: SECRET })).ARN);
   await auditor();
   await root();

@@ -3,7 +3,7 @@
 
 use askama::Template;
 use axum::response::{IntoResponse, Redirect, Response};
-use service::{Action, Permission, Resource};
+use service::{Action, AllowedNames, Permission, Resource};
 use types::ApiError;
 
 use crate::form::query;
@@ -11,7 +11,7 @@ use crate::navigation::NavItem;
 use crate::request::Visit;
 
 const SECRET_TASKS: [(&str, Action); 6] = [
-    ("List secrets", Action::ListSecrets),
+    ("List all secrets", Action::ListSecrets),
     ("Read values", Action::GetSecretValue),
     ("Change values", Action::PutSecretValue),
     ("Create secrets", Action::CreateSecret),
@@ -25,12 +25,17 @@ struct Page<'a> {
     visit: &'a Visit<'a>,
     /// The sections that the user can open.
     sections: Vec<NavItem>,
+    /// The patterns of the names that the user may use, each with the URL of its list if the user can open that.
+    names: Vec<(String, Option<String>)>,
     /// Each task, with the class and text of its badge.
     tasks: Vec<(&'static str, &'static str, &'static str)>,
 }
 
 pub(super) fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
     if let Some(name) = visit.query.non_empty("name") {
+        if is_prefix(&name) && visit.can_open("secrets") {
+            return Ok(Redirect::to(&visit.prefix_url(name.trim_end_matches('*'))).into_response());
+        }
         let regions = visit.regions();
         let of_arn = regions.iter().find(|region| region_of_arn(&name) == Some(region.as_str()));
         let url = format!("/{}/secret?{}", of_arn.unwrap_or(&visit.region), query([("name", name.as_str())]));
@@ -46,7 +51,24 @@ pub(super) fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
             (false, _) => (task, "", "Not allowed"),
         }
     });
-    visit.show(&Page { visit, sections, tasks: tasks.collect() })
+    let tasks = tasks.collect();
+    visit.show(&Page { visit, sections, names: allowed_names(visit), tasks })
+}
+
+fn allowed_names(visit: &Visit<'_>) -> Vec<(String, Option<String>)> {
+    let (can_search, can_list) = (visit.can_open("secrets"), visit.can(Action::ListSecrets));
+    let with_url = |AllowedNames { pattern, is_describable }: AllowedNames| {
+        // A final hyphen may be the one that precedes the suffix of the ARN.
+        let prefix = pattern.split(['*', '?']).next().unwrap_or_default().trim_end_matches('-');
+        let url = (can_list || can_search && is_describable).then(|| visit.prefix_url(prefix));
+        (pattern, url)
+    };
+    visit.permissions.allowed_names().into_iter().map(with_url).collect()
+}
+
+/// Returns whether the user entered a folder, or a pattern as in a policy.
+fn is_prefix(name: &str) -> bool {
+    name.ends_with(['/', '*']) && !name.starts_with("arn:")
 }
 
 fn region_of_arn(name: &str) -> Option<&str> {

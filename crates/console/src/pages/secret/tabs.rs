@@ -86,17 +86,17 @@ impl Head {
         })
     }
 
-    /// Returns the name and list URL of each folder above the secret. Empty if the user may not list secrets.
+    /// Returns the name and list URL of each folder above the secret. Empty if the user cannot open the list.
     pub(crate) fn folders(&self, visit: &Visit<'_>) -> Vec<(&str, String)> {
         if !visit.can_open("secrets") {
             return Vec::new();
         }
-        let (name, list) = (self.secret["Name"].text(), visit.section_url("secrets"));
-        let mut folders = vec![("Secrets", list.clone())];
+        let name = self.secret["Name"].text();
+        let mut folders = vec![("Secrets", visit.section_url("secrets"))];
         let mut start = 0;
         for (end, _) in name.match_indices('/').filter(|_| self.is_described()) {
             if end > start {
-                folders.push((&name[start..end], format!("{list}?{}", query([("prefix", &name[..=end])]))));
+                folders.push((&name[start..end], visit.prefix_url(&name[..=end])));
             }
             start = end + 1;
         }

@@ -76,7 +76,8 @@ impl Plan {
             return Err(form_error("Enter a tag key."));
         }
         let names: Vec<String> = selected.iter().map(|(name, _)| name.clone()).collect();
-        let found = call!(visit, SearchSecretsInput { names: names })?;
+        let accessible_only = visit.searches_accessible_only().then_some(true);
+        let found = call!(visit, SearchSecretsInput { names: names, accessible_only: accessible_only })?;
         let step = |(name, new_tag): TaggedName| {
             let secret = found["Secrets"].list().iter().find(|secret| secret["Name"].text() == name);
             let secret = secret.cloned().unwrap_or_default();

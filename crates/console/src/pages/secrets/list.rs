@@ -1,5 +1,6 @@
 //! The list of secrets.
 
+use api::console::SearchSecretsInput;
 use askama::Template;
 use axum::response::Response;
 use http::StatusCode;
@@ -28,6 +29,8 @@ struct Page<'a> {
     found: Doc,
     /// The bulk action that has just completed.
     receipt: Option<Receipt>,
+    /// Whether the list has only the secrets that the user may describe.
+    accessible_only: bool,
 }
 
 struct Folder {
@@ -38,16 +41,19 @@ struct Folder {
 
 pub(super) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
     let view = Filters::parse(&visit.query);
+    let accessible_only = visit.searches_accessible_only();
     let found = match view.search() {
-        Ok(search) => visit.call(search).await,
+        Ok(search) => {
+            visit.call(SearchSecretsInput { accessible_only: accessible_only.then_some(true), ..search }).await
+        }
         Err(error) => Err(error),
     };
     match found {
-        Ok(found) => visit.show(&Page { visit, view, found, receipt: Receipt::parse(&visit.query) }),
+        Ok(found) => visit.show(&Page { visit, view, found, receipt: Receipt::parse(&visit.query), accessible_only }),
         // The chips stay on the page, so that the user can remove the invalid filter.
         Err(error) if is_invalid_filter(&error) => {
             let found = Doc::Failed(error.message.into_owned());
-            Ok(render_page(StatusCode::BAD_REQUEST, &Page { visit, view, found, receipt: None }))
+            Ok(render_page(StatusCode::BAD_REQUEST, &Page { visit, view, found, receipt: None, accessible_only }))
         }
         Err(error) => Err(error),
     }

@@ -55,6 +55,10 @@ struct Suggestions {
 
 /// Suggests existing secrets for the master secret field.
 pub(super) async fn suggest(visit: &Visit<'_>) -> Result<Response, ApiError> {
-    let found = call!(visit, SearchSecretsInput { words: visit.query.non_empty("q"), max_results: MAX_SUGGESTIONS })?;
+    let (words, accessible_only) = (visit.query.non_empty("q"), visit.searches_accessible_only().then_some(true));
+    let found = call!(
+        visit,
+        SearchSecretsInput { words: words, max_results: MAX_SUGGESTIONS, accessible_only: accessible_only }
+    )?;
     Ok(render_page(StatusCode::OK, &Suggestions { found }))
 }
