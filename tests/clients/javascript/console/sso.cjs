@@ -11,7 +11,7 @@ const { createInterface } = require("node:readline");
 const { text } = require("node:stream/consumers");
 const { setTimeout: delay } = require("node:timers/promises");
 const { startProvider } = require("./identity_provider.cjs");
-const { CANARY, PASSWORD, assert, conclave, conclaveJson, consoles, createUsers, nodes, open, run, secretUrl, secrets, shots, signIn } = require("./kit.cjs");
+const { CANARY, PASSWORD, assert, conclave, conclaveJson, consoles, createUsers, nodes, open, run, secretUrl, secrets, shots, signIn, signedIn } = require("./kit.cjs");
 
 const { CONCLAVE_BIN, PYTHON, CLUSTER_DIR, CONCLAVE_CA, PATH } = process.env;
 const CLIENT_SECRET = `${CANARY} client:secret+/%`;
@@ -311,6 +311,15 @@ async function trailDistinguishesSubjects() {
   const { found, stderr } = await lookUp("--provider", providerArn, "--subject", "id-anna");
   assert.deepEqual([new Set(found.map(subjectOf)), stderr], [new Set(["id-anna"]), ""]);
   for (const name of ["SsoCallback", "ApproveDeviceSignIn", "ConsoleLogin", "GetSecretValue"]) assert(found.some((event) => event.eventName === name), name);
+
+  const page = await signedIn();
+  await page.goto("/audit?user=anna&event=ConsoleLogin");
+  await page.textbox("Subject").fill("id-bert");
+  await page.send("Search");
+  assert.equal(await page.link("ConsoleLogin").count(), 1);
+  await page.send("ConsoleLogin", "link");
+  await page.send("Events by this subject", "link");
+  await page.sees(`conclave audit lookup --provider ${providerArn} --subject id-bert`);
 }
 
 async function revocationAffectsOnePerson(annasMachine) {
@@ -326,11 +335,11 @@ async function revocationAffectsOnePerson(annasMachine) {
   assert.deepEqual(await revoke("id-anna"), { code: 0, stdout: "", stderr: "" });
   const printed = await annasMachine.conclave("credential-process");
   assert.deepEqual([printed.code, printed.stdout], [2, ""]);
-  assert.match(printed.stderr, /the login session was revoked: run `conclave login --cluster prod`/);
+  assert.match(printed.stderr, /the login session was revoked or predates a restore: run `conclave login --cluster prod`/);
   const session = await cookieOf(anna, "__Host-conclave");
   for (const [index, node] of nodes().entries()) {
     const read = await annasMachine.conclave("secret", "get", "prod/db", "--cluster", "prod", "--endpoints", node.client_addr);
-    assert.match(read.stderr, /the login session was revoked: run `conclave login --cluster prod`.*`conclave logout --cluster prod`/);
+    assert.match(read.stderr, /the login session was revoked or predates a restore: run `conclave login --cluster prod`.*`conclave logout --cluster prod`/);
     // A node may delete a revoked cookie, and every node has to see it.
     await anna.context().addCookies([session]);
     await anna.goto(consoles[index] + SECRET_PAGE);
@@ -373,19 +382,19 @@ async function signInSurvivesNodeFailure() {
   return page;
 }
 
-async function passwordsWorkWithoutProvider(signedIn) {
+async function passwordsWorkWithoutProvider(existing) {
   provider.stop();
   const page = await open({ baseURL: consoles[1] });
   await page.goto(SIGN_IN);
   await signIn(page, "fallback", PASSWORD);
   await page.heading("prod/db").waitFor();
 
-  await signedIn.reload();
-  await signedIn.heading("prod/db").waitFor();
+  await existing.reload();
+  await existing.heading("prod/db").waitFor();
   conclave("iam", "oidc-provider", "sign-in", providerArn, "--off");
-  await signedIn.reload();
-  await signedIn.heading("Sign in").waitFor();
-  assert.equal(await signedIn.getByRole("link", { name: "Sign in with" }).count(), 0);
+  await existing.reload();
+  await existing.heading("Sign in").waitFor();
+  assert.equal(await existing.getByRole("link", { name: "Sign in with" }).count(), 0);
   return page;
 }
 

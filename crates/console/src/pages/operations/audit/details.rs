@@ -10,10 +10,9 @@ use super::links::Links;
 use crate::request::{Visit, call, input};
 
 /// The label and JSON pointer of each field that is shown if the record has it.
-const FIELDS: [(&str, &str); 14] = [
+const FIELDS: [(&str, &str); 13] = [
     ("Principal", "/userIdentity/arn"),
     ("Source identity", "/userIdentity/sessionContext/sourceIdentity"),
-    ("Identity provider", "/userIdentity/sessionContext/webIdFederationData/federatedProvider"),
     ("MFA used", "/userIdentity/sessionContext/attributes/mfaAuthenticated"),
     ("Access key ID", "/userIdentity/accessKeyId"),
     ("Source address", "/sourceIPAddress"),
@@ -38,7 +37,9 @@ struct Page<'a> {
 impl Page<'_> {
     fn fields(&self) -> Vec<(&'static str, &str)> {
         let fields = FIELDS.into_iter().map(|(label, pointer)| (label, self.event.text(pointer)));
-        fields.filter(|(_, text)| !text.is_empty()).collect()
+        let (provider, subject) = self.event.subject().unwrap_or_default();
+        let federation = [("Identity provider", provider), ("Subject", subject)];
+        federation.into_iter().chain(fields).filter(|(_, text)| !text.is_empty()).collect()
     }
 
     /// Returns the label and URL of each search for related events.
@@ -48,7 +49,11 @@ impl Page<'_> {
             ("Events on this resource", "secret", self.event.resource_arn()),
         ];
         let searches = searches.into_iter().filter(|(_, _, value)| !value.is_empty());
-        searches.map(|(label, name, value)| (label, self.visit.page_url("audit", &[(name, value)]))).collect()
+        let searches = searches.map(|(label, name, value)| (label, self.visit.page_url("audit", &[(name, value)])));
+        let by_subject = self.event.subject().map(|(provider, subject)| {
+            ("Events by this subject", self.visit.page_url("audit", &[("provider", provider), ("subject", subject)]))
+        });
+        by_subject.into_iter().chain(searches).collect()
     }
 }
 

@@ -62,6 +62,20 @@ impl Event {
         }
     }
 
+    /// Returns the ARN of the identity provider and the subject that the caller's token or session came from.
+    pub(super) fn subject(&self) -> Option<(&str, &str)> {
+        let identity = &self.record["userIdentity"];
+        let (provider, subject) = if identity["type"] == "WebIdentityUser" {
+            // During single sign-on, the user name is a claim that the person may be able to edit.
+            let subject = self.record["additionalEventData"].get("sub").unwrap_or(&identity["userName"]);
+            (&identity["identityProvider"], subject)
+        } else {
+            let federation = &identity["sessionContext"]["webIdFederationData"];
+            (&federation["federatedProvider"], &federation["attributes"]["sub"])
+        };
+        provider.as_str().zip(subject.as_str())
+    }
+
     /// Returns the number of requests that this record stands for.
     pub(super) fn count(&self) -> u64 {
         self.record["additionalEventData"]["count"].as_u64().unwrap_or(1)

@@ -1,7 +1,7 @@
 //! The filters of an audit search.
 //!
 //! The lookup API matches whole, case-sensitive values, and searches quickly. A partial match is evaluated here
-//! instead, on the events that the other filters select.
+//! instead, on the events that the other filters select. So is a match by subject, which the API lacks.
 
 use std::time::Duration;
 
@@ -64,6 +64,10 @@ pub(super) struct Filter {
     typed: Vec<(Field, String)>,
     /// Whether `typed` matches parts of names and ignores case.
     is_partial: bool,
+    /// A token's `sub` claim, which always matches exactly.
+    subject: Option<String>,
+    /// The ARN of an identity provider, which always matches exactly.
+    provider: Option<String>,
 }
 
 impl Filter {
@@ -77,15 +81,14 @@ impl Filter {
             _ => return Err(form_error("Choose one of the presets.")),
         };
         let (typed, is_partial) = (Vec::new(), query.get("match") == PARTIAL);
-        let mut filter = Self { now, from: None, until: None, age: None, only_changes, known, typed, is_partial };
+        let (subject, provider) = (value_of(query, "subject")?, value_of(query, "provider")?);
+        let mut filter =
+            Self { now, from: None, until: None, age: None, only_changes, known, typed, is_partial, subject, provider };
         filter.set_time_range(query)?;
         for (name, field) in
             [("user", Field::User), ("secret", Field::Resource), ("event", Field::Event), ("outcome", Field::Error)]
         {
-            let Some(text) = query.non_empty(name) else { continue };
-            if text.chars().count() > MAX_VALUE_CHARS {
-                return Err(form_error("A filter can have at most 2,000 characters."));
-            }
+            let Some(text) = value_of(query, name)? else { continue };
             let known = match field {
                 Field::Error if text == ANY_ERROR => Some(ANY_ERROR),
                 Field::Event if !is_partial => names::event(&text),
@@ -143,7 +146,7 @@ impl Filter {
 
     /// Returns whether events must be fetched and tested here.
     pub(super) fn is_scan(&self) -> bool {
-        !self.split().1.is_empty()
+        self.subject.is_some() || self.provider.is_some() || !self.split().1.is_empty()
     }
 
     pub(super) fn request(&self) -> SearchEventsInput {
@@ -169,6 +172,11 @@ impl Filter {
 
     /// Evaluates the conditions that [`Self::request`] leaves out.
     pub(super) fn matches(&self, event: &Event) -> bool {
+        let (provider, subject) = event.subject().unwrap_or_default();
+        let is_exactly = |wanted: &Option<String>, actual| wanted.as_deref().is_none_or(|wanted| wanted == actual);
+        if !is_exactly(&self.provider, provider) || !is_exactly(&self.subject, subject) {
+            return false;
+        }
         self.split().1.into_iter().all(|(field, text)| {
             let has_part = |name: &str| name.to_lowercase().contains(&text.to_lowercase());
             let has_words = |name: &str| !name.is_empty() && names::normalize(name).contains(&names::normalize(text));
@@ -192,9 +200,21 @@ impl Filter {
         };
         let mut options: Vec<_> = self.split().0.into_iter().map(|(field, text)| (option(field), text)).collect();
         options.extend(self.age.map(|age| ("--since", age)));
+        if let (Some(provider), Some(subject)) = (&self.provider, &self.subject) {
+            options.extend([("--provider", provider.as_str()), ("--subject", subject.as_str())]);
+        }
         options.sort_by_key(|(option, _)| *option);
         options.dedup_by_key(|(option, _)| *option);
         options.iter().map(|(option, text)| format!(" {option} {}", quoted(text))).collect::<Vec<_>>().concat()
+    }
+}
+
+fn value_of(query: &Fields, name: &str) -> Result<Option<String>, ApiError> {
+    match query.non_empty(name) {
+        Some(text) if text.chars().count() > MAX_VALUE_CHARS => {
+            Err(form_error("A filter can have at most 2,000 characters."))
+        }
+        value => Ok(value),
     }
 }
 

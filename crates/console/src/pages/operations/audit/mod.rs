@@ -22,7 +22,8 @@ use crate::layout::{render_page, status_of};
 use crate::request::{Visit, is_signed_out};
 
 /// The query parameters that describe a search, as opposed to a position in its results.
-const PARAMETERS: [&str; 9] = ["show", "user", "secret", "event", "outcome", "range", "from", "until", "match"];
+const PARAMETERS: [&str; 11] =
+    ["show", "user", "subject", "provider", "secret", "event", "outcome", "range", "from", "until", "match"];
 
 #[derive(Template)]
 #[template(path = "audit.html")]
@@ -72,7 +73,7 @@ impl Page<'_> {
         PARAMETERS.into_iter().any(|name| self.visit.query.has(name)).then(|| self.visit.page_url("audit", &[]))
     }
 
-    /// Explains a partial-match search, which covers fewer events than an exact one.
+    /// Explains a search by subject or by parts of names, which covers fewer events than any other.
     fn coverage(&self, results: &Results) -> Option<String> {
         let is_fallback = results.filter.mode() != self.visit.query.get("match") && !results.filter.mode().is_empty();
         let reason = if is_fallback { "No name matches exactly, so partial matches are shown. " } else { "" };
