@@ -50,7 +50,8 @@ fn relative(moment: Timestamp, now: Timestamp) -> String {
         0..MINUTE => return if moment > now { "in under a minute" } else { "just now" }.to_owned(),
         MINUTE..HOUR => format!("{} min", seconds / MINUTE),
         _ if seconds < 2 * DAY => format!("{} h", seconds / HOUR),
-        _ if seconds < MAX_RELATIVE => format!("{} days", (seconds + DAY / 2) / DAY),
+        // Calendar days, because rounding would turn the end of a rotation window on day 30 into 31 days.
+        _ if seconds < MAX_RELATIVE => format!("{} days", days_since(moment.min(now), moment.max(now))),
         _ => return format_timestamp(moment, "%Y-%m-%d"),
     };
     if moment > now { format!("in {distance}") } else { format!("{distance} ago") }
@@ -73,7 +74,7 @@ mod tests {
     #[test]
     fn times_use_the_largest_fitting_unit() {
         let at = |seconds: u64| Timestamp::from_millis(seconds * 1_000);
-        let now = 200 * DAY;
+        let now = 200 * DAY + HOUR;
         for (moment, expected) in [
             (now, "just now"),
             (now + 59, "in under a minute"),
@@ -81,6 +82,8 @@ mod tests {
             (now - 2 * HOUR - 1, "2 h ago"),
             (now - 47 * HOUR, "47 h ago"),
             (now + 30 * DAY - 5, "in 30 days"),
+            (now - now % DAY + 31 * DAY - 1, "in 30 days"),
+            (now - 3 * DAY, "3 days ago"),
             (0, "1970-01-01"),
         ] {
             assert_eq!(relative(at(moment), at(now)), expected);

@@ -4,6 +4,7 @@ use types::{ApiError, ErrorCode, NameError, SecretName, limits};
 
 use crate::request::form_error;
 
+pub(crate) const PASSWORDS_DIFFER: &str = "The new passwords do not match.";
 /// Separates a field's path from the constraint that it violates.
 const SEPARATOR: &str = "' failed to satisfy constraint: ";
 const SECRET_NAME_RULE: &str = "A secret name must have 1 to 512 letters, digits or any of / _ + = . @ - !";

@@ -28,8 +28,13 @@ const PAGE: usize = 100;
 const FILTER_POLICY_BYTES: usize = 8 << 10;
 const NOT_FINAL: &str = "Invalid parameter: Endpoint Reason: credentials in the URL are not supported until the upgrade is finalized. \
      Run `conclave cluster upgrade finalize`.";
-const NOT_ALLOWED: &str = "Invalid parameter: Endpoint Reason: the nodes are not allowed to send to this receiver. An operator can allow \
-     it in the [notify] section of the node configuration.";
+const NOT_ALLOWED: &str = "Invalid parameter: Endpoint Reason: the nodes are not allowed to send to this receiver.";
+const ALLOW_DOMAIN: &str = "An operator can allow its domain with `conclave cluster config set \
+     notify.smtp.allow_domains='[\"DOMAIN\"]'`, which replaces the list. Email also needs notify.smtp.address and \
+     notify.smtp.from.";
+const ALLOW_HOST: &str = "An operator can allow its host with `conclave cluster config set \
+     notify.allow_hosts='[\"HOST\"]'`, which replaces the list. A host on a node's own machine also needs \
+     notify.allow_loopback.";
 
 use_case! {
     /// Lists the subscriptions of all topics.
@@ -138,7 +143,8 @@ impl<const IS_ALLOWED: bool> Write for Subscribe<IS_ALLOWED> {
     fn plan(request: &Authorized<'_, NewSubscription>, ctx: &RequestContext<'_>) -> Result<Plan<Subscribed>, ApiError> {
         let (topic, new) = (request.topic.existing_topic(ctx)?, &request.subscription);
         if !IS_ALLOWED {
-            return Err(invalid(NOT_ALLOWED));
+            let remedy = if new.protocol.starts_with("email") { ALLOW_DOMAIN } else { ALLOW_HOST };
+            return Err(invalid(format!("{NOT_ALLOWED} {remedy}")));
         }
         if ctx.state().level() < new.level() {
             return Err(invalid(NOT_FINAL));

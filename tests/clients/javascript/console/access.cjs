@@ -92,11 +92,14 @@ async function passwords(root) {
   assert.equal(refusals[0], refusals[1]);
   await signIn(page, "anna", `${CANARY}-first`);
   await page.sees("You must choose a new password.");
-  await signIn(page, "anna", `${CANARY}-first`, { "New password": `${CANARY}-own` });
+  await signIn(page, "anna", `${CANARY}-first`, { "New password": `${CANARY}-typo`, "Confirm new password": `${CANARY}-own` });
+  await page.sees("The new passwords do not match.");
+  await signIn(page, "anna", `${CANARY}-first`, { "New password": `${CANARY}-own`, "Confirm new password": `${CANARY}-own` });
   await page.button("Show").click();
   await page.sees(CANARY);
   assert.match(await page.button("Edit").getAttribute("title"), /anna is not authorized to perform: secretsmanager:PutSecretValue/);
-  assert.equal((await page.goto("/us-east-1/secrets")).status(), 403);
+  await page.goto("/us-east-1/secrets");
+  await page.sees("only the secrets that you may describe");
   assert.equal((await page.goto("/cluster")).status(), 403);
   python(`iam.put_user_policy(UserName="anna", PolicyName="self", PolicyDocument=json.dumps({"Version": "2012-10-17", "Statement": [{"Effect": "Allow", "Action": "iam:GetUser", "Resource": "*"}]}))`);
   await page.goto("/person?kind=user&name=anna");

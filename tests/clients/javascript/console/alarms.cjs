@@ -46,7 +46,7 @@ async function deniedReads(page) {
   await page.textbox("New topic name").fill("security");
   await page.textbox("Email address or webhook URL").fill("security@elsewhere.invalid");
   await page.send("Create alarm");
-  await page.sees("not allowed to send to this receiver");
+  await page.sees(/not allowed to send to this receiver.*conclave cluster config set notify\.smtp\.allow_domains=/);
   assert.equal(await page.textbox("New topic name").inputValue(), "security");
   assert.deepEqual([topics(), conclave("alarm", "list")], [[], ""], "a rejected form leaves nothing behind");
   await page.textbox("Email address or webhook URL").fill("security@example.com");

@@ -12,6 +12,7 @@ const statuses = (page) =>
 async function cards(page, backups) {
   await page.send("Overview", "link");
   await page.sees("No backups are scheduled.");
+  await card(page, "Cluster health").getByText(/^conclave backup schedule set/).waitFor();
   await page.sees("No rotation has failed or is overdue in us-east-1.");
   conclave("backup", "schedule", "set", "--to", backups, "--every", "1h");
   // The secret's host is not on the rotator's allow list, so rotation fails before it connects.

@@ -17,6 +17,7 @@ use crate::confirmation::Confirmation;
 use crate::pages::iam::new_key::show_new_key;
 use crate::request::{Visit, call, call_optional, form_error, partial_failure, unknown_action, with_cookie};
 use crate::response_tree::{Doc, last_segment};
+use crate::validation::PASSWORDS_DIFFER;
 
 #[derive(Template)]
 #[template(path = "me.html")]
@@ -88,7 +89,7 @@ pub(super) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
     match visit.action() {
         "role" => switch_role(visit).await,
         "switch-back" => switch_back(visit).await,
-        "password" if form.get("new") != form.get("again") => Err(form_error("The new passwords do not match.")),
+        "password" if form.get("new") != form.get("again") => Err(form_error(PASSWORDS_DIFFER)),
         "password" => {
             call!(visit, ChangePasswordInput { old_password: form.secret("old"), new_password: form.secret("new") })?;
             Ok(finish(visit, "password-changed"))

@@ -148,7 +148,7 @@ fn confirm_key_change(head: &Head, key: &str) -> Confirmation {
         DEFAULT_KEY => {
             "Reads from other accounts fail immediately, because they cannot use the default key.".to_owned()
         }
-        _ => format!("Reads fail immediately for every application and rotation function that may not use {key}."),
+        _ => format!("Reads fail immediately for every application and rotator that may not use {key}."),
     };
     let old = key_name(head.secret["KmsKeyId"].text());
     Confirmation::new(format!("Change the encryption key to {key}?"), effect, "Change key")

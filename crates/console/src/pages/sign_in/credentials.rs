@@ -9,7 +9,8 @@ use super::intent::{Intent, ProviderLink};
 use super::{Attempt, status};
 use crate::form::Fields;
 use crate::layout::render_page;
-use crate::request::{cookie, with_cookie};
+use crate::request::{cookie, form_error, with_cookie};
+use crate::validation::PASSWORDS_DIFFER;
 
 #[derive(Template)]
 #[template(path = "sign_in.html")]
@@ -69,6 +70,9 @@ pub(super) fn show(attempt: &Attempt<'_>, failure: Option<&ApiError>) -> Respons
 
 pub(super) async fn submit(attempt: &Attempt<'_>) -> Result<Response, ApiError> {
     let form = &attempt.form;
+    if form.get("new_password") != form.get("again") {
+        return Ok(show(attempt, Some(&form_error(PASSWORDS_DIFFER))));
+    }
     let typed = |name| form.non_empty(name).unwrap_or_default();
     let trimmed = |name| Plaintext::copy_from(form.get(name).trim().as_bytes());
     let method = match form.get("do") {

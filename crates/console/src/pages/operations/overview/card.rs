@@ -28,6 +28,8 @@ pub(super) struct Row {
     pub(super) status: Status,
     pub(super) text: String,
     pub(super) detail: String,
+    /// The command that `detail` introduces. Empty if there is none.
+    pub(super) command: String,
     pub(super) url: Option<String>,
 }
 
@@ -65,7 +67,7 @@ impl Summary {
 
 impl Row {
     pub(super) fn new(status: Status, text: impl Into<String>, detail: impl Into<String>) -> Self {
-        Self { status, text: text.into(), detail: detail.into(), url: None }
+        Self { status, text: text.into(), detail: detail.into(), command: String::new(), url: None }
     }
 }
 

@@ -33,7 +33,8 @@ fn finding_row(finding: &Doc) -> Row {
     if let Some(first) = message.get_mut(..1) {
         first.make_ascii_uppercase();
     }
-    Row::new(Status::of_finding(finding), message, finding["Action"].text())
+    let row = Row::new(Status::of_finding(finding), message, finding["Action"].text());
+    Row { command: finding["Command"].to_string(), ..row }
 }
 
 /// Returns the findings of the named health checks.
