@@ -21,5 +21,5 @@ mod schedule;
 
 pub use cron::{InvalidTimetable, Timetable};
 pub use planner::{ConcurrencyLimits, Entry, Planner, Progress, QueueClass, Retries, Task};
-pub use rotator::{Failure, Invocation, RotationFuture, Rotator, SecretStage, Step, Store};
+pub use rotator::{Failure, Invocation, Purpose, RotationFuture, Rotator, SecretStage, Step, Store};
 pub use schedule::{InvalidSchedule, Schedule, Window};

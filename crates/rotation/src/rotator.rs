@@ -25,10 +25,24 @@ pub struct Invocation {
     pub timeout: Duration,
     /// Lets a built-in rotator use the master secret even if the database rejects the current password.
     pub may_reset: bool,
+    pub purpose: Purpose,
+}
+
+/// Why a step runs. This determines which password [`SecretStage::Pending`] holds, and so how a failure names it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Purpose {
+    /// The pending version holds a new password.
+    Rotate,
+    /// The pending version holds the current password.
+    Test,
+    /// The pending and current versions are swapped.
+    RollBack,
 }
 
 /// The reason why a step failed. The message is stored and shown to callers who may not be allowed to read the secret.
-/// It must not include the secret value, a function's output, or a host or user named in the secret.
+/// It must not include the secret value, a server's or function's own text, or a host or user named in the secret.
+///
+/// Messages have the form "what failed: why (code); what to do".
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{message}")]
 pub struct Failure {
@@ -38,6 +52,20 @@ pub struct Failure {
 impl Failure {
     pub fn new(message: impl fmt::Display) -> Self {
         Self { message: message.to_string() }
+    }
+
+    /// Reports a step that exceeded its timeout.
+    pub fn timed_out(step: Step, timeout: Duration) -> Self {
+        Self::new(format_args!(
+            "{} timed out after {timeout:?}; check that the database or service is reachable and not overloaded, or \
+             re-create the rotator with a longer --timeout",
+            step.name()
+        ))
+    }
+
+    /// Reports a condition that only a bug can cause.
+    pub fn internal(what: impl fmt::Display) -> Self {
+        Self::new(format_args!("internal error: {what}; retry, and report a bug if it happens again"))
     }
 }
 

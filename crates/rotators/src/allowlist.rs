@@ -1,5 +1,6 @@
 //! Enforces a built-in rotator's allowlist of hosts, users and master secrets.
 
+use std::io;
 use std::net::{IpAddr, SocketAddr};
 
 use ipnet::IpNet;
@@ -12,6 +13,11 @@ use crate::connection::MAX_ADDRESSES;
 
 /// The suffix of an alternate user's name, as in AWS's rotation functions.
 pub(crate) const CLONE_SUFFIX: &str = "_clone";
+
+const HOST_NOT_ALLOWED: &str = "the rotator may not connect to this host: it is not on the rotator's allowlist; \
+     correct \"host\" in the secret, or re-create the rotator with the host in --allow-host or --allow-cidr";
+const FORBIDDEN_ADDRESS: &str = "the rotator may not connect to this host: it has only addresses that are never \
+     allowed, such as link-local or cloud metadata addresses; correct \"host\" in the secret";
 
 /// A parsed [`RotatorAllowlist`].
 #[derive(Debug)]
@@ -64,18 +70,23 @@ impl ParsedAllowlist {
     pub(crate) async fn resolve(&self, host: &str, port: u16) -> Result<Vec<SocketAddr>, Failure> {
         let named = self.allows_name(host);
         if !named && self.networks.is_empty() {
-            return Err(Failure::new("the rotator may not connect to the host that the secret names"));
+            return Err(Failure::new(HOST_NOT_ALLOWED));
         }
         let found = dial::EXTERNAL.resolve(host, port).await;
-        let found = found
-            .map_err(|error| Failure::new(format_args!("the host that the secret names was not found: {error}")))?;
+        let found = found.map_err(|error| {
+            let cause = if error.kind() == io::ErrorKind::TimedOut { "timed out" } else { "failed" };
+            Failure::new(format_args!(
+                "cannot find the database host: the DNS lookup {cause}; check \"host\" in the secret, and that every \
+                 node can resolve it"
+            ))
+        })?;
         let may = |address: &SocketAddr| {
             let ip = address.ip();
             !is_forbidden_destination(ip) && (named || self.allows_address(ip))
         };
         let allowed: Vec<SocketAddr> = found.into_iter().take(MAX_ADDRESSES).filter(may).collect();
         if allowed.is_empty() {
-            return Err(Failure::new("the rotator may not connect to the addresses of the host that the secret names"));
+            return Err(Failure::new(if named { FORBIDDEN_ADDRESS } else { HOST_NOT_ALLOWED }));
         }
         Ok(allowed)
     }
@@ -100,7 +111,10 @@ impl ParsedAllowlist {
         if allowed(user) || user.strip_suffix(CLONE_SUFFIX).is_some_and(allowed) {
             return Ok(());
         }
-        Err(Failure::new("the rotator may not change the user that the secret names"))
+        Err(Failure::new(
+            "the rotator may not change this user: \"username\" is not on its allowlist; correct the secret, or \
+             re-create the rotator with the user in --allow-user",
+        ))
     }
 
     /// Checks that the rotator may use a master secret.
@@ -108,7 +122,10 @@ impl ParsedAllowlist {
         if self.master_secrets.iter().any(|granted| granted == master_secret) {
             return Ok(());
         }
-        Err(Failure::new("the rotator may not use the master secret that the secret names"))
+        Err(Failure::new(
+            "the rotator may not use this master secret: \"masterarn\" is not on its allowlist; correct the secret, or \
+             re-create the rotator with the full ARN in --master-secret",
+        ))
     }
 }
 

@@ -18,13 +18,13 @@ use std::future::Future;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use rotation::{Failure, Invocation, RotationFuture, Rotator, SecretStage, Step, Store};
+use rotation::{Failure, Invocation, Purpose, RotationFuture, Rotator, SecretStage, Step, Store};
+use rustls::pki_types::ServerName;
 use types::{Plaintext, TlsMode};
 
 use crate::STATEMENT_LIMIT;
 use crate::allowlist::{CLONE_SUFFIX, ParsedAllowlist};
 use crate::config::{Config, Database, InvalidConfig, Kind};
-use crate::connection::WRONG_HOST;
 use crate::tls::{Tls, TrustAnchors};
 use endpoint::{MAX_MEMBERS, Member};
 use secret_value::Login;
@@ -39,17 +39,30 @@ pub(crate) use mysql::handshake as mysql_login;
 const PASSWORD_CHARS: usize = 32;
 
 /// The prefix of errors from a secret's test query.
-const TEST_FAILED: &str = "the secret's \"testquery\" has failed";
+const TEST_FAILED: &str = "the secret's \"testquery\" failed";
 /// The client-side timeout for a test query. The server's timeout fires first and gives a better error.
 const TEST_TIMEOUT: Duration = STATEMENT_LIMIT.saturating_add(Duration::from_secs(1));
 
-const NO_PRIMARY: &str = "the replica set has no primary, which would take the change";
+/// The prefix of errors from the trivial query that follows a login.
+const LOGIN_CHECK_FAILED: &str = "the login succeeded, but a simple query failed";
+/// The prefix of errors from a user's change of its own password.
+const OWN_CHANGE_FAILED: &str = "the user cannot change its own password";
+/// The prefix of errors from a master user's change of the alternate user.
+const MASTER_CHANGE_FAILED: &str = "the master secret's user cannot update the alternate user";
+/// The prefix of errors from a master user's queries.
+const MASTER_QUERY_FAILED: &str = "the master secret's user cannot read the user's settings";
+const MASTER_SECRET: &str = "the master secret";
 
-/// The prefix of rustls's certificate errors.
-const BAD_CERTIFICATE: &str = "invalid peer certificate";
-const CA_ADVICE: &str = "give the rotator the server's authority with --rotator-ca, or another --tls-mode";
-/// The hint for a certificate with a trusted issuer but the wrong host name.
-const HOST_NAME_ADVICE: &str = "name a host that the certificate has, or choose --tls-mode verify-ca";
+const NO_PRIMARY: &str = "cannot connect to the database: the replica set has no primary; wait for it to elect one, \
+     and check that \"host\" in the secret lists its members";
+const UNKNOWN_USER: &str = "cannot copy the user's privileges: the master secret's user cannot find that user in the \
+     database; check \"username\" in the secret";
+const OTHER_USER: &str = "cannot set the password: the new and current values name a different server or user; store a \
+     value with working credentials, which replaces this rotation";
+const OTHER_SERVER: &str =
+    "cannot use the master secret: it names a different server; use the same \"host\" and \"port\" in both secrets";
+const INVALID_HOST: &str = "cannot connect to the database: \"host\" in the secret is not a host name or IP address; \
+     remove any scheme, port or path from it";
 
 /// The reason why a login failed.
 #[derive(Debug)]
@@ -163,9 +176,9 @@ impl<S: Server> Rotator for BuiltIn<S> {
     fn invoke<'a>(&'a self, invocation: &'a Invocation, store: &'a dyn Store) -> RotationFuture<'a, ()> {
         Box::pin(async move {
             match invocation.step {
-                Step::CreateSecret => self.create(store).await,
-                Step::SetSecret => self.set(store, invocation.may_reset).await,
-                Step::TestSecret => self.test(store).await,
+                Step::CreateSecret => self.create(store, invocation.purpose).await,
+                Step::SetSecret => self.set(store, invocation).await,
+                Step::TestSecret => self.test(store, invocation.purpose).await,
                 Step::FinishSecret => store.finish().await,
             }
         })
@@ -179,11 +192,11 @@ impl<S: Server> BuiltIn<S> {
         Self { server, granted, authorities, least }
     }
 
-    async fn create(&self, store: &dyn Store) -> Result<(), Failure> {
+    async fn create(&self, store: &dyn Store, purpose: Purpose) -> Result<(), Failure> {
         if store.value(SecretStage::Pending).await?.is_some() {
             return Ok(());
         }
-        let current = self.read(store, SecretStage::Current).await?;
+        let current = self.read(store, SecretStage::Current, purpose).await?;
         let user = match current.master() {
             Some(master) => {
                 self.granted.check_master_secret(master)?;
@@ -208,13 +221,14 @@ impl<S: Server> BuiltIn<S> {
         session.run_test(Some(query)).await
     }
 
-    async fn set(&self, store: &dyn Store, may_reset: bool) -> Result<(), Failure> {
-        let pending = self.read(store, SecretStage::Pending).await?;
+    async fn set(&self, store: &dyn Store, invocation: &Invocation) -> Result<(), Failure> {
+        let purpose = invocation.purpose;
+        let pending = self.read(store, SecretStage::Pending, purpose).await?;
         if self.can_log_in(&pending).await? && self.enforces_passwords(&pending, store).await? {
             return Ok(());
         }
-        let current = self.read(store, SecretStage::Current).await?;
-        let previous = self.read(store, SecretStage::Previous).await;
+        let current = self.read(store, SecretStage::Current, purpose).await?;
+        let previous = self.read(store, SecretStage::Previous, purpose).await;
         // Once AWSCURRENT has moved, this step can only be a repair, which uses the previous version's credentials.
         // Otherwise the previous version is only a fallback and need not be valid.
         let (old, older) = if current.same_credentials(&pending) {
@@ -222,14 +236,15 @@ impl<S: Server> BuiltIn<S> {
         } else {
             (OldLogin { which: SecretStage::Current, login: current }, previous.ok())
         };
-        self.apply_login(&pending, &old, older.as_ref(), store, may_reset).await
+        self.apply_login(&pending, &old, older.as_ref(), store, invocation).await
     }
 
-    async fn test(&self, store: &dyn Store) -> Result<(), Failure> {
-        let pending = self.read(store, SecretStage::Pending).await?;
-        let session = self.log_in(&pending).await.map_err(|denied| denied.into_failure(label(SecretStage::Pending)))?;
+    async fn test(&self, store: &dyn Store, purpose: Purpose) -> Result<(), Failure> {
+        let pending = self.read(store, SecretStage::Pending, purpose).await?;
+        let name = password_name(SecretStage::Pending, purpose);
+        let session = self.log_in(&pending).await.map_err(|denied| denied.into_failure(name))?;
         let Some(query) = pending.test_query() else { return session.run_test(None).await };
-        let current = self.read(store, SecretStage::Current).await?;
+        let current = self.read(store, SecretStage::Current, purpose).await?;
         let is_changed = !current.same_credentials(&pending);
         if is_changed && pending.master().is_none() {
             // With a single user, the privileges have not changed. Failing now would lock out the application.
@@ -253,7 +268,7 @@ impl<S: Server> BuiltIn<S> {
         old: &OldLogin,
         older: Option<&Login>,
         store: &dyn Store,
-        may_reset: bool,
+        invocation: &Invocation,
     ) -> Result<(), Failure> {
         // Without this check, anyone who can write the pending value could make the rotator change any user on any
         // server.
@@ -262,43 +277,46 @@ impl<S: Server> BuiltIn<S> {
         let is_with_old =
             |login: &Login| login.same_servers::<S>(before) && S::auth_database(login) == S::auth_database(before);
         if new.user() != user || !is_with_old(new) {
-            return Err(Failure::new(
-                "AWSPENDING and AWSCURRENT do not name the same server and user: put a value that can log in",
-            ));
+            return Err(Failure::new(OTHER_USER));
         }
+        let name = password_name(old.which, invocation.purpose);
         let Some(master) = new.master() else {
             let older = older.filter(|older| older.user() == before.user() && is_with_old(older));
-            return self.log_in_with_old_password(old, older).await?.change_own_password(new, store).await;
+            let session =
+                self.log_in_with_old_password(old, older).await.map_err(|denied| denied.into_failure(name))?;
+            return session.change_own_password(new, store).await;
         };
 
         match self.log_in(before).await {
             Ok(session) => session.run_test(None).await?,
-            Err(LoginError::Refused(_)) if may_reset && old.which == SecretStage::Current => {}
-            Err(denied) => return Err(denied.into_failure(label(old.which))),
+            Err(LoginError::Refused(_)) if invocation.may_reset && old.which == SecretStage::Current => {}
+            Err(denied) => return Err(denied.into_failure(name)),
         }
         self.granted.check_master_secret(master)?;
-        let master = Login::parse(&store.master(master).await?)
-            .map_err(|failure| with_context("the master secret", &failure))?;
-        self.check_server(&master)?;
+        let invalid = |failure: Failure| with_context("the master secret is invalid", &failure);
+        let master = Login::parse(&store.master(master).await?).map_err(invalid)?;
+        self.check_server(&master).map_err(invalid)?;
         if !master.same_servers::<S>(new) {
-            return Err(Failure::new("the master secret is of another server"));
+            return Err(Failure::new(OTHER_SERVER));
         }
-        let session = self.log_in(&master).await.map_err(|denied| denied.into_failure("the master secret"))?;
+        let session = self.log_in(&master).await.map_err(|denied| match denied {
+            LoginError::Failed(failure) => with_context("cannot log in with the master secret", &failure),
+            denied => denied.into_failure(MASTER_SECRET),
+        })?;
         session.change_other_password(new, before, store).await
     }
 
     /// Logs in with the old password. Falls back to the password before that, which is still in effect if no rotation
     /// has completed since it was set.
-    async fn log_in_with_old_password(&self, old: &OldLogin, older: Option<&Login>) -> Result<S::Session, Failure> {
-        let denied = match self.log_in(&old.login).await {
-            Ok(session) => return Ok(session),
-            Err(denied) => denied,
-        };
-        let older = older.filter(|_| matches!(denied, LoginError::Refused(_)));
-        let first = denied.into_failure(label(old.which));
-        let Some(older) = older else { return Err(first) };
-        let session = self.log_in(older).await.map_err(|denied| denied.into_failure(label(SecretStage::Previous)));
-        session.map_err(|second| Failure::new(format_args!("{first}; {second}")))
+    async fn log_in_with_old_password(&self, old: &OldLogin, older: Option<&Login>) -> Result<S::Session, LoginError> {
+        match (self.log_in(&old.login).await, older) {
+            (Err(LoginError::Refused(why)), Some(older)) => self.log_in(older).await.map_err(|denied| match denied {
+                // The fallback is expected to be rejected, so report the first rejection.
+                LoginError::Refused(_) => LoginError::Refused(why),
+                denied => denied,
+            }),
+            (result, _) => result,
+        }
     }
 
     /// Returns whether the database rejects a wrong password. If it accepts any password, a successful login does not
@@ -312,7 +330,8 @@ impl<S: Server> BuiltIn<S> {
         match self.log_in(login).await {
             Ok(_) => Ok(true),
             Err(LoginError::Refused(_)) => Ok(false),
-            Err(denied) => Err(denied.into_failure("the user")),
+            Err(LoginError::Failed(failure)) => Err(failure),
+            Err(LoginError::NotPrimary(_)) => Err(Failure::new(NO_PRIMARY)),
         }
     }
 
@@ -323,7 +342,7 @@ impl<S: Server> BuiltIn<S> {
         let named = S::members(login).map_err(LoginError::Failed)?;
         let (mut left, mut tried) = (VecDeque::from(named.clone()), Vec::new());
         // Keep the most informative failure. An unreachable member is irrelevant if another one responded.
-        let mut told = (0, Failure::new("the secret names no server"));
+        let mut told = (0, Failure::new(INVALID_HOST));
         while let Some(member) = left.pop_front().filter(|_| tried.len() < MAX_MEMBERS) {
             if tried.contains(&member) {
                 continue;
@@ -336,7 +355,7 @@ impl<S: Server> BuiltIn<S> {
                     (1, Failure::new(NO_PRIMARY))
                 }
                 Err(LoginError::Failed(failure)) if named.contains(&member) => (0, failure),
-                Err(LoginError::Failed(failure)) => (2, with_context("the primary of the replica set", &failure)),
+                Err(LoginError::Failed(failure)) => (2, with_context("cannot use the replica set's primary", &failure)),
                 answer => return answer,
             };
             if failure.0 >= told.0 {
@@ -350,36 +369,44 @@ impl<S: Server> BuiltIn<S> {
     async fn log_in_at(&self, member: &Member, tls: &Tls, login: &Login) -> Result<S::Session, LoginError> {
         let login = login.for_member(member);
         let addresses = self.granted.resolve(&member.host, member.port).await.map_err(LoginError::Failed)?;
-        let mut denied = LoginError::Failed(Failure::new("the host has no address"));
+        let mut denied = LoginError::Failed(Failure::new(INVALID_HOST));
         for address in addresses {
             denied = match self.server.log_in(address, tls, &login).await {
-                Err(LoginError::Failed(failure)) => LoginError::Failed(with_advice(failure)),
+                Err(failed @ LoginError::Failed(_)) => failed,
                 answer => return answer,
             };
         }
         Err(denied)
     }
 
-    async fn read(&self, store: &dyn Store, which: SecretStage) -> Result<Login, Failure> {
-        let value = store.value(which).await?;
-        let value = value.ok_or_else(|| Failure::new(format_args!("the secret has no value with {}", label(which))))?;
-        let login = Login::parse(&value).map_err(|failure| with_context(label(which), &failure))?;
-        self.check(&login).map_err(|failure| with_context(label(which), &failure))?;
+    async fn read(&self, store: &dyn Store, which: SecretStage, purpose: Purpose) -> Result<Login, Failure> {
+        let name = value_name(which, purpose);
+        let missing = || Failure::new(format_args!("{name} is missing; store the database credentials in the secret"));
+        let value = store.value(which).await?.ok_or_else(missing)?;
+        let invalid = |failure: Failure| with_context(&format!("{name} is invalid"), &failure);
+        let login = Login::parse(&value).map_err(invalid)?;
+        self.check_server(&login).map_err(invalid)?;
+        self.check(&login)?;
         Ok(login)
     }
 
     fn check(&self, login: &Login) -> Result<(), Failure> {
-        self.check_server(login)?;
-        let (length, longest) = (S::user_name_len(login.user()), S::max_user_name_len(login.engine()));
-        if length > longest {
-            return Err(Failure::new(format_args!("the user's name is too long: {length}, and the most is {longest}")));
+        let longest = S::max_user_name_len(login.engine());
+        if S::user_name_len(login.user()) > longest {
+            return Err(Failure::new(format_args!(
+                "\"username\" is too long: this database allows {longest} characters, including the {CLONE_SUFFIX} \
+                 suffix of an alternate user; use a shorter name"
+            )));
         }
         self.granted.check_user(login.user())
     }
 
     fn check_server(&self, login: &Login) -> Result<(), Failure> {
         if !S::ENGINES.contains(&login.engine()) {
-            return Err(Failure::new(format_args!("the engine has to be one of {}", S::ENGINES.join(", "))));
+            return Err(Failure::new(format_args!(
+                "this rotator does not support the \"engine\"; set it to one of {}, or use a rotator for that database",
+                S::ENGINES.join(", ")
+            )));
         }
         S::members(login).map(drop)
     }
@@ -388,7 +415,7 @@ impl<S: Server> BuiltIn<S> {
 impl LoginError {
     fn into_failure(self, login: &str) -> Failure {
         match self {
-            Self::Refused(why) => Failure::new(format_args!("{login} cannot log in: {why}")),
+            Self::Refused(why) => Failure::new(format_args!("cannot log in with {login}: {why}")),
             Self::Failed(failure) => failure,
             Self::NotPrimary(_) => Failure::new(NO_PRIMARY),
         }
@@ -399,13 +426,13 @@ async fn new_password<S: Server>(store: &dyn Store) -> Result<Plaintext, Failure
     store.random_password(PASSWORD_CHARS, S::EXCLUDED).await
 }
 
-/// Appends a configuration hint to a certificate verification failure.
-fn with_advice(failure: Failure) -> Failure {
-    if !failure.message.contains(BAD_CERTIFICATE) {
-        return failure;
-    }
-    let advice = if failure.message.contains(WRONG_HOST) { HOST_NAME_ADVICE } else { CA_ADVICE };
-    Failure::new(format_args!("{failure}: {advice}"))
+/// Returns the name that the server's certificate must match.
+fn server_name(login: &Login) -> Result<ServerName<'static>, LoginError> {
+    ServerName::try_from(login.host().to_owned()).map_err(|_| LoginError::Failed(Failure::new(INVALID_HOST)))
+}
+
+fn test_timed_out() -> Failure {
+    Failure::new(format_args!("{TEST_FAILED}: it ran for more than {STATEMENT_LIMIT:?}; use a faster query"))
 }
 
 /// Returns the name of the user that alternates with `user`.
@@ -413,11 +440,23 @@ fn alternate(user: &str) -> String {
     user.strip_suffix(CLONE_SUFFIX).map_or_else(|| format!("{user}{CLONE_SUFFIX}"), str::to_owned)
 }
 
-const fn label(which: SecretStage) -> &'static str {
-    match which {
-        SecretStage::Current => "AWSCURRENT",
-        SecretStage::Pending => "AWSPENDING",
-        SecretStage::Previous => "AWSPREVIOUS",
+/// Names a version's value as the user knows it.
+const fn value_name(which: SecretStage, purpose: Purpose) -> &'static str {
+    match (which, purpose) {
+        (SecretStage::Pending, Purpose::Rotate) | (SecretStage::Current, Purpose::RollBack) => "the secret's new value",
+        (SecretStage::Pending | SecretStage::Current, _) => "the secret's current value",
+        (SecretStage::Previous, _) => "the secret's previous value",
+    }
+}
+
+/// Names a version's password as the user knows it.
+const fn password_name(which: SecretStage, purpose: Purpose) -> &'static str {
+    match (which, purpose) {
+        (SecretStage::Pending, Purpose::Rotate) => "the new password",
+        // A rollback tries the abandoned password only after the current one was rejected.
+        (SecretStage::Current, Purpose::RollBack) => "the current password or the new one",
+        (SecretStage::Pending | SecretStage::Current, _) => "the current password",
+        (SecretStage::Previous, _) => "the previous password",
     }
 }
 

@@ -1,6 +1,5 @@
 //! Outbound connections to databases, and their root certificates.
 
-use std::error::Error;
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,9 +22,9 @@ pub(crate) const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 pub(crate) const MAX_ADDRESSES: usize = 8;
 
 /// The error for a login that is aborted because it would expose the password.
-pub(crate) const CLEARTEXT_PASSWORD_ERROR: &str = "the server asks for the password as it is, over a connection on which others \
-                                         may read it: let the server have TLS with a certificate that --rotator-ca \
-                                         verifies, or choose --tls-mode require";
+pub(crate) const CLEARTEXT_PASSWORD_ERROR: &str = "the database asked for the password in cleartext, which the rotator \
+     sends only over trusted TLS; enable TLS on the database, and re-create the rotator with its CA in --rotator-ca or \
+     with --tls-mode require";
 
 /// Maximum bytes received from a database in one session, or in one MySQL packet.
 pub(crate) const MAX_RESPONSE_BYTES: usize = 1 << 20;
@@ -81,50 +80,5 @@ impl Roots {
 impl fmt::Debug for Roots {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "Roots({})", self.0.len())
-    }
-}
-
-/// The prefix of rustls's message for a host name mismatch.
-const WRONG_NAME: &str = "certificate not valid for name";
-/// The replacement message, which omits the host names.
-pub(crate) const WRONG_HOST: &str = "certificate not valid for this host";
-
-/// Formats an error and its causes without duplicates. Some libraries repeat the cause in their own message, while the
-/// messages of others are uninformative without it.
-///
-/// Host names are removed, because they may come from a secret's value.
-pub(crate) fn error_chain(error: &dyn Error) -> String {
-    let mut text = error.to_string();
-    let mut cause = error.source();
-    while let Some(error) = cause {
-        let said = error.to_string();
-        if !text.contains(&said) {
-            text = format!("{text}: {said}");
-        }
-        cause = error.source();
-    }
-    if let Some(at) = text.find(WRONG_NAME) {
-        text.truncate(at);
-        text.push_str(WRONG_HOST);
-    }
-    text
-}
-
-#[cfg(test)]
-mod tests {
-    use std::io;
-
-    use rustls::CertificateError;
-    use rustls::pki_types::ServerName;
-
-    use super::*;
-
-    #[test]
-    fn name_mismatch_error_omits_host_names() {
-        let expected = ServerName::try_from("called.example").unwrap().to_owned();
-        let wrong = CertificateError::NotValidForNameContext { expected, presented: vec!["found.example".to_owned()] };
-        let error = io::Error::other(rustls::Error::InvalidCertificate(wrong));
-        assert!(error.to_string().contains("called.example") && error.to_string().contains("found.example"));
-        assert_eq!(error_chain(&error), "invalid peer certificate: certificate not valid for this host");
     }
 }

@@ -1,5 +1,7 @@
 //! The client for custom rotators that implement `conclave.rotator.v1`.
 
+use std::error::Error;
+
 use http::Uri;
 use hyper_util::rt::TokioIo;
 use proto::rotator::v1::rotator_client::RotatorClient;
@@ -9,6 +11,7 @@ use tonic::Status;
 use tonic::transport::{Channel, Endpoint};
 
 use crate::config::InvalidConfig;
+use crate::diagnosis::Cause;
 use crate::lambda::rotation_token;
 
 /// A rotator that calls a gRPC service.
@@ -32,6 +35,19 @@ impl Service {
         }));
         Ok(Self { url, channel })
     }
+
+    /// Describes an error without the status message, which may reveal what the service tried.
+    fn failure(&self, status: &Status) -> Failure {
+        // Only a status that was caused by a transport error has a source.
+        if let Some(error) = status.source() {
+            return Cause::of(error).for_endpoint(&self.url);
+        }
+        Failure::new(format_args!(
+            "the rotator at {} returned an error (gRPC status {:?}); see its own log for the cause",
+            self.url,
+            status.code()
+        ))
+    }
 }
 
 impl Rotator for Service {
@@ -44,10 +60,7 @@ impl Rotator for Service {
         };
         Box::pin(async move {
             let response = RotatorClient::new(self.channel.clone()).rotate(request).await;
-            // Drop the status message, which may reveal what the service tried. It belongs in the service's own log.
-            let failed =
-                |status: Status| Failure::new(format_args!("the service at {} answered {:?}", self.url, status.code()));
-            response.map(drop).map_err(failed)
+            response.map(drop).map_err(|status| self.failure(&status))
         })
     }
 }

@@ -17,11 +17,9 @@ use rotation::{Failure, Invocation, RotationFuture, Rotator, Store};
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
-use crate::connection::error_chain;
+use crate::diagnosis::Cause;
 use crate::endpoint::Endpoint;
 
-const NOT_ALLOWED: &str = "its addresses are link-local, belong to a cloud metadata service or to the cluster, or are not \
-                           in allow_networks or allow_hosts in [rotation]";
 /// The emulator's invocation path.
 const EMULATOR_PATH: &str = "/2015-03-31/functions/function/invocations";
 /// Maximum response size. Functions return `null`, or a short error with a stack trace.
@@ -57,8 +55,8 @@ impl Function {
             return Ok(());
         }
         Err(Failure::new(
-            "the function has ended without an answer, or returns nothing under an emulator that cannot tell the two \
-             apart: have it return something, or update the runtime interface emulator to 1.19 or newer",
+            "the function returned an empty response, and its emulator is too old to tell that from a crash; make the \
+             function return a value, or update the runtime interface emulator to 1.19 or later",
         ))
     }
 
@@ -67,11 +65,10 @@ impl Function {
         // Use one connection per call. Calls are rare, and a step can take minutes.
         let response = async { self.0.http_client().await?.read(request, MAX_RESPONSE_BYTES).await };
         let (head, body) = response.await.map(Response::into_parts).map_err(|error| match error {
-            FetchError::Body => Failure::new("the function's response is too large"),
-            FetchError::Forbidden => {
-                Failure::new(format_args!("the function cannot be reached at {url}: {NOT_ALLOWED}"))
-            }
-            error => Failure::new(format_args!("the function cannot be reached at {url}: {}", error_chain(&error))),
+            FetchError::Body => Failure::new(
+                "the function's response is truncated or larger than 1 MiB; make the function return a small value",
+            ),
+            error => Cause::of(&error).for_endpoint(url),
         })?;
         Ok(InvokeResponse { status: head.status, headers: head.headers, body })
     }
@@ -86,7 +83,7 @@ impl Function {
             .header(CONTENT_TYPE, "application/json")
             .header("X-Amz-Invocation-Type", "RequestResponse");
         let request = header.into_iter().fold(request, |request, (name, value)| request.header(name, value));
-        request.body(Bytes::from(event.to_string())).map_err(Failure::new)
+        request.body(Bytes::from(event.to_string())).map_err(Failure::internal)
     }
 }
 
@@ -130,18 +127,26 @@ fn check_response(response: &InvokeResponse) -> Result<(), Failure> {
     let said = serde_json::from_str::<Value>(&text).ok();
     let error = said.as_ref().and_then(|said| said.get("errorMessage"));
     if text.starts_with(TIMED_OUT) || error.and_then(Value::as_str).is_some_and(|said| said.contains(TIMED_OUT)) {
-        return Err(Failure::new("the function's own time was up"));
+        return Err(Failure::new(
+            "the function timed out; see its log for the cause, or raise the function's own timeout",
+        ));
     }
     if error.is_some() || response.headers.contains_key("X-Amz-Function-Error") {
         let kind = said.as_ref().and_then(|said| said.get("errorType")?.as_str()).filter(|kind| is_error_type(kind));
         let kind = kind.map(|kind| format!(" with {kind}")).unwrap_or_default();
-        return Err(Failure::new(format_args!("the function has failed{kind}: its own log says why")));
+        return Err(Failure::new(format_args!("the function failed{kind}; see its log for the cause")));
     }
     if !response.status.is_success() {
-        return Err(Failure::new(format_args!("the function's server answered {}", response.status)));
+        return Err(Failure::new(format_args!(
+            "the function's server rejected the invocation (HTTP {}); check the rotator's --lambda-url and the \
+             server's log",
+            response.status
+        )));
     }
     if said.is_none() && !response.is_empty() {
-        return Err(Failure::new("the function has failed: its own log says why"));
+        return Err(Failure::new(
+            "the function's response is not JSON; check the rotator's --lambda-url and the function's log",
+        ));
     }
     Ok(())
 }
@@ -173,13 +178,13 @@ mod tests {
             assert_eq!(of(valid), Ok(()), "{valid}");
         }
         for (bad, said) in [
-            ("Task timed out after 3.00 seconds", "time was up"),
-            ("{\"errorMessage\": \"2026 id Task timed out after 3.00 seconds\"}", "time was up"),
+            ("Task timed out after 3.00 seconds", "timed out"),
+            ("{\"errorMessage\": \"2026 id Task timed out after 3.00 seconds\"}", "timed out"),
             ("{\"errorMessage\": \"hunter2\", \"errorType\": \"ValueError\"}", "failed with ValueError"),
-            ("{\"errorMessage\": \"hunter2\", \"errorType\": \"is hunter2\"}", "has failed:"),
-            ("{\"errorMessage\": \"hunter2\", \"errorType\": \"hunter\"}", "has failed:"),
-            ("{\"errorMessage\": null}", "has failed:"),
-            ("<html>hunter2", "has failed:"),
+            ("{\"errorMessage\": \"hunter2\", \"errorType\": \"is hunter2\"}", "failed;"),
+            ("{\"errorMessage\": \"hunter2\", \"errorType\": \"hunter\"}", "failed;"),
+            ("{\"errorMessage\": null}", "failed;"),
+            ("<html>hunter2", "not JSON"),
         ] {
             let failure = of(bad).unwrap_err();
             assert!(failure.contains(said), "{bad}: {failure}");

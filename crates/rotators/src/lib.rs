@@ -14,7 +14,7 @@
 //! 1. Every modifying statement is sent immediately after [`rotation::Store::confirm_leadership`] has confirmed
 //!    leadership with a quorum, in a session that closes after [`SESSION_IDLE_LIMIT`] of inactivity. A leader that is
 //!    paused between the check and the statement finds its session closed.
-//! 2. A leader waits for [`FENCE`] before it resumes a step that another node may have started.
+//! 2. The engine sets a different password only after [`FENCE`] has passed since such a statement could be sent.
 //!
 //! Normally the database closes the session. PostgreSQL uses an idle transaction timeout, because a pooler would leak a
 //! session timeout to other clients. MariaDB and MySQL use an idle session timeout. MongoDB never closes idle sessions,
@@ -25,6 +25,7 @@ mod allowlist;
 mod built_in;
 mod config;
 mod connection;
+mod diagnosis;
 mod egress;
 mod endpoint;
 mod grpc;

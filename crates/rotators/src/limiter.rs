@@ -26,10 +26,13 @@ impl Rotator for Bounded {
         Box::pin(async move {
             // The step's own timeout starts once it has a permit.
             let Ok(Ok(_place)) = timeout(limit, self.places.acquire()).await else {
-                return Err(Failure::new("the rotator was busy with other steps"));
+                return Err(Failure::new(format_args!(
+                    "the step could not start within {limit:?}: the rotator is busy with other secrets; retry later, \
+                     or re-create the rotator with a higher --at-once"
+                )));
             };
             let done = timeout(limit, self.inner.invoke(invocation, store)).await;
-            done.unwrap_or_else(|_| Err(Failure::new(format_args!("no end after {} seconds", limit.as_secs_f64()))))
+            done.unwrap_or_else(|_| Err(Failure::timed_out(invocation.step, limit)))
         })
     }
 }

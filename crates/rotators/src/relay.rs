@@ -14,6 +14,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
+use rotation::Failure;
 use rustls::pki_types::ServerName;
 use socket2::SockRef;
 use tempfile::TempDir;
@@ -28,6 +29,7 @@ use zeroize::Zeroizing;
 use crate::SESSION_IDLE_LIMIT;
 use crate::built_in::mysql_login;
 use crate::connection::{CONNECT_TIMEOUT, MAX_RESPONSE_BYTES, Socket, metered};
+use crate::diagnosis::{Cause, connection_failure};
 use crate::tls::{ServerTrust, Tls};
 use crate::tracked_stream::ReceivedFlag;
 
@@ -66,9 +68,10 @@ impl Upstream {
             let (socket, received) = self.connect_plain().await?;
             match self.start_tls(socket).await {
                 Ok((socket, trust)) => Ok((socket, Some(trust))),
-                Err(error) if self.tls.mode == TlsMode::Prefer && received.closed_without_data(&error) => {
-                    Ok((self.connect_plain().await?.0, None))
-                }
+                Err(error) if received.closed_without_data(&error) => match self.tls.mode {
+                    TlsMode::Prefer => Ok((self.connect_plain().await?.0, None)),
+                    _ => Err(io::Error::other(Cause::NoTls)),
+                },
                 Err(error) => Err(error),
             }
         };
@@ -125,7 +128,7 @@ impl Gate {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct SessionInfo {
     may_see_passwords: Arc<AtomicBool>,
-    refusal: Arc<Mutex<Option<(io::ErrorKind, String)>>>,
+    refusal: Arc<Mutex<Option<(io::ErrorKind, Failure)>>>,
 }
 
 impl SessionInfo {
@@ -149,13 +152,19 @@ impl Relay {
     ///
     /// # Errors
     /// Fails if the server is unreachable or the Unix socket cannot be created.
-    pub(crate) async fn start(upstream: Upstream) -> io::Result<Self> {
-        let (first, server) = upstream.connect().await?;
+    pub(crate) async fn start(upstream: Upstream) -> Result<Self, Failure> {
+        let (first, server) = upstream.connect().await.map_err(|error| connection_failure(&error))?;
         let session = SessionInfo::default();
         session.record_trust(server.as_ref());
         let upstream = upstream.pin_tls_mode(server.as_ref());
-        let directory = create_socket_directory()?;
-        let listener = UnixListener::bind(socket_in(&directory))?;
+        let no_socket = |error: io::Error| {
+            Failure::new(format_args!(
+                "cannot create a Unix socket for the database driver: {error}; check that the node's TMPDIR is a \
+                 writable directory with a short path"
+            ))
+        };
+        let directory = create_socket_directory().map_err(no_socket)?;
+        let listener = UnixListener::bind(socket_in(&directory)).map_err(no_socket)?;
         let (gate, protocol, mut tasks) = (Gate::default(), upstream.protocol, JoinSet::new());
         tasks.spawn(serve(listener, first, upstream, gate.clone(), session.clone()));
         Ok(Self { directory, gate, session, protocol, tasks })
@@ -175,7 +184,7 @@ impl Relay {
     }
 
     /// Returns why the relay aborted a connection before the login completed, if it did.
-    pub(crate) fn refusal(&self) -> Option<(io::ErrorKind, String)> {
+    pub(crate) fn refusal(&self) -> Option<(io::ErrorKind, Failure)> {
         self.session.refusal.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 }
@@ -222,7 +231,7 @@ async fn serve(listener: UnixListener, first: Box<dyn Socket>, upstream: Upstrea
             // Dropping the driver's socket signals that the server is unavailable.
             Err(error) => {
                 let mut rejection = session.refusal.lock().unwrap_or_else(PoisonError::into_inner);
-                rejection.get_or_insert_with(|| (error.kind(), crate::connection::error_chain(&error)));
+                rejection.get_or_insert_with(|| (error.kind(), connection_failure(&error)));
             }
         }
     }

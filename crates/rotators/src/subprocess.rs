@@ -74,7 +74,7 @@ impl Rotator for Isolated {
                 // This step does not involve the database.
                 return store.finish().await;
             }
-            let place = PROCESS_PERMITS.acquire().await.map_err(Failure::new)?;
+            let place = PROCESS_PERMITS.acquire().await.map_err(Failure::internal)?;
             let mut child = Child::start(&self.helper, place)?;
             let done = child.run_step(&self.config, invocation, store).await;
             match done {
@@ -98,7 +98,12 @@ struct Child {
 
 impl Child {
     fn start(helper: &ChildCommand, place: SemaphorePermit<'static>) -> Result<Self, Failure> {
-        let cannot = |error| Failure::new(format_args!("the rotator's process does not start: {error}"));
+        let cannot = |error| {
+            Failure::new(format_args!(
+                "cannot start the rotator's process: {error}; check the leader's free memory and its process and file \
+                 limits"
+            ))
+        };
         // Make the paths absolute, because the child runs in a different directory.
         let absolute = |name| Some((name, std::path::absolute(Path::new(&std::env::var_os(name)?)).ok()?));
         let mut process = Command::new(&helper.program)
@@ -115,7 +120,7 @@ impl Child {
             .spawn()
             .map_err(cannot)?;
         let (Some(requests), Some(output)) = (process.stdin.take(), process.stdout.take()) else {
-            return Err(Failure::new("the rotator's process has no pipes"));
+            return Err(Failure::internal("the rotator's process has no pipes"));
         };
         Ok(Self { process, requests, output, _place: place })
     }
@@ -127,7 +132,12 @@ impl Child {
         invocation: &Invocation,
         store: &dyn Store,
     ) -> std::io::Result<Result<(), Failure>> {
-        let job = Job { step: invocation.step, may_reset: invocation.may_reset, config: config.clone() };
+        let job = Job {
+            step: invocation.step,
+            may_reset: invocation.may_reset,
+            purpose: invocation.purpose,
+            config: config.clone(),
+        };
         protocol::write_frame(&mut self.requests, &job.encode(), protocol::JOB_BYTES).await?;
         loop {
             let frame = protocol::read_frame(&mut self.output, protocol::FRAME_BYTES).await?;
@@ -153,8 +163,12 @@ impl Child {
     /// Determines why the child did not respond.
     async fn failure(mut self, error: &std::io::Error) -> Failure {
         match timeout(EXIT_GRACE_PERIOD, self.process.wait()).await {
-            Ok(Ok(status)) => Failure::new(format_args!("the rotator's process has crashed: {status}")),
-            Ok(Err(_)) | Err(_) => Failure::new(format_args!("the rotator's process gives no answer: {error}")),
+            Ok(Ok(status)) => Failure::new(format_args!(
+                "the rotator's process crashed ({status}); check the leader's log and free memory, then retry"
+            )),
+            Ok(Err(_)) | Err(_) => {
+                Failure::internal(format_args!("the rotator's process sent no valid response: {error}"))
+            }
         }
     }
 }
@@ -177,7 +191,10 @@ async fn serve_request(ask: StoreRequest, step: Step, store: &dyn Store) -> Stor
         (StoreRequest::ConfirmLeadership, Step::SetSecret) => {
             store.confirm_leadership().await.map(|()| StoreResponse::Done)
         }
-        _ => Err(Failure::new(format_args!("{} has no need of that", step.name()))),
+        _ => Err(Failure::internal(format_args!(
+            "the rotator's process made a request that {} does not allow",
+            step.name()
+        ))),
     };
     answered.unwrap_or_else(|failure| StoreResponse::Failed(failure.message))
 }

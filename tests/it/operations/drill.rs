@@ -212,7 +212,10 @@ impl Site {
             resumed.code == Some(1) && errors.contains("secret:forged-") && !errors.contains("secret:app-"),
             "{resumed:?}"
         );
-        assert!(errors.contains("AWSCURRENT cannot log in") && errors.contains("set the user's password"), "{errors}");
+        assert!(
+            errors.contains("cannot log in with the current password") && errors.contains("set the user's password"),
+            "{errors}"
+        );
         assert!(self.can_log_in("app").await && !self.can_log_in("forged").await);
         ["/sink", "/pager"].into_iter().for_each(|path| self.wait_for_delivery(path, "while-paused"));
         wait("the deferred backup", || backups() > before);

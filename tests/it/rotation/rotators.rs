@@ -190,7 +190,6 @@ async fn begin(client: &Client, all: &[Rotated]) -> Vec<(String, Value)> {
     started
 }
 
-/// One cluster covers all databases, because each new leader waits ten seconds before resuming its predecessor's work.
 #[ignore = "needs `cargo xtask test`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn databases_rotate_passwords_despite_leader_crashes() {
@@ -266,7 +265,7 @@ async fn postgres_driver_is_isolated_and_retried() {
 
     wait_for_rotation(&client, "app", &version).await;
     let failure = client.describe_rotation("app").await.unwrap().progress.unwrap().last_failure.unwrap();
-    assert!(failure.reason.contains("has crashed: signal: 9"), "{failure:?}");
+    assert!(failure.reason.contains("crashed (signal: 9"), "{failure:?}");
     assert!(server.accepts_login(&read(&client, "app").await.1).await.unwrap());
     let gone = until_async("the rotator processes to exit", WAIT_TIMEOUT, async || {
         Ok(rotator_processes(&cluster).is_empty().then_some(()))

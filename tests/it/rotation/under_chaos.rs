@@ -23,8 +23,6 @@ const APP: &str = "app";
 const ATTACH: &str = "env -0 > env.tmp && mv env.tmp env && until test -e done; do sleep 0.1; done";
 /// A rotation step that a fault interrupts must be retried within the test's timeout.
 const RETRY_DELAYS: &str = "rotation.retry_after_s=[1, 1, 2, 2, 5, 5, 5, 5, 5, 5]";
-/// A new leader resumes `setSecret` only after ten seconds, and few leaders last that long while faults are injected.
-const COOLDOWN: &str = "15s";
 /// Rotations continue until both of these counts have been reached.
 const ROTATIONS: usize = 3;
 const FAULTS: usize = 4;
@@ -135,7 +133,7 @@ async fn services_follow_rotations_under_faults() {
     database.create_user(APP, "the first").await.unwrap();
     let conclave = Program::new(provision.binary(), dir).in_directory(dir).envs([("TMPDIR", dir)]);
     let run = conclave.clone().args(["chaos", "run", "--rate", "30", "--seed", &testkit::settings::seed().to_string()]);
-    let run = run.args(["--faults", "kill,kill-all,pause,partition", "--cooldown", COOLDOWN, "--", "sh", "-c", ATTACH]);
+    let run = run.args(["--faults", "kill,kill-all,pause,partition", "--", "sh", "-c", ATTACH]);
     let mut run = Logged::start(&run, dir.join("chaos.log"));
 
     let environment = environment(dir);

@@ -11,6 +11,8 @@
 //! connection. Otherwise the rotator sends the SCRAM-SHA-1 password digest, which leaves the user without SCRAM-SHA-256
 //! credentials.
 
+mod errors;
+
 use std::net::SocketAddr;
 use std::time::Instant;
 
@@ -20,13 +22,17 @@ use mongodb::error::{Error, ErrorKind};
 use mongodb::options::{ClientOptions, Credential, ServerAddress};
 use mongodb::{Client, Database};
 use rotation::{Failure, Store};
-use rustls::pki_types::ServerName;
 
-use super::{Login, LoginError, MAX_MEMBERS, Member, Server, Session, TEST_FAILED};
-use crate::connection::{CONNECT_TIMEOUT, error_chain};
+use super::{
+    LOGIN_CHECK_FAILED, Login, LoginError, MASTER_CHANGE_FAILED, MASTER_QUERY_FAILED, MAX_MEMBERS, Member,
+    OWN_CHANGE_FAILED, Server, Session, TEST_FAILED, UNKNOWN_USER, server_name,
+};
+use crate::connection::CONNECT_TIMEOUT;
+use crate::diagnosis::connection_lost;
 use crate::relay::{Protocol, Relay, Upstream};
 use crate::tls::Tls;
 use crate::{SESSION_IDLE_LIMIT, STATEMENT_LIMIT};
+use errors::{failure, login_error};
 
 /// The default authentication database.
 const DEFAULT_AUTH_DATABASE: &str = "admin";
@@ -35,8 +41,9 @@ const MAX_USER_NAME_LEN: usize = 255;
 const DEFAULT_PORT: u16 = 27_017;
 /// Error codes for an unknown command field. DocumentDB does not support authentication restrictions.
 const UNKNOWN_FIELD: [i32; 3] = [9, 303, 40_415];
-/// A fragment of the driver's error for a server that is too old or too new.
-const WIRE_VERSION_ERROR: &str = "wire version";
+/// The remedies for a missing privilege.
+const OWN_PRIVILEGES: &str = "grant the user a role with the changeOwnPassword action, or use alternating users";
+const MASTER_PRIVILEGES: &str = "grant the master user the userAdmin role on the databases of the user and its roles";
 
 #[derive(Debug)]
 pub(crate) struct MongoDb;
@@ -55,16 +62,16 @@ impl Server for MongoDb {
     fn members(login: &Login) -> Result<Vec<Member>, Failure> {
         if login.host().contains("://") {
             return Err(Failure::new(
-                "the value's \"host\" is an address like mongodb+srv://: name the members of the replica set instead, as \
+                "\"host\" must not be a URL such as mongodb+srv://; list the replica set's members as \
                  HOST1:PORT,HOST2:PORT",
             ));
         }
         let port = login.port().unwrap_or(DEFAULT_PORT);
         let members = login.host().split(',').map(|member| Member::parse(member.trim(), port));
         let members = members.take(MAX_MEMBERS + 1).collect::<Option<Vec<_>>>();
-        members
-            .filter(|members| members.len() <= MAX_MEMBERS)
-            .ok_or_else(|| Failure::new(format_args!("the value's \"host\" is not one to {MAX_MEMBERS} servers")))
+        members.filter(|members| members.len() <= MAX_MEMBERS).ok_or_else(|| {
+            Failure::new(format_args!("\"host\" must list 1 to {MAX_MEMBERS} servers as HOST1:PORT,HOST2:PORT"))
+        })
     }
 
     fn max_user_name_len(_: &str) -> usize {
@@ -76,12 +83,8 @@ impl Server for MongoDb {
     }
 
     async fn log_in(&self, address: SocketAddr, tls: &Tls, login: &Login) -> Result<MongoDbSession, LoginError> {
-        let failed = |what: &str, error: &dyn std::error::Error| {
-            LoginError::Failed(Failure::new(format_args!("{what}: {}", error_chain(error))))
-        };
-        let host = ServerName::try_from(login.host().to_owned()).map_err(|error| failed("the host is none", &error))?;
-        let way = Upstream { protocol: Protocol::MongoDb, address, host, tls: tls.clone() };
-        let relay = Relay::start(way).await.map_err(|error| failed("the server does not answer", &error))?;
+        let way = Upstream { protocol: Protocol::MongoDb, address, host: server_name(login)?, tls: tls.clone() };
+        let relay = Relay::start(way).await.map_err(LoginError::Failed)?;
         let credential = Credential::builder()
             .username(login.user().to_owned())
             .password(login.password().to_owned())
@@ -141,31 +144,6 @@ async fn refer_if_secondary(relay: &Relay, denied: LoginError) -> LoginError {
     denied
 }
 
-fn login_error(error: &Error) -> LoginError {
-    match &*error.kind {
-        ErrorKind::Authentication { .. } => LoginError::Refused("authentication failed".to_owned()),
-        ErrorKind::Command(said) => {
-            LoginError::Refused(format!("the server answers error {} ({})", said.code, said.code_name))
-        }
-        _ => LoginError::Failed(failure("no login", error)),
-    }
-}
-
-/// Converts a driver error, keeping only details that are safe to show. Server errors can echo the command, and driver
-/// errors include a full description of the server.
-fn failure(what: &str, error: &Error) -> Failure {
-    match &*error.kind {
-        ErrorKind::Command(said) => Failure::new(format_args!("{what}: error {} ({})", said.code, said.code_name)),
-        ErrorKind::ServerSelection { message, .. } if message.contains(WIRE_VERSION_ERROR) => {
-            Failure::new(format_args!(
-                "{what}: the rotator does not speak with this version of the server: it has to be MongoDB 4.4, DocumentDB 5.0 \
-             or newer"
-            ))
-        }
-        _ => Failure::new(format_args!("{what}: the server does not answer as MongoDB does")),
-    }
-}
-
 pub(crate) struct MongoDbSession {
     client: Client,
     relay: Relay,
@@ -176,30 +154,33 @@ impl Session for MongoDbSession {
         let Some(query) = query else {
             // The login has already run a command, but check the server again.
             let asked = self.client.database(DEFAULT_AUTH_DATABASE).run_command(doc! {"ping": 1}).await;
-            return asked.map(drop).map_err(|error| failure("a query failed", &error));
+            return asked.map(drop).map_err(|error| failure(LOGIN_CHECK_FAILED, &error, "allow the user to run ping"));
         };
         let (database, collection) = query.split_once('.').ok_or_else(|| {
-            Failure::new(format_args!("{TEST_FAILED}: that has to be DATABASE.COLLECTION, which is read"))
+            Failure::new(format_args!("{TEST_FAILED}: for MongoDB, it must have the form DATABASE.COLLECTION"))
         })?;
         let limit = i64::try_from(STATEMENT_LIMIT.as_millis()).unwrap_or(i64::MAX);
         let find = doc! {"find": collection, "limit": 1, "singleBatch": true, "maxTimeMS": limit};
         let found = self.client.database(database).run_command(find).await;
-        found.map(drop).map_err(|error| failure(TEST_FAILED, &error))
+        found
+            .map(drop)
+            .map_err(|error| failure(TEST_FAILED, &error, "grant the user a role that can read the collection"))
     }
 
     async fn change_own_password(self, to: &Login, store: &dyn Store) -> Result<(), Failure> {
-        self.change(to, doc! {"updateUser": to.user()}, store).await
+        let explain = |error: &Error| failure(OWN_CHANGE_FAILED, error, OWN_PRIVILEGES);
+        self.change(to, doc! {"updateUser": to.user()}, store, explain).await
     }
 
     async fn change_other_password(self, to: &Login, like: &Login, store: &dyn Store) -> Result<(), Failure> {
-        let wanted = self.privileges(like).await?.ok_or_else(|| Failure::new("the server does not know the user"))?;
+        let wanted = self.privileges(like).await?.ok_or_else(|| Failure::new(UNKNOWN_USER))?;
         let present = self.privileges(to).await?;
         let mut command = match present {
             Some(_) => doc! {"updateUser": to.user()},
             None => doc! {"createUser": to.user(), "roles": []},
         };
         command.extend(wanted.differing_from(&present.unwrap_or_default()));
-        self.change(to, command, store).await
+        self.change(to, command, store, |error| failure(MASTER_CHANGE_FAILED, error, MASTER_PRIVILEGES)).await
     }
 }
 
@@ -212,8 +193,7 @@ struct UserPrivileges {
 
 impl UserPrivileges {
     fn of(user: &Document) -> Result<Self, Failure> {
-        let roles =
-            user.get_array("roles").map_err(|_| Failure::new("the server does not tell the roles of the user"))?;
+        let roles = user.get_array("roles").map_err(|_| connection_lost(MASTER_QUERY_FAILED))?;
         let restrictions = user.get_array("authenticationRestrictions").cloned().unwrap_or_default();
         Ok(Self { roles: roles.clone(), restrictions })
     }
@@ -239,7 +219,13 @@ impl MongoDbSession {
     }
 
     /// Runs a command that sets a user's password.
-    async fn change(&self, login: &Login, mut command: Document, store: &dyn Store) -> Result<(), Failure> {
+    async fn change(
+        &self,
+        login: &Login,
+        mut command: Document,
+        store: &dyn Store,
+        explain: fn(&Error) -> Failure,
+    ) -> Result<(), Failure> {
         if self.relay.allows_cleartext_password() {
             command.insert("pwd", login.password());
         } else {
@@ -253,9 +239,11 @@ impl MongoDbSession {
         store.confirm_leadership().await?;
         self.relay.gate().close_after(asked, SESSION_IDLE_LIMIT);
         let changed = self.users(login).run_command(command).await;
-        let changed = changed.map_err(|error| failure("the user was not changed", &error))?;
+        let changed = changed.map_err(|error| explain(&error))?;
         if changed.contains_key("writeConcernError") {
-            return Err(Failure::new("the change was not confirmed by a majority of the replica set"));
+            return Err(Failure::new(
+                "the password change was not confirmed by a majority of the replica set; check its members, then retry",
+            ));
         }
         Ok(())
     }
@@ -271,8 +259,8 @@ impl MongoDbSession {
         {
             response = self.users(login).run_command(doc! {"usersInfo": user}).await;
         }
-        let response = response.map_err(|error| failure("a query failed", &error))?;
-        let unknown = |_| Failure::new("the server does not tell its users as MongoDB does");
+        let response = response.map_err(|error| failure(MASTER_QUERY_FAILED, &error, MASTER_PRIVILEGES))?;
+        let unknown = |_| connection_lost(MASTER_QUERY_FAILED);
         let users = response.get_array("users").map_err(unknown)?;
         users.first().and_then(|user| user.as_document()).map(UserPrivileges::of).transpose()
     }

@@ -19,24 +19,30 @@ use std::net::SocketAddr;
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Error, OptsBuilder};
 use rotation::{Failure, Store};
-use rustls::pki_types::ServerName;
 use tokio::time::timeout;
 use zeroize::Zeroizing;
 
-use super::{Login, LoginError, Server, Session, TEST_FAILED, TEST_TIMEOUT, new_password};
-use crate::connection::{CONNECT_TIMEOUT, MAX_RESPONSE_BYTES, error_chain};
+use super::{
+    LOGIN_CHECK_FAILED, Login, LoginError, MASTER_CHANGE_FAILED, MASTER_QUERY_FAILED, OWN_CHANGE_FAILED, Server,
+    Session, TEST_FAILED, TEST_TIMEOUT, new_password, server_name, test_timed_out,
+};
+use crate::connection::{CONNECT_TIMEOUT, MAX_RESPONSE_BYTES};
+use crate::diagnosis::Cause;
 use crate::relay::{Protocol, Relay, Upstream};
 use crate::tls::Tls;
 use crate::{SESSION_IDLE_LIMIT, STATEMENT_LIMIT};
 use auth_method::Method;
-use errors::{EXPIRED, MISSING_CURRENT_PASSWORD, describe_error, failure};
+use errors::{EXPIRED, MISSING_CURRENT_PASSWORD, describe_error, failure, failure_with_privilege_hint};
 use quoting::{account, hash, literal};
 use settings::{Settings, common_host};
 
 /// The error for an insecure connection on which the server does not accept a password hash.
-const NEW_PASSWORD_EXPOSED: &str = "MySQL takes the user's new password only as it is, and others may read it on this \
-                                  connection: let the server have TLS with a certificate that --rotator-ca verifies, \
-                                  or choose --tls-mode require";
+const NEW_PASSWORD_EXPOSED: &str = "cannot set the new password: MySQL needs it in cleartext, which the rotator sends \
+     only over trusted TLS; enable TLS on the database, and re-create the rotator with its CA in --rotator-ca or with \
+     --tls-mode require";
+/// The remedy for a master user that lacks a privilege.
+const MASTER_PRIVILEGES: &str = "give the master user CREATE USER, SELECT on mysql.*, the application user's \
+     privileges WITH GRANT OPTION, and its roles WITH ADMIN OPTION";
 
 /// Maximum number of rows in a result. A user has one row per grant.
 const MAX_ROWS: usize = 10_000;
@@ -69,12 +75,8 @@ impl Server for MySql {
             SESSION_IDLE_LIMIT.as_secs(),
             STATEMENT_LIMIT.as_secs()
         );
-        let failed = |what: &str, error: &dyn std::error::Error| {
-            LoginError::Failed(Failure::new(format_args!("{what}: {}", error_chain(error))))
-        };
-        let host = ServerName::try_from(login.host().to_owned()).map_err(|error| failed("the host is none", &error))?;
-        let way = Upstream { protocol: Protocol::MySql, address, host, tls: tls.clone() };
-        let relay = Relay::start(way).await.map_err(|error| failed("the server does not answer", &error))?;
+        let way = Upstream { protocol: Protocol::MySql, address, host: server_name(login)?, tls: tls.clone() };
+        let relay = Relay::start(way).await.map_err(LoginError::Failed)?;
         let options = OptsBuilder::default()
             .socket(Some(relay.socket().display().to_string()))
             .user(Some(login.user()))
@@ -87,17 +89,17 @@ impl Server for MySql {
             .wait_timeout(Some(usize::try_from(SESSION_IDLE_LIMIT.as_secs()).unwrap_or(1)))
             .setup(vec![limits]);
         let connected = timeout(CONNECT_TIMEOUT, Conn::new(options)).await;
-        let connected = connected.map_err(|_| LoginError::Failed(Failure::new("the server does not answer")))?;
+        let connected = connected.map_err(|_| LoginError::Failed(Cause::TimedOut.for_database()))?;
         match connected {
             Ok(connection) => {
                 Ok(MySqlSession { connection, relay, password: Zeroizing::new(login.password().to_owned()) })
             }
             Err(Error::Server(said)) => Err(LoginError::Refused(describe_error(&said))),
-            Err(error) => Err(match relay.refusal() {
+            Err(_) => Err(match relay.refusal() {
                 // MySQL requests a random authentication plugin for an unknown user.
-                Some((ErrorKind::PermissionDenied, refusal)) => LoginError::Refused(refusal),
-                Some((_, refusal)) => LoginError::Failed(Failure::new(format_args!("no login: {refusal}"))),
-                None => LoginError::Failed(failure("no login", &error)),
+                Some((ErrorKind::PermissionDenied, refusal)) => LoginError::Refused(refusal.message),
+                Some((_, refusal)) => LoginError::Failed(refusal),
+                None => LoginError::Failed(Cause::Unexpected.for_database()),
             }),
         }
     }
@@ -112,7 +114,7 @@ pub(crate) struct MySqlSession {
 impl Session for MySqlSession {
     async fn run_test(mut self, query: Option<&str>) -> Result<(), Failure> {
         let Some(query) = query else {
-            return self.connection.query_drop("SELECT 1").await.map_err(|error| failure("a query failed", &error));
+            return self.connection.query_drop("SELECT 1").await.map_err(|error| failure(LOGIN_CHECK_FAILED, &error));
         };
         let limit = if self.is_mariadb().await? {
             format!("max_statement_time = {}", STATEMENT_LIMIT.as_secs())
@@ -125,10 +127,7 @@ impl Session for MySqlSession {
             // A prepared statement cannot contain a second statement, which could end the transaction and write.
             self.connection.exec_drop(query, ()).await
         });
-        tried
-            .await
-            .map_err(|_| Failure::new(format_args!("{TEST_FAILED}: it takes too long")))?
-            .map_err(|error| failure(TEST_FAILED, &error))
+        tried.await.map_err(|_| test_timed_out())?.map_err(|error| failure(TEST_FAILED, &error))
     }
 
     async fn change_own_password(mut self, to: &Login, store: &dyn Store) -> Result<(), Failure> {
@@ -139,16 +138,17 @@ impl Session for MySqlSession {
             (false, false) => return Err(Failure::new(NEW_PASSWORD_EXPOSED)),
         };
         let change = format!("SET PASSWORD = {password}");
-        match self.try_to_change(&change, store).await? {
+        let changed = match self.try_to_change(&change, store).await? {
             // MariaDB never asks for the current password, but an untrusted server could be posing as MariaDB.
             Err(Error::Server(said))
                 if said.code == MISSING_CURRENT_PASSWORD && self.relay.allows_cleartext_password() =>
             {
                 let proved = format!("{change} REPLACE {}", literal(&self.password));
-                self.change(&proved, store).await
+                self.try_to_change(&proved, store).await?
             }
-            changed => changed.map_err(|error| not_changed(&error)),
-        }
+            changed => changed,
+        };
+        changed.map_err(|error| failure(OWN_CHANGE_FAILED, &error))
     }
 
     async fn change_other_password(mut self, to: &Login, like: &Login, store: &dyn Store) -> Result<(), Failure> {
@@ -160,7 +160,7 @@ impl Session for MySqlSession {
         let is_new = hosts_of_alternate.is_empty();
         if is_new {
             let nobodys = new_password::<MySql>(store).await?;
-            let nobodys = method.identified(str::from_utf8(nobodys.expose_secret()).map_err(Failure::new)?);
+            let nobodys = method.identified(str::from_utf8(nobodys.expose_secret()).map_err(Failure::internal)?);
             // Another node may have created it concurrently.
             self.change(&format!("CREATE USER IF NOT EXISTS {alternate} {nobodys}"), store).await?;
         }
@@ -182,7 +182,7 @@ impl MySqlSession {
             Ok(version) => Ok(version.is_some_and(|version| version.contains("MariaDB"))),
             // MySQL rejects an expired password at login. MariaDB admits the user, but only to change the password.
             Err(Error::Server(said)) if said.code == EXPIRED => Ok(true),
-            Err(error) => Err(failure("a query failed", &error)),
+            Err(error) => Err(failure(LOGIN_CHECK_FAILED, &error)),
         }
     }
 
@@ -222,7 +222,7 @@ impl MySqlSession {
         let has = self.settings(to, to).await?;
         if has.is_locked() {
             return Err(Failure::new(
-                "somebody has locked the account whose turn it is: ALTER USER ... ACCOUNT UNLOCK opens it",
+                "cannot switch to the alternate user: its account is locked; run ALTER USER ... ACCOUNT UNLOCK",
             ));
         }
         for change in wanted.changes(&has, to) {
@@ -232,7 +232,8 @@ impl MySqlSession {
     }
 
     async fn change(&mut self, statement: &str, store: &dyn Store) -> Result<(), Failure> {
-        self.try_to_change(statement, store).await?.map_err(|error| not_changed(&error))
+        let changed = self.try_to_change(statement, store).await?;
+        changed.map_err(|error| failure_with_privilege_hint(MASTER_CHANGE_FAILED, &error, MASTER_PRIVILEGES))
     }
 
     async fn try_to_change(&mut self, statement: &str, store: &dyn Store) -> Result<Result<(), Error>, Failure> {
@@ -248,11 +249,14 @@ impl MySqlSession {
             rows
         };
         let rows = self.connection.query_fold(query, Vec::new(), keep);
-        let rows = rows.await.map_err(|error| failure("a query failed", &error))?;
-        if rows.len() > MAX_ROWS { Err(Failure::new("the server answers too much")) } else { Ok(rows) }
+        let rows =
+            rows.await.map_err(|error| failure_with_privilege_hint(MASTER_QUERY_FAILED, &error, MASTER_PRIVILEGES))?;
+        if rows.len() > MAX_ROWS {
+            return Err(Failure::new(format_args!(
+                "cannot copy the user's privileges: it has more than {MAX_ROWS} grants; grant them through a role \
+                 instead"
+            )));
+        }
+        Ok(rows)
     }
-}
-
-fn not_changed(error: &Error) -> Failure {
-    failure("the user was not changed", error)
 }

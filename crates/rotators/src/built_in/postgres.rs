@@ -5,6 +5,7 @@
 
 mod alternating_users;
 mod auth_guard;
+mod errors;
 mod scram;
 
 use std::net::SocketAddr;
@@ -16,26 +17,28 @@ use rotation::{Failure, Store};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 use tokio_postgres::config::SslMode;
-use tokio_postgres::error::{DbError, SqlState};
 use tokio_postgres::tls::MakeTlsConnect;
 use tokio_postgres::{Client, Config, Error, SimpleQueryMessage, SimpleQueryRow};
 use tokio_postgres_rustls::MakeRustlsConnect;
 use types::TlsMode;
 
-use super::{Login, LoginError, Server, Session, TEST_FAILED, TEST_TIMEOUT};
-use crate::connection::{CONNECT_TIMEOUT, MAX_RESPONSE_BYTES, Metered, error_chain, metered};
+use super::{
+    LOGIN_CHECK_FAILED, Login, LoginError, MASTER_CHANGE_FAILED, OWN_CHANGE_FAILED, Server, Session, TEST_FAILED,
+    TEST_TIMEOUT, test_timed_out,
+};
+use crate::connection::{CONNECT_TIMEOUT, MAX_RESPONSE_BYTES, Metered, metered};
+use crate::diagnosis::{Cause, connection_failure};
 use crate::tls::Tls;
 use crate::{SESSION_IDLE_LIMIT, STATEMENT_LIMIT};
 use auth_guard::{Connector, Guard};
+use errors::{failure, failure_with_privilege_hint, login_error};
 
 /// Maximum session lifetime. A session runs a few statements, each with its own timeout.
 const SESSION_LIMIT: Duration = Duration::from_secs(60);
 /// PostgreSQL silently truncates longer names.
 const MAX_USER_NAME_LEN: usize = 63;
-/// The client authentication file. Server messages contain this name in every locale.
-const HBA_FILE: &str = "pg_hba.conf";
-/// The privileges that a master user needs.
-const NEEDS_ADMIN: &str = "the master user needs CREATEROLE and, from PostgreSQL 16 on, the admin option on both users: \
+/// The remedy for a master user that lacks a privilege.
+const NEEDS_ADMIN: &str = "give the master user CREATEROLE and, from PostgreSQL 16 on, the admin option on both users: \
                            GRANT \"NAME\" TO \"MASTER\" WITH ADMIN OPTION, INHERIT FALSE, SET FALSE";
 
 #[derive(Debug)]
@@ -66,52 +69,18 @@ impl Server for Postgres {
             TlsMode::Prefer => SslMode::Prefer,
             TlsMode::Require | TlsMode::VerifyCa | TlsMode::VerifyFull => SslMode::Require,
         });
-        let unreachable = |error: &dyn std::error::Error| {
-            LoginError::Failed(Failure::new(format_args!("the server does not answer: {error}")))
-        };
-        let socket =
-            timeout(CONNECT_TIMEOUT, TcpStream::connect(address)).await.map_err(|error| unreachable(&error))?;
-        let socket = socket.map_err(|error| unreachable(&error))?;
-        let socket = Guard::new(metered(socket, MAX_RESPONSE_BYTES), tls.mode != TlsMode::Disable);
-        let (client, acquaintance) = tls.client().map_err(|error| unreachable(&error))?;
+        let timed_out = |_| LoginError::Failed(Cause::TimedOut.for_database());
+        let socket = timeout(CONNECT_TIMEOUT, TcpStream::connect(address)).await.map_err(timed_out)?;
+        let socket = socket.map_err(|error| LoginError::Failed(connection_failure(&error)))?;
+        let socket = Guard::new(metered(socket, MAX_RESPONSE_BYTES), tls.mode);
+        let (client, acquaintance) = tls.client().map_err(|error| LoginError::Failed(Failure::internal(error)))?;
         let Ok(tls) = MakeTlsConnect::<Metered>::make_tls_connect(&mut MakeRustlsConnect::new(client), login.host());
         let connected = timeout(CONNECT_TIMEOUT, config.connect_raw(socket, Connector { tls, acquaintance })).await;
-        let (client, connection) =
-            connected.map_err(|error| unreachable(&error))?.map_err(|error| login_error(&error))?;
+        let (client, connection) = connected.map_err(timed_out)?.map_err(|error| login_error(&error))?;
         // The task ends when the client is dropped, but needs a timeout because the server may never read the final
         // message.
         tokio::spawn(timeout(SESSION_LIMIT, connection));
         Ok(PostgresSession { client, redshift })
-    }
-}
-
-fn login_error(error: &Error) -> LoginError {
-    let Some(said) = error.as_db_error() else { return LoginError::Failed(failure("no login", error)) };
-    let told = describe_error(said);
-    LoginError::Refused(if *said.code() == SqlState::PROTOCOL_VIOLATION {
-        format!("{told}, by which PgBouncer refuses a user or a password")
-    } else if said.message().contains(HBA_FILE) {
-        format!(
-            "{told}: the password was not looked at, because {HBA_FILE} on the server lets the user in neither from the \
-             address of this node nor without TLS (--tls-mode require)"
-        )
-    } else if *said.code() == SqlState::INVALID_AUTHORIZATION_SPECIFICATION {
-        format!("{told}: the role may not log in")
-    } else {
-        told
-    })
-}
-
-/// Describes an error without the server's message. That message includes user names, which must not be revealed to
-/// callers who can see a rotation failure.
-fn describe_error(error: &DbError) -> String {
-    format!("the server answers SQLSTATE {}", error.code().code())
-}
-
-fn failure(what: &str, error: &Error) -> Failure {
-    match error.as_db_error() {
-        Some(said) => Failure::new(format_args!("{what}: {}", describe_error(said))),
-        None => Failure::new(format_args!("{what}: {}", error_chain(error))),
     }
 }
 
@@ -128,7 +97,7 @@ impl Session for PostgresSession {
                 .simple_query("SELECT 1")
                 .await
                 .map(drop)
-                .map_err(|error| failure("a query failed", &error));
+                .map_err(|error| failure(LOGIN_CHECK_FAILED, &error));
         };
         let begin = format!("BEGIN READ ONLY; SET LOCAL statement_timeout = {}", STATEMENT_LIMIT.as_millis());
         // A cursor fetches only one row, however large the result is.
@@ -140,27 +109,26 @@ impl Session for PostgresSession {
             self.client.batch_execute("FETCH 1 FROM test; ROLLBACK").await
         })
         .await;
-        tried
-            .map_err(|_| Failure::new(format_args!("{TEST_FAILED}: it takes too long")))?
-            .map_err(|error| failure(TEST_FAILED, &error))
+        tried.map_err(|_| test_timed_out())?.map_err(|error| failure(TEST_FAILED, &error))
     }
 
     async fn change_own_password(self, to: &Login, store: &dyn Store) -> Result<(), Failure> {
         let hash = self.hash(to).await?;
         self.begin().await?;
-        self.commit(&with_password(to, &hash), store, failure).await
+        self.commit(&with_password(to, &hash), store, own_failure).await
     }
 
     async fn change_other_password(self, to: &Login, like: &Login, store: &dyn Store) -> Result<(), Failure> {
         if self.redshift {
             return Err(Failure::new(
-                "users of Redshift cannot take turns: their rights cannot be passed on as a whole",
+                "Redshift does not support alternating users; remove \"masterarn\" from the secret to rotate a single \
+                 user",
             ));
         }
         let hash = self.hash(to).await?;
         self.begin().await?;
         self.prepare_alternate(to.user(), like.user()).await?;
-        self.commit(&with_password(to, &hash), store, failure_with_privilege_hint).await
+        self.commit(&with_password(to, &hash), store, master_failure).await
     }
 }
 
@@ -178,7 +146,7 @@ impl PostgresSession {
         // `scram_iterations` does not exist before PostgreSQL 16.
         let settings = "SELECT pg_catalog.current_setting('password_encryption'), \
                         pg_catalog.current_setting('scram_iterations', true)";
-        let settings = self.rows(settings).await?;
+        let settings = self.rows(settings, "cannot read the database's password settings").await?;
         let setting = |column| settings.first().and_then(|row| text(row, column)).unwrap_or_default();
         if !setting(0).starts_with("scram") {
             return Ok(md5());
@@ -197,22 +165,20 @@ impl PostgresSession {
         if !self.redshift {
             begin += &format!("; SET LOCAL idle_in_transaction_session_timeout = {idle}; SET LOCAL search_path = ''");
         }
-        self.client.batch_execute(&begin).await.map_err(|error| failure("no transaction", &error))
+        self.client
+            .batch_execute(&begin)
+            .await
+            .map_err(|error| failure("cannot start a transaction to change the password", &error))
     }
 
-    async fn commit(
-        &self,
-        change: &str,
-        store: &dyn Store,
-        explain: fn(&str, &Error) -> Failure,
-    ) -> Result<(), Failure> {
+    async fn commit(&self, change: &str, store: &dyn Store, explain: fn(&Error) -> Failure) -> Result<(), Failure> {
         store.confirm_leadership().await?;
         let changed = self.client.batch_execute(&format!("{change}; COMMIT")).await;
-        changed.map_err(|error| explain("the password was not changed", &error))
+        changed.map_err(|error| explain(&error))
     }
 
-    async fn rows(&self, query: &str) -> Result<Vec<SimpleQueryRow>, Failure> {
-        let response = self.client.simple_query(query).await.map_err(|error| failure("a query failed", &error))?;
+    async fn rows(&self, query: &str, what: &str) -> Result<Vec<SimpleQueryRow>, Failure> {
+        let response = self.client.simple_query(query).await.map_err(|error| failure(what, &error))?;
         let row = |message| match message {
             SimpleQueryMessage::Row(row) => Some(row),
             _ => None,
@@ -226,11 +192,11 @@ fn text(row: &SimpleQueryRow, column: usize) -> Option<&str> {
     row.try_get(column).ok().flatten()
 }
 
-/// Converts an error. If it is a permission error, appends the required privileges.
-fn failure_with_privilege_hint(what: &str, error: &Error) -> Failure {
-    let failure = failure(what, error);
-    if error.code() == Some(&SqlState::INSUFFICIENT_PRIVILEGE) {
-        return Failure::new(format_args!("{failure}: {NEEDS_ADMIN}"));
-    }
-    failure
+fn own_failure(error: &Error) -> Failure {
+    let hint = "remove any setting that switches the user to another role, or use alternating users";
+    failure_with_privilege_hint(OWN_CHANGE_FAILED, error, hint)
+}
+
+fn master_failure(error: &Error) -> Failure {
+    failure_with_privilege_hint(MASTER_CHANGE_FAILED, error, NEEDS_ADMIN)
 }

@@ -17,7 +17,7 @@ const TEST_QUERY_BYTES: usize = 4 << 10;
 /// A password at least this long is unlikely to appear in a query by coincidence.
 const QUOTED_PASSWORD_BYTES: usize = 8;
 
-const INVALID_SSLMODE: &str = "the value's \"sslmode\" is none of disable, prefer, require, verify-ca and verify-full";
+const INVALID_SSLMODE: &str = "\"sslmode\" must be disable, prefer, require, verify-ca or verify-full";
 
 /// Database credentials. Unknown JSON fields are preserved.
 pub(crate) struct Login(Map<String, Value>);
@@ -29,18 +29,18 @@ impl Login {
     /// Fails if a field is missing or invalid. The message never quotes the value.
     pub(super) fn parse(value: &Plaintext) -> Result<Self, Failure> {
         let Ok(Value::Object(members)) = serde_json::from_slice(value.expose_secret()) else {
-            return Err(Failure::new("the value is no JSON object"));
+            return Err(Failure::new(r#"it must be a JSON object with "engine", "host", "username" and "password""#));
         };
         let login = Self(members);
         if let Some(missing) = REQUIRED_FIELDS.into_iter().find(|name| login.text(name).is_empty()) {
-            return Err(Failure::new(format_args!("the value has no {missing:?}")));
+            return Err(Failure::new(format_args!("{missing:?} is missing; add it as a non-empty string")));
         }
         // Wire protocols terminate strings at NUL, so the name used would differ from the name checked.
         if login.0.values().any(|value| value.as_str().is_some_and(|text| text.contains('\0'))) {
-            return Err(Failure::new("the value has a zero byte"));
+            return Err(Failure::new("a field contains a NUL character; remove it"));
         }
         if login.0.contains_key("port") && login.port().is_none() {
-            return Err(Failure::new("the value's \"port\" is none"));
+            return Err(Failure::new("\"port\" must be a number from 1 to 65535"));
         }
         login.tls_mode()?;
         login.check_test_query()?;
@@ -50,24 +50,27 @@ impl Login {
     fn check_test_query(&self) -> Result<(), Failure> {
         let fault = match self.0.get(TEST_QUERY) {
             None | Some(Value::Null) => return Ok(()),
-            Some(Value::String(query)) if query.len() > TEST_QUERY_BYTES => "is too long",
+            Some(Value::String(query)) if query.len() > TEST_QUERY_BYTES => "is too long; shorten it to 4 KiB",
             // Servers log queries.
-            Some(Value::String(query)) if self.password_appears_in(query) => "has the password in it",
+            Some(Value::String(query)) if self.password_appears_in(query) => {
+                "contains the password, which the database would log; remove it"
+            }
             Some(Value::String(_)) => return Ok(()),
-            Some(_) => "is no text",
+            Some(_) => "must be a string",
         };
-        Err(Failure::new(format_args!("the value's {TEST_QUERY:?} {fault}")))
+        Err(Failure::new(format_args!("{TEST_QUERY:?} {fault}")))
     }
 
     /// Serializes a copy with a different user and password.
     pub(super) fn with_credentials(&self, user: &str, password: &Plaintext) -> Result<Plaintext, Failure> {
-        let password = str::from_utf8(password.expose_secret()).map_err(|_| Failure::new("the password is no text"))?;
+        let password = str::from_utf8(password.expose_secret())
+            .map_err(|_| Failure::internal("the generated password is not UTF-8"))?;
         let mut changed = Self(self.0.clone());
         changed.0.insert("username".to_owned(), user.into());
         if let Some(mut old) = changed.0.insert("password".to_owned(), password.into()) {
             wipe(&mut old);
         }
-        serde_json::to_vec(&changed.0).map(Plaintext::new).map_err(|_| Failure::new("the value cannot be written"))
+        serde_json::to_vec(&changed.0).map(Plaintext::new).map_err(|_| Failure::internal("cannot encode the new value"))
     }
 
     /// Returns whether `text` contains the password. Short passwords are ignored, because they can match by
@@ -224,8 +227,8 @@ mod tests {
         }
         for (query, fault) in [
             (json!("x".repeat(TEST_QUERY_BYTES + 1)), "too long"),
-            (json!("SELECT PASSWORD('hunter2hunter2')"), "has the password"),
-            (json!(["SELECT 1"]), "no text"),
+            (json!("SELECT PASSWORD('hunter2hunter2')"), "contains the password"),
+            (json!(["SELECT 1"]), "must be a string"),
         ] {
             let failure = parsed(&json!({"testquery": query})).unwrap_err().message;
             assert!(failure.contains(fault) && !failure.contains("hunter2"), "{failure}");

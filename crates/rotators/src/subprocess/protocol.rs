@@ -7,7 +7,7 @@
 use std::io;
 use std::time::Duration;
 
-use rotation::{Failure, SecretStage, Step};
+use rotation::{Failure, Purpose, SecretStage, Step};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use types::{Plaintext, TlsMode, limits};
 use zeroize::Zeroizing;
@@ -26,6 +26,7 @@ type Frame = Zeroizing<Vec<u8>>;
 pub(super) struct Job {
     pub(super) step: Step,
     pub(super) may_reset: bool,
+    pub(super) purpose: Purpose,
     pub(super) config: Config,
 }
 
@@ -59,6 +60,7 @@ impl Job {
         let mut out = Writer::default();
         out.byte(position(&Step::ALL, &self.step));
         out.byte(u8::from(self.may_reset));
+        out.byte(position(&PURPOSES, &self.purpose));
         let Config { kind, ca, timeout, at_once } = &self.config;
         if let Kind::BuiltIn { database, reach, tls_mode } = kind {
             out.byte(position(&DATABASES, database));
@@ -80,6 +82,7 @@ impl Job {
         let mut reader = Reader(frame);
         let step = *Step::ALL.get(usize::from(reader.byte()?))?;
         let may_reset = reader.byte()? == 1;
+        let purpose = *PURPOSES.get(usize::from(reader.byte()?))?;
         let database = *DATABASES.get(usize::from(reader.byte()?))?;
         let tls_mode = match reader.byte()? {
             NO_MODE => None,
@@ -95,12 +98,13 @@ impl Job {
         let timeout = Duration::from_millis(reader.number()?.into());
         let config =
             Config { kind: Kind::BuiltIn { database, reach, tls_mode }, ca, timeout, at_once: reader.number()? };
-        reader.0.is_empty().then_some(Self { step, may_reset, config })
+        reader.0.is_empty().then_some(Self { step, may_reset, purpose, config })
     }
 }
 
 const DATABASES: [Database; 3] = [Database::Postgres, Database::MySql, Database::MongoDb];
 const VERSIONS: [SecretStage; 3] = [SecretStage::Current, SecretStage::Pending, SecretStage::Previous];
+const PURPOSES: [Purpose; 3] = [Purpose::Rotate, Purpose::Test, Purpose::RollBack];
 const NO_MODE: u8 = u8::MAX;
 
 fn position<T: PartialEq>(all: &[T], one: &T) -> u8 {
@@ -268,7 +272,7 @@ mod tests {
         };
         let kind = Kind::BuiltIn { database: Database::MongoDb, reach, tls_mode: Some(TlsMode::VerifyCa) };
         let config = Config { kind, ca: Some("PEM".to_owned()), timeout: Duration::from_secs(900), at_once: 3 };
-        Job { step: Step::SetSecret, may_reset: true, config }
+        Job { step: Step::SetSecret, may_reset: true, purpose: Purpose::RollBack, config }
     }
 
     #[test]

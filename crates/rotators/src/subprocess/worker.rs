@@ -62,10 +62,13 @@ async fn serve() -> io::Result<()> {
                 token: VersionId::parse(&"0".repeat(32)).map_err(io::Error::other)?,
                 timeout: job.config.timeout,
                 may_reset: job.may_reset,
+                purpose: job.purpose,
             };
             rotator.invoke(&invocation, &store).await
         }
-        Err(invalid) => Err(Failure::new(invalid)),
+        Err(invalid) => {
+            Err(Failure::new(format_args!("cannot load the rotator: {invalid}; delete it and create it again")))
+        }
     };
     send_to_parent(&ChildMessage::Done(done))?;
     tokio::time::sleep(SHUTDOWN_DELAY).await;
@@ -102,7 +105,7 @@ struct Parent {
 
 impl Parent {
     async fn request(&self, ask: StoreRequest) -> Result<StoreResponse, Failure> {
-        let gone = || Failure::new("the node does not answer its rotator");
+        let gone = || Failure::internal("the rotator's process lost contact with the node");
         // Only one request may be in flight.
         let mut responses = self.answers.lock().await;
         send_to_parent(&ChildMessage::StoreRequest(ask)).map_err(|_| gone())?;
@@ -128,7 +131,7 @@ impl Parent {
 }
 
 fn unexpected() -> Failure {
-    Failure::new("the node has answered something else than its rotator has asked")
+    Failure::internal("the node sent an unexpected response to the rotator's process")
 }
 
 impl Store for Parent {
@@ -152,7 +155,7 @@ impl Store for Parent {
     }
 
     fn finish(&self) -> RotationFuture<'_, ()> {
-        Box::pin(async { Err(Failure::new("the node finishes rotations itself")) })
+        Box::pin(async { Err(Failure::internal("the rotator's process cannot finish a rotation")) })
     }
 
     fn confirm_leadership(&self) -> RotationFuture<'_, ()> {

@@ -32,7 +32,12 @@ async fn call(rotator: &dyn Rotator, step: Step) -> Result<(), Failure> {
 async fn call_within(rotator: &dyn Rotator, step: Step, timeout: Duration) -> Result<(), Failure> {
     let (secret, token) = (SecretArn::from_stored(SECRET), VersionId::parse(TOKEN).unwrap());
     let store = NoStore::default();
-    let response = rotator.invoke(&Invocation { step, secret, token, timeout, may_reset: false }, &store).await;
+    let response = rotator
+        .invoke(
+            &Invocation { step, secret, token, timeout, may_reset: false, purpose: rotation::Purpose::Rotate },
+            &store,
+        )
+        .await;
     assert_eq!(*store.asked.lock().unwrap(), 0, "the endpoint must read the secret itself");
     response
 }
@@ -131,21 +136,21 @@ async fn emulator_failure_is_detected_despite_status_200() {
     let rotator = rotators::rotator(&config(Kind::Lambda { url: url.clone() }), None).unwrap();
     for (step, said) in [
         (Step::CreateSecret, "failed with ValueError"),
-        (Step::SetSecret, "time was up"),
-        (Step::TestSecret, "without an answer"),
+        (Step::SetSecret, "function timed out"),
+        (Step::TestSecret, "empty response"),
     ] {
         let failure = call(&*rotator, step).await.unwrap_err();
         assert!(failure.message.contains(said), "{failure}");
     }
     let hung = call_within(&*rotator, Step::FinishSecret, Duration::from_millis(200)).await.unwrap_err();
-    assert!(hung.message.contains("no end after"), "{hung}");
+    assert!(hung.message.contains("finishSecret timed out after"), "{hung}");
     // The rotator's permit has been released.
-    assert!(call(&*rotator, Step::TestSecret).await.unwrap_err().message.contains("without an answer"));
+    assert!(call(&*rotator, Step::TestSecret).await.unwrap_err().message.contains("empty response"));
 
     let nobody = TcpListener::bind("127.0.0.1:0").await.unwrap().local_addr().unwrap();
     let rotator = rotators::rotator(&config(Kind::Lambda { url: format!("http://{nobody}") }), None).unwrap();
     let failure = call(&*rotator, Step::CreateSecret).await.unwrap_err();
-    assert!(failure.message.contains("cannot be reached"), "{failure}");
+    assert!(failure.message.contains("the connection was refused"), "{failure}");
 }
 
 /// .NET handlers without a return value behave like this.
@@ -162,7 +167,7 @@ async fn empty_response_succeeds_only_on_new_emulator() {
             continue;
         }
         let failure = done.unwrap_err().message;
-        assert!(failure.contains("without an answer") && failure.contains("1.19"), "{failure}");
+        assert!(failure.contains("empty response") && failure.contains("1.19"), "{failure}");
         // Other servers report a failed function in a header.
         let named = format!("{url}/2015-03-31/functions/rotate-db/invocations");
         call(&*rotators::rotator(&config(Kind::Lambda { url: named }), None).unwrap(), Step::TestSecret).await.unwrap();

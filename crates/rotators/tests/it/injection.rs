@@ -66,12 +66,12 @@ async fn cannot_change_other_users(software: DatabaseKind) {
     let secret = served.user("app", false).await;
     let turns = served.user("app_turns", true).await;
     let attempts = [
-        (&secret, json!({"username": "victim"}), "do not name the same server and user"),
-        (&turns, json!({"username": "victim"}), "do not name the same server and user"),
-        (&secret, json!({"username": "root"}), "may not change the user"),
+        (&secret, json!({"username": "victim"}), "name a different server or user"),
+        (&turns, json!({"username": "victim"}), "name a different server or user"),
+        (&secret, json!({"username": "root"}), "may not change this user"),
         (&secret, json!({"host": "169.254.169.254"}), "may not connect"),
         (&secret, json!({"host": "localhost.example"}), "host"),
-        (&secret, json!({"username": "app\u{0}"}), "zero byte"),
+        (&secret, json!({"username": "app\u{0}"}), "NUL character"),
         (&secret, json!({"port": "all"}), "port"),
         (&secret, json!({"engine": "oracle"}), "engine"),
         (&turns, json!({"username": "app_turns_clone", "masterarn": format!("{MASTER_SECRET}x")}), "may not use"),

@@ -8,6 +8,7 @@ mod application;
 mod endpoints;
 mod fixture;
 mod injection;
+mod mistakes;
 mod mock_store;
 mod mongodb;
 mod mysql;

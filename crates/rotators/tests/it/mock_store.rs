@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use rotation::{Failure, Invocation, RotationFuture, Rotator, SecretStage, Step, Store};
+use rotation::{Failure, Invocation, Purpose, RotationFuture, Rotator, SecretStage, Step, Store};
 use serde_json::Value;
 use tokio::sync::{Semaphore, watch};
 use tokio::task::JoinHandle;
@@ -68,7 +68,7 @@ impl Secret {
 
     /// Returns the leader's view of the rotation that creates `version`.
     pub(crate) fn rotation(&self, version: u32) -> Rotation {
-        Rotation { secret: self.clone(), version, leads: Leadership::Always }
+        Rotation { secret: self.clone(), version, leads: Leadership::Always, purpose: Purpose::Rotate }
     }
 
     /// Starts setSecret for version 2 on a leader that pauses just before its statement. It resumes once the semaphore
@@ -119,6 +119,7 @@ pub(crate) struct Rotation {
     secret: Secret,
     version: u32,
     pub(crate) leads: Leadership,
+    pub(crate) purpose: Purpose,
 }
 
 impl Rotation {
@@ -126,7 +127,17 @@ impl Rotation {
         let token = VersionId::parse(&format!("{:032}", self.version)).unwrap();
         let secret = SecretArn::from_stored(SECRET);
         rotator
-            .invoke(&Invocation { step, secret, token, timeout: Duration::from_secs(60), may_reset: false }, self)
+            .invoke(
+                &Invocation {
+                    step,
+                    secret,
+                    token,
+                    timeout: Duration::from_secs(60),
+                    may_reset: false,
+                    purpose: self.purpose,
+                },
+                self,
+            )
             .await
     }
 }

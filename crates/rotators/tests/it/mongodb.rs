@@ -1,7 +1,5 @@
 //! MongoDB-specific tests: same-named users in several databases, authentication restrictions and replica sets.
 
-use std::net::TcpListener;
-
 use mongodb::bson::{Bson, doc};
 use rotation::Step;
 use rotators::{Config, Database, Kind, RotatorAllowlist};
@@ -29,31 +27,8 @@ async fn users_are_scoped_to_their_database() {
     value["dbname"] = "other".into();
     secret.put(2, value);
     let rejected = secret.rotation(2).step(&*served.rotator(), Step::SetSecret).await.unwrap_err().to_string();
-    assert!(rejected.contains("do not name the same server and user"), "{rejected}");
+    assert!(rejected.contains("name a different server or user"), "{rejected}");
     assert!(served.accepts_login(&twin.current().1).await);
-}
-
-#[ignore = "needs `cargo xtask test --all`"]
-#[tokio::test]
-async fn wrong_password_differs_from_unreachable_server() {
-    let served = TestDatabase::start(DatabaseKind::MongoDb).await;
-    let rotator = served.rotator();
-    let secret = served.user("app", false).await;
-    served.server.set_password("app", "another").await.unwrap();
-    let rejected = secret.rotation(2);
-    rejected.step(&*rotator, Step::CreateSecret).await.unwrap();
-    let rejected = rejected.step(&*rotator, Step::SetSecret).await.unwrap_err().to_string();
-    assert!(rejected.contains("authentication failed"), "{rejected}");
-
-    let nobody = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
-    let secret = served.user("app2", false).await;
-    let mut value = secret.value(1);
-    value["port"] = nobody.port().into();
-    secret.put(1, value);
-    let failed = secret.rotation(2);
-    failed.step(&*rotator, Step::CreateSecret).await.unwrap();
-    let failed = failed.step(&*rotator, Step::SetSecret).await.unwrap_err().to_string();
-    assert!(failed.contains("does not answer"), "{failed}");
 }
 
 /// Returns a user's roles and authentication restrictions.
@@ -192,5 +167,5 @@ async fn referral_to_primary_is_followed_if_allowed() {
     });
     let secret = secret_at(&address.replace("127.0.0.1", "localhost"));
     let rejected = secret.rotation(1).step(&*only_localhost, Step::TestSecret).await.unwrap_err().message;
-    assert!(rejected.contains("the primary of the replica set") && rejected.contains("may not connect"), "{rejected}");
+    assert!(rejected.contains("the replica set's primary") && rejected.contains("may not connect"), "{rejected}");
 }

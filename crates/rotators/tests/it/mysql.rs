@@ -93,7 +93,7 @@ async fn failure_explains_and_cleans_up(software: DatabaseKind) {
         .await;
     let weak = Secret::new(weak.value(1), served.secret("deputy", false).value(1));
     let rejected = refusal(&served, &weak).await;
-    assert!(rejected.contains("lacks a right"), "{rejected}");
+    assert!(rejected.contains("a privilege is missing") && rejected.contains("WITH GRANT OPTION"), "{rejected}");
     for user in ["several", "weak"] {
         assert_eq!(served.accounts(&format!("{user}_clone")).await, 0, "{user}");
     }
@@ -101,7 +101,10 @@ async fn failure_explains_and_cleans_up(software: DatabaseKind) {
     let locked = served.user("locked", false).await;
     served.execute_all(&["ALTER USER locked@'%' ACCOUNT LOCK"]).await;
     let rejected = refusal(&served, &locked).await;
-    assert!(rejected.starts_with("AWSCURRENT cannot log in") && rejected.contains("is locked"), "{rejected}");
+    assert!(
+        rejected.starts_with("cannot log in with the current password") && rejected.contains("is locked"),
+        "{rejected}"
+    );
 
     if software == DatabaseKind::MySql {
         let old = served.user("old", false).await;
@@ -207,7 +210,7 @@ async fn mysql_generated_certificate_matches_no_host() {
         .await;
     let own = served.server.generated_ca().unwrap();
     for (ca, mode, refusal) in [
-        (Some(&own), None, Some("choose --tls-mode verify-ca")),
+        (Some(&own), None, Some("--tls-mode verify-ca")),
         (Some(&own), Some(TlsMode::VerifyCa), None),
         (None, Some(TlsMode::VerifyCa), Some("--rotator-ca")),
         (None, Some(TlsMode::Require), None),

@@ -33,7 +33,7 @@ async fn rotates_behind_pooler_under_load() {
             value["password"] = "another".into();
             secret.put(version + 1, value);
             let rejected = secret.rotation(version + 1).step(&*rotator, Step::TestSecret).await.unwrap_err().message;
-            assert!(rejected.contains("PgBouncer refuses"), "{rejected}");
+            assert!(rejected.contains("PgBouncer rejected"), "{rejected}");
         }
     }
 }

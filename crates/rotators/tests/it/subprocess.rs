@@ -28,11 +28,11 @@ async fn crashed_hung_or_garbled_child_fails_step() {
     let long = Duration::from_secs(60);
     let mut trials = JoinSet::new();
     for (script, timeout, said) in [
-        ("exit 3", long, "has crashed: exit status: 3"),
-        ("kill -9 $$", long, "has crashed: signal: 9"),
-        ("exec sleep 1000", Duration::from_secs(1), "no end after 1 seconds"),
-        ("printf '\\001\\000\\000\\000\\377'; exec sleep 1000", long, "gives no answer"),
-        ("printf '\\377\\377\\377\\377'; exec sleep 1000", long, "gives no answer: a frame of 4294967295 bytes"),
+        ("exit 3", long, "crashed (exit status: 3"),
+        ("kill -9 $$", long, "crashed (signal: 9"),
+        ("exec sleep 1000", Duration::from_secs(1), "timed out after 1s"),
+        ("printf '\\001\\000\\000\\000\\377'; exec sleep 1000", long, "no valid response"),
+        ("printf '\\377\\377\\377\\377'; exec sleep 1000", long, "no valid response: a frame of 4294967295 bytes"),
     ] {
         trials.spawn(async move {
             let failure = failure_from_script(script, timeout).await;
@@ -52,5 +52,5 @@ async fn missing_binary_fails_step() {
     let rotator = rotators::rotator(&config, Some(&helper)).unwrap();
     let secret = Secret::new(json!({}), json!(null));
     let failure = secret.rotation(2).step(&*rotator, Step::TestSecret).await.unwrap_err().message;
-    assert!(failure.contains("does not start"), "{failure}");
+    assert!(failure.contains("cannot start"), "{failure}");
 }

@@ -20,7 +20,7 @@ use crate::mock_store::{STEPS, Secret};
 
 const USER: &str = "canary-user";
 const PASSWORD: &str = "canary-password";
-const SHOWN: &str = "the server asks for the password as it is";
+const SHOWN: &str = "asked for the password in cleartext";
 
 /// Everything that a server has received, across all connections.
 #[derive(Clone, Debug, Default)]
@@ -199,7 +199,7 @@ async fn required_tls_prevents_plaintext_login() {
             (None, json!({"ssl": true, "sslmode": "disable"})),
         ] {
             let (tried, wire) = test_secret_against(mock, mode, &members).await;
-            assert!(tried.unwrap_err().message.contains("TLS"), "{mock:?} {members}");
+            assert!(tried.unwrap_err().message.contains("the server does not offer it"), "{mock:?} {members}");
             assert!(!wire.has(USER), "{mock:?} {members}");
         }
     }

@@ -73,8 +73,6 @@ struct Leadership {
     secrets: BTreeMap<Id, SecretUid>,
     /// Runs that have finished since the last check.
     ended: Vec<Id>,
-    /// When each secret's run was aborted. Its database statements may still take effect for a while.
-    stopped: BTreeMap<SecretUid, Instant>,
 }
 
 struct Running {
@@ -97,7 +95,6 @@ impl Leadership {
             running: BTreeMap::new(),
             secrets: BTreeMap::new(),
             ended: Vec::new(),
-            stopped: BTreeMap::new(),
         }
     }
 
@@ -127,7 +124,6 @@ impl Leadership {
                 .and_then(|at| pipeline.extension::<RotationState>().functions.function(state, &at, arn))
                 .map_or(1, |found| found.at_once)
         };
-        self.stopped.retain(|_, at| at.elapsed() < rotators::FENCE);
         self.pace.set_rate(settings.per_second);
         let bounds = ConcurrencyLimits { at_once: settings.at_once, taken_up: self.pace.available_starts() };
         let is_held = !state.allows(Effect::Rotation);
@@ -141,9 +137,8 @@ impl Leadership {
                 pipeline: pipeline.clone(),
                 settings: settings.clone(),
                 term: self.term,
-                alone_since: self.stopped.get(&secret).copied().unwrap_or(self.since),
+                leading_since: self.since,
                 secret,
-                is_alone: false,
             };
             let counted_from = self.seen.configured(secret).map(|rotation| rotation.counted_from);
             let handle = self.runs.spawn(run.execute(task.window.zip(counted_from)));
@@ -187,10 +182,7 @@ impl Leadership {
         let goes_on = goes_on.map(|job| (job.token.clone(), job.task));
         match &running.what {
             None => running.what = goes_on.filter(|_| job.is_some_and(|job| job.is_in_progress())),
-            Some(_) if running.what != goes_on => {
-                running.handle.abort();
-                self.stopped.insert(secret, Instant::now());
-            }
+            Some(_) if running.what != goes_on => running.handle.abort(),
             Some(_) => {}
         }
     }

@@ -16,11 +16,12 @@ use std::time::Duration;
 
 use consensus::{Proposal, Published, Receipt};
 use futures_util::FutureExt;
-use rotation::{Failure, Invocation, Step, Window};
+use rotation::{Failure, Invocation, Purpose, Step, Window};
 use state::{ChangeRotation, Command, Refusal, RotationChange, RotationJob, RotationTask, Secret, SecretUid, State};
 use tokio::time::Instant;
 use types::{KeyId, Principal, ProposalId, StagingLabel, Timestamp, VersionId, limits};
 
+use super::fence::Fence;
 use super::functions::Function;
 use super::runtime::RotationState;
 use super::secret_store::SecretStore;
@@ -43,17 +44,14 @@ pub(super) struct Run<R> {
     pub(super) settings: Arc<RotationSettings>,
     /// The Raft term in which this node is the leader.
     pub(super) term: u64,
-    /// No other node or earlier run has started a step since this time.
-    pub(super) alone_since: Instant,
+    pub(super) leading_since: Instant,
     pub(super) secret: SecretUid,
-    /// True if no other node or run can have started the next step.
-    pub(super) is_alone: bool,
 }
 
 impl<R: Replicated + 'static> Run<R> {
     /// Executes steps until the rotation finishes or has to wait. If `window` is set, starts a new rotation first. It
     /// holds the rotation window and the timestamp used to compute it.
-    pub(super) async fn execute(mut self, window: Option<(Window, Timestamp)>) {
+    pub(super) async fn execute(self, window: Option<(Window, Timestamp)>) {
         let started = match window {
             Some((window, counted_from)) => self.begin(window, counted_from).await,
             None => self.resume_failed().await,
@@ -63,7 +61,7 @@ impl<R: Replicated + 'static> Run<R> {
         }
     }
 
-    async fn begin(&mut self, window: Window, counted_from: Timestamp) -> Result<(), Interrupted> {
+    async fn begin(&self, window: Window, counted_from: Timestamp) -> Result<(), Interrupted> {
         let published = self.current().await?;
         let Some(secret) = published.state.secret(self.secret) else { return Ok(()) };
         if self.pipeline.replicated.agreed_time().await.is_none_or(|now| now < window.start) {
@@ -110,7 +108,7 @@ impl<R: Replicated + 'static> Run<R> {
         secret.has_outdated_rotation() && is_built_in(&self.pipeline, state, secret)
     }
 
-    async fn run_steps(&mut self) -> Result<(), Interrupted> {
+    async fn run_steps(&self) -> Result<(), Interrupted> {
         let mut published = self.current().await?;
         loop {
             let (state, index) = (&published.state, published.applied_index);
@@ -126,23 +124,19 @@ impl<R: Replicated + 'static> Run<R> {
                 continue;
             }
             let (function, secret, job) = (function_of(&self.pipeline, state, secret), secret.clone(), job.clone());
+            let fence = Fence::before(&job, state);
             // A step may take an hour, and holding this state would keep all its secrets in memory.
             drop(published);
+            fence.wait(&self.pipeline.replicated, self.leading_since).await;
             let change = match self.step(index, function, &secret, &job).await {
                 Ok(()) => RotationChange::Done(job.step),
                 Err(failure) => {
-                    if matches!(job.step, Step::SetSecret | Step::FinishSecret) {
-                        // The rotator's last statement may still take effect, and must not land after another value is
-                        // set.
-                        tokio::time::sleep(rotators::FENCE).await;
-                    }
                     // The step may have failed only because this node lost leadership.
                     self.current().await?;
                     self.failed(&job, &failure)
                 }
             };
             published = self.change(index, &secret, &job.token, change).await?;
-            self.is_alone = true;
         }
     }
 
@@ -173,7 +167,10 @@ impl<R: Replicated + 'static> Run<R> {
     ) -> Result<(), Failure> {
         let function = function?;
         if job.task == RotationTask::RollBack && !function.is_built_in {
-            return Err(Failure::new("only a built-in rotator can go back to AWSCURRENT"));
+            return Err(Failure::new(
+                "cannot roll back: only a built-in rotator supports that; restore the password in the target system \
+                 yourself, then remove the AWSPENDING label",
+            ));
         }
         let store = SecretStore::new(self.pipeline.clone(), self.term, secret, job, &function);
         if job.task == RotationTask::Test {
@@ -187,7 +184,10 @@ impl<R: Replicated + 'static> Run<R> {
             self.pipeline.replicated.read_barrier(secret_store::deadline()).await.map_err(secret_store::no_quorum)?;
         let finished = published.state.secret(self.secret);
         if finished.is_some_and(|secret| secret.version_with_label(&StagingLabel::Current) != Some(&job.token)) {
-            return Err(Failure::new("after finishSecret, AWSCURRENT is not on the version of the rotation"));
+            return Err(Failure::new(
+                "the new version did not become current: the rotator reported success without moving AWSCURRENT; fix \
+                 its finishSecret step, then retry",
+            ));
         }
         drop(published);
         if function.is_built_in { self.check_current(&function, &store, secret, job).await } else { Ok(()) }
@@ -201,10 +201,16 @@ impl<R: Replicated + 'static> Run<R> {
         secret: &Secret,
         job: &RotationJob,
     ) -> Result<(), Failure> {
-        let Err(failure) = self.invoke(function, store, secret, job, Step::TestSecret).await else { return Ok(()) };
+        if self.invoke(function, store, secret, job, Step::TestSecret).await.is_ok() {
+            return Ok(());
+        }
         tracing::warn!(secret = self.secret.0, "login with a rotated secret's new value failed; setting it again");
         let again = self.invoke(function, store, secret, job, Step::SetSecret).await;
-        again.map_err(|error| Failure::new(format_args!("AWSCURRENT is not in force: {failure}; {error}")))?;
+        again.map_err(|error| {
+            Failure::new(format_args!(
+                "the new password is current but does not work, and setting it again failed: {error}"
+            ))
+        })?;
         self.invoke(function, store, secret, job, Step::TestSecret).await
     }
 
@@ -216,22 +222,23 @@ impl<R: Replicated + 'static> Run<R> {
         job: &RotationJob,
         step: Step,
     ) -> Result<(), Failure> {
-        if step == Step::SetSecret && !self.is_alone {
-            // A previous leader or an aborted run may have been executing this step.
-            tokio::time::sleep_until(self.alone_since + rotators::FENCE).await;
-        }
         let invocation = Invocation {
             step,
             secret: secret.arn.clone(),
             token: job.token.clone(),
             timeout: function.timeout,
             may_reset: store.may_reset(),
+            purpose: match job.task {
+                RotationTask::Rotate => Purpose::Rotate,
+                RotationTask::Test => Purpose::Test,
+                RotationTask::RollBack => Purpose::RollBack,
+            },
         };
         // Count a panic as a failure, so that a bug in one rotator cannot cause endless retries.
         let response = AssertUnwindSafe(function.rotator.invoke(&invocation, store)).catch_unwind();
         let response = tokio::time::timeout(function.timeout + GRACE, response).await;
-        let late = |_| Failure::new(format_args!("{} has not answered in {:?}", step.name(), function.timeout));
-        let crashed = |_| Failure::new(format_args!("the rotator has crashed in {}", step.name()));
+        let late = |_| Failure::timed_out(step, function.timeout);
+        let crashed = |_| Failure::internal(format_args!("the rotator crashed in {}", step.name()));
         response.map_err(late)?.map_err(crashed)?
     }
 
@@ -245,10 +252,12 @@ impl<R: Replicated + 'static> Run<R> {
     ) -> Result<(), Failure> {
         if secret.pending_rotation() != Some(&job.token) {
             let sampled = self.propose(index, secret, &job.token, RotationChange::Sample).await;
-            let sampled = sampled.map_err(|Interrupted| Failure::new("there is no quorum"))?;
+            let sampled = sampled.map_err(|Interrupted| Failure::new(secret_store::NO_QUORUM))?;
             sampled.outcome.map_err(|rejection| match rejection {
-                Refusal::Api(error) => Failure::new(error.message),
-                _ => Failure::new("the secret has changed meanwhile"),
+                Refusal::Api(error) => {
+                    Failure::new(format_args!("cannot create a version for the test: {}", error.message))
+                }
+                _ => Failure::new("the test was interrupted: the secret changed at the same time; run it again"),
             })?;
         }
         store.copy_current().await
@@ -309,7 +318,15 @@ pub(super) fn is_built_in<R>(pipeline: &Pipeline<R>, state: &State, secret: &Sec
 /// Returns the secret's rotation function.
 pub(crate) fn function_of<R>(pipeline: &Pipeline<R>, state: &State, secret: &Secret) -> Result<Function, Failure> {
     let arn = secret.rotation.as_ref().map(|rotation| &*rotation.function);
-    let arn = arn.ok_or_else(|| Failure::new("the secret has no rotation function"))?;
+    let arn = arn.ok_or_else(|| {
+        Failure::new("the secret has no rotator; choose one with `conclave secret rotate NAME --rotator ROTATOR`")
+    })?;
     let function = pipeline.extension::<RotationState>().functions.function(state, &secret.namespace, arn);
-    function.ok_or_else(|| Failure::new(format_args!("there is no rotator {arn} that can be used")))
+    function.ok_or_else(|| {
+        let name = arn.rsplit(':').next().unwrap_or(arn);
+        Failure::new(format_args!(
+            "the rotator {name} was deleted or cannot be loaded; create it again with `conclave rotator create`, or \
+             choose another one"
+        ))
+    })
 }

@@ -7,11 +7,11 @@
 //! # Correctness
 //! Nothing essential is kept in memory: a rotation's progress is in the replicated state. A new leader resumes with the
 //! same step and the same version, and a step counts as failed only if the rotator itself reports a failure. A step can
-//! therefore run twice, and can even run on two nodes at once until the previous leader learns that it was deposed. The
-//! previous leader's database statements cannot take effect after [`::rotators::FENCE`], and no step that could change
-//! a database starts before then.
+//! therefore run twice, and can even run on two nodes at once until the previous leader learns that it was deposed.
+//! Both set the same password, and [`fence`] delays a different one until the previous leader's statements are over.
 
 mod engine;
+mod fence;
 pub(crate) mod functions;
 pub(crate) mod job;
 pub(crate) mod messages;

@@ -20,10 +20,12 @@ use crate::pipeline::macros::use_case;
 use crate::pipeline::{Plan, Read, RequestContext, Write};
 
 const NO_UNFINISHED_ROTATION: &str = "The secret has no rotation that is in progress or was left unfinished.";
-const ONLY_BUILT_IN: &str = "The rotation has already changed the target service, and only a built-in rotator can roll that back. Retry the \
-     rotation, or repair the service manually and remove AWSPENDING.";
-const NO_ROTATOR: &str = "The secret's rotator no longer exists, so the rotation's changes cannot be rolled back. Re-create the rotator, \
-     or cancel the rotation and rotate the secret with a different rotator.";
+const START_ANOTHER: &str = " Start a rotation with `conclave secret rotate NAME --wait`, or repeat the connection \
+     test with `conclave secret rotation NAME --dry-run --wait`.";
+const ONLY_BUILT_IN: &str = "The rotation has already changed the target service, and only a built-in rotator can roll \
+     that back. Retry the rotation, or repair the service manually and remove AWSPENDING.";
+const NO_ROTATOR: &str = "The secret's rotator no longer exists, so the rotation's changes cannot be rolled back. \
+     Re-create the rotator, or cancel the rotation and rotate the secret with a different rotator.";
 
 use_case! {
     /// Reports the progress of a secret's latest rotation.
@@ -171,7 +173,8 @@ fn no_unfinished_rotation(secret: &Secret, ctx: &RequestContext<'_>) -> ApiError
             job.token.as_str()
         )
     });
-    ApiError::new(ErrorCode::InvalidRequest, format!("{NO_UNFINISHED_ROTATION}{}", lost.unwrap_or_default()))
+    let advice = lost.as_deref().unwrap_or(START_ANOTHER);
+    ApiError::new(ErrorCode::InvalidRequest, format!("{NO_UNFINISHED_ROTATION}{advice}"))
 }
 
 pub(crate) fn progress(job: &RotationJob) -> RotationProgress {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use rotation::{Invocation, Step};
+use rotation::{Invocation, Purpose, Step};
 use rotators::{Config, Database, InvalidConfig, Kind, RotatorAllowlist};
 use state::{Applied, Command, Effect, RegisteredRotator, RotatorKind, RotatorTerms, Secret};
 use types::{AccountId, ApiError, ErrorCode, Namespace, SecretArn, StagingLabel, TlsMode, VersionId, limits};
@@ -17,6 +17,7 @@ use super::messages::{
     ListRotatorsOutput, ListedRotator, RotatorDescription, TestRotatorInput, TestRotatorOutput,
 };
 use super::runtime::RotationState;
+use super::secret_store::NO_VALUE;
 use super::validate;
 use crate::pipeline::audit::RecordableInput;
 use crate::pipeline::authorize::{Action, Authorized, Object, SecretObject, Target, authorize};
@@ -182,7 +183,7 @@ pub(crate) async fn try_rotator<R: Replicated + 'static>(
         let function = function.ok_or_else(|| no_such_rotator(name))?;
         let secret = ctx.live_primary(&request.secret)?;
         let Some(current) = secret.version_with_label(&StagingLabel::Current) else {
-            return Ok(Err("the secret has no value".to_owned()));
+            return Ok(Err(NO_VALUE.to_owned()));
         };
         Ok(try_function(pipeline, &function, secret, current).await)
     }
@@ -207,12 +208,13 @@ pub(crate) async fn try_function<R: Replicated + 'static>(
         token: current.clone(),
         timeout,
         may_reset: false,
+        purpose: Purpose::Test,
     };
     match tokio::time::timeout(timeout, function.rotator.invoke(&invocation, &store)).await {
-        // The store presents the tested version to a built-in rotator as the pending one.
-        Ok(Err(failure)) if function.is_built_in => Err(failure.message.replace("AWSPENDING", "AWSCURRENT")),
         Ok(response) => response.map_err(|failure| failure.message),
-        Err(_) => Err(format!("it did not respond within {timeout:?}")),
+        Err(_) => Err(format!(
+            "the test timed out after {timeout:?}; check that the database or service is reachable and not overloaded"
+        )),
     }
 }
 
@@ -313,7 +315,10 @@ fn arn_of(namespace: &Namespace, name: &str) -> String {
 }
 
 fn no_such_rotator(name: &str) -> ApiError {
-    ApiError::new(ErrorCode::ResourceNotFound, format!("The rotator {name} does not exist or cannot be used."))
+    ApiError::new(
+        ErrorCode::ResourceNotFound,
+        format!("The rotator {name} does not exist or cannot be loaded. See `conclave rotator list`."),
+    )
 }
 
 /// Formats a library error as a sentence for an API response.

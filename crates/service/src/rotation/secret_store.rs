@@ -21,6 +21,17 @@ use crate::secrets;
 use crate::secrets::messages::GetRandomPasswordInput;
 use crate::secrets::usage::{Consumer, read_for};
 
+pub(super) const NO_QUORUM: &str =
+    "the step was interrupted: the cluster has no quorum; see `conclave cluster status`, then retry";
+pub(super) const NO_VALUE: &str =
+    "cannot test the secret: it has no current value; store one with `conclave secret put`";
+const ROTATION_ENDED: &str = "the step was interrupted: the rotation was canceled or replaced by a newer value; see \
+     `conclave secret rotation NAME`";
+const DELETED: &str =
+    "the secret is deleted or scheduled for deletion; `conclave secret restore` cancels a scheduled deletion";
+const CONFLICTS: &str =
+    "cannot update the secret: it is being changed concurrently; retry when the other writes have stopped";
+
 /// Gives a rotator access to one secret, the version being created, and the master secrets.
 pub(crate) struct SecretStore<R> {
     pipeline: Arc<Pipeline<R>>,
@@ -90,7 +101,7 @@ impl<R: Replicated + 'static> SecretStore<R> {
             Some(current) => self.read(&published, secret, current).await?,
             None => None,
         };
-        self.write(value.ok_or_else(|| Failure::new("the secret has no value to test with"))?).await
+        self.write(value.ok_or_else(|| Failure::new(NO_VALUE))?).await
     }
 
     async fn published(&self) -> Result<Arc<Published>, Failure> {
@@ -99,7 +110,7 @@ impl<R: Replicated + 'static> SecretStore<R> {
 
     fn secret_in<'s>(&self, state: &'s State) -> Result<&'s Arc<Secret>, Failure> {
         let secret = state.secret(self.secret).filter(|secret| !secret.is_scheduled_for_deletion());
-        secret.ok_or_else(|| Failure::new("the secret is gone, or scheduled for deletion"))
+        secret.ok_or_else(|| Failure::new(DELETED))
     }
 
     fn context(&self, published: &Arc<Published>, secret: &Secret) -> RequestContext<'_> {
@@ -113,7 +124,9 @@ impl<R: Replicated + 'static> SecretStore<R> {
         version: &VersionId,
     ) -> Result<Option<SecretValue>, Failure> {
         let ctx = self.context(published, secret);
-        read_for(Consumer::Rotator(&self.rotator_arn), secret, version, &ctx).await.map_err(api_failure)
+        let name = if secret.uid == self.secret { "the secret" } else { "the master secret" };
+        let value = read_for(Consumer::Rotator(&self.rotator_arn), secret, version, &ctx).await;
+        value.map_err(|error| Failure::new(format_args!("cannot read {name}: {}", error.message)))
     }
 
     async fn write(&self, value: SecretValue) -> Result<(), Failure> {
@@ -142,7 +155,7 @@ impl<R: Replicated + 'static> SecretStore<R> {
                 return Ok(());
             }
         }
-        Err(Failure::new("the rotation has been ended, or what it writes to keeps changing"))
+        Err(Failure::new(CONFLICTS))
     }
 
     /// Proposes a command. Returns `false` if it was not applied because the state it was planned on has changed.
@@ -153,9 +166,11 @@ impl<R: Replicated + 'static> SecretStore<R> {
             decided_at: published.applied_index,
             command,
         };
+        let uncommitted = |error| {
+            Failure::new(format_args!("cannot update the secret: {error}; see `conclave cluster status`, then retry"))
+        };
         let receipt = self.pipeline.replicated.propose(proposal, deadline()).await;
-        match receipt.map_err(|error| Failure::new(format_args!("the cluster did not take a change: {error}")))?.outcome
-        {
+        match receipt.map_err(uncommitted)?.outcome {
             Ok(_) => Ok(true),
             Err(Refusal::Conflict | Refusal::Forgotten) => Ok(false),
             Err(Refusal::Api(error)) => Err(api_failure(error)),
@@ -178,7 +193,7 @@ impl<R: Replicated + 'static> SecretStore<R> {
     }
 
     fn may_change(&self) -> Result<u64, Failure> {
-        self.term.ok_or_else(|| Failure::new("a rotator test cannot make changes"))
+        self.term.ok_or_else(|| Failure::internal("the rotator tried to make a change during a test"))
     }
 }
 
@@ -197,15 +212,21 @@ impl<R: Replicated + 'static> Store for SecretStore<R> {
         let arn = arn.to_owned();
         Box::pin(async move {
             if !self.master_secrets.iter().any(|granted| **granted == *arn) {
-                return Err(Failure::new(format_args!("the rotator was not granted the master secret {arn:?}")));
+                return Err(Failure::new(
+                    "the rotator may not use this master secret; re-create the rotator with its ARN in --master-secret",
+                ));
             }
             let published = self.published().await?;
             let master = published.state.secret_by_arn(&SecretArn::from_stored(&arn));
-            let none = || Failure::new(format_args!("the master secret {arn:?} has no value"));
+            let none = || {
+                Failure::new(
+                    "cannot read the master secret: it does not exist or has no value; check \"masterarn\" in the \
+                     secret, including the ARN's six-character suffix",
+                )
+            };
             let master = master.ok_or_else(none)?;
             let current = master.version_with_label(&StagingLabel::Current).ok_or_else(none)?;
-            let unreadable = |failure| Failure::new(format_args!("cannot read the master secret {arn:?}: {failure}"));
-            let value = self.read(&published, master, current).await.map_err(unreadable)?;
+            let value = self.read(&published, master, current).await?;
             value.map(SecretValue::into_plaintext).ok_or_else(none)
         })
     }
@@ -216,7 +237,7 @@ impl<R: Replicated + 'static> Store for SecretStore<R> {
             exclude_characters: Some(excluded.to_owned()),
             ..GetRandomPasswordInput::default()
         };
-        Box::pin(async { secrets::random_password(input).map_err(api_failure) })
+        Box::pin(async { secrets::random_password(input).map_err(|error| Failure::internal(error.message)) })
     }
 
     fn put_pending(&self, value: Plaintext) -> RotationFuture<'_, ()> {
@@ -244,7 +265,7 @@ impl<R: Replicated + 'static> Store for SecretStore<R> {
                     return Ok(());
                 }
                 if secret.version_with_label(&StagingLabel::Pending) != Some(&self.token) {
-                    return Err(Failure::new("the rotation has been ended"));
+                    return Err(Failure::new(ROTATION_ENDED));
                 }
                 let command = Command::UpdateSecretVersionStage(state::UpdateSecretVersionStage {
                     target: self.arn.clone(),
@@ -257,7 +278,7 @@ impl<R: Replicated + 'static> Store for SecretStore<R> {
                     return Ok(());
                 }
             }
-            Err(Failure::new("the secret keeps changing"))
+            Err(Failure::new(CONFLICTS))
         })
     }
 
@@ -272,11 +293,13 @@ impl<R: Replicated + 'static> Store for SecretStore<R> {
                     && (job.task == RotationTask::RollBack) == self.goes_back
             };
             if !published.state.rotation_job(self.secret).is_some_and(is_it) {
-                return Err(Failure::new("the rotation has been ended"));
+                return Err(Failure::new(ROTATION_ENDED));
             }
             match self.pipeline.replicated.leading_term() {
                 Some(leading) if leading == term => Ok(()),
-                _ => Err(Failure::new("this node does not lead the cluster any more")),
+                _ => Err(Failure::new(
+                    "the step was interrupted: the leader changed; the new leader resumes the rotation",
+                )),
             }
         })
     }
@@ -287,9 +310,9 @@ pub(super) fn deadline() -> Instant {
 }
 
 pub(super) fn no_quorum(_: NoQuorum) -> Failure {
-    Failure::new("there is no quorum")
+    Failure::new(NO_QUORUM)
 }
 
 fn api_failure(error: ApiError) -> Failure {
-    Failure::new(error.message)
+    Failure::new(format_args!("cannot update the secret: {}", error.message))
 }

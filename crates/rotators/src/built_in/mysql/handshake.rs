@@ -9,12 +9,14 @@
 
 use std::io;
 
+use rotation::Failure;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::UnixStream;
 use types::TlsMode;
 use zeroize::Zeroizing;
 
 use crate::connection::{CLEARTEXT_PASSWORD_ERROR, Socket};
+use crate::diagnosis::Cause;
 use crate::relay::{SessionInfo, Upstream};
 
 /// Maximum packet size during login. A greeting is a few hundred bytes.
@@ -38,6 +40,9 @@ const PERFORM_FULL_AUTH: u8 = 0x04;
 /// Authentication plugins that the driver supports and that do not reveal the password, except after
 /// [`PERFORM_FULL_AUTH`].
 const METHODS: [&[u8]; 2] = [b"mysql_native_password", b"caching_sha2_password"];
+/// Other plugins that a failure may name. An arbitrary name from the server is not shown.
+const UNSUPPORTED_METHODS: [&str; 6] =
+    ["sha256_password", "mysql_clear_password", "client_ed25519", "parsec", "dialog", "auth_gssapi_client"];
 
 /// Proxies a login and returns the server connection once it has finished.
 ///
@@ -57,7 +62,7 @@ pub(crate) async fn proxy_login(
     }
     let has_tls = greeting.take_tls()?;
     if !has_tls && way.tls.mode >= TlsMode::Require {
-        return Err(io::Error::other("the server has no TLS"));
+        return Err(io::Error::other(Cause::NoTls));
     }
     greeting.write(driver).await?;
     let mut response = Packet::read(driver).await?;
@@ -165,7 +170,10 @@ impl Packet {
             [OK | ERROR, ..] => Ok(Next::Finished),
             [MORE_DATA, FAST_AUTH_SUCCESS] => Ok(Next::Server),
             [MORE_DATA, PERFORM_FULL_AUTH] if may_see_passwords => Ok(Next::Driver),
-            [MORE_DATA, PERFORM_FULL_AUTH] => Err(refusal(CLEARTEXT_PASSWORD_ERROR)),
+            [MORE_DATA, PERFORM_FULL_AUTH] => Err(refusal(&format!(
+                "{CLEARTEXT_PASSWORD_ERROR}. MySQL also asks for it if the password is wrong, so check the stored \
+                 \"username\" and \"password\" too"
+            ))),
             [AUTH_SWITCH, method @ ..] => {
                 let name = method.split(|byte| *byte == 0).next().unwrap_or_default();
                 if METHODS.contains(&name) {
@@ -174,9 +182,11 @@ impl Packet {
                 if name == b"mysql_clear_password" && !may_see_passwords {
                     return Err(refusal(CLEARTEXT_PASSWORD_ERROR));
                 }
-                let known = name.iter().all(|byte| byte.is_ascii_alphanumeric() || *byte == b'_') && name.len() <= 64;
-                let name = if known { String::from_utf8_lossy(name) } else { "another one".into() };
-                Err(refusal(&format!("the rotator does not have the user's method of authentication: {name}")))
+                let name = UNSUPPORTED_METHODS.into_iter().find(|known| known.as_bytes() == name).unwrap_or("unknown");
+                Err(refusal(&format!(
+                    "the database asked for an unsupported authentication plugin ({name}); check that the stored \
+                     \"username\" exists, and that it uses caching_sha2_password or mysql_native_password"
+                )))
             }
             _ => Err(protocol_error()),
         }
@@ -184,11 +194,11 @@ impl Packet {
 }
 
 fn refusal(reason: &str) -> io::Error {
-    io::Error::new(io::ErrorKind::PermissionDenied, reason)
+    io::Error::new(io::ErrorKind::PermissionDenied, Failure::new(reason))
 }
 
 fn protocol_error() -> io::Error {
-    io::Error::other("the server does not speak MySQL's protocol")
+    io::Error::other(Cause::Unexpected)
 }
 
 #[cfg(test)]
@@ -209,12 +219,12 @@ mod tests {
             assert_eq!(next(b"\x01\x03", may_see), Ok(Next::Server));
             assert_eq!(next(b"\xfemysql_native_password\0challenge\0", may_see), Ok(Next::Driver));
             let unknown = next(b"\xfesha256_password\0challenge\0", may_see).unwrap_err();
-            assert!(unknown.ends_with("authentication: sha256_password"), "{unknown}");
+            assert!(unknown.contains("plugin (sha256_password)"), "{unknown}");
             assert!(next(b"\xfe", may_see).is_err() && next(b"\x01\x05", may_see).is_err());
         }
         assert_eq!(next(b"\x01\x04", true), Ok(Next::Driver));
         for asks in [&b"\x01\x04"[..], b"\xfemysql_clear_password\0"] {
-            assert_eq!(next(asks, false).unwrap_err(), CLEARTEXT_PASSWORD_ERROR);
+            assert!(next(asks, false).unwrap_err().starts_with(CLEARTEXT_PASSWORD_ERROR));
         }
     }
 

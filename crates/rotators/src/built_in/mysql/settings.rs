@@ -6,6 +6,7 @@
 use rotation::Failure;
 
 use super::quoting::{has_unquoted, split_unquoted};
+use crate::built_in::UNKNOWN_USER;
 
 /// Keywords that can start the options in `SHOW CREATE USER`, after the authentication clause. MySQL always prints the
 /// first keyword; MariaDB omits unset options.
@@ -41,7 +42,12 @@ impl Settings {
     /// # Errors
     /// Fails on unrecognized output. Skipping it could drop a privilege that the application needs.
     pub(super) fn read(shown_grants: &[String], created: &str, to: &str) -> Result<Self, Failure> {
-        let unknown = || Failure::new("the rights of the user have a form that cannot be passed on");
+        let unknown = || {
+            Failure::new(
+                "cannot copy the user's privileges: SHOW GRANTS returned a statement that the rotator does not \
+                 understand; remove \"masterarn\" from the secret to rotate a single user",
+            )
+        };
         let mut grants = Vec::new();
         let mut default_role = None;
         for grant in shown_grants {
@@ -113,16 +119,16 @@ pub(super) fn common_host<'a>(of_user: &'a [String], of_alternate: &[String]) ->
     let is_shared = |host: &&String| of_alternate.is_empty() || of_alternate.contains(host);
     let shared: Vec<_> = of_user.iter().filter(is_shared).collect();
     match shared.as_slice() {
-        _ if of_user.is_empty() => Err(Failure::new("the server does not know the user")),
+        _ if of_user.is_empty() => Err(Failure::new(UNKNOWN_USER)),
         [host] => Ok(host),
         [] => Err(Failure::new(
-            "the two users that take turns have accounts for different hosts: drop the one that no application uses, or \
-             give it the other's host by RENAME USER",
+            "cannot use alternating users: the user and its clone have accounts for different hosts; drop the unused \
+             account, or give both the same host with RENAME USER",
         )),
         // Both users already have a wildcard account, so both have been rotated before.
         [..] if !of_alternate.is_empty() && shared.iter().any(|host| *host == "%") => Ok("%"),
         [..] => Err(Failure::new(
-            "the user has accounts for several hosts, and only one of them can take turns: keep one account",
+            "cannot use alternating users: the user has accounts for several hosts; drop all but one of them",
         )),
     }
 }

@@ -12,9 +12,11 @@
 use postgres_protocol::escape::{escape_identifier, escape_literal};
 use rotation::Failure;
 use tokio_postgres::Error;
-use tokio_postgres::error::SqlState;
 
-use super::{PostgresSession, failure, failure_with_privilege_hint, text};
+use super::errors::failure_with_privilege_hint;
+use super::{PostgresSession, master_failure, text};
+use crate::built_in::{MASTER_QUERY_FAILED, UNKNOWN_USER};
+use crate::diagnosis::connection_lost;
 
 /// Settings whose values are lists of quoted names. `ALTER ROLE` needs the separate elements, not a single string.
 const LIST_SETTINGS: [&str; 6] = [
@@ -28,10 +30,11 @@ const LIST_SETTINGS: [&str; 6] = [
 /// Versions that ignore `ALTER ROLE ... SET role`, a regression that lasted a week in November 2024.
 const BROKEN_SET_ROLE_VERSIONS: [&str; 6] = ["120021", "130017", "140014", "150009", "160005", "170001"];
 
-const OWNERSHIP_ERROR: &str = "the user in force owns tables or other objects that the next one cannot use: in each of its databases, \
-                    run REASSIGN OWNED BY \"PRESENT\" TO \"NEXT\", and once ALTER ROLE \"PRESENT\" SET role = 'NEXT'";
-const BROKEN_SET_ROLE_ERROR: &str = "this minor version of PostgreSQL ignores ALTER ROLE ... SET role, which two users that take \
-                             turns need: install a newer one";
+const OWNERSHIP_ERROR: &str = "cannot switch users: the clone owns tables or other objects that the original user \
+     cannot use; in each database, run REASSIGN OWNED BY \"NAME_clone\" TO \"NAME\", then ALTER ROLE \"NAME_clone\" \
+     SET role = 'NAME'";
+const BROKEN_SET_ROLE_ERROR: &str = "cannot use alternating users: this minor version of PostgreSQL ignores ALTER ROLE \
+     ... SET role; upgrade to a later minor version";
 
 impl PostgresSession {
     /// Makes `user` equivalent to `like` for an application. Runs in the transaction that sets its password.
@@ -48,7 +51,7 @@ impl PostgresSession {
             let (user, like) = (escape_identifier(user), escape_identifier(like));
             let created =
                 self.client.batch_execute(&format!("CREATE ROLE {user} WITH LOGIN; GRANT {like} TO {user}")).await;
-            created.map_err(|error| failure_with_privilege_hint("the other user was not made", &error))?;
+            created.map_err(|error| master_failure(&error))?;
         }
         self.copy_attributes(user, like).await?;
         self.copy_settings(user, like).await
@@ -68,8 +71,8 @@ impl PostgresSession {
                ELSE 'other' END, current_setting('server_version_num') \
              FROM pg_roles this LEFT JOIN pg_roles other ON other.rolname = {user} WHERE this.rolname = {like}"
         );
-        let rows = self.rows(&query).await?;
-        let row = rows.first().ok_or_else(|| Failure::new("the server does not know the user"))?;
+        let rows = self.rows(&query, MASTER_QUERY_FAILED).await?;
+        let row = rows.first().ok_or_else(|| Failure::new(UNKNOWN_USER))?;
         let column = |column| text(row, column).unwrap_or_default().to_owned();
         Ok((column(0), column(1)))
     }
@@ -86,9 +89,9 @@ impl PostgresSession {
             escape_literal(like),
             escape_literal(user)
         );
-        for row in self.rows(&query).await? {
+        for row in self.rows(&query, MASTER_QUERY_FAILED).await? {
             let column = |column| text(&row, column).unwrap_or_default();
-            let limit: i32 = column(1).parse().map_err(|_| Failure::new("the user's limit of connections is none"))?;
+            let limit: i32 = column(1).parse().map_err(|_| connection_lost(MASTER_QUERY_FAILED))?;
             let (user, until) = (escape_identifier(user), escape_literal(column(2)));
             // Only a master user with REPLICATION may specify that attribute, so it is omitted if it is the same for
             // both users.
@@ -116,10 +119,10 @@ impl PostgresSession {
              SELECT base, name, wanted.value FROM wanted FULL JOIN present USING (base, name) \
              WHERE wanted.value IS DISTINCT FROM present.value"
         );
-        for row in self.rows(&query).await? {
+        for row in self.rows(&query, MASTER_QUERY_FAILED).await? {
             let (base, name) = (text(&row, 0).unwrap_or_default(), text(&row, 1).unwrap_or_default());
             let changed = self.client.batch_execute(&setting(user, base, name, text(&row, 2))).await;
-            changed.map_err(|error| not_copied(&format!("SET {name}"), &error))?;
+            changed.map_err(|error| not_copied(&setting_name(name), &error))?;
         }
         Ok(())
     }
@@ -127,13 +130,14 @@ impl PostgresSession {
 
 /// Reports an attribute or setting that could not be copied.
 fn not_copied(what: &str, error: &Error) -> Failure {
-    let failure = failure(&format!("the other user did not get {what}"), error);
-    if error.code() == Some(&SqlState::INSUFFICIENT_PRIVILEGE) {
-        return Failure::new(format_args!(
-            "{failure}: have a superuser make that part of ALTER ROLE the same for both"
-        ));
-    }
-    failure
+    let what = format!("the master secret's user cannot copy {what} to the alternate user");
+    failure_with_privilege_hint(&what, error, "have a superuser apply it to both users with ALTER ROLE")
+}
+
+/// Names a setting in a failure. The name comes from the server, so it is shown only if it has the form of one.
+fn setting_name(name: &str) -> String {
+    let is_name = name.len() <= 63 && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"_.".contains(&byte));
+    if is_name { format!("the setting {name}") } else { "a setting".to_owned() }
 }
 
 /// Returns the statement that changes a role's setting for one database or for all. Resets the setting if `value` is

@@ -8,11 +8,14 @@ use std::io;
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
+use rotation::Failure;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio_postgres::tls::{ChannelBinding, MakeTlsConnect, TlsConnect, TlsStream};
 use tokio_postgres_rustls::MakeRustlsConnect;
+use types::TlsMode;
 
 use crate::connection::{CLEARTEXT_PASSWORD_ERROR, Metered};
+use crate::diagnosis::Cause;
 use crate::tls::ServerTrust;
 
 /// The type byte of authentication messages, followed by the codes of AuthenticationOk and
@@ -20,6 +23,8 @@ use crate::tls::ServerTrust;
 const AUTHENTICATION: u8 = b'R';
 const OK: u32 = 0;
 const CLEARTEXT_PASSWORD: u32 = 3;
+/// The response to an SSLRequest from a server without TLS.
+const TLS_DECLINED: u8 = b'N';
 /// The message type, the length and the authentication code.
 const HEADER_BYTES: usize = 9;
 
@@ -32,10 +37,11 @@ pub(super) struct Guard<S> {
 
 impl<S> Guard<S> {
     /// Wraps a connection that does not use TLS or has not negotiated it yet.
-    pub(super) fn new(socket: S, asks_for_tls: bool) -> Self {
+    pub(super) fn new(socket: S, mode: TlsMode) -> Self {
         // The response to an SSLRequest is a single byte without a header.
-        let skipped = usize::from(asks_for_tls);
-        Self { socket, login: Some(LoginParser { skipped, ..LoginParser::default() }) }
+        let skipped = usize::from(mode != TlsMode::Disable);
+        let requires_tls = mode >= TlsMode::Require;
+        Self { socket, login: Some(LoginParser { skipped, requires_tls, ..LoginParser::default() }) }
     }
 }
 
@@ -45,15 +51,21 @@ struct LoginParser {
     head: Vec<u8>,
     /// Bytes to skip before the next header.
     skipped: usize,
+    /// Whether the next byte responds to an SSLRequest that must not be declined. The driver enforces this too, but
+    /// its error cannot be told apart from others.
+    requires_tls: bool,
 }
 
 impl LoginParser {
     /// Consumes bytes from the server, and returns whether the login is complete.
     ///
     /// # Errors
-    /// Fails if the server requests a cleartext password.
+    /// Fails if the server requests a cleartext password, or declines TLS that is required.
     fn feed(&mut self, mut said: &[u8]) -> io::Result<bool> {
         while let Some((byte, rest)) = said.split_first() {
+            if std::mem::take(&mut self.requires_tls) && *byte == TLS_DECLINED {
+                return Err(io::Error::other(Cause::NoTls));
+            }
             if self.skipped > 0 {
                 let skipped = self.skipped.min(said.len());
                 self.skipped -= skipped;
@@ -75,7 +87,7 @@ impl LoginParser {
             } else if self.head.len() == HEADER_BYTES {
                 match self.head.get(5..).and_then(|number| number.try_into().ok()).map(u32::from_be_bytes) {
                     Some(OK) => return Ok(true),
-                    Some(CLEARTEXT_PASSWORD) => return Err(io::Error::other(CLEARTEXT_PASSWORD_ERROR)),
+                    Some(CLEARTEXT_PASSWORD) => return Err(io::Error::other(Failure::new(CLEARTEXT_PASSWORD_ERROR))),
                     _ => self.skipped = body - 4,
                 }
                 self.head.clear();

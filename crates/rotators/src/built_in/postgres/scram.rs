@@ -25,10 +25,14 @@ const SALT_BYTES: usize = 16;
 /// Fails if the iteration count is out of range.
 pub(super) fn verifier(password: &str, iterations: u32) -> Result<String, Failure> {
     let iterations = NonZeroU32::new(iterations).filter(|iterations| iterations.get() <= MAX_ITERATIONS);
-    let iterations = iterations
-        .ok_or_else(|| Failure::new(format_args!("scram_iterations on the server has to be 1 to {MAX_ITERATIONS}")))?;
+    let iterations = iterations.ok_or_else(|| {
+        Failure::new(format_args!(
+            "cannot hash the new password: the database's scram_iterations is out of range; set it to at most \
+             {MAX_ITERATIONS}"
+        ))
+    })?;
     let mut salt = [0; SALT_BYTES];
-    rand::fill(&mut salt).map_err(|_| Failure::new("there are no random numbers"))?;
+    rand::fill(&mut salt).map_err(|_| Failure::internal("cannot generate a random salt"))?;
     Ok(salted(password, iterations, &salt))
 }
 

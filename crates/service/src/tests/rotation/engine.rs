@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use rotation::Step;
 use state::{RotationResult, RotationTask};
+use tokio::time::Instant;
 use types::StagingLabel;
 
 use crate::rotation::RotationSettings;
@@ -124,7 +125,7 @@ async fn hanging_rotator_times_out() {
     stage.rotate("one").await;
     for failures in [1, 2] {
         let job = stage.until(|job| job.failures == failures).await;
-        assert_eq!(&*job.last_failure.unwrap().reason, "setSecret has not answered in 20s");
+        assert!(job.last_failure.unwrap().reason.starts_with("setSecret timed out after 20s"));
         assert_eq!(stage.value().await, b"v1");
         stage.world.pass_minutes(6);
     }
@@ -138,7 +139,7 @@ async fn rotator_crash_counts_as_one_failure() {
     stage.rotator.then(Step::TestSecret, StepBehaviour::Crash);
     stage.rotate("one").await;
     let job = stage.until(|job| job.failures == 1).await;
-    assert_eq!(&*job.last_failure.unwrap().reason, "the rotator has crashed in testSecret");
+    assert!(job.last_failure.unwrap().reason.contains("the rotator crashed in testSecret"));
     stage.settle().await;
     assert_eq!(stage.rotator.steps().len(), 3);
     stage.world.pass_minutes(2);
@@ -172,18 +173,66 @@ async fn new_leader_resumes_step_without_counting_failure() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn database_step_waits_out_former_leader() {
+async fn next_password_waits_out_former_leader() {
     let stage = RotationFixture::new().await;
     stage.rotator.then(Step::SetSecret, StepBehaviour::HangBefore);
     stage.rotate("one").await;
     stage.until(|_| stage.rotator.steps().contains(&Step::SetSecret)).await;
     *stage.leader.lock().unwrap() = (2, 2);
-    let since = tokio::time::Instant::now();
-    let is_repeated = || stage.rotator.steps().iter().filter(|step| **step == Step::SetSecret).count() == 2;
-    stage.until(|_| is_repeated()).await;
+    let since = Instant::now();
+    assert_eq!(stage.wait_for_result().await, RotationResult::Succeeded);
+    // The former leader's statement would undo the next rotation, even if the new leader's clock is ahead.
+    stage.world.pass_days_locally(1);
+    let password = stage.password();
+    stage.rotate("two").await;
+    stage.until(|_| stage.password() != password).await;
     assert!(since.elapsed() >= rotators::FENCE, "{:?}", since.elapsed());
     assert_eq!(stage.wait_for_result().await, RotationResult::Succeeded);
-    stage.assert_consistent(2).await;
+    stage.assert_consistent(3).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn rollback_waits_out_failed_statement() {
+    let stage = RotationFixture::new().await;
+    tokio::time::sleep(rotators::FENCE).await;
+    stage.rotator.then(Step::SetSecret, StepBehaviour::HangAfter);
+    stage.rotate("one").await;
+    stage.until(|job| job.failures == 1).await;
+    let since = Instant::now();
+    stage.roll_back().await;
+    stage.until(|_| stage.password() == b"v1").await;
+    assert!(since.elapsed() >= rotators::FENCE, "{:?}", since.elapsed());
+}
+
+#[tokio::test(start_paused = true)]
+async fn rotations_finish_while_leader_changes_every_five_seconds() {
+    let stage = RotationFixture::new().await;
+    let churn = async {
+        for term in 2..u64::MAX {
+            tokio::time::sleep(Duration::from_secs(5)).await;
+            stage.world.pass_seconds(5);
+            *stage.leader.lock().unwrap() = (1 + (term + 1) % 2, term);
+        }
+    };
+    let rotations = async {
+        for (versions, start) in (2..).zip(["one", "two", "three"]) {
+            stage.rotator.then(Step::SetSecret, StepBehaviour::HangBefore);
+            stage.rotate(start).await;
+            assert_eq!(stage.wait_for_result().await, RotationResult::Succeeded);
+            stage.assert_consistent(versions).await;
+        }
+        // A failure is recorded too, and can be rolled back.
+        stage.rotator.then(Step::SetSecret, StepBehaviour::Fail);
+        stage.rotate("four").await;
+        stage.until(|job| job.failures == 1).await;
+        stage.roll_back().await;
+        assert_eq!(stage.wait_for_result().await, RotationResult::RolledBack);
+        assert_eq!(stage.value().await, stage.password());
+    };
+    tokio::select! {
+        () = churn => {}
+        () = rotations => {}
+    }
 }
 
 #[tokio::test(start_paused = true)]

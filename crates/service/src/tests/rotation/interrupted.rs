@@ -158,7 +158,7 @@ async fn failed_rollback_is_retried() {
     stage.fail_once("two").await;
     stage.rotator.then(Step::SetSecret, StepBehaviour::HangBefore);
     stage.roll_back().await;
-    stage.settle().await;
+    stage.until(|_| stage.rotator.steps().last() == Some(&Step::SetSecret)).await;
     stage.world.put("a", &token("mine"), "mine", &[]).await.unwrap();
     assert_eq!(stage.wait_for_result().await, RotationResult::Superseded);
     stage.world.pass_minutes(1);

@@ -399,8 +399,13 @@ impl World {
 
     /// Advances all clocks.
     pub(crate) fn pass_minutes(&self, minutes: u64) {
-        self.clock.0.fetch_add(minutes * 60_000, Ordering::Relaxed);
-        self.cluster.lock().elapsed_ms += minutes * 60_000;
+        self.pass_seconds(minutes * 60);
+    }
+
+    /// Advances all clocks.
+    pub(crate) fn pass_seconds(&self, seconds: u64) {
+        self.clock.0.fetch_add(seconds * 1_000, Ordering::Relaxed);
+        self.cluster.lock().elapsed_ms += seconds * 1_000;
     }
 
     /// Advances all clocks.

@@ -1,0 +1,81 @@
+//! Keeps a late database statement from overwriting a newer password.
+//!
+//! A statement can take effect for up to [`FENCE`] after its rotator confirmed that it leads and that the job is in
+//! progress. That is harmless within a job, whose statements all set the same password, so a new leader resumes a job
+//! at once. Only a job that sets a different password has to wait, for the first of two deadlines:
+//!
+//! * The earlier job's end, plus the fence. This is a replicated timestamp, so it passes however often leaders change.
+//! * The start of this leadership, plus the fence, if every step of the earlier job got its response. Only a former
+//!   leader can then have a statement in flight. Otherwise, the fence from now.
+
+use std::time::Duration;
+
+use rotation::Step;
+use rotators::FENCE;
+use state::{Level, RotationJob, RotationResult, RotationTask, State};
+use tokio::time::Instant;
+use types::{Timestamp, limits};
+
+use crate::pipeline::replicated::Replicated;
+
+/// How far behind the quorum's clocks the leader that timestamped a job's end may have been.
+const CLOCK_TOLERANCE: Duration = Duration::from_secs(10);
+
+/// The earlier jobs whose statements must have settled before a step runs.
+pub(super) struct Fence(Vec<EarlierJob>);
+
+struct EarlierJob {
+    ended: Timestamp,
+    /// Whether the job completed without a failed or aborted step.
+    is_clean: bool,
+}
+
+impl Fence {
+    /// Returns the fence before a job's current step.
+    pub(super) fn before(job: &RotationJob, state: &State) -> Self {
+        if job.step != Step::SetSecret {
+            return Self(Vec::new());
+        }
+        let past = state.past_rotations(job.secret);
+        let is_same_password = |earlier: &RotationJob| {
+            earlier.token == job.token && (earlier.task, job.task) == (RotationTask::Rotate, RotationTask::Rotate)
+        };
+        let with_successor = past.iter().zip(past.iter().chain([job]).skip(1));
+        let mut jobs: Vec<_> = with_successor
+            .filter(|(earlier, _)| earlier.is_set && !is_same_password(earlier))
+            .map(|(earlier, next)| EarlierJob {
+                // A job that was replaced while in progress has no end of its own.
+                ended: earlier.ended.map_or(next.began, |(at, _)| at),
+                is_clean: earlier.last_failure.is_none()
+                    && matches!(earlier.ended, Some((_, RotationResult::Succeeded | RotationResult::RolledBack))),
+            })
+            .collect();
+        // The history is bounded, and level 1 has none.
+        if state.level() == Level::FIRST || past.len() >= limits::PAST_ROTATIONS {
+            let ended = past.first().unwrap_or(job).began;
+            jobs.push(EarlierJob { ended, is_clean: job.task != RotationTask::RollBack });
+        }
+        // The cluster that ran the jobs before a restore has been stopped.
+        jobs.retain(|earlier| state.founding().is_none_or(|founding| earlier.ended >= founding.at));
+        Self(jobs)
+    }
+
+    /// Waits until no statement of an earlier job can take effect.
+    pub(super) async fn wait(self, replicated: &impl Replicated, leading_since: Instant) {
+        if self.delay(leading_since, None).is_zero() {
+            return;
+        }
+        // The leader's own clock could be ahead.
+        let now = replicated.agreed_time().await;
+        tokio::time::sleep(self.delay(leading_since, now)).await;
+    }
+
+    fn delay(&self, leading_since: Instant, now: Option<Timestamp>) -> Duration {
+        let delay = |earlier: &EarlierJob| {
+            let by_timer = if earlier.is_clean { FENCE.saturating_sub(leading_since.elapsed()) } else { FENCE };
+            let since_end = now.map_or(Duration::ZERO, |now| now.since(earlier.ended));
+            by_timer.min((FENCE + CLOCK_TOLERANCE).saturating_sub(since_end))
+        };
+        self.0.iter().map(delay).max().unwrap_or_default()
+    }
+}
