@@ -22,6 +22,7 @@ const FLASH_MESSAGES: &[(&str, &str)] = &[
     // Setup
     ("stored", "Secret stored."),
     ("rotation-started", "Rotation started."),
+    ("test-started", "Connection test started."),
     ("rotation-off", "Rotation turned off."),
     ("rotator-created", "Rotator created."),
     ("rotator-deleted", "Rotator deleted."),

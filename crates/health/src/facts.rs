@@ -336,6 +336,8 @@ pub struct AlarmFacts {
 pub struct RotationFacts {
     /// Those without retries left in the account that administers the cluster, by region.
     pub failed: BTreeMap<String, u64>,
+    /// Those in that account whose connection test failed and was not followed by a rotation, by region.
+    pub failed_tests: BTreeMap<String, u64>,
     /// Those that are still being retried in that account.
     pub retrying: u64,
     /// Those without retries left in all other accounts together.

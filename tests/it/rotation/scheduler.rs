@@ -236,10 +236,12 @@ async fn cli_registers_rotators_and_shows_rotations() {
 
     client.create_secret(CreateSecret::new("a").value(SecretValue::string("first"))).await.unwrap();
     assert_eq!(run(&["rotator", "test", "own", "a"]).1["passed"], true);
-    let (status, _, errors) = run(&["secret", "rotate", "a", "--rotation-lambda-arn", &arn]);
+    for (rotator, hint) in [(&[][..], "--rotator NAME"), (&["--rotator", "typo"], "the rotator typo does not exist")] {
+        let (status, _, errors) = run(&[&["secret", "rotate", "a"], rotator].concat());
+        assert!(status == Some(1) && errors.contains(hint), "{errors}");
+    }
+    let (status, shown, errors) = run(&["secret", "rotate", "a", "--rotation-lambda-arn", &arn, "--wait"]);
     assert_eq!(status, Some(0), "{errors}");
-    wait_for_result(&client, "a", Instant::now() + ROTATION_TIMEOUT).await;
-    let (_, shown, _) = run(&["secret", "rotation", "a"]);
     assert_eq!((&shown["progress"]["result"], &shown["enabled"]), (&"succeeded".into(), &true.into()), "{shown}");
     assert_eq!(shown["progress"]["done"].as_array().unwrap().len(), 4);
     assert_eq!(run(&["secret", "rotation", "a", "--retry"]).0, Some(1));
@@ -248,6 +250,14 @@ async fn cli_registers_rotators_and_shows_rotations() {
     assert_eq!(run(&["secret", "rotation", "a", "--cancel"]).0, Some(0));
     assert_eq!(run(&["secret", "rotation", "a", "--dry-run"]).0, Some(1));
     assert_eq!(run(&["secret", "rotation", "a"]).1["enabled"], false);
+    assert_eq!(run(&["secret", "rotation", "a", "--cancel", "--wait"]).0, Some(2));
+    assert_eq!(run(&["secret", "rotation", "a", "--retry", "--dry-run"]).0, Some(2));
+
+    // The value is not a database login, so waiting reports the first failed attempt.
+    let (status, shown, errors) = run(&["secret", "rotate", "a", "--rotator", "pg", "--wait"]);
+    assert!(status == Some(1) && errors.contains("must be a JSON object"), "{errors}");
+    assert_eq!(shown["progress"]["failures"], 1);
+    assert_eq!(run(&["secret", "rotation", "a", "--rollback", "--wait"]).0, Some(0));
     assert_eq!(run(&["rotator", "delete", "own"]).0, Some(0));
     assert_eq!(run(&["rotator", "delete", "own"]).0, Some(4));
 }
@@ -341,12 +351,36 @@ async fn failed_rotation_is_a_health_problem_until_retried() {
     let names_secret = || Ok(lookup.run()?.success()?.contains("private").then_some(()));
     testkit::until("the audit record", testkit::WAIT_TIMEOUT, names_secret).unwrap();
     let shown = failed.printed("rotations", "conclave secret rotation NAME --region {}").with("NAME", "private").run();
-    assert!(shown.contains("failed"), "{shown}");
+    assert!(shown.contains("failed") && shown.contains("the connection was refused"), "{shown}");
 
     let router = tonic::transport::Server::builder().add_service(RotatorServer::new(CustomRotator::quick(&cluster)));
     tokio::spawn(router.serve_with_incoming(TcpListenerStream::new(TcpListener::bind(address).await.unwrap())));
     failed.printed("rotations", "conclave secret rotation NAME --retry --region {}").with("NAME", "private").run();
     let result = wait_for_result(&cluster.client().unwrap(), "private", Instant::now() + ROTATION_TIMEOUT).await;
     assert_eq!(result, "succeeded");
+    failed.clears();
+}
+
+#[ignore = "needs `cargo xtask test`"]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn failed_connection_test_is_a_health_warning_until_repeated() {
+    let cluster = Cluster::start(1).unwrap();
+    let address = format!("127.0.0.1:{}", testkit::free_port().unwrap());
+    succeed(cluster.conclave(["rotator", "create", "own", "--grpc-url", &format!("http://{address}")]));
+    succeed(cluster.conclave(["secret", "create", "private"]).stdin("first"));
+    let configure = ["secret", "rotate", "private", "--rotator", "own", "--no-rotate-immediately", "--wait"];
+    let tested = cluster.conclave(configure).run().unwrap();
+    assert!(tested.code == Some(1) && tested.stderr.contains("the connection was refused"), "{tested:?}");
+
+    let failed = Health::of(&cluster).expect("rotation", "connection test of 1 secret in");
+    let lookup = failed.printed("rotations", "conclave audit lookup --event TestRotationFailed --region {}").program();
+    let names_secret = || Ok(lookup.run()?.success()?.contains("private").then_some(()));
+    testkit::until("the audit record", testkit::WAIT_TIMEOUT, names_secret).unwrap();
+
+    let router = tonic::transport::Server::builder().add_service(RotatorServer::new(CustomRotator::quick(&cluster)));
+    tokio::spawn(router.serve_with_incoming(TcpListenerStream::new(TcpListener::bind(address).await.unwrap())));
+    let again = failed.printed("rotations", "conclave secret rotation NAME --dry-run --wait --region {}");
+    let shown = again.with("NAME", "private").run();
+    assert!(shown.contains("the connection test succeeded"), "{shown}");
     failed.clears();
 }

@@ -10,7 +10,7 @@ use crate::finding::{Check, Finding};
 use crate::format::count;
 
 pub(super) fn failing(facts: &ClusterFacts) -> Vec<Finding> {
-    let RotationFacts { failed, retrying, tenants } = &facts.rotations;
+    let RotationFacts { failed, failed_tests, retrying, tenants } = &facts.rotations;
     let failed = failed.iter().map(|(region, secrets)| {
         let message = format!("the latest rotation of {} in {region} failed", count(*secrets, "secret"));
         let region = quoted(region);
@@ -21,6 +21,16 @@ pub(super) fn failing(facts: &ClusterFacts) -> Vec<Finding> {
         Finding::problem(Check::Rotation, message, action)
             .run(format!("conclave secret rotation NAME --retry --region {region}"))
     });
+    let failed_tests = failed_tests.iter().map(|(region, secrets)| {
+        let message = format!("the latest connection test of {} in {region} failed", count(*secrets, "secret"));
+        let region = quoted(region);
+        let action = format!(
+            "Find each secret with `conclave audit lookup --event TestRotationFailed --region {region}`, fix the cause \
+             that `conclave secret rotation NAME --region {region}` shows, and test again"
+        );
+        Finding::warning(Check::Rotation, message, action)
+            .run(format!("conclave secret rotation NAME --dry-run --wait --region {region}"))
+    });
     let retrying = (*retrying > 0).then(|| {
         let message = format!("the rotation of {} is being retried after an error", count(*retrying, "secret"));
         Finding::warning(Check::Rotation, message, "Check the rotators and their target systems")
@@ -29,7 +39,7 @@ pub(super) fn failing(facts: &ClusterFacts) -> Vec<Finding> {
         let message = format!("the latest rotation of {} in other accounts failed", count(*tenants, "secret"));
         Finding::warning(Check::Rotation, message, "Check that the [rotation] settings allow their target systems")
     });
-    failed.chain(retrying).chain(tenants).collect()
+    failed.chain(failed_tests).chain(retrying).chain(tenants).collect()
 }
 
 #[cfg(test)]

@@ -52,7 +52,7 @@ async function wizard(page, at) {
   await secrets.createSecret({ Name: "taken-meanwhile", SecretString: "x" });
   await page.button("Next").click();
   await page.checkbox("Automatic rotation").check();
-  await page.getByRole("combobox", { name: "Rotation function" }).selectOption({ index: 1 });
+  await page.getByRole("combobox", { name: "Rotator" }).selectOption({ index: 1 });
   await page.sees("Next five rotation windows");
   await shots(page, "store-3");
   await page.button("Next").click();
@@ -73,7 +73,7 @@ async function secretPages(page, at) {
   await shots(page, "secret-rotation");
   await at("/us-east-1/secrets", "secrets");
   await page.goto(secretUrl("stage/payments/db"));
-  await page.sees("The last rotation failed.");
+  await page.sees("The last rotation or connection test failed.");
   await page.button("Show").click();
   await page.link("Hide").waitFor();
   await shots(page, "secret-shown");

@@ -29,6 +29,11 @@ async function store(page) {
 /** Waits until the tab, which updates itself, shows `count` finished rotations or tests. */
 const succeeded = (page, count = 1) => page.getByText("succeeded", { exact: true }).nth(count - 1).waitFor({ timeout: 60_000 });
 
+async function testConnection(page, result) {
+  await page.send("Test connection");
+  await page.getByText(result).waitFor({ timeout: 60_000 });
+}
+
 async function singleUser(page) {
   await enterCredentials(page, "single", CANARY);
   await page.checkbox("Automatic rotation").check();
@@ -64,8 +69,16 @@ async function singleUser(page) {
   await page.send("Rotate now");
   await succeeded(page, 2);
   assert.notEqual((await credentials("db/single")).password, first.password);
-  await page.send("Test connection");
-  await page.sees("Connection test succeeded.");
+
+  // The latest connection test determines the status.
+  const working = await storedValue("db/single");
+  await secrets.putSecretValue({ SecretId: "db/single", SecretString: JSON.stringify({ ...JSON.parse(working), password: "mistyped" }) });
+  await testConnection(page, "The connection test failed: cannot log in with the current password");
+  await page.getByText("failing", { exact: true }).waitFor();
+  await secrets.putSecretValue({ SecretId: "db/single", SecretString: working });
+  await testConnection(page, "Connection test succeeded.");
+  assert.equal(await page.getByText("failing", { exact: true }).count(), 0);
+  assert.equal(await page.locator(".timeline .waiting").count(), 0);
   await shots(page, "rotation-enabled");
 }
 
@@ -117,7 +130,7 @@ async function existingSecret(page) {
 }
 
 async function rotatorPages(page) {
-  await page.send("Rotation functions", "link");
+  await page.send("Rotators", "link");
   await shots(page, "rotator-list");
   await page.send("db-single", "link");
   await page.link("db/single").waitFor();
@@ -142,8 +155,7 @@ async function rotatorPages(page) {
   const { kind, tls_mode } = rotator("db-single");
   assert.deepEqual([kind.allow_cidrs, kind.allow_users, tls_mode], [["127.0.0.1/32"], ["single", "turns"], "require"]);
   await page.send("db/single", "link");
-  await page.send("Test connection");
-  await page.sees("Connection test succeeded.");
+  await testConnection(page, "Connection test succeeded.");
 }
 
 run(async () => {

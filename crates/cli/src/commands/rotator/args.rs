@@ -32,7 +32,8 @@ pub(crate) enum RotatorCommand {
     },
     /// Test a secret's current value with a rotator.
     ///
-    /// Changes nothing. Exits 1 if the test fails.
+    /// Exits 1 if the test fails. Changes nothing: to update the secret's rotation status, use `secret rotation
+    /// --dry-run --wait`.
     Test {
         /// Rotator name.
         name: String,

@@ -1,11 +1,16 @@
 //! `conclave secret rotate`, `conclave secret rotation` and `conclave secret cancel-rotate`.
 
+mod wait;
+
 use std::io::{self, Write};
 
 use clap::Args;
-use client::{Client, RotateSecret, RotatedSecret, RotationDescription, RotationProgress, RotationReport};
+use client::{Client, ErrorCode, RotateSecret, RotatedSecret, RotationDescription, RotationProgress, RotationReport};
 use serde_json::{Value, json};
+use types::shell::quoted;
 
+use self::wait::{Job, WaitArgs};
+use crate::error::with_hint;
 use crate::output::Output;
 use crate::output::format::date;
 
@@ -24,30 +29,33 @@ pub(crate) struct RotationArgs {
     /// Length of the rotation window in hours, such as `3h`.
     #[arg(long, value_name = "HOURS")]
     pub(crate) duration: Option<String>,
-    /// Save the configuration, but do not rotate until the next rotation window.
+    /// Save the configuration and test the connection, but do not rotate until the next rotation window.
     #[arg(long)]
     pub(crate) no_rotate_immediately: bool,
     /// ID of the version that the rotation creates [default: a random UUID].
     #[arg(long, value_name = "TOKEN")]
     pub(crate) client_request_token: Option<String>,
+    #[command(flatten)]
+    wait: WaitArgs,
 }
 
 /// Actions on a rotation. If none is given, the command shows its status.
 #[derive(Debug, Args)]
-#[group(multiple = false)]
 pub(crate) struct ProgressArgs {
     /// Retry a waiting or failed rotation now.
-    #[arg(long)]
+    #[arg(long, group = "action")]
     pub(crate) retry: bool,
     /// Cancel the rotation and disable future rotations. The version created by the canceled rotation is kept.
-    #[arg(long)]
+    #[arg(long, group = "action", conflicts_with = "wait")]
     pub(crate) cancel: bool,
     /// Roll back an unfinished rotation: restore the AWSCURRENT value and discard the rotation's changes.
-    #[arg(long)]
+    #[arg(long, group = "action")]
     pub(crate) rollback: bool,
-    /// Test the current value with the rotator, without rotating.
-    #[arg(long)]
+    /// Test the connection with the current value, and record the result as the rotation status.
+    #[arg(long, group = "action")]
     pub(crate) dry_run: bool,
+    #[command(flatten)]
+    wait: WaitArgs,
 }
 
 /// Expands the name of a rotator in the secret's account and region to its ARN.
@@ -70,8 +78,12 @@ pub(crate) async fn rotate(
     if let Some(token) = args.client_request_token {
         request = request.client_request_token(token);
     }
-    if let Some(rotator) = args.rotation_lambda_arn {
-        request = request.rotation_lambda_arn(rotator_arn(client, &secret_id, rotator).await?);
+    let rotator = match args.rotation_lambda_arn {
+        Some(rotator) => Some(rotator_arn(client, &secret_id, rotator).await?),
+        None => None,
+    };
+    if let Some(rotator) = &rotator {
+        request = request.rotation_lambda_arn(rotator);
     }
     if let Some(days) = args.automatically_after_days {
         request = request.automatically_after_days(days);
@@ -85,15 +97,100 @@ pub(crate) async fn rotate(
     if args.no_rotate_immediately {
         request = request.not_immediately();
     }
-    print(&client.rotate_secret(request).await?, output)
+    let mut started = client.rotate_secret(request.clone()).await;
+    // After a corrected value was stored, the failed rotation has to be rolled back first.
+    let is_rejected = started.as_ref().is_err_and(|error| error.code() == Some(ErrorCode::InvalidRequest));
+    if args.wait.wait && is_rejected && is_rolling_back(client, &secret_id).await {
+        let (_, rolled_back) = wait::follow(client, &secret_id, None, args.wait.timeout()).await?;
+        rolled_back?;
+        started = client.rotate_secret(request).await;
+    }
+    let started = match started {
+        Ok(started) => started,
+        Err(error) => {
+            return Err(match rejection_hint(client, &secret_id, rotator, &error).await {
+                Some(hint) => with_hint(error.into(), hint),
+                None => error.into(),
+            });
+        }
+    };
+    if !args.wait.wait {
+        return print(&started, output);
+    }
+    let job = started.version_id.map(|version_id| Job { version_id, task: "rotation".to_owned() });
+    print_outcome(client, &secret_id, job, &args.wait, output).await
+}
+
+async fn is_rolling_back(client: &Client, secret_id: &str) -> bool {
+    let progress = client.describe_rotation(secret_id).await.ok().and_then(|report| report.progress);
+    progress.is_some_and(|progress| progress.task == "rollback")
+}
+
+/// Explains a rejected RotateSecret request, whose AWS message speaks of Lambda functions. The error codes are
+/// ambiguous, so the cause is looked up.
+async fn rejection_hint(
+    client: &Client,
+    secret_id: &str,
+    rotator: Option<String>,
+    error: &client::Error,
+) -> Option<String> {
+    let code = error.code().filter(|code| matches!(code, ErrorCode::InvalidRequest | ErrorCode::AccessDenied))?;
+    if error.reason().is_some() {
+        return None;
+    }
+    let report = client.describe_rotation(secret_id).await.ok()?;
+    let rotator = rotator.filter(|arn| !arn.is_empty()).or(report.lambda_arn);
+    match (code, rotator) {
+        (ErrorCode::InvalidRequest, None) => Some(
+            "the secret has no rotator yet: choose one with --rotator NAME; `conclave rotator list` lists them"
+                .to_owned(),
+        ),
+        (ErrorCode::InvalidRequest, Some(_)) => report.pending_version_id.map(|_| {
+            let name = quoted(secret_id);
+            format!("`conclave secret rotation {name} --wait` waits for that rotation or its rollback; then try again")
+        }),
+        (_, rotator) => {
+            let (arn, rotators) = (rotator?, client.rotators(None).await.ok()?);
+            let name = arn.rsplit(':').next()?;
+            let is_missing = rotators.iter().all(|rotator| rotator.arn != arn);
+            is_missing.then(|| format!("the rotator {name} does not exist; `conclave rotator list` lists the rotators"))
+        }
+    }
+}
+
+/// Waits for a job and prints its outcome. JSON output has the rotation's status even if the job failed.
+async fn print_outcome(
+    client: &Client,
+    secret_id: &str,
+    job: Option<Job>,
+    args: &WaitArgs,
+    output: Output,
+) -> anyhow::Result<()> {
+    let (report, result) = wait::follow(client, secret_id, job, args.timeout()).await?;
+    output.print(&report_json(&report), |out| result.iter().try_for_each(|sentence| writeln!(out, "{sentence}")))?;
+    result.map(drop)
 }
 
 pub(crate) async fn cancel(client: &Client, secret_id: String, output: Output) -> anyhow::Result<()> {
     print(&client.cancel_rotate_secret(secret_id).await?, output)
 }
 
-const DRY_RUN_REFUSED: &str = "rotation is disabled or unfinished for this secret, and a dry run would restart it; use `conclave rotator \
-     test` to test the value without side effects";
+/// Starts a connection test, as the console's "Test connection" button does.
+async fn start_test(client: &Client, secret_id: &str) -> anyhow::Result<()> {
+    // Without these checks, the request would re-enable rotation or resume an unfinished rotation.
+    let report = client.describe_rotation(secret_id).await?;
+    let name = quoted(secret_id);
+    let (cause, remedy) = if report.enabled != Some(true) {
+        ("rotation is disabled", format!("enable it with `conclave secret rotate {name} --rotator ROTATOR`"))
+    } else if report.pending_version_id.is_some() {
+        ("a rotation is unfinished", format!("run `conclave secret rotation {name}` with --retry or --rollback"))
+    } else {
+        client.rotate_secret(RotateSecret::new(secret_id).not_immediately()).await?;
+        return Ok(());
+    };
+    let hint = format!("{remedy}, or test without updating the status: `conclave rotator test ROTATOR {name}`");
+    Err(with_hint(anyhow::anyhow!("cannot start a dry run for {secret_id}: {cause}"), hint))
+}
 
 /// Retries, cancels, rolls back or tests a rotation, or shows its status.
 pub(crate) async fn progress(
@@ -106,15 +203,14 @@ pub(crate) async fn progress(
         return cancel(client, secret_id, output).await;
     }
     if args.dry_run {
-        // Without this check, the request would re-enable rotation or resume an unfinished rotation.
-        let report = client.describe_rotation(secret_id.as_str()).await?;
-        let is_at_rest = report.enabled == Some(true) && report.pending_version_id.is_none();
-        anyhow::ensure!(is_at_rest, "{}", DRY_RUN_REFUSED);
-        client.rotate_secret(RotateSecret::new(secret_id.as_str()).not_immediately()).await?;
+        start_test(client, &secret_id).await?;
     } else if args.retry {
         client.retry_rotation(secret_id.as_str()).await?;
     } else if args.rollback {
         client.roll_back_rotation(secret_id.as_str()).await?;
+    }
+    if args.wait.wait {
+        return print_outcome(client, &secret_id, None, &args.wait, output).await;
     }
     let report = client.describe_rotation(secret_id).await?;
     output.print(&report_json(&report), |out| show(out, &report))
@@ -183,6 +279,9 @@ fn write_state(out: &mut dyn Write, report: &RotationReport, progress: &Rotation
         (None, None) => writeln!(out, "{} is in progress", progress.step),
         (Some((at, result)), _) => {
             writeln!(out, "{result} {}", date(*at))?;
+            if (progress.task.as_str(), result.as_str()) == ("test", "failed") {
+                return writeln!(out, "fix the cause, then use --dry-run --wait to test again");
+            }
             let Some(version) = &report.pending_version_id else { return Ok(()) };
             let by_itself = report.next_rotation_date.map_or("", |_| "it will be retried in the next window; ");
             writeln!(

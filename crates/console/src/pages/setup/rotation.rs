@@ -1,7 +1,7 @@
 //! A secret's Rotation tab.
 
 use api::console::DescribeSecretHistoryInput;
-use api::rotations::{RetryRotationInput, RollBackRotationInput, TestRotatorInput};
+use api::rotations::{DescribeRotationInput, RetryRotationInput, RollBackRotationInput, TestRotatorInput};
 use api::secrets::{CancelRotateSecretInput, DescribeSecretInput, GetSecretValueInput, RotateSecretInput};
 use askama::Template;
 use axum::response::Response;
@@ -63,7 +63,7 @@ struct Page<'a> {
 /// A step in the rotation timeline.
 struct Step {
     name: &'static str,
-    /// `done`, `failed`, `running` or `waiting`.
+    /// `done`, `failed`, `running`, `waiting` or `skipped`.
     state: &'static str,
     text: String,
 }
@@ -96,27 +96,37 @@ impl Page<'_> {
         stages.any(|stages| stages.has("AWSPENDING") && !stages.has("AWSCURRENT"))
     }
 
+    /// Returns the connection test that determines the status, unless a rotation has started since.
+    fn latest_test(&self) -> Option<&Doc> {
+        self.history["Rotations"].list().first().filter(|latest| latest["Task"].text() == "test")
+    }
+
     fn steps(rotation: &Doc) -> Vec<Step> {
-        let step = |name: &'static str| {
+        let step = |&name: &&'static str| {
             let done = rotation["Done"].list().iter().find(|done| done["Step"].text() == name);
             let failure = Some(&rotation["LastFailure"]).filter(|failure| failure["Step"].text() == name);
             let (state, text) = match (done, failure) {
                 (Some(done), _) => ("done", done["At"].second()),
                 (None, Some(failure)) => ("failed", failure["Reason"].to_string()),
-                (None, None) if rotation["Step"].text() == name && !rotation["Ended"].is_present() => {
-                    ("running", String::new())
-                }
+                (None, None) if rotation["Ended"].is_present() => ("skipped", String::new()),
+                (None, None) if rotation["Step"].text() == name => ("running", String::new()),
                 (None, None) => ("waiting", String::new()),
             };
             Step { name, state, text }
         };
-        STEPS.map(step).into()
+        let names: &[&'static str] = match rotation["Task"].text() {
+            "test" => &["testSecret"],
+            "rollback" => &["setSecret", "testSecret"],
+            _ => &STEPS,
+        };
+        names.iter().map(step).collect()
     }
 
     /// Returns why a button is disabled, or an empty string if the user may use it.
     fn denial(&self, button: &str) -> String {
         let action = match button {
             "cancel" => Action::CancelRotateSecret,
+            "test" if !can_record_test(self.visit) => Action::TestRotator,
             "try" => Action::TestRotator,
             "prefill" => Action::GetSecretValue,
             _ => Action::RotateSecret,
@@ -179,7 +189,8 @@ pub(crate) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
     }
     match visit.action() {
         "configure" => return Box::pin(configure(visit)).await,
-        "try" => return Box::pin(test_connection(visit)).await,
+        "test" => return Box::pin(test_connection(visit)).await,
+        "try" => return Box::pin(test_rotator(visit)).await,
         "prefill" => return Box::pin(prefill(visit)).await,
         "cancel" => {
             call!(visit, CancelRotateSecretInput { secret_id: name })?;
@@ -236,17 +247,44 @@ async fn configure(visit: &Visit<'_>) -> Result<Response, ApiError> {
     Ok(visit.redirect_back("saved"))
 }
 
+/// Returns whether the user may start a connection test that updates the status, and see its result.
+fn can_record_test(visit: &Visit<'_>) -> bool {
+    [Action::RotateSecret, Action::ListSecretVersionIds]
+        .into_iter()
+        .all(|action| visit.can_on_secret(action, visit.name()))
+}
+
+/// Starts the same test as `conclave secret rotation --dry-run`. Its result becomes the rotation status.
 async fn test_connection(visit: &Visit<'_>) -> Result<Response, ApiError> {
+    let (name, token) = (visit.name(), new_token());
+    if can_record_test(visit) {
+        // Otherwise the request would re-enable rotation or resume an unfinished rotation.
+        let report = call!(visit, DescribeRotationInput { secret_id: name })?;
+        if report["RotationEnabled"].is_present() && !report["PendingVersionId"].is_present() {
+            call!(
+                visit,
+                RotateSecretInput { secret_id: name, client_request_token: token, rotate_immediately: false }
+            )?;
+            return Ok(visit.redirect_back("test-started"));
+        }
+    }
+    test_rotator(visit).await
+}
+
+/// Tests the secret with any rotator, without changing the rotation status.
+async fn test_rotator(visit: &Visit<'_>) -> Result<Response, ApiError> {
     let rotator = visit.form.get("rotator").trim().rsplit(':').next().unwrap_or_default();
     if rotator.is_empty() {
-        return Err(form_error("Choose a rotation function to test."));
+        return Err(form_error("Choose a rotator to test."));
     }
     let tested = call!(visit, TestRotatorInput { name: rotator, secret_id: visit.name() })?;
     if tested["Failure"].is_present() {
         return Err(form_error(format!("The connection test failed: {}", tested["Failure"])));
     }
     let typed = visit.form.has("settings").then(|| RotationForm::from_form(&visit.form));
-    render(visit, typed, Some("Connection test succeeded. The rotator logged in with the current value.")).await
+    let success = "The rotator logged in with the current value. This test does not change the rotation status, and \
+                   an unfinished rotation must still be retried or rolled back.";
+    render(visit, typed, Some(success)).await
 }
 
 /// Fills in the new rotator from the secret's value. The user must see the host before the cluster may connect to it,

@@ -52,7 +52,7 @@ impl RotationForm {
     pub(super) fn rotator_choices(&self, rotators: &Doc) -> Vec<Choice> {
         let listed = rotators["Rotators"].list().iter();
         let listed = listed.map(|listed| (listed["Arn"].text(), listed["Rotator"]["Name"].text()));
-        choices([("", "Choose a function")].into_iter().chain(listed), &self.rotator)
+        choices([("", "Choose a rotator")].into_iter().chain(listed), &self.rotator)
     }
 
     /// Validates the settings without changing anything.
@@ -74,7 +74,7 @@ impl RotationForm {
             new_rotator = Some(self.new_rotator.to_input(visit).await?);
             self.rotator = self.new_rotator.name;
         } else if self.rotator.is_empty() {
-            return Err(form_error("Choose a rotation function."));
+            return Err(form_error("Choose a rotator."));
         }
         let rules = self.schedule.validate(visit).await?;
         Ok(RotationPlan { new_rotator, rotator: self.rotator, rules, immediately: self.immediately })

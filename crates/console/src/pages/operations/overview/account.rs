@@ -69,7 +69,7 @@ pub(super) async fn rotations(visit: &Visit<'_>) -> Result<Summary, ApiError> {
         _ => format!("{} and {delays} overdue in {region}.", count(failures, "failed rotation")),
     };
     let mut summary = Summary::new(Status::Ok, headline)
-        .rows(rows(&failed, Status::Problem, "The last rotation failed"))
+        .rows(rows(&failed, Status::Problem, "The last rotation or connection test failed"))
         .rows(rows(&late, Status::Warning, "The rotation is overdue"));
     summary.omitted = (failures + delays).saturating_sub(summary.rows.len() as u64);
     let lists = [("Failed rotations", "failed", failures), ("Overdue rotations", "late", delays)];

@@ -1,0 +1,122 @@
+//! `--wait`: follows a rotation, connection test or rollback to its outcome.
+
+use std::time::Duration;
+
+use anyhow::anyhow;
+use clap::Args;
+use client::{Client, RotationProgress, RotationReport};
+use tokio::time::{sleep, timeout};
+use types::shell::quoted;
+
+use crate::error::with_hint;
+
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
+
+/// Options for waiting.
+#[derive(Debug, Args)]
+pub(crate) struct WaitArgs {
+    /// Wait for the outcome and print it. Exits 1 if a step fails or the wait times out.
+    #[arg(long)]
+    pub(super) wait: bool,
+    /// Maximum time to wait, in seconds.
+    #[arg(long, value_name = "SECONDS", default_value_t = 120, requires = "wait")]
+    #[arg(value_parser = clap::value_parser!(u64).range(1..=86_400))]
+    wait_timeout: u64,
+}
+
+impl WaitArgs {
+    pub(super) const fn timeout(&self) -> Duration {
+        Duration::from_secs(self.wait_timeout)
+    }
+}
+
+/// The rotation, test or rollback that a command waits for.
+#[derive(Clone, Debug)]
+pub(super) struct Job {
+    pub(super) version_id: String,
+    /// As in [`RotationProgress::task`].
+    pub(super) task: String,
+}
+
+/// The latest report, and either a sentence that describes the success or the error.
+pub(super) type Outcome = (RotationReport, anyhow::Result<String>);
+
+/// Polls until `job` has finished or has failed a step. If `job` is `None`, follows the secret's latest job.
+///
+/// # Errors
+/// Fails if the cluster rejects the request, or if no outcome is known within `limit`.
+pub(super) async fn follow(
+    client: &Client,
+    secret_id: &str,
+    mut job: Option<Job>,
+    limit: Duration,
+) -> anyhow::Result<Outcome> {
+    let mut status = "the cluster has not responded".to_owned();
+    let polling = async {
+        loop {
+            match client.describe_rotation(secret_id).await {
+                Ok(report) => {
+                    let Some(progress) = &report.progress else {
+                        return Err(anyhow!("{secret_id} has no rotation or connection test to wait for"));
+                    };
+                    let job = job.get_or_insert_with(|| Job {
+                        version_id: progress.version_id.clone(),
+                        task: progress.task.clone(),
+                    });
+                    status = format!("{} is still in progress", progress.step);
+                    if let Some(result) = result(&report, progress, job) {
+                        return Ok((report, result));
+                    }
+                }
+                Err(error @ client::Error::Refused(_)) => return Err(error.into()),
+                // The next leader resumes the job.
+                Err(error) => status = error.to_string(),
+            }
+            sleep(POLL_INTERVAL).await;
+        }
+    };
+    let outcome = timeout(limit, Box::pin(polling)).await;
+    outcome.unwrap_or_else(|_| {
+        let error = anyhow!("stopped waiting after {} seconds: {status}", limit.as_secs());
+        let hint = format!("nothing was canceled; `conclave secret rotation {} --wait` waits again", quoted(secret_id));
+        Err(with_hint(error, hint))
+    })
+}
+
+/// Returns the result of `job`, or `None` while it is running.
+fn result(report: &RotationReport, progress: &RotationProgress, job: &Job) -> Option<anyhow::Result<String>> {
+    let (name, version) = (&report.name, &job.version_id);
+    let command = format!("conclave secret rotation {}", quoted(name));
+    let what = format!("the {} of {name}", if job.task == "test" { "connection test" } else { &job.task });
+    let failed = |message: String, hint: String| Some(Err(with_hint(anyhow!(message), hint)));
+    if (&progress.version_id, &progress.task) != (version, &job.task) {
+        let message = format!("the outcome of {what} is unknown, because a later {} replaced it", progress.task);
+        return failed(message, format!("`{command}` shows the current status"));
+    }
+    let reason = progress.last_failure.as_ref().map_or("no cause was recorded", |failure| &failure.reason);
+    match (progress.ended.as_ref().map(|(_, result)| result.as_str()), job.task.as_str()) {
+        (None, _) if progress.retry_at.is_none() => None,
+        (Some("succeeded"), "test") => Some(Ok(format!("{name}: the connection test succeeded"))),
+        (Some("succeeded"), _) => Some(Ok(format!("{name}: rotated to version {version}"))),
+        (Some("rolled back"), _) => Some(Ok(format!("{name}: rolled back to its current value"))),
+        (Some("failed"), "test") => {
+            failed(format!("{what} failed: {reason}"), format!("fix the cause, then run `{command} --dry-run --wait`"))
+        }
+        (None | Some("failed"), task) => {
+            let resume = match task {
+                "rollback" if progress.ended.is_some() => format!("{command} --rollback"),
+                _ if report.pending_version_id.is_none() && progress.ended.is_some() => {
+                    format!("conclave secret rotate {}", quoted(name))
+                }
+                _ => format!("{command} --retry"),
+            };
+            let hint = format!(
+                "fix the cause, then run `{resume} --wait`; if you correct the secret's value, run `conclave secret \
+                 rotate {} --wait` instead",
+                quoted(name)
+            );
+            failed(format!("{what} failed at {}: {reason}", progress.step), hint)
+        }
+        (Some(other), _) => failed(format!("{what} was {other}"), format!("`{command}` shows the current status")),
+    }
+}
