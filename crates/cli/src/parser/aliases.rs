@@ -1,17 +1,13 @@
 //! Parses the command line, accepting some conventions of other tools.
 //!
-//! AWS-style options such as `--secret-id prod/db` are accepted in place of positional arguments. `conclave get` fails
-//! with a suggestion for the full command.
+//! AWS-style options such as `--secret-id prod/db` are accepted in place of positional arguments.
 
 use std::ffi::OsString;
 
-use clap::error::{ContextKind, ContextValue, ErrorKind};
+use clap::error::ErrorKind;
 use clap::{Error, FromArgMatches};
 
-use super::{Cli, help, positionals, tree};
-
-/// Command groups to search, in order, when a subcommand is given without its group.
-const GROUPS: [&str; 5] = ["secret", "cluster", "operator", "key", "iam"];
+use super::{Cli, groups, help, positionals, suggestions, tree};
 
 /// Parses the process's arguments. Exits on a usage error or after printing help.
 pub(crate) fn parse() -> Cli {
@@ -24,14 +20,15 @@ fn read(words: &[OsString]) -> Result<Cli, Error> {
         Ok(cli) => return Ok(cli),
         Err(error) => error,
     };
-    match error.kind() {
-        ErrorKind::UnknownArgument => match options_to_positionals(words) {
-            Some(words) => parse_strict(&words),
-            None => Err(error),
-        },
-        ErrorKind::InvalidSubcommand => Err(with_tip(error, words)),
+    let result = match error.kind() {
+        ErrorKind::UnknownArgument => options_to_positionals(words).map_or(Err(error), |words| parse_strict(&words)),
+        // Rendering the grouped command lists in advance would slow down every command.
+        ErrorKind::DisplayHelp | ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand => {
+            Err(groups::add(help::command(), "").try_get_matches_from(words).err().unwrap_or(error))
+        }
         _ => Err(error),
-    }
+    };
+    result.map_err(|error| suggestions::with_tip(error, words))
 }
 
 fn parse_strict(words: &[OsString]) -> Result<Cli, Error> {
@@ -80,26 +77,6 @@ fn take(words: &mut Vec<OsString>, option: &str) -> Option<OsString> {
         Some(value) => Some(value.into()),
         None => (place < words.len()).then(|| words.remove(place)),
     }
-}
-
-/// Suggests the full command when a subcommand was given without its group.
-fn with_tip(mut error: Error, words: &[OsString]) -> Error {
-    let Some(ContextValue::String(typed)) = error.get(ContextKind::InvalidSubcommand) else { return error };
-    let is_first = words.get(1).is_some_and(|word| word.as_os_str() == typed.as_str());
-    if let Some(meant) = full_command(typed).filter(|_| is_first) {
-        error.remove(ContextKind::SuggestedSubcommand);
-        let tip = format!("did you mean `conclave {meant}`?");
-        error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![tip.into()]));
-    }
-    error
-}
-
-fn full_command(typed: &str) -> Option<String> {
-    let command = tree();
-    GROUPS.iter().find_map(|group| {
-        let found = command.find_subcommand(group)?.find_subcommand(typed)?;
-        Some(format!("{group} {}", found.get_name()))
-    })
 }
 
 #[cfg(test)]
@@ -176,5 +153,43 @@ mod tests {
         }
         assert!(error_text("conclave secert").contains("'secret'"));
         assert!(!error_text("conclave key status").contains("cluster status"));
+    }
+
+    #[test]
+    fn guessed_command_suggests_the_real_one() {
+        for (line, command) in [
+            ("version", "--version"),
+            ("user", "iam list-users"),
+            ("user create anna", "iam create-user"),
+            ("roles list", "iam list-roles"),
+            ("iam group delete ops", "iam delete-group"),
+            ("kms delete k", "key schedule-deletion"),
+            ("cluster nodes", "cluster status"),
+        ] {
+            let error = read(&words(&format!("conclave {line}"))).unwrap_err();
+            let text = error.to_string();
+            assert!(text.contains(&format!("`conclave {command}`")) && !text.contains("similar"), "{text}");
+            assert_eq!(error.exit_code(), 2);
+        }
+    }
+
+    #[test]
+    fn only_close_spellings_are_suggested() {
+        let error_text = |line: &str| read(&words(line)).unwrap_err().to_string();
+        for (line, unrelated) in [("conclave key list --secret x", "--cert"), ("conclave secret remove-tag", "'rm'")] {
+            assert!(!error_text(line).contains(unrelated), "{}", error_text(line));
+        }
+        for (line, meant) in [("conclave secret get x --feild y", "'--field'"), ("conclave key sched", "'schedule-")] {
+            assert!(error_text(line).contains(meant), "{}", error_text(line));
+        }
+        assert!(read(&words("conclave audit lookup --secret prod/db")).is_ok());
+    }
+
+    #[test]
+    fn every_form_of_help_is_grouped() {
+        for line in ["conclave secret", "conclave secret -h", "conclave secrets --help", "conclave help secret"] {
+            let help = read(&words(line)).unwrap_err().to_string();
+            assert!(help.contains("\nVersions:\n") && help.contains("[alias: ls]"), "{line}: {help}");
+        }
     }
 }

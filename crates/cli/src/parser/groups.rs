@@ -1,11 +1,25 @@
-//! The command list of `conclave --help`, grouped by audience.
+//! Headings for the long command lists in the help output.
 
 use clap::Command;
 
-use super::help::STYLES;
+use super::help::{STYLES, examples_section};
 
-/// Headings and their commands, in display order. A command that is missing here is listed under the last heading.
-const GROUPS: [(&str, &[&str]); 5] = [
+/// Headings and their subcommands, in display order. A subcommand that is missing is listed under the last heading.
+type Groups = &'static [(&'static str, &'static [&'static str])];
+
+/// The commands whose subcommands are grouped, keyed by subcommand path.
+const GROUPS: &[(&str, Groups)] = &[
+    ("", ROOT),
+    ("secret", SECRET),
+    ("key", KEY),
+    ("iam", IAM),
+    ("cluster", CLUSTER),
+    ("operator", OPERATOR),
+    ("alarm", ALARM),
+    ("dev fault", FAULT),
+];
+
+const ROOT: Groups = &[
     (
         "Everyday commands",
         &["secret", "run", "render", "agent", "import", "export", "key", "login", "logout", "whoami", "console"],
@@ -19,41 +33,239 @@ const GROUPS: [(&str, &[&str]); 5] = [
     ("Other commands", &["completions"]),
 ];
 
-/// Returns each heading with the visible subcommands of `root` that belong under it.
-pub(super) fn grouped(root: &Command) -> Vec<(&'static str, Vec<&Command>)> {
-    let find = |names: &[&str]| names.iter().filter_map(|name| root.find_subcommand(name)).collect::<Vec<_>>();
-    let mut groups: Vec<_> = GROUPS.iter().map(|(heading, names)| (*heading, find(names))).collect();
+const SECRET: Groups = &[
+    ("Values", &["create", "get", "put", "set", "edit", "copy", "watch", "random-password"]),
+    ("Metadata", &["list", "describe", "update", "tag", "untag"]),
+    ("Versions", &["history", "diff", "rollback", "versions", "stage"]),
+    ("Access", &["access", "unused", "policy"]),
+    ("Rotation", &["rotate", "rotation", "cancel-rotate"]),
+    ("Replication", &["replicate", "remove-regions", "stop-replication"]),
+    ("Deletion and recovery", &["delete", "restore", "recover"]),
+];
+
+const KEY: Groups = &[
+    ("Keys", &["create", "list", "describe", "set-description", "enable", "disable", "alias", "tag", "untag", "tags"]),
+    ("Encryption", &["encrypt", "decrypt", "re-encrypt", "generate-data-key"]),
+    ("Signing", &["sign", "verify", "public-key"]),
+    ("Access", &["policy", "grant"]),
+    ("Rotation", &["rotate", "enable-rotation", "disable-rotation", "rotation-status", "rotations"]),
+    ("Deletion", &["schedule-deletion", "cancel-deletion", "shred-status"]),
+];
+
+const IAM: Groups = &[
+    (
+        "Users",
+        &[
+            "create-user",
+            "get-user",
+            "list-users",
+            "update-user",
+            "delete-user",
+            "tag-user",
+            "untag-user",
+            "list-user-tags",
+        ],
+    ),
+    (
+        "Access keys",
+        &[
+            "create-access-key",
+            "list-access-keys",
+            "update-access-key",
+            "delete-access-key",
+            "get-access-key-last-used",
+        ],
+    ),
+    (
+        "Passwords",
+        &[
+            "create-login-profile",
+            "get-login-profile",
+            "update-login-profile",
+            "delete-login-profile",
+            "change-password",
+        ],
+    ),
+    ("Client certificates", &["bind-certificate", "unbind-certificate", "list-certificate-bindings"]),
+    ("Sessions, MFA and identity providers", &["revoke-sessions", "mfa", "oidc-provider"]),
+    (
+        "Groups",
+        &[
+            "create-group",
+            "get-group",
+            "list-groups",
+            "update-group",
+            "delete-group",
+            "add-user-to-group",
+            "remove-user-from-group",
+            "list-groups-for-user",
+        ],
+    ),
+    (
+        "Roles",
+        &[
+            "create-role",
+            "get-role",
+            "list-roles",
+            "update-role",
+            "update-role-description",
+            "update-assume-role-policy",
+            "delete-role",
+            "tag-role",
+            "untag-role",
+            "list-role-tags",
+        ],
+    ),
+    (
+        "Inline policies",
+        &[
+            "put-user-policy",
+            "get-user-policy",
+            "delete-user-policy",
+            "list-user-policies",
+            "put-group-policy",
+            "get-group-policy",
+            "delete-group-policy",
+            "list-group-policies",
+            "put-role-policy",
+            "get-role-policy",
+            "delete-role-policy",
+            "list-role-policies",
+        ],
+    ),
+    (
+        "Managed policies",
+        &[
+            "create-policy",
+            "get-policy",
+            "list-policies",
+            "delete-policy",
+            "tag-policy",
+            "untag-policy",
+            "list-policy-tags",
+        ],
+    ),
+    (
+        "Managed policy versions",
+        &[
+            "create-policy-version",
+            "get-policy-version",
+            "list-policy-versions",
+            "delete-policy-version",
+            "set-default-policy-version",
+        ],
+    ),
+    (
+        "Policy attachments",
+        &[
+            "attach-user-policy",
+            "detach-user-policy",
+            "list-attached-user-policies",
+            "attach-group-policy",
+            "detach-group-policy",
+            "list-attached-group-policies",
+            "attach-role-policy",
+            "detach-role-policy",
+            "list-attached-role-policies",
+            "list-entities-for-policy",
+        ],
+    ),
+    (
+        "Permissions boundaries",
+        &[
+            "put-user-permissions-boundary",
+            "delete-user-permissions-boundary",
+            "put-role-permissions-boundary",
+            "delete-role-permissions-boundary",
+        ],
+    ),
+    ("Simulation and reports", &["simulate-custom-policy", "simulate-principal-policy", "get-account-summary"]),
+];
+
+const CLUSTER: Groups = &[
+    ("Status", &["status", "health", "digest"]),
+    ("Membership", &["join-token", "replace-node", "add-node", "remove-node", "transfer-leader"]),
+    ("Certificates", &["certificates", "authority", "client-ca"]),
+    ("Settings", &["config", "quotas", "set-quota"]),
+    ("Maintenance", &["upgrade", "snapshot", "repair-time"]),
+    ("Disaster recovery", &["recover", "resume", "unfence"]),
+];
+
+const OPERATOR: Groups = &[
+    ("Setup and certificates", &["init", "issue-node", "issue-client", "issue-root", "rebuild"]),
+    ("Sealing", &["seal-status", "seal", "unseal"]),
+    ("Root and barrier keys", &["provider", "rekey", "rotate-root", "rotate-barrier"]),
+];
+
+const ALARM: Groups = &[
+    ("Alarms", &["list", "describe", "put", "delete", "history", "set-state"]),
+    ("Notifications", &["mute", "unmute", "subscribe", "subscriptions", "unsubscribe"]),
+];
+
+const FAULT: Groups = &[
+    ("Node faults", &["kill", "pause", "power", "power-all", "clock"]),
+    ("Network faults", &["isolate", "partition", "delay"]),
+    ("Disk faults", &["disk-slow", "disk-hang", "disk-error", "disk-full", "corrupt"]),
+    ("Status and recovery", &["status", "resume", "heal"]),
+];
+
+const EXIT_CODES: &str =
+    "Exit codes: 0 success, 1 failed, 2 usage error, 3 difference found, 4 not found, 5 sealed, 6 inconclusive.";
+
+/// Adds the headings to the help of `command`, whose path is `words`, and to that of its subcommands.
+pub(super) fn add(command: Command, words: &str) -> Command {
+    let command = command.mut_subcommands(|command| {
+        let words = format!("{words} {}", command.get_name());
+        add(command, words.trim_start())
+    });
+    if groups_of(words).is_empty() {
+        return command;
+    }
+    let template = template(&command, words);
+    command.help_template(template)
+}
+
+fn groups_of(words: &str) -> Groups {
+    GROUPS.iter().find(|(of, _)| *of == words).map_or(&[], |(_, groups)| groups)
+}
+
+/// Returns each heading with the visible subcommands of `parent` that belong under it. `words` is the parent's path.
+pub(super) fn grouped<'a>(parent: &'a Command, words: &str) -> Vec<(&'static str, Vec<&'a Command>)> {
+    let find = |names: &[&str]| names.iter().filter_map(|name| parent.find_subcommand(name)).collect::<Vec<_>>();
+    let mut groups: Vec<_> = groups_of(words).iter().map(|(heading, names)| (*heading, find(names))).collect();
     if let Some((_, last)) = groups.last_mut() {
-        last.extend(ungrouped(root));
+        last.extend(ungrouped(parent, groups_of(words)));
     }
     groups
 }
 
-fn ungrouped(root: &Command) -> impl Iterator<Item = &Command> {
-    let is_grouped = |name: &str| GROUPS.iter().any(|(_, names)| names.contains(&name));
-    root.get_subcommands().filter(move |command| !command.is_hide_set() && !is_grouped(command.get_name()))
+fn ungrouped(parent: &Command, groups: Groups) -> impl Iterator<Item = &Command> {
+    let is_grouped = move |name: &str| groups.iter().any(|(_, names)| names.contains(&name));
+    parent.get_subcommands().filter(move |command| !command.is_hide_set() && !is_grouped(command.get_name()))
 }
 
-/// Returns the help template of the top-level command. `examples` is its formatted examples section.
-pub(super) fn template(root: &Command, examples: &str) -> String {
-    let header = *STYLES.get_header();
+fn template(parent: &Command, words: &str) -> String {
+    let (header, examples, commands) = (*STYLES.get_header(), examples_section(words), command_list(parent, words));
+    let (path, footer) = match words {
+        "" => (String::new(), format!("\n{EXIT_CODES}")),
+        _ => (format!("{words} "), String::new()),
+    };
     format!(
-        "{{about-with-newline}}\n{{usage-heading}} {{usage}}{examples}\n\n{}{header}Options:{header:#}\n{{options}}\n\n\
-         Run `conclave help <COMMAND>` for the options and examples of a command.\n\
-         Exit codes: 0 success, 1 failed, 2 usage error, 3 difference found, 4 not found, 5 sealed, 6 inconclusive.",
-        command_list(root)
+        "{{about-with-newline}}\n{{usage-heading}} {{usage}}{examples}\n\n{commands}{header}Options:{header:#}\n\
+         {{options}}\n\nRun `conclave help {path}<COMMAND>` for the options and examples of a command.{footer}"
     )
 }
 
 /// Renders the grouped command list. clap does not support subcommand headings, so this lets clap align and wrap a
 /// single list, then inserts the headings.
-fn command_list(root: &Command) -> String {
-    let groups = grouped(root);
+fn command_list(parent: &Command, words: &str) -> String {
+    let groups = grouped(parent, words);
     let commands = groups.iter().flat_map(|(_, commands)| commands).enumerate();
-    // Only the names and summaries are needed, and cloning the whole tree would slow down every command.
     let stubs = commands.map(|(position, command)| {
-        let stub = Command::new(command.get_name().to_owned()).display_order(position);
-        stub.about(command.get_about().cloned().unwrap_or_default())
+        Command::new(command.get_name().to_owned())
+            .display_order(position)
+            .visible_aliases(command.get_visible_aliases().map(str::to_owned))
+            .about(command.get_about().cloned().unwrap_or_default())
     });
     let mut list = Command::new("conclave")
         .styles(STYLES)
@@ -90,31 +302,45 @@ mod tests {
     use super::*;
     use crate::parser::{Cli, help};
 
+    /// The longest command list that is readable without headings.
+    const MAX_UNGROUPED: usize = 10;
+
+    fn check_groups(command: &Command, words: &str) {
+        let visible = || command.get_subcommands().filter(|command| !command.is_hide_set());
+        let mut names: Vec<&str> = visible().map(Command::get_name).collect();
+        let mut listed: Vec<&str> = groups_of(words).iter().flat_map(|(_, names)| names.iter().copied()).collect();
+        if names.len() > MAX_UNGROUPED || !listed.is_empty() {
+            names.sort_unstable();
+            listed.sort_unstable();
+            assert_eq!(listed, names, "conclave {words}");
+        }
+        for command in visible() {
+            check_groups(command, format!("{words} {}", command.get_name()).trim_start());
+        }
+    }
+
     #[test]
     fn every_command_is_in_exactly_one_group() {
-        let root = Cli::command();
-        let mut listed: Vec<&str> = GROUPS.iter().flat_map(|(_, names)| names.iter().copied()).collect();
-        let visible = root.get_subcommands().filter(|command| !command.is_hide_set());
-        let mut visible: Vec<&str> = visible.map(Command::get_name).collect();
-        listed.sort_unstable();
-        visible.sort_unstable();
-        assert_eq!(listed, visible);
+        check_groups(&Cli::command(), "");
     }
 
     #[test]
     fn help_lists_each_command_under_its_heading() {
-        let help = help::command().render_help().to_string();
-        for (heading, names) in GROUPS {
-            let (_, section) = help.split_once(&format!("\n{heading}:\n")).unwrap_or_else(|| panic!("{help}"));
-            let entries = entries(section.split("\n\n").next().unwrap());
-            let listed: Vec<&str> = entries.iter().filter_map(|entry| entry.split_whitespace().next()).collect();
-            assert_eq!(listed, names, "{help}");
+        for (words, groups) in GROUPS {
+            let line = format!("conclave {words} --help");
+            let help = add(help::command(), "").try_get_matches_from(line.split_whitespace()).unwrap_err().to_string();
+            for (heading, names) in *groups {
+                let (_, section) = help.split_once(&format!("\n{heading}:\n")).unwrap_or_else(|| panic!("{help}"));
+                let entries = entries(section.split("\n\n").next().unwrap());
+                let listed: Vec<&str> = entries.iter().filter_map(|entry| entry.split_whitespace().next()).collect();
+                assert_eq!(listed, *names, "{help}");
+            }
         }
     }
 
     #[test]
     fn ungrouped_command_is_still_listed() {
-        let list = command_list(&Cli::command().subcommand(Command::new("novel").about("Do something new")));
+        let list = command_list(&Cli::command().subcommand(Command::new("novel").about("Do something new")), "");
         assert!(list.split_once("Other commands").unwrap().1.contains("novel"), "{list}");
     }
 

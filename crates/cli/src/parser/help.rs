@@ -4,7 +4,7 @@ use clap::builder::styling::{AnsiColor, Styles};
 use clap::{Arg, Command};
 use clap_complete::{ArgValueCandidates, ArgValueCompleter};
 
-use super::{groups, tree};
+use super::tree;
 use crate::commands::completions::names;
 use crate::connection::HEADING;
 
@@ -194,6 +194,7 @@ const EXAMPLES: &[(&str, &[&str])] = &[
     ("iam create-user", &["conclave iam create-user billing"]),
     ("iam create-access-key", &["conclave iam create-access-key billing --output json > billing.json"]),
     ("iam put-user-policy", &["conclave iam put-user-policy billing read --policy-document file://policy.json"]),
+    ("iam attach-user-policy", &["conclave iam attach-user-policy anna ReadOnlyAccess"]),
     ("iam add-user-to-group", &["conclave iam add-user-to-group anna operators"]),
     ("iam create-login-profile", &["conclave iam create-login-profile anna --password-reset-required"]),
     ("alarm list", &["conclave alarm list", "conclave alarm list --state ALARM --output json"]),
@@ -341,9 +342,7 @@ const EXAMPLES: &[(&str, &[&str])] = &[
 
 /// Builds the full command definition, with examples and completers.
 pub(crate) fn command() -> Command {
-    let root = decorate(tree().styles(STYLES), "");
-    let template = groups::template(&root, &examples_section(""));
-    root.help_template(template)
+    decorate(tree().styles(STYLES), "")
 }
 
 /// Returns the examples of a command, such as `"secret get"`.
@@ -366,7 +365,7 @@ fn decorate(command: Command, words: &str) -> Command {
 
 /// Formats examples for a help template. `after_help` is not used because clap would wrap the lines, which breaks copy
 /// and paste.
-fn examples_section(words: &str) -> String {
+pub(super) fn examples_section(words: &str) -> String {
     let header = *STYLES.get_header();
     match examples(words) {
         [] => String::new(),

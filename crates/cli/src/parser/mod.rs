@@ -9,6 +9,7 @@ mod positionals;
 mod reference;
 #[cfg(test)]
 mod released;
+mod suggestions;
 mod synonyms;
 pub(crate) mod values;
 

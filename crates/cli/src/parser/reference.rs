@@ -29,7 +29,7 @@ fn reference_page_is_current() {
 fn page() -> String {
     let mut root = tree().disable_help_subcommand(true);
     root.build();
-    let groups = groups::grouped(&root);
+    let groups = groups::grouped(&root, "");
     let connection = root.find_subcommand("whoami").unwrap().get_arguments();
 
     let mut blocks = vec![
