@@ -26,6 +26,9 @@ const USAGE: u8 = 2;
 const NOT_FOUND: u8 = 4;
 const SEALED: u8 = 5;
 
+const DENIAL_HINT: &str = "`conclave policy explain` shows why a request is denied. If a policy requires MFA, log in \
+                           with a code: `conclave login --mfa-serial ARN`, or `conclave login --user NAME`";
+
 /// The credential that this process used most recently.
 static CREDENTIAL: Mutex<Credential> = Mutex::new(Credential::Certificate);
 
@@ -48,16 +51,18 @@ impl Credential {
     fn hint(&self) -> String {
         let hint = match self {
             Self::Certificate => {
-                "the client certificate (CONCLAVE_CERT) is not bound to a principal that the cluster recognizes"
+                "the client certificate (CONCLAVE_CERT) is not bound to a principal that the cluster recognizes: an \
+                 administrator can bind it with `conclave iam bind-certificate`"
             }
             Self::AccessKey => {
                 "the access key (AWS_ACCESS_KEY_ID, or the profile) was deleted, is inactive or belongs to another cluster"
             }
             Self::SessionToken => {
-                "the temporary credentials (AWS_SESSION_TOKEN, or the profile) were revoked or belong to another cluster"
+                "the temporary credentials (AWS_SESSION_TOKEN, or the profile) were revoked, predate a restore or \
+                 belong to another cluster"
             }
-            Self::WebIdentity => "the session of the role (AWS_ROLE_ARN) was revoked",
-            Self::LoginSession { advice } => &format!("the login session was revoked: {advice}"),
+            Self::WebIdentity => "the session of the role (AWS_ROLE_ARN) was revoked or predates a restore",
+            Self::LoginSession { advice } => &format!("the login session was revoked or predates a restore: {advice}"),
         };
         hint.to_owned()
     }
@@ -80,6 +85,18 @@ impl fmt::Display for Hint {
 
 pub(crate) fn with_hint(error: anyhow::Error, hint: String) -> anyhow::Error {
     error.context(Hint(hint))
+}
+
+/// Adds advice to a denial that has none yet. The cluster uses AWS's message, which never names the failed condition.
+pub(crate) fn with_denial_hint(error: anyhow::Error) -> anyhow::Error {
+    let is_denial =
+        error.downcast_ref::<client::Error>().and_then(client::Error::code) == Some(ErrorCode::AccessDenied);
+    if is_denial && !error.is::<Hint>() { with_hint(error, DENIAL_HINT.to_owned()) } else { error }
+}
+
+/// Returns the error for a resource that the CLI itself could not find. It has the same exit code as the cluster's.
+pub(crate) fn not_found(code: ErrorCode, message: String) -> client::Error {
+    client::Error::Refused(Refusal { code: Some(code), reason: code.aws_name().to_owned(), message, request_id: None })
 }
 
 /// Converts the failure of a call that does not go through the client library.
@@ -190,6 +207,8 @@ impl ErrorReport {
     /// Formats the error in the shape that the AWS SDKs use.
     fn json(&self) -> Value {
         let (code, message) = match (&self.refusal, self.code) {
+            // AWS sends some errors, such as a signature mismatch, without a message.
+            (Some(refusal), _) if refusal.message.is_empty() => (refusal.reason.as_str(), &self.text),
             (Some(refusal), _) => (refusal.reason.as_str(), &refusal.message),
             (None, Some(code)) => (code.aws_name(), &self.text),
             (None, None) => (if self.is_usage { "Usage" } else { "Failed" }, &self.text),
@@ -303,5 +322,21 @@ mod tests {
             "RequestId": "r-1",
         }});
         assert_eq!(details.json(), expected);
+    }
+
+    #[test]
+    fn json_error_always_has_a_message() {
+        let error = anyhow::Error::from(not_found(ErrorCode::KmsInvalidSignature, String::new())).context("mismatch");
+        let json = ErrorReport::of(&error).json();
+        assert_eq!(json["Error"]["Code"], "KMSInvalidSignatureException");
+        assert_eq!(json["Error"]["Message"], "mismatch: KMSInvalidSignatureException");
+    }
+
+    #[test]
+    fn denial_mentions_mfa_unless_it_has_a_better_hint() {
+        let hint = |error| ErrorReport::of(&with_denial_hint(error)).hint;
+        assert!(hint(refused(ErrorCode::AccessDenied)).unwrap().contains("--mfa-serial"));
+        assert_eq!(hint(with_hint(refused(ErrorCode::AccessDenied), "better".to_owned())).unwrap(), "better");
+        assert_eq!(hint(refused(ErrorCode::Validation)), None);
     }
 }

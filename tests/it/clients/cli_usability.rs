@@ -22,6 +22,11 @@ fn without(names: &[&'static str]) -> Vec<(&'static str, &'static str)> {
     names.iter().map(|name| (*name, "")).collect()
 }
 
+#[track_caller]
+fn assert_fails(output: &ProcessOutput, code: Option<i32>, advice: &str) {
+    assert!(output.code == code && output.stderr.contains(advice), "{output:?}");
+}
+
 /// Creates a user who may read secrets, and returns the user's access key.
 fn user(cluster: &Cluster, name: &str) -> [String; 2] {
     let policy = json!({"Version": "2012-10-17", "Statement": [
@@ -113,7 +118,33 @@ fn errors_have_suggestions_and_distinct_codes() {
         assert_eq!(run(&["secret", "rm", "old", "--force", "-o", "json"]).json().unwrap()["Existed"], existed);
     }
 
+    let store = |verb: &str, name: &str| cluster.conclave(["secret", verb, name]).stdin("three").run().unwrap();
+    assert_fails(&store("put", "prod/new"), NOT_FOUND, "`conclave secret create prod/new`");
+    assert_fails(&store("create", "prod/db"), REFUSED, "`conclave secret put prod/db`");
+
+    let key = run(&["key", "create", "--alias", "alias/app", "-o", "json"]).json().unwrap();
+    for name in ["app", "alias/app"] {
+        assert_fails(&run(&["key", "disable", name]), NOT_FOUND, key["KeyMetadata"]["KeyId"].as_str().unwrap());
+    }
+
+    let [id, secret] = user(&cluster, "anna");
+    let anna = [without(&CONCLAVE_VARIABLES), vec![("AWS_ACCESS_KEY_ID", &*id), ("AWS_SECRET_ACCESS_KEY", &*secret)]];
+    let list_as_anna = || cluster.conclave(["key", "list"]).envs(anna.concat()).run().unwrap();
+    assert_fails(&list_as_anna(), REFUSED, "If a policy requires MFA");
+    run(&["iam", "attach-user-policy", "anna", "ReadOnlyAccess"]).success().unwrap();
+    list_as_anna().success().unwrap();
+    assert_fails(&run(&["iam", "attach-user-policy", "anna", "Nothing"]), NOT_FOUND, "no managed policy Nothing");
+    assert_fails(&run(&["iam", "oidc-provider", "sign-in", "junk"]), REFUSED, "is not the ARN of an OIDC provider");
+
+    let accounts = run(&["account", "list", "-o", "table"]).success().unwrap();
+    assert!(accounts.contains("CREATED") && accounts.contains("DELETION DATE"), "{accounts}");
+    let described = run(&["secret", "describe", "prod/db"]).success().unwrap();
+    assert!(!described.contains('.'), "times are shown to the second: {described}");
+    let nothing = run(&["audit", "lookup", "--secret", "unknown"]);
+    assert!(nothing.code == OK && !nothing.stderr.contains("--all-accounts"), "{nothing:?}");
+
     assert_eq!(run(&["secret", "delete", "prod/db"]).code, OK);
+    assert_fails(&store("create", "prod/db"), REFUSED, "`conclave secret restore prod/db`");
     let deleted = run(&["secret", "get", "prod/db"]);
     assert!(deleted.code == REFUSED && deleted.stderr.contains("`conclave secret restore prod/db`"), "{deleted:?}");
 

@@ -41,13 +41,17 @@ pub(crate) fn day(at: SystemTime) -> String {
     date(at).chars().take_while(|letter| *letter != 'T').collect()
 }
 
-/// Formats a time to the second, for tables.
+/// Formats a time to the second, as all text output does.
 pub(crate) fn format_seconds(at: SystemTime) -> String {
-    let date = date(at);
-    date.split_once('.').map_or_else(|| date.clone(), |(second, _)| format!("{second}Z"))
+    whole_seconds(&date(at))
 }
 
-/// Formats a time as RFC 3339 in UTC, or as an offset from the Unix epoch if it is out of range.
+/// Removes the fraction of a second from the output of [`date`].
+pub(crate) fn whole_seconds(date: &str) -> String {
+    date.split_once('.').map_or_else(|| date.to_owned(), |(second, _)| format!("{second}Z"))
+}
+
+/// Formats a time for JSON: as RFC 3339 in UTC, or as an offset from the Unix epoch if it is out of range.
 pub(crate) fn date(at: SystemTime) -> String {
     match jiff::Timestamp::try_from(at) {
         Ok(timestamp) => timestamp.to_string(),

@@ -4,6 +4,7 @@
 //! table with headings or as a sentence.
 
 pub(crate) mod client_log;
+pub(crate) mod fields;
 pub(crate) mod format;
 pub mod live;
 pub mod progress;

@@ -12,6 +12,7 @@ use serde_json::{Value, json};
 
 use self::args::AccountCommand;
 use super::{block_on, connect};
+use crate::output::format::format_seconds;
 use crate::output::{Output, Table};
 use crate::prompt;
 
@@ -43,11 +44,11 @@ pub(crate) fn run(command: AccountCommand, output: Output) -> anyhow::Result<()>
             AccountCommand::List { connection } => {
                 let listed = list(&connect(&connection)?.accounts()).await?;
                 let json: Vec<Value> = listed.iter().map(account_json).collect();
-                let table =
-                    || Table::new(["ACCOUNT", "NAME", "STATUS", "MADE", "DESTROYED"]).with(listed.iter().map(row));
-                output.print_table(&json!({ "accounts": json }), table, |out| {
-                    listed.iter().try_for_each(|account| line(out, account))
-                })
+                output.print_table(
+                    &json!({ "accounts": json }),
+                    || table(&listed),
+                    |out| listed.iter().try_for_each(|account| line(out, account)),
+                )
             }
             AccountCommand::Close { account, window_in_days, connection } => {
                 let accounts = connect(&connection)?.accounts();
@@ -107,7 +108,7 @@ async fn list(accounts: &Accounts) -> anyhow::Result<Vec<Account>> {
 
 fn show(account: Option<Account>, output: Output) -> anyhow::Result<()> {
     let account = account.unwrap_or_default();
-    output.print(&account_json(&account), |out| line(out, &account))
+    output.print_table(&account_json(&account), || table([&account]), |out| line(out, &account))
 }
 
 fn account_json(account: &Account) -> Value {
@@ -122,19 +123,26 @@ fn account_json(account: &Account) -> Value {
 
 fn line(out: &mut dyn std::io::Write, account: &Account) -> std::io::Result<()> {
     let Account { account_id, name, status, window_end_date, .. } = account;
-    let until = window_end_date.and_then(date).map(|date| format!(", to be destroyed at {date}")).unwrap_or_default();
+    let until = seconds(*window_end_date).map(|date| format!(", to be destroyed at {date}")).unwrap_or_default();
     writeln!(out, "{account_id}  {name:<50} {}{until}", status.to_ascii_lowercase())
 }
 
+fn table<'a>(accounts: impl IntoIterator<Item = &'a Account>) -> Table {
+    Table::new(["ACCOUNT", "NAME", "STATUS", "CREATED", "DELETION DATE"]).with(accounts.into_iter().map(row))
+}
+
 fn row(account: &Account) -> [String; 5] {
-    let day = |at: Option<Timestamp>| at.and_then(date).map(|date| date.chars().take_while(|c| *c != 'T').collect());
     [
         account.account_id.clone(),
         account.name.clone(),
         account.status.to_ascii_lowercase(),
-        day(account.create_date).unwrap_or_default(),
-        day(account.window_end_date).unwrap_or_default(),
+        seconds(account.create_date).unwrap_or_default(),
+        seconds(account.window_end_date).unwrap_or_default(),
     ]
+}
+
+fn seconds(at: Option<Timestamp>) -> Option<String> {
+    SystemTime::try_from(at?).ok().map(format_seconds)
 }
 
 fn date(at: Timestamp) -> Option<String> {

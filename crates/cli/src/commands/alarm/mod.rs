@@ -5,15 +5,19 @@ pub(crate) mod args;
 mod json;
 mod topics;
 
+use std::collections::BTreeSet;
+
 use client::alarms::{
     DeleteAlarmsRequest, DescribeAlarmHistoryRequest, DescribeAlarmsRequest, Dimension, DisableAlarmActionsRequest,
     EnableAlarmActionsRequest, PutMetricAlarmRequest, SetAlarmStateRequest,
 };
-use client::{Client, ErrorCode, Refusal};
+use client::{Client, ErrorCode};
 use serde_json::{Value, json};
 
 use self::args::{AlarmCommand, PutArgs};
 use super::{block_on, connect};
+use crate::error::not_found;
+use crate::output::fields::{label, text};
 use crate::output::{Output, Table, stdio};
 use crate::parser::values::parse_key_value;
 
@@ -33,7 +37,7 @@ async fn execute(command: AlarmCommand, output: Output) -> anyhow::Result<()> {
         }
         AlarmCommand::Describe { alarm_name, connection } => {
             let alarm = find(&connect(&connection)?, &alarm_name).await?;
-            let fields = alarm.as_object().into_iter().flatten().map(|(name, value)| [name.clone(), text(value)]);
+            let fields = alarm.as_object().into_iter().flatten().map(|(name, value)| [label(name), text(name, value)]);
             output.print(&alarm, |out| Table::new([""; 2]).with(fields).write_rows(out))
         }
         AlarmCommand::Put(args) => {
@@ -85,14 +89,30 @@ async fn execute(command: AlarmCommand, output: Output) -> anyhow::Result<()> {
 async fn list(client: &Client, request: DescribeAlarmsRequest, output: Output) -> anyhow::Result<()> {
     let [metric, composite] = describe(client, request).await?;
     let mut all = [metric.as_slice(), composite.as_slice()].concat();
-    all.sort_by_key(|alarm| text(&alarm["AlarmName"]));
-    let columns = [
-        ("NAME", "AlarmName"),
-        ("STATE", "StateValue"),
-        ("UPDATED", "StateUpdatedTimestamp"),
-        ("NOTIFIES", "ActionsEnabled"),
-    ];
-    print_list(&json!({ "MetricAlarms": metric, "CompositeAlarms": composite }), &all, columns, output)
+    all.sort_by_key(|alarm| text("AlarmName", &alarm["AlarmName"]));
+    let row = |alarm: &Value, last: String| {
+        let [name, state, updated] = cells(alarm, ["AlarmName", "StateValue", "StateUpdatedTimestamp"]);
+        [name, state, updated, last]
+    };
+    output.print_table(
+        &json!({ "MetricAlarms": metric, "CompositeAlarms": composite }),
+        || Table::new(["NAME", "STATE", "UPDATED", "NOTIFIES"]).with(all.iter().map(|it| row(it, recipients(it)))),
+        |out| all.iter().try_for_each(|it| stdio::write_fields(out, &row(it, it["ActionsEnabled"].to_string()))),
+    )
+}
+
+/// Returns the names of the topics that an alarm notifies.
+fn recipients(alarm: &Value) -> String {
+    let actions = ["AlarmActions", "OKActions", "InsufficientDataActions"].map(|field| alarm[field].as_array());
+    let arns = actions.into_iter().flatten().flatten().filter_map(Value::as_str);
+    let topics: BTreeSet<&str> = arns.filter_map(|arn| arn.rsplit(':').next()).collect();
+    if alarm["ActionsEnabled"] == false {
+        "nobody (muted)".to_owned()
+    } else if topics.is_empty() {
+        "nobody".to_owned()
+    } else {
+        Vec::from_iter(topics).join(", ")
+    }
 }
 
 /// Returns all matching metric alarms and composite alarms.
@@ -112,15 +132,9 @@ async fn describe(client: &Client, mut request: DescribeAlarmsRequest) -> Result
 
 async fn find(client: &Client, name: &str) -> Result<Value, client::Error> {
     let request = DescribeAlarmsRequest { alarm_names: vec![name.to_owned()], ..Default::default() };
-    describe(client, request).await?.into_iter().flatten().next().ok_or_else(|| {
-        let (code, message) =
-            (ErrorCode::ResourceNotFound, format!("there is no alarm {name}; see `conclave alarm list`"));
-        client::Error::Refused(Refusal {
-            code: Some(code),
-            reason: code.aws_name().to_owned(),
-            message,
-            request_id: None,
-        })
+    let alarm = describe(client, request).await?.into_iter().flatten().next();
+    alarm.ok_or_else(|| {
+        not_found(ErrorCode::ResourceNotFound, format!("there is no alarm {name}; see `conclave alarm list`"))
     })
 }
 
@@ -192,7 +206,7 @@ fn print_list<const N: usize>(
     columns: [(&str, &str); N],
     output: Output,
 ) -> anyhow::Result<()> {
-    let row = |item: &Value| columns.map(|(_, field)| text(&item[field]));
+    let row = |item: &Value| cells(item, columns.map(|(_, field)| field));
     output.print_table(
         response,
         || Table::new(columns.map(|(heading, _)| heading)).with(items.iter().map(row)),
@@ -200,6 +214,23 @@ fn print_list<const N: usize>(
     )
 }
 
-fn text(value: &Value) -> String {
-    value.as_str().map_or_else(|| value.to_string(), str::to_owned)
+fn cells<const N: usize>(item: &Value, fields: [&str; N]) -> [String; N] {
+    fields.map(|field| text(field, &item[field]))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn list_shows_who_is_notified() {
+        let [ops, security] = ["ops", "security"].map(|name| format!("arn:aws:sns:us-east-1:123456789012:{name}"));
+        for (alarm, expected) in [
+            (json!({ "ActionsEnabled": true, "AlarmActions": [] }), "nobody"),
+            (json!({ "ActionsEnabled": true, "AlarmActions": [security, ops], "OKActions": [ops] }), "ops, security"),
+            (json!({ "ActionsEnabled": false, "AlarmActions": [ops] }), "nobody (muted)"),
+        ] {
+            assert_eq!(recipients(&alarm), expected);
+        }
+    }
 }

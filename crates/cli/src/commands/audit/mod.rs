@@ -38,10 +38,8 @@ pub(crate) fn run(command: AuditCommand, output: Output, open: OpenBarrier) -> a
             AuditCommand::Lookup { events, max_items, connection } => {
                 let (found, truncated) = Box::pin(lookup(&connect(&connection)?, &events, max_items)).await?;
                 if found.is_empty() && !truncated && output != Output::Json {
-                    warn(
-                        "no matching events. Names are case-sensitive, and other accounts are included only with \
-                         --all-accounts",
-                    );
+                    let scope = if events.all_accounts { "any account" } else { "this account" };
+                    warn(&format!("no matching events in {scope}. Names are case-sensitive"));
                 }
                 if truncated {
                     warn(&format!("stopped after the newest {max_items} events. Raise --max-items to see older ones"));

@@ -19,8 +19,8 @@ use crate::OpenBarrier;
 use crate::commands::connect;
 use crate::connection::Connection;
 use crate::error::Different;
-use crate::output::format::counted;
-use crate::output::{Output, warn};
+use crate::output::format::{counted, whole_seconds};
+use crate::output::{Output, stdio, warn};
 
 /// First word of an anchor line.
 const ANCHOR: &str = "conclave-anchor-1";
@@ -70,7 +70,11 @@ pub(crate) async fn run(command: TrailCommand, output: Output, open: OpenBarrier
             };
             let json: Vec<Value> = nodes.iter().map(node_json).collect();
             output.print(&json!({ "nodes": json }), |out| nodes.iter().try_for_each(|node| lines(out, node)))?;
-            verdict(&nodes, args.anchors.is_some(), args.allow_known_gaps)
+            verdict(&nodes, args.anchors.is_some(), args.allow_known_gaps)?;
+            if output != Output::Json {
+                writeln!(stdio::stdout(), "{}", summary(&nodes))?;
+            }
+            Ok(())
         }
         TrailCommand::Anchors { connection } => {
             let lines = connect(&connection)?.trail_anchors().await?;
@@ -169,7 +173,8 @@ fn verdict(nodes: &[NodeTrail], has_anchors_file: bool, allow_known_gaps: bool) 
     anyhow::ensure!(failed == 0, "audit trail verification failed on {failed} of {}", counted(nodes.len(), "node"));
     let chains = || nodes.iter().filter_map(|node| node.result.as_ref().ok()).flatten();
     let has_matched = chains().any(|chain| chain.anchors > 0);
-    anyhow::ensure!(has_matched || !has_anchors_file, "none of the anchors refers to a record in this copy");
+    anyhow::ensure!(has_matched || !has_anchors_file, "none of the anchors refers to a record in this copy, so they \
+        verify nothing. Check that --anchors names the right file");
     if allow_known_gaps || chains().all(|chain| chain.fault.is_none()) {
         return Ok(());
     }
@@ -189,14 +194,14 @@ fn lines(out: &mut dyn Write, node: &NodeTrail) -> std::io::Result<()> {
         Ok(chains) => chains,
         Err(error) => return writeln!(out, "node {id}: {error}"),
     };
-    for TrailChain { node, first, last, anchors, fault } in chains {
-        if *last > 0 && fault.as_ref().is_none_or(is_known_gap) {
-            writeln!(
-                out,
-                "node {id}: records {first} to {last} of node {node} are intact, with {}",
-                counted(anchors, "anchor")
-            )?;
-        }
+    let intact = || chains.iter().filter(|chain| chain.last > 0 && chain.fault.as_ref().is_none_or(is_known_gap));
+    let authors: Vec<String> = intact().map(|chain| chain.node.to_string()).collect();
+    if !authors.is_empty() {
+        let noun = if authors.len() == 1 { "node" } else { "nodes" };
+        let anchors = counted(intact().map(|chain| chain.anchors).sum::<u64>(), "anchor");
+        writeln!(out, "node {id}: the records of {noun} {} are intact, with {anchors}", authors.join(", "))?;
+    }
+    for TrailChain { node, fault, .. } in chains {
         match fault {
             None => {}
             Some(TrailFault { sequence: 0 | 1, what, .. }) => {
@@ -206,7 +211,8 @@ fn lines(out: &mut dyn Write, node: &NodeTrail) -> std::io::Result<()> {
                 writeln!(out, "node {id}: record {sequence} of node {node}: {what}")?;
             }
             Some(TrailFault { sequence, after_ms, what }) => {
-                writeln!(out, "node {id}: record {sequence} of node {node}, after {}: {what}", date(*after_ms))?;
+                let after = whole_seconds(&date(*after_ms));
+                writeln!(out, "node {id}: record {sequence} of node {node}, after {after}: {what}")?;
             }
         }
     }
@@ -214,6 +220,16 @@ fn lines(out: &mut dyn Write, node: &NodeTrail) -> std::io::Result<()> {
         writeln!(out, "node {id}: the audit trail contains no records from this node")?;
     }
     Ok(())
+}
+
+/// Summarizes a successful verification.
+fn summary(nodes: &[NodeTrail]) -> String {
+    let chains = nodes.iter().filter_map(|node| node.result.as_ref().ok()).flatten();
+    let exception = match chains.filter(|chain| chain.fault.is_some()).count() {
+        0 => "",
+        _ => ", except for known gaps",
+    };
+    format!("Verified {}: the audit trail is intact{exception}.", counted(nodes.len(), "node"))
 }
 
 fn date(ms: u64) -> String {
@@ -284,5 +300,25 @@ mod tests {
         for chains in [Vec::new(), vec![chain(1, 1, None)], vec![chain(101, 0, None)], tampered] {
             assert!(!judge(chains, true).unwrap_err().is::<Different>());
         }
+    }
+
+    #[test]
+    fn report_has_one_line_per_node_and_problem() {
+        let chain = |node, fault| TrailChain { node, first: 1 << 50, last: 1 << 51, anchors: 2, fault };
+        let report = |node: &NodeTrail| {
+            let mut out = Vec::new();
+            lines(&mut out, node).unwrap();
+            String::from_utf8(out).unwrap()
+        };
+        let intact = NodeTrail { id: 1, result: Ok(vec![chain(1, None), chain(2, None)]) };
+        assert_eq!(report(&intact), "node 1: the records of nodes 1, 2 are intact, with 4 anchors\n");
+        assert_eq!(summary(&[intact]), "Verified 1 node: the audit trail is intact.");
+
+        let fault = TrailFault { sequence: 7, after_ms: 1_250, what: "it was modified".to_owned() };
+        assert_eq!(
+            report(&NodeTrail { id: 1, result: Ok(vec![chain(1, None), chain(2, Some(fault))]) }),
+            "node 1: the records of node 1 are intact, with 2 anchors\n\
+             node 1: record 7 of node 2, after 1970-01-01T00:00:01Z: it was modified\n"
+        );
     }
 }

@@ -324,7 +324,7 @@ fn status_table(nodes: &[NodeStatus]) -> Table {
         let (term, applied, last_log) = (number(|it| it.term), number(|it| it.applied), number(|it| it.last_log));
         [id.to_string(), role.to_owned(), term, applied, last_log, version.to_owned(), address.clone()]
     };
-    Table::new(["id", "role", "term", "applied", "last log", "version", "address"]).with(nodes.iter().map(row))
+    Table::new(["ID", "ROLE", "TERM", "APPLIED", "LAST LOG", "VERSION", "ADDRESS"]).with(nodes.iter().map(row))
 }
 
 const fn role(role: Role) -> &'static str {
@@ -387,17 +387,13 @@ async fn quotas(client: &Client, output: Output) -> anyhow::Result<()> {
         json
     };
     let json: Vec<Value> = quotas.iter().map(with_usage).collect();
-    output.print(&json!({ "quotas": json }), |out| {
-        writeln!(
-            out,
-            "{:<28} {:>12} {:>12} {:>12} {:>6} {:>14}  description",
-            "name", "value", "used", "default", "lowest", "highest"
-        )?;
-        quotas.iter().try_for_each(|(Quota { name, description, value, default, lowest, highest }, used)| {
-            let used = used.map_or_else(|| "-".to_owned(), |used| used.to_string());
-            writeln!(out, "{name:<28} {value:>12} {used:>12} {default:>12} {lowest:>6} {highest:>14}  {description}")
-        })
-    })
+    let row = |(Quota { name, description, value, default, lowest, highest }, used): &(Quota, Option<u64>)| {
+        let used = used.map_or_else(|| "-".to_owned(), |used| used.to_string());
+        let [value, default, lowest, highest] = [value, default, lowest, highest].map(ToString::to_string);
+        [name.clone(), value, used, default, lowest, highest, description.clone()]
+    };
+    let table = Table::new(["NAME", "VALUE", "USED", "DEFAULT", "LOWEST", "HIGHEST", "DESCRIPTION"]);
+    output.print(&json!({ "quotas": json }), |out| table.with(quotas.iter().map(row)).write(out))
 }
 
 fn quota_json(quota: &Quota) -> Value {
@@ -413,7 +409,8 @@ fn quota_json(quota: &Quota) -> Value {
 }
 
 fn ensure_all_responded(silent: usize) -> anyhow::Result<()> {
-    anyhow::ensure!(silent == 0, "{silent} of the nodes did not respond");
+    anyhow::ensure!(silent == 0, "{silent} of the nodes did not respond: run `conclave cluster health` to find out \
+        why");
     Ok(())
 }
 
@@ -459,7 +456,7 @@ mod tests {
         let mut out = Vec::new();
         status_table(&[node(1, Some(recovered)), node(2, None), node(3, Some(facts(true)))]).write(&mut out).unwrap();
         let lines: Vec<&str> = str::from_utf8(&out).unwrap().lines().collect();
-        assert!(lines[1..].iter().all(|line| line.find("n:7401") == lines[0].find("address")), "{lines:#?}");
+        assert!(lines[1..].iter().all(|line| line.find("n:7401") == lines[0].find("ADDRESS")), "{lines:#?}");
         assert_eq!(lines[3].split_whitespace().collect::<Vec<_>>(), ["3", "sealed", "-", "-", "-", "0.1.0", "n:7401"]);
     }
 }

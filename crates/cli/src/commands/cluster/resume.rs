@@ -5,11 +5,12 @@ use std::io::{self, Write};
 
 use client::{Client, ClusterHold, RotationTrial};
 use serde_json::{Value, json};
+use types::Timestamp;
 
 use crate::commands::connect;
 use crate::connection::Connection;
 use crate::output::Output;
-use crate::output::format::counted;
+use crate::output::format::{counted, format_timestamp};
 use crate::prompt;
 
 pub(super) const DRILL_NOTICE: &str =
@@ -76,7 +77,8 @@ async fn resume(client: &Client, epoch: u64, trial: &RotationTrial) -> anyhow::R
 fn deletion_prompt(hold: &ClusterHold) -> Option<String> {
     let mut text = String::new();
     for deletion in &hold.due {
-        text += &format!("  {} {}, due {}\n", deletion.kind, deletion.name, format_minute(deletion.due_ms));
+        let due = format_timestamp(Timestamp::from_millis(deletion.due_ms));
+        text += &format!("  {} {}, due {due}\n", deletion.kind, deletion.name);
     }
     let shown = u64::try_from(hold.due.len()).unwrap_or(u64::MAX);
     if hold.due_count > shown {

@@ -4,6 +4,7 @@
 pub(crate) mod args;
 pub(crate) mod json;
 mod passwords;
+mod policy_names;
 pub(crate) mod sessions;
 mod tables;
 
@@ -38,12 +39,16 @@ use self::json::Json;
 use super::policy::print_lint_warnings;
 use super::{block_on, connect};
 use crate::connection::Connection;
+use crate::error::with_denial_hint;
 use crate::input::policy_from_argument;
 use crate::output::{Output, stdio};
 use crate::parser::values::parse_key_value;
 
 pub(crate) fn run(command: IamCommand, output: Output) -> anyhow::Result<()> {
-    let response = block_on(Box::pin(execute(command)))?;
+    // A wrong password or MFA code is also reported as a denial.
+    let checks_credentials = matches!(command, IamCommand::Passwords(_) | IamCommand::Mfa(_));
+    let response = block_on(Box::pin(execute(command)))
+        .map_err(|error| if checks_credentials { error } else { with_denial_hint(error) })?;
     print(&response, output)
 }
 
@@ -58,7 +63,8 @@ fn print(response: &Value, output: Output) -> anyhow::Result<()> {
 }
 
 /// Executes the command and returns the response, merging all pages of a listing.
-async fn execute(command: IamCommand) -> anyhow::Result<Value> {
+async fn execute(mut command: IamCommand) -> anyhow::Result<Value> {
+    policy_names::resolve(&mut command).await?;
     match command {
         IamCommand::Users(command) => users(command).await,
         IamCommand::Passwords(command) => passwords::run(command).await,

@@ -6,6 +6,7 @@ use std::io::{self, Write};
 
 use serde_json::{Map, Value};
 
+use crate::output::fields::{label, text};
 use crate::output::{Table, stdio};
 
 pub(super) fn write(out: &mut dyn Write, response: &Value) -> io::Result<()> {
@@ -16,14 +17,14 @@ pub(super) fn write(out: &mut dyn Write, response: &Value) -> io::Result<()> {
         match member {
             Value::Array(items) => lists.push(list(name, items)),
             Value::Object(members) if !name.ends_with("Document") => {
-                single.extend(in_order(members).into_iter().map(|(name, value)| (name, text(value))));
+                single.extend(in_order(members).into_iter().map(|(name, value)| (name, text(name, value))));
             }
             // The secret of a new access key appears twice in the response.
-            value if single.iter().all(|(known, _)| *known != name) => single.push((name, text(value))),
+            value if single.iter().all(|(known, _)| *known != name) => single.push((name, text(name, value))),
             _ => {}
         }
     }
-    let lines = single.iter().map(|(name, value)| [(*name).to_owned(), value.clone()]);
+    let lines = single.iter().map(|(name, value)| [label(name), value.clone()]);
     Table::new(["", ""]).with(lines).write_rows(out)?;
     lists.iter().try_for_each(|list| list.write(out))
 }
@@ -36,10 +37,9 @@ fn list(name: &str, items: &[Value]) -> Table {
         }
     }
     if columns.is_empty() {
-        return Table::new([heading(name)]).with(items.iter().map(|item| [text(item)]));
+        return Table::new([heading(name)]).with(items.iter().map(|item| [text(name, item)]));
     }
-    let row =
-        |item: &Value| columns.iter().map(|column| item.get(column).map_or_else(String::new, text)).collect::<Vec<_>>();
+    let row = |item: &Value| columns.iter().map(|column| text(column, &item[*column])).collect::<Vec<_>>();
     Table::new(columns.iter().map(|column| heading(column))).with(items.iter().map(row))
 }
 
@@ -50,26 +50,8 @@ fn in_order(members: &Map<String, Value>) -> Vec<(&str, &Value)> {
     members
 }
 
-/// Converts `UserName` to `USER NAME`.
 fn heading(name: &str) -> String {
-    let mut heading = String::new();
-    let mut was_small = false;
-    for letter in name.chars() {
-        if letter.is_uppercase() && was_small {
-            heading.push(' ');
-        }
-        was_small = letter.is_lowercase();
-        heading.extend(letter.to_uppercase());
-    }
-    heading
-}
-
-fn text(value: &Value) -> String {
-    match value {
-        Value::String(text) => text.clone(),
-        Value::Array(items) if items.is_empty() => String::new(),
-        value => value.to_string(),
-    }
+    label(name).to_uppercase()
 }
 
 #[cfg(test)]
@@ -89,7 +71,7 @@ mod tests {
         let users = json!({ "Users": [{ "Arn": "arn:a", "UserName": "anna" }, { "UserName": "b", "Path": "/" }] });
         assert_eq!(written(&users), "USER NAME  ARN    PATH\nanna       arn:a\nb                 /\n");
         assert_eq!(written(&json!({ "PolicyNames": ["read"] })), "POLICY NAMES\nread\n");
-        let user = json!({ "User": { "Arn": "arn:a", "UserName": "anna" } });
-        assert_eq!(written(&user), "UserName  anna\nArn       arn:a\n");
+        let user = json!({ "User": { "Arn": "arn:a", "CreateDate": "2026-12-24T02:00:07.25Z", "UserName": "anna" } });
+        assert_eq!(written(&user), "user name  anna\narn        arn:a\ncreated    2026-12-24T02:00:07Z\n");
     }
 }

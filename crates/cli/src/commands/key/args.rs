@@ -241,6 +241,50 @@ pub(crate) enum KeyCommand {
     },
 }
 
+impl KeyCommand {
+    /// Returns the key that the command acts on, and the connection.
+    pub(super) const fn key(&self) -> Option<(&String, &Connection)> {
+        match self {
+            Self::Enable(SingleKeyArgs { key_id, connection })
+            | Self::Disable(SingleKeyArgs { key_id, connection })
+            | Self::CancelDeletion(SingleKeyArgs { key_id, connection })
+            | Self::Rotate(SingleKeyArgs { key_id, connection })
+            | Self::DisableRotation(SingleKeyArgs { key_id, connection })
+            | Self::Describe { key_id, connection, .. }
+            | Self::SetDescription { key_id, connection, .. }
+            | Self::ScheduleDeletion { key_id, connection, .. }
+            | Self::ShredStatus { key_id, connection, .. }
+            | Self::EnableRotation { key_id, connection, .. }
+            | Self::RotationStatus { key_id, connection, .. }
+            | Self::Rotations { key_id, connection, .. }
+            | Self::Tag { key_id, connection, .. }
+            | Self::Untag { key_id, connection, .. }
+            | Self::Tags { key_id, connection, .. }
+            | Self::Encrypt { key_id, connection, .. }
+            | Self::GenerateDataKey { key_id, connection, .. }
+            | Self::PublicKey { key_id, connection }
+            | Self::Sign { message: MessageArgs { key_id, .. }, connection }
+            | Self::Verify { message: MessageArgs { key_id, .. }, connection, .. }
+            | Self::Policy(
+                KeyPolicyCommand::Put { key_id, connection, .. } | KeyPolicyCommand::Get { key_id, connection },
+            )
+            | Self::Grant(
+                GrantCommand::Create { key_id, connection, .. }
+                | GrantCommand::List { key_id, connection, .. }
+                | GrantCommand::Revoke { key_id, connection, .. },
+            )
+            | Self::Alias(AliasCommand::Create { target_key_id: key_id, connection, .. }) => Some((key_id, connection)),
+            // These name no key, or may fail to find something else.
+            Self::Create(_)
+            | Self::List { .. }
+            | Self::Alias(_)
+            | Self::Grant(GrantCommand::Retire { .. })
+            | Self::Decrypt { .. }
+            | Self::ReEncrypt { .. } => None,
+        }
+    }
+}
+
 #[derive(Debug, Args)]
 pub(crate) struct CreateArgs {
     /// Key type, which determines whether the key encrypts, signs or computes MACs [default: SYMMETRIC_DEFAULT].

@@ -2,6 +2,7 @@
 
 pub(crate) mod args;
 mod create;
+mod hints;
 mod shredding;
 mod signing;
 
@@ -10,11 +11,11 @@ use std::io::{self, Write};
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
+use client::SecretValue;
 use client::keys::{
     Alias, CreateGrant, Decrypt, Encrypt, GenerateDataKey, Grant, KeyEntry, KeyMetadata, KeyRotation, Keys, ListGrants,
     Page, ReEncrypt,
 };
-use client::{ErrorCode, SecretValue};
 use futures_util::future::join_all;
 use serde_json::{Value, json};
 use types::report::Usage;
@@ -24,9 +25,9 @@ use super::secret::args::{FreshnessArgs, ValueArgs};
 use super::secret::policy;
 use super::{block_on, connect, connect_for};
 use crate::connection::Connection;
-use crate::error::with_hint;
+use crate::error::with_denial_hint;
 use crate::input::{read_ciphertext, value};
-use crate::output::format::date;
+use crate::output::format::{date, format_seconds};
 use crate::output::value::print_value;
 use crate::output::{Output, Table, stdio};
 use crate::parser::values::parse_key_value;
@@ -36,26 +37,8 @@ const DESCRIBE_BATCH: usize = 16;
 
 /// Runs a key command. JSON output uses the field names of the AWS API, with RFC 3339 dates.
 pub(crate) fn run(command: KeyCommand, output: Output) -> anyhow::Result<()> {
-    let (code, hint) = wrong_kind_hint(&command);
-    execute(command, output).map_err(|error| match error.downcast_ref::<client::Error>() {
-        Some(cause) if cause.code() == Some(code) => with_hint(error, hint.to_owned()),
-        _ => error,
-    })
-}
-
-/// Returns the error that a command gets for the wrong kind of key, and advice on it.
-const fn wrong_kind_hint(command: &KeyCommand) -> (ErrorCode, &'static str) {
-    match command {
-        KeyCommand::Rotate(_)
-        | KeyCommand::EnableRotation { .. }
-        | KeyCommand::DisableRotation(_)
-        | KeyCommand::Rotations { .. } => (
-            ErrorCode::UnsupportedOperation,
-            "to replace a signing or HMAC key, create a new one and run `conclave key alias update`",
-        ),
-        KeyCommand::PublicKey { .. } => (ErrorCode::UnsupportedOperation, "only signing keys have a public key"),
-        _ => (ErrorCode::InvalidKeyUsage, "`conclave key describe` shows a key's usage and algorithms"),
-    }
+    let hints = hints::Hints::of(&command);
+    execute(command, output).map_err(|error| with_denial_hint(hints.add_to(error)))
 }
 
 fn execute(command: KeyCommand, output: Output) -> anyhow::Result<()> {
@@ -84,13 +67,13 @@ fn execute(command: KeyCommand, output: Output) -> anyhow::Result<()> {
             }
             KeyCommand::ScheduleDeletion { key_id, pending_window_in_days, connection } => {
                 let scheduled = keys(&connection)?.schedule_key_deletion(key_id, pending_window_in_days).await?;
-                let date = date(scheduled.deletion_date);
                 let json = json!({
                     "KeyId": scheduled.key_id,
-                    "DeletionDate": date,
+                    "DeletionDate": date(scheduled.deletion_date),
                     "KeyState": "PendingDeletion",
                     "PendingWindowInDays": scheduled.pending_window_in_days,
                 });
+                let date = format_seconds(scheduled.deletion_date);
                 output.print(&json, |out| writeln!(out, "{}: deletion date {date}", scheduled.key_id))
             }
             KeyCommand::ShredStatus { key_id, compact, connection } => {
@@ -340,7 +323,7 @@ async fn rotation_status(keys: &Keys, key_id: String, output: Output) -> anyhow:
         json["NextRotationDate"] = json!(date(next));
     }
     output.print(&json, |out| match (status.rotation_period_in_days, status.next_rotation_date) {
-        (Some(days), Some(next)) => writeln!(out, "every {days} days, next {}", date(next)),
+        (Some(days), Some(next)) => writeln!(out, "every {days} days, next {}", format_seconds(next)),
         _ => writeln!(out, "off"),
     })
 }
@@ -350,7 +333,7 @@ async fn rotations(keys: &Keys, key_id: &str, output: Output) -> anyhow::Result<
     let json = rotations.iter().map(rotation_json).collect::<Value>();
     output.print(&json!({ "Rotations": json }), |out| {
         rotations.iter().try_for_each(|rotation| {
-            let at = rotation.rotation_date.map(date).unwrap_or_default();
+            let at = rotation.rotation_date.map(format_seconds).unwrap_or_default();
             let line = format!(
                 "{} {} {at} {}",
                 rotation.key_material_id,
@@ -545,9 +528,9 @@ fn describe(out: &mut dyn Write, key: &KeyMetadata) -> io::Result<()> {
     }
     writeln!(out, "state        {}", key.key_state)?;
     writeln!(out, "manager      {}", key.key_manager)?;
-    writeln!(out, "created      {}", date(key.creation_date))?;
+    writeln!(out, "created      {}", format_seconds(key.creation_date))?;
     if let Some(deletion) = key.deletion_date {
-        writeln!(out, "deletion     {}", date(deletion))?;
+        writeln!(out, "deletion     {}", format_seconds(deletion))?;
     }
     if let Some(material) = &key.current_key_material_id {
         writeln!(out, "material     {material}")?;

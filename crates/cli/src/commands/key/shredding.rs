@@ -10,6 +10,7 @@ use jiff::Timestamp;
 use serde_json::{Value, json};
 
 use crate::output::Output;
+use crate::output::format::whole_seconds;
 
 const NO_BACKUPS: &str = "not configured";
 
@@ -39,7 +40,7 @@ pub(crate) async fn print(client: &Client, status: &ShredStatus, output: Output)
         "backups": backups,
     });
     output.print(&json, |out| {
-        match (&destroyed, &deletion) {
+        match (destroyed.as_deref().map(whole_seconds), deletion.as_deref().map(whole_seconds)) {
             (Some(date), _) => writeln!(out, "{}: destroyed on {date}", status.key_id)?,
             (None, Some(date)) => writeln!(out, "{}: exists until {date}", status.key_id)?,
             (None, None) => writeln!(out, "{}: exists", status.key_id)?,

@@ -115,18 +115,26 @@ fn open(path: Option<&Path>) -> anyhow::Result<(Box<dyn Read + Send>, String)> {
 }
 
 async fn default_algorithm(keys: &Keys, key_id: &str) -> anyhow::Result<SigningAlgorithm> {
-    let key = keys.describe_key(key_id).await.map_err(|error| match error.code() {
-        Some(ErrorCode::AccessDenied) => {
-            with_hint(error.into(), "pass --algorithm, which makes kms:DescribeKey unnecessary".to_owned())
-        }
-        _ => error.into(),
-    })?;
+    let key = keys.describe_key(key_id).await.map_err(|error| lookup_failure(error, key_id))?;
     let Some(first) = key.signing_algorithms.first() else {
         let error = Usage(format!("{key_id} is not a signing key: its spec is {}", key.key_spec));
         let hint = "create one with `conclave key create --key-spec ECC_NIST_P256`";
         return Err(with_hint(error.into(), hint.to_owned()));
     };
-    SigningAlgorithm::parse(first).with_context(|| format!("this release does not support the algorithm {first}"))
+    SigningAlgorithm::parse(first).with_context(|| format!("this release does not support the algorithm {first}: \
+        upgrade the `conclave` CLI"))
+}
+
+fn lookup_failure(error: client::Error, key_id: &str) -> anyhow::Error {
+    let hint = match error.code() {
+        Some(ErrorCode::AccessDenied) => "pass --algorithm, which makes kms:DescribeKey unnecessary",
+        // Another account's key appears not to exist unless the caller may describe it.
+        Some(ErrorCode::NotFound) if key_id.starts_with("arn:") => {
+            "if the key belongs to another account, pass --algorithm, which makes kms:DescribeKey unnecessary"
+        }
+        _ => return error.into(),
+    };
+    with_hint(anyhow::Error::from(error).context("cannot look up the key's algorithm"), hint.to_owned())
 }
 
 fn message_bytes(input: impl Read, algorithm: SigningAlgorithm) -> anyhow::Result<Vec<u8>> {
@@ -165,6 +173,7 @@ fn whole_message(input: impl Read) -> anyhow::Result<Vec<u8>> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::error::not_found;
 
     fn prepared(algorithm: &str, length: u64) -> anyhow::Result<Vec<u8>> {
         message_bytes(io::repeat(b'a').take(length), SigningAlgorithm::parse(algorithm).unwrap())
@@ -189,5 +198,12 @@ mod tests {
         for (length, cause) in [(0, "it is empty"), (4_097, "exceeds 4096 bytes"), (u64::MAX, "exceeds 4096 bytes")] {
             assert!(prepared("ED25519_SHA_512", length).unwrap_err().to_string().contains(cause), "{length}");
         }
+    }
+
+    #[test]
+    fn hidden_key_of_another_account_suggests_the_algorithm() {
+        let text = |key_id| format!("{:#}", lookup_failure(not_found(ErrorCode::NotFound, String::new()), key_id));
+        assert!(text("arn:aws:kms:us-east-1:210987654321:alias/release").contains("pass --algorithm"));
+        assert!(!text("alias/release").contains("--algorithm"));
     }
 }

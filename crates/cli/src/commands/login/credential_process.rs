@@ -79,7 +79,7 @@ fn check_accepted(session: &Session, connection: &Connection) -> anyhow::Result<
         block_on(async { Ok(builder.connect()?.sessions().get_caller_identity(GetCallerIdentityRequest {}).await) })?;
     let Err(error) = result else { return Ok(()) };
     let reason = match error.code() {
-        Some(ErrorCode::UnrecognizedClient) => "was revoked",
+        Some(ErrorCode::UnrecognizedClient) => "was revoked or predates a restore",
         Some(ErrorCode::ExpiredToken) => "has expired",
         _ => {
             warn(&stdio::escape(&format!("cannot check whether the session is still valid: {error}")));

@@ -24,6 +24,7 @@ use super::{block_on, connect, connect_in, warn_certificate_validity, warn_ignor
 use crate::connection::saved_clusters::{self, PasswordUser, SavedCluster, SsoAccount};
 use crate::connection::web_identity::DEFAULT_SESSION_NAME;
 use crate::connection::{Connection, ConnectionOptions, Environment, aws};
+use crate::output::format::whole_seconds;
 use crate::output::{Output, note, stdio, warn};
 
 /// A profile in `config.toml`.
@@ -67,11 +68,11 @@ pub(crate) fn login(args: LoginArgs, output: Output) -> anyhow::Result<()> {
         session.save(&connection)?;
         if session.sso.is_some() {
             // The person and the role were chosen elsewhere, so show them.
-            let until = &session.expiration;
-            let response = json!({ "Arn": arn, "Expiration": until });
+            let until = whole_seconds(&session.expiration);
+            let response = json!({ "Arn": arn, "Expiration": session.expiration });
             return output.print(&response, |out| writeln!(out, "logged in as {arn} until {until}"));
         }
-        let text = format!("logged in until {}", session.expiration);
+        let text = format!("logged in until {}", whole_seconds(&session.expiration));
         return output.print(&json!({ "Expiration": session.expiration }), |out| writeln!(out, "{text}"));
     };
 
@@ -109,9 +110,11 @@ pub(crate) fn login(args: LoginArgs, output: Output) -> anyhow::Result<()> {
         warn(&format!("commands in this shell use this login only if you pass `--cluster {name}`"));
     }
     let until = session.map(|session| session.expiration.clone());
-    output.print(&json!({ "Cluster": name, "Arn": arn, "Expiration": until }), |out| match &until {
-        Some(until) => writeln!(out, "{name}: logged in as {arn} until {until}"),
-        None => writeln!(out, "{name}: logged in as {arn}"),
+    output.print(&json!({ "Cluster": name, "Arn": arn, "Expiration": until }), |out| {
+        match until.as_deref().map(whole_seconds) {
+            Some(until) => writeln!(out, "{name}: logged in as {arn} until {until}"),
+            None => writeln!(out, "{name}: logged in as {arn}"),
+        }
     })
 }
 
@@ -343,7 +346,7 @@ pub(crate) fn whoami(connection: &Connection, output: Output) -> anyhow::Result<
     if let Some(until) = &until {
         response["Expiration"] = json!(until);
     }
-    output.print(&response, |out| match &until {
+    output.print(&response, |out| match until.as_deref().map(whole_seconds) {
         Some(until) => writeln!(out, "{} until {until}", caller.arn),
         None => writeln!(out, "{}", caller.arn),
     })?;

@@ -21,7 +21,7 @@ use zeroize::{Zeroize, Zeroizing};
 
 use crate::connection::saved_clusters::{self, PasswordUser, SsoAccount};
 use crate::connection::{Connection, Environment};
-use crate::output::format::date;
+use crate::output::format::{date, whole_seconds};
 
 /// The session file, in the format that the AWS CLI expects from a `credential_process`.
 #[derive(Deserialize, Serialize)]
@@ -96,7 +96,8 @@ impl Session {
     pub(crate) fn of(connection: &Connection) -> anyhow::Result<Option<Self>> {
         let Some(session) = Self::load(connection)? else { return Ok(None) };
         if session.is_expired() {
-            let text = format!("the session expired at {}: {}", session.expiration, recovery_advice(connection));
+            let expiration = whole_seconds(&session.expiration);
+            let text = format!("the session expired at {expiration}: {}", recovery_advice(connection));
             return Err(Usage(text).into());
         }
         Ok(Some(session))
@@ -132,7 +133,7 @@ pub(super) fn login_command(connection: &Connection) -> String {
     cluster.map_or_else(|| "conclave login".to_owned(), |name| format!("conclave login --cluster {name}"))
 }
 
-/// Returns what to do about this connection's expired or revoked session.
+/// Returns what to do about this connection's expired, revoked or corrupt session.
 pub(crate) fn recovery_advice(connection: &Connection) -> String {
     format!("run `{}` to start a new one, or {}", login_command(connection), logout_advice(connection))
 }
@@ -160,7 +161,7 @@ fn read(path: &Path, connection: &Connection) -> anyhow::Result<Option<Session>>
     let session = serde_json::from_slice(&text);
     session
         .map(Some)
-        .with_context(|| format!("{} is not a valid session file: run {}", path.display(), logout_advice(connection)))
+        .with_context(|| format!("{} is not a valid session file: {}", path.display(), recovery_advice(connection)))
 }
 
 /// Returns the file in which `conclave credential-process` records its last check of the session.
@@ -184,4 +185,21 @@ fn session_path(connection: &Connection) -> Option<PathBuf> {
     }
     let name = hex::encode(digest.finalize());
     Some(directory.join("sessions").join(format!("{}.json", &name[..32])))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::connection::ConnectionOptions;
+    use crate::connection::tests::Home;
+
+    #[test]
+    fn corrupt_session_suggests_a_new_login() {
+        let home = Home::new(&[]);
+        let path = home.dir.path().join("session.json");
+        files::replace(&path, Access::Private, b"{").unwrap();
+        let connection = home.with(|environment| Connection::find(ConnectionOptions::default(), environment));
+        let error = read(&path, &connection.with_cluster_name("prod")).err().unwrap().to_string();
+        assert!(error.contains("run `conclave login --cluster prod`"), "{error}");
+    }
 }

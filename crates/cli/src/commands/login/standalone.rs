@@ -7,6 +7,7 @@ use client::{Client, ErrorCode};
 use super::session::Session;
 use crate::commands::{block_on, builder_for, connect_in};
 use crate::connection::Connection;
+use crate::output::format::whole_seconds;
 use crate::output::warn;
 
 /// Runs `call` without credentials at a node that has a console. Other nodes reject logins with `InvalidRequest`.
@@ -54,7 +55,7 @@ pub(super) fn sign_out(connection: &Connection) -> anyhow::Result<bool> {
         format!(
             "cannot revoke the saved session, so any copy stays valid until {} unless an administrator runs `conclave \
              iam revoke-sessions`",
-            session.expiration
+            whole_seconds(&session.expiration)
         )
     })
 }

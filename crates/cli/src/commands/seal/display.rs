@@ -139,7 +139,7 @@ pub(super) fn provider_text(provider: &pb::Provider) -> String {
         text += &format!(", {needed} of {dealt} shares");
     }
     if let Some(added) = added(provider) {
-        text += &format!(", added {}", added.strftime("%Y-%m-%d %H:%M UTC"));
+        text += &format!(", added {}", added.strftime("%Y-%m-%dT%H:%M:%SZ"));
     }
     text
 }
@@ -202,7 +202,7 @@ mod tests {
             shares: Some(5),
             added_ms: Some(1_700_000_000_000),
         };
-        assert_eq!(provider_text(&shares), "shamir shamir-1, 3 of 5 shares, added 2023-11-14 22:13 UTC");
+        assert_eq!(provider_text(&shares), "shamir shamir-1, 3 of 5 shares, added 2023-11-14T22:13:20Z");
         assert_eq!(provider_json(&shares)["added"], "2023-11-14T22:13:20Z");
         // As reported by a node on an older release.
         let keyfile = pb::Provider { kind: pb::ProviderKind::Keyfile.into(), id: "k".to_owned(), ..Default::default() };

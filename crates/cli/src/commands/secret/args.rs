@@ -118,6 +118,9 @@ pub(crate) enum SecretCommand {
         /// Include secrets that are scheduled for deletion.
         #[arg(long)]
         include_planned_deletion: bool,
+        /// List only the secrets that you may describe, which needs no permission to list all secrets.
+        #[arg(long)]
+        accessible: bool,
         #[command(flatten)]
         freshness: FreshnessArgs,
         #[command(flatten)]
@@ -322,7 +325,7 @@ pub(crate) enum SecretCommand {
     },
     /// Configure and start rotation for a secret.
     ///
-    /// `rotation` shows its progress.
+    /// Returns once the rotation has started, unless you pass --wait. `rotation` shows its progress.
     Rotate {
         /// Secret name or ARN.
         secret_id: String,

@@ -3,7 +3,7 @@
 use client::{Client, DeleteSecret, DeletedSecret, ErrorCode};
 use serde_json::{Value, json};
 
-use crate::output::format::date;
+use crate::output::format::{date, format_seconds};
 use crate::output::{Output, stdio, warn};
 
 pub(super) async fn schedule(
@@ -18,7 +18,7 @@ pub(super) async fn schedule(
     }
     let deleted = client.delete_secret(request).await?;
     warn_about_dependents(&deleted.name, &deleted.dependents);
-    let (name, date) = (&deleted.name, date(deleted.deletion_date));
+    let (name, date) = (&deleted.name, format_seconds(deleted.deletion_date));
     let sentence = format!(
         "{name}: scheduled for deletion and unreadable from now on; to undo, run `conclave secret restore {name}` \
          before {date}"
@@ -82,5 +82,5 @@ fn to_json(deleted: &DeletedSecret) -> Value {
 }
 
 fn line(deleted: &DeletedSecret) -> String {
-    format!("{}: deletion date {}", deleted.name, date(deleted.deletion_date))
+    format!("{}: deletion date {}", deleted.name, format_seconds(deleted.deletion_date))
 }

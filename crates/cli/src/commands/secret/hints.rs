@@ -2,9 +2,12 @@
 //!
 //! A hint costs an extra request and reveals nothing that the caller is not authorized to see.
 
-use client::{Client, ListSecrets, Reason, SecretDescription};
+use std::time::SystemTime;
+
+use client::{Client, ErrorCode, ListSecrets, Reason};
 use types::edit_distance;
 
+use super::args::SecretCommand;
 use crate::commands::connect;
 use crate::connection::Connection;
 use crate::error::with_hint;
@@ -15,15 +18,56 @@ const MAX_CANDIDATES: i32 = 100;
 /// Maximum number of names to suggest.
 const MAX_SUGGESTIONS: usize = 3;
 
+/// The secret that a command acts on.
+pub(super) struct Target {
+    secret_id: String,
+    connection: Connection,
+    intent: Intent,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Intent {
+    Create,
+    StoreValue,
+    Other,
+}
+
+impl Target {
+    pub(super) fn of(command: &SecretCommand) -> Option<Self> {
+        let ((secret_id, connection), intent) = match command {
+            SecretCommand::Create { name, connection, .. } => ((name, connection), Intent::Create),
+            SecretCommand::Put { .. } | SecretCommand::Set(_) | SecretCommand::Edit(_) => {
+                (command.secret()?, Intent::StoreValue)
+            }
+            _ => (command.secret()?, Intent::Other),
+        };
+        Some(Self { secret_id: secret_id.clone(), connection: connection.clone(), intent })
+    }
+}
+
 /// Attaches a hint to `error` if one applies.
-pub(crate) async fn add_secret_hint(error: anyhow::Error, secret_id: &str, connection: &Connection) -> anyhow::Error {
+pub(super) async fn add_secret_hint(error: anyhow::Error, target: &Target) -> anyhow::Error {
     let Some(failure) = error.downcast_ref::<client::Error>() else { return error };
+    let Target { secret_id, connection, intent } = target;
     let hint = match failure.reason() {
         Some(Reason::VersionNotFound) => {
             Some(format!("`conclave secret versions {secret_id} --include-deprecated` lists the versions"))
         }
+        Some(Reason::SecretNotFound) if *intent == Intent::StoreValue && !secret_id.starts_with("arn:") => {
+            let missing = not_found(secret_id, connection).await;
+            Some(format!("{missing}. To create it, run `conclave secret create {secret_id}`"))
+        }
         Some(Reason::SecretNotFound) => Some(not_found(secret_id, connection).await),
         Some(Reason::SecretPendingDeletion) => Some(pending_deletion_hint(secret_id, connection).await),
+        _ if *intent == Intent::Create && !failure.is_outcome_unknown() => match failure.code() {
+            Some(ErrorCode::ResourceExists) => {
+                Some(format!("to store a new value for it, run `conclave secret put {secret_id}`"))
+            }
+            Some(ErrorCode::InvalidRequest) => {
+                deletion_date(secret_id, connection).await.map(|at| restore_hint(secret_id, Some(at)))
+            }
+            _ => None,
+        },
         _ if failure.is_outcome_unknown() => {
             Some(format!("the request may have succeeded: check with `conclave secret describe {secret_id}`"))
         }
@@ -82,14 +126,17 @@ fn nearest(typed: &str, names: impl Iterator<Item = String>) -> Vec<String> {
 }
 
 async fn pending_deletion_hint(secret_id: &str, connection: &Connection) -> String {
-    let described = match connect(connection) {
-        Ok(client) => client.describe_secret(secret_id).await.ok(),
-        Err(_) => None,
-    };
-    let since = match described {
-        Some(SecretDescription { deleted_date: Some(at), .. }) => format!("it was deleted on {}; ", day(at)),
-        _ => String::new(),
-    };
+    restore_hint(secret_id, deletion_date(secret_id, connection).await)
+}
+
+/// Returns when the secret was deleted, if it is in its recovery window and the caller may describe it.
+async fn deletion_date(secret_id: &str, connection: &Connection) -> Option<SystemTime> {
+    let client = connect(connection).ok()?;
+    client.describe_secret(secret_id).await.ok()?.deleted_date
+}
+
+fn restore_hint(secret_id: &str, deleted: Option<SystemTime>) -> String {
+    let since = deleted.map(|at| format!("it was deleted on {}; ", day(at))).unwrap_or_default();
     format!("{since}`conclave secret restore {secret_id}` can restore it until its recovery window ends")
 }
 

@@ -10,6 +10,7 @@ mod hints;
 mod history;
 mod json;
 mod keys;
+mod list;
 pub(crate) mod policy;
 mod replication;
 mod rotation;
@@ -22,21 +23,22 @@ use std::pin::Pin;
 
 use anyhow::Context;
 use client::{
-    ChangedSecret, Client, CreateSecret, GetRandomPassword, GetSecretValue, ListSecretVersionIds, ListSecrets,
-    PutSecretValue, Secret, SecretDescription, SecretValue, SecretVersion, UpdateSecret, UpdateSecretVersionStage,
+    ChangedSecret, Client, CreateSecret, GetRandomPassword, GetSecretValue, ListSecretVersionIds, PutSecretValue,
+    Secret, SecretDescription, SecretValue, SecretVersion, UpdateSecret, UpdateSecretVersionStage,
 };
 use inject::{Source, fetch};
 use serde_json::value::RawValue;
 use serde_json::{Value, json};
-use types::Plaintext;
 use types::report::Usage;
+use types::{Plaintext, Timestamp};
 
 use self::args::{PasswordArgs, SecretCommand, ValueArgs};
 use self::json::{description_json, secret_json, version_json};
 use super::cluster::resume;
 use super::{block_on, connect, connect_for};
+use crate::error::with_denial_hint;
 use crate::input::value;
-use crate::output::format::{date, day, format_seconds};
+use crate::output::format::{day, format_seconds, format_timestamp};
 use crate::output::value::print_value;
 use crate::output::{Output, Table, stdio};
 use crate::parser::values::parse_key_value;
@@ -46,15 +48,14 @@ const NOTHING_TO_CHANGE: &str = "nothing to update: specify --description, --kms
 
 /// Runs a secret command. JSON output uses the field names of the AWS API, with RFC 3339 dates.
 pub(crate) fn run(command: SecretCommand, output: Output) -> anyhow::Result<()> {
-    let secret = command.secret().map(|(secret_id, connection)| (secret_id.clone(), connection.clone()));
+    let target = hints::Target::of(&command);
     block_on(async move {
-        match (execute(command, output).await, secret) {
-            (Err(error), Some((secret_id, connection))) => {
-                Err(hints::add_secret_hint(error, &secret_id, &connection).await)
-            }
+        match (execute(command, output).await, target) {
+            (Err(error), Some(target)) => Err(hints::add_secret_hint(error, &target).await),
             (done, _) => done,
         }
     })
+    .map_err(with_denial_hint)
 }
 
 fn execute(command: SecretCommand, output: Output) -> Pin<Box<dyn Future<Output = anyhow::Result<()>>>> {
@@ -137,19 +138,18 @@ fn execute(command: SecretCommand, output: Output) -> Pin<Box<dyn Future<Output 
                 let description = connect_for(&connection, freshness)?.describe_secret(secret_id).await?;
                 output.print(&description_json(&description), |out| describe(out, &description))
             }
-            SecretCommand::List { name, tags, search, long, include_planned_deletion, freshness, connection } => {
-                let client = connect_for(&connection, freshness)?;
-                let mut request = ListSecrets::default().sort_by("name");
-                if let Some(prefix) = name {
-                    request = request.filter("name", [prefix]);
-                }
-                if let Some(words) = search {
-                    request = request.filter("all", [words]);
-                }
-                if include_planned_deletion {
-                    request = request.include_planned_deletion();
-                }
-                list(&client, request, &tags, long, output).await
+            SecretCommand::List {
+                name,
+                tags,
+                search,
+                long,
+                include_planned_deletion,
+                accessible,
+                freshness,
+                connection,
+            } => {
+                let filters = list::Filters { name, tags, search, include_planned_deletion, accessible };
+                list::list(&connect_for(&connection, freshness)?, filters, long, output).await
             }
             SecretCommand::Access { secret_id, since, connection } => {
                 access::access(&connect(&connection)?, &secret_id, since, output).await
@@ -356,99 +356,6 @@ async fn print_version(client: &Client, version: &SecretVersion, output: Output)
     )
 }
 
-/// Lists the secrets that match the request and `tags`.
-async fn list(
-    client: &Client,
-    request: ListSecrets,
-    tags: &[String],
-    long: bool,
-    output: Output,
-) -> anyhow::Result<()> {
-    let tags: Vec<(&str, Option<&str>)> = tags
-        .iter()
-        .map(|tag| tag.split_once('=').map_or((tag.as_str(), None), |(key, value)| (key, Some(value))))
-        .collect();
-    // The server matches by prefix, and matches keys and values independently, so exact matching is done here.
-    let request = tags.iter().fold(request, |request, (key, _)| request.filter("tag-key", [*key]));
-    let mut listing = Listing::new(long, output);
-    let mut next_token = None;
-    loop {
-        let request = match next_token {
-            Some(token) => request.clone().next_token(token),
-            None => request.clone(),
-        };
-        let page = client.list_secrets(request).await?;
-        listing.add(page.secrets.iter().filter(|secret| tags.iter().all(|tag| has_tag(secret, *tag))))?;
-        next_token = page.next_token;
-        if next_token.is_none() {
-            return listing.end();
-        }
-    }
-}
-
-fn has_tag(secret: &SecretDescription, (key, value): (&str, Option<&str>)) -> bool {
-    let mut tags = secret.tags.iter().flatten();
-    tags.any(|(its_key, its_value)| its_key == key && value.is_none_or(|value| its_value == value))
-}
-
-/// Prints a listing page by page, so that text output needs constant memory.
-struct Listing {
-    output: Output,
-    /// Whether non-interactive output has tab-separated columns rather than only names.
-    long: bool,
-    table: Table,
-    has_headings: bool,
-    json: Vec<Value>,
-}
-
-impl Listing {
-    fn new(long: bool, output: Output) -> Self {
-        let table = Table::new(["NAME", "CHANGED", "DESCRIPTION"]);
-        Self { output, long, table, has_headings: false, json: Vec::new() }
-    }
-
-    fn add<'a>(&mut self, secrets: impl Iterator<Item = &'a SecretDescription>) -> anyhow::Result<()> {
-        if self.output == Output::Json {
-            self.json.extend(secrets.map(description_json));
-            return Ok(());
-        }
-        let mut out = stdio::stdout();
-        if self.output.is_human_readable() {
-            self.table.clear();
-            secrets.for_each(|secret| self.table.row(row(secret)));
-            if std::mem::replace(&mut self.has_headings, true) {
-                self.table.write_rows(&mut out)?;
-            } else {
-                self.table.write(&mut out)?;
-            }
-        } else {
-            for secret in secrets {
-                let deleted = if secret.deleted_date.is_some() { "  (scheduled for deletion)" } else { "" };
-                match self.long {
-                    true => stdio::write_fields(&mut out, &row(secret))?,
-                    false => writeln!(out, "{}{deleted}", secret.name)?,
-                }
-            }
-        }
-        Ok(out.flush()?)
-    }
-
-    fn end(self) -> anyhow::Result<()> {
-        match self.output {
-            Output::Json => self.output.print(&json!({ "SecretList": self.json }), |_| Ok(())),
-            Output::Text | Output::Table | Output::Csv => Ok(()),
-        }
-    }
-}
-
-fn row(secret: &SecretDescription) -> [String; 3] {
-    let mut description = secret.description.as_deref().unwrap_or_default().replace(['\t', '\n'], " ");
-    if let Some(at) = secret.deleted_date {
-        description = format!("(deleted on {}) {description}", day(at));
-    }
-    [secret.name.clone(), format_seconds(secret.last_changed_date), description]
-}
-
 async fn recover(
     client: &Client,
     secret_id: &str,
@@ -467,6 +374,7 @@ async fn recover(
         "PolicyRestored": recovered.policy_restored,
     });
     let policy = if recovered.policy_restored { "; its resource policy was restored" } else { "" };
+    let at = format_timestamp(Timestamp::from_millis(recovered.backup_at_ms));
     let sentence =
         format!("{}: saved as version {version}, with the value from the backup taken at {at}{policy}", recovered.name);
     output.print_done(&json, &sentence, version)
@@ -517,8 +425,12 @@ async fn versions(client: &Client, secret_id: &str, deprecated: bool, output: Ou
     };
     output.print_table(&json!({ "ARN": arn, "Name": name, "Versions": json }), table, |out| {
         for version in &versions {
-            let line =
-                format!("{} {} {}", version.version_id, date(version.created_date), version.version_stages.join(","));
+            let line = format!(
+                "{} {} {}",
+                version.version_id,
+                format_seconds(version.created_date),
+                version.version_stages.join(",")
+            );
             writeln!(out, "{}", line.trim_end())?;
         }
         Ok(())
@@ -568,14 +480,14 @@ fn describe(out: &mut dyn Write, secret: &SecretDescription) -> io::Result<()> {
     for (key, value) in secret.tags.iter().flatten() {
         writeln!(out, "tag          {key}={value}")?;
     }
-    writeln!(out, "created      {}", date(secret.created_date))?;
-    writeln!(out, "changed      {}", date(secret.last_changed_date))?;
+    writeln!(out, "created      {}", format_seconds(secret.created_date))?;
+    writeln!(out, "changed      {}", format_seconds(secret.last_changed_date))?;
     writeln!(out, "last read    {}", secret.last_read_date.map_or_else(|| "never".to_owned(), day))?;
     for dependent in &secret.dependents {
         writeln!(out, "needed by    {dependent}")?;
     }
     if let Some(deleted) = secret.deleted_date {
-        writeln!(out, "deletion     requested {}", date(deleted))?;
+        writeln!(out, "deletion     requested {}", format_seconds(deleted))?;
     }
     if let Some(region) = &secret.primary_region {
         writeln!(out, "primary      {region}")?;
@@ -588,10 +500,10 @@ fn describe(out: &mut dyn Write, secret: &SecretDescription) -> io::Result<()> {
         writeln!(out, "rotation     {} {function}", if rotation.enabled { "on" } else { "off" })?;
     }
     if let Some(rotated) = secret.rotation.as_ref().and_then(|rotation| rotation.last_rotated_date) {
-        writeln!(out, "rotated      {}", date(rotated))?;
+        writeln!(out, "rotated      {}", format_seconds(rotated))?;
     }
     if let Some(next) = secret.rotation.as_ref().and_then(|rotation| rotation.next_rotation_date) {
-        writeln!(out, "next         {}", date(next))?;
+        writeln!(out, "next         {}", format_seconds(next))?;
     }
     for (version, stages) in &secret.version_ids_to_stages {
         writeln!(out, "version      {version} {}", stages.join(","))?;

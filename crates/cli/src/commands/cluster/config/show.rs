@@ -37,7 +37,7 @@ pub(super) fn print(described: &DescribeSettingsResponse, keys: &[&str], output:
             };
             [setting.key.clone(), setting.source.clone(), nodes, setting.value.clone()]
         });
-        Table::new(["key", "source", "nodes", "value"]).with(cells).write(out)?;
+        Table::new(["KEY", "SOURCE", "NODES", "VALUE"]).with(cells).write(out)?;
         writeln!(out, "revision {}", described.revision)
     })?;
     problems(described).iter().chain(&lagging(described)).for_each(|warning| warn(warning));

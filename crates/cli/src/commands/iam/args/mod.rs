@@ -55,7 +55,7 @@ pub(crate) enum UserCommand {
         /// User name.
         #[arg(long)]
         user_name: String,
-        /// ARN of the managed policy to use as the permissions boundary.
+        /// Name or ARN of the managed policy to use as the permissions boundary.
         #[arg(long)]
         permissions_boundary: Option<String>,
         /// Tag to set (repeatable).
@@ -287,7 +287,7 @@ pub(crate) enum RoleCommand {
         /// Maximum session duration in seconds, 3600 to 43200.
         #[arg(long)]
         max_session_duration: Option<i64>,
-        /// ARN of the managed policy to use as the permissions boundary.
+        /// Name or ARN of the managed policy to use as the permissions boundary.
         #[arg(long)]
         permissions_boundary: Option<String>,
         /// Tag to set (repeatable).

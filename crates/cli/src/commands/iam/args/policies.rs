@@ -166,7 +166,7 @@ pub(crate) enum ManagedPolicyCommand {
     },
     /// Show a managed policy.
     GetPolicy {
-        /// Managed policy ARN.
+        /// Managed policy name or ARN.
         #[arg(long)]
         policy_arn: String,
         #[command(flatten)]
@@ -191,7 +191,7 @@ pub(crate) enum ManagedPolicyCommand {
     },
     /// Delete a managed policy.
     DeletePolicy {
-        /// Managed policy ARN.
+        /// Managed policy name or ARN.
         #[arg(long)]
         policy_arn: String,
         #[command(flatten)]
@@ -199,7 +199,7 @@ pub(crate) enum ManagedPolicyCommand {
     },
     /// Create a new version of a managed policy.
     CreatePolicyVersion {
-        /// Managed policy ARN.
+        /// Managed policy name or ARN.
         #[arg(long)]
         policy_arn: String,
         /// Policy document, as JSON or `file://PATH`.
@@ -213,7 +213,7 @@ pub(crate) enum ManagedPolicyCommand {
     },
     /// Show a version of a managed policy.
     GetPolicyVersion {
-        /// Managed policy ARN.
+        /// Managed policy name or ARN.
         #[arg(long)]
         policy_arn: String,
         /// Version ID, such as `v2`.
@@ -224,7 +224,7 @@ pub(crate) enum ManagedPolicyCommand {
     },
     /// List the versions of a managed policy.
     ListPolicyVersions {
-        /// Managed policy ARN.
+        /// Managed policy name or ARN.
         #[arg(long)]
         policy_arn: String,
         #[command(flatten)]
@@ -232,7 +232,7 @@ pub(crate) enum ManagedPolicyCommand {
     },
     /// Delete a version of a managed policy.
     DeletePolicyVersion {
-        /// Managed policy ARN.
+        /// Managed policy name or ARN.
         #[arg(long)]
         policy_arn: String,
         /// Version ID, such as `v2`.
@@ -243,7 +243,7 @@ pub(crate) enum ManagedPolicyCommand {
     },
     /// Set the default version of a managed policy.
     SetDefaultPolicyVersion {
-        /// Managed policy ARN.
+        /// Managed policy name or ARN.
         #[arg(long)]
         policy_arn: String,
         /// Version ID, such as `v2`.
@@ -254,7 +254,7 @@ pub(crate) enum ManagedPolicyCommand {
     },
     /// Add or update a managed policy's tags.
     TagPolicy {
-        /// Managed policy ARN.
+        /// Managed policy name or ARN.
         #[arg(long)]
         policy_arn: String,
         /// Tag to set (repeatable).
@@ -265,7 +265,7 @@ pub(crate) enum ManagedPolicyCommand {
     },
     /// Remove tags from a managed policy.
     UntagPolicy {
-        /// Managed policy ARN.
+        /// Managed policy name or ARN.
         #[arg(long)]
         policy_arn: String,
         /// Key of a tag to remove (repeatable).
@@ -276,7 +276,7 @@ pub(crate) enum ManagedPolicyCommand {
     },
     /// List a managed policy's tags.
     ListPolicyTags {
-        /// Managed policy ARN.
+        /// Managed policy name or ARN.
         #[arg(long)]
         policy_arn: String,
         #[command(flatten)]
@@ -284,7 +284,7 @@ pub(crate) enum ManagedPolicyCommand {
     },
     /// List the users, groups and roles that use a managed policy.
     ListEntitiesForPolicy {
-        /// Managed policy ARN.
+        /// Managed policy name or ARN.
         #[arg(long)]
         policy_arn: String,
         /// Filter by entity type: `User`, `Role` or `Group`.
@@ -309,7 +309,7 @@ pub(crate) enum AttachmentCommand {
         /// User name.
         #[arg(long)]
         user_name: String,
-        /// Managed policy ARN.
+        /// Managed policy name or ARN.
         #[arg(long)]
         policy_arn: String,
         #[command(flatten)]
@@ -320,7 +320,7 @@ pub(crate) enum AttachmentCommand {
         /// User name.
         #[arg(long)]
         user_name: String,
-        /// Managed policy ARN.
+        /// Managed policy name or ARN.
         #[arg(long)]
         policy_arn: String,
         #[command(flatten)]
@@ -342,7 +342,7 @@ pub(crate) enum AttachmentCommand {
         /// Group name.
         #[arg(long)]
         group_name: String,
-        /// Managed policy ARN.
+        /// Managed policy name or ARN.
         #[arg(long)]
         policy_arn: String,
         #[command(flatten)]
@@ -353,7 +353,7 @@ pub(crate) enum AttachmentCommand {
         /// Group name.
         #[arg(long)]
         group_name: String,
-        /// Managed policy ARN.
+        /// Managed policy name or ARN.
         #[arg(long)]
         policy_arn: String,
         #[command(flatten)]
@@ -375,7 +375,7 @@ pub(crate) enum AttachmentCommand {
         /// Role name.
         #[arg(long)]
         role_name: String,
-        /// Managed policy ARN.
+        /// Managed policy name or ARN.
         #[arg(long)]
         policy_arn: String,
         #[command(flatten)]
@@ -386,7 +386,7 @@ pub(crate) enum AttachmentCommand {
         /// Role name.
         #[arg(long)]
         role_name: String,
-        /// Managed policy ARN.
+        /// Managed policy name or ARN.
         #[arg(long)]
         policy_arn: String,
         #[command(flatten)]
@@ -408,7 +408,7 @@ pub(crate) enum AttachmentCommand {
         /// User name.
         #[arg(long)]
         user_name: String,
-        /// ARN of the managed policy to use as the permissions boundary.
+        /// Name or ARN of the managed policy to use as the permissions boundary.
         #[arg(long)]
         permissions_boundary: String,
         #[command(flatten)]
@@ -427,7 +427,7 @@ pub(crate) enum AttachmentCommand {
         /// Role name.
         #[arg(long)]
         role_name: String,
-        /// ARN of the managed policy to use as the permissions boundary.
+        /// Name or ARN of the managed policy to use as the permissions boundary.
         #[arg(long)]
         permissions_boundary: String,
         #[command(flatten)]

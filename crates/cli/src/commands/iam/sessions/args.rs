@@ -297,3 +297,19 @@ pub(crate) enum OidcProviderCommand {
         connection: Connection,
     },
 }
+
+impl OidcProviderCommand {
+    /// Returns the provider that the command acts on.
+    pub(super) const fn arn(&self) -> Option<&String> {
+        match self {
+            Self::Get { arn, .. }
+            | Self::Delete { arn, .. }
+            | Self::SetKeys { arn, .. }
+            | Self::ReviewTokens { arn, .. }
+            | Self::SignIn(SignInArgs { arn, .. })
+            | Self::AddClientId { arn, .. }
+            | Self::RemoveClientId { arn, .. } => Some(arn),
+            Self::Create { .. } | Self::List { .. } => None,
+        }
+    }
+}

@@ -24,8 +24,10 @@ use self::args::{KeyArgs, MfaCommand, OidcProviderCommand, RevokeArgs, StsComman
 use super::json::Json;
 use super::{collect_pages, parsed_tags};
 use crate::commands::{block_on, connect};
+use crate::error::with_hint;
 use crate::input::{policy_from_argument, read_certificates, read_jwks, read_token};
 use crate::output::{Output, stdio};
+use crate::parser::values::parse_provider_arn;
 use crate::prompt;
 
 pub(crate) fn run(command: StsCommand, output: Output) -> anyhow::Result<()> {
@@ -263,6 +265,18 @@ fn render_qr_code(code: &QrCode) -> String {
 }
 
 pub(super) async fn oidc_provider(command: OidcProviderCommand) -> anyhow::Result<Value> {
+    // The cluster checks an ARN's length before its form, so its message alone would mislead.
+    let malformed = command.arn().and_then(|arn| Some((arn.clone(), parse_provider_arn(arn).err()?)));
+    execute_oidc_provider(command).await.map_err(|error| match (malformed, error.downcast_ref::<client::Error>()) {
+        (Some((arn, expected)), Some(client::Error::Refused(_))) => with_hint(
+            error.context(format!("{arn:?} is not the ARN of an OIDC provider")),
+            format!("{expected}; see `conclave iam oidc-provider list`"),
+        ),
+        _ => error,
+    })
+}
+
+async fn execute_oidc_provider(command: OidcProviderCommand) -> anyhow::Result<Value> {
     Ok(match command {
         OidcProviderCommand::Create { url, token_issuer, client_ids, keys, connection } => {
             let (keys, keys_url, authorities) = key_source(keys)?;

@@ -19,6 +19,8 @@ use crate::output::{stdio, warn};
 /// How far back the trail is searched. No session lasts longer than half of this.
 const SEARCH_PERIOD: Duration = Duration::from_hours(24);
 const PAGE_SIZE: i32 = 1_000;
+/// How long a node may take to copy the audit records of the other nodes.
+const REPLICATION_DELAY: Duration = Duration::from_secs(2);
 
 /// What the audit trail shows about the value of `--subject`.
 enum Finding {
@@ -32,7 +34,7 @@ pub(super) async fn revoke(client: &Client, provider: &str, subject: &str) -> an
     let request =
         RevokeSubjectSessionsRequest { open_id_connect_provider_arn: provider.to_owned(), subject: subject.to_owned() };
     let response = client.sessions().revoke_subject_sessions(request).await?.json();
-    match look_up(client, provider, subject).await {
+    match search_twice(async || look_up(client, provider, subject).await, REPLICATION_DELAY).await {
         Ok(Finding::Subject) => {}
         Ok(Finding::NameOf(subjects)) if subjects.is_empty() => warn(&stdio::escape(&format!(
             "the audit trail shows no sign-in by the subject {subject:?} in the last 24 hours, so it may have had no \
@@ -52,6 +54,20 @@ pub(super) async fn revoke(client: &Client, provider: &str, subject: &str) -> an
         ))),
     }
     Ok(response)
+}
+
+/// Repeats a search that found nothing, because a very recent sign-in may not have reached the node yet.
+async fn search_twice(
+    mut search: impl AsyncFnMut() -> Result<Finding, client::Error>,
+    delay: Duration,
+) -> Result<Finding, client::Error> {
+    match search().await? {
+        Finding::NameOf(subjects) if subjects.is_empty() => {
+            tokio::time::sleep(delay).await;
+            search().await
+        }
+        finding => Ok(finding),
+    }
 }
 
 async fn look_up(client: &Client, provider: &str, given: &str) -> Result<Finding, client::Error> {
@@ -91,5 +107,19 @@ async fn any_caller(
         if request.next_token.is_none() {
             return Ok(false);
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::commands::block_on;
+
+    #[test]
+    fn sign_in_that_reaches_the_trail_late_is_found() {
+        let mut results = [BTreeSet::new(), BTreeSet::from(["id-bert".to_owned()])].into_iter();
+        let search = async || Ok(Finding::NameOf(results.next().unwrap()));
+        let finding = block_on(async { Ok(search_twice(search, Duration::ZERO).await?) }).unwrap();
+        assert!(matches!(finding, Finding::NameOf(subjects) if subjects.contains("id-bert")));
     }
 }
