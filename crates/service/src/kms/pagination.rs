@@ -5,8 +5,8 @@
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use key_service::SealedKind;
-use state::GrantId;
-use types::{ApiError, ErrorCode, KeyId};
+use state::{GrantId, Level};
+use types::{AccountId, ApiError, ErrorCode, KeyId};
 use zeroize::Zeroizing;
 
 use crate::pipeline::RequestContext;
@@ -25,6 +25,8 @@ pub(super) enum Listing {
 }
 
 const GRANT_TOKEN: u8 = 32;
+/// From this level on, a grant token starts with the key's account and a period. Earlier releases reject that form.
+const OWNER_IN_GRANT_TOKEN: Level = Level(4);
 
 /// Encrypts `position` into a marker. `of` contains the parameters that scope the listing, one per element.
 pub(super) fn seal(ctx: &RequestContext<'_>, listing: Listing, of: &[&[u8]], position: &[u8]) -> String {
@@ -61,12 +63,19 @@ pub(super) fn invalid() -> ApiError {
 
 pub(super) fn grant_token(ctx: &RequestContext<'_>, key: KeyId, grant: GrantId) -> String {
     let names = [&key.0[..], &grant.0].concat();
-    sealed(ctx, &grant_token_binding(ctx), &names)
+    let token = sealed(ctx, &grant_token_binding(ctx), &names);
+    if ctx.state().level() < OWNER_IN_GRANT_TOKEN { token } else { format!("{}.{token}", ctx.namespace.account) }
+}
+
+/// Returns the account that a grant token claims to come from. Only [`grant_of_token`] verifies that claim.
+pub(super) fn owner_of_token(token: &str) -> Option<AccountId> {
+    token.split_once('.')?.0.parse().ok()
 }
 
 /// Resolves a grant token, regardless of the caller. Returns `None` unless the token was issued in this account and
 /// region.
 pub(super) fn grant_of_token(ctx: &RequestContext<'_>, token: &str) -> Option<(KeyId, GrantId)> {
+    let token = token.strip_prefix(&format!("{}.", ctx.namespace.account)).unwrap_or(token);
     let names = opened(ctx, &grant_token_binding(ctx), token)?;
     let (key, grant) = names.split_first_chunk::<16>()?;
     Some((KeyId(*key), GrantId(grant.try_into().ok()?)))

@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 use key_service::BlobHeader;
 use types::{AccountId, KeyId};
 
+use super::pagination::owner_of_token;
 use super::retired_grant;
 use super::validate::{
     AliasRequest, CreateGrantRequest, CreateKeyRequest, DecryptRequest, DeleteAliasRequest, EnableKeyRotationRequest,
@@ -238,7 +239,7 @@ impl Target for RetireGrantRequest {
 
     fn owner(&self) -> Option<AccountId> {
         match &self.grant {
-            RetiredGrant::Token(_) => None,
+            RetiredGrant::Token(token) => owner_of_token(token),
             RetiredGrant::Named { key, .. } => Some(key.account),
         }
     }

@@ -17,7 +17,7 @@ use crate::iam::messages::{
 };
 use crate::kms::messages::{
     CreateAliasInput, CreateGrantInput, CreateKeyInput, DecryptInput, DisableKeyInput, EncryptInput, PutKeyPolicyInput,
-    ReEncryptInput,
+    ReEncryptInput, RetireGrantInput,
 };
 use crate::pipeline::authorize::{Action, authorize};
 use crate::pipeline::caller::Caller;
@@ -476,6 +476,38 @@ async fn foreign_key_is_usable_but_not_administrable() {
 }
 
 #[tokio::test]
+async fn only_the_named_foreign_principal_retires_a_grant_by_token() {
+    let tenants = Tenants::new().await;
+    let owner = &tenants.world.caller;
+    let (_, key) = tenants.key(owner).await;
+    let may_retire = r#""Effect":"Allow","Action":"kms:RetireGrant","Resource":"*""#;
+    let boss = tenants.user(&tenants.tenant, "boss", may_retire).await;
+    let other = tenants.user(&tenants.tenant, "other", may_retire).await;
+    let grant = async || {
+        let input = CreateGrantInput {
+            key_id: text(&key),
+            grantee_principal: Some(format!("arn:aws:iam::{TENANT}:user/other")),
+            retiring_principal: Some(format!("arn:aws:iam::{TENANT}:user/boss")),
+            operations: Some(vec!["Decrypt".to_owned()]),
+            ..Default::default()
+        };
+        tenants.write::<kms::CreateGrant>(owner, input).await.unwrap().grant_token
+    };
+    let retire = async |caller: &Caller, token: &str| {
+        let input = RetireGrantInput { grant_token: text(token), ..Default::default() };
+        code(tenants.write::<kms::RetireGrant>(caller, input).await)
+    };
+    let token = grant().await;
+    assert_eq!(retire(&other, &token).await, Some(ErrorCode::InvalidGrantToken));
+    assert_eq!(retire(&boss, &token.replace("123456789012", TENANT)).await, Some(ErrorCode::InvalidGrantToken));
+    assert_eq!(retire(&boss, &token).await, None);
+    assert_eq!(retire(owner, &token).await, Some(ErrorCode::NotFound));
+
+    // Earlier releases issue tokens without the account.
+    assert_eq!(retire(owner, grant().await.split_once('.').unwrap().1).await, None);
+}
+
+#[tokio::test]
 async fn built_in_policy_attachments_are_listed_per_account() {
     let tenants = Tenants::new().await;
     let (first, tenant) = (&tenants.world.caller, &tenants.tenant);
@@ -577,6 +609,20 @@ async fn cross_account_read_is_audited_in_both_accounts() {
     assert_eq!(of_owner.actor.account, own.account);
     let policies = [own, of_owner].map(|record| record.decision.as_ref().and_then(|decision| decision.policy.as_ref()));
     assert!(policies.iter().any(Option::is_none), "an account sees the other account's policy: {policies:?}");
+}
+
+#[tokio::test]
+async fn accessible_search_stays_in_own_account() {
+    let tenants = Tenants::new().await;
+    let (first, tenant) = (&tenants.world.caller, &tenants.tenant);
+    let shared = tenants.secret(first, "shared", None).await;
+    tenants.share_secret(first, &shared, TENANT).await;
+    tenants.secret(tenant, "own", None).await;
+    let all = r#""Effect":"Allow","Action":"secretsmanager:DescribeSecret","Resource":"*""#;
+    let anna = tenants.user(tenant, "anna", all).await;
+    let input = api::console::SearchSecretsInput { accessible_only: Some(true), ..Default::default() };
+    let found = tenants.read::<crate::console::SearchSecrets>(&anna, input).await.unwrap();
+    assert_eq!(found.secrets.iter().map(|row| row.secret.name.as_str()).collect::<Vec<_>>(), ["own"]);
 }
 
 #[tokio::test]
