@@ -65,7 +65,7 @@ const ACCESS_DENIED: &str = "AccessDenied";
 const SECRET: &str = "AWS::SecretsManager::Secret";
 /// Error code for a request whose caller disconnected.
 const ABANDONED: &str = "RequestAbandoned";
-const ABANDONED_TEXT: &str = "The caller left before the answer. A change may have been made.";
+const ABANDONED_TEXT: &str = "The client disconnected before the response was sent. The request may have taken effect.";
 
 /// Minimum time allowed for a record to become durable, even after the request's deadline.
 const MIN_SYNC_TIMEOUT: Duration = Duration::from_secs(2);
@@ -623,7 +623,10 @@ fn is_read_only(name: &str) -> bool {
 }
 
 pub(crate) fn not_recordable(reason: &Unavailable) -> ApiError {
-    let text = format!("This node cannot serve requests because it cannot record them: {reason}.");
+    let text = format!(
+        "This node cannot serve requests because it cannot record them: {reason}. Try another node, and see `conclave \
+         cluster health`."
+    );
     ApiError::new(ErrorCode::ServiceUnavailable, text)
 }
 
