@@ -88,9 +88,7 @@ impl Summary {
     pub(super) fn json(&self) -> Value {
         let text = |at: Timestamp| moment(at).map(|at| at.to_string());
         let ended = self.ended.map(|(_, ended)| {
-            let list = revocation_counts(ended)
-                .into_iter()
-                .map(|(what, count)| (what.to_lowercase().replace(' ', "_"), count.into()));
+            let list = revocation_counts(ended).into_iter().map(|(field, _, count)| (field.to_owned(), count.into()));
             Value::Object(list.collect())
         });
         json!({
@@ -127,10 +125,14 @@ impl Summary {
         )?;
         writeln!(out, "lost          changes made after {}", self.time(self.at))?;
         if let Some((newest, ended)) = self.ended {
-            let all: Vec<_> = revocation_counts(ended).into_iter().map(|(what, count)| counted(count, what)).collect();
+            let all: Vec<_> =
+                revocation_counts(ended).into_iter().map(|(_, what, count)| counted(count, what)).collect();
             let newest = self.time(newest);
             match all.is_empty() {
-                true => writeln!(out, "revoked since nothing, as of the backup taken at {newest}")?,
+                true => writeln!(
+                    out,
+                    "revoked since no identity, credential, key or grant, as of the backup taken at {newest}"
+                )?,
                 false => writeln!(
                     out,
                     "revoked since {}, as of the backup taken at {newest}; they stay revoked",
@@ -181,8 +183,8 @@ fn moment(at: Timestamp) -> Option<Moment> {
     Moment::from_millisecond(i64::try_from(at.as_millis()).ok()?).ok()
 }
 
-/// Returns the number of revoked or deleted items of each kind, omitting zeros.
-fn revocation_counts(ended: RevocationCounts) -> Vec<(&'static str, usize)> {
+/// Returns the JSON field, the noun and the number of each kind of revocation, omitting zeros.
+fn revocation_counts(ended: RevocationCounts) -> Vec<(&'static str, &'static str, usize)> {
     let RevocationCounts {
         accounts,
         users,
@@ -192,20 +194,30 @@ fn revocation_counts(ended: RevocationCounts) -> Vec<(&'static str, usize)> {
         passwords,
         mfa_devices,
         identity_providers,
+        client_ids,
+        sso_clients,
         encryption_keys,
+        disabled_keys,
+        keys_pending_deletion,
+        grants,
     } = ended;
     let all = [
-        ("access key", access_keys),
-        ("user", users),
-        ("role", roles),
-        ("certificate binding", bindings),
-        ("password", passwords),
-        ("MFA device", mfa_devices),
-        ("identity provider", identity_providers),
-        ("encryption key", encryption_keys),
-        ("account", accounts),
+        ("access_key", "access key", access_keys),
+        ("user", "user", users),
+        ("role", "role", roles),
+        ("certificate_binding", "certificate binding", bindings),
+        ("password", "password", passwords),
+        ("mfa_device", "MFA device", mfa_devices),
+        ("identity_provider", "identity provider", identity_providers),
+        ("oidc_client_id", "OIDC client ID", client_ids),
+        ("sso_client", "SSO client", sso_clients),
+        ("encryption_key", "deleted KMS key", encryption_keys),
+        ("disabled_key", "disabled KMS key", disabled_keys),
+        ("pending_key_deletion", "pending KMS key deletion", keys_pending_deletion),
+        ("grant", "grant", grants),
+        ("account", "account", accounts),
     ];
-    all.into_iter().filter(|(_, count)| *count > 0).collect()
+    all.into_iter().filter(|(_, _, count)| *count > 0).collect()
 }
 
 pub(crate) fn counted(count: usize, what: &str) -> String {
@@ -261,6 +273,10 @@ regions       the node serves eu-central-1, us-east-1; the first is the default.
 not restored  STS and console sessions: clients must sign in again
 ";
         assert_eq!(rendered(&summary), expected);
+        let keys = RevocationCounts { encryption_keys: 1, disabled_keys: 2, grants: 1, ..RevocationCounts::default() };
+        summary.ended = Some((time(8, 10, 2), keys));
+        assert!(rendered(&summary).contains("revoked since 1 deleted KMS key, 2 disabled KMS keys, 1 grant, as of"));
+        assert_eq!(summary.json()["ended_since"], json!({ "encryption_key": 1, "disabled_key": 2, "grant": 1 }));
         summary.ended = None;
         summary.now = Timestamp::from_millis(summary.now.as_millis() + 86_400_000);
         assert!(rendered(&summary).contains("not known     credentials revoked after 2026-12-24T02:00:07Z will"));

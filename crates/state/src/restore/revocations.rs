@@ -22,6 +22,7 @@ use crate::state::State;
 use crate::store::builder::{StateBuilder, UnexpectedRecord};
 use crate::store::record::{Counters, Record, RecordKey, RecordKind};
 use crate::store::table::{BoxedIter, Rows, Stored, Table};
+use crate::{Grant, KeyState, OidcProvider};
 
 /// Counts of the identities, credentials and keys that are valid in an earlier state but not in a later one.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -42,8 +43,18 @@ pub struct RevocationCounts {
     pub mfa_devices: usize,
     /// Identity providers that were deleted.
     pub identity_providers: usize,
-    /// Encryption keys that were destroyed.
+    /// Client IDs that were removed from an identity provider that still exists.
+    pub client_ids: usize,
+    /// Identity providers that still exist, but whose single sign-on client was removed or replaced.
+    pub sso_clients: usize,
+    /// KMS keys of any kind that were destroyed.
     pub encryption_keys: usize,
+    /// KMS keys that were disabled.
+    pub disabled_keys: usize,
+    /// KMS keys that were scheduled for deletion.
+    pub keys_pending_deletion: usize,
+    /// Grants that were revoked or retired, on keys that still exist.
+    pub grants: usize,
 }
 
 impl State {
@@ -58,6 +69,17 @@ impl State {
         let is_deactivated = |device: &&Arc<MfaDevice>| {
             device.enabled.is_some() && self.mfa_device(&device.serial).and_then(|now| now.enabled) != device.enabled
         };
+        let providers = then.oidc_providers.values();
+        let providers = providers.filter_map(|then| Some((then, self.oidc_provider(&then.facts.arn)?)));
+        let providers: Vec<_> = providers.collect();
+        let sso_client = |provider: &OidcProvider| provider.active_sso().map(|sso| sso.client.client_id.clone());
+        let count_keys = |has_changed: fn(&EncryptionKey, &EncryptionKey) -> bool| {
+            let keys = earlier.keys.by_id.values();
+            keys.filter(|then| self.encryption_key(&then.id).is_some_and(|now| has_changed(then, now))).count()
+        };
+        let is_revoked = |grant: &&Arc<Grant>| {
+            self.encryption_key(&grant.key).is_some() && self.grant(&grant.key, &grant.id).is_none()
+        };
         RevocationCounts {
             accounts: earlier.accounts.keys().filter(is_closed).count(),
             users: count_removed(&now.users, &then.users),
@@ -67,7 +89,20 @@ impl State {
             passwords: earlier.sign_ins.profiles.values().filter(is_replaced).count(),
             mfa_devices: then.mfa_devices.values().filter(is_deactivated).count(),
             identity_providers: count_removed(&now.oidc_providers, &then.oidc_providers),
+            client_ids: providers
+                .iter()
+                .map(|(then, now)| then.facts.client_ids.iter().filter(|id| !now.facts.client_ids.contains(id)).count())
+                .sum(),
+            sso_clients: providers
+                .iter()
+                .filter(|(then, now)| sso_client(then).is_some() && sso_client(then) != sso_client(now))
+                .count(),
             encryption_keys: count_removed(&self.keys.by_id, &earlier.keys.by_id),
+            disabled_keys: count_keys(|then, now| then.is_enabled() && now.state == KeyState::Disabled),
+            keys_pending_deletion: count_keys(|then, now| {
+                then.deletion_date().is_none() && now.deletion_date().is_some()
+            }),
+            grants: earlier.keys.grants.by_uid.values().filter(is_revoked).count(),
         }
     }
 

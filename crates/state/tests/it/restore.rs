@@ -12,7 +12,7 @@ use types::{NodeId, RotationStep, Timestamp};
 
 use crate::records::{rebuilt, records_of};
 use crate::support::iam::key;
-use crate::support::kms::{bytes, key as id_of, rotate};
+use crate::support::kms::{bytes, grant, grant_id, key as id_of, rotate, terms};
 use crate::support::node::{HOUR_MS, Node, START, token};
 
 const DAY_MS: u64 = 24 * HOUR_MS;
@@ -205,6 +205,22 @@ fn restore_keeps_credentials_revoked() {
     let rewrap = |state: &State| state.rewrap_job(state.encryption_key(&id_of(ROTATED)).unwrap()).unwrap().clone();
     assert!(rewrap(&now.state).finished.is_some());
     assert_eq!((rewrap(&node.state).material, rewrap(&node.state).finished), (2, None));
+}
+
+#[test]
+fn disabled_keys_and_revoked_grants_count_as_revocations() {
+    let mut node = Node::new();
+    let [disabled, deleted, shared] = [2, 3, 4].map(|number| node.create_key(number));
+    for number in 1..=2 {
+        node.change_key(shared, grant(number, &terms(None, "arn:aws:iam::210987654321:role/app", None))).unwrap();
+    }
+    let saved = node.state.clone();
+    node.change_key(disabled, KeyChange::Disable).unwrap();
+    node.change_key(deleted, KeyChange::ScheduleDeletion { window_days: 7 }).unwrap();
+    node.change_key(shared, KeyChange::Revoke(grant_id(1))).unwrap();
+    let expected = RevocationCounts { disabled_keys: 1, keys_pending_deletion: 1, grants: 1, ..Default::default() };
+    assert_eq!(node.state.revocations_since(&saved), expected);
+    assert_eq!(node.state.revocations_since(&node.state), RevocationCounts::default());
 }
 
 /// Starts a rotation and makes it fail.
