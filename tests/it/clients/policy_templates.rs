@@ -46,7 +46,13 @@ fn every_template_does_what_its_title_says() {
 fn read_prefix(cluster: &Cluster, template: &str) {
     let ann = Actor::user(cluster, "ann", &[template]);
     ann.can(&[READ, "secret describe my-app/db", "run --secret my-app/db -- true"]);
-    ann.cannot(&["secret get other", "secret put my-app/db"]);
+    ann.cannot(&["secret get other", "secret put my-app/db", "secret list"]);
+
+    write(cluster, "secret create other", "x");
+    assert!(ann.command("secret list").run().unwrap().stderr.contains("--accessible"));
+    assert_eq!(ann.command("secret list --accessible").run().unwrap().stdout, "my-app/db\n");
+    let listed = ann.command("secret list --accessible -o json").run().unwrap().json().unwrap();
+    assert_eq!(listed, conclave(cluster, "secret list my-app/ -o json").run().unwrap().json().unwrap());
 }
 
 fn manage_prefix(cluster: &Cluster, template: &str) {
