@@ -12,7 +12,7 @@
 use std::fmt;
 use std::sync::Arc;
 
-use types::{ApiError, ErrorCode, Namespace, Region, Timestamp};
+use types::{ApiError, ErrorCode, Namespace, Region, Timestamp, limits};
 
 use crate::command::Command;
 use crate::outcome::{Applied, Outcome, Refusal};
@@ -202,7 +202,7 @@ impl State {
         let now = now.max(self.time);
         let above = self.records_blocking(to, now);
         let describe = |key: &RecordKey| self.describe(key, now).unwrap_or_else(|| record_name(key));
-        if above.is_empty() { Ok(()) } else { Err(downgrade_blocked(self.level(), &above, describe)) }
+        if above.is_empty() { Ok(()) } else { Err(list_blockers(self.level(), &above, describe)) }
     }
 
     fn records_blocking(&self, to: Level, now: Timestamp) -> Vec<RecordKey> {
@@ -226,9 +226,14 @@ impl State {
             }
             RecordKind::EncryptionKey => find(&self.keys.by_id, key.id).map(|it| {
                 let region = it.region.as_ref().map_or("all regions", Region::as_str);
+                let hours = |ends: Timestamp| ends.since(now).as_secs().div_ceil(3_600);
                 let remedy = match it.deletion_date() {
-                    Some(ends) => format!("it is deleted in {} h", ends.since(now).as_secs().div_ceil(3_600)),
-                    None => "schedule its deletion, which takes at least 7 days".to_owned(),
+                    Some(ends) => format!("it is deleted in {} h", hours(ends)),
+                    None if self.is_open(it.account) => "schedule its deletion, which takes at least 7 days".to_owned(),
+                    None => {
+                        let ends = self.account(&it.account).and_then(|account| account.recovery_deadline());
+                        format!("it is deleted with its closed account in {} h", ends.map_or(0, hours))
+                    }
                 };
                 format!("{} key {} (account {}, {region}; {remedy})", it.kind.spec(), it.id, it.account)
             }),
@@ -308,6 +313,22 @@ impl State {
     pub(crate) fn store_level(&mut self, level: Level, held: bool) {
         self.upgrade = (level > Level::FIRST).then(|| Arc::new(Upgrade { level, held }));
     }
+}
+
+/// Builds the error that an operator sees before a downgrade is proposed. It counts all `records`, and describes as
+/// many as fit into a gRPC status.
+fn list_blockers(level: Level, records: &[RecordKey], describe: impl Fn(&RecordKey) -> String) -> ApiError {
+    let total = records.len();
+    let message = |names: &[String]| {
+        let objects = if total == 1 { "1 object depends".to_owned() } else { format!("{total} objects depend") };
+        let more = if names.len() < total { format!(", and {} more", total - names.len()) } else { String::new() };
+        format!("Cluster version {level} cannot be reverted while {objects} on it: {}{more}.", names.join(", "))
+    };
+    let mut names: Vec<String> = records.iter().take(MAX_LISTED_RECORDS).map(describe).collect();
+    while names.len() > 1 && message(&names).len() > limits::GRPC_MESSAGE_BYTES {
+        names.pop();
+    }
+    ApiError::new(ErrorCode::InvalidRequest, message(&names))
 }
 
 /// Builds the error for a downgrade that is blocked by `records`.
@@ -392,5 +413,13 @@ mod tests {
         );
         let many: Vec<_> = (1..=12).map(|id| key(RecordKind::Grant, id)).collect();
         assert!(downgrade_blocked(Level(2), &many, record_name).message.ends_with("grant 10, 2 more."));
+    }
+
+    #[test]
+    fn long_list_of_blockers_is_counted_and_not_truncated() {
+        let keys: Vec<_> = (1..=12).map(|id| RecordKey { kind: RecordKind::EncryptionKey, id, part: 0 }).collect();
+        let message = list_blockers(Level(4), &keys, |_| "x".repeat(200)).message;
+        assert!(message.contains("12 objects") && message.ends_with("x, and 8 more."), "{message}");
+        assert!(message.len() <= limits::GRPC_MESSAGE_BYTES);
     }
 }

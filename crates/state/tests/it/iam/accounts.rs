@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use state::{
     AccountChange, AccountState, AddReplicas, Applied, CertificateName, ChangeAccount, ChangeIdentity, Command,
     Counters, CreateAlias, CreateKey, CreateRotator, CreateSecret, DeleteMode, DeleteSecret, IdentityChange, KeyChange,
-    KeyManager, NewAccount, NewMfaDevice, Outcome, Owner, Proposal, PurgeAccount, PutResourcePolicy, Quota, Record,
-    RecordKind, Refusal, ReplicaRegion, RotateSecret, RotatorKind, RotatorTerms, SetKeyring, SetQuota,
+    KeyManager, Level, NewAccount, NewMfaDevice, Outcome, Owner, Proposal, PurgeAccount, PutResourcePolicy, Quota,
+    Record, RecordKind, Refusal, ReplicaRegion, RotateSecret, RotatorKind, RotatorTerms, SetKeyring, SetQuota,
 };
 use types::{AccountId, ErrorCode, IdentityKind, Namespace, Principal, Region, SecretArn, Timestamp, limits};
 
@@ -185,6 +185,18 @@ fn names_are_scoped_to_account() {
 /// Returns a command that deactivates the bootstrap account's root access key.
 fn deactivate_root_key() -> Command {
     command(IdentityChange::UpdateAccessKey { id: bootstrap_command().access_key_id, active: false })
+}
+
+#[test]
+fn downgrade_error_says_when_a_closed_accounts_key_is_deleted() {
+    let mut node = Node::at_newest_level();
+    node.account(tenant(), AccountChange::Create(new("AKIATENANT"))).unwrap();
+    let kind = state::KeyKind::Hmac(types::HmacSpec::Sha256);
+    let create = CreateKey { namespace: tenant_namespace("us-east-1"), kind, ..create_key_command(2) };
+    node.run_as_tenant(Command::CreateKey(create)).unwrap();
+    node.account(tenant(), AccountChange::Close { window_days: 7 }).unwrap();
+    let message = node.state.check_downgrade(Level(3), node.now).unwrap_err().message;
+    assert!(message.contains("deleted with its closed account in 168 h") && !message.contains("schedule"), "{message}");
 }
 
 #[test]
