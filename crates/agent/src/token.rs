@@ -8,10 +8,9 @@ use std::os::unix::fs::{DirBuilderExt, MetadataExt};
 use std::path::Path;
 
 use anyhow::{Context, anyhow, ensure};
-use hmac::{Hmac, KeyInit, Mac};
 use inject::file::{self, FileOptions};
-use sha2::Sha256;
 use subtle::ConstantTimeEq;
+use types::sigv4::hmac_sha256;
 use zeroize::Zeroizing;
 
 const RANDOM_BYTES: usize = 32;
@@ -37,8 +36,9 @@ impl Token {
     }
 
     pub(crate) fn new(text: &str) -> Self {
-        let derive =
-            |purpose: &str| Zeroizing::new(hex::encode_upper(hmac_sha256(text.as_bytes(), purpose).as_slice()));
+        let derive = |purpose: &str| {
+            Zeroizing::new(hex::encode_upper(hmac_sha256(text.as_bytes(), purpose.as_bytes()).as_slice()))
+        };
         Self {
             text: Zeroizing::new(text.to_owned()),
             access_key_id: format!("ASIA{}", &derive("access key ID")[..16]),
@@ -98,12 +98,6 @@ impl fmt::Debug for Token {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Token")
     }
-}
-
-pub(crate) fn hmac_sha256(key: &[u8], message: &str) -> Zeroizing<Vec<u8>> {
-    let mut mac = Hmac::<Sha256>::new_from_slice(key).expect("HMAC accepts keys of any length");
-    mac.update(message.as_bytes());
-    Zeroizing::new(mac.finalize().into_bytes().to_vec())
 }
 
 #[cfg(test)]

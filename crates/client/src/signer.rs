@@ -7,19 +7,17 @@
 use std::collections::BTreeMap;
 use std::fmt::Write;
 
-use hmac::{Hmac, KeyInit, Mac};
 use http::HeaderValue;
 use jiff::Timestamp;
 use proto::prost::bytes::Bytes;
 use sha2::{Digest, Sha256};
 use tonic::Request;
 use tonic::metadata::{Ascii, KeyAndValueRef, MetadataValue};
+use types::sigv4::{ALGORITHM, TERMINATOR, hmac_sha256, signing_key};
 use zeroize::Zeroizing;
 
 /// The fixed region and service of the credential scope. A request's actual region is sent as metadata.
 const SCOPE: [&str; 2] = ["us-east-1", "conclave"];
-const ALGORITHM: &str = "AWS4-HMAC-SHA256";
-const TERMINATOR: &str = "aws4_request";
 
 /// Signs with an access key or with temporary session credentials.
 pub(crate) struct Signer {
@@ -110,11 +108,8 @@ impl Signer {
         let day = date.get(..8).unwrap_or_default();
         let scope = format!("{day}/{region}/{service}/{TERMINATOR}");
         let to_sign = format!("{ALGORITHM}\n{date}\n{scope}\n{}", hex::encode(Sha256::digest(&canonical)));
-        let secret = Zeroizing::new(format!("AWS4{}", *self.secret_access_key));
-        let key = [day, region, service, TERMINATOR]
-            .iter()
-            .fold(Zeroizing::new(secret.as_bytes().to_vec()), |key, part| hmac_sha256(&key, part));
-        let signature = hex::encode(&*hmac_sha256(&key, &to_sign));
+        let key = signing_key(self.secret_access_key.as_bytes(), day.as_bytes(), region, service);
+        let signature = hex::encode(hmac_sha256(&*key, to_sign.as_bytes()).as_slice());
         let id = &self.access_key_id;
         format!("{ALGORITHM} Credential={id}/{scope}, SignedHeaders={names}, Signature={signature}")
     }
@@ -129,12 +124,6 @@ fn payload_hash(message: &Bytes) -> String {
     let length = u32::try_from(message.len()).unwrap_or(u32::MAX);
     let digest = Sha256::new().chain_update([0_u8]).chain_update(length.to_be_bytes()).chain_update(message);
     hex::encode(digest.finalize())
-}
-
-fn hmac_sha256(key: &[u8], message: &str) -> Zeroizing<Vec<u8>> {
-    let mut mac = Hmac::<Sha256>::new_from_slice(key).expect("HMAC accepts keys of any length");
-    mac.update(message.as_bytes());
-    Zeroizing::new(mac.finalize().into_bytes().to_vec())
 }
 
 #[cfg(test)]

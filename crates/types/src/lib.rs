@@ -25,6 +25,7 @@ pub mod reason;
 pub mod report;
 pub mod rotation;
 pub mod shell;
+pub mod sigv4;
 pub mod text;
 pub mod time;
 pub mod tls_details;

@@ -10,13 +10,11 @@ use http::HeaderMap;
 use http::header::AUTHORIZATION;
 use sha2::{Digest, Sha256};
 use subtle::ConstantTimeEq;
-use zeroize::Zeroizing;
+use types::sigv4::{ALGORITHM, TERMINATOR, hmac_sha256, signing_key};
 
-use crate::token::{Token, hmac_sha256};
+use crate::token::Token;
 
-const ALGORITHM: &str = "AWS4-HMAC-SHA256";
 const SERVICE: &str = "secretsmanager";
-const TERMINATOR: &str = "aws4_request";
 
 /// A well-formed `Authorization` header that names the agent's access key.
 pub(super) struct Authorization<'a> {
@@ -55,10 +53,8 @@ impl<'a> Authorization<'a> {
 
         let (date, digest) = (headers.get("x-amz-date")?.to_str().ok()?, hex::encode(Sha256::digest(&canonical)));
         let to_sign = format!("{ALGORITHM}\n{date}\n{day}/{region}/{SERVICE}/{TERMINATOR}\n{digest}");
-        let secret = Zeroizing::new([b"AWS4", token.secret_access_key.as_bytes()].concat());
-        let signature =
-            [day, region, SERVICE, TERMINATOR, &to_sign].iter().fold(secret, |key, part| hmac_sha256(&key, part));
-        Some(hex::encode(signature.as_slice()))
+        let key = signing_key(token.secret_access_key.as_bytes(), day.as_bytes(), region, SERVICE);
+        Some(hex::encode(hmac_sha256(&*key, to_sign.as_bytes()).as_slice()))
     }
 }
 

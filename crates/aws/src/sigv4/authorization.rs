@@ -2,9 +2,8 @@
 
 use http::HeaderMap;
 use http::header::AUTHORIZATION;
+use types::sigv4::{ALGORITHM, TERMINATOR};
 use types::{ApiError, ErrorCode};
-
-use super::{ALGORITHM, TERMINATOR};
 
 /// The components of a syntactically valid header.
 #[derive(Debug)]

@@ -4,9 +4,9 @@ use std::borrow::Cow;
 
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, percent_encode};
 use sha2::{Digest, Sha256};
+use types::sigv4::{ALGORITHM, TERMINATOR};
 
 use super::signed_request::ReceivedRequest;
-use super::{ALGORITHM, TERMINATOR};
 
 /// Characters to percent-encode: everything except letters, digits and `-._~`.
 const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');

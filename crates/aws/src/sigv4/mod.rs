@@ -22,6 +22,3 @@ mod vectors;
 pub(crate) use canonical::canonical_lines;
 pub(crate) use signed_request::{ExpectedScope, ReceivedRequest, SignedRequest};
 pub(crate) use signing_keys::SigningKeys;
-
-const ALGORITHM: &str = "AWS4-HMAC-SHA256";
-const TERMINATOR: &str = "aws4_request";

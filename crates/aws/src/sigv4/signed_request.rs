@@ -7,12 +7,13 @@ use http::HeaderMap;
 use http::request::Parts;
 use service::SignatureCheck;
 use subtle::ConstantTimeEq;
+use types::sigv4::hmac_sha256;
 use types::{AccessKeyId, ApiError, ErrorCode, Region, Timestamp};
 
 use super::authorization::{Authorization, incomplete, invalid, mismatch};
 use super::canonical::{canonical_request, hex_sha256, string_to_sign};
 use super::signed_date::SignedDate;
-use super::signing_keys::{SigningKeyId, SigningKeys, hmac_sha256};
+use super::signing_keys::{SigningKeyId, SigningKeys};
 
 const SESSION_TOKEN: &str = "x-amz-security-token";
 

@@ -4,12 +4,8 @@ use std::collections::HashMap;
 use std::fmt;
 use std::sync::{Arc, PoisonError, RwLock};
 
-use hmac::{Hmac, KeyInit, Mac};
-use sha2::Sha256;
+use types::sigv4::signing_key;
 use types::{AccessKeyId, Region, SecretBytes, limits};
-use zeroize::Zeroizing;
-
-use super::TERMINATOR;
 
 /// The cache key of a signing key. `changed_at` changes whenever the secret does.
 #[derive(Clone, PartialEq, Eq, Hash)]
@@ -45,7 +41,7 @@ impl SigningKeys {
         if let Some(key) = self.cached.read().unwrap_or_else(PoisonError::into_inner).keys.get(&name) {
             return key.clone();
         }
-        let key = Arc::new(derive_signing_key(&name, secret));
+        let key = Arc::new(SecretBytes::copy_from(&signing_key(secret, &name.day, name.region.as_str(), name.service)));
         self.cached.write().unwrap_or_else(PoisonError::into_inner).insert(name, key.clone());
         key
     }
@@ -72,22 +68,6 @@ impl Cached {
         }
         self.keys.insert(name, key);
     }
-}
-
-fn derive_signing_key(name: &SigningKeyId, secret: &[u8]) -> SecretBytes {
-    let mut start = Zeroizing::new(Vec::with_capacity(4 + secret.len()));
-    start.extend_from_slice(b"AWS4");
-    start.extend_from_slice(secret);
-    let day = hmac_sha256(&start, &name.day);
-    let region = hmac_sha256(&*day, name.region.as_str().as_bytes());
-    let service = hmac_sha256(&*region, name.service.as_bytes());
-    SecretBytes::copy_from(&hmac_sha256(&*service, TERMINATOR.as_bytes()))
-}
-
-pub(super) fn hmac_sha256(key: &[u8], message: &[u8]) -> Zeroizing<[u8; 32]> {
-    let mut mac = Hmac::<Sha256>::new_from_slice(key).expect("HMAC accepts keys of any length");
-    mac.update(message);
-    Zeroizing::new(mac.finalize().into_bytes().into())
 }
 
 #[cfg(test)]

@@ -3,15 +3,13 @@
 use std::collections::BTreeMap;
 use std::fmt::{self, Write};
 
-use hmac::{Hmac, KeyInit, Mac};
 use jiff::Timestamp as Moment;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use sha2::{Digest, Sha256};
+use types::sigv4::{ALGORITHM, TERMINATOR, hmac_sha256, signing_key};
 use zeroize::Zeroizing;
 
-const ALGORITHM: &str = "AWS4-HMAC-SHA256";
 const SERVICE: &str = "s3";
-const TERMINATOR: &str = "aws4_request";
 /// Characters to percent-encode: all except the unreserved ones.
 const ENCODED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
 const ENCODED_IN_PATHS: &AsciiSet = &ENCODED.remove(b'/');
@@ -91,20 +89,11 @@ impl<'a> Signed<'a> {
         let day = date.get(..8).unwrap_or_default();
         let scope = format!("{day}/{}/{SERVICE}/{TERMINATOR}", self.region);
         let to_sign = format!("{ALGORITHM}\n{date}\n{scope}\n{}", hex::encode(Sha256::digest(canonical.as_bytes())));
-        let secret = Zeroizing::new(format!("AWS4{}", *credentials.secret_access_key));
-        let key = [day, self.region, SERVICE, TERMINATOR]
-            .iter()
-            .fold(Zeroizing::new(secret.as_bytes().to_vec()), |key, part| hmac_sha256(&key, part));
-        let signature = hex::encode(&*hmac_sha256(&key, &to_sign));
+        let key = signing_key(credentials.secret_access_key.as_bytes(), day.as_bytes(), self.region, SERVICE);
+        let signature = hex::encode(hmac_sha256(&*key, to_sign.as_bytes()).as_slice());
         let id = &credentials.access_key_id;
         format!("{ALGORITHM} Credential={id}/{scope}, SignedHeaders={names}, Signature={signature}")
     }
-}
-
-fn hmac_sha256(key: &[u8], message: &str) -> Zeroizing<Vec<u8>> {
-    let mut mac = Hmac::<Sha256>::new_from_slice(key).expect("HMAC accepts keys of any length");
-    mac.update(message.as_bytes());
-    Zeroizing::new(mac.finalize().into_bytes().to_vec())
 }
 
 #[cfg(test)]
