@@ -18,14 +18,14 @@ use crate::iam::{AccessKey, Binding, CertificateName, Cluster, Holder, Owner};
 use crate::kms::{EncryptionKey, KeyKind, KeyManager, KeyState, rewrap_labelled};
 use crate::outcome::{Applied, Outcome, Refusal};
 use crate::proposal_results::ProposalResult;
-use crate::refusals::{label_quota, name_exists, name_scheduled_for_deletion, secret_quota, tag_quota, token_in_use};
+use crate::refusals::{label_quota, name_exists, name_scheduled_for_deletion, tag_quota, token_in_use};
 use crate::rotation::config::{self, Rotation};
 use crate::secrets::labels::{self, Labels};
 use crate::secrets::secret::{Deletion, SealedValue, Secret, SecretDetails, SecretUid, Version, VersionEntry};
 use crate::secrets::update_stage;
-use crate::secrets::version_quota::evict_for_new_version;
 use crate::secrets::versions::Versions;
 use crate::state::State;
+use crate::versioned_errors::Errors;
 
 impl State {
     /// Applies the command at log index `index` at most once. A duplicate proposal returns its stored outcome.
@@ -54,7 +54,9 @@ impl State {
     }
 
     fn perform(&mut self, index: u64, principal: &Principal, decided_at: u64, command: Command) -> Outcome {
-        self.check_level(&command)?;
+        if self.exceeds_level(command.level()) {
+            return Err(self.errors().level_too_low(command.level(), self.level()).into());
+        }
         if self.is_under_retired_term(&command, decided_at) || !self.preconditions_hold(principal, decided_at, &command)
         {
             return Err(Refusal::Conflict);
@@ -92,7 +94,7 @@ impl State {
 
     pub(crate) fn bootstrap(&mut self, index: u64, command: Bootstrap) -> Outcome {
         if self.cluster.is_some() {
-            return Err(ApiError::new(ErrorCode::InvalidRequest, "The cluster has been started already.").into());
+            return Err(self.errors().already_bootstrapped().into());
         }
         let Bootstrap { account, default_key, .. } = command;
         self.cluster = Some(Arc::new(Cluster {
@@ -204,7 +206,7 @@ impl State {
         if was_written_before(secret, &token, &value)? {
             return Ok(written(secret, Some(token)));
         }
-        check_expected_version(secret, expected_current.as_ref())?;
+        check_expected_version(secret, expected_current.as_ref(), self.errors())?;
         let next = self.with_value(secret, principal, &token, value, &stages)?;
         let applied = written(&next, Some(token));
         self.change(next);
@@ -224,7 +226,7 @@ impl State {
                 (next, Some(token))
             }
         };
-        check_expected_version(secret, expected_current.as_ref())?;
+        check_expected_version(secret, expected_current.as_ref(), self.errors())?;
         if let Some(rewrap) = rewrap {
             rewrap_labelled(secret, &mut next, rewrap)?;
         }
@@ -380,7 +382,7 @@ impl State {
         match secret.version(token) {
             Some(placeholder) => next.versions.replace(fill_placeholder(placeholder, value, author)),
             None => {
-                evict_for_new_version(&mut next, self.time, self.quota(Quota::VersionsPerSecret))?;
+                self.evict_for_new_version(&mut next)?;
                 let entry = VersionEntry::unread(next.allocate_part(), token.clone(), self.time, value, author);
                 next.versions.push(entry);
             }
@@ -411,7 +413,7 @@ impl State {
     pub(crate) fn check_secret_quota(&self, namespace: &Namespace) -> Result<(), ApiError> {
         let most = self.quota(Quota::SecretsPerRegion);
         let count = self.namespaces.get(namespace).map_or(0, |index| index.by_creation.len());
-        if count >= most { Err(secret_quota(&namespace.region, most)) } else { Ok(()) }
+        if count >= most { Err(self.errors().secret_quota(&namespace.region, most)) } else { Ok(()) }
     }
 
     pub(crate) const fn allocate_uid(&mut self) -> u64 {
@@ -448,12 +450,11 @@ fn was_written_before(secret: &Secret, token: &VersionId, value: &SealedValue) -
 }
 
 /// Rejects a conditional write if the current version is not the expected one.
-fn check_expected_version(secret: &Secret, expected: Option<&VersionId>) -> Result<(), ApiError> {
+fn check_expected_version(secret: &Secret, expected: Option<&VersionId>, errors: Errors) -> Result<(), ApiError> {
     if expected.is_none() || secret.version_with_label(&StagingLabel::Current) == expected {
         return Ok(());
     }
-    let text = "The secret has another current version than the request expects. Nothing was changed.";
-    Err(ApiError::new(ErrorCode::PreconditionNotMet, text))
+    Err(errors.unexpected_current_version())
 }
 
 /// Returns whether two encrypted values have the same plaintext. Ciphertexts always differ, so this compares the

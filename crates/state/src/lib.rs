@@ -76,6 +76,7 @@ mod rotation;
 mod secrets;
 mod state;
 mod store;
+mod versioned_errors;
 
 pub use cloudwatch::{
     Alarm, AlarmChange, AlarmEdit, AlarmEvent, AlarmEventKind, AlarmState, AlarmStatus, AlarmTerms, Comparison,

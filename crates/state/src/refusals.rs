@@ -1,8 +1,9 @@
 //! Errors for rejected commands, using AWS's wording where it is known.
 //!
-//! `apply` stores these messages in the replicated state, so their text must be identical in every release.
+//! `apply` stores these messages in the replicated state, so their text must be identical in every release. See
+//! [`crate::versioned_errors`] for how to reword one.
 
-use types::{ApiError, ErrorCode, Region, SecretArn, SecretName, StagingLabel, VersionId};
+use types::{ApiError, ErrorCode, SecretArn, SecretName, StagingLabel, VersionId};
 
 pub(crate) fn name_exists(name: &SecretName) -> ApiError {
     let message = format!("The operation failed because the secret {name} already exists.");
@@ -51,13 +52,6 @@ pub(crate) fn label_quota() -> ApiError {
     ApiError::new(ErrorCode::LimitExceeded, "You exceeded the maximum number of staging labels allowed on a secret.")
 }
 
-pub(crate) fn version_quota(most: usize) -> ApiError {
-    let message = format!(
-        "The secret can have {most} versions, and too few of those without a staging label are old enough to be removed."
-    );
-    ApiError::new(ErrorCode::LimitExceeded, message)
-}
-
 pub(crate) fn tag_quota() -> ApiError {
     ApiError::new(ErrorCode::InvalidRequest, "The request included too many tags.")
 }
@@ -92,16 +86,6 @@ pub(crate) fn cannot_remove_current() -> ApiError {
         ErrorCode::InvalidParameter,
         "You can only move staging label AWSCURRENT to a different secret version. It can't be completely removed.",
     )
-}
-
-/// Uses InvalidParameter because AWS's model has no LimitExceeded for ReplicateSecretToRegions.
-pub(crate) fn replica_quota(most: usize) -> ApiError {
-    ApiError::new(ErrorCode::InvalidParameter, format!("A secret can be replicated to at most {most} regions."))
-}
-
-pub(crate) fn secret_quota(region: &Region, most: usize) -> ApiError {
-    let message = format!("You can't create this secret because there can be at most {most} secrets in {region}.");
-    ApiError::new(ErrorCode::LimitExceeded, message)
 }
 
 /// A secret or key policy names a principal that does not exist.

@@ -76,7 +76,7 @@ async fn assert_quotas_enforced(cluster: &Cluster, ids: &[u64]) {
         let put = json!({"SecretId": "s", "ClientRequestToken": Uuid::new_v4().to_string(), "SecretString": "v"});
         let rejected = node.call("PutSecretValue", &put).await.unwrap();
         assert_eq!(rejected.error_code(), "LimitExceededException", "{}", rejected.body);
-        assert!(rejected.body.contains("can have 10 versions"), "{}", rejected.body);
+        assert!(rejected.body.contains("quota of 10 versions"), "{}", rejected.body);
         let tag = json!({"SecretId": "s", "Tags": [{"Key": "other", "Value": "v"}]});
         let rejected = node.call("TagResource", &tag).await.unwrap();
         assert_eq!(rejected.error_code(), "InvalidRequestException", "{}", rejected.body);

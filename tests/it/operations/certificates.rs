@@ -161,7 +161,7 @@ async fn renewal_and_ca_rotation_fail_no_requests() {
         .await
         .unwrap();
         let rejected = run(&cluster, &["authority", "rotate", role, "--drop"]);
-        assert!(rejected.code == Some(1) && rejected.stderr.contains(&format!("Node {away} has no certificate")));
+        assert!(rejected.code == Some(1) && rejected.stderr.contains(&format!("node {away} has no certificate")));
     }
     cluster.restart(away).unwrap();
     wait_for_no_pending_nodes(&cluster).await;

@@ -7,7 +7,7 @@ use types::{Namespace, Tag, Timestamp, limits};
 use super::notification::NoticeText;
 use super::series::Metric;
 use super::topic_policy::PublishDecision;
-use super::{Monitoring, SINCE, scan_namespace, too_many};
+use super::{Monitoring, SINCE, scan_namespace};
 use crate::cluster::level::Level;
 use crate::outcome::{Applied, Outcome, Refusal};
 use crate::state::State;
@@ -282,7 +282,7 @@ impl State {
         }
         let new = edits.iter().filter(|edit| edit.decided_on == 0).count();
         if new > 0 && self.monitoring.alarms_from(&home, "").count() + new > limits::ALARMS_PER_REGION {
-            return Err(too_many("alarms", limits::ALARMS_PER_REGION));
+            return Err(self.errors().regional_limit("alarms", limits::ALARMS_PER_REGION).into());
         }
         for AlarmEdit { name, change, .. } in edits {
             let next = match (self.monitoring.alarms.remove(&(home.clone(), name.clone())), change) {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use types::{Namespace, Timestamp, limits};
 
 use super::series::Metric;
-use super::{Monitoring, SINCE, scan_namespace, too_many};
+use super::{Monitoring, SINCE, scan_namespace};
 use crate::cluster::level::Level;
 use crate::outcome::{Applied, Outcome, Refusal};
 use crate::state::State;
@@ -70,7 +70,7 @@ impl State {
         };
         let known = self.monitoring.filter(&home, &name).map(|filter| filter.uid);
         if known.is_none() && self.monitoring.filters_from(&home, "").count() >= limits::METRIC_FILTERS_PER_REGION {
-            return Err(too_many("metric filters", limits::METRIC_FILTERS_PER_REGION));
+            return Err(self.errors().regional_limit("metric filters", limits::METRIC_FILTERS_PER_REGION).into());
         }
         let uid = known.unwrap_or_else(|| self.allocate_uid());
         self.monitoring.filters.put(MetricFilter { uid, home, name, terms, created: self.time });

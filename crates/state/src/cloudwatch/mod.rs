@@ -23,7 +23,7 @@ mod usage;
 use std::ops::RangeFrom;
 use std::sync::Arc;
 
-use types::{AccountId, ApiError, ErrorCode, Namespace, Region};
+use types::{AccountId, Namespace, Region};
 
 pub use self::alarm::{
     Alarm, AlarmChange, AlarmEdit, AlarmEvent, AlarmEventKind, AlarmState, AlarmStatus, AlarmTerms, Comparison,
@@ -39,7 +39,6 @@ pub use self::topic::{PutTopic, Subscription, Topic, TopicTerms};
 pub use self::topic_policy::PublishDecision;
 pub use self::usage::{Stretch, Trial, Usage, UsageAmounts, UsageGroup, UsageRow};
 use crate::cluster::level::Level;
-use crate::outcome::Refusal;
 use crate::state::State;
 use crate::store::table::{Stored, Table};
 
@@ -127,9 +126,4 @@ where
 /// Returns a namespace that sorts before all of the account's regions: no region name sorts before a hyphen.
 fn namespace_lower_bound(account: AccountId) -> Option<Namespace> {
     Region::parse("-").ok().map(|region| Namespace { account, region })
-}
-
-/// Builds the error for exceeding a per-region limit.
-fn too_many(what: &str, most: usize) -> Refusal {
-    ApiError::new(ErrorCode::LimitExceeded, format!("A region of an account has at most {most} {what}.")).into()
 }

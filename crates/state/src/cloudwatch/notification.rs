@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use types::{ApiError, ErrorCode, Namespace, Timestamp, limits};
+use types::{Namespace, Timestamp, limits};
 
 use super::alarm_action::{ActionOutcome, OUTCOMES_SINCE};
 use super::{Monitoring, SINCE, Topic, scan_namespace};
@@ -13,8 +13,6 @@ use crate::cluster::level::Level;
 use crate::outcome::{Applied, Outcome, Refusal};
 use crate::state::State;
 use crate::store::table::Stored;
-
-const FULL: &str = "Too many messages of this region wait for their receivers. Try again later.";
 
 /// A message that has not yet been delivered to all subscribers.
 #[derive(Clone, PartialEq, Eq)]
@@ -132,7 +130,7 @@ impl State {
         let topic = self.monitoring.topic(&command.home, &command.topic);
         let topic = topic.filter(|topic| topic.changed_at == command.decided_on).ok_or(Refusal::Conflict)?.clone();
         if self.monitoring.excess_notices(&topic.home, &command.text) > 0 {
-            return Err(ApiError::new(ErrorCode::Throttling, FULL).into());
+            return Err(self.errors().notification_queue_is_full().into());
         }
         self.add_notice(&topic, command.text);
         Ok(Applied::Noted)

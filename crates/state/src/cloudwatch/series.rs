@@ -9,7 +9,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use types::{AccountId, ApiError, ErrorCode, Namespace, Timestamp, limits};
+use types::{AccountId, Namespace, Timestamp, limits};
 
 use super::{Monitoring, Point, namespace_lower_bound};
 use crate::cluster::level::Level;
@@ -257,18 +257,11 @@ impl State {
         let custom = data.iter().filter(|datum| datum.kind == SeriesKind::Custom);
         let keys: BTreeSet<_> = custom.map(Datum::key).collect();
         let new = keys.iter().filter(|key| !self.monitoring.series.contains_key(*key)).count();
-        let refusal = |text: String| Err(ApiError::new(ErrorCode::LimitExceeded, text).into());
         if new > 0 && room.series + new > limits::CUSTOM_SERIES_PER_ACCOUNT {
-            return refusal(format!(
-                "An account has at most {} metrics of its own.",
-                limits::CUSTOM_SERIES_PER_ACCOUNT
-            ));
+            return Err(self.errors().too_many_metrics().into());
         }
         if !keys.is_empty() && room.weight >= 2 * limits::POINTS_PER_ACCOUNT {
-            return refusal(format!(
-                "The metrics of an account have at most {} points.",
-                2 * limits::POINTS_PER_ACCOUNT
-            ));
+            return Err(self.errors().too_many_data_points().into());
         }
         self.store_metric_data(account, data, PUT_LIMIT);
         Ok(Applied::Noted)

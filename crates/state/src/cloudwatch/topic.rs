@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use types::{Namespace, Tag, limits};
 
-use super::{Monitoring, SINCE, scan_namespace, too_many};
+use super::{Monitoring, SINCE, scan_namespace};
 use crate::cluster::level::Level;
 use crate::iam::Document;
 use crate::outcome::{Applied, Outcome, Refusal};
@@ -113,7 +113,7 @@ impl State {
             return Ok(Applied::Noted);
         };
         if known.is_none() && self.monitoring.topics_from(&home, "").count() >= limits::TOPICS_PER_REGION {
-            return Err(too_many("topics", limits::TOPICS_PER_REGION));
+            return Err(self.errors().regional_limit("topics", limits::TOPICS_PER_REGION).into());
         }
         let uid = known.map_or_else(|| self.allocate_uid(), |(uid, _)| uid);
         self.monitoring.topics.put(Topic { uid, home, name, terms, changed_at: index });

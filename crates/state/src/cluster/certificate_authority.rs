@@ -16,7 +16,7 @@
 
 use std::sync::Arc;
 
-use types::{ApiError, ErrorCode, NodeId, Timestamp};
+use types::Timestamp;
 
 use crate::cluster::level::Level;
 use crate::outcome::{Applied, Outcome, Refusal};
@@ -140,7 +140,7 @@ impl State {
         if known.number.checked_add(1) != Some(new.number) || new.by_former.is_none() {
             return Err(Refusal::Conflict);
         }
-        if known.former.is_some() { Err(previous_ca_still_trusted(new.role).into()) } else { Ok(()) }
+        if known.former.is_some() { Err(self.errors().previous_ca_still_trusted(new.role).into()) } else { Ok(()) }
     }
 
     fn install_authority(&mut self, new: NewAuthority) {
@@ -160,7 +160,7 @@ impl State {
         let DropAuthority { role, number } = command;
         let known = self.authorities.get(&role).filter(|known| known.number == number).ok_or(Refusal::Conflict)?;
         if let Some(node) = self.nodes_missing_certificate(role).next().filter(|_| known.former.is_some()) {
-            return Err(node_needs_previous_ca(node, role).into());
+            return Err(self.errors().node_needs_previous_ca(node, role).into());
         }
         let alone = Authority { former: None, ..known.as_ref().clone() };
         self.authorities.put(alone);
@@ -174,24 +174,6 @@ impl State {
             self.authorities.put(resealed);
         }
     }
-}
-
-fn node_needs_previous_ca(node: NodeId, role: AuthorityRole) -> ApiError {
-    let role = role.name();
-    let message = format!(
-        "Node {node} has no certificate of the new {role} authority yet. Start it, or take it out with `conclave \
-         cluster remove-node {node}`. Nothing was changed."
-    );
-    ApiError::new(ErrorCode::InvalidRequest, message)
-}
-
-fn previous_ca_still_trusted(role: AuthorityRole) -> ApiError {
-    let role = role.name();
-    let message = format!(
-        "The {role} authority was changed already, and the one before it is still trusted. `conclave cluster \
-         certificates` shows who needs it."
-    );
-    ApiError::new(ErrorCode::InvalidRequest, message)
 }
 
 impl Stored for Authority {

@@ -11,7 +11,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use types::{ApiError, ErrorCode, NodeId, Timestamp, limits};
+use types::{NodeId, Timestamp, limits};
 
 use crate::cluster::certificate_authority::AuthorityRole;
 use crate::cluster::level::Level;
@@ -177,18 +177,12 @@ impl State {
         next.refused.retain(|known| *known != certificate);
         let list = if trusted { &mut next.trusted } else { &mut next.refused };
         if list.len() >= limits::CLIENT_CAS {
-            return Err(too_many_authorities().into());
+            return Err(self.errors().too_many_client_cas().into());
         }
         list.push(certificate);
         self.client_authorities = Some(Arc::new(next));
         Ok(Applied::BootNoted)
     }
-}
-
-fn too_many_authorities() -> ApiError {
-    let most = limits::CLIENT_CAS;
-    let message = format!("The cluster keeps at most {most} authorities of clients that were added, or removed.");
-    ApiError::new(ErrorCode::LimitExceeded, message)
 }
 
 impl Stored for NodeCertificates {

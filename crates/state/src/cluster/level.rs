@@ -19,6 +19,7 @@ use crate::outcome::{Applied, Outcome, Refusal};
 use crate::state::State;
 use crate::store::record::{RecordKey, RecordKind};
 use crate::store::table::{Check, Stored, Table, ensure};
+use crate::versioned_errors::Errors;
 
 /// The maximum number of records that a downgrade error lists.
 const MAX_LISTED_RECORDS: usize = 10;
@@ -180,15 +181,11 @@ impl State {
 
     /// Like [`Self::check_level`], for a command that is expensive to build.
     pub fn require_level(&self, needed: Level) -> Result<(), ApiError> {
-        let level = self.level();
-        if needed <= level || self.cluster.is_none() {
-            return Ok(());
-        }
-        let message = format!(
-            "This needs level {needed}, and the cluster has level {level}, at which its nodes can still go back to the \
-             release before. Once all nodes are upgraded, `conclave cluster upgrade finalize` raises the level."
-        );
-        Err(ApiError::new(ErrorCode::InvalidRequest, message))
+        if self.exceeds_level(needed) { Err(Errors::NEWEST.level_too_low(needed, self.level())) } else { Ok(()) }
+    }
+
+    pub(crate) fn exceeds_level(&self, needed: Level) -> bool {
+        self.cluster.is_some() && needed > self.level()
     }
 
     /// Checks that no record requires a level above `to`. Called before a downgrade is proposed.
@@ -288,7 +285,7 @@ impl State {
         if to < from {
             let above = self.records_blocking(to, self.time);
             if !above.is_empty() {
-                // The outcome is replicated, so this text must not differ from that of older releases.
+                // The outcome is replicated, so these names must not differ from those of older releases.
                 return Err(downgrade_blocked(from, &above, record_name).into());
             }
             // Stored outcomes may have variants that the lower level cannot represent.
@@ -337,9 +334,7 @@ fn downgrade_blocked(level: Level, records: &[RecordKey], name: impl Fn(&RecordK
     if records.len() > MAX_LISTED_RECORDS {
         names.push(format!("{} more", records.len() - MAX_LISTED_RECORDS));
     }
-    let message =
-        format!("Level {level} is in use, and cannot be taken back while these are there: {}.", names.join(", "));
-    ApiError::new(ErrorCode::InvalidRequest, message)
+    Errors(level).downgrade_blocked(&names.join(", "))
 }
 
 /// Returns a readable name for a record: its kind in lower case, followed by its UID unless it is a singleton.

@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
-use types::{ApiError, ErrorCode, limits};
+use types::limits;
 
 use crate::cluster::level::Level;
 use crate::outcome::{Applied, Outcome, Refusal};
@@ -146,7 +146,7 @@ impl State {
             return Err(Refusal::Conflict);
         }
         if !quota.bounds().contains(&value) {
-            return Err(outside_bounds(quota).into());
+            return Err(self.errors().quota_out_of_bounds(quota).into());
         }
         let Quotas { mut set } = self.quotas.take().map(Arc::unwrap_or_clone).unwrap_or_default();
         if quota.is_on_stored_bytes() && value == 0 {
@@ -158,12 +158,6 @@ impl State {
         self.quotas = (!set.is_empty()).then(|| Arc::new(Quotas { set }));
         Ok(Applied::QuotaSet)
     }
-}
-
-fn outside_bounds(quota: Quota) -> ApiError {
-    let (lowest, highest) = quota.bounds().into_inner();
-    let message = format!("The quota {} can be from {lowest} to {highest}.", quota.name());
-    ApiError::new(ErrorCode::InvalidParameter, message)
 }
 
 impl Stored for Quotas {

@@ -9,7 +9,7 @@
 use std::ops::Bound;
 use std::sync::Arc;
 
-use types::{AccessKeyId, AccountId, ApiError, ErrorCode, Principal, Timestamp, limits};
+use types::{AccessKeyId, AccountId, ApiError, Principal, Timestamp, limits};
 
 use crate::command::Command;
 use crate::iam::{AccessKey, Binding, CertificateName, Holder, Owner};
@@ -198,11 +198,11 @@ impl State {
             AccountChange::Create(new) => return self.create_account(index, id, new),
             AccountChange::Close { window_days } => match self.modifiable_account(id)?.state {
                 AccountState::Open => AccountState::Closed { ends: self.time.plus_days(window_days) },
-                _ => return Err(not_open(id).into()),
+                _ => return Err(self.errors().account_not_open(id).into()),
             },
             AccountChange::Reopen => match self.modifiable_account(id)?.state {
                 AccountState::Closed { .. } => AccountState::Open,
-                _ => return Err(not_closed(id).into()),
+                _ => return Err(self.errors().account_not_closed(id).into()),
             },
         };
         let account = Account { state: next, changed_at: index, ..self.modifiable_account(id)?.as_ref().clone() };
@@ -213,22 +213,22 @@ impl State {
     /// Returns the tenant account to modify. Fails for the first account and for unknown IDs.
     fn modifiable_account(&self, id: AccountId) -> Result<&Arc<Account>, ApiError> {
         if self.is_first_account(id) {
-            return Err(ApiError::new(ErrorCode::InvalidRequest, FIRST_ACCOUNT));
+            return Err(self.errors().first_account_is_always_open());
         }
-        self.accounts.get(&id).ok_or_else(|| no_account(id))
+        self.accounts.get(&id).ok_or_else(|| self.errors().account_not_found(id))
     }
 
     fn create_account(&mut self, index: u64, id: AccountId, new: NewAccount) -> Outcome {
         let NewAccount { name, access_key_id, access_key_secret, root_certificate_uri } = new;
         let certificate = CertificateName::Uri(root_certificate_uri);
         if self.is_first_account(id) || self.accounts.contains_key(&id) {
-            return Err(ApiError::new(ErrorCode::ResourceExists, id_is_taken(id)).into());
+            return Err(self.errors().account_id_is_taken(id).into());
         }
         if self.accounts.len() >= limits::TENANT_ACCOUNTS {
-            return Err(ApiError::new(ErrorCode::LimitExceeded, too_many()).into());
+            return Err(self.errors().too_many_accounts().into());
         }
         if self.binding(&certificate).is_some() {
-            return Err(ApiError::new(ErrorCode::ResourceExists, CERTIFICATE_IS_BOUND).into());
+            return Err(self.errors().root_certificate_is_bound().into());
         }
         if self.access_key(&access_key_id).is_some() {
             // The proposer retries with a new access key ID.
@@ -251,30 +251,6 @@ impl State {
         self.put_binding(Binding { uid, name: certificate, holder, pinned_ca: None, created, changed_at: index });
         Ok(Applied::AccountChanged)
     }
-}
-
-const FIRST_ACCOUNT: &str = "The account that the cluster was started with is always open.";
-const CERTIFICATE_IS_BOUND: &str = "The account's root certificate is bound to somebody else.";
-
-fn id_is_taken(id: AccountId) -> String {
-    format!("There is an account {id}, or there was one: an id is given once.")
-}
-
-fn too_many() -> String {
-    let most = limits::TENANT_ACCOUNTS;
-    format!("There can be at most {most} accounts beside the first one, with those that were purged.")
-}
-
-fn no_account(id: AccountId) -> ApiError {
-    ApiError::new(ErrorCode::ResourceNotFound, format!("There is no account {id}."))
-}
-
-fn not_open(id: AccountId) -> ApiError {
-    ApiError::new(ErrorCode::InvalidRequest, format!("The account {id} is closed already."))
-}
-
-fn not_closed(id: AccountId) -> ApiError {
-    ApiError::new(ErrorCode::InvalidRequest, format!("The account {id} is not closed, or its window has ended."))
 }
 
 impl Stored for Account {

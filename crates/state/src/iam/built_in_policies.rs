@@ -48,12 +48,12 @@ macro_rules! built_in {
 
 built_in! {
     AdministratorAccess,
-    "Provides full access to all that there is.",
+    "Provides full access to all services and resources.",
     vec![Statement::allow(["*"])];
 
     ConclaveAuditor,
     "Provides read access to the metadata of secrets, keys, identities and the cluster, and to the audit trail and \
-     usage of all accounts, but to no secret value.",
+     usage of all accounts, but not to secret values.",
     {
         let services = ["cloudtrail", "cloudwatch", "conclave", "iam", "kms", "logs", "secretsmanager"];
         let named = [Action::DescribeEvents, Action::DescribeUsage, Action::DigestCluster, Action::VerifyProviders];
@@ -65,7 +65,7 @@ built_in! {
     };
 
     ConclaveOperator,
-    "Provides access to operate the cluster, and none to secrets, keys, identities or the audit records of accounts.",
+    "Provides access to operate the cluster, but not to secrets, keys, identities or the audit records of accounts.",
     up_to(Tier::Operator, &["conclave"], &[]);
 
     IAMFullAccess,
@@ -77,7 +77,7 @@ built_in! {
     up_to(Tier::Reader, &["iam"], &["iam:GenerateCredentialReport"]);
 
     IAMUserChangePassword,
-    "Provides a user with the right to change its own password.",
+    "Allows users to change their own passwords.",
     vec![
         Statement {
             resource: "arn:aws:iam::*:user/${aws:username}",
@@ -95,7 +95,7 @@ built_in! {
     );
 
     SecretsManagerReadWrite,
-    "Provides read and write access to secrets, and to what their keys are chosen by.",
+    "Provides read and write access to secrets, and read access to the metadata of their keys.",
     up_to(
         Tier::Root,
         &["secretsmanager"],

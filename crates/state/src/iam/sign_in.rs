@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use types::{AccessKeyId, AccountId, ApiError, ErrorCode, Timestamp, UniqueId, limits};
+use types::{AccessKeyId, AccountId, Timestamp, UniqueId, limits};
 
 use crate::cluster::level::Level;
 use crate::iam::credential::TRACKS_ANCESTORS;
@@ -14,9 +14,6 @@ use crate::iam::sso::{DeviceApproval, RevokedSubject};
 use crate::outcome::{Applied, Outcome, Refusal};
 use crate::state::State;
 use crate::store::table::{Stored, Table};
-
-const TOO_MANY_SIGN_OUTS: &str = "This principal or its account has used too many links and sign-outs in the last day. Sign in \
-                             with a password or a key; `conclave iam revoke-sessions` ends all sessions of a user.";
 
 /// The session ID of the marker entry that identifies the sign-out list. Real session IDs start with `ASIA`.
 const LIST_MARKER_ID: &str = "SIGNOUTLIST";
@@ -239,7 +236,7 @@ impl State {
         }
         let earliest = self.stamped.min(command.not_after);
         if self.is_sign_out_list_full(&command, earliest) {
-            return Err(ApiError::new(ErrorCode::LimitExceeded, TOO_MANY_SIGN_OUTS).into());
+            return Err(self.errors().too_many_sign_outs().into());
         }
         self.sign_ins.ended.retain(|ended| ended.is_needed(earliest));
         let (uid, EndSession { account, id, until, holder, role, .. }) = (self.allocate_uid(), command);

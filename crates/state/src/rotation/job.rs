@@ -15,7 +15,6 @@ use imbl::ordmap::DiffItem;
 use types::{RotationStep, SecretArn, StagingLabel, Timestamp, VersionId};
 
 use crate::apply::written;
-use crate::cluster::quotas::Quota;
 use crate::invariants::{BrokenInvariant, require};
 use crate::outcome::{Outcome, Refusal};
 use crate::restore::effects::Effect;
@@ -23,7 +22,6 @@ use crate::rotation::config::Rotation;
 use crate::rotation::rotator::RegisteredRotator;
 use crate::secrets::labels;
 use crate::secrets::secret::{Secret, SecretUid, Version, VersionEntry};
-use crate::secrets::version_quota::evict_for_new_version;
 use crate::state::State;
 use crate::store::record::{RecordKey, RecordKind};
 use crate::store::table::{Check, Stored, Table, ensure};
@@ -371,7 +369,7 @@ impl State {
             return Err(Refusal::Conflict);
         }
         let mut next = secret.clone();
-        evict_for_new_version(&mut next, self.time, self.quota(Quota::VersionsPerSecret))?;
+        self.evict_for_new_version(&mut next)?;
         labels::place(&mut next.labels, StagingLabel::Pending, token);
         let placeholder = Version {
             part: next.allocate_part(),

@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use types::{AccountId, ApiError, ErrorCode, Namespace, SecretArn, Timestamp, TlsMode, limits};
+use types::{AccountId, Namespace, SecretArn, Timestamp, TlsMode, limits};
 
 use crate::outcome::{Applied, Outcome, Refusal};
 use crate::rotation::job::Rotations;
@@ -168,10 +168,14 @@ impl State {
         let key = (namespace.clone(), name.clone());
         if let Some(known) = self.rotations.rotators.get(&key) {
             // A retry of the same request succeeds.
-            return if known.terms == terms { Ok(Applied::RotatorChanged) } else { Err(exists(&name).into()) };
+            return if known.terms == terms {
+                Ok(Applied::RotatorChanged)
+            } else {
+                Err(self.errors().rotator_exists(&name).into())
+            };
         }
         if self.rotations.rotators.len() >= limits::ROTATORS {
-            return Err(too_many().into());
+            return Err(self.errors().too_many_rotators().into());
         }
         let rotator = RegisteredRotator { uid: self.allocate_uid(), namespace, name, terms, created: self.time };
         self.rotations.index_rotator(&rotator);
@@ -189,21 +193,9 @@ impl State {
         let DeleteRotator { namespace, name } = command;
         match self.rotations.remove_rotator(&(namespace, name.clone())) {
             Some(_) => Ok(Applied::RotatorChanged),
-            None => Err(no_rotator(&name).into()),
+            None => Err(self.errors().rotator_not_found(&name).into()),
         }
     }
-}
-
-fn exists(name: &str) -> ApiError {
-    ApiError::new(ErrorCode::ResourceExists, format!("There is a rotator {name} already, and it is another one."))
-}
-
-fn no_rotator(name: &str) -> ApiError {
-    ApiError::new(ErrorCode::ResourceNotFound, format!("There is no rotator {name}."))
-}
-
-fn too_many() -> ApiError {
-    ApiError::new(ErrorCode::LimitExceeded, format!("There can be at most {} rotators.", limits::ROTATORS))
 }
 
 impl Stored for RegisteredRotator {

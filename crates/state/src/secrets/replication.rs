@@ -25,7 +25,7 @@ use crate::command::{Access, Command};
 use crate::invariants::{BrokenInvariant, require};
 use crate::kms::VersionWraps;
 use crate::outcome::{Applied, Outcome, Refusal};
-use crate::refusals::{not_on_a_replica, only_on_a_replica, replica_quota};
+use crate::refusals::{not_on_a_replica, only_on_a_replica};
 use crate::secrets::secret::{KmsKeyId, Secret, SecretUid, Version, VersionEntry};
 use crate::secrets::versions::Versions;
 use crate::state::State;
@@ -386,7 +386,7 @@ impl State {
         let new = wanted.iter().filter(|region| !known.contains_key(*region)).count();
         let most = self.quota(Quota::ReplicasPerSecret);
         if new > 0 && known.len() + new > most {
-            return Err(replica_quota(most));
+            return Err(self.errors().replica_quota(most));
         }
         for region in wanted.into_iter().filter(|region| known.get(region) != Some(&ReplicaStatus::InSync)) {
             let there = Namespace { account: home.account, region: region.clone() };

@@ -4,35 +4,35 @@
 use types::{ApiError, Timestamp, limits};
 
 use crate::cluster::quotas::Quota;
-use crate::refusals::version_quota;
 use crate::secrets::secret::{Secret, Version};
 use crate::state::State;
 
-/// Evicts enough versions to make space for a new one, or fails with LimitExceeded.
-pub(crate) fn evict_for_new_version(secret: &mut Secret, now: Timestamp, most: usize) -> Result<(), ApiError> {
-    let mut excess = (secret.versions.len() + 1).saturating_sub(most);
-    if excess == 0 {
-        return Ok(());
-    }
-    let labels = &secret.labels;
-    let removable = |version: &Version| {
-        now.since(version.created) > limits::MIN_VERSION_RETENTION
-            && labels.iter().all(|(_, holder)| *holder != version.id)
-    };
-    secret.versions.retain(|entry| {
-        let goes = excess > 0 && removable(&entry.version);
-        excess -= usize::from(goes);
-        !goes
-    });
-    if excess > 0 { Err(version_quota(most)) } else { Ok(()) }
-}
-
 impl State {
+    /// Evicts enough versions to make space for a new one, or fails with LimitExceeded.
+    pub(crate) fn evict_for_new_version(&self, secret: &mut Secret) -> Result<(), ApiError> {
+        let most = self.quota(Quota::VersionsPerSecret);
+        let mut excess = (secret.versions.len() + 1).saturating_sub(most);
+        if excess == 0 {
+            return Ok(());
+        }
+        let labels = &secret.labels;
+        let removable = |version: &Version| {
+            self.time.since(version.created) > limits::MIN_VERSION_RETENTION
+                && labels.iter().all(|(_, holder)| *holder != version.id)
+        };
+        secret.versions.retain(|entry| {
+            let goes = excess > 0 && removable(&entry.version);
+            excess -= usize::from(goes);
+            !goes
+        });
+        if excess > 0 { Err(self.errors().version_quota(most)) } else { Ok(()) }
+    }
+
     /// Returns the earliest time at which a write that failed with `rejected` can be retried. Returns `None` if the
     /// error was not caused by the version quota, or if too many versions are labelled for waiting to help.
     pub fn next_version_allowed_at(&self, secret: &Secret, rejected: &ApiError) -> Option<Timestamp> {
         let most = self.quota(Quota::VersionsPerSecret);
-        if *rejected != version_quota(most) {
+        if *rejected != self.errors().version_quota(most) {
             return None;
         }
         // This state may be slightly older than the one that rejected the write.

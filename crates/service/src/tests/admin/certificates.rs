@@ -85,9 +85,9 @@ async fn node_ca_rotation_waits_for_all_nodes() {
     set(&world, &second).await.unwrap();
     set(&world, &second).await.unwrap();
     assert_eq!(trusted_authorities(&world.state(), role), [pem(&second), pem(&first)].concat());
-    is_refused(set(&world, &third).await, "the one before it is still trusted");
+    is_refused(set(&world, &third).await, "is still trusted");
     let drop = || world.write::<DropAuthority>(DropAuthorityInput { authority: text("node") });
-    is_refused(drop().await, "Node 3 has no certificate of the new node authority yet");
+    is_refused(drop().await, "3 has no certificate");
     let shown = world.read::<ListCertificates>(ListCertificatesInput::default()).await.unwrap();
     assert_eq!((shown.authorities[0].number, shown.authorities[0].waits_for.as_slice()), (2, [NODE].as_slice()));
 

@@ -178,7 +178,7 @@ async fn changed_quota_is_enforced_and_reported() {
     }
     let past = world.put("s", &token("past"), "past", &[]).await.unwrap_err();
     assert_eq!(past.code, ErrorCode::LimitExceeded);
-    assert!(past.message.contains("can have 10 versions"), "{}", past.message);
+    assert!(past.message.contains(" 10 versions"), "{}", past.message);
     world.pass_hours(25);
     world.put("s", &token("past"), "past", &[]).await.unwrap();
     assert_rejected(world.get_version("s", Some(&token("first")), None).await, ErrorCode::ResourceNotFound);

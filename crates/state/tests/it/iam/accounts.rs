@@ -6,7 +6,8 @@ use state::{
     AccountChange, AccountState, AddReplicas, Applied, CertificateName, ChangeAccount, ChangeIdentity, Command,
     Counters, CreateAlias, CreateKey, CreateRotator, CreateSecret, DeleteMode, DeleteSecret, IdentityChange, KeyChange,
     KeyManager, Level, NewAccount, NewMfaDevice, Outcome, Owner, Proposal, PurgeAccount, PutResourcePolicy, Quota,
-    Record, RecordKind, Refusal, ReplicaRegion, RotateSecret, RotatorKind, RotatorTerms, SetKeyring, SetQuota,
+    Record, RecordKind, Refusal, ReplicaRegion, RotateSecret, RotatorKind, RotatorTerms, SetKeyring, SetLevel,
+    SetQuota,
 };
 use types::{AccountId, ErrorCode, IdentityKind, Namespace, Principal, Region, SecretArn, Timestamp, limits};
 
@@ -401,4 +402,19 @@ fn records_are_sorted_by_key() {
         [RecordKind::Quotas, RecordKind::MfaDevice, RecordKind::Account, RecordKind::Rotator, RecordKind::RotationJob];
     assert!(of_late.iter().all(|kind| kinds.contains(kind)), "{kinds:?}");
     assert_eq!(rebuilt(node.state.records()).unwrap(), node.state);
+}
+
+#[test]
+fn rejections_keep_the_previous_wording_while_a_downgrade_is_possible() {
+    let mut node = Node::with_tenant();
+    let duplicate = |node: &mut Node| node.account(tenant(), AccountChange::Create(new("AKIAOTHER")));
+    for level in 1..4 {
+        // The message of release 0.3.0, whose nodes store the same outcome.
+        let message = "There is an account 210987654321, or there was one: an id is given once.";
+        assert_eq!(refused(&duplicate(&mut node)), (ErrorCode::ResourceExists, message), "level {level}");
+        node.run(Command::SetLevel(SetLevel { from: Level(level), to: Level(level + 1), held: false })).unwrap();
+    }
+    let outcome = duplicate(&mut node);
+    let (code, message) = refused(&outcome);
+    assert!(code == ErrorCode::ResourceExists && message.ends_with("Choose another ID."), "{message}");
 }
