@@ -157,19 +157,15 @@ impl Session for MySqlSession {
         let method = self.method(like.user(), host).await?;
         let (like, alternate) = (account(like.user(), host), account(to.user(), host));
         let wanted = self.settings(&like, &alternate).await?;
-        let is_new = hosts_of_alternate.is_empty();
-        if is_new {
+        if hosts_of_alternate.is_empty() {
             let nobodys = new_password::<MySql>(store).await?;
             let nobodys = method.identified(str::from_utf8(nobodys.expose_secret()).map_err(Failure::internal)?);
             // Another node may have created it concurrently.
             self.change(&format!("CREATE USER IF NOT EXISTS {alternate} {nobodys}"), store).await?;
         }
-        let given = self.apply_settings(&wanted, &alternate, store).await;
-        if given.is_err() && is_new {
-            // If this fails too, the account remains, with a password that nobody knows.
-            let _dropped = self.change(&format!("DROP USER {alternate}"), store).await;
-        }
-        given?;
+        // On failure, a new account remains, with a password that nobody knows. Dropping it would be unsafe: a former
+        // leader's statement could arrive after its successor has made this account the active one.
+        self.apply_settings(&wanted, &alternate, store).await?;
         self.change(&method.change(&alternate, to.password()), store).await
     }
 }
