@@ -102,11 +102,7 @@ pub(super) const README: &[Page] = &[
         left: &[Skipped {
             heading: "Rotate a database password",
             why: "the database is fictional; `rotation/rotators.rs` uses real ones",
-            commands: &[
-                "aws secretsmanager rotate-secret --secret-id prod/app --rotation-rules AutomaticallyAfterDays=30 \
-                 --rotation-lambda-arn arn:aws:lambda:us-east-1:123456789012:function:pg",
-                "conclave secret rotation prod/app",
-            ],
+            commands: &["conclave secret rotate prod/app --rotator pg --automatically-after-days 30 --wait"],
         }],
         ..Page::new("deploy/docs/guides/rotation.md")
     },
