@@ -132,7 +132,7 @@ mod tests {
         assert!(cache.read(Key::current("db".to_owned())).await.is_err());
         assert_eq!(
             readiness.status(&cache).to_string(),
-            "rejected\nthe cluster rejects the agent's credentials or role"
+            "rejected\nthe cluster rejects the agent's credentials or role: check the credentials and `role_arn`"
         );
     }
 

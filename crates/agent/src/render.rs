@@ -31,7 +31,7 @@ impl Files {
             let output = path.canonicalize().ok();
             let is_template =
                 output.is_some() && files.iter().any(|other| other.template.canonicalize().ok() == output);
-            ensure!(!is_template, "rendering would overwrite the template {}", path.display());
+            ensure!(!is_template, "rendering would overwrite the template {}: choose another `path`", path.display());
             let options = FileOptions { mode: file.mode.unwrap_or(0o600), owner: file.owner, group: file.group };
             Ok(FileGroup::new(RenderedFile { id, template_path, template, path, options }, file.on_change.clone()))
         };

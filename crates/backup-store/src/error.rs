@@ -53,7 +53,7 @@ pub enum DestinationError {
     #[error("the store's response is not valid S3: check that the endpoint is the store's S3 API")]
     InvalidResponse,
     /// The object with this key was overwritten during its download.
-    #[error("{0} was replaced while it was being read")]
+    #[error("{0} was replaced while it was being read: try again")]
     Replaced(String),
     /// An upload failed and may have created an object, which was not removed.
     #[error("{key} may remain in the bucket without having been verified")]
@@ -78,7 +78,10 @@ pub enum DestinationError {
     #[error("the backup is incremental and requires {0} in the same destination")]
     MissingFullBackup(BackupName, #[source] Box<Self>),
     /// The data read back differs from the data written.
-    #[error("the file read back from the destination differs from what was written")]
+    #[error(
+        "the file read back from the destination differs from what was written: check the destination's storage, and \
+         that nothing else writes to it"
+    )]
     ReadBackMismatch,
 }
 

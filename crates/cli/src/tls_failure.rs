@@ -42,7 +42,10 @@ impl TlsFailure {
                 "the certificate in CONCLAVE_CERT (--cert) is not trusted by this cluster: source the cluster's `env` \
                  file again, or run `conclave login --cluster NAME` for a saved cluster"
             }
-            Self::ClientExpired => "the client certificate has expired: issue a new one",
+            Self::ClientExpired => {
+                "the client certificate has expired: issue a new one with `conclave operator \
+                issue-client`, or `issue-root` for a root user"
+            }
             Self::ServerExpired | Self::Other => return None,
         })
     }

@@ -39,7 +39,11 @@ pub(crate) fn check_request(settings: &Settings, request: &Request) -> Option<Re
         Method::GET | Method::HEAD => None,
         Method::POST if is_own_form => None,
         Method::POST => Some(
-            (StatusCode::FORBIDDEN, "The form was not submitted from this console. Nothing was changed.\n")
+            (
+                StatusCode::FORBIDDEN,
+                "The form was not submitted from this console. Nothing was changed. Open the console directly and \
+                 submit the form again. A proxy must preserve the Host, Origin and Sec-Fetch-Site headers.\n",
+            )
                 .into_response(),
         ),
         _ => Some(StatusCode::METHOD_NOT_ALLOWED.into_response()),

@@ -118,7 +118,11 @@ fn node_quote(value: &str) -> Result<&'static str, &'static str> {
     let has_escapes = value.contains("\\n") || value.contains("\\r");
     let fits = |quote: &&str| !(value.contains(quote) || value.ends_with('\\') || *quote == "\"" && has_escapes);
     let unquoted = (is_plain_word(value) && !value.contains('#')).then_some("");
-    ["'", "`", "\""].into_iter().find(fits).or(unquoted).ok_or("no kind of quotes lets Node's dotenv read its value")
+    ["'", "`", "\""]
+        .into_iter()
+        .find(fits)
+        .or(unquoted)
+        .ok_or("its value cannot be quoted in a way that Node's dotenv reads correctly")
 }
 
 fn is_plain_word(value: &str) -> bool {

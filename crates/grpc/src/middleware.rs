@@ -174,7 +174,11 @@ async fn admit<U: UseCases>(use_cases: &U, request: &mut Request, id: &RequestId
 /// Maps a status that tonic generated, for an unknown method or a bad message frame, to an API error.
 fn to_api_error(status: &Status) -> ApiError {
     match status.code() {
-        Code::Unimplemented => ApiError::new(ErrorCode::UnknownOperation, "The service has no such method."),
+        Code::Unimplemented => ApiError::new(
+            ErrorCode::UnknownOperation,
+            "The service has no such method. Check its name, and whether the node runs an older release than the \
+             client.",
+        ),
         Code::OutOfRange => body::too_large(limits::REQUEST_BODY_BYTES),
         // The codec in `proto` found too many entries.
         Code::InvalidArgument => ApiError::new(ErrorCode::Validation, status.message().to_owned()),

@@ -87,17 +87,17 @@ pub enum SealedKind {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum OpenError {
     /// Shorter than the header and tag.
-    #[error("the sealed record is truncated")]
+    #[error("the encrypted data is truncated, so the file or message that contains it is damaged")]
     TooShort,
-    #[error("the sealed record has unknown format version {0}")]
+    #[error("the encrypted data has unknown format version {0}: it is damaged, or was written by a newer release")]
     UnknownVersion(u8),
-    #[error("the sealed record uses barrier term {0}, which is not in the keyring")]
+    #[error("the encrypted data uses barrier term {0}, which is not in the keyring")]
     UnknownTerm(u32),
     /// The record was modified, or was sealed for a different cluster, kind or record key.
-    #[error("the sealed record failed authentication")]
+    #[error("the encrypted data failed authentication: it was modified, or belongs to another cluster")]
     NotAuthentic,
     /// The record is authentic, but its plaintext is not valid for its kind.
-    #[error("the sealed record is malformed")]
+    #[error("the decrypted data is malformed")]
     Malformed,
 }
 

@@ -180,7 +180,7 @@ pub(crate) fn open_checked(path: &Path, rule: FilePolicy) -> Result<File, Provid
     let flags = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
     let file = match rustix::fs::open(path, flags, Mode::empty()) {
         Ok(file) => file,
-        Err(rustix::io::Errno::LOOP) => return Err(refuse("is a symbolic link")),
+        Err(rustix::io::Errno::LOOP) => return Err(refuse("is a symbolic link: use the path of the file itself")),
         Err(errno) => return Err(io_error("open", path)(errno.into())),
     };
     let stat = rustix::fs::fstat(&file).map_err(|errno| io_error("inspect", path)(errno.into()))?;
@@ -193,10 +193,13 @@ pub(crate) fn open_checked(path: &Path, rule: FilePolicy) -> Result<File, Provid
         FilePolicy::Credential => (own || stat.st_uid == 0, 0o037),
     };
     if !may_own {
-        return Err(refuse("is not owned by the user that runs this process"));
+        return Err(refuse(
+            "is not owned by the user that runs this process: run it as the owner, or change the owner \
+            with `chown`",
+        ));
     }
     if stat.st_mode & forbidden != 0 {
-        return Err(refuse("is accessible to users other than its owner"));
+        return Err(refuse("is accessible to users other than its owner: restrict it with `chmod 600`"));
     }
     Ok(File::from(file))
 }
@@ -310,7 +313,7 @@ mod tests {
         put(&target, &[1; 32], 0o600);
         let link = dir.path().join("link");
         symlink(&target, &link).unwrap();
-        assert!(Keyfile::open(&link).unwrap_err().to_string().ends_with("is a symbolic link"));
+        assert!(Keyfile::open(&link).unwrap_err().to_string().contains("is a symbolic link"));
         assert!(Keyfile::open(dir.path()).unwrap_err().to_string().ends_with("is not a regular file"));
         let pipe = dir.path().join("pipe");
         rustix::fs::mknodat(rustix::fs::CWD, &pipe, FileType::Fifo, Mode::RUSR | Mode::WUSR, 0).unwrap();

@@ -172,7 +172,10 @@ pub enum ProviderError {
     #[error("the wrapped root key has {0}")]
     Form(&'static str),
     /// The wrapped root key was modified, or was created with a different key or for a different keyring.
-    #[error("the wrapped root key failed authentication")]
+    #[error(
+        "the wrapped root key failed authentication: the key is not the one that wrapped it, or the keyring was \
+        modified"
+    )]
     Refused,
     /// None of the given passphrases unwraps the root key.
     #[error("wrong passphrase")]

@@ -54,7 +54,10 @@ pub enum ShareError {
     },
     #[error("share {index} was provided twice")]
     Duplicate { index: u8 },
-    #[error("share {index} belongs to set {found}, which is not in the keyring")]
+    #[error(
+        "share {index} belongs to set {found}, which is not in the keyring. It may have been replaced by `conclave \
+        operator rekey`, or belong to another cluster"
+    )]
     NoSuchSet {
         /// Index of the share within its own set.
         index: u8,

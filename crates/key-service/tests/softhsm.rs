@@ -151,7 +151,7 @@ fn key_must_exist_and_is_created_once() {
     assert!(missing.ends_with("token conclave test has no AES key with the label root"), "{missing}");
     let provider = hsm.with_key("root");
     let twice = provider.create_key().unwrap_err().to_string();
-    assert!(twice.ends_with("token conclave test already has a key with the label root"), "{twice}");
+    assert!(twice.contains("token conclave test already has a key with the label root"), "{twice}");
     provider.health().unwrap();
 }
 

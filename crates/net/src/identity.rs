@@ -25,7 +25,10 @@ pub enum IdentityError {
     #[error("the certificate's URI does not identify a node")]
     NotANode,
     /// The URI is empty, too long, lacks a scheme or is not printable ASCII.
-    #[error("the certificate's URI does not identify a client")]
+    #[error(
+        "the certificate's URI does not identify a client: it must have a scheme, consist of printable ASCII \
+         characters and not exceed the length limit"
+    )]
     NotAClient,
     #[error("expected a client certificate, but found a node certificate")]
     NodeAsClient,

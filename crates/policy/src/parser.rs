@@ -227,7 +227,11 @@ fn check_presence<E: Error>(wanted: bool, is_there: bool, element: &str) -> Resu
 
 fn sid_of<E: Error>(sid: String, kind: Kind) -> Result<String, E> {
     let is_good = |c: char| c.is_ascii_alphanumeric() || (kind == Kind::Resource && " -_.".contains(c));
-    if sid.chars().all(is_good) { Ok(sid) } else { Err(E::custom("a Sid contains an invalid character")) }
+    if sid.chars().all(is_good) {
+        Ok(sid)
+    } else {
+        Err(E::custom("a Sid contains an invalid character: use only ASCII letters and digits"))
+    }
 }
 
 fn effect_of<E: Error>(text: &str) -> Result<Effect, E> {

@@ -19,7 +19,8 @@ const MIN_INTERVAL: Duration = Duration::from_secs(2);
 /// Interval between checks while the agent is rejected. The cluster throttles repeated authentication failures.
 const REJECTED_INTERVAL: Duration = Duration::from_secs(10);
 
-const BAD_CREDENTIALS: &str = "the cluster rejects the agent's credentials or role";
+const BAD_CREDENTIALS: &str =
+    "the cluster rejects the agent's credentials or role: check the credentials and `role_arn`";
 const BAD_REGION: &str = "the cluster does not serve the agent's region: check `region` and AWS_REGION";
 const BAD_SIGNATURE: &str = "the cluster rejects the agent's signature: check the secret access key and the clock";
 

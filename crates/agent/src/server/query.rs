@@ -36,7 +36,7 @@ fn parse(path: &str, query: &str) -> Result<(Key, bool), ApiError> {
             _ => return Err(invalid("Unknown parameter. Expected secretId, versionId, versionStage or refreshNow.")),
         };
         if slot.replace(value).is_some() {
-            return Err(invalid("A parameter is repeated."));
+            return Err(invalid("A parameter is repeated. Send each parameter once."));
         }
     }
     let refresh_now = match refresh_now.as_deref() {

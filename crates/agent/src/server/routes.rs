@@ -36,7 +36,9 @@ const REJECTION_DELAY: Duration = Duration::from_millis(100);
 const CREDENTIALS_LIFETIME: Duration = Duration::from_hours(1);
 
 const TEXT: &str = "text/plain; charset=utf-8";
-const BAD_TOKEN: &str = "The request does not have the agent's token in the required header.";
+const BAD_TOKEN: &str = "The request does not have the agent's token in the required header. Send the contents of the \
+                         token file in X-Aws-Parameters-Secrets-Token, or in Authorization when requesting \
+                         credentials.";
 const BAD_SIGNATURE: &str = "The request is not signed with the agent's credentials. Set the variables that `conclave \
                              agent env` prints, and remove other AWS credentials from the program's environment and \
                              profile.";

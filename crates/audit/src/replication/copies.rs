@@ -345,7 +345,10 @@ fn read(cluster: &Barrier, node: NodeId, first: u64, sealed: &[u8]) -> Result<(H
 
 /// Records from a peer cannot be decrypted, usually because this node has not received their barrier term yet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("the records of node {node} starting at {first} cannot be read")]
+#[error(
+    "cannot decrypt the audit records of node {node} starting at {first}. This normally resolves itself once this node \
+     has received the newest barrier key; otherwise, run `conclave audit verify`"
+)]
 pub struct ParcelError {
     /// The node that wrote the records.
     pub node: NodeId,

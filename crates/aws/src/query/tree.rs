@@ -36,11 +36,16 @@ pub(super) struct Tree<'a> {
 /// A failure to decode parameters. The messages never echo the request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub(super) enum ParameterError {
-    #[error("The request has a parameter with an invalid name.")]
+    #[error(
+        "The request has a parameter with an invalid name: it has an empty part between dots, or is nested too deeply."
+    )]
     Name,
-    #[error("The request has a duplicate parameter.")]
+    #[error("The request has a duplicate parameter. Send each parameter once.")]
     Duplicate,
-    #[error("The request has a parameter of the wrong type.")]
+    #[error(
+        "The request has a parameter of the wrong type. Check its numbers, booleans (true or false), ISO 8601 \
+         timestamps and lists (NAME.member.1) against the operation's AWS API reference."
+    )]
     Type,
 }
 

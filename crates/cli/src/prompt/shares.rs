@@ -101,7 +101,11 @@ impl ShareReader {
     fn accept(&mut self, text: &str) -> Result<(), String> {
         let share = Share::parse(text).map_err(|error| format!("This share {error}"))?;
         if !self.known.is_empty() && !self.known.contains(&share.set()) {
-            return Err(format!("This is share {} of a different set", share.index()));
+            return Err(format!(
+                "This is share {} of a different set, which does not unseal this \
+                keyring",
+                share.index()
+            ));
         }
         if self.typed.iter().any(|typed| (typed.set, typed.index) == (share.set(), share.index())) {
             return Err(format!("Share {} has already been entered", share.index()));

@@ -17,7 +17,7 @@ pub(super) fn validate(duration: Duration, rate: NonZeroU32, report: Option<&Pat
         return Err(Usage(format!("--duration must be between 1s and {}h", MAX_DURATION.as_secs() / 3_600)));
     }
     if duration.as_secs() * u64::from(rate.get()) > MAX_REQUESTS {
-        return Err(Usage(format!("a test can record {MAX_REQUESTS} requests: lower --duration or --rate")));
+        return Err(Usage(format!("a test can record at most {MAX_REQUESTS} requests: lower --duration or --rate")));
     }
     report.map_or(Ok(()), prepare_report_directory).map_err(|error| Usage(format!("{error:#}")))
 }

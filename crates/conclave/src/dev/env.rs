@@ -43,7 +43,13 @@ pub(crate) fn save_credentials(layout: &Layout, credentials: &Credentials) -> an
 pub(crate) fn load_credentials(layout: &Layout) -> anyhow::Result<Credentials> {
     let files = [layout.credentials_file(), layout.env_file()];
     let found = files.iter().find_map(|path| read_key(&Zeroizing::new(std::fs::read_to_string(path).ok()?)));
-    found.with_context(|| format!("{} no longer contains the root access key", files[0].display()))
+    found.with_context(|| {
+        format!(
+            "{} no longer contains the root access key: restore the file, or start a new cluster \
+        with another --data-dir",
+            files[0].display()
+        )
+    })
 }
 
 #[cfg(test)]

@@ -85,7 +85,12 @@ impl Layout {
     /// Opens the directory of a cluster that has been started before.
     pub(crate) fn existing(dir: &Path) -> anyhow::Result<Self> {
         if !dir.join("nodes.json").exists() {
-            return Err(Usage(format!("{}: no dev cluster in this directory", dir.display())).into());
+            return Err(Usage(format!(
+                "{}: no dev cluster in this directory. Set --data-dir to the directory that \
+                `conclave dev` printed at startup",
+                dir.display()
+            ))
+            .into());
         }
         Self::open(dir)
     }
@@ -151,8 +156,13 @@ impl Layout {
     pub(crate) fn lock_dev(&self) -> anyhow::Result<Lock> {
         let path = self.dir.join("dev.lock");
         let file = lock_file(&path)?;
-        flock(&file, FlockOperation::NonBlockingLockExclusive)
-            .map_err(|_| anyhow::anyhow!("another `conclave dev` is already running in {}", self.dir.display()))?;
+        flock(&file, FlockOperation::NonBlockingLockExclusive).map_err(|_| {
+            anyhow::anyhow!(
+                "another `conclave dev` is already running in {}: stop it, or choose another \
+                --data-dir",
+                self.dir.display()
+            )
+        })?;
         Ok(Lock(file))
     }
 

@@ -123,7 +123,7 @@ fn print_ready(cluster: &DevCluster) {
     let faults = format!("to inject a fault:   conclave dev --data-dir {data_dir} fault kill leader\n");
     let faults = if cluster.has_proxies() { faults.as_str() } else { "" };
     let text = format!(
-        "ready: {}, data in {dir}\n{console}in another terminal: . {}\nthen, for example:   aws secretsmanager list-secrets\n{faults}",
+        "ready: {}, data in {dir}\n{console}in another terminal: . {}\nthen, for example:   conclave secret list\n{faults}",
         counted(cluster.size(), "node"),
         quoted(&env)
     );

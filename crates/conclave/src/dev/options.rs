@@ -182,7 +182,14 @@ fn ports(nodes: u64, base: Option<u16>, reserved: &mut PortReservations) -> anyh
             .map(|node| {
                 let client = u16::try_from(u64::from(base) + 2 * node).ok();
                 let ports = client.and_then(|client| Some(Ports { client, peer: client.checked_add(1)? }));
-                ports.ok_or_else(|| Usage("--base-port: too high for this number of nodes".to_owned()).into())
+                ports.ok_or_else(|| {
+                    Usage(
+                        "--base-port: too high for this number of nodes: each node needs two ports, \
+                    and the last must not exceed 65535"
+                            .to_owned(),
+                    )
+                    .into()
+                })
             })
             .collect(),
         None => free_ports(nodes, reserved).context("cannot allocate ports; choose them with --base-port"),

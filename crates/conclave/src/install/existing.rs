@@ -25,14 +25,16 @@ pub(super) fn ensure_matches(found: &ConfiguredNode, node: &NodeArgs, host: Opti
     let (id, data_dir) = (found.id, found.data_dir.display());
     ensure!(
         found.data_dir == node.data_dir,
-        "node {id} is installed here with --data-dir {data_dir}. Nothing was changed"
+        "node {id} is installed here with --data-dir {data_dir}. Nothing was changed. Pass that directory to use the \
+         installed node"
     );
     if let Some(address) = &found.client_address {
         let has_host = host.is_none_or(|host| pki::canonical_host(host) == pki::host_of(address));
         let has_port = address.ends_with(&format!(":{}", node.client_port));
         ensure!(
             has_host && has_port,
-            "node {id} is installed here with another address, {address}. Nothing was changed"
+            "node {id} is installed here with another address, {address}. Nothing was changed. Check the host and \
+             --client-port"
         );
     }
     Ok(())
@@ -47,7 +49,12 @@ pub(super) fn keep(found: &ConfiguredNode, node: &NodeArgs, output: Output) -> a
     };
     let was_running = bind_ports(node).is_err_and(is_in_use);
     if !was_running {
-        let unusable = || format!("node {id} is installed here, but cannot start: see `conclave cluster replace-node`");
+        let unusable = || {
+            format!(
+                "node {id} is installed here, but cannot start because its data is missing or \
+            unusable: see `conclave cluster replace-node`"
+            )
+        };
         ensure!(data_dir.read_dir().is_ok_and(|mut entries| entries.next().is_some()), unusable());
         check_data_dir(data_dir, *cluster, *id, Levels::SUPPORTED).with_context(unusable)?;
     }

@@ -66,7 +66,11 @@ pub(crate) fn run(args: &InitArgs, output: Output) -> anyhow::Result<()> {
 /// Writes the operator directory and the node. Prints the result if it contains shares.
 fn create(args: &InitArgs, node: &NodeArgs, options: &NodeOptions, output: Output) -> anyhow::Result<NewCluster> {
     directories::check_empty(&node.dir, &node.data_dir).map_err(|error| match existing::find(node) {
-        Ok(Some(found)) => error.context(format!("node {} is already installed (see --if-needed)", found.id)),
+        Ok(Some(found)) => error.context(format!(
+            "node {} is already installed (pass --if-needed to keep it and make \
+            sure that it is started)",
+            found.id
+        )),
         _ => error,
     })?;
     // Holding the port keeps a concurrent command from clearing the directories.
@@ -111,7 +115,11 @@ fn ensure_same_cluster(args: &InitArgs, node: &NodeArgs, found: &ConfiguredNode)
     if let Some(NewCluster { id, account, .. }) = args.existing_cluster()? {
         anyhow::ensure!(id == found.cluster, "--out and --dir belong to different clusters. Nothing was changed");
         let is_same = args.account_id.as_ref().is_none_or(|wanted| *wanted == account.to_string());
-        anyhow::ensure!(is_same, "the cluster already exists with account {account}. Nothing was changed");
+        anyhow::ensure!(
+            is_same,
+            "the cluster already exists with account {account}. Nothing was changed. Omit \
+            --account-id, or pass that ID"
+        );
     }
     existing::ensure_matches(found, node, args.hosts.first())
 }
@@ -141,7 +149,11 @@ async fn wait_until_serving(launcher: &Launcher, cluster: &NewCluster, address: 
     let deadline = Instant::now() + STARTUP_TIMEOUT;
     while let Err(error) = tokens.list_join_tokens(ListJoinTokensRequest {}).await {
         launcher.ensure_not_failed()?;
-        anyhow::ensure!(Instant::now() < deadline, "the node was started, but does not serve at {address}: {error}");
+        anyhow::ensure!(
+            Instant::now() < deadline,
+            "the node was started, but does not serve at {address}: {error}. \
+            See `journalctl -u conclave`"
+        );
         tokio::time::sleep(POLL_INTERVAL).await;
     }
     Ok(())

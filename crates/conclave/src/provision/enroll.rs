@@ -55,7 +55,12 @@ impl<'a> Enrollment<'a> {
     pub(super) async fn join(&mut self, record: &ClusterRecord) -> anyhow::Result<()> {
         let client = self.client(record)?;
         let listed = client.join_tokens().list_join_tokens(ListJoinTokensRequest {}).await?;
-        anyhow::ensure!(listed.cluster_id == record.id.to_string(), "the peers are in cluster {}", listed.cluster_id);
+        anyhow::ensure!(
+            listed.cluster_id == record.id.to_string(),
+            "the peers are in cluster {}. Check that --peer \
+            and --cluster-store refer to the same cluster",
+            listed.cluster_id
+        );
         let is_redeemable =
             |own: &JoinToken| listed.tokens.iter().any(|token| token.id == own.node.0 && is_in(token, &REDEEMABLE));
         let token = match self.token.take().filter(is_redeemable) {

@@ -49,7 +49,12 @@ struct Object {
 impl Secret {
     pub(super) fn new(name: &str, service_account_dir: &Path) -> anyhow::Result<Self> {
         let variable = |variable: &str| {
-            std::env::var(variable).map_err(|_| Usage(format!("secret:{name} needs a pod, but {variable} is not set")))
+            std::env::var(variable).map_err(|_| {
+                Usage(format!(
+                    "secret:{name} works only in a Kubernetes pod, but \
+                {variable} is not set. Outside Kubernetes, pass a directory"
+                ))
+            })
         };
         let host = variable("KUBERNETES_SERVICE_HOST")?;
         let port: u16 = variable("KUBERNETES_SERVICE_PORT")?.parse().context("KUBERNETES_SERVICE_PORT")?;

@@ -186,9 +186,11 @@ impl Provisioner<'_> {
             (_, Err(error)) => Step::retry(&error),
             (Contents::Unusable(_, reason), Ok(Some(record))) => self.join(&record, reason).await?,
             (Contents::Empty, Ok(Some(record))) => self.join(&record, "the volume is empty").await?,
-            (Contents::Unusable(_, reason), Ok(None)) => {
-                Step::Waiting(format!("{reason}, and {} has no credential to join with", self.cluster_store))
-            }
+            (Contents::Unusable(_, reason), Ok(None)) => Step::Waiting(format!(
+                "{reason}, and {} has no credential to join with. Check --cluster-store, or \
+                    restore that store's contents",
+                self.cluster_store
+            )),
             (Contents::Empty, Ok(None)) if self.args.peers[0] == self.args.host() => self.create().await?,
             (Contents::Empty, Ok(None)) => Step::Vacant,
         })
@@ -236,7 +238,11 @@ impl Provisioner<'_> {
     async fn ensure_no_cluster(&self) -> anyhow::Result<()> {
         let store = self.operator_store.as_ref().context("--operator-store is not set")?;
         let files = store.read().await.with_context(|| format!("cannot read {store}"))?;
-        anyhow::ensure!(files.is_empty(), "{store} holds the files of an earlier cluster");
+        anyhow::ensure!(
+            files.is_empty(),
+            "{store} holds the files of an earlier cluster. Restore that cluster, or \
+            pass an empty --operator-store to create a new one"
+        );
         for peer in self.args.peers.iter().filter(|peer| peer.as_str() != self.args.host()) {
             let response = fetch_challenge(&address(peer, self.volume.node.peer_port)).await;
             let unconfirmed = format!("{peer} has not confirmed that its volume is empty");

@@ -82,7 +82,11 @@ impl Sources {
             let mut listed = self.backups.iter().filter(|found| found.file == source.file);
             source.listed.as_ref().map_or_else(|| listed.all(&belongs), &belongs)
         });
-        anyhow::ensure!(!kept.candidates.is_empty(), "the requested file or time has no backup in this history");
+        anyhow::ensure!(
+            !kept.candidates.is_empty(),
+            "the requested file or time has no backup in this history. \
+            `conclave backup list` shows the backups and their histories"
+        );
         ensure_newest_is_committed(&kept.backups)?;
         Ok(kept)
     }
@@ -236,7 +240,8 @@ fn from_destination(place: BackupDestination, listing: Listing, args: &RestoreAr
     let candidates: Vec<Source> = in_time.filter(|found| found.file.is_relative()).map(Source::from).collect();
     anyhow::ensure!(
         !candidates.is_empty(),
-        "all backups are later than the requested time; the oldest is {}",
+        "all backups are later than the requested time; the oldest is {}. Pass a later --at, or omit it to restore the \
+         newest backup",
         first.file.display()
     );
     let unreadable = unreadable_names(&listing);

@@ -57,7 +57,8 @@ const LEVEL_LINE: &str = "level ";
 const MARKER_BYTES: u64 = 4_096;
 
 const REPLACE_NODE_STEPS: &str = "To reuse this machine, create a token with `conclave cluster replace-node` and run \
-     `conclave join` here. The offline way uses `conclave operator issue-node`, `conclave server --rejoin`, \
+     `conclave join` here. To replace it without a join token, \
+         use `conclave operator issue-node`, `conclave server --rejoin`, \
      `conclave cluster add-node` and `conclave cluster remove-node`. See \"Replace a node\" in the manual";
 
 /// Why this node must not use a data directory.

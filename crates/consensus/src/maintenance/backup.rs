@@ -53,7 +53,7 @@ const BEGIN_TIMEOUT: Duration = Duration::from_secs(8);
 pub enum BackupError {
     #[error(transparent)]
     NoQuorum(#[from] NoQuorum),
-    #[error("the node already has {} backups in progress", limits::CONCURRENT_BACKUPS)]
+    #[error("the node already has {} backups in progress. Retry when one has finished", limits::CONCURRENT_BACKUPS)]
     Busy,
     /// The node creating the backup aborted it.
     #[error("the backup was aborted: {0}")]

@@ -211,7 +211,11 @@ impl Replica {
             ));
         };
         if ![from, lower].contains(&status.level) {
-            let reason = format!("the cluster version is {}, not {from}. Nothing was changed", status.level);
+            let reason = format!(
+                "the cluster version is {}, not {from}. Nothing was changed. See `conclave cluster \
+                upgrade status`",
+                status.level
+            );
             return Err(UpgradeError::NotAllowed(reason));
         }
         status.ensure_all_support(lower)?;

@@ -87,7 +87,10 @@ impl MembershipChanges {
         if self.publisher.current().state.level() >= SINCE {
             return Ok(());
         }
-        Err(MembershipError::NotAllowed(format!("changing an address requires cluster version {SINCE}")))
+        Err(MembershipError::NotAllowed(format!(
+            "changing an address requires cluster version {SINCE}. Upgrade all \
+            nodes, then run `conclave cluster upgrade finalize`"
+        )))
     }
 
     async fn check_addresses(&self, id: NodeId, known: &Node, member: &Member) -> Result<(), MembershipError> {
@@ -104,7 +107,10 @@ impl MembershipChanges {
             && self.boot_report(id, &Node { member: member.clone(), ..known.clone() }).await != Some(original)
         {
             let address = &known.member.peer_address;
-            return Err(MembershipError::NotAllowed(format!("another copy of node {id} is running at {address}")));
+            return Err(MembershipError::NotAllowed(format!(
+                "another copy of node {id} is running at {address}. Stop \
+                one of the two copies"
+            )));
         }
         Ok(())
     }

@@ -48,10 +48,10 @@ const FORWARDED_TIMEOUT: Duration = Duration::from_secs(6);
 pub enum TransferError {
     #[error("no leader is known")]
     NoLeader,
-    #[error("node {0} is not a voter")]
+    #[error("node {0} is not a voter, so it cannot become leader. `conclave cluster status` lists the voters")]
     NotAVoter(NodeId),
     /// No target was specified, and no other voter can take over.
-    #[error("no other voter is reachable and up to date")]
+    #[error("no other voter is reachable and up to date. See `conclave cluster status`")]
     NoEligibleVoter,
     /// The target cannot take over now. Nothing was changed.
     #[error("node {id} cannot become leader now: {why}")]

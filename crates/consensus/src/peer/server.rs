@@ -554,7 +554,7 @@ impl PeerService {
             return Err(Status::permission_denied("the caller belongs to another cluster"));
         }
         if !self.inner.handles.custody.allows_peer_unseal() {
-            return Err(Status::failed_precondition("peer unseal is disabled on this node"));
+            return Err(Status::failed_precondition("peer unseal is disabled on this node (`peer_unseal` in [keys])"));
         }
         if self.inner.handles.standing.is_fenced() || self.inner.handles.standing.current().is_some() {
             return Err(Status::permission_denied("this node does not belong to the cluster"));
@@ -646,6 +646,6 @@ async fn next_part(parts: &mut Streaming<pb::SnapshotRequest>) -> Result<Option<
 
 /// Logs and reports a rejected snapshot. The sender retries after a delay.
 fn receive_failed(error: impl std::error::Error + 'static) -> Status {
-    tracing::warn!(error = &error as &dyn std::error::Error, "snapshot rejected");
-    Status::data_loss(format!("snapshot: {error}"))
+    tracing::warn!(error = &error as &dyn std::error::Error, "snapshot rejected; the leader will send it again");
+    Status::data_loss(format!("the node rejected the snapshot, which the leader will send again: {error}"))
 }

@@ -96,7 +96,7 @@ pub enum CheckpointError {
     #[error("the node is stopping")]
     Stopping,
     /// The checkpoint may still complete.
-    #[error("timed out writing the checkpoint")]
+    #[error("timed out writing the checkpoint; it may still complete")]
     Timeout,
     /// The node will retry.
     #[error("cannot write the checkpoint: {0}")]

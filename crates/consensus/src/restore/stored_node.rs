@@ -33,7 +33,7 @@ pub enum StoredNodeError {
     DataDir(#[from] DataDirError),
     #[error("{} does not contain a node's data", .0.display())]
     NoData(PathBuf),
-    #[error("the keyring belongs to another cluster than the data in {}", .0.display())]
+    #[error("the keyring and the data in {} belong to different clusters", .0.display())]
     OtherCluster(PathBuf),
     #[error("cannot open a copy of the node's data")]
     Open(#[from] StartError),

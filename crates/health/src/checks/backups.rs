@@ -40,7 +40,7 @@ pub(super) fn destination(facts: &ClusterFacts) -> Vec<Finding> {
             ),
             DestinationFault::Missing(name) => (
                 severity,
-                format!("node {id} finds the latest backup, {name}, missing or truncated"),
+                format!("node {id} reports that the latest backup, {name}, is missing or truncated"),
                 "Check that all nodes share the destination. If the file is lost, the next backup clears this",
             ),
             // Every node sees the same files.

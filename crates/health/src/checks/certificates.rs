@@ -60,7 +60,14 @@ fn certificate(id: NodeId, certificate: &Certificate, failures: &[String], now: 
         }
         _ if *is_automatic => {
             let message = format!("{file} {}, and its renewal is overdue{}", expiry(expires, now), causes(failures));
-            Finding::new(Check::Certificate, severity, message, "Renewal needs a quorum and a writable disk").on(id)
+            Finding::new(
+                Check::Certificate,
+                severity,
+                message,
+                "Check that the cluster has a quorum and that the \
+                node's disk is writable",
+            )
+            .on(id)
         }
         CertificateKind::Node => {
             finding(&file, "Enable automatic renewal").on(id).run("conclave cluster authority import node")

@@ -7,9 +7,9 @@ pub(super) fn conflict(facts: &ClusterFacts) -> Vec<Finding> {
     let Some(HistoryConflict { address, other_serves, must_wait }) = &facts.conflict else { return Vec::new() };
     let effect = match (must_wait, other_serves) {
         (true, false) => {
-            "That side is sealed or has no quorum, and this side refuses requests for as long as it responds"
+            "That side is sealed or has no quorum, and this side refuses requests for as long as that side is reachable"
         }
-        (true, true) => "This side refuses requests for as long as that one responds",
+        (true, true) => "This side refuses requests for as long as the other side is reachable",
         (false, true) => "Both sides serve requests",
         (false, false) => "This side serves requests, but may lack changes that were made there",
     };

@@ -17,8 +17,11 @@ pub(super) fn log_time(facts: &ClusterFacts) -> Vec<Finding> {
     if lead <= limits::LOG_TIME_LEAD {
         return Vec::new();
     }
-    let message =
-        format!("the cluster's time is {} in the future, so new dates are wrong and lockouts do not end", span(lead));
+    let message = format!(
+        "the cluster's time is {} in the future, so new dates are wrong and lockouts do not \
+            expire",
+        span(lead)
+    );
     let action = if facts.level >= Some(REPAIR_LEVEL) {
         "Check that the nodes' clocks are right, and then repair the time"
     } else {
@@ -36,7 +39,8 @@ pub(super) fn jumps(facts: &ClusterFacts) -> Vec<Finding> {
         let direction = if jump > 0 { "ahead" } else { "back" };
         let distance = span(Duration::from_millis(jump.unsigned_abs()));
         let message = format!("the clock of node {id} has jumped {distance} {direction}");
-        let action = "Correct it if it is wrong. The cluster accepts a time that most voters keep for a minute";
+        let action = "Correct it if it is wrong. The cluster adopts the new time once most voters have agreed on it \
+            for a minute";
         Some(Finding::problem(Check::Clock, message, action).on(id))
     });
     findings.collect()

@@ -62,7 +62,13 @@ impl SecretsManager {
     /// Fails if a setting is invalid.
     pub fn new(server: &Server, region: &str, provider: CredentialProvider) -> anyhow::Result<Self> {
         let credentials = AwsCredentials::new(provider);
-        let credentials = credentials.ok_or_else(|| Usage("the source's AWS credentials are malformed".to_owned()))?;
+        let credentials = credentials.ok_or_else(|| {
+            Usage(
+                "the source's AWS credentials are malformed: check the access key ID, the secret access key and the \
+                 session token"
+                    .to_owned(),
+            )
+        })?;
         Ok(Self { connection: Connection::new(server)?, credentials, region: region.to_owned() })
     }
 
@@ -268,7 +274,13 @@ impl Pages {
         let Some(token) = token.filter(|token| !token.is_empty()) else { return Ok(false) };
         request["NextToken"] = json!(token);
         let is_new = self.0.insert(token) && self.0.len() <= MAX_ENTRIES;
-        if is_new { Ok(true) } else { Err(ReadError::Secret("the source's listing never ends".to_owned())) }
+        if is_new {
+            Ok(true)
+        } else {
+            Err(ReadError::Secret(
+                "the source's listing never ends: it repeats a pagination token or has too many pages".to_owned(),
+            ))
+        }
     }
 }
 
@@ -345,8 +357,10 @@ impl Description {
             key.map(|key| {
                 format!("the KMS key {key} is not imported: new secrets use the default key or --kms-key-id")
             }),
-            (self.rotation_enabled == Some(true))
-                .then(|| "rotation is not imported, and the next rotation in the source outdates this copy".to_owned()),
+            (self.rotation_enabled == Some(true)).then(|| {
+                "rotation is not imported, so this copy becomes stale when the source next rotates the secret"
+                    .to_owned()
+            }),
             self.owning_service
                 .as_ref()
                 .map(|service| format!("it is managed by {service}, which updates only the source")),

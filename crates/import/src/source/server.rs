@@ -174,8 +174,8 @@ fn redirect_error(response: &Response<Bytes>) -> ReadError {
     });
     ReadError::Secret(match origin {
         Some(origin) => format!(
-            "the source redirects to {origin}, and credentials are never sent on: if you trust that server, use it as \
-             the source's address"
+            "the source redirects to {origin}, but credentials are never forwarded: if you trust that server, use it \
+             as the source's address"
         ),
         None => "the source redirects to another path, which is not followed".to_owned(),
     })

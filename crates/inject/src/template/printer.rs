@@ -14,7 +14,8 @@ use super::lock;
 use super::value::Json;
 
 const BINARY: &str = "a binary value must be the template's only output, or go through the b64 filter";
-const TWO_SPELLINGS: &str = "the template reads one number in two spellings: print it with raw=true";
+const TWO_SPELLINGS: &str = "the template reads one number in two spellings, such as 1.5 and 1.50, and cannot tell \
+                             which to print: read the secret with raw=true";
 
 /// What one rendering remembers in order to print values.
 #[derive(Clone, Default)]

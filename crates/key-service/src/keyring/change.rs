@@ -22,7 +22,7 @@ pub enum ChangeError {
     #[error("the root key cannot decrypt barrier term {0}")]
     Term(u32),
     /// The keyring has reached the maximum number of terms or wrapped root keys.
-    #[error("the keyring is full: {0}")]
+    #[error("the keyring cannot hold more {0}")]
     Full(&'static str),
     /// A provider failed to wrap the root key or to unwrap it again.
     #[error("the root key cannot be wrapped")]
@@ -31,7 +31,10 @@ pub enum ChangeError {
     Present(ProviderName),
     #[error("the keyring does not contain the {0}")]
     Absent(ProviderName),
-    #[error("the {0} is the last provider, and the keyring cannot be unsealed without one")]
+    #[error(
+        "the {0} is the last provider, and the keyring cannot be unsealed without one. Add another first with \
+        `conclave operator provider add`"
+    )]
     Last(ProviderName),
     /// Root key rotation needs every provider, and the listed providers are unavailable.
     #[error("all providers must wrap the new root key, but these are not available: {}", list(.0))]
@@ -88,7 +91,9 @@ impl Keyring {
     /// If the OS random number generator fails.
     pub fn add_term(&mut self, root: &RootKey, now: Timestamp) -> Result<Barrier, ChangeError> {
         if self.terms.len() >= MAX_TERMS {
-            return Err(ChangeError::Full("barrier terms"));
+            return Err(ChangeError::Full(
+                "barrier terms: set `retire_barrier_terms` on every node to remove old ones",
+            ));
         }
         let number = self.newest_term().checked_add(1).ok_or(ChangeError::Full("barrier term numbers"))?;
         let barrier = self.open_terms(root)?;
@@ -121,7 +126,7 @@ impl Keyring {
             return Err(ChangeError::Present(ProviderName::of(new)));
         }
         if self.wraps.len() >= MAX_WRAPS {
-            return Err(ChangeError::Full("providers"));
+            return Err(ChangeError::Full("providers: remove one with `conclave operator provider remove`"));
         }
         self.wraps.push(Wrap::new(self.cluster, new, root, now)?);
         Ok(())

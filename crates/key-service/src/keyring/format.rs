@@ -33,7 +33,7 @@ const MAX_SEALED_TERM_BYTES: usize = 256;
 pub enum KeyringFormatError {
     #[error("it does not start with the keyring magic number")]
     Magic,
-    #[error("it has unknown format version {0}")]
+    #[error("it has unknown format version {0}; if a newer release wrote it, run that release")]
     Version(u16),
     #[error("its checksum does not match")]
     Checksum,

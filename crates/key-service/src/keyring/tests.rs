@@ -291,7 +291,7 @@ fn wraps_are_verified_individually() {
     };
     let found = outcomes(&[&three, &two, &one]);
     assert_eq!(found[0], "");
-    assert!(found[1].ends_with("to users other than its owner"), "{}", found[1]);
+    assert!(found[1].contains("to users other than its owner"), "{}", found[1]);
     assert_eq!(found[2], "it returned a key that cannot decrypt barrier term 1");
     assert_eq!(outcomes(&[&one]), ["", "it is not available", "it is not available"]);
 }

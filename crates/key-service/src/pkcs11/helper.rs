@@ -235,7 +235,8 @@ impl KeyLocation {
         self.log_in(&token, &session)?;
         if self.find(&session)?.is_some() {
             return Err(Failure::Message(format!(
-                "token {} already has a key with the label {}",
+                "token {} already has a key with the label {}. Use that key instead of generating one, or choose \
+                 another label",
                 self.token, self.key
             )));
         }
@@ -260,7 +261,11 @@ impl KeyLocation {
             match library.get_token_info(slot) {
                 Ok(token) if token.label().trim_end() == self.token => {
                     if found.replace((slot, token)).is_some() {
-                        return Err(Failure::Message(format!("more than one token has the label {}", self.token)));
+                        return Err(Failure::Message(format!(
+                            "more than one token has the label {}. Give each token a \
+                            unique label",
+                            self.token
+                        )));
                     }
                 }
                 Ok(_) => {}
@@ -314,9 +319,11 @@ impl KeyLocation {
         match session.find_objects(&template)?[..] {
             [] => Ok(None),
             [key] => Ok(Some(key)),
-            _ => {
-                Err(Failure::Message(format!("token {} has more than one key with the label {}", self.token, self.key)))
-            }
+            _ => Err(Failure::Message(format!(
+                "token {} has more than one key with the label {}. Give each key a unique \
+                    label",
+                self.token, self.key
+            ))),
         }
     }
 }

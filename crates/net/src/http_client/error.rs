@@ -16,7 +16,7 @@ pub enum FetchError {
     /// The CA certificates cannot be loaded.
     #[error(transparent)]
     Authorities(#[from] TlsError),
-    #[error("the system trust store has no CA certificates")]
+    #[error("the system trust store has no CA certificates: install the ca-certificates package, or specify a CA file")]
     NoAuthorities,
     /// The egress rules deny every address of the host.
     #[error("outbound connections to this address are not allowed")]

@@ -276,7 +276,10 @@ fn term_records<'de, D: Deserializer<'de>>(deserializer: D) -> Result<u64, D::Er
     if TERM_RECORDS.contains(&records) {
         Ok(records)
     } else {
-        Err(de::Error::custom("the record limit of a barrier key term must be 2^28 to 2^48"))
+        Err(de::Error::custom(
+            "the record limit of a barrier key term must be 2^28 to 2^48 (268435456 to \
+            281474976710656)",
+        ))
     }
 }
 

@@ -40,7 +40,11 @@ pub(crate) fn watch(running: &Arc<Config>, args: &Options) -> io::Result<watch::
             let result = match timeout(CHECK_TIMEOUT, &mut pending).await {
                 Ok(result) => result,
                 Err(_) => {
-                    latest.send_replace(Some(failed("reading its files or resolving its peers hangs".to_owned())));
+                    latest.send_replace(Some(failed(
+                        "the startup check timed out reading its files or resolving its \
+                        peers' host names"
+                            .to_owned(),
+                    )));
                     pending.await
                 }
             };

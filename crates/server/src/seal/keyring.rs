@@ -187,7 +187,10 @@ impl Custody {
     ) -> Result<Box<dyn RootKeyProvider>, String> {
         Ok(match new {
             NewProvider::Keyfile => {
-                let keyfile = providers::keyfile(&self.keys).ok_or("the node has no `keyfile` in [keys]")?;
+                let keyfile = providers::keyfile(&self.keys).ok_or(
+                    "the node has no `keyfile` in [keys]: set it in \
+                    conclave.toml and restart the node",
+                )?;
                 Box::new(keyfile.map_err(|error| format!("{error:#}"))?)
             }
             NewProvider::Passphrase { passphrase, memory_mib } => {
@@ -202,7 +205,10 @@ impl Custody {
                 Box::new(shamir)
             }
             NewProvider::Pkcs11 { create_key } => {
-                let token = self.keys.pkcs11.as_ref().ok_or("the node has no [keys.pkcs11] in its configuration")?;
+                let token = self.keys.pkcs11.as_ref().ok_or(
+                    "the node has no [keys.pkcs11] in its configuration: add \
+                    the section to conclave.toml and restart the node",
+                )?;
                 let token = token.provider().map_err(|error| with_causes(&error))?;
                 if *create_key {
                     token.create_key().map_err(|error| with_causes(&error))?;

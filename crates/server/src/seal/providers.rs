@@ -99,7 +99,7 @@ impl AvailableProviders {
     fn add_passphrases(&mut self, keyring: &Keyring, candidates: &Candidates) -> Result<(), String> {
         let mut names = keyring.providers().filter(|name| name.kind == ProviderKind::Passphrase).peekable();
         if names.peek().is_none() {
-            return Err("the keyring has no provider for this passphrase".to_owned());
+            return Err("the keyring has no provider for this passphrase: omit --with-passphrase".to_owned());
         }
         for name in names {
             // The default cost is unused: a wrapped key stores its own cost, and rewrapping preserves it.
@@ -184,7 +184,12 @@ pub(crate) fn keyfile(keys: &Keys) -> Option<anyhow::Result<Keyfile>> {
     }
     let name = keys.keyfile_credential.as_ref()?;
     let directory = keys.credentials_dir.as_deref();
-    let directory = directory.with_context(|| format!("systemd did not pass the credential {name} to this process"));
+    let directory = directory.with_context(|| {
+        format!(
+            "systemd did not pass the credential {name} to this process: add \
+        `LoadCredentialEncrypted={name}` to a drop-in for the unit"
+        )
+    });
     Some(directory.and_then(|directory| Ok(Keyfile::open_credential(directory, name)?)))
 }
 

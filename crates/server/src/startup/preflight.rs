@@ -56,7 +56,8 @@ pub(crate) fn check(config: &Config, args: &Options) -> anyhow::Result<Vec<Strin
     let data_dir = &config.node.data_dir;
     let metadata = match fs::metadata(data_dir) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => bail!(
-            "[node] data_dir {} does not exist: `conclave operator issue-node` generates its contents",
+            "[node] data_dir {} does not exist. Check the path and that its disk is mounted. For a new node, `conclave \
+             operator issue-node` generates its contents",
             data_dir.display()
         ),
         metadata => metadata.with_context(|| format!("[node] data_dir {} cannot be used", data_dir.display()))?,

@@ -106,7 +106,8 @@ impl TlsFiles {
         let dialer = dialer_with(peer.pair()).context("[peer]")?;
         anyhow::ensure!(
             dialer.node() == config.node.id,
-            "[peer] certificate was issued for node {}, but [node] id is {}",
+            "[peer] certificate was issued for node {}, but [node] id is {}. Install this node's own certificate and \
+             key, or correct the ID",
             dialer.node(),
             config.node.id
         );
@@ -190,7 +191,8 @@ impl TlsFiles {
             let (of_cluster, _) = self.tls.dialer.trusted();
             anyhow::ensure!(
                 of_cluster.is_empty() || pki::is_signed_by(&pair.certificate, &of_cluster),
-                "{} was issued by a CA that the other nodes do not trust",
+                "{} was issued by a CA that the other nodes do not trust. Reissue it from the cluster's current \
+                 operator directory with `conclave operator issue-node --reissue`",
                 pair.path.display()
             );
             let used = self.tls.dialer.renew(&pair.certificate, &pair.key);

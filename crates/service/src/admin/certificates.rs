@@ -240,7 +240,8 @@ fn must_not_be_client_ca(state: &State, certificate: &str) -> Result<(), ApiErro
     if !state.client_authorities(of_files).iter().any(|known| pki::have_same_key(known, certificate)) {
         return Ok(());
     }
-    let message = "This CA signs client certificates, so its key must not be stored in the cluster.";
+    let message = "This CA signs client certificates, so its key must not be stored in the cluster. Use a separate CA \
+                   for node and server certificates.";
     Err(ApiError::new(ErrorCode::InvalidRequest, message))
 }
 

@@ -200,7 +200,9 @@ fn put(request: &ResourceRequest<AlarmTerms>, ctx: &RequestContext<'_>) -> Resul
         may_tag(ctx, Action::TagAlarm, &request.tags, request)?;
     }
     if known.is_some_and(|known| known.is_composite() != matches!(request.asked.watched, Watched::Rule(_))) {
-        return Err(validation_error("An alarm of a different type already has this name."));
+        return Err(validation_error(
+            "An alarm of a different type already has this name. Choose another name, or delete that alarm first.",
+        ));
     }
     if let Watched::Rule(rule) = &request.asked.watched {
         check_rule(rule, &name, ctx)?;

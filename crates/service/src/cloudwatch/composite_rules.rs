@@ -53,7 +53,8 @@ pub(super) fn check_unreferenced(deleted: &[&Arc<Alarm>], ctx: &RequestContext<'
             steps.take(rule.children().map(|child| 64 + child.len() as u64).sum());
             if let Some(child) = rule.children().find(|child| names.contains(child)) {
                 return Err(validation_error(format!(
-                    "The alarm {child} is referenced by the rule of the alarm {}.",
+                    "The alarm {child} is referenced by the rule of the alarm {}. Change or delete that composite \
+                     alarm first.",
                     parent.name
                 )));
             }

@@ -15,7 +15,8 @@ const ENDPOINT_BYTES: usize = 2_048;
 const MASK: &str = "****";
 const INVALID_URL: &str = "Invalid parameter: Endpoint Reason: expected https://[USER:PASSWORD@]HOST[:PORT][/PATH]. \
                            Percent-encode special characters in the password.";
-const MASKED: &str = "Invalid parameter: Endpoint Reason: **** is the placeholder for a hidden password";
+const MASKED: &str =
+    "Invalid parameter: Endpoint Reason: **** is the placeholder for a hidden password. Specify the real password.";
 
 /// The address of a receiver.
 pub(super) enum Endpoint {

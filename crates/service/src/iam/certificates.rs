@@ -80,7 +80,11 @@ impl Write for BindCertificate {
     fn refused_by_identity(reason: IdentityRefusal, request: &Self::Request, _: &RequestContext<'_>) -> ApiError {
         match reason {
             IdentityRefusal::EntityAlreadyExists => {
-                let text = format!("The client certificate {} is already bound.", request.uri);
+                let text = format!(
+                    "The client certificate {} is already bound. To bind it to another principal, first run `conclave \
+                     iam unbind-certificate`.",
+                    request.uri
+                );
                 ApiError::new(ErrorCode::EntityAlreadyExists, text)
             }
             other => refusal(other, &request.entity),

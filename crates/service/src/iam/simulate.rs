@@ -258,7 +258,12 @@ fn entry(input: &ContextEntryInput) -> Result<ContextEntry, ApiError> {
     let (Some(key), Some(kind)) = (&input.context_key_name, &input.context_key_type) else {
         return Err(invalid("A context entry must have a name and a type."));
     };
-    let kind = EntryKind::parse(kind).ok_or_else(|| invalid("The context entry type is not valid."))?;
+    let kind = EntryKind::parse(kind).ok_or_else(|| {
+        invalid(
+            "The context entry type is not valid. Use string, numeric, boolean, ip, binary or date, or a list type \
+             such as stringList.",
+        )
+    })?;
     Ok(ContextEntry { key: key.clone(), kind, values: input.context_key_values.clone().unwrap_or_default() })
 }
 

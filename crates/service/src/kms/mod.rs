@@ -106,12 +106,24 @@ fn refusal(rejection: KeyRefusal, key: KeyId, action: Action, ctx: &RequestConte
         KeyRefusal::AliasReserved => {
             ApiError::new(ErrorCode::InvalidAliasName, "Names that begin with alias/aws/ are reserved for AWS use.")
         }
-        KeyRefusal::KeyQuota => limit("The account has reached its quota of keys in this region."),
-        KeyRefusal::AliasQuota => limit("The key has reached its quota of aliases."),
-        KeyRefusal::GrantQuota => limit("The key has reached its quota of grants."),
+        KeyRefusal::KeyQuota => limit(
+            "The account has reached its quota of keys in this region. An operator can raise it with `conclave cluster \
+             set-quota keys-per-region NUMBER`.",
+        ),
+        KeyRefusal::AliasQuota => limit(
+            "The key has reached its quota of aliases. An operator can raise it with `conclave cluster set-quota \
+             aliases-per-key NUMBER`.",
+        ),
+        KeyRefusal::GrantQuota => limit(
+            "The key has reached its quota of grants. An operator can raise it with `conclave cluster set-quota \
+             grants-per-key NUMBER`.",
+        ),
         KeyRefusal::TagQuota => ApiError::new(ErrorCode::Tag, "Too many tags"),
         KeyRefusal::PolicyTooLong => limit("The key policy is too long."),
-        KeyRefusal::OnDemandRotationQuota => limit("The key has reached its quota of on-demand rotations."),
+        KeyRefusal::OnDemandRotationQuota => limit(
+            "The key has reached its quota of on-demand rotations. An operator can raise it with `conclave cluster \
+             set-quota on-demand-rotations-per-key NUMBER`.",
+        ),
         KeyRefusal::MaterialQuota => limit("The key has reached its quota of key material versions."),
         // Grants and aliases report this themselves, which leaves the rotation operations.
         KeyRefusal::WrongUsage => ApiError::new(

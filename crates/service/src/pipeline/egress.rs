@@ -179,7 +179,7 @@ impl EgressPolicy {
         } else if ip.is_some_and(is_forbidden_destination) {
             Some("is a link-local, multicast or metadata address, to which nodes never connect")
         } else if !ip.map_or_else(|| self.destinations.may_allow_host(&host), |ip| self.destinations.has(&host, ip)) {
-            Some("is not in the node's allow lists")
+            Some("is not in the node's allow lists. An operator can add it to oidc.allow_hosts or oidc.allow_networks")
         } else {
             None
         }

@@ -612,7 +612,8 @@ pub(crate) fn not_proposed(error: ProposeError) -> ApiError {
     match error {
         ProposeError::Unavailable => ApiError::new(
             ErrorCode::ServiceUnavailable,
-            "This node has no quorum, or too many writes are in flight. Nothing was changed.",
+            "This node has no quorum, or too many writes are in flight. Nothing was changed. If retries fail, see \
+             `conclave cluster status`.",
         ),
         ProposeError::Unknown => ErrorCode::OutcomeUnknown.into(),
     }

@@ -165,7 +165,10 @@ fn put(bytes: &mut Vec<u8>, text: &str) {
 }
 
 fn invalid_next_token() -> ApiError {
-    ApiError::new(ErrorCode::InvalidNextToken, "The pagination token is no longer valid.")
+    ApiError::new(
+        ErrorCode::InvalidNextToken,
+        "The pagination token is no longer valid. Restart the listing without a token.",
+    )
 }
 
 #[cfg(test)]

@@ -21,7 +21,7 @@ use crate::pipeline::{Plan, Read, RequestContext, Write};
 
 const ONE_POLICY: &str = "A secret has only one policy. PolicyName must be default.";
 const NO_SUCH_POLICY: &str = "Secrets Manager can't find the specified resource policy.";
-const NO_SUCH_PAGE: &str = "The pagination token is no longer valid.";
+const NO_SUCH_PAGE: &str = "The pagination token is no longer valid. Restart the listing without a token.";
 const PUBLIC: &str = "You can not attach a resource policy that grants Public access to your secret.";
 const LOCKS_OUT: &str = "The resource policy would lock you out: you would not be able to change it again.";
 const PUBLIC_ACCESS: PolicyFinding = PolicyFinding { check_name: "BlockPublicPolicyCheck", error_message: PUBLIC };

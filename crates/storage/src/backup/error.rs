@@ -44,7 +44,7 @@ pub enum BackupError {
     #[error("the backup is damaged: unexpected data follows its trailer")]
     TrailingData,
     /// The header was modified, or the backup was created with a different keyring.
-    #[error("the backup header failed authentication")]
+    #[error("the backup header failed authentication: it was modified, or the backup was created with another keyring")]
     Proof(#[source] OpenError),
     /// An incremental backup was read without its full backup, or with the wrong one.
     #[error("the backup is incremental and requires the same cluster's full backup at log index {0}")]

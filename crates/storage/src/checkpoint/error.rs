@@ -16,9 +16,13 @@ pub enum StateStoreError {
     Io { action: &'static str, path: PathBuf, source: io::Error },
     #[error("{} is in use by another process", .0.display())]
     Locked(PathBuf),
-    #[error("{} contains the state of another cluster", .0.display())]
+    #[error(
+        "{} contains the state of another cluster: put this node's own files back, or replace it with `conclave cluster \
+         replace-node`",
+        .0.display()
+    )]
     WrongCluster(PathBuf),
-    #[error("the state store in {} has an unknown format", .0.display())]
+    #[error("the state store in {} has an unknown format: run the newer release that wrote it", .0.display())]
     UnknownFormat(PathBuf),
     #[error("the storage engine cannot {action} in {}", path.display())]
     Engine { action: &'static str, path: PathBuf, source: Box<dyn std::error::Error + Send + Sync> },

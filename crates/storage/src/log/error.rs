@@ -31,9 +31,12 @@ pub enum LogError {
         offset: u64,
         source: Arc<io::Error>,
     },
-    #[error("log segment {segment} belongs to another cluster or node")]
+    #[error(
+        "log segment {segment} belongs to another cluster or node: files from another data directory were copied here. \
+         Put this node's own files back, or replace it with `conclave cluster replace-node`"
+    )]
     WrongOwner { segment: u32 },
-    #[error("log segment {segment} has unsupported format version {version}")]
+    #[error("log segment {segment} has unsupported format version {version}: run the newer release that wrote it")]
     Version {
         segment: u32,
         /// The version in the segment's header.

@@ -108,9 +108,7 @@ pub(super) fn compare(tables: &Tables, sheet: &str) -> Option<String> {
     let text = fs::read_to_string(&path).unwrap();
     let section = text.split_once(&begin).and_then(|(before, rest)| Some((before, rest.split_once(&end)?)));
     let Some((before, (committed, after))) = section else {
-        return Some(format!(
-            "tests/conformance.md has no section between {begin:?} and {end:?}"
-        ));
+        return Some(format!("tests/conformance.md has no section between {begin:?} and {end:?}"));
     };
     let wanted = format!("\n{sheet}\n");
     if committed == wanted {

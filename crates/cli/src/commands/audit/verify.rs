@@ -173,8 +173,11 @@ fn verdict(nodes: &[NodeTrail], has_anchors_file: bool, allow_known_gaps: bool) 
     anyhow::ensure!(failed == 0, "audit trail verification failed on {failed} of {}", counted(nodes.len(), "node"));
     let chains = || nodes.iter().filter_map(|node| node.result.as_ref().ok()).flatten();
     let has_matched = chains().any(|chain| chain.anchors > 0);
-    anyhow::ensure!(has_matched || !has_anchors_file, "none of the anchors refers to a record in this copy, so they \
-        verify nothing. Check that --anchors names the right file");
+    anyhow::ensure!(
+        has_matched || !has_anchors_file,
+        "none of the anchors refers to a record in this copy, so they \
+        verify nothing. Check that --anchors names the right file"
+    );
     if allow_known_gaps || chains().all(|chain| chain.fault.is_none()) {
         return Ok(());
     }

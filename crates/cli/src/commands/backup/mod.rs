@@ -166,7 +166,11 @@ async fn to_stdout(mut backup: Backup, progress: &Progress) -> anyhow::Result<Cr
     let end = last.len().checked_sub(32).filter(|_| last.len() == BACKUP_TRAILER_BYTES);
     let (before, expected_digest) = last.split_at(end.context("the backup is truncated")?);
     hash.update(before);
-    anyhow::ensure!(hash.finalize()[..] == *expected_digest, "the backup was corrupted in transit");
+    anyhow::ensure!(
+        hash.finalize()[..] == *expected_digest,
+        "the backup was corrupted in transit: its checksum does \
+        not match. Run the command again"
+    );
     let header = header.context("the backup is empty")?;
     Ok(CreatedBackup { name: BackupName::of(&header).to_string(), header, bytes })
 }

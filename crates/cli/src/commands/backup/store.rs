@@ -30,7 +30,12 @@ pub fn locate(address: &str, options: &StoreArgs) -> anyhow::Result<(BackupDesti
     }
     let parts =
         address.rsplit_once('/').filter(|(prefix, name)| BackupDestination::is_bucket(prefix) && !name.is_empty());
-    let (prefix, name) = parts.ok_or_else(|| Usage(format!("{address} does not specify an object")))?;
+    let (prefix, name) = parts.ok_or_else(|| {
+        Usage(format!(
+            "{address} does not specify an object: name one backup \
+        file, as in s3://BUCKET/PREFIX/FILE. `conclave backup list` shows the names"
+        ))
+    })?;
     Ok((resolve_location(prefix, options)?, name.into()))
 }
 

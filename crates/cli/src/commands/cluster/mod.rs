@@ -409,8 +409,11 @@ fn quota_json(quota: &Quota) -> Value {
 }
 
 fn ensure_all_responded(silent: usize) -> anyhow::Result<()> {
-    anyhow::ensure!(silent == 0, "{silent} of the nodes did not respond: run `conclave cluster health` to find out \
-        why");
+    anyhow::ensure!(
+        silent == 0,
+        "{silent} of the nodes did not respond: run `conclave cluster health` to find out \
+        why"
+    );
     Ok(())
 }
 

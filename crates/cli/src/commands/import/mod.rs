@@ -124,7 +124,10 @@ fn finish(mut report: Report, is_dry_run: bool, output: Output) -> anyhow::Resul
         return Err(with_hint(anyhow!("the import was interrupted"), RESUME.to_owned()));
     }
     if failed > 0 {
-        bail!("{failed} of {total} entries {}", if is_dry_run { "would fail" } else { "failed" });
+        let verb = if is_dry_run { "would fail" } else { "failed" };
+        bail!(
+            "{failed} of {total} entries {verb}. The report gives each cause: correct them, and run the import again"
+        );
     }
     printed
 }
@@ -166,7 +169,11 @@ fn warn_if_insecure(server: &Server) {
 
 /// Adds the first hint whose fragment occurs in a source's error. The default hints would blame the cluster's settings.
 fn with_source_hint(error: anyhow::Error, hints: &[(&str, &str)]) -> anyhow::Error {
-    const NOT_TLS: (&str, &str) = ("InvalidContentType", "the source does not use TLS on this port");
+    const NOT_TLS: (&str, &str) = (
+        "InvalidContentType",
+        "the source does not use TLS on this port: check the port and \
+        the scheme of the source's address",
+    );
     let text = format!("{error:#}");
     match [NOT_TLS].iter().chain(hints).find(|(fragment, _)| text.contains(fragment)) {
         Some((_, hint)) => with_hint(error, (*hint).to_owned()),

@@ -121,8 +121,12 @@ async fn default_algorithm(keys: &Keys, key_id: &str) -> anyhow::Result<SigningA
         let hint = "create one with `conclave key create --key-spec ECC_NIST_P256`";
         return Err(with_hint(error.into(), hint.to_owned()));
     };
-    SigningAlgorithm::parse(first).with_context(|| format!("this release does not support the algorithm {first}: \
-        upgrade the `conclave` CLI"))
+    SigningAlgorithm::parse(first).with_context(|| {
+        format!(
+            "this release does not support the algorithm {first}: \
+        upgrade the `conclave` CLI"
+        )
+    })
 }
 
 fn lookup_failure(error: client::Error, key_id: &str) -> anyhow::Error {

@@ -288,7 +288,11 @@ pub fn reissue_node(operator: &OperatorDir, out: &Path, id: NodeId, hosts: Vec<S
     let (_, cluster) = operator.read_cluster()?;
     let file = operator.issued().join(id.to_string());
     if !file.exists() {
-        return Err(Usage(format!("--reissue: node ID {id} has never been issued")).into());
+        return Err(Usage(format!(
+            "--reissue: node ID {id} has never been issued from this operator directory. Check \
+            --id and --dir, or omit --reissue to issue a new node"
+        ))
+        .into());
     }
     let mut remembered: IssuedNodeRecord = serde_json::from_str(&read_text(&file)?)?;
     if remembered.removed {

@@ -28,9 +28,17 @@ impl OperatorDir {
     /// changes must not be recorded in it.
     pub(crate) async fn ensure_same_cluster(&self, client: &Client) -> anyhow::Result<()> {
         let (cluster, dir) = (client.cluster_health().await?, self.0.display());
-        anyhow::ensure!(!cluster.drill, "this cluster is a restore drill, so it cannot change {dir}");
+        anyhow::ensure!(
+            !cluster.drill,
+            "this cluster is a restore drill, so it cannot change {dir}. Check that \
+            CONCLAVE_ENDPOINTS (--endpoints) lists the nodes of the original cluster"
+        );
         let (own, other) = (self.read_cluster()?.0.cluster_id, cluster.status.cluster_id);
-        anyhow::ensure!(own == other, "{dir} belongs to cluster {own}, but the endpoints belong to cluster {other}");
+        anyhow::ensure!(
+            own == other,
+            "{dir} belongs to cluster {own}, but the endpoints belong to cluster {other}. \
+            Check CONCLAVE_ENDPOINTS (--endpoints), or use that cluster's operator directory"
+        );
         Ok(())
     }
 

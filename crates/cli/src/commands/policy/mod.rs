@@ -83,7 +83,10 @@ async fn arn_of(identity: &Identity, given: String) -> anyhow::Result<String> {
     }
     match identity.get_role(GetRoleRequest { role_name: name.clone() }).await {
         Err(error) if kind.is_none() && error.code() == Some(ErrorCode::NoSuchEntity) => {
-            anyhow::bail!("no user or role is named {name}")
+            anyhow::bail!(
+                "no user or role is named {name}: see `conclave iam list-users` and `conclave iam \
+                list-roles`"
+            )
         }
         result => Ok(result?.role.map(|role| role.arn).unwrap_or_default()),
     }

@@ -36,7 +36,10 @@ struct Program {
 
 impl Children {
     pub(super) fn new() -> anyhow::Result<Self> {
-        process::set_child_subreaper(Some(process::getpid())).context("cannot become a subreaper")?;
+        process::set_child_subreaper(Some(process::getpid())).context(
+            "cannot supervise the program's child processes: \
+            prctl(PR_SET_CHILD_SUBREAPER) failed",
+        )?;
         Ok(Self { program: None, previous: None, was_interrupted: false, inherited: own_children() })
     }
 

@@ -86,7 +86,8 @@ async fn provider(command: ProviderCommand, output: Output) -> anyhow::Result<()
             display::reports(&reports, output)?;
             anyhow::ensure!(
                 reports.iter().any(|report| report.error.is_empty()),
-                "no provider can unwrap the root key"
+                "no provider can unwrap the root key. To verify a passphrase or shares, pass --with-passphrase or \
+                 --with-shares"
             );
             Ok(())
         }

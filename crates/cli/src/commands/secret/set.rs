@@ -76,7 +76,11 @@ pub(super) async fn set(args: SetArgs, output: Output) -> anyhow::Result<()> {
             return print_version(&client, &version, output).await;
         }
     }
-    bail!("{} keeps being changed by other clients; nothing was saved", args.secret_id)
+    bail!(
+        "the update of {} conflicted with concurrent changes; nothing was saved. Run the command \
+        again",
+        args.secret_id
+    )
 }
 
 /// The state of a secret that a change is based on.

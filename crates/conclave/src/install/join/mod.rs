@@ -176,7 +176,11 @@ impl Joiner<'_> {
 
     fn check_offer(&self, offer: &pb::JoinOffer) -> anyhow::Result<()> {
         if let Some(host) = self.args.host.as_ref().filter(|host| !offer.hosts.contains(host)) {
-            anyhow::bail!("the token is for {}, not {host}. Nothing was changed", offer.hosts.join(", "));
+            anyhow::bail!(
+                "the token is for {}, not {host}. Nothing was changed. Correct --host, or create a token for \
+                this host with `conclave cluster join-token create`",
+                offer.hosts.join(", ")
+            );
         }
         anyhow::ensure!(
             Levels::SUPPORTED.contains(Level(offer.level)),

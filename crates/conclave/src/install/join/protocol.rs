@@ -129,7 +129,12 @@ impl<'a> Cluster<'a> {
             }
             if began.elapsed() >= if was_sent { UNAVAILABLE_TIMEOUT } else { UNREACHABLE_TIMEOUT } {
                 errors.sort();
-                let message = format!("no member of the cluster could be used on its peer port: {}", errors.join("; "));
+                let message = format!(
+                    "no member of the cluster could be used on its peer port: {}. Check that the \
+                    nodes are running and unsealed, and that this machine can reach their peer \
+                    ports",
+                    errors.join("; ")
+                );
                 return Err(Failure { message, may_have_succeeded: was_sent });
             }
             tokio::time::sleep(RETRY_DELAY).await;

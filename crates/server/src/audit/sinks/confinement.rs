@@ -45,7 +45,7 @@ impl Confinement {
         let resolved = resolve(path);
         ensure!(
             !self.protected.iter().any(|dir| resolved.starts_with(dir)),
-            "path {shown} is in the node's data or configuration directory"
+            "path {shown} is in the node's data or configuration directory: choose a file outside them"
         );
         match fs::symlink_metadata(path) {
             Ok(metadata) if metadata.is_file() => ensure_audit_file(path),
@@ -69,7 +69,12 @@ fn ensure_audit_file(path: &Path) -> anyhow::Result<()> {
     // A crash may have cut off the first record.
     let first_line = start.trim_ascii_start().split(|byte| *byte == b'\n').next().unwrap_or_default();
     let is_record = first_line.starts_with(RECORD_START) || RECORD_START.starts_with(first_line) && first_line != b"{";
-    ensure!(is_record, "path {} exists and is not an audit file", path.display());
+    ensure!(
+        is_record,
+        "path {} exists and is not an audit file: choose another path, or move the file \
+        away",
+        path.display()
+    );
     Ok(())
 }
 

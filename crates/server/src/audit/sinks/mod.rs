@@ -241,7 +241,10 @@ fn read_pem(file: &Material) -> anyhow::Result<String> {
 fn validate_authorities(ca: Option<&Material>) -> anyhow::Result<()> {
     match ca {
         Some(file) => file.read_certificates().map(drop).context("ca"),
-        None => Authorities(None).trust().client_config(None).map(drop).context("ca is not set"),
+        None => Authorities(None).trust().client_config(None).map(drop).context(
+            "ca is not set, and the system's trust \
+            store is unusable",
+        ),
     }
 }
 

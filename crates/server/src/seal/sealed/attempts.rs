@@ -33,7 +33,7 @@ impl Attempts {
             return Err("this client already has an unseal attempt in progress".to_owned());
         }
         if clients.len() >= MAX_CLIENTS {
-            return Err("too many clients are trying to unseal the node".to_owned());
+            return Err("too many clients are trying to unseal the node. Retry in a few seconds".to_owned());
         }
         clients.insert(client.clone());
         Ok(Attempt { attempts: self.clone(), client: client.clone() })

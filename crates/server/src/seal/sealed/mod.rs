@@ -106,7 +106,8 @@ pub(crate) fn keyring(config: &Config) -> anyhow::Result<Keyring> {
     })?;
     anyhow::ensure!(
         keyring.cluster() == config.cluster.id,
-        "keyring {} belongs to cluster {}, but the configuration is for cluster {}",
+        "keyring {} belongs to cluster {}, but the configuration is for cluster {}. Check `id` in [cluster], and that \
+         the keyring belongs to this node",
         config.keys.keyring.display(),
         keyring.cluster(),
         config.cluster.id

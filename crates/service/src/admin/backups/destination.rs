@@ -62,7 +62,11 @@ pub(super) async fn unlisted_versions(place: &BackupDestination) -> Result<Optio
 async fn credentials(pipeline: &Pipeline<Replica>, arn: &SecretArn) -> Result<Credentials, String> {
     let published = pipeline.replicated.read_barrier(Instant::now() + limits::REQUEST_DEADLINE).await;
     let published = published.map_err(|error| error.to_string())?;
-    let gone = || "the secret with the credentials is gone".to_owned();
+    let gone = || {
+        "the secret with the credentials no longer exists: run `conclave backup schedule set` again with another \
+         --credentials-secret"
+            .to_owned()
+    };
     let secret = published.state.secret_by_arn(arn).ok_or_else(gone)?;
     let caller = Caller::cluster(secret.namespace.region.clone());
     let ctx = pipeline.system_view(&caller, published.clone(), secret.namespace.clone());
@@ -73,10 +77,13 @@ async fn credentials(pipeline: &Pipeline<Replica>, arn: &SecretArn) -> Result<Cr
         None => None,
     };
     let Some(SecretValue::String(value) | SecretValue::Binary(value)) = value else {
-        return Err("the secret with the credentials has no value".to_owned());
+        return Err("the secret with the credentials has no value: store the S3 access key in it, as JSON with \
+                    access_key_id and secret_access_key"
+            .to_owned());
     };
     access_key(value.expose_secret()).ok_or_else(|| {
-        "the secret with the credentials is no access key: it is JSON with access_key_id and secret_access_key"
+        "the secret with the credentials does not contain an access key: expected JSON with access_key_id and \
+         secret_access_key"
             .to_owned()
     })
 }

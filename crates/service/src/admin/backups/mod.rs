@@ -281,11 +281,16 @@ impl Administration for ListBackups {
     ) -> Result<ListBackupsOutput, ApiError> {
         let failed = |reason: String| ApiError::new(ErrorCode::InvalidRequest, reason);
         let schedule = service.replica().local_state().state.backup_schedule().cloned();
-        let schedule = schedule.ok_or_else(|| failed("No backup schedule is configured.".to_owned()))?;
+        let schedule = schedule.ok_or_else(|| {
+            failed("No backup schedule is configured. Set one with `conclave backup schedule set`.".to_owned())
+        })?;
         let place = destination::open_destination(&service.pipeline, &schedule.terms).await.map_err(failed)?;
         let listed = try_join(place.list_of(service.replica().cluster()), destination::unlisted_versions(&place));
         let listed = tokio::time::timeout(limits::REQUEST_DEADLINE, Box::pin(listed)).await;
-        let slow = format!("Listing the backups in {} timed out.", schedule.terms.to);
+        let slow = format!(
+            "Listing the backups in {} timed out. Check that the node can reach the destination.",
+            schedule.terms.to
+        );
         let listed = listed.map_err(|_| ApiError::new(ErrorCode::ServiceUnavailable, slow))?;
         let (listing, unlisted_versions) = listed.map_err(|error| failed(error.with_causes()))?;
         Ok(ListBackupsOutput {
@@ -421,7 +426,9 @@ fn parse_schedule(input: BackupScheduleInput) -> Result<BackupTerms, ApiError> {
     let refused = |reason: &str| Err(ApiError::validation(reason));
     let texts = [Some(&terms.to), terms.endpoint.as_ref(), terms.region.as_ref(), terms.full.as_ref()];
     if texts.into_iter().flatten().any(|text| text.chars().count() > MAX_DESTINATION_CHARS) {
-        return refused("schedule: a field is too long");
+        return refused(
+            "schedule: the destination, endpoint URL, region or cron expression is longer than 1,024 characters",
+        );
     }
     let times = Times::of(&terms).map_err(|invalid| ApiError::validation(format!("full: {invalid}")))?;
     terms.extended_cron = times.has_extended_cron();

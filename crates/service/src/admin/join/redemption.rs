@@ -137,7 +137,7 @@ impl Service {
     fn offer(&self, state: &State, join: &Join) -> Result<pb::JoinOffer, ApiError> {
         let (keyring, keyring_revision) = self.replica().encoded_keyring(state).map_err(|error| {
             tracing::error!(%error, "cannot read the keyring for a joining node");
-            ApiError::new(ErrorCode::ServiceUnavailable, "This node cannot read its keyring.")
+            ApiError::new(ErrorCode::ServiceUnavailable, "This node cannot read its keyring. Its log shows the cause.")
         })?;
         let members = self.replica().members().into_keys().filter(|id| !is_being_revoked(state, *id));
         Ok(pb::JoinOffer {
@@ -198,7 +198,10 @@ impl Service {
             Ok(_) => Ok(grant),
             Err(Refusal::Api(error)) => Err(error),
             // The retry reports what happened to the token.
-            Err(_) => Err(ApiError::new(ErrorCode::ServiceUnavailable, "The token was just used, revoked or expired.")),
+            Err(_) => Err(ApiError::new(
+                ErrorCode::ServiceUnavailable,
+                "The token was just used, revoked or expired. Retry to find out which.",
+            )),
         }
     }
 
@@ -310,7 +313,12 @@ fn is_being_revoked(state: &State, node: NodeId) -> bool {
 
 /// Returns the client CAs that `member` trusts, plus the server CAs, which clients on the new node's machine need.
 fn client_ca_bundle(state: &State, member: NodeId) -> Result<String, ApiError> {
-    let unreported = || ApiError::new(ErrorCode::ServiceUnavailable, "This node has not reported its client CAs yet.");
+    let unreported = || {
+        ApiError::new(
+            ErrorCode::ServiceUnavailable,
+            "This node has not reported its client CAs yet. Retry in a few seconds.",
+        )
+    };
     let report = state.certificates_of(member).ok_or_else(unreported)?;
     let mut trusted: BTreeSet<Arc<str>> = state.client_authorities(report.client_authorities.iter().cloned());
     // A sealed node cannot see which CAs were removed.

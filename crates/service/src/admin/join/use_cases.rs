@@ -237,7 +237,10 @@ impl Write for RevokeJoinToken {
     fn plan(request: &Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Plan<Self::Output>, ApiError> {
         let node = request.id;
         if ctx.state().join(node).is_none() {
-            return Err(ApiError::new(ErrorCode::ResourceNotFound, format!("There is no join token with ID {node}.")));
+            return Err(ApiError::new(
+                ErrorCode::ResourceNotFound,
+                format!("There is no join token with ID {node}. See `conclave cluster join-token list`."),
+            ));
         }
         Ok(Plan::Propose(Command::RevokeJoin(RevokeJoin { node })))
     }

@@ -138,7 +138,10 @@ impl Write for UpdateSettings {
     fn plan(request: &Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Plan<Self::Output>, ApiError> {
         let revision = ctx.state().settings_revision();
         if let Some(expected) = request.revision.filter(|expected| *expected != revision) {
-            let message = format!("The settings are at revision {revision}, not {expected}. Nothing was changed.");
+            let message = format!(
+                "The settings are at revision {revision}, not {expected}. Nothing was changed. Review them with \
+                 `conclave cluster config get`, and retry."
+            );
             return Err(ApiError::new(ErrorCode::InvalidRequest, message));
         }
         let current = SettingValues::open(ctx.state(), ctx.barrier);

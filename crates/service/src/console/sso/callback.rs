@@ -37,11 +37,11 @@ const BAD_REQUEST: &str = "The address to return to after signing in is invalid 
 const NO_TICKET: &str = "This browser has no sign-in in progress. Sign in again, and allow cookies for the console.";
 const FOREIGN_STATE: &str = "The response's state belongs to a different sign-in. Sign in again.";
 const EXPIRED: &str = "The sign-in took longer than ten minutes. Sign in again.";
-const REPLAYED: &str = "This response of the identity provider has already been used. Sign in again.";
+const REPLAYED: &str = "The identity provider's response has already been used. Sign in again.";
 const FOREIGN_ISSUER: &str = "The response's issuer is not the identity provider that this sign-in was started with.";
-const NO_CODE: &str = "The identity provider's response has no valid authorization code.";
+const NO_CODE: &str = "The identity provider's response has no valid authorization code. Sign in again.";
 const CHANGED: &str = "The identity provider's settings changed during the sign-in. Sign in again.";
-const REVOKED: &str = "Your sessions were revoked during the sign-in.";
+const REVOKED: &str = "Your sessions were revoked during the sign-in. Sign in again.";
 
 /// The content of the cookie that ties a callback to the browser that started the sign-in.
 #[derive(Serialize, Deserialize)]

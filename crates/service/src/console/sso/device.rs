@@ -41,9 +41,10 @@ const NO_SSO: &str = "Single sign-on is not enabled for this account. An adminis
 const BAD_ROLE: &str = "The role must be given as an ARN in the account, such as arn:aws:iam::123456789012:role/NAME.";
 const MISTYPED: &str = "The code is mistyped. Enter the twelve characters that your terminal shows.";
 const APPROVED: &str = "This code has already been used. Run `conclave login --sso` again to get a new one.";
-const INVALID: &str = "The device code is invalid or has already been used.";
+const INVALID: &str = "The device code is invalid or has already been used. Run `conclave login --sso` again.";
 const EXPIRED: &str = "The code was not entered within ten minutes. Run `conclave login --sso` again.";
-const OTHER_ROLE: &str = "The sign-in was approved for a different role than the one that was requested.";
+const OTHER_ROLE: &str =
+    "The sign-in was approved for a different role than the one that was requested. Run `conclave login --sso` again.";
 
 /// The content of a device code.
 #[derive(Serialize, Deserialize)]
@@ -235,7 +236,8 @@ impl<R: Replicated> Pipeline<R> {
         if bytes > limits::SESSION_CLAIM_BYTES {
             return Err(ApiError::new(
                 ErrorCode::PackedPolicyTooLarge,
-                "The session tags are too large for a session.",
+                "The session tags are too large for a session. Ask an administrator to have the identity provider send \
+                 fewer or shorter tags.",
             ));
         }
         let command = Command::CollectDevice(CollectDevice { code_hash: device.code_hash });

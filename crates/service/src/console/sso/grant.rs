@@ -23,9 +23,10 @@ use crate::pipeline::replicated::Replicated;
 use crate::pipeline::{Pipeline, RequestContext};
 
 const SPENT: &str = "This sign-in has expired or has already been used. Sign in again.";
-const REVOKED: &str = "This sign-in has been revoked.";
+const REVOKED: &str = "This sign-in has been revoked. Sign in again.";
 const NO_ROLE: &str = "The role is not available to you, or has changed since you signed in. Sign in again.";
-const TOO_LARGE: &str = "You have too many roles or session tags for single sign-on.";
+const TOO_LARGE: &str =
+    "You have too many roles or session tags for single sign-on. Ask an administrator to reduce them.";
 
 /// A person whom an identity provider has authenticated, and the roles that trust them.
 #[derive(Serialize, Deserialize)]

@@ -58,7 +58,11 @@ pub(crate) fn explain_decision(
     let entries = take_entries(&mut constraints, input.context_entries.unwrap_or_default());
     constraints.finish()?;
 
-    let action = Action::from_name(&name).ok_or_else(|| invalid(format!("There is no action {name}.")))?;
+    let action = Action::from_name(&name).ok_or_else(|| {
+        invalid(format!(
+            "There is no action {name}. Specify the service and the action, such as secretsmanager:GetSecretValue."
+        ))
+    })?;
     let given = resource.filter(|resource| resource != "*");
     if given.is_some() && !has_resource(action) {
         return Err(invalid(format!("{} does not apply to a specific resource. Omit the resource.", action.name())));

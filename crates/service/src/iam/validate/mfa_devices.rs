@@ -73,7 +73,10 @@ pub(crate) fn create_virtual_mfa_device(
     tags::check(&tags)?;
     let serial = format!("arn:aws:iam::{}:mfa{}{name}", namespace.account, path(input.path.as_ref())?);
     if !SERIAL_CHARS.contains(&serial.len()) {
-        return Err(ApiError::new(ErrorCode::InvalidInput, "The combined path and name of the device are too long."));
+        return Err(ApiError::new(
+            ErrorCode::InvalidInput,
+            "The combined path and name of the device are too long. The device's ARN can have at most 256 characters.",
+        ));
     }
     let asked = NewMfaDeviceParams { name, serial: serial.as_str().into(), seed: generate_seed(), tags };
     Ok(IdentityRequest::new(Entity::MfaDevice(serial), asked))

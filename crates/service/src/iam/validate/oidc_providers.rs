@@ -342,7 +342,7 @@ fn authorities(given: Option<String>) -> Result<Option<Arc<str>>, ApiError> {
     let is_pem =
         |pem: &String| pem.len() <= limits::IDENTITY_DOCUMENT_BYTES && net::tls::client_config(pem, None).is_ok();
     if !given.as_ref().is_none_or(is_pem) {
-        return Err(invalid("The certificate authorities are not valid PEM certificates, or are too large."));
+        return Err(invalid("The certificate authorities are not valid PEM certificates, or are larger than 64 KiB."));
     }
     Ok(given.map(Arc::from))
 }

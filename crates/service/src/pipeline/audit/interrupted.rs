@@ -13,8 +13,8 @@ use super::{SECRET, actor};
 use crate::pipeline::authorize::Action;
 use crate::pipeline::resource_id::secret_target;
 
-const UNKNOWN_TEXT: &str = "The node or the disk of its audit trail failed before the end was recorded. The caller may \
-                            have the answer, and a change may have been made.";
+const UNKNOWN_TEXT: &str = "The node or its audit disk failed before the outcome was recorded. The caller may have \
+                            received a response, and a change may have been made.";
 
 impl Recording {
     /// Writes a final record for each of this node's intent records that lacks one.

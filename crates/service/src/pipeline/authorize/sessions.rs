@@ -10,8 +10,10 @@ use super::object::Object;
 use super::{Action, Conditions, Target, also_allowed};
 use crate::pipeline::RequestContext;
 
-const NEEDS_MFA: &str = "A session created without an MFA code cannot call IAM.";
-const NO_CONSOLE: &str = "A session created without an MFA code cannot sign in to the console.";
+const NEEDS_MFA: &str = "A session created without an MFA code cannot call IAM. Pass an MFA code to GetSessionToken, \
+                         or use long-term credentials.";
+const NO_CONSOLE: &str = "A session created without an MFA code cannot sign in to the console. Pass an MFA code to \
+                          GetSessionToken, or use long-term credentials.";
 const NOT_IN_SESSION: &str =
     "A session from GetSessionToken cannot call any STS operation except AssumeRole and GetCallerIdentity.";
 

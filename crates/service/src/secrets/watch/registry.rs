@@ -17,7 +17,8 @@ use types::{ApiError, ErrorCode, Namespace, Principal, SecretName, limits};
 
 use super::capacity::{Capacity, MarkBytes, Reservation};
 
-const PRINCIPAL_LIMIT_REACHED: &str = "The caller has reached the per-principal limit of watches on this node.";
+const PRINCIPAL_LIMIT_REACHED: &str = "The caller has reached the per-principal limit of watches on this node. Close \
+                                       unused watches, or try another node.";
 /// Marks are charged in batches of this many. A watch's fixed cost covers the first batch.
 const MARKS_PER_CHARGE: usize = 64;
 /// Memory used by one mark in its set, in bytes.

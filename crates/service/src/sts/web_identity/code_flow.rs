@@ -172,7 +172,10 @@ impl CodeFlow<'_> {
             return Err(invalid(RESERVED_ISSUER));
         }
         if token.issuer() != self.provider.facts.token_issuer() {
-            return Err(invalid("The ID token's issuer is not the identity provider."));
+            return Err(invalid(
+                "The ID token's issuer is not the identity provider. Its iss claim must match the issuer that the \
+                 provider is registered with.",
+            ));
         }
         if Algorithm::named(token.algorithm()).is_none() {
             return Err(invalid(format!(

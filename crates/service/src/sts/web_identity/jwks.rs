@@ -99,11 +99,11 @@ impl Keys {
     /// A description of the problem.
     pub(crate) fn parse(text: &[u8]) -> Result<Self, &'static str> {
         if text.len() > limits::IDENTITY_DOCUMENT_BYTES {
-            return Err("The JWKS is too large.");
+            return Err("The JWKS is too large. The limit is 64 KiB.");
         }
         let Jwks { keys } = serde_json::from_slice(text).map_err(|_| "The keys are not a valid JWKS.")?;
         if keys.len() > limits::KEYS_PER_PROVIDER {
-            return Err("The JWKS contains too many keys.");
+            return Err("The JWKS contains too many keys. The limit is 64.");
         }
         let keys: Vec<Key> = keys.into_iter().filter_map(Key::of).collect();
         if keys.is_empty() {

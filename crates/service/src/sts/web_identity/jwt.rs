@@ -173,7 +173,8 @@ impl<'t> Token<'t> {
         if body.nbf.is_some_and(|from| from > now + NOT_BEFORE_LEEWAY_SECS)
             || body.iat.is_some_and(|created| created > now + LEEWAY_SECS)
         {
-            let text = "The token is not valid yet: its nbf or iat claim is in the future.";
+            let text = "The token is not valid yet: its nbf or iat claim is in the future. Check the clocks of the \
+                        identity provider and the nodes.";
             return Err(ApiError::new(ErrorCode::IdentityProviderRejectedClaim, text));
         }
         let subject = body.sub.clone().filter(|subject| !subject.is_empty()).ok_or_else(|| missing("sub"))?;

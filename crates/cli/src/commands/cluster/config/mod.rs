@@ -124,7 +124,10 @@ async fn update(client: &Client, request: UpdateSettingsRequest, output: Output)
 async fn wait_until_applied(client: &Client, revision: u64) -> anyhow::Result<DescribeSettingsResponse> {
     let deadline = Instant::now() + APPLY_TIMEOUT;
     loop {
-        let described = describe(client).await.context("cannot check whether the nodes have applied the change")?;
+        let described = describe(client).await.context(
+            "the change was saved, but this command cannot check whether \
+            the nodes have applied the change",
+        )?;
         let is_applied =
             described.revision >= revision && described.nodes.iter().all(|node| node.status != show::PENDING);
         if is_applied || Instant::now() >= deadline {

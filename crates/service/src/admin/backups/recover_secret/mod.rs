@@ -109,8 +109,12 @@ impl Service {
         let search = self.admit(caller, &mut input, record).await?;
         let found =
             tokio::time::timeout(SEARCH_TIMEOUT, Box::pin(self.search(&search, record.principal.as_ref()))).await;
-        let (backup, seen) =
-            found.map_err(|_| refused("Reading from the backup destination timed out.".to_owned()))??;
+        let (backup, seen) = found.map_err(|_| {
+            refused(
+                "Reading from the backup destination timed out. Check that the node can reach it, and retry."
+                    .to_owned(),
+            )
+        })??;
 
         // The search may have outlasted the request's deadline, and permissions may have been revoked in the meantime.
         let caller = caller.with_fresh_deadline();
@@ -195,7 +199,10 @@ fn choose<'a>(listing: &'a Listing, history: &History, at: Timestamp) -> Result<
     match listing.backups.iter().rfind(|found| found.at <= at && history.can_select(found)) {
         Some(found) if found.is_whole => Ok(found),
         Some(found) => Err(refused(format!("{} is truncated. Choose another time.", found.file.display()))),
-        None => Err(refused("There is no backup from before that time.".to_owned())),
+        None => Err(refused(
+            "There is no backup from before that time. Run `conclave backup list` to see the available backups."
+                .to_owned(),
+        )),
     }
 }
 

@@ -19,7 +19,8 @@ use super::{Claims, Holder, Origin, Session, epoch_binding};
 const TICKET_BYTES: usize = 3_800;
 /// The first cluster version in which every node checks a ticket's origin.
 const CHECKS_ORIGIN: Level = Level(3);
-const TOO_LARGE: &str = "The policies and tags of this session are too large for the console.";
+const TOO_LARGE: &str = "The policies and tags of this session are too large for the console. Use a session with fewer \
+                         session policies or tags.";
 
 #[derive(Clone, Copy)]
 pub(crate) enum Purpose {
