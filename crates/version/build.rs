@@ -34,8 +34,8 @@ fn main() {
 /// Returns the commit that `cargo install --git` is building, from the path `git/checkouts/REPOSITORY/COMMIT`.
 fn cargo_checkout_commit(sources: &Path) -> Option<String> {
     let parts: Vec<&str> = sources.iter().filter_map(|part| part.to_str()).collect();
-    let place = parts.windows(4).find(|parts| parts[..2] == ["git", "checkouts"])?;
-    Some(place[3].to_owned()).filter(|commit| is_commit(commit))
+    let path = parts.windows(4).find(|parts| parts[..2] == ["git", "checkouts"])?;
+    Some(path[3].to_owned()).filter(|commit| is_commit(commit))
 }
 
 /// Returns the `HEAD` commit of the repository that contains `sources`.

@@ -21,7 +21,7 @@ pub(crate) struct InputField {
 impl Generator {
     /// Generates the input types, in one module per file.
     pub(crate) fn inputs(&mut self) -> Result<(), Box<dyn Error>> {
-        let places: BTreeMap<String, usize> =
+        let indexes: BTreeMap<String, usize> =
             self.sorted().into_iter().enumerate().map(|(at, key)| (key.2, at)).collect();
         for &(module, file) in MODULES {
             writeln!(self.out, "/// Inputs declared in `{file}`.")?;
@@ -33,11 +33,11 @@ impl Generator {
                 "pub mod {module} {{\nuse std::collections::BTreeMap;\nuse types::Plaintext;\nuse crate::*;\n"
             )?;
             for (method, _) in self.methods().into_iter().filter(|(_, of)| *of == module) {
-                let (name, place) = (operation_name(&method), places[&path(&method)]);
+                let (name, index) = (operation_name(&method), indexes[&path(&method)]);
                 let type_name = format!("{name}Input");
                 let members = self.members(module, &method.input())?;
                 self.input(&type_name, &format!("The unvalidated input of {name}."), &method.input(), &members)?;
-                writeln!(self.out, "impl RequestInput for {type_name} {{ const OPERATION: usize = {place}; }}\n")?;
+                writeln!(self.out, "impl RequestInput for {type_name} {{ const OPERATION: usize = {index}; }}\n")?;
             }
             self.out.push_str("}\n\n");
         }
@@ -64,11 +64,11 @@ impl Generator {
         }
         writeln!(
             self.out,
-            "}}\n\nimpl Input for {type_name} {{\nfn slot(&mut self, place: usize) -> Option<Slot<'_>> {{"
+            "}}\n\nimpl Input for {type_name} {{\nfn slot(&mut self, index: usize) -> Option<Slot<'_>> {{"
         )?;
-        self.out.push_str("Some(match place {\n");
-        for (place, (field, member)) in fields.iter().zip(members).enumerate() {
-            writeln!(self.out, "{place} => Slot::{}(&mut self.{}),", member.slot, field.name())?;
+        self.out.push_str("Some(match index {\n");
+        for (index, (field, member)) in fields.iter().zip(members).enumerate() {
+            writeln!(self.out, "{index} => Slot::{}(&mut self.{}),", member.slot, field.name())?;
         }
         self.out.push_str("_ => return None,\n})\n}\n}\n\n");
         if !all_printed {

@@ -20,10 +20,10 @@ impl Generator {
             self.all_methods().iter().flat_map(|(method, _)| [method.input(), method.output()]).collect();
         let mut tables = BTreeMap::new();
         while let Some(message) = open.pop() {
-            if let Entry::Vacant(place) = tables.entry(table(&message)) {
+            if let Entry::Vacant(slot) = tables.entry(table(&message)) {
                 let fields = self.fields(&message);
                 open.extend(fields.iter().filter_map(inner_message));
-                place.insert((message, fields));
+                slot.insert((message, fields));
             }
         }
         self.out.push_str("mod messages {\nuse crate::table::{Field, Kind, Message, Presence};\n\n");

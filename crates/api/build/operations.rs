@@ -26,18 +26,18 @@ impl Generator {
             "/// All operations, ordered by AWS service and name.\npub const OPERATIONS: &[Operation] = &TABLE;\n\nstatic TABLE: [Operation; {}] = [",
             sorted.len()
         )?;
-        for (place, (aws_service, name, path)) in sorted.iter().enumerate() {
+        for (index, (aws_service, name, path)) in sorted.iter().enumerate() {
             let method = &methods[path];
             let (request, response) = (table(&method.input()), table(&method.output()));
             write!(
                 self.out,
-                "Operation {{ name: {name:?}, aws_service: {aws_service:?}, path: {path:?}, place: {place}, "
+                "Operation {{ name: {name:?}, aws_service: {aws_service:?}, path: {path:?}, index: {index}, "
             )?;
             writeln!(self.out, "request: &messages::{request}, response: &messages::{response}, absent: None }},")?;
         }
         let mut by_path: Vec<usize> = (0..sorted.len()).collect();
         let paths: Vec<&String> = sorted.iter().map(|(_, _, path)| path).collect();
-        by_path.sort_by_key(|place| paths[*place]);
+        by_path.sort_by_key(|index| paths[*index]);
         writeln!(
             self.out,
             "];\n\n/// Indexes of the operations, sorted by path.\nstatic BY_PATH: [usize; {}] = {by_path:?};\n",

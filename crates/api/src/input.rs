@@ -12,7 +12,7 @@ use types::{Plaintext, Timestamp};
 /// decoder, compiled once.
 pub trait Input: Any + Debug + Send {
     /// Returns the field at this index in the message.
-    fn slot(&mut self, place: usize) -> Option<Slot<'_>>;
+    fn slot(&mut self, index: usize) -> Option<Slot<'_>>;
 }
 
 /// The top-level input of an operation.
@@ -121,9 +121,9 @@ impl<I: Input + Default> Structures for Option<Vec<I>> {
 
     fn push(&mut self) -> &mut dyn Input {
         let list = self.get_or_insert_default();
-        let place = list.len();
+        let index = list.len();
         list.push(I::default());
-        &mut list[place]
+        &mut list[index]
     }
 
     fn each(&mut self, to: &mut dyn FnMut(&mut dyn Input)) {

@@ -13,7 +13,7 @@ pub struct Operation {
     /// The gRPC method path.
     pub path: &'static str,
     /// The index in [`OPERATIONS`]. Meaningless for the operations in [`ABSENT`].
-    pub place: usize,
+    pub index: usize,
     pub request: &'static Message,
     pub response: &'static Message,
     /// The fixed response, if this is a stub operation.
@@ -26,12 +26,12 @@ impl Operation {
         let wanted = (Some(service), name);
         let found = OPERATIONS.binary_search_by(|operation| (operation.aws_service, operation.name).cmp(&wanted));
         let is_wanted = |operation: &&Self| (operation.aws_service, operation.name) == wanted;
-        found.map_or_else(|_| ABSENT.iter().find(is_wanted), |place| Some(&OPERATIONS[place]))
+        found.map_or_else(|_| ABSENT.iter().find(is_wanted), |index| Some(&OPERATIONS[index]))
     }
 
     /// Looks up an operation by gRPC method path.
     pub fn of_path(path: &str) -> Option<&'static Self> {
-        let found = BY_PATH.binary_search_by_key(&path, |place| OPERATIONS[*place].path);
+        let found = BY_PATH.binary_search_by_key(&path, |index| OPERATIONS[*index].path);
         found.ok().map(|at| &OPERATIONS[BY_PATH[at]])
     }
 }
@@ -137,8 +137,8 @@ impl Field {
 
 /// Returns a response field's name in audit records, or `None` if it must not be recorded.
 pub fn recorded(name: &str) -> Option<&'static str> {
-    let place = RECORDED.binary_search_by_key(&name, |(name, _)| *name).ok()?;
-    Some(RECORDED[place].1)
+    let index = RECORDED.binary_search_by_key(&name, |(name, _)| *name).ok()?;
+    Some(RECORDED[index].1)
 }
 
 #[cfg(test)]
@@ -147,11 +147,11 @@ mod tests {
 
     #[test]
     fn operations_are_found_by_path_and_name() {
-        for (place, operation) in OPERATIONS.iter().enumerate() {
-            assert_eq!(operation.place, place);
-            assert_eq!(Operation::of_path(operation.path).map(|found| found.place), Some(place));
+        for (index, operation) in OPERATIONS.iter().enumerate() {
+            assert_eq!(operation.index, index);
+            assert_eq!(Operation::of_path(operation.path).map(|found| found.index), Some(index));
             if let Some(service) = operation.aws_service {
-                assert_eq!(Operation::of_aws(service, operation.name).map(|found| found.place), Some(place));
+                assert_eq!(Operation::of_aws(service, operation.name).map(|found| found.index), Some(index));
             }
         }
         assert!(Operation::of_path("/conclave.secrets.v1.Secrets/Nothing").is_none());

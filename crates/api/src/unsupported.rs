@@ -17,7 +17,7 @@ pub struct Absent {
     pub action: &'static str,
     /// The resource that the caller is authorized against. If it is a user or role, it must exist.
     pub subject: Subject,
-    pub answer: StubResponse,
+    pub response: StubResponse,
 }
 
 /// The resource that a stub operation is authorized against.
@@ -144,7 +144,7 @@ static NAMES: [Field; 13] = [
     name("TrailName", "trailName"),
 ];
 
-const fn stub(action: &'static str, subject: Subject, answer: StubResponse) -> Operation {
+const fn stub(action: &'static str, subject: Subject, response: StubResponse) -> Operation {
     let mut length = 0;
     while action.as_bytes()[length] != b':' {
         length += 1;
@@ -154,10 +154,10 @@ const fn stub(action: &'static str, subject: Subject, answer: StubResponse) -> O
         name: name.split_at(":".len()).1,
         aws_service: Some(service),
         path: "",
-        place: usize::MAX,
+        index: usize::MAX,
         request: &REQUEST,
         response: &RESPONSE,
-        absent: Some(Absent { action, subject, answer }),
+        absent: Some(Absent { action, subject, response }),
     }
 }
 
@@ -189,14 +189,14 @@ pub struct AbsentInput([Option<String>; NAMES.len()]);
 impl AbsentInput {
     /// Removes and returns a field.
     pub fn take(&mut self, member: &str) -> Option<String> {
-        let place = NAMES.iter().position(|field| field.name == member)?;
-        self.0.get_mut(place)?.take()
+        let index = NAMES.iter().position(|field| field.name == member)?;
+        self.0.get_mut(index)?.take()
     }
 }
 
 impl Input for AbsentInput {
-    fn slot(&mut self, place: usize) -> Option<Slot<'_>> {
-        self.0.get_mut(place).map(Slot::Text)
+    fn slot(&mut self, index: usize) -> Option<Slot<'_>> {
+        self.0.get_mut(index).map(Slot::Text)
     }
 }
 
@@ -214,7 +214,7 @@ mod tests {
             assert_eq!(Operation::of_aws(service, operation.name).map(|found| found.name), Some(operation.name));
             let absent = operation.absent.unwrap();
             assert_eq!(absent.action, format!("{service}:{}", operation.name));
-            if let StubResponse::NoSuchEntity { member: Some(member), text } = absent.answer {
+            if let StubResponse::NoSuchEntity { member: Some(member), text } = absent.response {
                 assert!(NAMES.iter().any(|field| field.name == member) && text.contains("{}"), "{member}");
             }
         }

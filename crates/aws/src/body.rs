@@ -57,7 +57,7 @@ pub(crate) fn append(whole: &mut Zeroizing<Vec<u8>>, more: &[u8]) {
 /// Returns RequestTooLarge. The body is drained first, unless it is far over the limit, because many clients do not
 /// read the response until they have sent the whole body.
 async fn too_large(mut body: Body, announced: usize) -> ApiError {
-    let mut left = Some(limits::DISCARDED_BODY_BYTES).filter(|most| announced <= *most);
+    let mut left = Some(limits::DISCARDED_BODY_BYTES).filter(|max| announced <= *max);
     while let Some(bytes) = left {
         let Some(Ok(frame)) = body.frame().await else { break };
         left = bytes.checked_sub(frame.data_ref().map_or(0, Bytes::len));
@@ -102,21 +102,21 @@ mod tests {
 
     #[tokio::test]
     async fn limit_applies_with_and_without_content_length() {
-        let most = Bytes::from(vec![b' '; limits::REQUEST_BODY_BYTES]);
+        let max = Bytes::from(vec![b' '; limits::REQUEST_BODY_BYTES]);
         let one = Bytes::from_static(b" ");
-        assert_eq!(read(Body::from(most.clone())).await.unwrap().len(), most.len());
-        assert_eq!(read(pieces([most.clone()])).await.unwrap().len(), most.len());
-        assert_eq!(refusal(Body::from([most.as_ref(), &one].concat())).await, ErrorCode::RequestTooLarge);
-        assert_eq!(refusal(pieces([most, one])).await, ErrorCode::RequestTooLarge);
+        assert_eq!(read(Body::from(max.clone())).await.unwrap().len(), max.len());
+        assert_eq!(read(pieces([max.clone()])).await.unwrap().len(), max.len());
+        assert_eq!(refusal(Body::from([max.as_ref(), &one].concat())).await, ErrorCode::RequestTooLarge);
+        assert_eq!(refusal(pieces([max, one])).await, ErrorCode::RequestTooLarge);
     }
 
     #[tokio::test]
     async fn slightly_oversized_body_is_drained() {
         let (sender, receiver) = mpsc::channel(1);
         let client = tokio::spawn(async move {
-            let piece = Bytes::from(vec![b' '; 64 << 10]);
-            for _ in 0..limits::DISCARDED_BODY_BYTES / piece.len() {
-                sender.send(Ok::<_, io::Error>(piece.clone())).await.unwrap();
+            let chunk = Bytes::from(vec![b' '; 64 << 10]);
+            for _ in 0..limits::DISCARDED_BODY_BYTES / chunk.len() {
+                sender.send(Ok::<_, io::Error>(chunk.clone())).await.unwrap();
             }
         });
         let body = stream::unfold(receiver, |mut receiver| async { Some((receiver.recv().await?, receiver)) });
@@ -126,8 +126,8 @@ mod tests {
 
     #[tokio::test]
     async fn endless_body_is_cut_off() {
-        let piece = Bytes::from(vec![b' '; 64 << 10]);
-        let endless = stream::repeat_with(move || Ok::<_, io::Error>(piece.clone()));
+        let chunk = Bytes::from(vec![b' '; 64 << 10]);
+        let endless = stream::repeat_with(move || Ok::<_, io::Error>(chunk.clone()));
         assert_eq!(refusal(Body::from_stream(endless)).await, ErrorCode::RequestTooLarge);
     }
 

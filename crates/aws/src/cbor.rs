@@ -66,9 +66,9 @@ fn count_items(mut body: &[u8]) -> usize {
 
 fn structure(item: Item, message: &Message, input: &mut dyn Input) -> Option<()> {
     for (name, value) in item.into_map().ok()? {
-        let place = message.fields.iter().position(|field| Some(field.name) == name.as_text());
-        if let Some(place) = place.filter(|_| !value.is_null()) {
-            member(value, &message.fields[place], input.slot(place).filter(|slot| !slot.is_some())?)?;
+        let index = message.fields.iter().position(|field| Some(field.name) == name.as_text());
+        if let Some(index) = index.filter(|_| !value.is_null()) {
+            member(value, &message.fields[index], input.slot(index).filter(|slot| !slot.is_some())?)?;
         }
     }
     Some(())
@@ -79,9 +79,9 @@ fn member(item: Item, field: &Field, slot: Slot<'_>) -> Option<()> {
         Slot::Text(text) => *text = Some(item.into_text().ok()?),
         Slot::Bool(flag) => *flag = Some(item.as_bool()?),
         Slot::Integer(whole) => *whole = Some(item.as_integer()?.try_into().ok()?),
-        Slot::Number(place) => *place = Some(number(&item)?),
+        Slot::Number(target) => *target = Some(number(&item)?),
         Slot::Numbers(numbers) => *numbers = Some(item.as_array()?.iter().map(number).collect::<Option<_>>()?),
-        Slot::Timestamp(place) => *place = Some(read_timestamp(&item)?),
+        Slot::Timestamp(target) => *target = Some(read_timestamp(&item)?),
         Slot::Texts(texts) => {
             *texts =
                 Some(item.into_array().ok()?.into_iter().map(|text| text.into_text().ok()).collect::<Option<_>>()?);

@@ -59,11 +59,11 @@ struct AwsFrontend<A> {
 async fn handle<A: UseCases>(frontend: Arc<AwsFrontend<A>>, request: Request) -> Response {
     let mut hyphenated = Uuid::encode_buffer();
     let request_id = &*Uuid::from_bytes(new_request_id()).hyphenated().encode_lower(&mut hyphenated);
-    let asked = RequestedOperation::of(&request);
+    let operation = RequestedOperation::of(&request);
     let wants_json = accepts_json(request.headers());
-    let (protocol, is_query_mode) = (asked.protocol(), request.headers().contains_key(QUERY_MODE));
-    let mut service = asked.service(request.headers());
-    let result = frontend.serve(asked, request, request_id, &mut service).await;
+    let (protocol, is_query_mode) = (operation.protocol(), request.headers().contains_key(QUERY_MODE));
+    let mut service = operation.service(request.headers());
+    let result = frontend.serve(operation, request, request_id, &mut service).await;
     if let Err(error) = &result {
         tracing::debug!(request_id, code = error.code.aws_name(), "request refused");
     }
@@ -139,14 +139,14 @@ impl<A: UseCases> AwsFrontend<A> {
     /// Serves a request, and sets `spoken_for` to the service that is responding.
     async fn serve(
         &self,
-        asked: RequestedOperation,
+        requested: RequestedOperation,
         request: Request,
         request_id: &str,
         spoken_for: &mut AwsService,
     ) -> Result<ServiceResponse<Bytes>, ApiError> {
         let (head, body) = request.into_parts();
-        let (mut operation, protocol) = (asked.named(), asked.protocol());
-        let received = self.receive(asked, &head, body, request_id, &mut operation).await;
+        let (mut operation, protocol) = (requested.named(), requested.protocol());
+        let received = self.receive(requested, &head, body, request_id, &mut operation).await;
         *spoken_for = operation.map_or(*spoken_for, Operation::service);
         let (held, caller, body) = received.inspect_err(|error| {
             let turned_away = Rejected {
@@ -171,7 +171,7 @@ impl<A: UseCases> AwsFrontend<A> {
     /// memory stays reserved until the response is ready. Sets `known` as soon as the operation is identified.
     async fn receive(
         &self,
-        asked: RequestedOperation,
+        requested: RequestedOperation,
         head: &Parts,
         body: Body,
         request_id: &str,
@@ -180,11 +180,11 @@ impl<A: UseCases> AwsFrontend<A> {
         let peer = peer(head);
         let held = self.api.intake().begin(peer, body.size_hint().lower())?;
         let body = body::read(body, &held).await?;
-        let is_packed_form = asked.protocol() == Protocol::Query && gzip::is_used(&head.headers);
+        let is_packed_form = requested.protocol() == Protocol::Query && gzip::is_used(&head.headers);
         let (operation, input) = match is_packed_form {
             // The operation name is inside the compressed body, but only PutMetricData requests are ever compressed.
             true => (Operation::put_metric_data()?, &body[..]),
-            false => asked.operation(head, &body)?,
+            false => requested.operation(head, &body)?,
         };
         *known = Some(operation);
         if operation.is_unsigned() && input.len() > limits::UNSIGNED_BODY_BYTES {
@@ -247,21 +247,21 @@ impl<A: UseCases> AwsFrontend<A> {
         (body, held): (Zeroizing<Vec<u8>>, &IntakePermit),
         is_packed: bool,
     ) -> Result<ServiceResponse<Bytes>, ApiError> {
-        let mut asked = service::Request::new(operation.declared());
+        let mut request = service::Request::new(operation.declared());
         if (is_packed || body.len() > limits::SMALL_BODY_BYTES) && !operation.is_unsigned() {
             self.api.preauthenticate(Some(operation.declared()), caller).await?;
         }
         let message = operation.declared().request;
         let body = if is_packed { gzip::decompress(&body, held) } else { Ok(body) };
         let read = body.and_then(|body| match protocol {
-            Protocol::Json | Protocol::Json10 => json::read(&body, message, asked.input()),
-            Protocol::Cbor => cbor::read(&body, message, asked.input()),
-            Protocol::Query => query::read(&body, message, asked.input()),
+            Protocol::Json | Protocol::Json10 => json::read(&body, message, request.input()),
+            Protocol::Cbor => cbor::read(&body, message, request.input()),
+            Protocol::Query => query::read(&body, message, request.input()),
         });
         if let Err(error) = read {
             return self.api.refuse(operation.declared(), caller, error).await;
         }
-        let ServiceResponse { output, applied_index, age } = self.api.call(caller, asked).await?;
+        let ServiceResponse { output, applied_index, age } = self.api.call(caller, request).await?;
         let output = match format {
             Format::AwsJson => json::write(&*output)?,
             Format::AwsJson10 if !output.has_members() => Bytes::from_static(b"{}"),
@@ -294,8 +294,8 @@ fn user_agent(head: &Parts) -> Option<&str> {
 
 /// Returns the requested consistency, joining repeated values with commas. The service parses it.
 fn consistency(headers: &HeaderMap) -> Option<String> {
-    let asked = headers.get_all(CONSISTENCY_HEADER).iter();
-    let texts = asked.map(|value| String::from_utf8_lossy(value.as_bytes()).into_owned());
+    let requested = headers.get_all(CONSISTENCY_HEADER).iter();
+    let texts = requested.map(|value| String::from_utf8_lossy(value.as_bytes()).into_owned());
     texts.reduce(|all, one| all + "," + &one)
 }
 

@@ -171,24 +171,24 @@ mod tests {
     #[test]
     fn every_operation_has_its_target() {
         use AwsService::{CloudTrail, CloudWatch, Iam, Kms, Logs, SecretsManager, Sns, Sts};
-        let place = |operation: Result<Operation, ApiError>| operation.unwrap().declared().place;
+        let index_of = |operation: Result<Operation, ApiError>| operation.unwrap().declared().index;
         let mut served = 0;
         for service in [SecretsManager, Kms, Iam, Sts, CloudTrail, CloudWatch, Sns, Logs] {
             let of_service = |operation: &&api::Operation| operation.aws_service == Some(service.signing_name());
-            for &api::Operation { name, place: expected, .. } in OPERATIONS.iter().filter(of_service) {
+            for &api::Operation { name, index: expected, .. } in OPERATIONS.iter().filter(of_service) {
                 served += 1;
                 if let Some(version) = service.version() {
                     let form = format!("Version={version}&Action={name}");
-                    assert_eq!(place(Operation::of_form(form.as_bytes())), expected, "{name}");
+                    assert_eq!(index_of(Operation::of_form(form.as_bytes())), expected, "{name}");
                 }
                 for prefix in service.target_prefixes() {
                     let target = format!("{prefix}.{name}");
                     let own = if service == CloudWatch { MEDIA_TYPE_10 } else { MEDIA_TYPE };
                     for media_type in [own, &format!("{}; charset=utf-8", own.to_uppercase())] {
                         let headers = [("content-type", media_type), ("x-amz-target", target.as_str())];
-                        assert_eq!(place(of("POST", "/", &headers)), expected, "{name}");
-                        assert_eq!(place(of("POST", "https://localhost:7400/?a=b", &headers)), expected, "{name}");
-                        assert_eq!(place(of("POST", "//", &headers)), expected, "{name}");
+                        assert_eq!(index_of(of("POST", "/", &headers)), expected, "{name}");
+                        assert_eq!(index_of(of("POST", "https://localhost:7400/?a=b", &headers)), expected, "{name}");
+                        assert_eq!(index_of(of("POST", "//", &headers)), expected, "{name}");
                     }
                 }
             }
@@ -198,20 +198,20 @@ mod tests {
 
     #[test]
     fn form_is_found_in_body_or_query() {
-        let place = |method: &str, uri: &str, headers: &[(&str, &str)]| {
+        let index_of = |method: &str, uri: &str, headers: &[(&str, &str)]| {
             let request = Request::builder().method(method).uri(uri);
             let request = headers.iter().fold(request, |request, (name, value)| request.header(*name, *value));
             let head = request.body(()).unwrap().into_parts().0;
             Form::of(&head.method, &head.uri, &head.headers)
         };
         let form = ("content-type", "application/x-www-form-urlencoded; charset=utf-8");
-        assert_eq!(place("POST", "/", &[form]), Some(Form::Body));
-        assert_eq!(place("GET", "/?Version=2010-05-08&Action=GetUser", &[]), Some(Form::Query));
-        assert_eq!(place("GET", "/", &[form]), None);
-        assert_eq!(place("GET", "/?XAction=GetUser", &[]), None);
-        assert_eq!(place("PUT", "/?Action=GetUser", &[form]), None);
-        assert_eq!(place("POST", "/iam", &[form]), None);
-        assert_eq!(place("POST", "/", &[form, ("x-amz-target", "TrentService.Decrypt")]), None);
+        assert_eq!(index_of("POST", "/", &[form]), Some(Form::Body));
+        assert_eq!(index_of("GET", "/?Version=2010-05-08&Action=GetUser", &[]), Some(Form::Query));
+        assert_eq!(index_of("GET", "/", &[form]), None);
+        assert_eq!(index_of("GET", "/?XAction=GetUser", &[]), None);
+        assert_eq!(index_of("PUT", "/?Action=GetUser", &[form]), None);
+        assert_eq!(index_of("POST", "/iam", &[form]), None);
+        assert_eq!(index_of("POST", "/", &[form, ("x-amz-target", "TrentService.Decrypt")]), None);
 
         let unknown = |form: &str| Operation::of_form(form.as_bytes()).unwrap_err();
         let error = unknown("Action=BrewCoffee&Version=2010-05-08");

@@ -44,7 +44,7 @@ pub(crate) fn respond(
     request_id: &str,
 ) -> Response {
     let mut response = match result {
-        Ok(answer) => success_response(answer),
+        Ok(reply) => success_response(reply),
         Err(error) => error_response(service, format, &error, request_id),
     };
     let media_type = match format {
@@ -66,11 +66,11 @@ pub(crate) fn respond(
 }
 
 /// Builds a success response, with headers for the applied index and age of the state that was read.
-fn success_response(answer: ServiceResponse<Bytes>) -> Response {
-    let mut response = Response::new(Body::from(answer.output));
+fn success_response(reply: ServiceResponse<Bytes>) -> Response {
+    let mut response = Response::new(Body::from(reply.output));
     let headers = response.headers_mut();
-    headers.insert(APPLIED_INDEX, answer.applied_index.into());
-    if let Some(age) = answer.age {
+    headers.insert(APPLIED_INDEX, reply.applied_index.into());
+    if let Some(age) = reply.age {
         headers.insert(AGE, u64::try_from(age.as_millis()).unwrap_or(u64::MAX).into());
     }
     response

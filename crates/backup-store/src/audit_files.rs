@@ -155,9 +155,9 @@ mod tests {
     #[tokio::test]
     async fn oversized_file_is_rejected() {
         let root = tempfile::tempdir().unwrap();
-        let place = BackupDestination::Directory(root.path().to_owned());
-        place.put_audit_file("a", Bytes::from_static(b"abc")).await.unwrap();
-        assert_eq!(place.audit_files().await.unwrap(), BTreeMap::from([("a".to_owned(), 3)]));
-        assert!(place.read_audit_file("a", 2).await.unwrap_err().with_causes().contains("more than 2 bytes"));
+        let destination = BackupDestination::Directory(root.path().to_owned());
+        destination.put_audit_file("a", Bytes::from_static(b"abc")).await.unwrap();
+        assert_eq!(destination.audit_files().await.unwrap(), BTreeMap::from([("a".to_owned(), 3)]));
+        assert!(destination.read_audit_file("a", 2).await.unwrap_err().with_causes().contains("more than 2 bytes"));
     }
 }

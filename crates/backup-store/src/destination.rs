@@ -53,27 +53,27 @@ impl BackupDestination {
     /// [`DestinationError::Unverified`].
     pub async fn put(
         &self,
-        pieces: BackupChunks,
+        chunks: BackupChunks,
         barrier: Option<Arc<Barrier>>,
     ) -> Result<StoredBackup, DestinationError> {
-        self.put_as(None, pieces, barrier).await
+        self.put_as(None, chunks, barrier).await
     }
 
     /// Like [`Self::put`], but writes the backup under the name `file` if one is given.
     pub async fn put_as(
         &self,
         file: Option<String>,
-        mut pieces: BackupChunks,
+        mut chunks: BackupChunks,
         barrier: Option<Arc<Barrier>>,
     ) -> Result<StoredBackup, DestinationError> {
-        let head = pieces.next().await.ok_or(BackupError::Truncated(0))?.map_err(DestinationError::SourceFailed)?;
+        let head = chunks.next().await.ok_or(BackupError::Truncated(0))?.map_err(DestinationError::SourceFailed)?;
         let header = BackupReader::begin(&head[..])?.header().clone();
         let name = BackupName::of(&header);
         let file = file.unwrap_or_else(|| name.to_string());
-        let pieces = stream::iter([Ok(head)]).chain(pieces).boxed();
+        let chunks = stream::iter([Ok(head)]).chain(chunks).boxed();
         let sum = match self {
-            Self::Directory(directory) => directory::put(directory, &file, pieces, barrier).await?,
-            Self::Bucket(bucket) => bucket.put(&name, &file, pieces, barrier).await?,
+            Self::Directory(directory) => directory::put(directory, &file, chunks, barrier).await?,
+            Self::Bucket(bucket) => bucket.put(&name, &file, chunks, barrier).await?,
         };
         Ok(StoredBackup { name, header, sum })
     }
@@ -98,10 +98,10 @@ pub(crate) struct WrittenDigest {
 }
 
 impl WrittenDigest {
-    pub(crate) fn add(&mut self, piece: &[u8]) {
-        self.bytes += piece.len() as u64;
+    pub(crate) fn add(&mut self, chunk: &[u8]) {
+        self.bytes += chunk.len() as u64;
         // The last chunk is the file's trailer, which always contains the complete hash.
-        self.end = piece.last_chunk().copied().unwrap_or_default();
+        self.end = chunk.last_chunk().copied().unwrap_or_default();
     }
 
     /// Reads the whole file and compares it with what was written.

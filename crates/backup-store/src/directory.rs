@@ -50,19 +50,19 @@ impl Drop for Part {
 ///
 /// # Errors
 /// On failure, the existing file is unchanged.
-pub async fn replace(file: &Path, pieces: BackupChunks) -> Result<BackupChecksum, DestinationError> {
+pub async fn replace(file: &Path, chunks: BackupChunks) -> Result<BackupChecksum, DestinationError> {
     // Replacing a link would leave the backup itself unchanged.
     let file = file.canonicalize().map_err(DestinationError::file("read", file))?;
     let name = file.file_name().and_then(|name| name.to_str());
     let name = name.ok_or_else(|| DestinationError::Address(file.display().to_string()))?;
     let directory = file.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
-    put(directory, name, pieces, None).await
+    put(directory, name, chunks, None).await
 }
 
 pub(crate) async fn put(
     directory: &Path,
     name: &str,
-    mut pieces: BackupChunks,
+    mut chunks: BackupChunks,
     barrier: Option<Arc<Barrier>>,
 ) -> Result<BackupChecksum, DestinationError> {
     let (directory, name) = (directory.to_owned(), name.to_owned());
@@ -75,10 +75,10 @@ pub(crate) async fn put(
     })
     .await?;
     let (mut file, mut written) = (tokio::fs::File::from_std(file), WrittenDigest::default());
-    while let Some(piece) = pieces.next().await {
-        let piece = piece.map_err(DestinationError::SourceFailed)?;
-        file.write_all(&piece).await.map_err(DestinationError::file("write", &part.0))?;
-        written.add(&piece);
+    while let Some(chunk) = chunks.next().await {
+        let chunk = chunk.map_err(DestinationError::SourceFailed)?;
+        file.write_all(&chunk).await.map_err(DestinationError::file("write", &part.0))?;
+        written.add(&chunk);
     }
     file.flush().await.map_err(DestinationError::file("write", &part.0))?;
     file.sync_all().await.map_err(DestinationError::file("sync", &part.0))?;

@@ -29,7 +29,7 @@ pub struct BackupName {
 impl BackupName {
     /// Derives the name from a backup's header.
     pub fn of(header: &BackupHeader) -> Self {
-        let (cluster, epoch) = (Self::short(header.cluster), header.founding.epoch);
+        let (cluster, epoch) = (Self::short(header.cluster), header.cluster_epoch.epoch);
         Self { cluster, epoch, index: header.index, since: header.since }
     }
 

@@ -6,7 +6,7 @@
 use std::iter;
 use std::sync::Arc;
 
-use state::{Ancestor, Founding, Lineage, State};
+use state::{Ancestor, LastRestore, Lineage, State};
 use types::ClusterId;
 
 use crate::file_name::BackupName;
@@ -16,7 +16,7 @@ use crate::listing::BackupInfo;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct History {
     pub(crate) cluster: ClusterId,
-    founding: Option<Arc<Founding>>,
+    last_restore: Option<Arc<LastRestore>>,
 }
 
 /// How a backup relates to a [`History`].
@@ -32,7 +32,7 @@ pub enum Relation {
 
 impl History {
     pub fn of(state: &State, cluster: ClusterId) -> Self {
-        Self { cluster, founding: state.founding().cloned() }
+        Self { cluster, last_restore: state.last_restore().cloned() }
     }
 
     pub fn relation(&self, backup: &BackupInfo) -> Relation {
@@ -40,19 +40,19 @@ impl History {
         if self.path().any(covers) {
             return Relation::Own;
         }
-        let Some(founding) = self.founding.as_ref().filter(|founding| backup.name.epoch < founding.epoch) else {
+        let Some(restore) = self.last_restore.as_ref().filter(|restore| backup.name.epoch < restore.epoch) else {
             return Relation::Fork;
         };
         // Only the dates can decide if the restore has no record of what it saw, or the disk was rescued afterwards.
-        let is_judged_by_date = founding.known_backups.is_empty() || backup.is_rescued();
-        let was_known = founding.known_backups.iter().copied().any(covers);
-        if was_known || is_judged_by_date && backup.at <= founding.at { Relation::Abandoned } else { Relation::Fork }
+        let is_judged_by_date = restore.known_backups.is_empty() || backup.is_rescued();
+        let was_known = restore.known_backups.iter().copied().any(covers);
+        if was_known || is_judged_by_date && backup.at <= restore.at { Relation::Abandoned } else { Relation::Fork }
     }
 
     /// Returns whether a backup may stand for this history at the time when it was taken. That includes the changes
     /// that a later restore rolled back.
     pub fn can_select(&self, backup: &BackupInfo) -> bool {
-        self.relation(backup) != Relation::Fork && self.may_include(|lineage| lineage == backup.founding.lineage)
+        self.relation(backup) != Relation::Fork && self.may_include(|lineage| lineage == backup.cluster_epoch.lineage)
     }
 
     /// Returns whether `is_wanted` accepts the lineage of this history or of an ancestor. Also returns `true` if some
@@ -68,29 +68,29 @@ impl History {
     }
 
     pub(crate) fn lineage(&self) -> Option<Lineage> {
-        self.founding.as_ref().map(|founding| founding.lineage)
+        self.last_restore.as_ref().map(|restore| restore.lineage)
     }
 
     fn path(&self) -> impl Iterator<Item = Ancestor> {
         let current = Ancestor { lineage: self.lineage(), index: u64::MAX };
-        iter::once(current).chain(self.founding.iter().flat_map(|founding| founding.ancestry()))
+        iter::once(current).chain(self.last_restore.iter().flat_map(|restore| restore.ancestry()))
     }
 }
 
 impl BackupInfo {
     /// Returns the short ID by which operators select the backup's history. A first history has the cluster's ID.
     pub fn history_id(&self) -> String {
-        BackupName::short(ClusterId(self.founding.lineage))
+        BackupName::short(ClusterId(self.cluster_epoch.lineage))
     }
 
     /// Returns the full ID of the backup's history, or `None` for a cluster's first one.
     pub fn lineage(&self) -> Option<Lineage> {
-        (self.founding.lineage != self.cluster.0).then_some(Lineage(self.founding.lineage))
+        (self.cluster_epoch.lineage != self.cluster.0).then_some(Lineage(self.cluster_epoch.lineage))
     }
 }
 
 /// Returns the last backup of each history, in reverse order.
 pub fn newest_of_each_history<'a>(backups: impl DoubleEndedIterator<Item = &'a BackupInfo>) -> Vec<&'a BackupInfo> {
     let mut seen = std::collections::BTreeSet::new();
-    backups.rev().filter(|backup| seen.insert(backup.founding)).collect()
+    backups.rev().filter(|backup| seen.insert(backup.cluster_epoch)).collect()
 }

@@ -31,7 +31,7 @@ pub fn describe_providers(keyring: &Keyring) -> String {
     let words = |name: &ProviderName| {
         let of_day = keyring.provider_added(name).map_or_else(String::new, |at| format!(" of {}", format_date(at)));
         match (name.kind, keyring.threshold_and_count(name)) {
-            (ProviderKind::Shamir, Some((needed, dealt))) => format!("{needed} of the {dealt} shares{of_day}"),
+            (ProviderKind::Shamir, Some((needed, total))) => format!("{needed} of the {total} shares{of_day}"),
             (ProviderKind::Shamir, None) => format!("the shares{of_day}"),
             (ProviderKind::Passphrase, _) => format!("the passphrase{of_day}"),
             (ProviderKind::Keyfile, _) => short_provider_name(name),

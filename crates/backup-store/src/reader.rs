@@ -70,7 +70,7 @@ impl BackupDestination {
     /// Finds the file with the full backup that an incremental backup depends on.
     async fn find_full(&self, name: &BackupName, increment: &BackupHeader) -> Result<PathBuf, DestinationError> {
         let is_wanted = |found: &BackupInfo| {
-            found.name == *name && (found.cluster, found.founding) == (increment.cluster, increment.founding)
+            found.name == *name && (found.cluster, found.cluster_epoch) == (increment.cluster, increment.cluster_epoch)
         };
         // Try the generated name first. This shortcut works even without permission to list the destination.
         let generated = PathBuf::from(name.to_string());

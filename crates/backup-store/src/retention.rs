@@ -136,7 +136,7 @@ mod tests {
             file: name(age).to_string().into(),
             name: name(age),
             cluster: ClusterId([0; 16]),
-            founding: ClusterEpoch { epoch: 1, lineage: [0; 16] },
+            cluster_epoch: ClusterEpoch { epoch: 1, lineage: [0; 16] },
             bytes: 1,
             at: Timestamp::from_millis(NOW.as_millis() - age * 60 * 60 * 1_000),
             is_whole: true,

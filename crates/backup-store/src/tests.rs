@@ -40,8 +40,8 @@ fn backup_since(index: u64, since: Option<u64>) -> (Vec<Bytes>, Arc<Barrier>) {
     (writer.map(Bytes::from).collect(), barrier)
 }
 
-fn pieces(pieces: &[Bytes]) -> BackupChunks {
-    stream::iter(pieces.to_vec()).map(Ok).boxed()
+fn pieces(chunks: &[Bytes]) -> BackupChunks {
+    stream::iter(chunks.to_vec()).map(Ok).boxed()
 }
 
 fn names(directory: &Path) -> Vec<String> {
@@ -54,32 +54,32 @@ fn names(directory: &Path) -> Vec<String> {
 #[tokio::test]
 async fn backup_is_named_after_read_back() {
     let directory = tempfile::tempdir().unwrap();
-    let place = BackupDestination::Directory(directory.path().to_owned());
+    let destination = BackupDestination::Directory(directory.path().to_owned());
     let (whole, barrier) = backup(7);
     for barrier in [None, Some(barrier)] {
-        let stored = place.put(pieces(&whole), barrier).await.unwrap();
+        let stored = destination.put(pieces(&whole), barrier).await.unwrap();
         assert_eq!(stored.name.to_string(), "conclave-7f7f7f7f-e1-i7.backup");
         assert_eq!(names(directory.path()), [stored.name.to_string()]);
     }
-    let listed = place.list().await.unwrap().backups;
+    let listed = destination.list().await.unwrap().backups;
     let [found] = &listed[..] else { panic!("one backup") };
     assert!(found.is_whole && found.name.index == 7);
     assert_eq!(fs::read(directory.path().join(found.name.to_string())).unwrap(), whole.concat());
     let meter = Meter::default();
-    assert_eq!(place.open(&found.file, &meter).await.unwrap().finish().unwrap().bytes, found.bytes);
+    assert_eq!(destination.open(&found.file, &meter).await.unwrap().finish().unwrap().bytes, found.bytes);
     assert_eq!((meter.done(), meter.total()), (found.bytes, Some(found.bytes)));
 
     let path = directory.path().join(found.name.to_string());
     File::options().write(true).open(path).unwrap().set_len(found.bytes - 1).unwrap();
-    assert!(!place.list().await.unwrap().backups[0].is_whole);
-    place.delete(&found.name).await.unwrap();
+    assert!(!destination.list().await.unwrap().backups[0].is_whole);
+    destination.delete(&found.name).await.unwrap();
     assert!(names(directory.path()).is_empty());
 }
 
 #[tokio::test]
 async fn backups_are_identified_by_their_headers() {
     let directory = tempfile::tempdir().unwrap();
-    let place = BackupDestination::Directory(directory.path().to_owned());
+    let destination = BackupDestination::Directory(directory.path().to_owned());
     let write = |name: &str, content: &[u8]| fs::write(directory.path().join(name), content).unwrap();
     write("conclave-7f7f7f7f-e1-i99.backup", &backup(3).0.concat());
     write("monday", &backup(5).0.concat());
@@ -90,10 +90,10 @@ async fn backups_are_identified_by_their_headers() {
     write("conclave.toml", b"[node]");
     fs::create_dir(directory.path().join("audit")).unwrap();
 
-    let listing = place.list().await.unwrap();
+    let listing = destination.list().await.unwrap();
     assert_eq!(listing.backups.iter().map(|found| found.name.index).collect::<Vec<_>>(), [3, 4, 5, 8]);
     assert_eq!(listing.problem_summary(), None);
-    let open = async || place.open(Path::new("increment"), &Meter::default()).await;
+    let open = async || destination.open(Path::new("increment"), &Meter::default()).await;
     open().await.unwrap().finish().unwrap();
     fs::remove_file(directory.path().join("monday")).unwrap();
     assert!(matches!(open().await, Err(DestinationError::MissingFullBackup(..))));
@@ -130,7 +130,7 @@ async fn bucket(objects: Vec<(&'static str, Option<Vec<u8>>)>) -> BackupDestinat
 
 #[tokio::test]
 async fn objects_are_identified_by_their_headers() {
-    let place = bucket(vec![
+    let destination = bucket(vec![
         ("monday", Some(backup(5).0.concat())),
         ("increment", Some(backup_since(8, Some(5)).0.concat())),
         ("conclave-7f7f7f7f-e1-i5.backup", Some(backup(4).0.concat())),
@@ -141,12 +141,12 @@ async fn objects_are_identified_by_their_headers() {
     .await;
     // The second listing uses cached headers.
     for _ in 0..2 {
-        let listing = place.list().await.unwrap();
+        let listing = destination.list().await.unwrap();
         assert_eq!(listing.backups.iter().map(|found| found.name.index).collect::<Vec<_>>(), [4, 5, 8]);
         let [denied] = &listing.problems[..] else { panic!("{listing:?}") };
         assert!(denied.file == Path::new("denied") && denied.error.contains("403"), "{denied}");
     }
-    let increment = place.open(Path::new("increment"), &Meter::default()).await.unwrap();
+    let increment = destination.open(Path::new("increment"), &Meter::default()).await.unwrap();
     tasks::blocking(move || increment.finish()).await.unwrap().unwrap();
 }
 
@@ -170,19 +170,19 @@ async fn unreadable_files_are_reported() {
 #[tokio::test]
 async fn retention_keeps_renamed_files_and_dependencies() {
     let directory = tempfile::tempdir().unwrap();
-    let place = BackupDestination::Directory(directory.path().to_owned());
+    let destination = BackupDestination::Directory(directory.path().to_owned());
     for index in [1, 2, 4, 7, 8, 9] {
-        place.put(pieces(&backup(index).0), None).await.unwrap();
+        destination.put(pieces(&backup(index).0), None).await.unwrap();
     }
     let renamed = [("copy.backup", 1, None), ("increment", 3, Some(2)), ("conclave-7f7f7f7f-e1-i5.backup", 6, None)];
     for (name, index, since) in renamed {
         fs::write(directory.path().join(name), backup_since(index, since).0.concat()).unwrap();
     }
-    let left = place
+    let left = destination
         .prune(&History::of(&State::default(), CLUSTER), Duration::ZERO, &[], Timestamp::from_millis(u64::MAX / 2))
         .await
         .unwrap();
-    assert_eq!(left, place.list().await.unwrap());
+    assert_eq!(left, destination.list().await.unwrap());
     assert_eq!(left.backups.iter().map(|found| found.name.index).collect::<Vec<_>>(), [1, 2, 3, 6, 7, 8, 9]);
     assert_eq!(left.backups[0].file, Path::new("copy.backup"));
 }
@@ -191,18 +191,18 @@ async fn retention_keeps_renamed_files_and_dependencies() {
 async fn retention_uses_backup_time_not_mtime() {
     const DAY: Duration = Duration::from_hours(24);
     let directory = tempfile::tempdir().unwrap();
-    let place = BackupDestination::Directory(directory.path().to_owned());
+    let destination = BackupDestination::Directory(directory.path().to_owned());
     let day = |days: u32| Duration::from_millis(START_TIME_MS) + DAY * days;
     for days in 0..7 {
         let index = u64::try_from((DAY * days).as_millis()).unwrap();
-        let stored = place.put(pieces(&backup(index).0), None).await.unwrap();
+        let stored = destination.put(pieces(&backup(index).0), None).await.unwrap();
         // All of them were copied on the last day.
         let file = File::options().write(true).open(directory.path().join(stored.name.to_string())).unwrap();
         file.set_modified(UNIX_EPOCH + day(6)).unwrap();
     }
     let now = Timestamp::from_millis(day(8).as_millis().try_into().unwrap());
     let left = async |cluster, keep| {
-        place.prune(&History::of(&State::default(), cluster), keep, &[], now).await.unwrap().backups.len()
+        destination.prune(&History::of(&State::default(), cluster), keep, &[], now).await.unwrap().backups.len()
     };
     assert_eq!(left(CLUSTER, DAY * 30).await, 7);
     // Another cluster whose ID starts with the same digits.
@@ -216,13 +216,13 @@ async fn retention_uses_backup_time_not_mtime() {
 #[tokio::test]
 async fn undeleted_incremental_backup_pins_full() {
     let directory = tempfile::tempdir().unwrap();
-    let place = BackupDestination::Directory(directory.path().to_owned());
+    let destination = BackupDestination::Directory(directory.path().to_owned());
     for index in [1, 3, 5, 6, 7] {
-        place.put(pieces(&backup(index).0), None).await.unwrap();
+        destination.put(pieces(&backup(index).0), None).await.unwrap();
     }
     // A file whose header cannot be read is never deleted.
     fs::write(directory.path().join("conclave-7f7f7f7f-e1-i4-since-i3.backup"), "unreadable").unwrap();
-    let left = place
+    let left = destination
         .prune(&History::of(&State::default(), CLUSTER), Duration::ZERO, &[], Timestamp::from_millis(u64::MAX / 2))
         .await
         .unwrap();
@@ -233,19 +233,19 @@ async fn undeleted_incremental_backup_pins_full() {
 #[tokio::test]
 async fn failed_backup_leaves_no_files() {
     let directory = tempfile::tempdir().unwrap();
-    let place = BackupDestination::Directory(directory.path().to_owned());
+    let destination = BackupDestination::Directory(directory.path().to_owned());
     let (whole, barrier) = backup(7);
-    place.put(pieces(&whole), None).await.unwrap();
+    destination.put(pieces(&whole), None).await.unwrap();
     let before = fs::read(directory.path().join(&names(directory.path())[0])).unwrap();
 
     let broken = stream::iter([Ok(whole[0].clone()), Err("the node has stopped".to_owned())]).boxed();
-    let rejected = place.put(broken, None).await.unwrap_err();
+    let rejected = destination.put(broken, None).await.unwrap_err();
     assert!(matches!(rejected, DestinationError::SourceFailed(why) if why == "the node has stopped"));
-    assert!(matches!(place.put(pieces(&whole[..whole.len() - 1]), None).await, Err(DestinationError::Backup(_))));
-    assert!(matches!(place.put(pieces(&[]), None).await, Err(DestinationError::Backup(_))));
+    assert!(matches!(destination.put(pieces(&whole[..whole.len() - 1]), None).await, Err(DestinationError::Backup(_))));
+    assert!(matches!(destination.put(pieces(&[]), None).await, Err(DestinationError::Backup(_))));
     // Complete, but encrypted with a different barrier key.
     let (other, _) = backup(7);
-    assert!(matches!(place.put(pieces(&other), Some(barrier)).await, Err(DestinationError::Backup(_))));
+    assert!(matches!(destination.put(pieces(&other), Some(barrier)).await, Err(DestinationError::Backup(_))));
     assert_eq!(names(directory.path()).len(), 1);
     assert_eq!(fs::read(directory.path().join(&names(directory.path())[0])).unwrap(), before);
 }
@@ -253,20 +253,20 @@ async fn failed_backup_leaves_no_files() {
 #[tokio::test]
 async fn next_backup_removes_abandoned_partial_files() {
     let directory = tempfile::tempdir().unwrap();
-    let place = BackupDestination::Directory(directory.path().to_owned());
+    let destination = BackupDestination::Directory(directory.path().to_owned());
     let name = BackupName { cluster: "7f7f7f7f".to_owned(), epoch: 1, index: 6, since: None };
     let [left, busy, other] =
         [format!("{name}.00000001.part"), format!("{name}.00000002.part"), "of-a-person.part".to_owned()];
     let writers = [&left, &busy, &other].map(|name| File::create(directory.path().join(name)).unwrap());
     writers[1].lock().unwrap();
-    let stored = place.put(pieces(&backup(7).0), None).await.unwrap();
+    let stored = destination.put(pieces(&backup(7).0), None).await.unwrap();
     assert_eq!(names(directory.path()), [busy, stored.name.to_string(), other]);
 }
 
 #[tokio::test]
 async fn missing_directory_is_not_created() {
     let directory = tempfile::tempdir().unwrap();
-    let place = BackupDestination::Directory(directory.path().join("not-mounted"));
-    assert!(matches!(place.put(pieces(&backup(7).0), None).await, Err(DestinationError::File { .. })));
+    let destination = BackupDestination::Directory(directory.path().join("not-mounted"));
+    assert!(matches!(destination.put(pieces(&backup(7).0), None).await, Err(DestinationError::File { .. })));
     assert!(names(directory.path()).is_empty());
 }

@@ -199,10 +199,10 @@ async fn measure(trail: &NodeTrail, args: &Args, what: &str, attribute: impl Fn(
     }
     times.sort_unstable();
     let at = |percent: usize| times.get(times.len() * percent / 100).map_or(0.0, |time| time.as_secs_f64() * 1_000.0);
-    let (lookups, half, most) = (times.len(), at(50), at(95));
-    let verdict = verdict(most <= LOOKUP_TARGET);
+    let (lookups, half, p95) = (times.len(), at(50), at(95));
+    let verdict = verdict(p95 <= LOOKUP_TARGET);
     print_line(format_args!(
-        "{what}: {lookups} lookups, p50 {half:.1} ms, p95 {most:.1} ms (target {LOOKUP_TARGET}){verdict}"
+        "{what}: {lookups} lookups, p50 {half:.1} ms, p95 {p95:.1} ms (target {LOOKUP_TARGET}){verdict}"
     ))
 }
 

@@ -75,9 +75,9 @@ pub(crate) async fn run(args: &Args) -> Result<()> {
     let ((), alone) = writers.during(pause).await?;
     print_line(format_args!("{} secrets stored; baseline {alone:.0} writes/s", args.secrets))?;
 
-    let place = tempfile::tempdir()?;
+    let directory = tempfile::tempdir()?;
     for _ in 0..args.backups {
-        let (created, writes) = writers.during(backup(&cluster, place.path())).await?;
+        let (created, writes) = writers.during(backup(&cluster, directory.path())).await?;
         let BackupStats { secrets, bytes, seconds, grown } = created;
         print_line(format_args!("{secrets} secrets: {seconds:.1} s{}", verdict(seconds <= secrets * SECONDS_TARGET)))?;
         let is_small = args.value_bytes != 256 || bytes <= secrets * BYTES_TARGET;
@@ -147,10 +147,10 @@ struct BackupStats {
     grown: f64,
 }
 
-async fn backup(cluster: &Cluster, place: &Path) -> Result<BackupStats> {
+async fn backup(cluster: &Cluster, directory: &Path) -> Result<BackupStats> {
     let pids: Vec<u32> = cluster.nodes()?.iter().map(|node| node.pid).collect();
     let before = pids.iter().map(|pid| resident(*pid)).collect::<Result<Vec<_>>>()?;
-    let command = cluster.conclave(["backup", "create", "--output", "json", "--to"]).args([place]);
+    let command = cluster.conclave(["backup", "create", "--output", "json", "--to"]).args([directory]);
     let began = Instant::now();
     let created = tokio::task::spawn_blocking(move || command.run()?.json());
     let mut grown = 0;
@@ -173,9 +173,9 @@ fn through_pipe(cluster: &Cluster, each_second: f64) -> Result<f64> {
     let mut command = cluster.conclave(["backup", "create", "--to", "-"]).command();
     let mut process = command.stdin(Stdio::null()).stdout(Stdio::piped()).spawn()?;
     let mut pipe = process.stdout.take().context("the command has no stdout")?;
-    let (mut piece, mut bytes, began) = (vec![0; 64 << 10], 0.0, Instant::now());
+    let (mut chunk, mut bytes, began) = (vec![0; 64 << 10], 0.0, Instant::now());
     loop {
-        let read = pipe.read(&mut piece)?;
+        let read = pipe.read(&mut chunk)?;
         if read == 0 {
             ensure!(process.wait()?.success(), "the backup failed after {bytes} bytes");
             return Ok(bytes);

@@ -150,7 +150,7 @@ fn report(failovers: &[Failover]) -> Value {
 }
 
 fn summary(failovers: &[Failover], of: fn(Vec<f64>) -> f64) -> [f64; METRICS.len()] {
-    std::array::from_fn(|figure| of(failovers.iter().map(|one| ms(one.times[figure])).collect()))
+    std::array::from_fn(|measurement| of(failovers.iter().map(|one| ms(one.times[measurement])).collect()))
 }
 
 /// Returns the median. `values` must not be empty.

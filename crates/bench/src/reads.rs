@@ -84,9 +84,9 @@ pub(crate) async fn run(args: &Args) -> Result<()> {
         Subject::Keys => keys(&cluster, args).await?,
         Subject::Policies => policies(&cluster, args).await?,
     };
-    for way in [&pair.usual, &pair.other] {
+    for scenario in [&pair.usual, &pair.other] {
         // Warm up, because the first read of each day writes the last-accessed date.
-        read_throughput(way, args).await?;
+        read_throughput(scenario, args).await?;
     }
     let (mut usual, mut other, mut ratios) = (Vec::new(), Vec::new(), Vec::new());
     for number in 0..args.pairs {
@@ -208,12 +208,12 @@ async fn fill(clients: &[SecretsClient<Channel>], args: &Args, group: &'static s
 }
 
 /// Reads secrets for one run and returns the reads per second.
-async fn read_throughput(way: &Scenario, args: &Args) -> Result<f64> {
-    let (run, group) = (Duration::from_secs(args.seconds), way.group);
+async fn read_throughput(scenario: &Scenario, args: &Args) -> Result<f64> {
+    let (run, group) = (Duration::from_secs(args.seconds), scenario.group);
     let reads = Arc::new(AtomicUsize::new(0));
     let began = Instant::now();
     let mut readers = JoinSet::new();
-    for (client, first) in way.clients.iter().cycle().zip(0..args.clients) {
+    for (client, first) in scenario.clients.iter().cycle().zip(0..args.clients) {
         let (mut client, reads, secrets) = (client.clone(), reads.clone(), args.secrets);
         readers.spawn(async move {
             let mut number = first;

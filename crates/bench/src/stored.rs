@@ -62,8 +62,8 @@ pub(crate) async fn run(args: &Args) -> Result<()> {
     Ok(())
 }
 
-fn verdict(figure: usize, allowed: f64) -> &'static str {
-    if figure as f64 <= allowed { "" } else { "  MISSED TARGET" }
+fn verdict(measurement: usize, allowed: f64) -> &'static str {
+    if measurement as f64 <= allowed { "" } else { "  MISSED TARGET" }
 }
 
 async fn memory(args: &Args) -> Result<()> {
@@ -136,8 +136,8 @@ fn policy(name: &str, chars: usize, members: &serde_json::Value) -> String {
         statement.extend(members.clone());
     }
     let tenant = |number: usize| format!("{name}-tenant-{number:05}");
-    let room = chars - statement.to_string().len() - 200;
-    let tenants: Vec<_> = (0..room / (tenant(0).len() + r#""","#.len())).map(tenant).collect();
+    let capacity = chars - statement.to_string().len() - 200;
+    let tenants: Vec<_> = (0..capacity / (tenant(0).len() + r#""","#.len())).map(tenant).collect();
     statement["Condition"] = json!({"StringEquals": {"aws:PrincipalTag/tenant": tenants}});
     json!({"Version": "2012-10-17", "Statement": statement}).to_string()
 }

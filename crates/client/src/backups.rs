@@ -71,8 +71,8 @@ impl Backup {
     /// # Errors
     /// Returns an [`Error`] if the download is interrupted. The partial file is unusable.
     pub async fn next(&mut self) -> Result<Option<Bytes>, Error> {
-        if let Some(piece) = self.next.take() {
-            return Ok(Some(piece));
+        if let Some(chunk) = self.next.take() {
+            return Ok(Some(chunk));
         }
         let Some(message) = self.messages.next().await else { return Ok(None) };
         match message.and_then(decode_chunk) {

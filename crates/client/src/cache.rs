@@ -51,8 +51,8 @@ impl Cache {
 /// Each clone receives change notifications independently.
 pub struct Cached {
     /// Keeps the refresh task alive while a handle exists.
-    keeper: Arc<SecretCache>,
-    kept: Arc<CacheEntry>,
+    cache: Arc<SecretCache>,
+    entry: Arc<CacheEntry>,
     /// The last change that [`Self::changed`] reported.
     seen: AtomicU64,
 }
@@ -64,24 +64,24 @@ impl Cached {
     /// Returns [`Error::Refused`] if the cluster rejected access to the value, or [`Error::Stale`] if no node has
     /// confirmed it within [`Cache::max_stale`].
     pub fn current(&self) -> Result<Arc<Secret>, Error> {
-        self.kept.current(self.keeper.options().max_stale)
+        self.entry.current(self.cache.options().max_stale)
     }
 
     /// Returns the time since the value was last known to be current.
     pub fn age(&self) -> Duration {
-        self.kept.age()
+        self.entry.age()
     }
 
     /// Returns true if the value may be outdated, because no node has confirmed it recently or a newer version has not
     /// been fetched yet.
     pub fn is_stale(&self) -> bool {
-        self.kept.is_stale()
+        self.entry.is_stale()
     }
 
     /// Waits until the value has changed since the previous call, or since this handle was created. This method is
     /// cancel safe.
     pub async fn changed(&self) {
-        let latest = self.kept.wait_for_change(self.seen.load(Ordering::Relaxed)).await;
+        let latest = self.entry.wait_for_change(self.seen.load(Ordering::Relaxed)).await;
         self.seen.store(latest, Ordering::Relaxed);
     }
 
@@ -92,7 +92,7 @@ impl Cached {
     /// Returns an [`Error`] if the request fails. If the cause is an outage, [`Self::current`] still returns the last
     /// good value.
     pub async fn refresh(&self) -> Result<Arc<Secret>, Error> {
-        self.kept.fetch(self.keeper.cluster(), MIN_REFRESH_INTERVAL).await?;
+        self.entry.fetch(self.cache.cluster(), MIN_REFRESH_INTERVAL).await?;
         self.current()
     }
 }
@@ -100,13 +100,13 @@ impl Cached {
 impl Clone for Cached {
     fn clone(&self) -> Self {
         let seen = AtomicU64::new(self.seen.load(Ordering::Relaxed));
-        Self { keeper: self.keeper.clone(), kept: self.kept.clone(), seen }
+        Self { cache: self.cache.clone(), entry: self.entry.clone(), seen }
     }
 }
 
 impl Drop for Cached {
     fn drop(&mut self) {
-        self.kept.on_handle_dropped();
+        self.entry.on_handle_dropped();
     }
 }
 
@@ -123,14 +123,14 @@ impl Client {
     /// # Errors
     /// Returns an [`Error`] if the value is not cached and cannot be fetched.
     pub async fn cached(&self, request: impl Into<GetSecretValue>) -> Result<Cached, Error> {
-        let keeper = self.keeper.clone();
-        let kept = keeper.get_or_insert(request.into().0);
-        if kept.current(keeper.options().max_stale).is_err() {
-            kept.fetch_missing(keeper.cluster(), keeper.options().max_stale).await?;
-            keeper.restart_watch();
+        let cache = self.cache.clone();
+        let entry = cache.get_or_insert(request.into().0);
+        if entry.current(cache.options().max_stale).is_err() {
+            entry.fetch_missing(cache.cluster(), cache.options().max_stale).await?;
+            cache.restart_watch();
         }
-        keeper.ensure_task_running();
-        let seen = AtomicU64::new(kept.changes());
-        Ok(Cached { keeper, kept, seen })
+        cache.ensure_task_running();
+        let seen = AtomicU64::new(entry.changes());
+        Ok(Cached { cache, entry, seen })
     }
 }

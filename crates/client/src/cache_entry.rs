@@ -32,7 +32,7 @@ const UNUSED_ENTRY_TTL: Duration = Duration::from_hours(1);
 /// The last definitive result of a fetch.
 enum Value {
     Unread,
-    Good(Arc<Secret>),
+    Found(Arc<Secret>),
     Refused(Refusal),
 }
 
@@ -48,7 +48,7 @@ struct EntryState {
     is_outdated: bool,
     is_watched: bool,
     /// True if the current watch has reported this secret.
-    is_told: bool,
+    is_reported: bool,
     /// When to fetch next.
     due: Instant,
     /// When a handle was last dropped.
@@ -58,8 +58,8 @@ struct EntryState {
 impl EntryState {
     /// Stores the response to a request that was sent at `began`. Returns true if the value changed.
     fn store_response(&mut self, secret: Secret, began: Instant) -> bool {
-        let is_same = matches!(&self.value, Value::Good(old) if old.version_id == secret.version_id);
-        self.value = Value::Good(Arc::new(secret));
+        let is_same = matches!(&self.value, Value::Found(old) if old.version_id == secret.version_id);
+        self.value = Value::Found(Arc::new(secret));
         (self.at, self.is_outdated) = (began, false);
         self.changes += u64::from(!is_same);
         !is_same
@@ -101,7 +101,7 @@ impl CacheEntry {
             denials: 0,
             is_outdated: false,
             is_watched: false,
-            is_told: false,
+            is_reported: false,
             due: now + UNWATCHED_POLL_INTERVAL,
             left: now,
         };
@@ -115,8 +115,8 @@ impl CacheEntry {
     pub(crate) fn current(&self, max_stale: Duration) -> Result<Arc<Secret>, Error> {
         let known = self.known.borrow();
         match &known.value {
-            Value::Good(secret) if known.at.elapsed() <= max_stale => Ok(secret.clone()),
-            Value::Good(_) | Value::Unread => Err(Error::Stale(known.at.elapsed())),
+            Value::Found(secret) if known.at.elapsed() <= max_stale => Ok(secret.clone()),
+            Value::Found(_) | Value::Unread => Err(Error::Stale(known.at.elapsed())),
             Value::Refused(refusal) => Err(Error::Refused(refusal.clone())),
         }
     }
@@ -149,32 +149,32 @@ impl CacheEntry {
     /// Fetches the value, at most once per `pause`. Concurrent callers that are waiting for the same fetch share its
     /// result. A rejection drops the cached value.
     pub(crate) async fn fetch(&self, cluster: &Cluster, pause: Duration) -> Result<(), Error> {
-        let asked = self.turns.load(Ordering::Relaxed);
+        let seen_turn = self.turns.load(Ordering::Relaxed);
         let last = self.last.lock().await;
-        self.fetch_locked(cluster, pause, asked, last).await
+        self.fetch_locked(cluster, pause, seen_turn, last).await
     }
 
     /// Fetches the value unless it can be served from the cache. Concurrent callers share one fetch.
     pub(crate) async fn fetch_missing(&self, cluster: &Cluster, max_stale: Duration) -> Result<(), Error> {
-        let asked = self.turns.load(Ordering::Relaxed);
+        let seen_turn = self.turns.load(Ordering::Relaxed);
         let last = self.last.lock().await;
         if self.current(max_stale).is_ok() {
             return Ok(());
         }
-        self.fetch_locked(cluster, Duration::ZERO, asked, last).await
+        self.fetch_locked(cluster, Duration::ZERO, seen_turn, last).await
     }
 
-    /// Fetches the value. `asked` is the fetch count when the caller started waiting; if another fetch has started
+    /// Fetches the value. `seen_turn` is the fetch count when the caller started waiting; if another fetch has started
     /// since then, its result is reused.
     async fn fetch_locked(
         &self,
         cluster: &Cluster,
         pause: Duration,
-        asked: u64,
+        seen_turn: u64,
         mut last: MutexGuard<'_, Option<LastFetch>>,
     ) -> Result<(), Error> {
         if let Some(last) = &*last {
-            if last.turn > asked {
+            if last.turn > seen_turn {
                 return last.result.clone();
             }
             sleep_until(last.began + pause).await;
@@ -224,7 +224,7 @@ impl CacheEntry {
     /// Returns true if an entry without handles should be retained: it has a value and was used recently.
     pub(crate) fn should_retain(&self) -> bool {
         let known = self.known.borrow();
-        matches!(known.value, Value::Good(_)) && known.left.elapsed() < UNUSED_ENTRY_TTL
+        matches!(known.value, Value::Found(_)) && known.left.elapsed() < UNUSED_ENTRY_TTL
     }
 
     /// Records that a handle was dropped.
@@ -252,15 +252,15 @@ impl CacheEntry {
         let is_as_watched = self.request.version_id.is_none() && self.request.version_stage.is_none();
         let mut is_changed = true;
         self.modify_silently(|known| {
-            let is_same = matches!(&known.value, Value::Good(secret) if Some(&secret.version_id) == version);
+            let is_same = matches!(&known.value, Value::Found(secret) if Some(&secret.version_id) == version);
             is_changed = !is_same || changed.is_refused || changed.secret.deleted_date.is_some();
             if changed.is_refused && is_as_watched {
                 known.denials += 1;
-                if matches!(known.value, Value::Good(_)) {
+                if matches!(known.value, Value::Found(_)) {
                     known.value = Value::Refused(not_readable());
                 }
             }
-            (known.is_watched, known.is_told, known.is_outdated) = (true, true, is_changed);
+            (known.is_watched, known.is_reported, known.is_outdated) = (true, true, is_changed);
             known.schedule_fetch(WATCHED_POLL_INTERVAL);
         });
         is_changed
@@ -285,12 +285,12 @@ impl CacheEntry {
 
     /// Records that the watch is about to send its initial state.
     pub(crate) fn start_sync(&self) {
-        self.modify_silently(|known| known.is_told = false);
+        self.modify_silently(|known| known.is_reported = false);
     }
 
     /// Returns true if the current watch has reported this secret.
     pub(crate) fn is_reported(&self) -> bool {
-        self.known.borrow().is_told
+        self.known.borrow().is_reported
     }
 
     /// Modifies the state without waking waiters.

@@ -29,58 +29,58 @@ type CacheKey = (String, Option<String>, Option<String>);
 
 /// A client's cached values and the task that refreshes them.
 pub(crate) struct SecretCache {
-    shelf: Arc<CacheShared>,
+    shared: Arc<CacheShared>,
     task: Mutex<Option<JoinHandle<()>>>,
 }
 
 struct CacheShared {
     cluster: Cluster,
     options: Cache,
-    kept: Mutex<HashMap<CacheKey, Arc<CacheEntry>>>,
+    entries: Mutex<HashMap<CacheKey, Arc<CacheEntry>>>,
     /// Notifies the task of a newly fetched value that is not watched yet.
     added: Notify,
 }
 
 impl SecretCache {
     pub(crate) fn new(cluster: &Cluster, options: Cache) -> Self {
-        let shelf =
-            CacheShared { cluster: cluster.linearizable(), options, kept: Mutex::default(), added: Notify::new() };
-        Self { shelf: Arc::new(shelf), task: Mutex::new(None) }
+        let shared =
+            CacheShared { cluster: cluster.linearizable(), options, entries: Mutex::default(), added: Notify::new() };
+        Self { shared: Arc::new(shared), task: Mutex::new(None) }
     }
 
     pub(crate) fn options(&self) -> Cache {
-        self.shelf.options
+        self.shared.options
     }
 
     pub(crate) fn cluster(&self) -> &Cluster {
-        &self.shelf.cluster
+        &self.shared.cluster
     }
 
     /// Returns the cache entry for a request, inserting an empty one if necessary.
     pub(crate) fn get_or_insert(&self, request: pb::GetSecretValueRequest) -> Arc<CacheEntry> {
         let key = (request.secret_id.clone(), request.version_id.clone(), request.version_stage.clone());
-        let mut all = self.shelf.lock_entries();
-        if let Some(kept) = all.get(&key) {
-            return kept.clone();
+        let mut all = self.shared.lock_entries();
+        if let Some(entry) = all.get(&key) {
+            return entry.clone();
         }
         if all.len() >= MAX_CACHE_ENTRIES {
-            all.retain(|_, kept| Arc::strong_count(kept) > 1);
+            all.retain(|_, entry| Arc::strong_count(entry) > 1);
         }
-        let kept = Arc::new(CacheEntry::new(request));
-        all.insert(key, kept.clone());
-        kept
+        let entry = Arc::new(CacheEntry::new(request));
+        all.insert(key, entry.clone());
+        entry
     }
 
     /// Restarts the watch to include a newly fetched value.
     pub(crate) fn restart_watch(&self) {
-        self.shelf.added.notify_one();
+        self.shared.added.notify_one();
     }
 
     /// Spawns the refresh task unless it is running. It stops when the cache is dropped or its runtime shuts down.
     pub(crate) fn ensure_task_running(&self) {
         let mut task = self.task.lock().unwrap_or_else(PoisonError::into_inner);
         if task.as_ref().is_none_or(JoinHandle::is_finished) {
-            *task = Some(tokio::spawn(RefreshTask::new(self.shelf.clone()).run()));
+            *task = Some(tokio::spawn(RefreshTask::new(self.shared.clone()).run()));
         }
     }
 }
@@ -95,7 +95,7 @@ impl Drop for SecretCache {
 
 impl CacheShared {
     fn lock_entries(&self) -> MutexGuard<'_, HashMap<CacheKey, Arc<CacheEntry>>> {
-        self.kept.lock().unwrap_or_else(PoisonError::into_inner)
+        self.entries.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn all(&self) -> Vec<Arc<CacheEntry>> {
@@ -104,14 +104,14 @@ impl CacheShared {
 
     /// Returns the entries for a secret.
     fn entries_for(&self, arn: &str, name: &str) -> Vec<Arc<CacheEntry>> {
-        self.lock_entries().values().filter(|kept| identifies(kept.secret_id(), arn, name)).cloned().collect()
+        self.lock_entries().values().filter(|entry| identifies(entry.secret_id(), arn, name)).cloned().collect()
     }
 
     /// Watches all secrets that have been fetched successfully, or returns `None` if there are none. Other entries are
     /// excluded, because one invalid ID would fail the whole watch.
     fn watch(&self) -> Option<Watch> {
-        let had: Vec<_> = self.all().into_iter().filter(|kept| kept.changes() > 0).collect();
-        let ids: HashSet<String> = had.iter().map(|kept| kept.secret_id().to_owned()).collect();
+        let had: Vec<_> = self.all().into_iter().filter(|entry| entry.changes() > 0).collect();
+        let ids: HashSet<String> = had.iter().map(|entry| entry.secret_id().to_owned()).collect();
         if ids.is_empty() {
             return None;
         }
@@ -122,70 +122,70 @@ impl CacheShared {
 
 /// Processes watch events and fetches entries that are due for a refresh.
 struct RefreshTask {
-    shelf: Arc<CacheShared>,
+    shared: Arc<CacheShared>,
     watch: Option<Watch>,
     /// When to start the next watch, if none is active.
     watch_at: Instant,
     /// True until the watch has sent its initial state.
     is_syncing: bool,
-    asking: JoinSet<()>,
+    fetches: JoinSet<()>,
 }
 
 impl RefreshTask {
-    fn new(shelf: Arc<CacheShared>) -> Self {
-        Self { shelf, watch: None, watch_at: Instant::now(), is_syncing: false, asking: JoinSet::new() }
+    fn new(shared: Arc<CacheShared>) -> Self {
+        Self { shared, watch: None, watch_at: Instant::now(), is_syncing: false, fetches: JoinSet::new() }
     }
 
     async fn run(mut self) {
         loop {
-            let due = self.shelf.all().iter().map(|kept| kept.due()).min();
+            let due = self.shared.all().iter().map(|entry| entry.due()).min();
             let due = due.unwrap_or_else(|| Instant::now() + WATCH_RETRY_DELAY);
             tokio::select! {
                 biased;
-                () = self.shelf.added.notified() => {
+                () = self.shared.added.notified() => {
                     sleep(WATCH_DEBOUNCE).await;
                     self.start_watch();
                 }
                 () = sleep_until(self.watch_at), if self.watch.is_none() => self.start_watch(),
                 event = next(&mut self.watch) => self.handle_event(event),
                 () = sleep_until(due) => self.refresh_due_entries(),
-                Some(_) = self.asking.join_next() => {}
+                Some(_) = self.fetches.join_next() => {}
             }
         }
     }
 
     fn start_watch(&mut self) {
-        self.watch = self.shelf.watch();
+        self.watch = self.shared.watch();
         self.watch_at = Instant::now() + WATCH_RETRY_DELAY;
         self.start_sync();
     }
 
     fn start_sync(&mut self) {
         self.is_syncing = true;
-        self.shelf.all().iter().for_each(|kept| kept.start_sync());
+        self.shared.all().iter().for_each(|entry| entry.start_sync());
     }
 
     fn handle_event(&mut self, event: Option<Result<WatchEvent, Error>>) {
         match event {
             Some(Ok(WatchEvent::Changed(changed))) => {
-                for kept in self.shelf.entries_for(&changed.secret.arn, &changed.secret.name) {
-                    if kept.apply_change(&changed) {
-                        self.spawn_fetch(kept);
+                for cache_entry in self.shared.entries_for(&changed.secret.arn, &changed.secret.name) {
+                    if cache_entry.apply_change(&changed) {
+                        self.spawn_fetch(cache_entry);
                     }
                 }
             }
             Some(Ok(WatchEvent::Gone { arn, name })) => {
                 // The caller may be allowed to read a secret but not to watch it.
-                for kept in self.shelf.entries_for(&arn, &name) {
-                    kept.unwatch();
-                    self.spawn_fetch(kept);
+                for cache_entry in self.shared.entries_for(&arn, &name) {
+                    cache_entry.unwatch();
+                    self.spawn_fetch(cache_entry);
                 }
             }
             Some(Ok(WatchEvent::Reset)) => self.start_sync(),
             Some(Ok(WatchEvent::Synced)) => self.finish_sync(),
-            Some(Ok(WatchEvent::Progress)) => self.shelf.all().iter().for_each(|kept| kept.confirm()),
+            Some(Ok(WatchEvent::Progress)) => self.shared.all().iter().for_each(|cache_entry| cache_entry.confirm()),
             Some(Ok(WatchEvent::Interrupted(error))) if error.rejects_credential() => {
-                self.shelf.all().into_iter().for_each(|entry| self.spawn_fetch(entry));
+                self.shared.all().into_iter().for_each(|entry| self.spawn_fetch(entry));
             }
             Some(Ok(WatchEvent::Interrupted(error))) => {
                 tracing::warn!(
@@ -211,15 +211,15 @@ impl RefreshTask {
                 tracing::warn!(secret_id, "{NOT_WATCHABLE}");
             }
         }
-        for kept in self.shelf.all() {
-            if is_first && !kept.is_reported() {
-                kept.unwatch();
-                self.spawn_fetch(kept);
-            } else if !is_first && kept.is_refused() {
+        for entry in self.shared.all() {
+            if is_first && !entry.is_reported() {
+                entry.unwatch();
+                self.spawn_fetch(entry);
+            } else if !is_first && entry.is_refused() {
                 // The watch has resumed, so a rejected credential has been renewed.
-                self.spawn_fetch(kept);
+                self.spawn_fetch(entry);
             } else {
-                kept.confirm();
+                entry.confirm();
             }
         }
     }
@@ -228,28 +228,28 @@ impl RefreshTask {
     fn stop_watch(&mut self) {
         self.watch = None;
         self.watch_at = Instant::now() + WATCH_RETRY_DELAY;
-        for kept in self.shelf.all() {
-            kept.unwatch();
-            self.spawn_fetch(kept);
+        for entry in self.shared.all() {
+            entry.unwatch();
+            self.spawn_fetch(entry);
         }
     }
 
     fn refresh_due_entries(&mut self) {
         // Each fetch counts as a read of the secret, so evict unused entries first.
-        self.shelf.lock_entries().retain(|_, kept| Arc::strong_count(kept) > 1 || kept.should_retain());
-        if self.shelf.lock_entries().is_empty() {
+        self.shared.lock_entries().retain(|_, entry| Arc::strong_count(entry) > 1 || entry.should_retain());
+        if self.shared.lock_entries().is_empty() {
             self.watch = None;
         }
         let now = Instant::now();
-        self.shelf.all().into_iter().filter(|kept| kept.due() <= now).for_each(|kept| self.spawn_fetch(kept));
+        self.shared.all().into_iter().filter(|entry| entry.due() <= now).for_each(|entry| self.spawn_fetch(entry));
     }
 
-    fn spawn_fetch(&mut self, kept: Arc<CacheEntry>) {
-        kept.postpone();
-        let shelf = self.shelf.clone();
-        self.asking.spawn(async move {
+    fn spawn_fetch(&mut self, entry: Arc<CacheEntry>) {
+        entry.postpone();
+        let shared = self.shared.clone();
+        self.fetches.spawn(async move {
             // The entry stores the result.
-            let _answer = kept.fetch(&shelf.cluster, Duration::ZERO).await;
+            let _answer = entry.fetch(&shared.cluster, Duration::ZERO).await;
         });
     }
 }

@@ -17,7 +17,7 @@ pub(crate) struct LeafCertificate {
     /// The path, if the certificate came from a file.
     file: Option<Arc<Path>>,
     begins: Timestamp,
-    ends: Timestamp,
+    expires: Timestamp,
     uris: usize,
 }
 
@@ -29,14 +29,14 @@ impl LeafCertificate {
         let names = names.iter().flat_map(|names| &names.value.general_names);
         let uris = names.filter(|name| matches!(name, GeneralName::URI(_))).count();
         let validity = certificate.validity();
-        Some(Self { file, begins: time(validity.not_before), ends: time(validity.not_after), uris })
+        Some(Self { file, begins: time(validity.not_before), expires: time(validity.not_after), uris })
     }
 
     /// Returns the reason why a node would reject the certificate at `now`, if any.
     pub(crate) fn rejection_reason(&self, now: Timestamp) -> Option<String> {
-        let Self { begins, ends, .. } = self;
-        if *ends < now {
-            return Some(format!("{self} expired on {ends}"));
+        let Self { begins, expires, .. } = self;
+        if *expires < now {
+            return Some(format!("{self} expired on {expires}"));
         }
         if *begins > now {
             return Some(format!("{self} is not valid before {begins}"));
@@ -47,11 +47,11 @@ impl LeafCertificate {
             several => format!("{several} URIs"),
         };
         let needed = "but must have exactly one to identify the caller";
-        Some(format!("{self}, which expires on {ends}, has {found} among its subject alternative names, {needed}"))
+        Some(format!("{self}, which expires on {expires}, has {found} among its subject alternative names, {needed}"))
     }
 
     pub(crate) const fn expires_at(&self) -> Timestamp {
-        self.ends
+        self.expires
     }
 }
 
@@ -91,14 +91,14 @@ mod tests {
     #[test]
     fn rejection_reason_includes_file_and_date() {
         let file = "the client certificate in /etc/billing.pem";
-        let good = &["spiffe://corp/billing"];
-        assert_eq!(rejection_reason(good, "2026-01-15T00:00:00Z"), None);
+        let valid = &["spiffe://corp/billing"];
+        assert_eq!(rejection_reason(valid, "2026-01-15T00:00:00Z"), None);
         assert_eq!(
-            rejection_reason(good, "2026-02-02T00:00:00Z").unwrap(),
+            rejection_reason(valid, "2026-02-02T00:00:00Z").unwrap(),
             format!("{file} expired on 2026-02-01T00:00:00Z")
         );
         assert_eq!(
-            rejection_reason(good, "2025-12-31T00:00:00Z").unwrap(),
+            rejection_reason(valid, "2025-12-31T00:00:00Z").unwrap(),
             format!("{file} is not valid before 2026-01-01T00:00:00Z")
         );
         let without = rejection_reason(&[], "2026-01-15T00:00:00Z").unwrap();

@@ -21,7 +21,7 @@ use crate::renewal::Renewer;
 #[derive(Clone)]
 pub struct Client {
     pub(crate) cluster: Arc<Cluster>,
-    pub(crate) keeper: Arc<SecretCache>,
+    pub(crate) cache: Arc<SecretCache>,
 }
 
 impl Client {
@@ -43,13 +43,13 @@ impl Client {
     /// `client.with_deadline(SHORT).get_secret_value("prod/db")`.
     #[must_use]
     pub fn with_deadline(&self, deadline: Duration) -> Self {
-        Self { cluster: Arc::new(self.cluster.with_deadline(deadline)), keeper: self.keeper.clone() }
+        Self { cluster: Arc::new(self.cluster.with_deadline(deadline)), cache: self.cache.clone() }
     }
 
     /// Returns a client with a different read consistency.
     #[must_use]
     pub fn with_consistency(&self, consistency: Consistency) -> Self {
-        Self { cluster: Arc::new(self.cluster.with_consistency(consistency)), keeper: self.keeper.clone() }
+        Self { cluster: Arc::new(self.cluster.with_consistency(consistency)), cache: self.cache.clone() }
     }
 
     /// Returns a client for another region, with a separate cache.
@@ -112,8 +112,8 @@ impl Client {
     }
 
     pub(crate) fn new(cluster: Cluster, cache: Cache) -> Self {
-        let keeper = SecretCache::new(&cluster, cache);
-        Self { cluster: Arc::new(cluster), keeper: Arc::new(keeper) }
+        let secret_cache = SecretCache::new(&cluster, cache);
+        Self { cluster: Arc::new(cluster), cache: Arc::new(secret_cache) }
     }
 
     fn renewed_by(&self, renewer: Arc<Renewer>) -> Self {
@@ -122,7 +122,7 @@ impl Client {
 
     /// Derives a client with a separate cache, because it sees different secrets or has different permissions.
     fn with_separate_cache(&self, cluster: Cluster) -> Self {
-        Self::new(cluster, self.keeper.options())
+        Self::new(cluster, self.cache.options())
     }
 }
 

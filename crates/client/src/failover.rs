@@ -262,9 +262,9 @@ impl Cluster {
 
             attempt += 1;
             let pause = self.backoff_before(attempt, outcome);
-            let all_have_answered = attempt >= self.endpoints.count() && started.elapsed() >= limits.again;
+            let all_have_responded = attempt >= self.endpoints.count() && started.elapsed() >= limits.again;
             let (error, outcome) = best.record(error, outcome);
-            if attempt == MAX_ATTEMPTS || all_have_answered || Instant::now() + pause >= deadline {
+            if attempt == MAX_ATTEMPTS || all_have_responded || Instant::now() + pause >= deadline {
                 return Err(in_doubt.map_or_else(|| final_error(error, false, outcome), Error::OutcomeUnknown));
             }
             sleep(pause).await;
@@ -317,8 +317,8 @@ impl Cluster {
     /// Returns the backoff before an attempt: zero for an endpoint that has not been tried yet, otherwise random. A
     /// throttled call always backs off.
     fn backoff_before(&self, attempt: usize, outcome: AttemptOutcome) -> Duration {
-        let asked_at_once = if outcome == AttemptOutcome::Throttled { 1 } else { self.endpoints.count() };
-        jittered_backoff(attempt, asked_at_once, MAX_BACKOFF)
+        let immediate_attempts = if outcome == AttemptOutcome::Throttled { 1 } else { self.endpoints.count() };
+        jittered_backoff(attempt, immediate_attempts, MAX_BACKOFF)
     }
 }
 
@@ -339,8 +339,8 @@ impl Endpoint {
 
 /// Returns an exponential backoff with full jitter. The first `at_once` attempts have no backoff.
 pub(crate) fn jittered_backoff(attempt: usize, at_once: usize, longest: Duration) -> Duration {
-    let most = backoff_ceiling(attempt, at_once, longest);
-    Duration::from_micros(u64::try_from(random_below(usize::try_from(most.as_micros()).unwrap_or(0))).unwrap_or(0))
+    let max = backoff_ceiling(attempt, at_once, longest);
+    Duration::from_micros(u64::try_from(random_below(usize::try_from(max.as_micros()).unwrap_or(0))).unwrap_or(0))
 }
 
 fn backoff_ceiling(attempt: usize, at_once: usize, longest: Duration) -> Duration {
@@ -355,8 +355,8 @@ fn backoff_ceiling(attempt: usize, at_once: usize, longest: Duration) -> Duratio
 
 /// Returns a random number below `end`, or 0 if `end` is 0 or no randomness is available.
 pub(crate) fn random_below(end: usize) -> usize {
-    let drawn = getrandom::u32().unwrap_or(0);
-    usize::try_from(drawn).unwrap_or(0).checked_rem(end).unwrap_or(0)
+    let random = getrandom::u32().unwrap_or(0);
+    usize::try_from(random).unwrap_or(0).checked_rem(end).unwrap_or(0)
 }
 
 #[cfg(test)]
@@ -385,10 +385,10 @@ mod tests {
         };
         let endpoints = (0..endpoints).map(endpoint).collect();
         let cluster = Cluster::new(endpoints, true, None, Consistency::Linearizable, DEFAULT_DEADLINE);
-        let asked = AtomicUsize::new(0);
+        let attempts = AtomicUsize::new(0);
         let started = Instant::now();
         let send = |_: Transport, _: Request<Bytes>| -> ResponseFuture {
-            asked.fetch_add(1, Ordering::Relaxed);
+            attempts.fetch_add(1, Ordering::Relaxed);
             Box::pin(async {
                 sleep(Duration::from_secs(10)).await;
                 Err(to_wire_error(&ErrorCode::ServiceUnavailable.into(), "r"))
@@ -396,14 +396,14 @@ mod tests {
         };
         let limits = RetryLimits { whole: ADMIN_DEADLINE, again: ADMIN_RETRY_WINDOW };
         let error = cluster.retry_loop(RetryPolicy::Idempotent, limits, "/", Bytes::new(), &send).await.err().unwrap();
-        (asked.into_inner(), started.elapsed(), error)
+        (attempts.into_inner(), started.elapsed(), error)
     }
 
     #[tokio::test(start_paused = true)]
     async fn admin_call_stops_after_all_endpoints_respond() {
         for endpoints in [1, 3] {
-            let (asked, took, error) = call_without_quorum(endpoints).await;
-            assert_eq!(asked, endpoints);
+            let (attempts, took, error) = call_without_quorum(endpoints).await;
+            assert_eq!(attempts, endpoints);
             // Virtual time.
             assert_eq!(took.as_secs(), 10 * endpoints as u64);
             assert!(matches!(error, Error::Unavailable(_)), "{error:?}");

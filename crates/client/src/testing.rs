@@ -286,7 +286,7 @@ impl TestCluster {
             cluster: self.clone(),
             changed: self.changed.subscribe(),
             reported: BTreeMap::new(),
-            untold: VecDeque::new(),
+            unsent: VecDeque::new(),
             is_synced: false,
             request,
         };
@@ -377,7 +377,7 @@ struct Watcher {
     cluster: TestCluster,
     changed: watch::Receiver<u64>,
     reported: BTreeMap<String, u64>,
-    untold: VecDeque<pb::WatchSecretsResponse>,
+    unsent: VecDeque<pb::WatchSecretsResponse>,
     is_synced: bool,
     request: pb::WatchSecretsRequest,
 }
@@ -385,7 +385,7 @@ struct Watcher {
 impl Watcher {
     async fn next(&mut self) -> Result<pb::WatchSecretsResponse, ErrorCode> {
         loop {
-            if let Some(message) = self.untold.pop_front() {
+            if let Some(message) = self.unsent.pop_front() {
                 return Ok(message);
             }
             let is_quiet = self.is_synced && timeout(PROGRESS_INTERVAL, self.changed.changed()).await.is_err();
@@ -435,7 +435,7 @@ impl Watcher {
     }
 
     fn push_event(&mut self, event: Event, index: u64) {
-        self.untold.push_back(pb::WatchSecretsResponse { index, history: HISTORY.to_vec(), event: Some(event) });
+        self.unsent.push_back(pb::WatchSecretsResponse { index, history: HISTORY.to_vec(), event: Some(event) });
     }
 }
 

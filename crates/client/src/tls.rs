@@ -299,9 +299,9 @@ mod tests {
         assert_eq!(last.unusable, None);
 
         fs::remove_file(&key).unwrap();
-        let kept = tls.current().await;
-        assert!(Arc::ptr_eq(&last.pems, &kept.pems));
-        let reason = kept.rejection_reason().unwrap();
+        let cached = tls.current().await;
+        assert!(Arc::ptr_eq(&last.pems, &cached.pems));
+        let reason = cached.rejection_reason().unwrap();
         assert!(reason.contains(&format!("cannot read the file {}", key.display())), "{reason}");
     }
 }

@@ -169,7 +169,7 @@ impl Watch {
             node: 0,
             held: None,
             messages: None,
-            has_told: false,
+            has_reported: false,
             failures: 0,
             rejection: None,
             is_interrupted: false,
@@ -245,7 +245,7 @@ struct WatchDriver {
     held: Option<CallCredential>,
     messages: Option<MessageStream>,
     /// True if the current stream has delivered a message.
-    has_told: bool,
+    has_reported: bool,
     /// Number of failed streams since the last progress event.
     failures: usize,
     /// The most informative failure since the last progress event.
@@ -288,7 +288,7 @@ impl WatchDriver {
     }
 
     async fn open(&mut self) -> Result<MessageStream, StreamEnd> {
-        self.has_told = false;
+        self.has_reported = false;
         sleep(jittered_backoff(self.failures, self.cluster.endpoints.count(), MAX_BACKOFF)).await;
         let deadline = Instant::now() + OPEN_TIMEOUT;
         let held = self.cluster.credential(self.held.take().as_ref(), deadline).await.map_err(StreamEnd::Session)?;
@@ -303,7 +303,7 @@ impl WatchDriver {
     }
 
     fn handle_message(&mut self, message: pb::WatchSecretsResponse) -> Option<Result<WatchEvent, Error>> {
-        (self.has_told, self.unsupported_responses) = (true, 0);
+        (self.has_reported, self.unsupported_responses) = (true, 0);
         // Only a progress event resets the backoff: a node that closes each stream right after the first message is not
         // healthy.
         if matches!(message.event, Some(Event::Progress(_))) {
@@ -350,7 +350,7 @@ impl WatchDriver {
         self.held = None;
         // If the stream delivered a message, the watch was authorized when it started. Opening the next stream shows
         // whether it is still authorized.
-        let is_final = is_refusal && !self.has_told;
+        let is_final = is_refusal && !self.has_reported;
         if is_final && (self.unsupported_responses == 0 || self.unsupported_responses >= nodes) {
             self.is_over = true;
             return Some(Err(final_error(error, false, AttemptOutcome::Refused)));

@@ -41,7 +41,7 @@ pub fn evaluate(
     let (Some(statistic), Some(window)) = (Statistic::parse(&watch.statistic), Window::of(watch, now)) else {
         return Ok(None);
     };
-    charge(steps, ALARM_STEPS + 4 * window.places as usize)?;
+    charge(steps, ALARM_STEPS + 4 * window.periods as usize)?;
     let (range, mut found) = ((window.start, window.end), Vec::new());
     for series in series_of(all, &alarm.home, &watch.metric, watch.unit.as_deref()) {
         found = periods(all, series, range, watch.period_seconds, now, statistic.is_percentile(), steps)?;
@@ -61,15 +61,15 @@ struct Window {
     start: Timestamp,
     end: Timestamp,
     period_ms: u64,
-    places: u32,
+    periods: u32,
 }
 
 impl Window {
     fn of(watch: &MetricWatch, now: Timestamp) -> Option<Self> {
         let (end, period_ms) = (evaluated_through(watch, now), u64::from(watch.period_seconds.max(1)) * 1_000);
-        let places = watch.evaluation_periods + EARLIER_PERIODS;
-        let start = Timestamp::from_millis(end.as_millis().checked_sub(u64::from(places) * period_ms)?);
-        Some(Self { start, end, period_ms, places })
+        let periods = watch.evaluation_periods + EARLIER_PERIODS;
+        let start = Timestamp::from_millis(end.as_millis().checked_sub(u64::from(periods) * period_ms)?);
+        Some(Self { start, end, period_ms, periods })
     }
 }
 
@@ -78,7 +78,7 @@ fn decide(
     alarm: &Alarm,
     watch: &MetricWatch,
     statistic: Statistic,
-    &Window { start, end, period_ms, places }: &Window,
+    &Window { start, end, period_ms, periods: period_count }: &Window,
     values: &[(&Point, f64)],
     now: Timestamp,
 ) -> Option<NewState> {
@@ -87,10 +87,10 @@ fn decide(
         return None;
     }
 
-    let mut breaches = vec![None; places as usize];
+    let mut breaches = vec![None; period_count as usize];
     for (point, value) in values {
-        let place = usize::try_from((point.at.as_millis() - start.as_millis()) / period_ms).ok()?;
-        *breaches.get_mut(place)? = Some(is_breach(watch.comparison, *value, threshold));
+        let index = usize::try_from((point.at.as_millis() - start.as_millis()) / period_ms).ok()?;
+        *breaches.get_mut(index)? = Some(is_breach(watch.comparison, *value, threshold));
     }
     let (periods, needed) = (watch.evaluation_periods, watch.datapoints_to_alarm.unwrap_or(watch.evaluation_periods));
     let missing = watch.missing_data.unwrap_or(MissingData::Missing);
@@ -99,11 +99,11 @@ fn decide(
 
     let counted = &values[values.len().saturating_sub(periods as usize)..];
     let shown = &counted[counted.len().saturating_sub(MAX_LISTED_POINTS)..];
-    let told = |(point, value): &(&Point, f64)| json!({ "timestamp": iso_8601_with_offset(point.at), "sampleCount": float(point.count), "value": value });
+    let to_json = |(point, value): &(&Point, f64)| json!({ "timestamp": iso_8601_with_offset(point.at), "sampleCount": float(point.count), "value": value });
     let missing = |back: u64| json!({ "timestamp": iso_8601_with_offset(Timestamp::from_millis(end.as_millis() - back * period_ms)) });
     let evaluated: Vec<_> = match shown {
         [] => (1..=u64::from(periods)).take(MAX_LISTED_POINTS).map(missing).collect(),
-        _ => shown.iter().rev().map(told).collect(),
+        _ => shown.iter().rev().map(to_json).collect(),
     };
     let mut data = json!({
         "version": "1.0",

@@ -1,6 +1,6 @@
 //! The ready-made alarms that the console offers.
 
-use state::FilterTerms;
+use state::FilterSettings;
 
 pub use crate::aggregation::SECURITY;
 
@@ -118,7 +118,7 @@ pub fn secret_read_pattern(secret_arn: &str) -> String {
 }
 
 /// Returns the secret's ARN if the filter is one that [`secret_read_pattern`] describes.
-pub(crate) fn watched_secret(filter: &FilterTerms) -> Option<&str> {
+pub(crate) fn watched_secret(filter: &FilterSettings) -> Option<&str> {
     let arn = filter.pattern.strip_prefix(READ_PATTERN.0)?.strip_suffix(READ_PATTERN.1)?;
     (*filter.metric.namespace == *SECRET_READS && !arn.contains(['"', '*'])).then_some(arn)
 }

@@ -29,7 +29,7 @@ pub struct NewState {
 impl NewState {
     /// Returns the edit that moves an alarm to this state. The caller generates `message_id`.
     pub fn edit(self, alarm: &Alarm, message_id: String, now: Timestamp, decisions: Vec<PublishDecision>) -> AlarmEdit {
-        let told = |value: AlarmState, reason: &str, data: Option<&str>| {
+        let to_json = |value: AlarmState, reason: &str, data: Option<&str>| {
             let mut state = json!({ "stateValue": value.name(), "stateReason": reason });
             if let Some(data) = data.and_then(|data| serde_json::from_str::<Value>(data).ok()) {
                 state["stateReasonData"] = data;
@@ -38,8 +38,8 @@ impl NewState {
         };
         let history_data = json!({
             "version": "1.0",
-            "oldState": told(alarm.status.value, &alarm.status.reason, alarm.status.reason_data.as_deref()),
-            "newState": told(self.value, &self.reason, self.data.as_deref()),
+            "oldState": to_json(alarm.status.value, &alarm.status.reason, alarm.status.reason_data.as_deref()),
+            "newState": to_json(self.value, &self.reason, self.data.as_deref()),
         });
         let name: String = alarm.name.chars().take(NAME_IN_SUBJECT).collect();
         let text = NoticeText {

@@ -125,8 +125,8 @@ pub fn periods(
         let point = Point { at: Timestamp::from_millis(start), values, ..*point };
         let merged = point.values.len() + periods.get(&start).map_or(0, |period| period.values.len());
         charge(steps, POINT_STEPS + MERGE_STEPS * merged)?;
-        let most_values = if for_percentiles { VALUES_PER_PERIOD } else { 0 };
-        periods.entry(start).and_modify(|period| period.add_with_limit(&point, most_values)).or_insert(point);
+        let max_values = if for_percentiles { VALUES_PER_PERIOD } else { 0 };
+        periods.entry(start).and_modify(|period| period.add_with_limit(&point, max_values)).or_insert(point);
         Ok::<(), OverBudget>(())
     };
     // Finding the first point scans one state record per tier.

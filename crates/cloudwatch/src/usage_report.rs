@@ -144,10 +144,10 @@ pub fn report(
         }
     };
     for ((account, region), rest) in rests {
-        let is_untold = matches!(by, GroupBy::Tag(_))
+        let is_unattributed = matches!(by, GroupBy::Tag(_))
             && !grouped.contains(&account)
             && state.monitoring().is_tag_key_limit_reached(month, account);
-        sums.add(if is_untold { UsageRow::OTHER.into() } else { name_of_rest(account, &region) }, &region, rest);
+        sums.add(if is_unattributed { UsageRow::OTHER.into() } else { name_of_rest(account, &region) }, &region, rest);
     }
 
     for (home, index) in state.namespaces().filter(|(home, _)| is_wanted(home.account)) {

@@ -51,7 +51,7 @@ pub(crate) struct Handles {
     pub(crate) dialer: PeerDialer,
     /// Addresses to dial instead of those in the membership.
     pub(crate) dial: BTreeMap<NodeId, String>,
-    pub(crate) standing: Arc<EvictionState>,
+    pub(crate) eviction: Arc<EvictionState>,
     pub(crate) lease: Arc<EpochLease>,
     pub(crate) boots: Arc<BootRecords>,
     pub(crate) commit_delay: Arc<CommitDelay>,

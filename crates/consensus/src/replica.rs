@@ -207,7 +207,7 @@ impl Replica {
             calls,
             dialer: peers.tls.clone(),
             dial: peers.dial.clone(),
-            standing: peers.standing.clone(),
+            eviction: peers.eviction.clone(),
             lease: peers.lease.clone(),
             boots: peers.boots.clone(),
             commit_delay: peers.commit_delay.clone(),

@@ -134,10 +134,10 @@ impl Replica {
     /// peers that do not respond. A sealed peer reports 0.
     pub async fn peer_access_indexes(&self) -> BTreeMap<NodeId, u64> {
         let peers = self.members().into_keys().filter(|id| *id != self.id()).map(|id| async move {
-            let asked = self.inner.handles.calls.call_peer(id, STATUS_TIMEOUT, async move |mut peer| {
+            let call = self.inner.handles.calls.call_peer(id, STATUS_TIMEOUT, async move |mut peer| {
                 peer.local_status(pb::LocalStatusRequest {}).await
             });
-            asked.await.ok().map(|status| (id, status.access_index.unwrap_or(status.applied)))
+            call.await.ok().map(|status| (id, status.access_index.unwrap_or(status.applied)))
         });
         join_all(peers).await.into_iter().flatten().collect()
     }
@@ -151,12 +151,12 @@ impl Replica {
             if reachable.is_some_and(|peers| !peers.contains(&id)) {
                 return (id, Err(PeerError::NoResponse(id).to_string()));
             }
-            let asked = self
+            let call = self
                 .inner
                 .handles
                 .calls
                 .call_peer(id, SEAL_TIMEOUT, async move |mut peer| peer.local_seal(pb::LocalSealRequest {}).await);
-            (id, asked.await.map(|_| ()).map_err(|error| error.to_string()))
+            (id, call.await.map(|_| ()).map_err(|error| error.to_string()))
         });
         let mut nodes = join_all(others).await;
         let custody = self.inner.handles.custody.clone();
@@ -210,7 +210,7 @@ pub(crate) struct Reporter {
     pub(crate) log: Arc<dyn LogStore>,
     level: Arc<DataLevel>,
     pub(crate) refill: Arc<Refill>,
-    pub(crate) standing: Arc<EvictionState>,
+    pub(crate) eviction: Arc<EvictionState>,
     pub(crate) reads: Arc<Reads>,
 }
 
@@ -225,7 +225,7 @@ impl Reporter {
             log: handles.log.clone(),
             level: handles.level.clone(),
             refill: handles.refill.clone(),
-            standing: handles.standing.clone(),
+            eviction: handles.eviction.clone(),
             reads: reads.clone(),
         })
     }

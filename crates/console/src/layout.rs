@@ -35,7 +35,7 @@ impl Visit<'_> {
     }
 
     pub(crate) fn session_end(&self) -> String {
-        format_timestamp(self.visitor.ends, "%Y-%m-%d %H:%M UTC")
+        format_timestamp(self.visitor.expires, "%Y-%m-%d %H:%M UTC")
     }
 
     pub(crate) const fn colour(&self) -> u64 {

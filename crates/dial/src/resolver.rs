@@ -140,28 +140,29 @@ mod tests {
 
     use super::*;
 
-    type Answer = io::Result<Addresses>;
+    type LookupResult = io::Result<Addresses>;
 
     /// The name server's answers. A lookup blocks until the test sends one.
-    static ANSWERS: LazyLock<(mpsc::Sender<Answer>, Mutex<mpsc::Receiver<Answer>>)> = LazyLock::new(|| {
-        let (sender, receiver) = mpsc::channel();
-        (sender, Mutex::new(receiver))
-    });
+    static LOOKUP_RESULTS: LazyLock<(mpsc::Sender<LookupResult>, Mutex<mpsc::Receiver<LookupResult>>)> =
+        LazyLock::new(|| {
+            let (sender, receiver) = mpsc::channel();
+            (sender, Mutex::new(receiver))
+        });
 
     #[tokio::test(start_paused = true)]
     async fn late_answer_is_used_until_the_name_changes_or_disappears() {
-        let resolver = Resolver::new(|_| ANSWERS.1.lock().unwrap().recv().unwrap());
+        let resolver = Resolver::new(|_| LOOKUP_RESULTS.1.lock().unwrap().recv().unwrap());
         let resolve = async || resolver.resolve_address("node:7401").await.ok().map(|found| found[0].to_string());
         assert_eq!(resolve().await, None);
-        for (answer, expected) in [
+        for (response, expected) in [
             (Ok(1), Some("192.0.2.1:7401")),
             (Err("Temporary failure in name resolution"), Some("192.0.2.1:7401")),
             (Ok(2), Some("192.0.2.2:7401")),
             (Err("Name or service not known"), None),
         ] {
             let mut outcome = resolver.hosts()["node"].outcome.clone();
-            let answer = answer.map(|last| Addresses::from([SocketAddr::from(([192, 0, 2, last], 0))]));
-            ANSWERS.0.send(answer.map_err(io::Error::other)).unwrap();
+            let response = response.map(|last| Addresses::from([SocketAddr::from(([192, 0, 2, last], 0))]));
+            LOOKUP_RESULTS.0.send(response.map_err(io::Error::other)).unwrap();
             outcome.wait_for(Option::is_some).await.unwrap();
             // Both calls share the next lookup, which has no answer yet.
             assert_eq!((resolve().await.as_deref(), resolve().await.as_deref()), (expected, expected));

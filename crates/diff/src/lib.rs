@@ -29,7 +29,7 @@ pub type Part = Zeroizing<String>;
 #[derive(PartialEq, Eq)]
 pub struct Change {
     /// The field's key, `line N`, or `lines N-M`.
-    pub place: String,
+    pub location: String,
     /// The old content, or `None` for an addition.
     pub before: Option<Part>,
     /// The new content, or `None` for a removal.
@@ -41,8 +41,8 @@ pub struct Change {
 }
 
 impl Change {
-    const fn of_lines(place: String, before: Option<Part>, after: Option<Part>) -> Self {
-        Self { place, before, after, before_type: "", after_type: "" }
+    const fn of_lines(location: String, before: Option<Part>, after: Option<Part>) -> Self {
+        Self { location, before, after, before_type: "", after_type: "" }
     }
 
     /// Returns the symbol and label of the change: `+ added`, `- removed` or `~ changed`.
@@ -170,7 +170,7 @@ fn diff_fields(before: &[(String, &str)], after: &[(String, &str)]) -> Vec<Chang
         let shown = |raw: &str| if has_other_type { Part::new(raw.to_owned()) } else { unquoted(raw) };
         let [before_type, after_type] = [before, after].map(|raw| raw.map_or("", json_type));
         let (before, after) = (before.map(shown), after.map(shown));
-        (before != after).then(|| Change { place: key.clone(), before, after, before_type, after_type })
+        (before != after).then(|| Change { location: key.clone(), before, after, before_type, after_type })
     };
     after.iter().chain(before).filter_map(change).collect()
 }
@@ -183,8 +183,8 @@ fn diff_lines(before: &str, after: &str) -> Vec<Change> {
     let (old, new) = (&old[..old.len() - end], &new[..new.len() - end]);
     if old.len() + new.len() > MAX_LINES {
         let joined = |lines: &[&str]| (!lines.is_empty()).then(|| Part::new(lines.concat()));
-        let place = format!("lines {}-{}", start + 1, start + old.len().max(new.len()));
-        return vec![Change::of_lines(place, joined(old), joined(new))];
+        let location = format!("lines {}-{}", start + 1, start + old.len().max(new.len()));
+        return vec![Change::of_lines(location, joined(old), joined(new))];
     }
     let mut edits = Replace::new(Capture::new());
     let Ok(()) = diff_slices_deadline(Algorithm::Myers, &mut edits, old, new, Some(Instant::now() + TIMEOUT));
@@ -199,8 +199,8 @@ fn diff_lines(before: &str, after: &str) -> Vec<Change> {
     let mut changes = Vec::new();
     for edit in edits.into_inner().into_ops().iter().filter(|edit| edit.tag() != DiffTag::Equal) {
         let (removed, added) = (numbered(old, edit.old_range()), numbered(new, edit.new_range()));
-        changes.extend(removed.into_iter().map(|(place, before)| Change::of_lines(place, before, None)));
-        changes.extend(added.into_iter().map(|(place, after)| Change::of_lines(place, None, after)));
+        changes.extend(removed.into_iter().map(|(location, before)| Change::of_lines(location, before, None)));
+        changes.extend(added.into_iter().map(|(location, after)| Change::of_lines(location, None, after)));
     }
     changes
 }
@@ -237,7 +237,7 @@ mod tests {
     use super::*;
 
     fn summary(before: &str, after: &str) -> Vec<String> {
-        between(before, after).iter().map(|change| format!("{} {}", change.kind().0, change.place)).collect()
+        between(before, after).iter().map(|change| format!("{} {}", change.kind().0, change.location)).collect()
     }
 
     #[test]

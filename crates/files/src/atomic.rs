@@ -69,7 +69,7 @@ pub fn remove_leftovers(directory: &Path) {
         // This process has not written anything yet, so a file with its PID is from an earlier process.
         let is_own = process.as_raw_nonzero().get().cast_unsigned() == std::process::id();
         if is_own || rustix::process::test_kill_process(process) == Err(rustix::io::Errno::SRCH) {
-            let _in_vain = fs::remove_file(entry.path());
+            let _best_effort = fs::remove_file(entry.path());
         }
     }
 }

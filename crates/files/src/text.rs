@@ -32,17 +32,17 @@ pub fn read_bytes(path: &Path) -> anyhow::Result<Vec<u8>> {
     })
 }
 
-/// Reads and decodes at most `most` bytes of text. Not for secrets: the buffer may be reallocated.
-pub fn read_text_from(source: impl Read, most: usize) -> anyhow::Result<String> {
-    Ok(decode(read_into(Vec::new(), source, most)?)?)
+/// Reads and decodes at most `max` bytes of text. Not for secrets: the buffer may be reallocated.
+pub fn read_text_from(source: impl Read, max: usize) -> anyhow::Result<String> {
+    Ok(decode(read_into(Vec::new(), source, max)?)?)
 }
 
-fn read_into(mut bytes: Vec<u8>, source: impl Read, most: usize) -> anyhow::Result<Vec<u8>> {
-    let read: io::Result<usize> = source.take(most as u64 + 1).read_to_end(&mut bytes);
-    if read.is_err() || bytes.len() > most {
+fn read_into(mut bytes: Vec<u8>, source: impl Read, max: usize) -> anyhow::Result<Vec<u8>> {
+    let read: io::Result<usize> = source.take(max as u64 + 1).read_to_end(&mut bytes);
+    if read.is_err() || bytes.len() > max {
         bytes.zeroize();
         read?;
-        anyhow::bail!("it exceeds the maximum size of {most} bytes");
+        anyhow::bail!("it exceeds the maximum size of {max} bytes");
     }
     Ok(bytes)
 }

@@ -10,7 +10,7 @@ use net::{ExtraSendTime, UnboundedResponse};
 use proto::cluster::v1 as pb;
 use proto::prost::Message;
 use proto::to_wire_error;
-use proto::tonic::body::Body as AnswerBody;
+use proto::tonic::body::Body as ResponseBody;
 use proto::tonic::codec::{Codec, DecodeBuf, Decoder, EncodeBuf, Encoder};
 use proto::tonic::server::Grpc;
 use proto::tonic::{Request, Response, Status};
@@ -35,7 +35,7 @@ impl BackupSource for Service {
 
 type Messages = BoxStream<'static, Result<pb::CreateBackupResponse, Status>>;
 
-pub(crate) async fn handle<U: BackupSource>(use_cases: &U, request: HttpRequest<Body>) -> HttpResponse<AnswerBody> {
+pub(crate) async fn handle<U: BackupSource>(use_cases: &U, request: HttpRequest<Body>) -> HttpResponse<ResponseBody> {
     let mut grpc = Grpc::new(BackupCodec);
     grpc.server_streaming(service_fn(|request| respond(use_cases, request)), request).await
 }
@@ -47,9 +47,9 @@ async fn respond<U: BackupSource>(
     let (Call { caller }, _) = Call::begin(request, &use_cases.regions())?;
     let id = caller.request_id.clone();
     let rejected = move |error: ApiError| to_wire_error(&error, &id);
-    let BackupDownload { secrets, pieces } = use_cases.back_up(caller).await.map_err(&rejected)?;
+    let BackupDownload { secrets, chunks } = use_cases.back_up(caller).await.map_err(&rejected)?;
     let message = move |piece| pb::CreateBackupResponse { secrets, piece };
-    let mut response = Response::new(pieces.map(move |piece| piece.map(message).map_err(&rejected)).boxed());
+    let mut response = Response::new(chunks.map(move |piece| piece.map(message).map_err(&rejected)).boxed());
     response.extensions_mut().insert(UnboundedResponse);
     // The reader may be slow, such as a tape drive or a process behind a pipe.
     response.extensions_mut().insert(ExtraSendTime(limits::BACKUP_READ_TIMEOUT.saturating_sub(limits::SEND_TIMEOUT)));

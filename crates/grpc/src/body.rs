@@ -22,7 +22,7 @@ const MESSAGE_HEADER_BYTES: usize = 5;
 pub(crate) struct BoundedBody {
     inner: Body,
     /// Maximum message size, in bytes.
-    most: usize,
+    max_bytes: usize,
     left: usize,
     deadline: Pin<Box<Sleep>>,
     request: RequestId,
@@ -30,9 +30,9 @@ pub(crate) struct BoundedBody {
 }
 
 impl BoundedBody {
-    pub(crate) fn new(inner: Body, most: usize, request: RequestId, held: IntakePermit) -> Self {
+    pub(crate) fn new(inner: Body, max_bytes: usize, request: RequestId, held: IntakePermit) -> Self {
         let deadline = Box::pin(sleep_until(Instant::now() + limits::BODY_TIMEOUT));
-        Self { inner, most, left: most + MESSAGE_HEADER_BYTES, deadline, request, held }
+        Self { inner, max_bytes, left: max_bytes + MESSAGE_HEADER_BYTES, deadline, request, held }
     }
 
     fn error_status(&self, error: &ApiError) -> Status {
@@ -49,7 +49,7 @@ impl HttpBody for BoundedBody {
             Poll::Ready(Some(Ok(frame))) => {
                 let length = frame.data_ref().map_or(0, Bytes::len);
                 let Some(left) = self.left.checked_sub(length) else {
-                    return Poll::Ready(Some(Err(self.error_status(&too_large(self.most)))));
+                    return Poll::Ready(Some(Err(self.error_status(&too_large(self.max_bytes)))));
                 };
                 if let Err(error) = self.held.grow(length) {
                     return Poll::Ready(Some(Err(self.error_status(&error))));
@@ -75,8 +75,8 @@ impl HttpBody for BoundedBody {
     }
 }
 
-pub(crate) fn too_large(most: usize) -> ApiError {
-    let text = format!("The request message is larger than {most} bytes.");
+pub(crate) fn too_large(max_bytes: usize) -> ApiError {
+    let text = format!("The request message is larger than {max_bytes} bytes.");
     ApiError::new(ErrorCode::RequestTooLarge, text)
 }
 

@@ -23,13 +23,13 @@ pub(crate) fn read(mut bytes: &[u8], message: &Message, input: &mut dyn Input) -
     while !bytes.is_empty() {
         let (number, wire_type) = decode_key(&mut bytes)?;
         let known = message.fields.iter().position(|field| field.number == number);
-        match known.and_then(|place| Some((&message.fields[place], input.slot(place)?))) {
+        match known.and_then(|index| Some((&message.fields[index], input.slot(index)?))) {
             Some((field, mut slot)) => read_field(&mut bytes, wire_type, field, &mut slot)?,
             None => skip_field(wire_type, number, &mut bytes, DecodeContext::default())?,
         }
     }
-    for place in (0..message.fields.len()).filter(|place| message.fields[*place].presence == Presence::Always) {
-        if let Some(mut slot) = input.slot(place) {
+    for index in (0..message.fields.len()).filter(|index| message.fields[*index].presence == Presence::Always) {
+        if let Some(mut slot) = input.slot(index) {
             slot.fill();
         }
     }
@@ -51,42 +51,42 @@ fn read_field(
     }
     let is_absent = |is_empty: bool| is_empty && field.presence == Presence::WhenNonEmpty;
     match slot {
-        Slot::Text(place) => {
+        Slot::Text(target) => {
             let text = match field.kind {
                 Kind::Enumeration(names) => enum_name(varint(bytes, wire_type)?, names),
                 _ => text(bytes, wire_type)?.to_owned(),
             };
-            **place = (!is_absent(text.is_empty())).then_some(text);
+            **target = (!is_absent(text.is_empty())).then_some(text);
         }
-        Slot::Secret(place) => {
+        Slot::Secret(target) => {
             let secret = match field.kind {
                 Kind::Text => text(bytes, wire_type)?.as_bytes(),
                 _ => delimited(bytes, wire_type)?,
             };
-            **place = (!is_absent(secret.is_empty())).then(|| Plaintext::copy_from(secret));
+            **target = (!is_absent(secret.is_empty())).then(|| Plaintext::copy_from(secret));
         }
-        Slot::Blob(place) => {
+        Slot::Blob(target) => {
             let blob = delimited(bytes, wire_type)?;
-            **place = (!is_absent(blob.is_empty())).then(|| blob.to_vec());
+            **target = (!is_absent(blob.is_empty())).then(|| blob.to_vec());
         }
-        Slot::Timestamp(place) => **place = Some(read_timestamp(delimited(bytes, wire_type)?)?),
-        Slot::Bool(place) => **place = Some(varint(bytes, wire_type)? != 0),
-        Slot::Integer(place) => {
+        Slot::Timestamp(target) => **target = Some(read_timestamp(delimited(bytes, wire_type)?)?),
+        Slot::Bool(target) => **target = Some(varint(bytes, wire_type)? != 0),
+        Slot::Integer(target) => {
             let number = varint(bytes, wire_type)?;
-            **place = Some(match field.kind {
+            **target = Some(match field.kind {
                 // Sign-extend the low 32 bits.
                 Kind::Integer32 => (number << 32).cast_signed() >> 32,
                 _ => number.cast_signed(),
             });
         }
-        Slot::Number(place) => **place = Some(double(bytes, wire_type)?),
-        Slot::Numbers(place) if wire_type == WireType::LengthDelimited => {
+        Slot::Number(target) => **target = Some(double(bytes, wire_type)?),
+        Slot::Numbers(target) if wire_type == WireType::LengthDelimited => {
             let (numbers, []) = delimited(bytes, wire_type)?.as_chunks() else { return Err(MalformedMessage) };
-            place.get_or_insert_default().extend(numbers.iter().copied().map(f64::from_le_bytes));
+            target.get_or_insert_default().extend(numbers.iter().copied().map(f64::from_le_bytes));
         }
-        Slot::Numbers(place) => place.get_or_insert_default().push(double(bytes, wire_type)?),
-        Slot::Texts(place) => place.get_or_insert_default().push(text(bytes, wire_type)?.to_owned()),
-        Slot::Map(place) => {
+        Slot::Numbers(target) => target.get_or_insert_default().push(double(bytes, wire_type)?),
+        Slot::Texts(target) => target.get_or_insert_default().push(text(bytes, wire_type)?.to_owned()),
+        Slot::Map(target) => {
             let (mut key, mut value) = (String::new(), String::new());
             each_field(delimited(bytes, wire_type)?, |bytes, number, wire_type| {
                 match number {
@@ -96,7 +96,7 @@ fn read_field(
                 }
                 Ok(())
             })?;
-            place.get_or_insert_default().insert(key, value);
+            target.get_or_insert_default().insert(key, value);
         }
         Slot::One(structure) => {
             read(delimited(bytes, wire_type)?, field.message.ok_or(MalformedMessage)?, structure.fill())?;
@@ -149,7 +149,7 @@ fn double(bytes: &mut &[u8], wire_type: WireType) -> Result<f64, MalformedMessag
 
 /// Returns the name of an enum value, or its number if the value is not declared.
 fn enum_name(number: u64, names: &[&str]) -> String {
-    let known = usize::try_from(number).ok().and_then(|place| names.get(place));
+    let known = usize::try_from(number).ok().and_then(|index| names.get(index));
     known.map_or_else(|| number.to_string(), |name| (*name).to_owned())
 }
 

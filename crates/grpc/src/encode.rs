@@ -28,15 +28,15 @@ impl PreparedResponse {
     /// was stored.
     pub(crate) fn new(response: ServiceResponse<Box<dyn Output>>, message: &'static Message) -> Result<Self, ApiError> {
         let ServiceResponse { output, applied_index, .. } = response;
-        let mut answered = Self { output, applied_index, message, length: 0 };
+        let mut prepared = Self { output, applied_index, message, length: 0 };
         let mut counted = Protobuf::default();
-        answered.write_to(&mut counted);
+        prepared.write_to(&mut counted);
         if counted.has_failed {
             tracing::error!("a secret string is not valid UTF-8");
             return Err(ErrorCode::InternalService.into());
         }
-        answered.length = counted.length;
-        Ok(answered)
+        prepared.length = counted.length;
+        Ok(prepared)
     }
 
     /// Returns the encoded length in bytes.

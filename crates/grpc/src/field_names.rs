@@ -84,15 +84,15 @@ mod tests {
         for file in FileDescriptorSet::decode(FILE_DESCRIPTOR_SET).unwrap().file {
             for message in &file.message_type {
                 for field in &message.field {
-                    let place = (format!("{}.{}", file.package(), message.name()), field.number());
-                    names.insert(place, field.name().to_owned());
+                    let location = (format!("{}.{}", file.package(), message.name()), field.number());
+                    names.insert(location, field.name().to_owned());
                 }
             }
         }
         for operation in OPERATIONS {
             for field in operation.request.fields.iter().filter(|field| field.number != 0) {
-                let place = (operation.request.name.to_owned(), i32::try_from(field.number).unwrap());
-                assert_eq!(names[&place], to_snake_case(field.name), "{}", operation.path);
+                let location = (operation.request.name.to_owned(), i32::try_from(field.number).unwrap());
+                assert_eq!(names[&location], to_snake_case(field.name), "{}", operation.path);
             }
         }
     }
@@ -100,7 +100,7 @@ mod tests {
     #[test]
     fn only_field_names_are_rewritten() {
         let create = OPERATIONS.iter().find(|operation| operation.name == "CreateSecret").unwrap().request;
-        let told =
+        let reported =
             |text: &'static str| with_proto_field_names(ApiError::new(ErrorCode::Validation, text), create).message;
         for (aws, ours) in [
             ("You must provide a ClientRequestToken value.", "You must provide a client_request_token value."),
@@ -122,7 +122,7 @@ mod tests {
             ("'ä' at 'secretString' is 'ß'", "'ä' at 'secretString' is 'ß'"),
             ("", ""),
         ] {
-            assert_eq!(told(aws), ours);
+            assert_eq!(reported(aws), ours);
         }
     }
 }

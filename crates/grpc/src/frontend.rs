@@ -5,7 +5,7 @@ use axum::body::Body;
 use http::{Request as HttpRequest, Response as HttpResponse};
 use proto::check_entry_limit;
 use proto::prost::bytes::Buf;
-use proto::tonic::body::Body as AnswerBody;
+use proto::tonic::body::Body as ResponseBody;
 use proto::tonic::codec::{Codec, DecodeBuf, Decoder};
 use proto::tonic::server::Grpc;
 use proto::tonic::{Request, Response, Status};
@@ -19,7 +19,7 @@ use crate::encode::{PreparedResponse, ResponseEncoder};
 use crate::{decode, field_names};
 
 /// Handles a call to any operation. Unknown paths get `Unimplemented`.
-pub(crate) async fn handle<U: UseCases>(use_cases: &U, request: HttpRequest<Body>) -> HttpResponse<AnswerBody> {
+pub(crate) async fn handle<U: UseCases>(use_cases: &U, request: HttpRequest<Body>) -> HttpResponse<ResponseBody> {
     let Some(operation) = Operation::of_path(request.uri().path()) else {
         return Status::unimplemented("").into_http();
     };
@@ -33,11 +33,11 @@ async fn respond<U: UseCases>(
     request: Request<service::Request>,
 ) -> Result<Response<PreparedResponse>, Status> {
     let (call, request) = Call::begin(request, &use_cases.regions())?;
-    let answer = use_cases.call(&call.caller, request).await;
-    let answer = answer.map_err(|error| field_names::with_proto_field_names(error, operation.request));
-    let age = answer.as_ref().ok().and_then(|answer| answer.age);
-    let answered = answer.and_then(|answer| PreparedResponse::new(answer, operation.response));
-    let mut response = call.respond(answered, PreparedResponse::length)?;
+    let reply = use_cases.call(&call.caller, request).await;
+    let reply = reply.map_err(|error| field_names::with_proto_field_names(error, operation.request));
+    let age = reply.as_ref().ok().and_then(|reply| reply.age);
+    let prepared = reply.and_then(|reply| PreparedResponse::new(reply, operation.response));
+    let mut response = call.respond(prepared, PreparedResponse::length)?;
     if let Some(age) = age {
         let age_ms = u64::try_from(age.as_millis()).unwrap_or(u64::MAX);
         response.metadata_mut().insert(AGE_HEADER, age_ms.into());

@@ -66,9 +66,9 @@ impl<'a, U: UseCases> Guard<'a, U> {
     /// # Errors
     /// Authentication errors, or ServiceUnavailable if the node has no memory left for requests.
     pub(crate) async fn admit(&mut self, request: &mut Request) -> Result<(), ApiError> {
-        let Admitted { held, most } = admit(self.use_cases, request, &self.id).await?;
+        let Admitted { held, max_bytes } = admit(self.use_cases, request, &self.id).await?;
         let body = request.body_mut();
-        *body = Body::new(BoundedBody::new(std::mem::take(body), most, self.id.clone(), held.clone()));
+        *body = Body::new(BoundedBody::new(std::mem::take(body), max_bytes, self.id.clone(), held.clone()));
         self.held = Some(held);
         Ok(())
     }
@@ -140,14 +140,14 @@ impl RequestOrigin {
 struct Admitted {
     held: IntakePermit,
     /// Maximum message size, in bytes.
-    most: usize,
+    max_bytes: usize,
 }
 
 /// Admits a request if the node has memory for it and its certificate or signature authenticates a principal. Until
 /// then, no part of the message is read, except to verify a signature.
 async fn admit<U: UseCases>(use_cases: &U, request: &mut Request, id: &RequestId) -> Result<Admitted, ApiError> {
-    let is_for_anybody = UNAUTHENTICATED_METHODS.contains(&request.uri().path());
-    if is_for_anybody {
+    let is_unauthenticated = UNAUTHENTICATED_METHODS.contains(&request.uri().path());
+    if is_unauthenticated {
         // Expired or revoked credentials must not prevent a client from getting new ones.
         request.extensions_mut().remove::<CallSignature>();
     }
@@ -155,7 +155,7 @@ async fn admit<U: UseCases>(use_cases: &U, request: &mut Request, id: &RequestId
     let peer = connection.map(|connection| connection.peer_addr.ip());
     let is_certified = connection.is_some_and(|connection| connection.client_identity.is_some());
     match request.extensions().get::<CallSignature>() {
-        _ if is_certified || is_for_anybody => {}
+        _ if is_certified || is_unauthenticated => {}
         Some(CallSignature(Ok(_))) => {}
         Some(CallSignature(Err(error))) => return Err(error.clone()),
         None => {
@@ -164,11 +164,11 @@ async fn admit<U: UseCases>(use_cases: &U, request: &mut Request, id: &RequestId
         }
     }
     let held = use_cases.intake().begin(peer, request.body().size_hint().lower())?;
-    if is_for_anybody || is_certified && ANY_CERTIFICATE_METHODS.contains(&request.uri().path()) {
-        return Ok(Admitted { held, most: limits::UNSIGNED_BODY_BYTES });
+    if is_unauthenticated || is_certified && ANY_CERTIFICATE_METHODS.contains(&request.uri().path()) {
+        return Ok(Admitted { held, max_bytes: limits::UNSIGNED_BODY_BYTES });
     }
     use_cases.preauthenticate(None, &caller_from_headers(request, &use_cases.regions(), id)?).await?;
-    Ok(Admitted { held, most: limits::REQUEST_BODY_BYTES })
+    Ok(Admitted { held, max_bytes: limits::REQUEST_BODY_BYTES })
 }
 
 /// Maps a status that tonic generated, for an unknown method or a bad message frame, to an API error.

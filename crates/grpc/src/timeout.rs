@@ -23,8 +23,8 @@ impl ResponseDeadline {
     /// Computes the deadline of a request that has just arrived. Returns `None` if the header is missing or invalid.
     pub(crate) fn from_headers(headers: &HeaderMap) -> Option<Self> {
         let time = parse(headers.get(HEADER)?.to_str().ok()?)?;
-        let way = (time / MARGIN_DIVISOR).min(MAX_MARGIN);
-        Instant::now().checked_add(time.saturating_sub(way)).map(Self)
+        let margin = (time / MARGIN_DIVISOR).min(MAX_MARGIN);
+        Instant::now().checked_add(time.saturating_sub(margin)).map(Self)
     }
 
     pub(crate) fn remaining(self) -> Duration {

@@ -12,7 +12,7 @@ use net::{ConnectionInfo, UnboundedResponse};
 use proto::prost::Message;
 use proto::prost::bytes::Buf;
 use proto::secrets::v1 as pb;
-use proto::tonic::body::Body as AnswerBody;
+use proto::tonic::body::Body as ResponseBody;
 use proto::tonic::codec::{Codec, DecodeBuf, Decoder};
 use proto::tonic::server::Grpc;
 use proto::tonic::{Request, Response, Status};
@@ -46,7 +46,7 @@ impl WatchSource for Service {
 
 type Messages = BoxStream<'static, Result<PreparedResponse, Status>>;
 
-pub(crate) async fn handle<U: WatchSource>(use_cases: &U, request: HttpRequest<Body>) -> HttpResponse<AnswerBody> {
+pub(crate) async fn handle<U: WatchSource>(use_cases: &U, request: HttpRequest<Body>) -> HttpResponse<ResponseBody> {
     let Some(stream) = Stream::of_path(request.uri().path()) else {
         return Status::unimplemented("").into_http();
     };

@@ -146,8 +146,8 @@ impl Barrier {
     pub(crate) fn insert(&self, term: Arc<Term>) {
         self.terms.rcu(|terms| {
             let mut terms = Vec::clone(terms);
-            if let Err(place) = terms.binary_search_by_key(&term.number, |held| held.number) {
-                terms.insert(place, term.clone());
+            if let Err(index) = terms.binary_search_by_key(&term.number, |held| held.number) {
+                terms.insert(index, term.clone());
             }
             terms
         });
@@ -384,8 +384,8 @@ impl Barrier {
 
     pub(crate) fn term(&self, number: u32) -> Option<Arc<Term>> {
         let terms = self.terms.load();
-        let place = terms.binary_search_by_key(&number, |term| term.number).ok()?;
-        terms.get(place).cloned()
+        let index = terms.binary_search_by_key(&number, |term| term.number).ok()?;
+        terms.get(index).cloned()
     }
 
     fn with_aad<R>(&self, term: u32, kind: SealedKind, key: &[u8], use_aad: impl FnOnce(&[u8]) -> R) -> R {

@@ -353,6 +353,6 @@ fn describe_failures(failures: &[ProviderFailure]) -> String {
     if failures.iter().all(|failure| matches!(failure.source, ProviderError::WrongPassphrase)) {
         return ProviderError::WrongPassphrase.to_string();
     }
-    let told: Vec<String> = failures.iter().map(ProviderFailure::with_causes).collect();
-    format!("no provider could unwrap the root key: {}", list(&told))
+    let message: Vec<String> = failures.iter().map(ProviderFailure::with_causes).collect();
+    format!("no provider could unwrap the root key: {}", list(&message))
 }

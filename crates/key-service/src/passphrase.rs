@@ -158,8 +158,8 @@ impl Passphrase {
     /// Returns the candidate indices, starting with the one that last succeeded.
     fn order(&self) -> impl Iterator<Item = usize> + use<> {
         let known = self.opened.load(Ordering::Relaxed);
-        let known = Some(known).filter(|place| *place < self.candidates.len());
-        known.into_iter().chain((0..self.candidates.len()).filter(move |place| Some(*place) != known))
+        let known = Some(known).filter(|index| *index < self.candidates.len());
+        known.into_iter().chain((0..self.candidates.len()).filter(move |index| Some(*index) != known))
     }
 }
 
@@ -197,10 +197,10 @@ impl RootKeyProvider for Passphrase {
         let (cost, salt) = parse_header(wrapped)?;
         let (head, blob) = wrapped.split_at(HEADER_BYTES);
         let aad = [aad, head].concat();
-        for place in self.order() {
-            let key = derive(&self.candidates[place], cost, salt)?;
+        for index in self.order() {
+            let key = derive(&self.candidates[index], cost, salt)?;
             if let Ok(root) = committing_aead::unwrap_key(&NAME, &key, &aad, blob) {
-                self.opened.store(place, Ordering::Relaxed);
+                self.opened.store(index, Ordering::Relaxed);
                 return Ok(RootKey::from_secret(root));
             }
         }
@@ -294,8 +294,8 @@ mod tests {
         ] {
             assert_eq!(PassphraseCost::new(memory, passes, lanes), None);
             let mut changed = wrap.to_vec();
-            for (place, number) in [(1, memory), (5, passes), (9, lanes)] {
-                changed[place..place + 4].copy_from_slice(&number.to_le_bytes());
+            for (offset, number) in [(1, memory), (5, passes), (9, lanes)] {
+                changed[offset..offset + 4].copy_from_slice(&number.to_le_bytes());
             }
             assert!(matches!(provider.unwrap(&changed, b""), Err(ProviderError::Form(_))));
         }

@@ -19,7 +19,7 @@ pub fn hash(password: &[u8]) -> Option<Vec<u8>> {
 /// Returns whether `password` matches `hash`. Takes just as long when `hash` is `None`.
 pub fn verify(password: &[u8], hash: Option<&[u8]>) -> bool {
     let salt = hash.and_then(|hash| hash.get(1..)?.first_chunk()).unwrap_or(&[0; SALT_BYTES]);
-    with_salt(password, salt).zip(hash).is_some_and(|(made, known)| made.ct_eq(known).into())
+    with_salt(password, salt).zip(hash).is_some_and(|(computed, known)| computed.ct_eq(known).into())
 }
 
 fn with_salt(password: &[u8], salt: &[u8; SALT_BYTES]) -> Option<Vec<u8>> {

@@ -97,7 +97,7 @@ impl Pkcs11 {
     /// [`ProviderError::Label`] if a label is invalid.
     pub fn new(config: Pkcs11Config) -> Result<Self, ProviderError> {
         // PKCS#11 limits token labels to 32 bytes.
-        let is_label = |text: &str, most| (1..=most).contains(&text.len()) && !text.contains(char::is_control);
+        let is_label = |text: &str, max| (1..=max).contains(&text.len()) && !text.contains(char::is_control);
         if !is_label(&config.token, 32) || !is_label(&config.key, 128) {
             return Err(ProviderError::Label);
         }
@@ -149,16 +149,16 @@ impl Pkcs11 {
         let Some(child) = link.child.as_mut() else { return Err(unavailable("its helper process is not running")) };
         // If the token was removed and reinserted, the helper logs in again with the current content of the PIN file.
         let state = self.pin_state();
-        let answered = match child.call(request, self.config.timeout) {
+        let result = match child.call(request, self.config.timeout) {
             Ok(HelperResponse::PinRefused) => Err(self.record_pin_rejection(state?)),
             Ok(response) => self.interpret_response(response),
             Err(error) => Err(error),
         };
         // After any helper failure, the next use starts a new helper.
-        if !matches!(answered, Ok(_) | Err(ProviderError::Refused)) {
+        if !matches!(result, Ok(_) | Err(ProviderError::Refused)) {
             link.child = None;
         }
-        answered
+        result
     }
 
     /// Starts a helper and makes it open or create the key.
@@ -178,8 +178,8 @@ impl Pkcs11 {
         };
         match child.call(&request, config.timeout)? {
             HelperResponse::PinRefused => Err(self.record_pin_rejection(state)),
-            answer => {
-                self.interpret_response(answer)?;
+            response => {
+                self.interpret_response(response)?;
                 REJECTED_PINS.remove(&pin, note);
                 accepted_pins().insert(pin, state);
                 Ok(child)
@@ -323,7 +323,7 @@ fn unavailable(reason: &str) -> ProviderError {
 struct HelperProcess {
     process: process::Child,
     requests: ChildStdin,
-    answers: Receiver<io::Result<Zeroizing<Vec<u8>>>>,
+    responses: Receiver<io::Result<Zeroizing<Vec<u8>>>>,
 }
 
 impl HelperProcess {
@@ -345,7 +345,7 @@ impl HelperProcess {
         let (Some(requests), Some(mut output)) = (process.stdin.take(), process.stdout.take()) else {
             return Err(unavailable("its helper process has no pipes"));
         };
-        let (send, answers) = mpsc::sync_channel(1);
+        let (send, responses) = mpsc::sync_channel(1);
         let reader = std::thread::Builder::new().name("pkcs11".to_owned());
         let read = move || {
             loop {
@@ -356,7 +356,7 @@ impl HelperProcess {
                 }
             }
         };
-        let child = Self { process, requests, answers };
+        let child = Self { process, requests, responses };
         reader.spawn(read).map_err(cannot)?;
         Ok(child)
     }
@@ -370,7 +370,7 @@ impl HelperProcess {
     fn call(&mut self, request: &Request<'_>, timeout: Duration) -> Result<HelperResponse, ProviderError> {
         let ended = |error: io::Error| ProviderError::Unavailable(format!("its helper process exited: {error}"));
         protocol::write_frame(&mut self.requests, &request.encode()).map_err(ended)?;
-        match self.answers.recv_timeout(timeout) {
+        match self.responses.recv_timeout(timeout) {
             Ok(Ok(frame)) => {
                 HelperResponse::decode(&frame).ok_or_else(|| unavailable("its helper process sent an invalid response"))
             }
@@ -446,8 +446,8 @@ mod tests {
             ),
         ] {
             let provider = with_script(dir.path(), script, timeout);
-            let said = health_error(&provider);
-            assert!(said.contains(what), "{script}: {said}");
+            let message = health_error(&provider);
+            assert!(message.contains(what), "{script}: {message}");
             assert_eq!(provider.helper_pid(), None, "{script}");
         }
         let mut config = with_script(dir.path(), "", long).config;
@@ -504,10 +504,10 @@ mod tests {
     fn golden_wrap_opens_and_detects_tampering() {
         let golden = Golden::parse(include_str!("../../../tests/golden/key-service/pkcs11.txt"));
         let dir = tempfile::tempdir().unwrap();
-        let said = [&33u32.to_le_bytes()[..], &[0], golden.bytes("wrapping")].concat();
-        let said: String = said.iter().map(|byte| format!("\\{byte:03o}")).collect();
+        let message = [&33u32.to_le_bytes()[..], &[0], golden.bytes("wrapping")].concat();
+        let message: String = message.iter().map(|byte| format!("\\{byte:03o}")).collect();
         // Responses to the open and decrypt requests.
-        let script = format!("printf '\\001\\000\\000\\000\\000{said}'; exec cat > /dev/null");
+        let script = format!("printf '\\001\\000\\000\\000\\000{message}'; exec cat > /dev/null");
         let provider = with_script(dir.path(), &script, Duration::from_secs(60));
         let (wrap, aad) = (golden.bytes("wrap"), golden.bytes("aad"));
         let root = provider.unwrap(wrap, aad).unwrap();

@@ -198,7 +198,7 @@ pub trait RootKeyProvider: Send + Sync {
 
     /// Wraps a new root key to replace `old`, which this provider wrapped earlier.
     fn rewrap(&self, old: &[u8], root: &RootKey, aad: &[u8]) -> Result<Vec<u8>, ProviderError> {
-        let _made_anew = old;
+        let _recreated = old;
         self.wrap(root, aad)
     }
 

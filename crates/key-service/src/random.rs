@@ -10,9 +10,9 @@ use crate::memory::LockedKey;
 /// # Panics
 /// If the OS random number generator fails. Nothing can be encrypted safely after that, so the node stops.
 pub fn bytes<const N: usize>() -> [u8; N] {
-    let mut drawn = [0; N];
-    fill(&mut drawn);
-    drawn
+    let mut random = [0; N];
+    fill(&mut random);
+    random
 }
 
 /// Returns `length` random bytes as a plaintext to return to a caller.
@@ -20,9 +20,9 @@ pub fn bytes<const N: usize>() -> [u8; N] {
 /// # Panics
 /// Under the same conditions as [`bytes`].
 pub fn plaintext(length: usize) -> Plaintext {
-    let mut drawn = vec![0; length];
-    fill(&mut drawn);
-    Plaintext::new(drawn)
+    let mut random = vec![0; length];
+    fill(&mut random);
+    Plaintext::new(random)
 }
 
 /// Generates a key directly in locked memory.

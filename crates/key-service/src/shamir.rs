@@ -39,10 +39,10 @@ const SHARE_LABEL: &[u8] = b"conclave/shamir/share/v1";
 pub enum ShareError {
     #[error("the threshold must be between 2 and the number of shares, which must not exceed 32")]
     InvalidParameters,
-    #[error("the share at position {place} {source}")]
+    #[error("the share at position {position} {source}")]
     Format {
         /// One-based position of the share in the input.
-        place: usize,
+        position: usize,
         source: ShareFormatError,
     },
     #[error("share {index} belongs to set {found}, but shares of set {expected} are required")]
@@ -119,12 +119,12 @@ impl Shamir {
     pub fn from_shares(shares: Vec<Share>, expected: Option<ShareSet>) -> Result<Self, ShareError> {
         let first = shares.first().ok_or(ShareError::TooFew { given: 0, needed: MIN_THRESHOLD })?;
         let (set, threshold, count) = (expected.unwrap_or(first.set), first.threshold, first.count);
-        for (place, share) in shares.iter().enumerate() {
+        for (position, share) in shares.iter().enumerate() {
             let index = share.index;
             if share.set != set {
                 return Err(ShareError::WrongSet { index, found: share.set, expected: set });
             }
-            if shares[..place].iter().any(|before| before.index == index) {
+            if shares[..position].iter().any(|before| before.index == index) {
                 return Err(ShareError::Duplicate { index });
             }
             if (share.threshold, share.count) != (threshold, count) {
@@ -142,8 +142,8 @@ impl Shamir {
     /// # Errors
     /// [`ShareError::Format`], or any error of [`Self::from_shares`].
     pub fn from_texts<T: AsRef<str>>(texts: &[T], expected: Option<ShareSet>) -> Result<Self, ShareError> {
-        let parse = |(place, text): (usize, &T)| {
-            Share::parse(text.as_ref()).map_err(|source| ShareError::Format { place: place + 1, source })
+        let parse = |(position, text): (usize, &T)| {
+            Share::parse(text.as_ref()).map_err(|source| ShareError::Format { position: position + 1, source })
         };
         Self::from_shares(texts.iter().enumerate().map(parse).collect::<Result<_, _>>()?, expected)
     }
@@ -312,7 +312,7 @@ mod tests {
     }
 
     fn picked(shares: &[Share], which: &[usize]) -> Vec<Share> {
-        which.iter().map(|place| shares[*place].duplicate()).collect()
+        which.iter().map(|position| shares[*position].duplicate()).collect()
     }
 
     #[test]
@@ -374,7 +374,7 @@ mod tests {
         let last = texts[1].pop().unwrap();
         texts[1].push(if last == '0' { '1' } else { '0' });
         let rejected = Shamir::from_texts(&texts[..3], None).unwrap_err();
-        assert_eq!(rejected, ShareError::Format { place: 2, source: ShareFormatError::Checksum });
+        assert_eq!(rejected, ShareError::Format { position: 2, source: ShareFormatError::Checksum });
         assert!(rejected.to_string().starts_with("the share at position 2 "), "{rejected}");
         assert!(Shamir::from_texts(&texts[2..], Some(shares[0].set)).is_ok());
     }

@@ -62,12 +62,12 @@ impl TransferKey {
     /// [`TransferRefused`] if the transfer was modified or was created for a different key, cluster or binding.
     pub fn open(self, cluster: ClusterId, binding: &[u8], transfer: &[u8]) -> Result<Barrier, TransferRefused> {
         let mut reader = Reader::new(transfer);
-        let giving = *reader.array::<PUBLIC_KEY_BYTES>().ok_or(TransferRefused("the message is truncated"))?;
+        let responder = *reader.array::<PUBLIC_KEY_BYTES>().ok_or(TransferRefused("the message is truncated"))?;
         let (ciphertext, tag) =
             reader.rest().split_last_chunk::<TAG_BYTES>().ok_or(TransferRefused("the message is truncated"))?;
-        let info = info(cluster, &self.public, &giving, binding);
+        let info = info(cluster, &self.public, &responder, binding);
         let mut plaintext = Zeroizing::new(vec![0; ciphertext.len()]);
-        with_key(self.private, &giving, &info, |key, nonce| {
+        with_key(self.private, &responder, &info, |key, nonce| {
             xchacha::decrypt(key, nonce, b"", ciphertext, tag, &mut plaintext)
                 .map_err(|_| TransferRefused("the message failed authentication"))
         })??;
@@ -76,7 +76,7 @@ impl TransferKey {
 }
 
 impl Barrier {
-    /// Encrypts all terms for the owner of the public key `asking`. See [`TransferKey`].
+    /// Encrypts all terms for the owner of the public key `requester`. See [`TransferKey`].
     ///
     /// # Correctness
     /// Whoever holds the matching private key can read everything the cluster writes. The caller must have
@@ -87,9 +87,9 @@ impl Barrier {
     ///
     /// # Panics
     /// If the operating system's random number generator fails.
-    pub fn seal_for(&self, asking: &[u8], binding: &[u8]) -> Result<Vec<u8>, TransferRefused> {
-        let asking: &[u8; PUBLIC_KEY_BYTES] =
-            asking.try_into().map_err(|_| TransferRefused("the public key must be 32 bytes"))?;
+    pub fn seal_for(&self, requester: &[u8], binding: &[u8]) -> Result<Vec<u8>, TransferRefused> {
+        let requester: &[u8; PUBLIC_KEY_BYTES] =
+            requester.try_into().map_err(|_| TransferRefused("the public key must be 32 bytes"))?;
         let mut plaintext = Zeroizing::new(Vec::new());
         let terms = self.term_snapshot();
         plaintext.reserve_exact(terms.len() * TERM_BYTES);
@@ -97,11 +97,11 @@ impl Barrier {
             plaintext.extend_from_slice(&term.number.to_le_bytes());
             plaintext.extend_from_slice(term.subkeys().as_slice());
         }
-        let (private, giving) = generate_key_pair();
-        let mut transfer = giving.to_vec();
+        let (private, responder) = generate_key_pair();
+        let mut transfer = responder.to_vec();
         transfer.resize(PUBLIC_KEY_BYTES + plaintext.len(), 0);
-        let info = info(self.cluster(), asking, &giving, binding);
-        let tag = with_key(private, asking, &info, |key, nonce| {
+        let info = info(self.cluster(), requester, &responder, binding);
+        let tag = with_key(private, requester, &info, |key, nonce| {
             xchacha::encrypt(key, nonce, b"", &plaintext, &mut transfer[PUBLIC_KEY_BYTES..])
         })?;
         transfer.extend_from_slice(&tag);
@@ -116,8 +116,8 @@ fn generate_key_pair() -> (EphemeralPrivateKey, [u8; PUBLIC_KEY_BYTES]) {
     (private, public.as_ref().try_into().expect("an X25519 public key is 32 bytes"))
 }
 
-fn info(cluster: ClusterId, asking: &[u8], giving: &[u8], binding: &[u8]) -> Vec<u8> {
-    [LABEL, &cluster.0, asking, giving, binding].concat()
+fn info(cluster: ClusterId, requester: &[u8], responder: &[u8], binding: &[u8]) -> Vec<u8> {
+    [LABEL, &cluster.0, requester, responder, binding].concat()
 }
 
 /// Performs the key agreement with `theirs` and passes the derived key and nonce to `lend`. Both are unique to this
@@ -166,7 +166,7 @@ mod tests {
 
     const CLUSTER: ClusterId = ClusterId([7; 16]);
 
-    fn giving() -> Barrier {
+    fn responder() -> Barrier {
         let barrier = Barrier::ephemeral(CLUSTER);
         barrier.insert_term(2, &LockedKey::copy_from(&[2; 32]));
         barrier
@@ -174,42 +174,42 @@ mod tests {
 
     #[test]
     fn transfer_includes_all_terms() {
-        let (giving, key) = (giving(), TransferKey::generate());
-        let transfer = giving.seal_for(key.public(), b"binding").unwrap();
+        let (responder, key) = (responder(), TransferKey::generate());
+        let transfer = responder.seal_for(key.public(), b"binding").unwrap();
         let taken = key.open(CLUSTER, b"binding", &transfer).unwrap();
         assert_eq!(taken.terms(), [1, 2]);
-        let sealed = giving.seal(SealedKind::StateRecord, b"key", b"value");
+        let sealed = responder.seal(SealedKind::StateRecord, b"key", b"value");
         assert_eq!(taken.open(SealedKind::StateRecord, b"key", &sealed).unwrap().as_slice(), b"value");
     }
 
     #[test]
     fn wrong_key_cluster_or_binding_is_rejected() {
-        let giving = giving();
+        let responder = responder();
         let rejected = TransferRefused("the message failed authentication");
         let (key, other) = (TransferKey::generate(), TransferKey::generate());
-        let transfer = giving.seal_for(key.public(), b"binding").unwrap();
+        let transfer = responder.seal_for(key.public(), b"binding").unwrap();
         assert_eq!(other.open(CLUSTER, b"binding", &transfer).unwrap_err(), rejected);
         assert_eq!(key.open(CLUSTER, b"bindinh", &transfer).unwrap_err(), rejected);
         let key = TransferKey::generate();
-        let transfer = giving.seal_for(key.public(), b"").unwrap();
+        let transfer = responder.seal_for(key.public(), b"").unwrap();
         assert_eq!(key.open(ClusterId([8; 16]), b"", &transfer).unwrap_err(), rejected);
     }
 
     #[test]
     fn corrupt_or_truncated_transfer_is_rejected() {
-        let giving = giving();
+        let responder = responder();
         for at in [0, 31, 32, 40, 32 + 2 * TERM_BYTES, 32 + 2 * TERM_BYTES + TAG_BYTES - 1] {
             let key = TransferKey::generate();
-            let mut transfer = giving.seal_for(key.public(), b"").unwrap();
+            let mut transfer = responder.seal_for(key.public(), b"").unwrap();
             transfer[at] ^= 1;
             assert!(key.open(CLUSTER, b"", &transfer).is_err(), "byte {at}");
         }
         for length in [0, 31, 32, 47, 48, 100] {
             let key = TransferKey::generate();
-            let transfer = giving.seal_for(key.public(), b"").unwrap();
+            let transfer = responder.seal_for(key.public(), b"").unwrap();
             assert!(key.open(CLUSTER, b"", &transfer[..length]).is_err(), "length {length}");
         }
-        assert!(giving.seal_for(&[0; 32], b"").is_err(), "a point of small order");
-        assert!(giving.seal_for(&[9; 31], b"").is_err());
+        assert!(responder.seal_for(&[0; 32], b"").is_err(), "a point of small order");
+        assert!(responder.seal_for(&[9; 31], b"").is_err());
     }
 }

@@ -101,9 +101,9 @@ pub trait ServerExchange: Send + Sync {
     /// success and is closed on error.
     fn run<'a>(&'a self, caller: &'a PeerIdentity, link: PeerLink<'a>) -> ExchangeFuture<'a, PeerAuthentication>;
 
-    /// Returns whether a connection that presented `proven` may stay open. Polled every second; on `false`, the
+    /// Returns whether a connection that presented `authentication` may stay open. Polled every second; on `false`, the
     /// connection is drained as during a shutdown.
-    fn may_stay_open(&self, proven: PeerAuthentication, age: Duration) -> bool;
+    fn may_stay_open(&self, authentication: PeerAuthentication, age: Duration) -> bool;
 
     /// Returns the handler for joining nodes. Without one, the port accepts only callers with a node certificate.
     fn join_handler(&self) -> Option<&dyn JoinHandler> {

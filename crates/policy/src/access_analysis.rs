@@ -208,8 +208,8 @@ mod tests {
         let subject = Subject { account: "123456789012".parse().ok(), arn, kind: SubjectKind::User { id: None } };
         let mut context = Context::new();
         context.set("aws:username", "ann");
-        let asked = ("secretsmanager:ListSecrets", None);
-        access(&Steps::default(), &subject, asked, (&context, |key| !key.contains("Tag/")), &layers)
+        let request = ("secretsmanager:ListSecrets", None);
+        access(&Steps::default(), &subject, request, (&context, |key| !key.contains("Tag/")), &layers)
             .unwrap()
             .map(|access| access.conditions)
     }

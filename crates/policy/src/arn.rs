@@ -177,8 +177,8 @@ impl ArnTemplate {
     pub(crate) fn matches(&self, substitutes: &Substitutes<'_>, arn: &Arn<'_>) -> bool {
         match &self.form {
             Form::Any => true,
-            Form::Prefix(beginning, last) => {
-                arn.text.strip_prefix(beginning.as_ref()).is_some_and(|rest| matches_tokens(last, substitutes, rest))
+            Form::Prefix(prefix, last) => {
+                arn.text.strip_prefix(prefix.as_ref()).is_some_and(|rest| matches_tokens(last, substitutes, rest))
             }
             // A variable whose value contains colons may shift the part boundaries.
             Form::Parts(_) | Form::Open if self.borders_may_move && substitutes.contains_colon() => {
@@ -201,16 +201,16 @@ fn form_of(template: &Template) -> Form {
     }
     let Some(parts) = split_parts(template.tokens()) else { return Form::Open };
     let [first @ .., last] = &parts;
-    let mut beginning = String::new();
+    let mut prefix = String::new();
     for part in first {
         match part.as_slice() {
             [] => {}
-            [Token::Text(text)] => beginning.push_str(text),
+            [Token::Text(text)] => prefix.push_str(text),
             _ => return Form::Parts(Box::new(parts.map(Part::new))),
         }
-        beginning.push(':');
+        prefix.push(':');
     }
-    Form::Prefix(beginning.into(), last.as_slice().into())
+    Form::Prefix(prefix.into(), last.as_slice().into())
 }
 
 /// Splits tokens at the first five colons in their text. Returns `None` if there are fewer.

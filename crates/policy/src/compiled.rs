@@ -33,7 +33,7 @@ pub(crate) struct Compiled {
     /// One per statement.
     hints: Box<[Hint]>,
     /// Whether any statement references a condition key.
-    asks_context: bool,
+    uses_context: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -67,9 +67,9 @@ impl Compiled {
     pub(crate) fn new(statements: &[Statement], version: Version) -> Result<Self, (usize, String)> {
         let compile = |(number, statement)| CompiledStatement::new(statement, version).map_err(|what| (number, what));
         let statements = statements.iter().enumerate().map(compile).collect::<Result<Box<[_]>, _>>()?;
-        let asks_context = statements.iter().any(|statement| statement.context_keys().next().is_some());
+        let uses_context = statements.iter().any(|statement| statement.context_keys().next().is_some());
         let hints = statements.iter().map(Hint::of).collect();
-        Ok(Self { statements, hints, asks_context })
+        Ok(Self { statements, hints, uses_context })
     }
 
     /// Returns the statements that may apply to a request, with their indexes.
@@ -85,7 +85,7 @@ impl Compiled {
     }
 
     pub(crate) const fn uses_context(&self) -> bool {
-        self.asks_context
+        self.uses_context
     }
 
     pub(crate) fn statements(&self) -> &[CompiledStatement] {

@@ -35,9 +35,9 @@ impl Default for Starts {
 impl Starts {
     const NONE: Self = Self([0; STARTS]);
 
-    fn add(&mut self, hash: u64, place: usize) {
+    fn add(&mut self, hash: u64, index: usize) {
         // Saturating is safe: starting too early only costs time.
-        let next = u16::try_from(place + 1).unwrap_or(u16::MAX);
+        let next = u16::try_from(index + 1).unwrap_or(u16::MAX);
         if let Some(start) = self.0.get_mut(slot(hash)).filter(|start| **start == 0) {
             *start = next;
         }
@@ -125,8 +125,8 @@ impl<'a> Context<'a> {
             self.hashes.remove(at);
             self.entries.remove(at);
             self.starts = Starts::NONE;
-            for (place, hash) in self.hashes.iter().enumerate() {
-                self.starts.add(*hash, place);
+            for (index, hash) in self.hashes.iter().enumerate() {
+                self.starts.add(*hash, index);
             }
         }
     }

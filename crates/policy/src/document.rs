@@ -111,12 +111,12 @@ impl Policy {
     }
 
     /// Returns whether any referenced condition key starts with one of these prefixes.
-    fn uses_key_with_prefix(&self, beginnings: &[&str]) -> bool {
+    fn uses_key_with_prefix(&self, prefixes: &[&str]) -> bool {
         let begins = |key: &str, with: &&str| {
             key.as_bytes().get(..with.len()).is_some_and(|start| start.eq_ignore_ascii_case(with.as_bytes()))
         };
         let mut keys = self.compiled.statements().iter().flat_map(CompiledStatement::context_keys);
-        keys.any(|key| beginnings.iter().any(|with| begins(key, with)))
+        keys.any(|key| prefixes.iter().any(|with| begins(key, with)))
     }
 
     /// Binds each principal ARN to its unique ID, so that it never matches a principal recreated under the same name.

@@ -94,8 +94,8 @@ pub fn explain<'a>(
         findings.inspect_layer(Layer::Guardrail, layers.guardrails)?;
         request.effort.settle(steps)?;
         let Findings { matched, near_misses, omitted_near_misses, missing, .. } = findings;
-        let asked = ExplainedRequest { subject, action, resource };
-        let needed = required_changes(&asked, &request, layers, verdicts, &matched);
+        let explained = ExplainedRequest { subject, action, resource };
+        let needed = required_changes(&explained, &request, layers, verdicts, &matched);
         Ok(Explanation { decision, matched, near_misses, omitted_near_misses, missing_keys: missing.keys, needed })
     })
 }
@@ -236,7 +236,7 @@ struct ExplainedRequest<'q> {
 /// Lists the changes needed to allow the request. Assumes an Allow in each blocking layer in turn, until the request is
 /// allowed.
 fn required_changes<'a>(
-    asked: &ExplainedRequest<'_>,
+    explained: &ExplainedRequest<'_>,
     request: &Request<'_>,
     layers: &Layers<'a>,
     mut verdicts: Verdicts<'a>,
@@ -267,7 +267,7 @@ fn required_changes<'a>(
             }
             Layer::Resource | Layer::Root | Layer::Unconditional | Layer::Grant => return needed,
         }
-        needed.push(asked.with_allow(decision.layer));
+        needed.push(explained.with_allow(decision.layer));
     }
 }
 

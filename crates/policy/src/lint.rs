@@ -69,7 +69,7 @@ pub fn lint(steps: &Steps, policy: &Policy, kind: Kind) -> Vec<Lint> {
     }
     for (number, (statement, compiled)) in policy.statements.iter().zip(policy.compiled.statements()).enumerate() {
         let sid = statement.sid.as_deref().map(|sid| shorten(sid, MAX_QUOTED_BYTES));
-        findings.place = Some((number, sid, statement.span.start));
+        findings.statement = Some((number, sid, statement.span.start));
         let cause = match check_statement(&mut findings, steps, policy, (statement, compiled), kind) {
             Err(TooComplex) => "exceeds the work limit",
             Ok(()) if findings.has_overflowed => "has too many findings",
@@ -85,7 +85,7 @@ pub fn lint(steps: &Steps, policy: &Policy, kind: Kind) -> Vec<Lint> {
 
 #[derive(Default)]
 struct Findings {
-    place: Option<(usize, Option<String>, Position)>,
+    statement: Option<(usize, Option<String>, Position)>,
     lints: Vec<Lint>,
     has_overflowed: bool,
 }
@@ -100,7 +100,7 @@ impl Findings {
     }
 
     fn push(&mut self, severity: Severity, code: &'static str, message: &str) {
-        let (statement, sid, position) = match &self.place {
+        let (statement, sid, position) = match &self.statement {
             Some((number, sid, position)) => (Some(*number), sid.clone(), *position),
             None => (None, None, Position { line: 1, column: 1 }),
         };

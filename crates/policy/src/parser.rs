@@ -62,9 +62,9 @@ pub(crate) fn parse(text: &str, kind: Kind) -> Result<Policy, Malformed> {
 }
 
 fn malformed(error: &serde_json::Error) -> Malformed {
-    let place = format!(" at line {} column {}", error.line(), error.column());
+    let location = format!(" at line {} column {}", error.line(), error.column());
     let text = error.to_string();
-    let what = text.strip_suffix(&place).unwrap_or(&text).to_owned();
+    let what = text.strip_suffix(&location).unwrap_or(&text).to_owned();
     let is_principal = what.starts_with(UNSUPPORTED_PRINCIPAL);
     Malformed { what, line: error.line(), column: error.column(), is_principal }
 }
@@ -226,8 +226,8 @@ fn check_presence<E: Error>(wanted: bool, is_there: bool, element: &str) -> Resu
 }
 
 fn sid_of<E: Error>(sid: String, kind: Kind) -> Result<String, E> {
-    let is_good = |c: char| c.is_ascii_alphanumeric() || (kind == Kind::Resource && " -_.".contains(c));
-    if sid.chars().all(is_good) {
+    let is_valid = |c: char| c.is_ascii_alphanumeric() || (kind == Kind::Resource && " -_.".contains(c));
+    if sid.chars().all(is_valid) {
         Ok(sid)
     } else {
         Err(E::custom("a Sid contains an invalid character: use only ASCII letters and digits"))
@@ -487,8 +487,8 @@ impl<'de, T: de::Deserialize<'de> + From<String>> Visitor<'de> for OneOrMany<T> 
     }
 }
 
-fn set_once<T, E: Error>(place: &mut Option<T>, read: T, element: &str) -> Result<(), E> {
-    match place.replace(read) {
+fn set_once<T, E: Error>(slot: &mut Option<T>, read: T, element: &str) -> Result<(), E> {
+    match slot.replace(read) {
         None => Ok(()),
         Some(_) => Err(E::custom(format_args!("{element} appears twice"))),
     }

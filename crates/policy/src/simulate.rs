@@ -293,10 +293,10 @@ impl<'a> PreparedSimulation<'_, 'a> {
             }),
             ..Layers::default()
         };
-        let asked = Some(resource).filter(|resource| *resource != "*");
-        let reason = explain(steps, &self.subject, action, asked, &self.context, &layers)?;
+        let requested = Some(resource).filter(|resource| *resource != "*");
+        let reason = explain(steps, &self.subject, action, requested, &self.context, &layers)?;
         let allowed_by_boundary = self.simulation.boundary.map(|_| {
-            let request = request(&self.subject, action, asked, &self.context, &layers);
+            let request = request(&self.subject, action, requested, &self.context, &layers);
             request.is_some_and(|request| {
                 let boundary = Verdicts::of(&request, &layers).boundary;
                 steps.take(request.effort.consumed());

@@ -68,7 +68,7 @@ impl<'a> Substitutes<'a> {
 
     fn put(&mut self, number: usize, text: &'a str) {
         match self.first.get_mut(number) {
-            Some(place) => *place = text,
+            Some(slot) => *slot = text,
             None => self.rest.push(text),
         }
     }

@@ -40,12 +40,12 @@ pub fn check_entry_limit(name: &str, message: &[u8]) -> Result<(), Status> {
 }
 
 /// Malformed input is counted up to the first invalid byte, since a decoder stops there too.
-fn is_within_limit(name: &str, message: &[u8], most: usize) -> bool {
+fn is_within_limit(name: &str, message: &[u8], max: usize) -> bool {
     // Every entry takes at least one byte.
-    if message.len() <= most || !name.ends_with("Request") {
+    if message.len() <= max || !name.ends_with("Request") {
         return true;
     }
-    let mut left = most;
+    let mut left = max;
     match SHAPES.binary_search_by_key(&name, |shape| shape.name) {
         Ok(position) => consume_entry_budget(position, message, &mut left),
         Err(_) => true,
@@ -111,7 +111,7 @@ mod tests {
     use crate::keys::v1::EncryptRequest;
     use crate::secrets::v1::{CreateSecretRequest, Filter, ListSecretsRequest, ListSecretsResponse, SecretEntry, Tag};
 
-    const MOST: usize = 100;
+    const MAX_ENTRIES: usize = 100;
 
     fn with_tags(count: usize) -> CreateSecretRequest {
         let mut request = CreateSecretRequest::default();
@@ -120,12 +120,12 @@ mod tests {
     }
 
     fn fits<M: Message + Name>(message: &M) -> bool {
-        is_within_limit(&M::full_name(), &message.encode_to_vec(), MOST)
+        is_within_limit(&M::full_name(), &message.encode_to_vec(), MAX_ENTRIES)
     }
 
     #[test]
     fn entries_are_counted_across_nested_lists() {
-        assert!(fits(&with_tags(MOST)) && !fits(&with_tags(MOST + 1)));
+        assert!(fits(&with_tags(MAX_ENTRIES)) && !fits(&with_tags(MAX_ENTRIES + 1)));
 
         let values = |count: usize| {
             let filter = Filter { values: vec![String::new(); count], ..Default::default() };
@@ -138,7 +138,7 @@ mod tests {
             request.encryption_context = (0..count).map(|key| (key.to_string(), String::new())).collect();
             request
         };
-        assert!(fits(&context(MOST)) && !fits(&context(MOST + 1)));
+        assert!(fits(&context(MAX_ENTRIES)) && !fits(&context(MAX_ENTRIES + 1)));
 
         let entry = ContextEntry { context_key_values: vec![String::new(); 200], ..Default::default() };
         assert!(!fits(&SimulateCustomPolicyRequest { context_entries: vec![entry], ..Default::default() }));
@@ -150,15 +150,15 @@ mod tests {
         let mut request = CreateSecretRequest::default();
         request.secret_string = Some(String::from_utf8([0x3a, 0x00].repeat(10_000)).unwrap());
         assert!(fits(&request));
-        let secrets = vec![SecretEntry::default(); 2 * MOST];
+        let secrets = vec![SecretEntry::default(); 2 * MAX_ENTRIES];
         assert!(fits(&ListSecretsResponse { secret_list: secrets, ..Default::default() }));
     }
 
     #[test]
     fn groups_and_malformed_bytes_cannot_evade_limit() {
-        let many = with_tags(MOST + 1).encode_to_vec();
+        let many = with_tags(MAX_ENTRIES + 1).encode_to_vec();
         let with = |before: &[u8], after: &[u8]| {
-            is_within_limit(&CreateSecretRequest::full_name(), &[before, many.as_slice(), after].concat(), MOST)
+            is_within_limit(&CreateSecretRequest::full_name(), &[before, many.as_slice(), after].concat(), MAX_ENTRIES)
         };
         assert!(!with(&[], &[0xff]) && !with(&[0xfb, 0x01], &[0xfc, 0x01]) && !with(&[0xf8, 0x01, 0x05], &[]));
         // Nothing after the malformed bytes is decoded.

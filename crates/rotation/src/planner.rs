@@ -95,7 +95,7 @@ pub struct Planner {
     /// For each queue, the times at which to check its secrets. These times may be too early, but never too late.
     waiting: BTreeMap<Queue, BTreeSet<(Timestamp, u64)>>,
     /// Each secret's position in `waiting`.
-    places: BTreeMap<u64, (Queue, Timestamp)>,
+    positions: BTreeMap<u64, (Queue, Timestamp)>,
     /// The queue class that was served last.
     last: QueueClass,
     /// Running rotations, with their rotators.
@@ -116,10 +116,10 @@ impl Planner {
     /// Returns the rotations to start now. `at_once` returns a rotator's concurrency limit.
     pub fn plan(&mut self, now: Timestamp, bounds: ConcurrencyLimits, at_once: impl Fn(&str) -> usize) -> Vec<Task> {
         let mut tasks = Vec::new();
-        let mut room = bounds.taken_up;
+        let mut remaining = bounds.taken_up;
         while self.running.len() < bounds.at_once {
             let Some((turn, moment, secret)) = self.next_runnable(now, &at_once) else { break };
-            if turn != QueueClass::Interrupted && room == 0 {
+            if turn != QueueClass::Interrupted && remaining == 0 {
                 break;
             }
             match self.entries.get(&secret).and_then(|entry| due(secret, entry, now)) {
@@ -129,14 +129,14 @@ impl Planner {
                     tasks.push(Task { secret, window });
                     if turn != QueueClass::Interrupted {
                         self.last = turn;
-                        room -= 1;
+                        remaining -= 1;
                     }
                 }
                 // The window has passed since the secret was queued.
                 _ => {
                     self.enqueue(secret, now);
                     debug_assert!(
-                        self.places.get(&secret).is_none_or(|(_, at)| *at > moment),
+                        self.positions.get(&secret).is_none_or(|(_, at)| *at > moment),
                         "planning made no progress"
                     );
                 }
@@ -164,9 +164,9 @@ impl Planner {
 
     /// Returns the next due secret whose rotator has capacity: the longest-waiting one in the next queue to be served.
     fn next_runnable(&self, now: Timestamp, at_once: impl Fn(&str) -> usize) -> Option<(QueueClass, Timestamp, u64)> {
-        let has_room = |rotator: &str| self.busy.get(rotator).copied().unwrap_or(0) < at_once(rotator).max(1);
+        let has_capacity = |rotator: &str| self.busy.get(rotator).copied().unwrap_or(0) < at_once(rotator).max(1);
         let firsts = self.waiting.iter().filter_map(|(queue, waiting)| Some((queue, *waiting.first()?)));
-        let due = firsts.filter(|((_, rotator), (at, _))| *at <= now && has_room(rotator));
+        let due = firsts.filter(|((_, rotator), (at, _))| *at <= now && has_capacity(rotator));
         due.map(|((turn, _), (at, secret))| (*turn, at, secret))
             .min_by_key(|(turn, at, secret)| (turn.rank_after(self.last), *at, *secret))
     }
@@ -184,11 +184,11 @@ impl Planner {
         let Some((turn, at, _)) = due(secret, entry, now) else { return };
         let queue = (turn, entry.rotator.clone());
         self.waiting.entry(queue.clone()).or_default().insert((at, secret));
-        self.places.insert(secret, (queue, at));
+        self.positions.insert(secret, (queue, at));
     }
 
     fn dequeue(&mut self, secret: u64) {
-        let Some((queue, at)) = self.places.remove(&secret) else { return };
+        let Some((queue, at)) = self.positions.remove(&secret) else { return };
         let Some(waiting) = self.waiting.get_mut(&queue) else { return };
         waiting.remove(&(at, secret));
         if waiting.is_empty() {
@@ -211,8 +211,8 @@ fn due(secret: u64, entry: &Entry, now: Timestamp) -> Option<(QueueClass, Timest
 /// Returns a secret's start time within a window. It differs between secrets but is the same on every node.
 fn start_time_in(secret: u64, window: Window) -> Timestamp {
     let (start, end) = (window.start.as_millis(), window.end.as_millis());
-    let room = (end.saturating_sub(start) / SPREAD_OVER).max(1);
-    Timestamp::from_millis(start + splitmix64(secret ^ start.rotate_left(32)) % room)
+    let span = (end.saturating_sub(start) / SPREAD_OVER).max(1);
+    Timestamp::from_millis(start + splitmix64(secret ^ start.rotate_left(32)) % span)
 }
 
 /// The output function of SplitMix64 (Steele, Lea, Flood 2014), which scatters consecutive inputs.

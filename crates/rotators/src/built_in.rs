@@ -342,7 +342,7 @@ impl<S: Server> BuiltIn<S> {
         let named = S::members(login).map_err(LoginError::Failed)?;
         let (mut left, mut tried) = (VecDeque::from(named.clone()), Vec::new());
         // Keep the most informative failure. An unreachable member is irrelevant if another one responded.
-        let mut told = (0, Failure::new(INVALID_HOST));
+        let mut message = (0, Failure::new(INVALID_HOST));
         while let Some(member) = left.pop_front().filter(|_| tried.len() < MAX_MEMBERS) {
             if tried.contains(&member) {
                 continue;
@@ -356,14 +356,14 @@ impl<S: Server> BuiltIn<S> {
                 }
                 Err(LoginError::Failed(failure)) if named.contains(&member) => (0, failure),
                 Err(LoginError::Failed(failure)) => (2, with_context("cannot use the replica set's primary", &failure)),
-                answer => return answer,
+                response => return response,
             };
-            if failure.0 >= told.0 {
-                told = failure;
+            if failure.0 >= message.0 {
+                message = failure;
             }
             tried.push(member);
         }
-        Err(LoginError::Failed(told.1))
+        Err(LoginError::Failed(message.1))
     }
 
     async fn log_in_at(&self, member: &Member, tls: &Tls, login: &Login) -> Result<S::Session, LoginError> {
@@ -373,7 +373,7 @@ impl<S: Server> BuiltIn<S> {
         for address in addresses {
             denied = match self.server.log_in(address, tls, &login).await {
                 Err(failed @ LoginError::Failed(_)) => failed,
-                answer => return answer,
+                response => return response,
             };
         }
         Err(denied)

@@ -124,15 +124,19 @@ pub(crate) fn rotation_token(invocation: &Invocation) -> String {
 /// failure may not be allowed to read the secret.
 fn check_response(response: &InvokeResponse) -> Result<(), Failure> {
     let text = String::from_utf8_lossy(&response.body);
-    let said = serde_json::from_str::<Value>(&text).ok();
-    let error = said.as_ref().and_then(|said| said.get("errorMessage"));
-    if text.starts_with(TIMED_OUT) || error.and_then(Value::as_str).is_some_and(|said| said.contains(TIMED_OUT)) {
+    let reported = serde_json::from_str::<Value>(&text).ok();
+    let error = reported.as_ref().and_then(|reported| reported.get("errorMessage"));
+    if text.starts_with(TIMED_OUT) || error.and_then(Value::as_str).is_some_and(|reported| reported.contains(TIMED_OUT))
+    {
         return Err(Failure::new(
             "the function timed out; see its log for the cause, or raise the function's own timeout",
         ));
     }
     if error.is_some() || response.headers.contains_key("X-Amz-Function-Error") {
-        let kind = said.as_ref().and_then(|said| said.get("errorType")?.as_str()).filter(|kind| is_error_type(kind));
+        let kind = reported
+            .as_ref()
+            .and_then(|reported| reported.get("errorType")?.as_str())
+            .filter(|kind| is_error_type(kind));
         let kind = kind.map(|kind| format!(" with {kind}")).unwrap_or_default();
         return Err(Failure::new(format_args!("the function failed{kind}; see its log for the cause")));
     }
@@ -143,7 +147,7 @@ fn check_response(response: &InvokeResponse) -> Result<(), Failure> {
             response.status
         )));
     }
-    if said.is_none() && !response.is_empty() {
+    if reported.is_none() && !response.is_empty() {
         return Err(Failure::new(
             "the function's response is not JSON; check the rotator's --lambda-url and the function's log",
         ));
@@ -177,7 +181,7 @@ mod tests {
         for valid in ["", " \n", "null", "{}", "\"done\"", "{\"statusCode\": 200}", " null\n"] {
             assert_eq!(of(valid), Ok(()), "{valid}");
         }
-        for (bad, said) in [
+        for (bad, expected) in [
             ("Task timed out after 3.00 seconds", "timed out"),
             ("{\"errorMessage\": \"2026 id Task timed out after 3.00 seconds\"}", "timed out"),
             ("{\"errorMessage\": \"hunter2\", \"errorType\": \"ValueError\"}", "failed with ValueError"),
@@ -187,7 +191,7 @@ mod tests {
             ("<html>hunter2", "not JSON"),
         ] {
             let failure = of(bad).unwrap_err();
-            assert!(failure.contains(said), "{bad}: {failure}");
+            assert!(failure.contains(expected), "{bad}: {failure}");
             assert!(!failure.contains("hunter2"), "{failure}");
         }
     }

@@ -11,12 +11,12 @@ use tokio::time::timeout;
 pub(crate) struct Bounded {
     inner: Box<dyn Rotator>,
     timeout: Duration,
-    places: Semaphore,
+    permits: Semaphore,
 }
 
 impl Bounded {
     pub(crate) fn new(inner: Box<dyn Rotator>, timeout: Duration, at_once: u32) -> Self {
-        Self { inner, timeout, places: Semaphore::new(at_once as usize) }
+        Self { inner, timeout, permits: Semaphore::new(at_once as usize) }
     }
 }
 
@@ -25,7 +25,7 @@ impl Rotator for Bounded {
         let limit = self.timeout.min(invocation.timeout);
         Box::pin(async move {
             // The step's own timeout starts once it has a permit.
-            let Ok(Ok(_place)) = timeout(limit, self.places.acquire()).await else {
+            let Ok(Ok(_permit)) = timeout(limit, self.permits.acquire()).await else {
                 return Err(Failure::new(format_args!(
                     "the step could not start within {limit:?}: the rotator is busy with other secrets; retry later, \
                      or re-create the rotator with a higher --at-once"

@@ -74,8 +74,8 @@ impl Rotator for Isolated {
                 // This step does not involve the database.
                 return store.finish().await;
             }
-            let place = PROCESS_PERMITS.acquire().await.map_err(Failure::internal)?;
-            let mut child = Child::start(&self.helper, place)?;
+            let permit = PROCESS_PERMITS.acquire().await.map_err(Failure::internal)?;
+            let mut child = Child::start(&self.helper, permit)?;
             let done = child.run_step(&self.config, invocation, store).await;
             match done {
                 Ok(done) => {
@@ -97,7 +97,7 @@ struct Child {
 }
 
 impl Child {
-    fn start(helper: &ChildCommand, place: SemaphorePermit<'static>) -> Result<Self, Failure> {
+    fn start(helper: &ChildCommand, permit: SemaphorePermit<'static>) -> Result<Self, Failure> {
         let cannot = |error| {
             Failure::new(format_args!(
                 "cannot start the rotator's process: {error}; check the leader's free memory and its process and file \
@@ -122,7 +122,7 @@ impl Child {
         let (Some(requests), Some(output)) = (process.stdin.take(), process.stdout.take()) else {
             return Err(Failure::internal("the rotator's process has no pipes"));
         };
-        Ok(Self { process, requests, output, _place: place })
+        Ok(Self { process, requests, output, _place: permit })
     }
 
     /// Runs a step in the child, serving its requests until it finishes.
@@ -143,8 +143,8 @@ impl Child {
             let frame = protocol::read_frame(&mut self.output, protocol::FRAME_BYTES).await?;
             match ChildMessage::decode(&frame).ok_or(std::io::ErrorKind::InvalidData)? {
                 ChildMessage::Done(done) => return Ok(done),
-                ChildMessage::StoreRequest(ask) => {
-                    let response = serve_request(ask, invocation.step, store).await;
+                ChildMessage::StoreRequest(request) => {
+                    let response = serve_request(request, invocation.step, store).await;
                     protocol::write_frame(&mut self.requests, &response.encode(), protocol::FRAME_BYTES).await?;
                 }
             }
@@ -175,8 +175,8 @@ impl Child {
 
 /// Serves a request if the step needs it, so that a child compromised by a server has no more access than its step
 /// requires.
-async fn serve_request(ask: StoreRequest, step: Step, store: &dyn Store) -> StoreResponse {
-    let answered = match (ask, step) {
+async fn serve_request(request: StoreRequest, step: Step, store: &dyn Store) -> StoreResponse {
+    let response = match (request, step) {
         (StoreRequest::Value(which), _) => store.value(which).await.map(StoreResponse::Value),
         (StoreRequest::Master(arn), Step::SetSecret) => {
             store.master(&arn).await.map(|value| StoreResponse::Value(Some(value)))
@@ -196,7 +196,7 @@ async fn serve_request(ask: StoreRequest, step: Step, store: &dyn Store) -> Stor
             step.name()
         ))),
     };
-    answered.unwrap_or_else(|failure| StoreResponse::Failed(failure.message))
+    response.unwrap_or_else(|failure| StoreResponse::Failed(failure.message))
 }
 
 #[cfg(test)]
@@ -256,14 +256,14 @@ mod tests {
             (Step::TestSecret, &["value"]),
         ] {
             let store = RecordingStore::default();
-            for ask in [
+            for request in [
                 StoreRequest::Value(SecretStage::Current),
                 StoreRequest::Master("arn".to_owned()),
                 StoreRequest::RandomPassword { length: 1, excluded: String::new() },
                 StoreRequest::PutPending(Plaintext::new(Vec::new())),
                 StoreRequest::ConfirmLeadership,
             ] {
-                serve_request(ask, step, &store).await;
+                serve_request(request, step, &store).await;
             }
             assert_eq!(*store.0.lock().unwrap(), needed, "{step:?}");
         }

@@ -209,7 +209,7 @@ mod tests {
     #[test]
     fn configured_self_signed_certificate_is_trusted() {
         let (own, other) = (self_signed_certificate(), self_signed_certificate());
-        for (given, demand, host, is_good) in [
+        for (given, demand, host, is_valid) in [
             (&own, Verification::Host, "db", true),
             (&own, Verification::Host, "db2", false),
             (&own, Verification::Authority, "db2", true),
@@ -220,8 +220,8 @@ mod tests {
             let verifier = Verifier { authorities, demand, provider: provider(), is_verified: is_verified.clone() };
             let name = ServerName::try_from(host).unwrap();
             let verified = verifier.verify_server_cert(own.der(), &[], &name, &[], UnixTime::now());
-            assert_eq!(verified.is_ok(), is_good, "{demand:?} {host}: {verified:?}");
-            assert_eq!(is_verified.load(Ordering::Relaxed), is_good && host == "db", "{demand:?} {host}");
+            assert_eq!(verified.is_ok(), is_valid, "{demand:?} {host}: {verified:?}");
+            assert_eq!(is_verified.load(Ordering::Relaxed), is_valid && host == "db", "{demand:?} {host}");
         }
     }
 }

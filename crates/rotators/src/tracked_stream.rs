@@ -14,7 +14,7 @@ pub(crate) struct ReceivedFlag(Arc<AtomicBool>);
 
 impl ReceivedFlag {
     pub(crate) fn track<S>(&self, socket: S) -> TrackedStream<S> {
-        TrackedStream { socket, heard: self.clone() }
+        TrackedStream { socket, received: self.clone() }
     }
 
     /// Returns whether the peer closed the connection without sending anything.
@@ -27,7 +27,7 @@ impl ReceivedFlag {
 /// A stream that sets its [`ReceivedFlag`] when the first byte is read.
 pub(crate) struct TrackedStream<S> {
     socket: S,
-    heard: ReceivedFlag,
+    received: ReceivedFlag,
 }
 
 impl<S: AsyncRead + Unpin> AsyncRead for TrackedStream<S> {
@@ -35,7 +35,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for TrackedStream<S> {
         let before = buf.filled().len();
         ready!(Pin::new(&mut self.socket).poll_read(cx, buf))?;
         if buf.filled().len() > before {
-            self.heard.0.store(true, Ordering::Relaxed);
+            self.received.0.store(true, Ordering::Relaxed);
         }
         Poll::Ready(Ok(()))
     }

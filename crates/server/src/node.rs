@@ -78,12 +78,12 @@ pub fn run(args: &Options) -> anyhow::Result<Outcome> {
     if args.check {
         return runtime.block_on(Box::pin(check::run(prepared, args.levels))).map(Outcome::Checked);
     }
-    let Prepared { config, keeper, services, defects, warnings } = prepared;
+    let Prepared { config, renewer, services, defects, warnings } = prepared;
     hardening::log_pending_warnings();
     warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
     defects.iter().for_each(|defect| tracing::error!("starting despite an unusable setting: {defect:#}"));
     let overflow = runtime.start_balancing();
-    match runtime.block_on(Box::pin(serve(config, keeper, services, overflow, args)))? {
+    match runtime.block_on(Box::pin(serve(config, renewer, services, overflow, args)))? {
         ExitReason::Stopped => Ok(Outcome::Stopped),
         ExitReason::InterruptedDuringStartup => {
             // Do not wait for a large state that may still be loading.
@@ -123,7 +123,7 @@ struct OpenedNode {
     metrics_port: MetricsPort,
     console: Option<ConsolePort>,
     tls: Tls,
-    keeper: Arc<Mutex<CertificateRenewer>>,
+    renewer: Arc<Mutex<CertificateRenewer>>,
     barrier: Arc<Barrier>,
     term_count: Arc<TermCount>,
     custody: Arc<Custody>,
@@ -133,14 +133,14 @@ struct OpenedNode {
 /// Unseals the node and opens its storage. Returns `None` if a termination signal arrives first.
 async fn open(
     config: &Arc<Config>,
-    keeper: CertificateRenewer,
+    renewer: CertificateRenewer,
     args: &Options,
     signals: &Signals,
 ) -> anyhow::Result<Option<OpenedNode>> {
     let mut client_port = Port::Bound(bind(config.client.listen).context(CLIENT_PORT)?);
     let mut peer_port = Port::Bound(bind(config.peer.listen).context(PEER_PORT)?);
-    tokio::spawn(keeper.certificates().clone().watch());
-    let (tls, keeper) = (keeper.tls().clone(), keeper.spawn()?);
+    tokio::spawn(renewer.certificates().clone().watch());
+    let (tls, renewer) = (renewer.tls().clone(), renewer.spawn()?);
     let metrics_port = MetricsPort::start(config.metrics.listen, &tls.client)?;
     let console = ConsolePort::start(config, &tls)?;
     let attempt = tokio::select! {
@@ -195,7 +195,7 @@ async fn open(
         metrics_port,
         console,
         tls,
-        keeper,
+        renewer,
         barrier,
         term_count,
         custody,
@@ -205,14 +205,14 @@ async fn open(
 
 async fn serve(
     config: Arc<Config>,
-    keeper: CertificateRenewer,
+    renewer: CertificateRenewer,
     services: Services,
     overflow: Option<Overflow>,
     args: &Options,
 ) -> anyhow::Result<ExitReason> {
     let signals = Signals::listen()?;
     let Services { sinks, key_sources, rotation, monitoring, other_ports } = services;
-    let Some(opened) = Box::pin(open(&config, keeper, args, &signals)).await? else {
+    let Some(opened) = Box::pin(open(&config, renewer, args, &signals)).await? else {
         return Ok(ExitReason::InterruptedDuringStartup);
     };
     let OpenedNode {
@@ -221,14 +221,14 @@ async fn serve(
         metrics_port,
         console,
         tls,
-        keeper,
+        renewer,
         barrier,
         term_count,
         custody,
         replica,
     } = opened;
-    let certificates = keeper.lock().await.unseal(&replica, SystemTime::now());
-    tokio::spawn(renewal::watch_client_trust(keeper, replica.access_changes()));
+    let certificates = renewer.lock().await.unseal(&replica, SystemTime::now());
+    tokio::spawn(renewal::watch_client_trust(renewer, replica.access_changes()));
     let (counts, clock) = (Arc::new(RequestMetrics::begin()?), Arc::new(NodeClock));
     let (regions, limits) = (config.cluster.regions.clone(), config.limits.service());
     let reads = config.reads.relaxed();
@@ -280,7 +280,7 @@ async fn serve(
         service: service.clone(),
         counts,
         barrier: barrier.clone(),
-        keeper: custody.clone(),
+        keyring_editor: custody.clone(),
         terms_health,
         certificates: certificates.clone(),
         trail: trail.clone(),
@@ -336,7 +336,7 @@ async fn serve(
         () = signals.wait() => Ok(ExitReason::Stopped),
         () = custody.sealing() => Ok(ExitReason::Sealed),
         failure = replica.failed() => Err(anyhow::anyhow!("the node has failed: {failure}")),
-        condemned = replica.tombstoned() => Err(condemned.into()),
+        tombstone = replica.tombstoned() => Err(tombstone.into()),
         failure = wait_for_error(started) => Err(failure),
     };
     if matches!(ended, Ok(ExitReason::Sealed)) {

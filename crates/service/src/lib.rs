@@ -53,7 +53,7 @@ pub use admin::backups::{
     BackupDownload, BackupStatus, DescribeBackupsOutput, ListBackupsOutput, RecoverSecretOutput, RewrapBackupOutput,
 };
 pub use admin::barrier_terms::{ChangedTerms, KeyringEditor, Terms, TermsHealth, resealed_for};
-pub use admin::certificates::{AuthorityStatus, EndingClient, ListCertificatesOutput, NodeCertificate};
+pub use admin::certificates::{AuthorityStatus, ExpiringClient, ListCertificatesOutput, NodeCertificate};
 pub use admin::cluster::{
     CheckpointOutput, ClusterStatus, DigestOutput, NodeCheckpoint, NodeDigest, NodeFacts, NodeStatus, StateDigest,
     TransferLeaderOutput, VotersOutput,
@@ -63,8 +63,8 @@ pub use admin::join::token::{JoinProof, JoinToken};
 pub use admin::quotas::{ListQuotasOutput, QuotaValue, SetQuotaOutput};
 pub use admin::restore::{DueDeletion, FailedTrial, HoldOutput, TryRotationsOutput};
 pub use admin::seal::{
-    ChangeKeyringOutput, Given, KeyCustody, KeyringChange, NewProvider, PreparedKeyring, ProviderFacts, ProviderId,
-    ProviderReport, SealOutput, SealStatus, SealStatusOutput, VerifyProvidersOutput,
+    ChangeKeyringOutput, KeyCustody, KeyringChange, NewProvider, PreparedKeyring, ProviderFacts, ProviderId,
+    ProviderReport, SealOutput, SealStatus, SealStatusOutput, UnsealCredential, VerifyProvidersOutput,
 };
 pub use admin::settings::{SettingSource, SettingValues, SettingsValidator, display_setting};
 pub use admin::time_repair::RepairTimeOutput;

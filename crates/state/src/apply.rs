@@ -291,7 +291,7 @@ impl State {
                 self.time
             }
             DeleteMode::Window { days } => {
-                let deletion = Deletion { asked: self.time, due: self.time.plus_days(days) };
+                let deletion = Deletion { requested: self.time, due: self.time.plus_days(days) };
                 // Rotation stays disabled until a request enables it again.
                 let rotation =
                     secret.rotation.as_deref().map(|rotation| Rotation { enabled: false, ..rotation.clone() });
@@ -394,9 +394,9 @@ impl State {
     /// Fails with LimitExceeded if `labels` exceeds both the quota and the secret's current label count. AWS's built-in
     /// labels do not count.
     pub(crate) fn check_label_quota(&self, secret: &Secret, labels: &Labels) -> Result<(), ApiError> {
-        let most = self.quota(Quota::LabelsPerSecret);
+        let max = self.quota(Quota::LabelsPerSecret);
         let own = |labels: &Labels| labels.iter().filter(|(label, _)| !label.is_aws_defined()).count();
-        if own(labels) > own(&secret.labels).max(most) { Err(label_quota()) } else { Ok(()) }
+        if own(labels) > own(&secret.labels).max(max) { Err(label_quota()) } else { Ok(()) }
     }
 
     /// Fails with LimitExceeded if a new secret would exceed the tag, replica or per-region secret quota.
@@ -411,9 +411,9 @@ impl State {
 
     /// Fails with LimitExceeded if the region has reached its secret quota.
     pub(crate) fn check_secret_quota(&self, namespace: &Namespace) -> Result<(), ApiError> {
-        let most = self.quota(Quota::SecretsPerRegion);
+        let max = self.quota(Quota::SecretsPerRegion);
         let count = self.namespaces.get(namespace).map_or(0, |index| index.by_creation.len());
-        if count >= most { Err(self.errors().secret_quota(&namespace.region, most)) } else { Ok(()) }
+        if count >= max { Err(self.errors().secret_quota(&namespace.region, max)) } else { Ok(()) }
     }
 
     pub(crate) const fn allocate_uid(&mut self) -> u64 {
@@ -430,7 +430,7 @@ fn replay_create(secret: &Secret, command: &CreateSecret) -> Outcome {
     }
     let version = secret.version(&command.token).map(|entry| &entry.version);
     match (version.and_then(|version| version.value.as_ref()), &command.value) {
-        (Some(kept), Some(value)) if is_same_value(kept, value) => Ok(written(secret, Some(command.token.clone()))),
+        (Some(stored), Some(value)) if is_same_value(stored, value) => Ok(written(secret, Some(command.token.clone()))),
         (Some(_), _) => Err(token_in_use(&command.token, &secret.arn).into()),
         (None, None) if secret.create_token == command.token => Ok(written(secret, None)),
         (None, _) => Err(name_exists(&command.name).into()),
@@ -444,7 +444,7 @@ fn replay_create(secret: &Secret, command: &CreateSecret) -> Outcome {
 fn was_written_before(secret: &Secret, token: &VersionId, value: &SealedValue) -> Result<bool, ApiError> {
     match secret.version(token).and_then(|entry| entry.version.value.as_ref()) {
         None => Ok(false),
-        Some(kept) if is_same_value(kept, value) => Ok(true),
+        Some(stored) if is_same_value(stored, value) => Ok(true),
         Some(_) => Err(token_in_use(token, &secret.arn)),
     }
 }
@@ -459,8 +459,8 @@ fn check_expected_version(secret: &Secret, expected: Option<&VersionId>, errors:
 
 /// Returns whether two encrypted values have the same plaintext. Ciphertexts always differ, so this compares the
 /// fingerprints, which also cover the value kind.
-fn is_same_value(kept: &SealedValue, value: &SealedValue) -> bool {
-    kept.kind == value.kind && bool::from(kept.fingerprint.ct_eq(&value.fingerprint))
+fn is_same_value(stored: &SealedValue, value: &SealedValue) -> bool {
+    stored.kind == value.kind && bool::from(stored.fingerprint.ct_eq(&value.fingerprint))
 }
 
 pub(crate) fn written(secret: &Secret, version: Option<VersionId>) -> Applied {

@@ -79,23 +79,24 @@ mod store;
 mod versioned_errors;
 
 pub use cloudwatch::{
-    Alarm, AlarmChange, AlarmEdit, AlarmEvent, AlarmEventKind, AlarmState, AlarmStatus, AlarmTerms, Comparison,
-    CountRecords, CountedCalls, Datum, Delivery, Dimension, EditAlarms, FilterTerms, MessageAttribute, Meter, Metric,
-    MetricFilter, MetricWatch, MissingData, Monitoring, NewAlarm, NewAlarmState, NoteDeliveries, Notice, NoticeText,
-    Point, Points, Publish, PublishDecision, PutMetricFilter, PutPoints, PutTopic, Series, SeriesKind, Stretch,
-    Subscription, TidyMonitoring, Topic, TopicTerms, Trial, Usage, UsageAmounts, UsageGroup, UsageRow, Watched,
-    WeightedValue,
+    Alarm, AlarmChange, AlarmEdit, AlarmEvent, AlarmEventKind, AlarmSettings, AlarmState, AlarmStatus, Comparison,
+    CountRecords, CountedCalls, Datum, Delivery, Dimension, EditAlarms, FilterSettings, MessageAttribute, Meter,
+    Metric, MetricFilter, MetricWatch, MissingData, Monitoring, NewAlarm, NewAlarmState, NoteDeliveries, Notice,
+    NoticeText, Point, Points, Publish, PublishDecision, PutMetricFilter, PutPoints, PutTopic, Series, SeriesKind,
+    Stretch, Subscription, TidyMonitoring, Topic, TopicSettings, Trial, Usage, UsageAmounts, UsageGroup, UsageRow,
+    Watched, WeightedValue,
 };
 pub use cluster::audit_anchors::{AnchorTrail, TrailAnchor, TrailAnchors};
 pub use cluster::backup_schedule::{
-    BackupFailure, BackupProgress, BackupSchedule, BackupTerms, KeptBackups, MadeBackup, NoteBackup, SetBackupSchedule,
+    BackupFailure, BackupProgress, BackupSchedule, BackupSettings, CompletedBackup, NoteBackup, RetainedBackups,
+    SetBackupSchedule,
 };
 pub use cluster::boots::{Boot, Boots, DataId, MarkReverted, NodeBoot, RegisterBoot};
 pub use cluster::certificate_authority::{
     Authority, AuthorityRole, DropAuthority, FormerAuthority, NewAuthority, SetAuthorities,
 };
 pub use cluster::certificates::{
-    CertificateNote, ChangeClientAuthority, ClientAuthorities, EndingClient, NodeCertificates, NoteCertificates,
+    CertificateNote, ChangeClientAuthority, ClientAuthorities, ExpiringClient, NodeCertificates, NoteCertificates,
 };
 pub use cluster::joins::{
     AdvanceJoin, CreateJoin, Join, JoinCreator, JoinStage, JoiningMember, RedeemJoin, RevokeJoin,
@@ -131,7 +132,7 @@ pub use iam::{EnabledFor, MfaChange, MfaDevice, NewMfaDevice, OidcProvider, Prov
 pub use invariants::BrokenInvariant;
 pub use kms::{
     Alias, ChangeKey, CreateAlias, CreateKey, DeleteAlias, DestroyedKey, EncryptionKey, EndedGrant, Grant,
-    GrantConstraints, GrantId, GrantOperation, GrantTerms, GrantUse, KeyChange, KeyKind, KeyManager, KeyRefusal,
+    GrantConstraints, GrantId, GrantOperation, GrantSettings, GrantUse, KeyChange, KeyKind, KeyManager, KeyRefusal,
     KeyRotation, KeyState, KeyVersion, MaterialRotation, NewGrant, PurgeKeys, RegionWrap, RegionWraps, ReplicaWrap,
     Rewrap, RewrapDataKeys, RewrapJob, RotateKey, RotationKind, SymmetricKey, UpdateAlias, UsedWrap, VersionWrap,
     VersionWraps, WrapForReplica,
@@ -139,7 +140,7 @@ pub use kms::{
 pub use outcome::{Applied, Outcome, Refusal};
 pub use proposal_results::{ProposalResult, Proposals};
 pub use restore::effects::{Effect, EffectBlocked};
-pub use restore::epoch::{Ancestor, FormerMember, Founding, INDEXES_PER_EPOCH, Lineage, RestoreParams, Resume};
+pub use restore::epoch::{Ancestor, FormerMember, INDEXES_PER_EPOCH, LastRestore, Lineage, RestoreParams, Resume};
 pub use restore::revocations::RevocationCounts;
 pub use rotation::config::{CancelRotateSecret, RotateSecret, Rotation, RotationRules, RotationSchedule};
 pub use rotation::job::{
@@ -147,7 +148,7 @@ pub use rotation::job::{
     Rotations,
 };
 pub use rotation::rotator::{
-    CreateRotator, Database, DeleteRotator, RegisteredRotator, RotatorAllowlist, RotatorKind, RotatorTerms,
+    CreateRotator, Database, DeleteRotator, RegisteredRotator, RotatorAllowlist, RotatorKind, RotatorSettings,
 };
 pub use secrets::change_history::{BeginHistory, GoneSecret, History};
 pub use secrets::ciphertexts::Ciphertexts;

@@ -25,7 +25,7 @@ use crate::iam::sign_in::SignIns;
 use crate::iam::{Cluster, Identities};
 use crate::kms::{EncryptionKey, Keys};
 use crate::proposal_results::Proposals;
-use crate::restore::epoch::Founding;
+use crate::restore::epoch::LastRestore;
 use crate::rotation::job::Rotations;
 use crate::secrets::arn_index::ArnIndex;
 use crate::secrets::change_history::ChangeHistory;
@@ -97,7 +97,7 @@ pub struct State {
     /// `None` while the client CAs are defined only by the members' local files.
     pub(crate) client_authorities: Option<Arc<ClientAuthorities>>,
     /// `None` if the cluster has never been restored from a backup.
-    pub(crate) founding: Option<Arc<Founding>>,
+    pub(crate) last_restore: Option<Arc<LastRestore>>,
     pub(crate) backup_schedule: Option<Arc<BackupSchedule>>,
     pub(crate) backup_progress: Option<Arc<BackupProgress>>,
     pub(crate) monitoring: Monitoring,
@@ -206,7 +206,7 @@ impl State {
             authorities: _,
             certificates: _,
             joins: _,
-            founding: _,
+            last_restore: _,
             backup_schedule: _,
             backup_progress: _,
             monitoring: _,

@@ -21,14 +21,23 @@ const PACKAGE: &str = "conclave.storage.v1.";
 /// Maps schema paths to the types, fields and variants that have a different name in `state`. A variant's name can be a
 /// complete pattern, in which `value` binds the field's value.
 const NAMES: &[(&str, &str)] = &[
+    ("AlarmTerms", "AlarmSettings"),
+    ("BackupTerms", "BackupSettings"),
     ("BindCertificate", "NewBinding"),
     ("CreateGroup", "NewGroup"),
     ("CreateMfaDevice", "NewMfaDevice"),
     ("CreatePolicy", "NewPolicy"),
     ("CreateRole", "NewRole"),
     ("CreateUser", "NewUser"),
+    ("EndingClient", "ExpiringClient"),
+    ("FilterTerms", "FilterSettings"),
+    ("Founding", "LastRestore"),
+    ("KeptBackups", "RetainedBackups"),
+    ("MadeBackup", "CompletedBackup"),
     ("OidcProviderFacts", "ProviderFacts"),
     ("Rotator", "RegisteredRotator"),
+    ("RotatorTerms", "RotatorSettings"),
+    ("TopicTerms", "TopicSettings"),
     ("VersionEntry", "VersionPart"),
     ("AlarmEdit.change", "AlarmChange"),
     ("AlarmTerms.watched", "Watched"),

@@ -409,7 +409,7 @@ fn secret() -> SecretRecord {
         description: Some("a database".into()),
         kms_key_id: Some("alias/own".into()),
         tags: Some(tags()),
-        deletion: Some(Deletion { asked: at(3), due: at(3) }),
+        deletion: Some(Deletion { requested: at(3), due: at(3) }),
         key_changed_at: 0,
         facts_changed_at: 0,
     };
@@ -449,7 +449,7 @@ fn bare_secret() -> SecretRecord {
 /// Returns a secret whose KMS key was specified by alias and whose deletion request time is recorded.
 fn scheduled_secret() -> SecretRecord {
     let key = KmsKeyId { arn: "arn:aws:kms:::key/1".into(), given: Some("alias/own".into()) };
-    let deletion = Deletion { asked: at(1), due: at(3) };
+    let deletion = Deletion { requested: at(1), due: at(3) };
     let secret = (*bare_secret().secret).clone().with_details(|details| {
         details.kms_key_id = Some(key);
         details.deletion = Some(deletion);
@@ -752,8 +752,11 @@ fn golden_backup_loads_with_original_keyfile() {
     let (golden, snapshot) = (golden!("backup"), golden!("snapshot"));
     let begin = || BackupReader::begin(golden.bytes("file")).unwrap();
     let header = begin().header().clone();
-    let founding = ClusterEpoch { epoch: 1, lineage: header.cluster.0 };
-    assert_eq!((header.founding, header.level, header.index, header.at), (founding, Level::FIRST, 300, at(0)));
+    let cluster_epoch = ClusterEpoch { epoch: 1, lineage: header.cluster.0 };
+    assert_eq!(
+        (header.cluster_epoch, header.level, header.index, header.at),
+        (cluster_epoch, Level::FIRST, 300, at(0))
+    );
     assert_eq!(header.keyring.provider_added(header.keyring.providers().next().unwrap()), Some(at(0)));
 
     let barrier = unsealed(&header.keyring);

@@ -41,7 +41,7 @@ pub enum PayloadError {
 #[derive(Clone)]
 pub struct LogCodec {
     barrier: Arc<Barrier>,
-    kept: Arc<Mutex<HashMap<ProposalId, (Bytes, Envelope)>>>,
+    cached: Arc<Mutex<HashMap<ProposalId, (Bytes, Envelope)>>>,
 }
 
 /// Guard that caches a payload's plaintext envelope until the payload is decrypted or the guard is dropped.
@@ -54,7 +54,7 @@ pub struct CachedEnvelope<'a> {
 
 impl LogCodec {
     pub fn new(barrier: Arc<Barrier>) -> Self {
-        Self { barrier, kept: Arc::default() }
+        Self { barrier, cached: Arc::default() }
     }
 
     /// Encrypts a command. The proposer must check beforehand that the result fits in
@@ -76,17 +76,17 @@ impl LogCodec {
     }
 
     fn lock_cache(&self) -> MutexGuard<'_, HashMap<ProposalId, (Bytes, Envelope)>> {
-        self.kept.lock().unwrap_or_else(PoisonError::into_inner)
+        self.cached.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Removes and returns the cached envelope of `payload`.
     fn take_cached(&self, proposal: &ProposalId, payload: &Bytes) -> Option<Envelope> {
-        let mut kept = self.lock_cache();
-        let (of, _) = kept.get(proposal)?;
+        let mut cached = self.lock_cache();
+        let (of, _) = cached.get(proposal)?;
         if !is_same_buffer(of, payload) {
             return None;
         }
-        kept.remove(proposal).map(|(_, envelope)| envelope)
+        cached.remove(proposal).map(|(_, envelope)| envelope)
     }
 
     /// Decrypts and decodes a command.
@@ -174,13 +174,13 @@ mod tests {
         let marked = Envelope { stamped: types::Timestamp::ZERO, ..envelope.clone() };
         let payload = codec.seal_command(&envelope);
 
-        let kept = codec.cache_envelope(&payload, &marked);
+        let cached = codec.cache_envelope(&payload, &marked);
         let equal = Bytes::copy_from_slice(&payload);
         assert_eq!(codec.open_command(&equal).unwrap(), envelope);
         assert_eq!(codec.open_command(&payload.slice(..payload.len() - 1)), Err(OpenError::NotAuthentic.into()));
         assert_eq!(codec.clone().open_command(&payload).unwrap(), marked);
         assert_eq!(codec.open_command(&payload).unwrap(), envelope);
-        drop(kept);
+        drop(cached);
 
         drop(codec.cache_envelope(&payload, &marked));
         assert_eq!(codec.open_command(&payload).unwrap(), envelope);

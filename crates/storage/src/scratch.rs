@@ -26,8 +26,8 @@ pub fn directory() -> TempDir {
 /// # Panics
 /// If the keyfile cannot be written.
 pub fn keyring(cluster: ClusterId) -> Keyring {
-    let place = directory();
-    let keyfile = Keyfile::create(place.path().join("keyfile")).expect("a keyfile can be created");
+    let backup_dir = directory();
+    let keyfile = Keyfile::create(backup_dir.path().join("keyfile")).expect("a keyfile can be created");
     let created = Keyring::create(cluster, &[&keyfile], Timestamp::ZERO);
     created.expect("a keyfile can wrap a root key").0
 }

@@ -373,8 +373,8 @@ impl Cluster {
     fn cached_channel(&self, id: u64) -> Result<Channel> {
         let mut channels = self.channels.lock().unwrap_or_else(PoisonError::into_inner);
         Ok(match channels.entry(id) {
-            Entry::Occupied(kept) => kept.get().clone(),
-            Entry::Vacant(place) => place.insert(self.channel(id)?).clone(),
+            Entry::Occupied(cached) => cached.get().clone(),
+            Entry::Vacant(slot) => slot.insert(self.channel(id)?).clone(),
         })
     }
 
@@ -399,8 +399,8 @@ impl Cluster {
                 continue;
             }
             let mut admin = ClusterClient::new(self.cached_channel(id)?);
-            let asked = tokio::time::timeout(ADMIN_TIMEOUT, admin.status(StatusRequest {})).await;
-            if let Ok(Ok(response)) = asked {
+            let result = tokio::time::timeout(ADMIN_TIMEOUT, admin.status(StatusRequest {})).await;
+            if let Ok(Ok(response)) = result {
                 return Ok(Some(response.into_inner().nodes));
             }
         }
@@ -444,8 +444,8 @@ impl Cluster {
         let first = *ids.first().context("nodes.json is empty")?;
         until_async("all nodes to apply the same index", WAIT_TIMEOUT, async || {
             let mut admin = ClusterClient::new(self.cached_channel(first)?);
-            let asked = tokio::time::timeout(ADMIN_TIMEOUT, admin.digest(DigestRequest {})).await;
-            let Ok(Ok(response)) = asked else { return Ok(None) };
+            let result = tokio::time::timeout(ADMIN_TIMEOUT, admin.digest(DigestRequest {})).await;
+            let Ok(Ok(response)) = result else { return Ok(None) };
             let states: Vec<StateDigest> = response.into_inner().nodes.into_iter().filter_map(state).collect();
             let Some(one) = states.first().filter(|_| states.len() == ids.len()) else { return Ok(None) };
             if states.iter().any(|other| other.applied != one.applied) {
@@ -564,7 +564,7 @@ fn stop(dir: &Path, dev: &mut Child) {
         // Older releases do not resume paused nodes, which cannot handle a shutdown signal.
         signal_all(dir, Signal::CONT);
         signal(dev.id(), Signal::TERM);
-        let _in_vain = until("dev to exit", STOP_TIMEOUT, || Ok(dev.try_wait()?));
+        let _best_effort = until("dev to exit", STOP_TIMEOUT, || Ok(dev.try_wait()?));
     }
     kill_all(dir, dev);
 }

@@ -29,11 +29,11 @@ pub fn secret(name: &str) -> Value {
 /// Returns as many maximum-length list filters as the API allows. No value matches, so each one forces a full scan of
 /// every attribute. Half of the values repeat one word that is present, and half use many different words.
 pub fn filters() -> Value {
-    let room = limits::FILTER_VALUE_CHARS - "!".len() - ABSENT.len();
-    let same = format!("!{}{ABSENT}", format!("{LAST} ").repeat(room / 3));
+    let capacity = limits::FILTER_VALUE_CHARS - "!".len() - ABSENT.len();
+    let same = format!("!{}{ABSENT}", format!("{LAST} ").repeat(capacity / 3));
     let pairs = ('c'..='z').flat_map(|first| ('a'..='z').map(move |second| format!("{first}{second} ")));
     let different =
-        format!("!{}{ABSENT}", pairs.filter(|pair| !pair.starts_with(ABSENT)).take(room / 3).collect::<String>());
+        format!("!{}{ABSENT}", pairs.filter(|pair| !pair.starts_with(ABSENT)).take(capacity / 3).collect::<String>());
     let values: Vec<&str> = [same.as_str(), &different].into_iter().cycle().take(limits::FILTER_VALUES).collect();
     Value::Array(vec![json!({"Key": "all", "Values": values}); limits::FILTERS])
 }

@@ -286,9 +286,9 @@ impl SignedClient {
             let Some(mut connection) = kept else {
                 let mut connection = self.connect().await?;
                 connection.sender.ready().await?;
-                let answer = read(connection.sender.send_request(request).await?).await?;
+                let reply = read(connection.sender.send_request(request).await?).await?;
                 self.idle().push(connection);
-                return Ok(answer);
+                return Ok(reply);
             };
             // The node may have closed the idle connection. An unsent request is retried on another one.
             if connection.sender.ready().await.is_err() {
@@ -296,9 +296,9 @@ impl SignedClient {
             }
             match connection.sender.try_send_request(request).await {
                 Ok(response) => {
-                    let answer = read(response).await?;
+                    let reply = read(response).await?;
                     self.idle().push(connection);
-                    return Ok(answer);
+                    return Ok(reply);
                 }
                 Err(mut error) => match error.take_message() {
                     Some(unsent) => request = unsent,

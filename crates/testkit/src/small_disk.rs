@@ -70,14 +70,14 @@ impl SmallDisk {
 impl Drop for SmallDisk {
     fn drop(&mut self) {
         // Unmount lazily, because a process may still be using the directory after a failed test.
-        let _in_vain = run("umount", [OsStr::new("--lazy")], &self.directory);
+        let _best_effort = run("umount", [OsStr::new("--lazy")], &self.directory);
     }
 }
 
 fn run<'a>(program: &str, arguments: impl IntoIterator<Item = &'a OsStr>, last: &Path) -> Result<()> {
     let output = Command::new(program).args(arguments).arg(last).output();
     let output = output.with_context(|| format!("cannot start {program}"))?;
-    let said = String::from_utf8_lossy(&output.stderr);
-    ensure!(output.status.success(), "{program} {} failed with {}: {said}", last.display(), output.status);
+    let printed = String::from_utf8_lossy(&output.stderr);
+    ensure!(output.status.success(), "{program} {} failed with {}: {printed}", last.display(), output.status);
     Ok(())
 }

@@ -2,16 +2,16 @@
 
 /// Returns the edit distance between two strings, counting insertions, deletions, substitutions and transpositions of
 /// adjacent characters.
-pub fn edit_distance(typed: &str, meant: &str) -> usize {
-    let (typed, meant): (Vec<char>, Vec<char>) = (typed.chars().collect(), meant.chars().collect());
-    // Rows correspond to `typed` and columns to `meant`. Only the two previous rows are kept.
-    let (mut before, mut last): (Vec<usize>, Vec<usize>) = (Vec::new(), (0..=meant.len()).collect());
+pub fn edit_distance(typed: &str, intended: &str) -> usize {
+    let (typed, intended): (Vec<char>, Vec<char>) = (typed.chars().collect(), intended.chars().collect());
+    // Rows correspond to `typed` and columns to `intended`. Only the two previous rows are kept.
+    let (mut before, mut last): (Vec<usize>, Vec<usize>) = (Vec::new(), (0..=intended.len()).collect());
     for (row, letter) in typed.iter().enumerate() {
         let mut next = vec![row + 1];
-        for (column, wanted) in meant.iter().enumerate() {
+        for (column, wanted) in intended.iter().enumerate() {
             let other = last[column] + usize::from(letter != wanted);
             let mut fewest = other.min(last[column + 1] + 1).min(next[column] + 1);
-            let is_swapped = row > 0 && column > 0 && typed[row - 1] == *wanted && meant[column - 1] == *letter;
+            let is_swapped = row > 0 && column > 0 && typed[row - 1] == *wanted && intended[column - 1] == *letter;
             if is_swapped {
                 fewest = fewest.min(before[column - 1] + 1);
             }
@@ -19,7 +19,7 @@ pub fn edit_distance(typed: &str, meant: &str) -> usize {
         }
         (before, last) = (last, next);
     }
-    last[meant.len()]
+    last[intended.len()]
 }
 
 #[cfg(test)]
@@ -28,7 +28,7 @@ mod tests {
 
     #[test]
     fn edit_distance_counts_typos() {
-        for (typed, meant, count) in [
+        for (typed, intended, count) in [
             ("info", "info", 0),
             ("inof", "info", 1),
             ("inf", "info", 1),
@@ -36,7 +36,7 @@ mod tests {
             ("want", "warn", 2),
             ("", "off", 3),
         ] {
-            assert_eq!(edit_distance(typed, meant), count, "{typed} {meant}");
+            assert_eq!(edit_distance(typed, intended), count, "{typed} {intended}");
         }
     }
 }

@@ -40,11 +40,11 @@ pub struct UniqueId([u8; 4 + RANDOM_CHARS]);
 
 impl UniqueId {
     /// Creates an ID from caller-supplied random bytes, using five bits of each byte.
-    pub fn new(kind: IdentityKind, drawn: [u8; RANDOM_CHARS]) -> Self {
+    pub fn new(kind: IdentityKind, random: [u8; RANDOM_CHARS]) -> Self {
         const BASE32: &[u8; 32] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZ234567";
-        let digits = drawn.into_iter().map(|byte| BASE32[usize::from(byte % 32)]);
+        let digits = random.into_iter().map(|byte| BASE32[usize::from(byte % 32)]);
         let mut text = [0; 4 + RANDOM_CHARS];
-        text.iter_mut().zip(kind.prefix().bytes().chain(digits)).for_each(|(place, byte)| *place = byte);
+        text.iter_mut().zip(kind.prefix().bytes().chain(digits)).for_each(|(slot, byte)| *slot = byte);
         Self(text)
     }
 

@@ -36,10 +36,10 @@ impl ProposalId {
     /// IDs created around the same time share a prefix, so they are adjacent in an ordered map, and insertions and
     /// removals touch few tree nodes. Only the low 48 bits of the index are used, so the prefix eventually wraps
     /// around.
-    pub fn new(decided_at: u64, drawn: [u8; 10]) -> Self {
+    pub fn new(decided_at: u64, random: [u8; 10]) -> Self {
         let mut id = [0; 16];
         id[..6].copy_from_slice(&decided_at.to_be_bytes()[2..]);
-        id[6..].copy_from_slice(&drawn);
+        id[6..].copy_from_slice(&random);
         Self(id)
     }
 }

@@ -22,14 +22,14 @@ type Failure = Box<dyn std::error::Error>;
 async fn main() -> Result<(), Failure> {
     let mut clients = HashMap::new();
     for line in std::io::stdin().lock().lines() {
-        let asked: Value = serde_json::from_str(&line?)?;
-        let region = asked["region"].as_str().unwrap_or_default().to_owned();
+        let request: Value = serde_json::from_str(&line?)?;
+        let region = request["region"].as_str().unwrap_or_default().to_owned();
         if !clients.contains_key(&region) {
             let settings = aws_config::defaults(BehaviorVersion::latest()).region(Region::new(region.clone()));
             clients.insert(region.clone(), Client::new(&settings.load().await));
         }
-        let operation = asked["operation"].as_str().unwrap_or_default();
-        println!("{}", dispatch(&clients[&region], operation, &asked["input"]).await?);
+        let operation = request["operation"].as_str().unwrap_or_default();
+        println!("{}", dispatch(&clients[&region], operation, &request["input"]).await?);
     }
     Ok(())
 }

@@ -147,9 +147,9 @@ async fn commands_show_session_role_and_truncation() {
         "{access}"
     );
     assert_eq!(json_of(&cluster, &["secret", "access", "db", "--since", "91d"])["complete"], false);
-    for (most, stops_early) in [("1", true), ("2", false)] {
+    for (max, stops_early) in [("1", true), ("2", false)] {
         let lookup =
-            cluster.conclave(["audit", "lookup", "--event", "GetSecretValue", "--max-items", most]).run().unwrap();
+            cluster.conclave(["audit", "lookup", "--event", "GetSecretValue", "--max-items", max]).run().unwrap();
         assert!(lookup.stdout.contains("role/ci/root"), "{}", lookup.stdout);
         assert_eq!(lookup.stderr.contains("--max-items"), stops_early, "{}", lookup.stderr);
     }

@@ -37,14 +37,14 @@ const SENDERS: usize = 4;
 type ServedRequests = Arc<Mutex<BTreeSet<String>>>;
 
 /// Spawns readers that run until the node stops responding.
-async fn read_until_failure(cluster: &Cluster, node: u64, answered: &ServedRequests) -> Result<JoinSet<()>> {
+async fn read_until_failure(cluster: &Cluster, node: u64, served: &ServedRequests) -> Result<JoinSet<()>> {
     let mut readers = JoinSet::new();
     for _ in 0..READERS {
-        let (mut client, answered) = (cluster.secrets(node)?, answered.clone());
+        let (mut client, served) = (cluster.secrets(node)?, served.clone());
         readers.spawn(async move {
             while let Ok(response) = client.get_secret_value(requests::secret_value(SECRET, None)).await {
                 let id = response.metadata().get("conclave-request-id").unwrap().to_str().unwrap().to_owned();
-                answered.lock().unwrap().insert(id);
+                served.lock().unwrap().insert(id);
             }
         });
     }
@@ -185,21 +185,21 @@ async fn every_value_served_is_recorded_despite_crashes() {
     };
     let create = requests::create_secret(SECRET, &Uuid::new_v4().to_string(), "value");
     cluster.secrets(leader).unwrap().create_secret(create).await.unwrap();
-    let answered = ServedRequests::default();
+    let served = ServedRequests::default();
     for _ in 0..scaled(CRASHES) {
-        kill_during_reads(&cluster, victim, &answered).await.unwrap();
+        kill_during_reads(&cluster, victim, &served).await.unwrap();
     }
 
     // Another node has all the records, even when the serving node is down.
-    let answered = answered.lock().unwrap().clone();
+    let served = served.lock().unwrap().clone();
     until_async("the records to be copied", WAIT_TIMEOUT, async || {
-        Ok(answered.is_subset(&recorded(&cluster, other).await?).then_some(()))
+        Ok(served.is_subset(&recorded(&cluster, other).await?).then_some(()))
     })
     .await
     .unwrap();
     let verified = cluster.conclave(["audit", "verify", "--output", "json"]).run().unwrap().json().unwrap();
     assert_eq!(verified["nodes"].as_array().unwrap().len(), 3, "{verified}");
-    println!("{} reads are recorded", answered.len());
+    println!("{} reads are recorded", served.len());
 
     // Offline verification needs an anchor, and a node that is killed within a second of each start has none.
     until("the victim to anchor its records", WAIT_TIMEOUT, || {
@@ -208,7 +208,7 @@ async fn every_value_served_is_recorded_despite_crashes() {
     })
     .unwrap();
     cluster.kill_9(&[victim]).unwrap();
-    assert!(answered.is_subset(&recorded(&cluster, other).await.unwrap()));
+    assert!(served.is_subset(&recorded(&cluster, other).await.unwrap()));
     verify_offline(&cluster, &cluster.node(victim).unwrap(), &cluster.node(other).unwrap()).unwrap();
     cluster.restart(victim).unwrap();
     cluster.settled().await.unwrap();
@@ -222,15 +222,15 @@ async fn two_machine_records_survive_node_crash() {
     let victim = cluster.ids().unwrap().into_iter().find(|id| *id != leader).unwrap();
     let create = requests::create_secret(SECRET, &Uuid::new_v4().to_string(), "value");
     cluster.secrets(leader).unwrap().create_secret(create).await.unwrap();
-    let answered = ServedRequests::default();
+    let served = ServedRequests::default();
     for crash in 1..=scaled(CRASHES) {
         if crash % 2 == 0 {
             make_leader(&cluster, victim).await.unwrap();
         }
-        kill_during_reads(&cluster, victim, &answered).await.unwrap();
+        kill_during_reads(&cluster, victim, &served).await.unwrap();
     }
 
-    let answered = answered.lock().unwrap().clone();
+    let served = served.lock().unwrap().clone();
     let witnessed = until_async("the witnesses' records", WAIT_TIMEOUT, async || {
         let (mut own, mut witnessed) = (BTreeSet::new(), BTreeSet::new());
         let take = |event: &Value| {
@@ -240,18 +240,18 @@ async fn two_machine_records_survive_node_crash() {
             if is_own { &mut own } else { &mut witnessed }.insert(event["requestID"].as_str().unwrap().to_owned());
         };
         each_event(&cluster, leader, ("EventName", "GetSecretValue"), take).await?;
-        let unwritten = &answered - &own;
+        let unwritten = &served - &own;
         Ok(unwritten.is_subset(&witnessed).then_some(unwritten.len()))
     })
     .await
     .unwrap();
     assert!(witnessed > 0, "no read was recorded through a witness");
-    println!("{} reads are recorded, {witnessed} of them only by a witness", answered.len());
+    println!("{} reads are recorded, {witnessed} of them only by a witness", served.len());
 }
 
 /// Kills a node while clients read from it, then restarts it.
-async fn kill_during_reads(cluster: &Cluster, victim: u64, answered: &ServedRequests) -> Result<()> {
-    let count = || answered.lock().unwrap().len();
+async fn kill_during_reads(cluster: &Cluster, victim: u64, served: &ServedRequests) -> Result<()> {
+    let count = || served.lock().unwrap().len();
     let before = count();
     let mut readers = JoinSet::new();
     until_async("reads to succeed", WAIT_TIMEOUT, async || {
@@ -260,7 +260,7 @@ async fn kill_during_reads(cluster: &Cluster, victim: u64, answered: &ServedRequ
         }
         // Readers stop at their first error, so an election can stop all of them before the node is killed.
         if readers.is_empty() {
-            readers = read_until_failure(cluster, victim, answered).await?;
+            readers = read_until_failure(cluster, victim, served).await?;
         }
         Ok((count() >= before + READS).then_some(()))
     })
@@ -291,8 +291,8 @@ fn verify_offline(cluster: &Cluster, node: &Node, other: &Node) -> Result<()> {
             .success()
     };
     copy_files(&node.data_dir.join("audit"), &dir.path().join("copy"))?;
-    let proved = verify("copy", "runs")?;
-    assert!(proved.starts_with(&format!("node {}: records ", node.id)), "{proved}");
+    let verified = verify("copy", "runs")?;
+    assert!(verified.starts_with(&format!("node {}: records ", node.id)), "{verified}");
 
     let manual =
         fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("../deploy/docs/reference/audit-format.md"))?;
@@ -339,8 +339,8 @@ async fn full_audit_disk_rejects_reads() {
     make_leader(&cluster, victim).await.unwrap();
     disk.fill(0).unwrap();
 
-    let answered = ServedRequests::default();
-    let mut readers = read_until_failure(&cluster, victim, &answered).await.unwrap();
+    let served = ServedRequests::default();
+    let mut readers = read_until_failure(&cluster, victim, &served).await.unwrap();
     while let Some(ended) = readers.join_next().await {
         ended.unwrap();
     }
@@ -360,7 +360,7 @@ async fn full_audit_disk_rejects_reads() {
     .unwrap();
     until_async("the records to be copied", WAIT_TIMEOUT, async || {
         let copied = recorded(&cluster, leader).await?;
-        Ok(answered.lock().unwrap().is_subset(&copied).then_some(()))
+        Ok(served.lock().unwrap().is_subset(&copied).then_some(()))
     })
     .await
     .unwrap();

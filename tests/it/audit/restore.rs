@@ -58,11 +58,11 @@ fn known_gaps(node: &Restored<'_>) -> Option<Vec<Vec<Value>>> {
 #[ignore = "needs `cargo xtask test`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn restore_keeps_trail_and_reports_exact_gap() {
-    let (cluster, place) = (Cluster::start(3).unwrap(), TempDir::new().unwrap());
+    let (cluster, directory) = (Cluster::start(3).unwrap(), TempDir::new().unwrap());
     let ids = cluster.ids().unwrap();
     cluster.conclave(["secret", "create", NAME]).stdin(VALUE).run().unwrap().success().unwrap();
     ids.iter().for_each(|id| read_at(&cluster, *id));
-    let status = first_scheduled_backup(&cluster, &["--to", place.path().to_str().unwrap()]);
+    let status = first_scheduled_backup(&cluster, &["--to", directory.path().to_str().unwrap()]);
     assert_eq!(status["failure"], Value::Null, "{status}");
     read_at(&cluster, 1);
     // A lookup waits until the node's own audit records are durable.
@@ -73,7 +73,13 @@ async fn restore_keeps_trail_and_reports_exact_gap() {
 
     let mut node = Restored::new(&cluster);
     let restore = |more: &[&str]| {
-        node.restore(place.path(), &node.keyfile()).args(more).args(["--output", "json"]).run().unwrap().json().unwrap()
+        node.restore(directory.path(), &node.keyfile())
+            .args(more)
+            .args(["--output", "json"])
+            .run()
+            .unwrap()
+            .json()
+            .unwrap()
     };
     let (checked, restored) = (restore(&["--check"]), restore(&[]));
     assert_eq!(checked["audit"], restored["audit"]);
@@ -88,7 +94,7 @@ async fn restore_keeps_trail_and_reports_exact_gap() {
     assert!(gaps.len() == 3 && gaps.iter().all(|chain| chain["last"] != 0));
     node.conclave(["audit", "verify", "--allow-known-gaps"]).run().unwrap().success().unwrap();
     let scanner = Canary::new([("name", NAME), ("value", VALUE), ("action", "GetSecretValue")]).unwrap();
-    let scan = scanner.scan([place.path().join("audit"), node.directories()[1].join("audit")]).unwrap();
+    let scan = scanner.scan([directory.path().join("audit"), node.directories()[1].join("audit")]).unwrap();
     assert!(scan.bytes > 0 && scan.findings.is_empty(), "{scan:?}");
 
     // A joining node receives the restored audit records. Its old disk holds the read that followed the backup.

@@ -79,7 +79,7 @@ fn issue_client(ca: &CertificateAuthority, name: &str, home: &Path) {
 }
 
 /// Creates a secret and reads it ten times.
-async fn make_requests(cluster: &Cluster, name: &str) {
+async fn send_requests(cluster: &Cluster, name: &str) {
     let root = cluster.signed(1).unwrap();
     cluster.conclave(["secret", "create", name]).stdin(SECRET_VALUE).run().unwrap().success().unwrap();
     for _ in 0..10 {
@@ -140,7 +140,7 @@ async fn rsyslog_receives_every_record_across_restarts() {
         Cluster::start_with(1, &[("CONCLAVE_AUDIT_SYSLOG", &syslog), ("CONCLAVE_AUDIT_FILE", &file)]).unwrap();
 
     // rsyslog rejects the certificate name only after the handshake, by which time the node's writes already succeed.
-    make_requests(&cluster, "rejected").await;
+    send_requests(&cluster, "rejected").await;
     let log = cluster.node(1).unwrap().log;
     until("the rejection to be logged", WAIT_TIMEOUT, || {
         Ok(fs::read_to_string(&log)?.contains("audit sink failed").then_some(()))
@@ -155,15 +155,15 @@ async fn rsyslog_receives_every_record_across_restarts() {
     issue_client(&ca, PERMITTED, home);
     until_all_arrived(home, "rejected");
 
-    make_requests(&cluster, "before-stop").await;
+    send_requests(&cluster, "before-stop").await;
     rsyslog.stop();
-    make_requests(&cluster, "while-stopped").await;
+    send_requests(&cluster, "while-stopped").await;
     let rsyslog = Rsyslog::start(home, port);
     until_all_arrived(home, "while-stopped");
 
     // The kernel buffers these records, but the server never reads them. Then both sides crash.
     signal(rsyslog.0.id(), Signal::STOP);
-    make_requests(&cluster, "while-hanging").await;
+    send_requests(&cluster, "while-hanging").await;
     until("the file sink to have the reads", WAIT_TIMEOUT, || {
         let text = fs::read_to_string(home.join("reference.json"))?;
         Ok((text.lines().filter(|line| line.contains("while-hanging")).count() > 10).then_some(()))

@@ -183,13 +183,16 @@ fn certificate_gets_only_its_bound_role() {
 
     // `policy explain` reports the same decision.
     let explain = |action: &str| {
-        let asked = ["policy", "explain", "--principal", arn, "--resource", "billing", "--action", action];
-        cluster.conclave(asked).run().unwrap().success().unwrap()
+        let args = ["policy", "explain", "--principal", arn, "--resource", "billing", "--action", action];
+        cluster.conclave(args).run().unwrap().success().unwrap()
     };
-    let told = explain("secretsmanager:GetSecretValue");
-    assert!(told.starts_with("allowed") && told.contains("decided by statement 1"), "{told}");
-    let told = explain("secretsmanager:DeleteSecret");
-    assert!(told.starts_with("denied because no identity-based policy allows") && told.contains("needed: "), "{told}");
+    let output = explain("secretsmanager:GetSecretValue");
+    assert!(output.starts_with("allowed") && output.contains("decided by statement 1"), "{output}");
+    let output = explain("secretsmanager:DeleteSecret");
+    assert!(
+        output.starts_with("denied because no identity-based policy allows") && output.contains("needed: "),
+        "{output}"
+    );
     let lint = |document: &str| cluster.conclave(["policy", "lint"]).stdin(document).run().unwrap();
     assert_eq!(lint(READ).code, Some(0));
     let found = lint(&READ.replace("GetSecretValue", "GetSecretValues"));

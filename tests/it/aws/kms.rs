@@ -293,8 +293,8 @@ async fn rust_client_and_cli_use_keys() {
     let other = ok(&kms, "Decrypt", json!({"CiphertextBlob": blob, "EncryptionContext": context})).await;
     assert_eq!(other["Plaintext"], STANDARD.encode("hunter2"));
 
-    let drawn = keys.generate_data_key(GenerateDataKey::new(&key.arn).number_of_bytes(48)).await.unwrap();
-    assert_eq!(drawn.plaintext.expose_bytes().len(), 48);
+    let generated = keys.generate_data_key(GenerateDataKey::new(&key.arn).number_of_bytes(48)).await.unwrap();
+    assert_eq!(generated.plaintext.expose_bytes().len(), 48);
     let bare = keys.generate_data_key_without_plaintext(GenerateDataKey::new("alias/app")).await.unwrap();
     assert_eq!(keys.decrypt(Decrypt::new(bare.ciphertext_blob)).await.unwrap().plaintext.expose_bytes().len(), 32);
     assert_eq!(keys.generate_random(7).await.unwrap().expose_bytes().len(), 7);

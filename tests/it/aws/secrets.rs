@@ -30,8 +30,8 @@ async fn both_apis_match_aws_behavior() {
     // Each API uses a different node, which may be the leader or a follower.
     let mut frontends =
         [Frontend::Aws(cluster.signed(ids[0]).unwrap()), Frontend::Grpc(cluster.secrets(ids[1]).unwrap())];
-    for front in &mut frontends {
-        let api = &mut Api { prefix: format!("{}/", front.name()), front };
+    for frontend in &mut frontends {
+        let api = &mut Api { prefix: format!("{}/", frontend.name()), frontend };
         api.check_lifecycle().await;
         api.listings_filter_and_page().await;
         api.limits_count_bytes().await;
@@ -43,7 +43,7 @@ async fn both_apis_match_aws_behavior() {
 struct Api<'a> {
     /// Prepended to all names, so that the runs over the two APIs do not collide.
     prefix: String,
-    front: &'a mut Frontend,
+    frontend: &'a mut Frontend,
 }
 
 impl Api<'_> {
@@ -52,19 +52,19 @@ impl Api<'_> {
     }
 
     async fn ok(&mut self, operation: &str, body: Value) -> Value {
-        let response = self.front.call(operation, body.clone()).await;
-        response.unwrap_or_else(|rejected| panic!("{operation} {body} over {}: {rejected:?}", self.front.name()))
+        let response = self.frontend.call(operation, body.clone()).await;
+        response.unwrap_or_else(|rejected| panic!("{operation} {body} over {}: {rejected:?}", self.frontend.name()))
     }
 
     /// Expects an error with `code` whose message contains `message`.
     async fn expect_error(&mut self, operation: &str, body: Value, code: &str, message: &str) {
         let shown = body.to_string().chars().take(300).collect::<String>();
-        let place = format!("{operation} {shown} over {}", self.front.name());
-        match self.front.call(operation, body).await {
-            Ok(response) => panic!("{place} succeeded instead of failing with {code}: {response}"),
+        let location = format!("{operation} {shown} over {}", self.frontend.name());
+        match self.frontend.call(operation, body).await {
+            Ok(response) => panic!("{location} succeeded instead of failing with {code}: {response}"),
             Err(rejected) => {
-                assert_eq!(rejected.code, code, "{place}: {rejected:?}");
-                assert!(rejected.message.contains(message), "{place}: {:?} lacks {message:?}", rejected.message);
+                assert_eq!(rejected.code, code, "{location}: {rejected:?}");
+                assert!(rejected.message.contains(message), "{location}: {:?} lacks {message:?}", rejected.message);
             }
         }
     }

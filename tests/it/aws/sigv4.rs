@@ -21,48 +21,48 @@ async fn bad_signatures_get_aws_error_codes() {
     assert_eq!(first.call("CreateSecret", &created).await.unwrap().status, StatusCode::OK);
 
     for id in ids {
-        let good = cluster.signed(id).unwrap();
+        let valid = cluster.signed(id).unwrap();
         let now = SystemTime::now();
         let body = json!({"SecretId": "signed"}).to_string();
-        let request = || good.request("GetSecretValue", &body);
-        let sent = |request: Request<Bytes>| good.send(request);
+        let request = || valid.request("GetSecretValue", &body);
+        let sent = |request: Request<Bytes>| valid.send(request);
 
-        let response = sent(good.sign(request(), now).unwrap()).await.unwrap();
+        let response = sent(valid.sign(request(), now).unwrap()).await.unwrap();
         assert_eq!(
             (response.status, response.json().unwrap()["SecretString"].clone()),
             (StatusCode::OK, json!("value"))
         );
 
-        let wrong_key = good.with_secret("wrong");
+        let wrong_key = valid.with_secret("wrong");
         assert_error(&sent(wrong_key.sign(request(), now).unwrap()).await.unwrap(), "InvalidSignatureException");
 
-        let unknown_key = good.with_key("AKIAIOSFODNN7EXAMPLE", "secret");
+        let unknown_key = valid.with_key("AKIAIOSFODNN7EXAMPLE", "secret");
         assert_error(&sent(unknown_key.sign(request(), now).unwrap()).await.unwrap(), "UnrecognizedClientException");
 
-        let mut tampered = good.sign(request(), now).unwrap();
+        let mut tampered = valid.sign(request(), now).unwrap();
         *tampered.body_mut() = body.replace("signed", "signes").into();
         assert_error(&sent(tampered).await.unwrap(), "InvalidSignatureException");
 
-        let mut other_operation = good.sign(request(), now).unwrap();
+        let mut other_operation = valid.sign(request(), now).unwrap();
         other_operation.headers_mut().insert("x-amz-target", HeaderValue::from_static("secretsmanager.DeleteSecret"));
         assert_error(&sent(other_operation).await.unwrap(), "InvalidSignatureException");
 
         for off in [now - 20 * MINUTE, now + 20 * MINUTE] {
-            assert_error(&sent(good.sign(request(), off).unwrap()).await.unwrap(), "InvalidSignatureException");
+            assert_error(&sent(valid.sign(request(), off).unwrap()).await.unwrap(), "InvalidSignatureException");
         }
         for close in [now - 10 * MINUTE, now + 10 * MINUTE] {
-            assert_eq!(sent(good.sign(request(), close).unwrap()).await.unwrap().status, StatusCode::OK);
+            assert_eq!(sent(valid.sign(request(), close).unwrap()).await.unwrap().status, StatusCode::OK);
         }
 
         assert_error(&sent(request()).await.unwrap(), "MissingAuthenticationTokenException");
 
-        let mut unreadable = good.sign(request(), now).unwrap();
+        let mut unreadable = valid.sign(request(), now).unwrap();
         unreadable
             .headers_mut()
             .insert("authorization", HeaderValue::from_static("AWS4-HMAC-SHA256 Credential=nobody"));
         assert_error(&sent(unreadable).await.unwrap(), "IncompleteSignatureException");
 
-        let elsewhere = good.in_region("mars-north-1");
+        let elsewhere = valid.in_region("mars-north-1");
         let response = sent(elsewhere.sign(request(), now).unwrap()).await.unwrap();
         assert_eq!(
             response.status,
@@ -72,7 +72,7 @@ async fn bad_signatures_get_aws_error_codes() {
         );
 
         // Each region of the cluster is a separate namespace.
-        let other_region = good.in_region("eu-west-1");
+        let other_region = valid.in_region("eu-west-1");
         assert_error(&sent(other_region.sign(request(), now).unwrap()).await.unwrap(), "ResourceNotFoundException");
     }
 }

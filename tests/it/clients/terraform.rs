@@ -69,9 +69,9 @@ impl<'a> Terraform<'a> {
         command.stdin(Stdio::null()).stdout(log.try_clone().unwrap()).stderr(log);
         let provider = self.provider.insert(Provider(command.spawn().unwrap()));
         self.providers = until("the provider to listen", WAIT_TIMEOUT, || {
-            let said = fs::read_to_string(&output)?;
-            anyhow::ensure!(provider.0.try_wait()?.is_none(), "the provider exited: {said}");
-            let variable = said.lines().find_map(|line| line.trim().strip_prefix(PROVIDERS_VARIABLE));
+            let printed = fs::read_to_string(&output)?;
+            anyhow::ensure!(provider.0.try_wait()?.is_none(), "the provider exited: {printed}");
+            let variable = printed.lines().find_map(|line| line.trim().strip_prefix(PROVIDERS_VARIABLE));
             Ok(variable.and_then(|value| Some(value.strip_prefix("='")?.strip_suffix('\'')?.to_owned())))
         })
         .unwrap();
@@ -113,7 +113,7 @@ async fn plan_applies_updates_and_destroys() {
     let cluster = Cluster::start_with(3, &RECEIVERS).unwrap();
     let ids = cluster.ids().unwrap();
     let here = cluster.signed(ids[1]).unwrap();
-    let abroad = here.in_region("us-west-2");
+    let other_region = here.in_region("us-west-2");
     let terraform = Terraform::new(&cluster);
 
     terraform.run("apply", "first", &[]);
@@ -140,12 +140,12 @@ async fn plan_applies_updates_and_destroys() {
     assert_eq!(output["public_key_pem"], export.run().unwrap().success().unwrap());
     assert!(output["customer_master_key_spec"] == "ECC_NIST_P256" && output["key_usage"] == "SIGN_VERIFY", "{output}");
     assert_eq!(output["signing_algorithms"], json!(["ECDSA_SHA_256"]));
-    for node in [&here, &abroad] {
+    for node in [&here, &other_region] {
         let value = json!({"password": "a longer password", "user": "app"}).to_string();
         assert_eq!(read(node).await, Some(value));
     }
     terraform.run("destroy", "", &[]);
-    assert_eq!((read(&here).await, read(&abroad).await), (None, None));
+    assert_eq!((read(&here).await, read(&other_region).await), (None, None));
 }
 
 /// Returns the value of the plan's secret, or `None` if it does not exist.

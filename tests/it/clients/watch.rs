@@ -79,7 +79,7 @@ struct ResumingWatcher {
     /// The current version of each secret, as known to this watcher.
     known: BTreeMap<String, String>,
     /// The secret names received on the latest stream.
-    told: Vec<String>,
+    events: Vec<String>,
     resets: usize,
 }
 
@@ -90,7 +90,7 @@ impl ResumingWatcher {
             include_values: true,
             ..pb::WatchSecretsRequest::default()
         };
-        Self { nodes, at: 0, request, stream: None, known: BTreeMap::new(), told: Vec::new(), resets: 0 }
+        Self { nodes, at: 0, request, stream: None, known: BTreeMap::new(), events: Vec::new(), resets: 0 }
     }
 
     /// Opens a stream on the next available node.
@@ -99,7 +99,7 @@ impl ResumingWatcher {
             self.at += 1;
             let mut node = self.nodes[self.at % self.nodes.len()].clone();
             if let Ok(Ok(stream)) = timeout(Duration::from_secs(15), node.watch_secrets(self.request.clone())).await {
-                self.told.clear();
+                self.events.clear();
                 return stream.into_inner();
             }
             sleep(Duration::from_millis(100)).await;
@@ -120,7 +120,7 @@ impl ResumingWatcher {
 
     fn apply_message(&mut self, message: pb::WatchSecretsResponse) -> Event {
         let event = message.event.unwrap();
-        assert!(self.told.is_empty() || self.request.after_index <= Some(message.index), "the index went back");
+        assert!(self.events.is_empty() || self.request.after_index <= Some(message.index), "the index went back");
         self.request.after_index = Some(message.index);
         if !message.history.is_empty() {
             self.request.history = message.history;
@@ -130,11 +130,11 @@ impl ResumingWatcher {
                 let name = changed.secret.as_ref().unwrap().name.clone();
                 let value = changed.value.as_ref().unwrap();
                 assert_eq!(value.version_id, changed.current_version_id);
-                self.told.push(name.clone());
+                self.events.push(name.clone());
                 self.known.insert(name, changed.current_version_id.clone());
             }
             Event::Gone(gone) => {
-                self.told.push(gone.name.clone());
+                self.events.push(gone.name.clone());
                 self.known.remove(&gone.name);
             }
             Event::Reset(_) => self.resets += 1,
@@ -160,8 +160,8 @@ impl WatchCommand {
         let program = cluster.conclave([&["secret", "watch"][..], arguments].concat());
         let mut process = program.command().stdin(Stdio::null()).stdout(Stdio::piped()).spawn().unwrap();
         let printed = BufReader::new(process.stdout.take().unwrap());
-        let (tell, lines) = mpsc::unbounded_channel();
-        thread::spawn(move || printed.lines().map_while(Result::ok).try_for_each(|line| tell.send(line)));
+        let (sender, lines) = mpsc::unbounded_channel();
+        thread::spawn(move || printed.lines().map_while(Result::ok).try_for_each(|line| sender.send(line)));
         Self { process, lines }
     }
 
@@ -224,20 +224,20 @@ async fn cli_watch_survives_node_crashes() {
     assert_eq!(text.interrupt().await, Some(0));
 
     let mut json = WatchCommand::start(&cluster, &["--prefix", PREFIX, "--after", after, "--output", "json"]);
-    let mut told = Vec::new();
+    let mut events = Vec::new();
     loop {
         let line = json.until("}").await.pop().unwrap();
         let event: Value = serde_json::from_str(&line).unwrap();
         assert!(event["Index"].as_u64() >= after.parse::<u64>().ok(), "{event} after {after}");
         let text = |value: &Value| value.as_str().unwrap().to_owned();
         match event["Event"].as_str().unwrap() {
-            "changed" => told.push((text(&event["Secret"]["Name"]), Some(text(&event["CurrentVersionId"])))),
-            "gone" => told.push((text(&event["Name"]), None)),
+            "changed" => events.push((text(&event["Secret"]["Name"]), Some(text(&event["CurrentVersionId"])))),
+            "gone" => events.push((text(&event["Name"]), None)),
             "synced" => break,
             _ => panic!("{event}"),
         }
     }
-    assert_eq!(told, [(KEPT.to_owned(), Some(version)), (DELETED.to_owned(), None)]);
+    assert_eq!(events, [(KEPT.to_owned(), Some(version)), (DELETED.to_owned(), None)]);
     assert_eq!(json.interrupt().await, Some(0));
 
     for options in [&[][..], &["--after", after]] {
@@ -321,7 +321,7 @@ async fn watcher_misses_nothing_across_crashes() {
     cluster.restart_all(&ids).unwrap();
     cluster.settled().await.unwrap();
     follower.until(|event| matches!(event, Event::Synced(_))).await;
-    assert_eq!((follower.told.iter().collect::<BTreeSet<_>>(), follower.resets), (changed, 0));
+    assert_eq!((follower.events.iter().collect::<BTreeSet<_>>(), follower.resets), (changed, 0));
 
     // A node without a quorum must not report that the watcher is up to date.
     follower.until(|event| matches!(event, Event::Progress(_))).await;
@@ -364,7 +364,7 @@ async fn watcher_sees_nothing_after_revocation() {
         identity.delete_user_policy(DeleteUserPolicyRequest { user_name, policy_name }).await.unwrap();
         let later = requests::put_secret_value(&name, &Uuid::new_v4().to_string(), "later");
         nodes[(turn + 1) % nodes.len()].clone().put_secret_value(later).await.unwrap();
-        let told = timeout(EVENTUAL_TIMEOUT, async {
+        let events = timeout(EVENTUAL_TIMEOUT, async {
             loop {
                 match next().await {
                     Event::Progress(_) => {}
@@ -372,7 +372,7 @@ async fn watcher_sees_nothing_after_revocation() {
                 }
             }
         });
-        let told = told.await.expect("the watcher should be notified");
-        assert!(matches!(&told, Event::Gone(gone) if gone.name == name), "turn {turn}: {told:?}");
+        let events = events.await.expect("the watcher should be notified");
+        assert!(matches!(&events, Event::Gone(gone) if gone.name == name), "turn {turn}: {events:?}");
     }
 }

@@ -75,9 +75,9 @@ async fn track_secret(secret: String, nodes: Vec<SecretsClient<Channel>>) {
 
 /// Checks that a created secret is visible on every node, and a deleted one on none.
 async fn create_and_delete(nodes: Vec<SecretsClient<Channel>>) {
-    for life in 0..LIFECYCLES {
-        let secret = format!("lives/{life}");
-        let mut at = nodes[life % nodes.len()].clone();
+    for lifecycle in 0..LIFECYCLES {
+        let secret = format!("lives/{lifecycle}");
+        let mut at = nodes[lifecycle % nodes.len()].clone();
         create(&mut at, &secret, "alive").await;
         for (position, node) in nodes.iter().enumerate() {
             let seen = read(&mut node.clone(), &secret, None).await.unwrap();

@@ -33,9 +33,9 @@ async fn relaxed_reads_are_opt_in() {
         let rejected = as_rejection(&status).unwrap();
         assert_eq!(rejected.code, "InvalidRequestException");
         assert!(rejected.message.contains("reads are disabled"), "{}", rejected.message);
-        let answer = over_aws(&cluster.signed(ids[0]).unwrap(), consistency).await;
-        assert_eq!((answer.status, answer.error_code().as_str()), (StatusCode::BAD_REQUEST, "InvalidRequestException"));
-        assert!(answer.body.contains("reads are disabled"), "{}", answer.body);
+        let reply = over_aws(&cluster.signed(ids[0]).unwrap(), consistency).await;
+        assert_eq!((reply.status, reply.error_code().as_str()), (StatusCode::BAD_REQUEST, "InvalidRequestException"));
+        assert!(reply.body.contains("reads are disabled"), "{}", reply.body);
     }
     for id in &ids {
         cluster.kill_9(&[*id]).unwrap();
@@ -50,11 +50,11 @@ async fn relaxed_reads_are_opt_in() {
             assert_eq!(response.metadata().contains_key(AGE_HEADER), is_stale, "{consistency}");
             assert_eq!(response.get_ref().secret_string.as_deref(), Some(VALUE));
 
-            let answer = over_aws(&cluster.signed(id).unwrap(), consistency).await;
-            assert_eq!(answer.status, StatusCode::OK, "{}", answer.body);
-            assert_eq!(answer.json().unwrap()["SecretString"], VALUE);
-            assert_eq!(answer.headers.contains_key(AGE_HEADER), is_stale, "{consistency}");
-            let applied: u64 = answer.headers[APPLIED_INDEX_HEADER].to_str().unwrap().parse().unwrap();
+            let reply = over_aws(&cluster.signed(id).unwrap(), consistency).await;
+            assert_eq!(reply.status, StatusCode::OK, "{}", reply.body);
+            assert_eq!(reply.json().unwrap()["SecretString"], VALUE);
+            assert_eq!(reply.headers.contains_key(AGE_HEADER), is_stale, "{consistency}");
+            let applied: u64 = reply.headers[APPLIED_INDEX_HEADER].to_str().unwrap().parse().unwrap();
             assert!(applied > 0);
         }
         invalid_consistency_is_rejected(&cluster, id).await;

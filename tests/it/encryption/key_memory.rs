@@ -52,8 +52,8 @@ impl Keys {
         let any: Vec<String> = self.0.iter().map(|(_, key)| escaped(key)).collect();
         let any = Regex::new(&format!("(?s-u){}", any.join("|"))).unwrap();
         let mut found = BTreeSet::new();
-        for piece in memory(pid)? {
-            for hit in any.find_iter(&piece) {
+        for chunk in memory(pid)? {
+            for hit in any.find_iter(&chunk) {
                 found.extend(self.0.iter().filter(|(_, key)| key.as_slice() == hit.as_bytes()).map(|(kind, _)| *kind));
             }
         }
@@ -87,10 +87,10 @@ pub(crate) fn memory(pid: u32) -> Option<impl Iterator<Item = Vec<u8>>> {
         }
     }
     Some(runs.into_iter().map(move |(start, end)| {
-        let mut piece = vec![0; usize::try_from(end - start).unwrap()];
+        let mut chunk = vec![0; usize::try_from(end - start).unwrap()];
         // The range may have been unmapped in the meantime.
-        let _gone = memory.read_exact_at(&mut piece, start);
-        piece
+        let _gone = memory.read_exact_at(&mut chunk, start);
+        chunk
     }))
 }
 

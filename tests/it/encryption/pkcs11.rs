@@ -217,9 +217,9 @@ async fn missing_token_falls_back_to_second_provider() {
     }
     restart(&cluster, &ids);
     until_sealed(&cluster, &ids);
-    let told = seal_reason(&cluster, 2);
-    assert!(told.contains(&format!("pkcs11 provider {} failed", provider_id())), "{told}");
-    assert!(told.contains("token conclave was not found") && told.contains("root.keyfile"), "{told}");
+    let output = seal_reason(&cluster, 2);
+    assert!(output.contains(&format!("pkcs11 provider {} failed", provider_id())), "{output}");
+    assert!(output.contains("token conclave was not found") && output.contains("root.keyfile"), "{output}");
     for id in &ids {
         restore_keyfile(&cluster, *id);
     }

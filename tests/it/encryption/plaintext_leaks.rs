@@ -26,8 +26,9 @@ async fn no_plaintext_on_disk_or_in_logs() {
     let mut needles: Vec<(String, Vec<u8>)> = Vec::new();
     for (number, id) in ids.iter().enumerate() {
         // Use both APIs on every node, because each node encrypts what it receives.
-        for mut front in [Frontend::Aws(cluster.signed(*id).unwrap()), Frontend::Grpc(cluster.secrets(*id).unwrap())] {
-            needles.extend(write_canaries(&mut front, number).await);
+        for mut frontend in [Frontend::Aws(cluster.signed(*id).unwrap()), Frontend::Grpc(cluster.secrets(*id).unwrap())]
+        {
+            needles.extend(write_canaries(&mut frontend, number).await);
         }
     }
     for (number, id) in ids.iter().enumerate() {
@@ -147,7 +148,7 @@ async fn write_canaries(frontend: &mut Frontend, number: usize) -> Vec<(String, 
 /// Replicates secrets and promotes the replicas. Returns the canaries in the inherited versions and in the versions
 /// written after promotion.
 async fn promote_canaries(home: &SignedClient, number: usize) -> Vec<(String, Vec<u8>)> {
-    let abroad = home.in_region("us-west-2");
+    let other_region = home.in_region("us-west-2");
     let [name, old, pending, own, binary] = ["name", "old", "pending", "own", "binary"].map(canary);
     let token = || Uuid::new_v4().to_string();
     let created = json!({
@@ -158,14 +159,14 @@ async fn promote_canaries(home: &SignedClient, number: usize) -> Vec<(String, Ve
         "SecretId": name, "ClientRequestToken": token(), "SecretString": pending, "VersionStages": ["blue"],
     });
     call_ok(home, "PutSecretValue", put).await;
-    call_ok(&abroad, "StopReplicationToReplica", json!({"SecretId": name})).await;
+    call_ok(&other_region, "StopReplicationToReplica", json!({"SecretId": name})).await;
     let put = json!({"SecretId": name, "ClientRequestToken": token(), "SecretString": own});
-    call_ok(&abroad, "PutSecretValue", put).await;
+    call_ok(&other_region, "PutSecretValue", put).await;
     let update =
         json!({"SecretId": name, "ClientRequestToken": token(), "SecretBinary": STANDARD.encode(binary.as_bytes())});
-    call_ok(&abroad, "UpdateSecret", update).await;
+    call_ok(&other_region, "UpdateSecret", update).await;
     for (label, value) in [("AWSPREVIOUS", &own), ("blue", &pending)] {
-        let got = call_ok(&abroad, "GetSecretValue", json!({"SecretId": name, "VersionStage": label})).await;
+        let got = call_ok(&other_region, "GetSecretValue", json!({"SecretId": name, "VersionStage": label})).await;
         assert_eq!(got["SecretString"], json!(value), "{label}");
     }
     let needles = [("name", name), ("old value", old), ("pending value", pending), ("own", own), ("own bytes", binary)];
@@ -234,6 +235,6 @@ pub(crate) fn expect_clean(cluster: &Cluster, scanner: &Canary, when: &str) {
     roots.push(cluster.dir().join("dev.log"));
     let scan = scanner.scan(roots).unwrap();
     assert!(scan.files > nodes.len() * 2 && scan.bytes > 1 << 20, "{when}: scanned too little data: {scan:?}");
-    let places: Vec<String> = scan.findings.iter().map(ToString::to_string).collect();
-    assert!(places.is_empty(), "{when}: plaintext at {} places: {places:#?}", places.len());
+    let locations: Vec<String> = scan.findings.iter().map(ToString::to_string).collect();
+    assert!(locations.is_empty(), "{when}: plaintext at {} places: {locations:#?}", locations.len());
 }

@@ -99,9 +99,9 @@ fn logged_progress(log: &Path) -> Result<(Vec<usize>, bool)> {
 
 /// Returns whether any node has logged that the rewrap completed.
 fn is_complete(cluster: &Cluster) -> Result<bool> {
-    let told =
+    let output =
         cluster.nodes()?.into_iter().map(|node| Ok(logged_progress(&node.log)?.1)).collect::<Result<Vec<_>>>()?;
-    Ok(told.contains(&true))
+    Ok(output.contains(&true))
 }
 
 /// Decrypts the state in a node's last checkpoint, as the node itself would. Also returns the barrier.

@@ -83,8 +83,8 @@ async fn compaction_erases_old_ciphertext() {
     let silent = *ids.iter().find(|id| **id != leader).unwrap();
     cluster.kill_9(&[silent]).unwrap();
     let status = shred_status(&cluster, &key, &["--compact"]);
-    let told = status["nodes"].as_array().unwrap().iter().find(|node| node["id"] == silent).unwrap();
-    assert!(told["gone"].is_null() && told["unknown"].as_str().unwrap().contains("is not responding"), "{told}");
+    let output = status["nodes"].as_array().unwrap().iter().find(|node| node["id"] == silent).unwrap();
+    assert!(output["gone"].is_null() && output["unknown"].as_str().unwrap().contains("is not responding"), "{output}");
     cluster.restart(silent).unwrap();
     cluster.settled().await.unwrap();
     restart(&cluster, &ids);

@@ -109,14 +109,14 @@ async fn interrupt_checkpoint(cluster: &Cluster, victim: Option<u64>, after: Dur
     // Send the request through a node other than the victim.
     let through = ids.iter().copied().find(|id| Some(*id) != victim).context("there is no other node")?;
     let mut admin = cluster.admin(through)?;
-    let asked = tokio::spawn(async move { admin.checkpoint(proto::cluster::v1::CheckpointRequest {}).await });
+    let call = tokio::spawn(async move { admin.checkpoint(proto::cluster::v1::CheckpointRequest {}).await });
     // This sleep sets the time of the crash; it is not for synchronization.
     tokio::time::sleep(after).await;
-    let was_cut_off = !asked.is_finished();
+    let was_cut_off = !call.is_finished();
     let killed = victim.map_or(ids, |victim| vec![victim]);
     cluster.kill_9(&killed)?;
     cluster.restart_all(&killed)?;
-    let _in_vain = asked.await?;
+    let _best_effort = call.await?;
     Ok(was_cut_off)
 }
 

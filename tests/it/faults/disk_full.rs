@@ -132,18 +132,18 @@ async fn snapshot_is_retried_until_space_is_freed() {
 /// Checks that a backup with only half the space it needs leaves no partial file and keeps the older backup intact.
 fn check_backup_on_full_disk(cluster: &Cluster) -> Result<()> {
     let directory = TempDir::new()?;
-    let place = directory.path().join("place");
-    fs::create_dir(&place)?;
-    let disk = SmallDisk::mount_over(&place, DISK_BYTES)?;
-    let create = || cluster.conclave(["backup", "create", "--output", "json", "--to"]).args([&place]).run();
+    let backup_dir = directory.path().join("place");
+    fs::create_dir(&backup_dir)?;
+    let disk = SmallDisk::mount_over(&backup_dir, DISK_BYTES)?;
+    let create = || cluster.conclave(["backup", "create", "--output", "json", "--to"]).args([&backup_dir]).run();
     let created = create()?.json()?;
-    let older = place.join(created["name"].as_str().context("no name")?);
+    let older = backup_dir.join(created["name"].as_str().context("no name")?);
     let content = fs::read(&older)?;
     disk.fill(created["bytes"].as_u64().context("no size")? / 2)?;
     let rejected = create()?;
     ensure!(rejected.code == Some(1) && rejected.stderr.contains(NO_SPACE), "{rejected:?}");
     disk.free()?;
-    let left = fs::read_dir(&place)?.map(|entry| Ok(entry?.path())).collect::<Result<Vec<_>>>()?;
+    let left = fs::read_dir(&backup_dir)?.map(|entry| Ok(entry?.path())).collect::<Result<Vec<_>>>()?;
     ensure!(left == [older.clone()] && fs::read(older)? == content, "{left:?}");
     Ok(())
 }

@@ -72,10 +72,10 @@ pub(crate) fn response_times(calls: &[Call], node: &Node, count: usize) -> Vec<u
 pub(crate) fn assert_synced_before(responses: &[u64], calls: &[Call], log: &Path) -> usize {
     let synced = synced_writes(calls, log);
     let mut from = 0;
-    for (number, answered) in responses.iter().enumerate() {
-        let is_before = |(began, synced): &(u64, u64)| *began > from && *synced <= *answered;
+    for (number, response) in responses.iter().enumerate() {
+        let is_before = |(began, synced): &(u64, u64)| *began > from && *synced <= *response;
         assert!(synced.iter().any(is_before), "response {number} was written before {} was synced", log.display());
-        from = *answered;
+        from = *response;
     }
     synced.len()
 }

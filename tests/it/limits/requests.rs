@@ -210,15 +210,15 @@ async fn unauthenticated_bodies_are_not_amplified_in_memory() {
         unauthenticated.spawn(async move { client.create_secret(certified).await.unwrap_err() });
     }
     unauthenticated.join_all().await;
-    let (most, bound) =
+    let (max, bound) =
         (peak(&cluster), before + UNAUTHENTICATED_REQUESTS * BYTES_PER_UNAUTHENTICATED_REQUEST + OVERHEAD_BYTES);
     print_line(&format!(
         "memory of the node: {} MiB before, {} MiB at most, bound {} MiB",
         before >> 20,
-        most >> 20,
+        max >> 20,
         bound >> 20
     ));
-    assert!(most <= bound, "the node grew from {before} to {most} bytes, which is more than {bound}");
+    assert!(max <= bound, "the node grew from {before} to {max} bytes, which is more than {bound}");
 }
 
 /// A well-behaved client that reads sequentially in the background.
@@ -255,17 +255,17 @@ impl BackgroundReader {
         self.stop.store(true, Ordering::Relaxed);
         let (reads, slowest) = self.task.await.unwrap();
         assert!(reads > 0);
-        let (after, most) = (resident(cluster), peak(cluster));
+        let (after, max) = (resident(cluster), peak(cluster));
         let bound = before + OVERHEAD_BYTES + clients * BYTES_PER_CLIENT;
         print_line(&format!(
             "{reads} reads meanwhile, the slowest in {slowest:?}; memory of the node: {} MiB before, {} MiB at most, \
              {} MiB after, bound {} MiB",
             before >> 20,
-            most >> 20,
+            max >> 20,
             after >> 20,
             bound >> 20,
         ));
-        assert!(most <= bound, "the node grew from {before} to {most} bytes, which is more than {bound}");
+        assert!(max <= bound, "the node grew from {before} to {max} bytes, which is more than {bound}");
     }
 }
 
@@ -485,9 +485,9 @@ fn has_goaway(mut bytes: &[u8]) -> bool {
     false
 }
 
-async fn guesses_are_throttled(good: &SignedClient) {
+async fn guesses_are_throttled(valid: &SignedClient) {
     let body = json!({"SecretId": SECRET});
-    let guesser = good.with_key("AKIAIOSFODNN7EXAMPLE", "guess");
+    let guesser = valid.with_key("AKIAIOSFODNN7EXAMPLE", "guess");
     let mut codes = Vec::new();
     while codes.last().is_none_or(|code| code != "ThrottlingException") {
         assert!(codes.len() < GUESSES, "{GUESSES} wrong signatures were not throttled");
@@ -497,7 +497,7 @@ async fn guesses_are_throttled(good: &SignedClient) {
     assert!(codes[..looked_at].iter().all(|code| code == "UnrecognizedClientException"), "{codes:?}");
     print_line(&format!("throttled after {looked_at} wrong signatures"));
     // A client at the same address with a valid signature is still served.
-    let response = good.call("GetSecretValue", &body).await.unwrap();
+    let response = valid.call("GetSecretValue", &body).await.unwrap();
     assert_eq!(response.json().unwrap()["SecretString"], Value::from("value"));
 }
 

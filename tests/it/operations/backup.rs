@@ -57,8 +57,8 @@ impl Writers {
                     let request =
                         requests::create_secret(&format!("{NAME}/{token}"), &token, &format!("{VALUE}{token}"));
                     match tokio::time::timeout(WRITE_TIMEOUT, node.create_secret(request)).await {
-                        Ok(Ok(answer)) => {
-                            acknowledged.lock().unwrap().push(SecretArn::from_stored(&answer.get_ref().arn));
+                        Ok(Ok(response)) => {
+                            acknowledged.lock().unwrap().push(SecretArn::from_stored(&response.get_ref().arn));
                         }
                         _ => tokio::time::sleep(RETRY_DELAY).await,
                     }
@@ -81,8 +81,8 @@ fn keyfile(cluster: &Cluster) -> PathBuf {
     cluster.dir().join("nodes/1/root.keyfile")
 }
 
-fn create(cluster: &Cluster, place: &Path) -> Program {
-    cluster.conclave(["backup", "create", "--output", "json", "--to"]).args([place])
+fn create(cluster: &Cluster, destination: &Path) -> Program {
+    cluster.conclave(["backup", "create", "--output", "json", "--to"]).args([destination])
 }
 
 /// Decrypts the state in a backup using only the keyfile.
@@ -100,19 +100,19 @@ pub(crate) fn files(directory: &Path, end: &str) -> Result<Vec<PathBuf>> {
 }
 
 /// Checks every file that has its final name, as an operator would.
-fn check_all(cluster: &Cluster, place: &Path) -> Result<usize> {
-    let backups = files(place, "backup")?;
+fn check_all(cluster: &Cluster, destination: &Path) -> Result<usize> {
+    let backups = files(destination, "backup")?;
     for backup in &backups {
         let check = cluster.conclave(["backup", "check", "--keyfile"]).args([&keyfile(cluster), backup]);
-        let said = check.run()?.success()?;
-        assert!(said.contains("digest verified"), "{said}");
+        let output = check.run()?.success()?;
+        assert!(output.contains("digest verified"), "{output}");
     }
     Ok(backups.len())
 }
 
 /// Starts a backup, then kills the command or the `victim` node after a delay.
-async fn interrupt_backup(cluster: &Cluster, place: &Path, victim: Option<u64>, after: Duration) -> Result<()> {
-    let mut command = create(cluster, place).command();
+async fn interrupt_backup(cluster: &Cluster, destination: &Path, victim: Option<u64>, after: Duration) -> Result<()> {
+    let mut command = create(cluster, destination).command();
     let mut command = command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).spawn()?;
     // This sleep sets the time of the crash; it is not for synchronization.
     tokio::time::sleep(after).await;
@@ -132,7 +132,7 @@ async fn interrupt_backup(cluster: &Cluster, place: &Path, victim: Option<u64>, 
 async fn backups_are_complete_despite_crashes() {
     let kills = scaled(KILLS);
     let cluster = Cluster::start(3).unwrap();
-    let place = TempDir::new().unwrap();
+    let destination = TempDir::new().unwrap();
     bulk::write(&cluster, LARGE, None).await.unwrap();
     let writers = Writers::start(&cluster).unwrap();
 
@@ -142,28 +142,28 @@ async fn backups_are_complete_despite_crashes() {
         let acknowledged = writers.acknowledged(last).unwrap();
         last = acknowledged.len();
         let began = Instant::now();
-        let created = create(&cluster, place.path()).run().unwrap().json().unwrap();
+        let created = create(&cluster, destination.path()).run().unwrap().json().unwrap();
         took = took.max(began.elapsed());
-        let backup = place.path().join(created["name"].as_str().unwrap());
+        let backup = destination.path().join(created["name"].as_str().unwrap());
         let state = state_in(&backup, &keyfile(&cluster)).unwrap();
         let missing = acknowledged.iter().filter(|arn| state.secret_by_arn(arn).is_none()).count();
         assert_eq!(missing, 0, "of {last}, in {created}");
         assert_eq!(created["secrets"], state.secret_count());
         // No partial files remain from earlier interrupted backups.
-        assert!(files(place.path(), "part").unwrap().is_empty());
+        assert!(files(destination.path(), "part").unwrap().is_empty());
 
         if round < kills {
-            interrupt_backup(&cluster, place.path(), None, took.mul_f64(fastrand::f64())).await.unwrap();
+            interrupt_backup(&cluster, destination.path(), None, took.mul_f64(fastrand::f64())).await.unwrap();
             interrupt_backup(
                 &cluster,
-                place.path(),
+                destination.path(),
                 fastrand::choice(ids.iter().copied()),
                 took.mul_f64(fastrand::f64()),
             )
             .await
             .unwrap();
             cluster.settled().await.unwrap();
-            assert!(check_all(&cluster, place.path()).unwrap() > usize::try_from(round).unwrap());
+            assert!(check_all(&cluster, destination.path()).unwrap() > usize::try_from(round).unwrap());
         }
     }
 
@@ -171,16 +171,16 @@ async fn backups_are_complete_despite_crashes() {
     let key = hex::decode(&digits).unwrap();
     let needles =
         [("name", NAME.into()), ("value", VALUE.into()), ("ARN", "arn:aws:secretsmanager".into()), ("digits", digits)];
-    let scan = Canary::new(needles.into_iter().chain([("key", key)])).unwrap().scan([place.path()]).unwrap();
+    let scan = Canary::new(needles.into_iter().chain([("key", key)])).unwrap().scan([destination.path()]).unwrap();
     assert!(scan.bytes > (LARGE * bulk::VALUE_BYTES) as u64 && scan.findings.is_empty(), "{scan:?}");
 }
 
 /// Waits for a scheduled backup to succeed, or to fail if `has_failed` is set.
 fn wait_for_scheduled_backup(cluster: &Cluster, has_failed: bool) -> Result<Value> {
     until("a scheduled backup", WAIT_TIMEOUT, || {
-        let told = cluster.conclave(["backup", "schedule", "show", "--output", "json"]).run()?.json()?;
+        let output = cluster.conclave(["backup", "schedule", "show", "--output", "json"]).run()?.json()?;
         let member = if has_failed { "failure" } else { "last" };
-        Ok((!told[member].is_null()).then_some(told))
+        Ok((!output[member].is_null()).then_some(output))
     })
 }
 
@@ -188,15 +188,15 @@ fn wait_for_scheduled_backup(cluster: &Cluster, has_failed: bool) -> Result<Valu
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn schedule_writes_backups_to_a_directory() {
     let cluster = Cluster::start(3).unwrap();
-    let place = TempDir::new().unwrap();
+    let destination = TempDir::new().unwrap();
     cluster.conclave(["secret", "create", "payroll"]).stdin("value").run().unwrap().success().unwrap();
     let set = ["backup", "schedule", "set", "--every", "1h", "--keep", "1d", "--to"];
-    cluster.conclave(set).args([place.path()]).run().unwrap().success().unwrap();
-    let told = wait_for_scheduled_backup(&cluster, false).unwrap();
-    assert_eq!((&told["last"]["secrets"], &told["overdue"]), (&json!(1), &json!(false)), "{told}");
-    assert_eq!(check_all(&cluster, place.path()).unwrap(), 1);
+    cluster.conclave(set).args([destination.path()]).run().unwrap().success().unwrap();
+    let output = wait_for_scheduled_backup(&cluster, false).unwrap();
+    assert_eq!((&output["last"]["secrets"], &output["overdue"]), (&json!(1), &json!(false)), "{output}");
+    assert_eq!(check_all(&cluster, destination.path()).unwrap(), 1);
     let listed = cluster.conclave(["backup", "list", "--output", "json"]).run().unwrap().json().unwrap();
-    assert_eq!(listed["backups"][0]["name"], told["last"]["name"]);
+    assert_eq!(listed["backups"][0]["name"], output["last"]["name"]);
     let status = cluster.conclave(["cluster", "status"]).run().unwrap().success().unwrap();
     assert!(status.contains("backups: "), "{status}");
 
@@ -220,35 +220,36 @@ async fn schedule_writes_backups_to_a_directory() {
 async fn stores_receive_manual_and_scheduled_backups() {
     let (cluster, store) = (Cluster::start(3).unwrap(), StoreServer::start().await.unwrap());
     bulk::write(&cluster, LARGE_FOR_PARTS, None).await.unwrap();
-    let place = format!("s3://{BUCKET}/prod");
+    let destination = format!("s3://{BUCKET}/prod");
     let with_store = |arguments: &[&str]| {
         let command = cluster.conclave(arguments).args(["--s3-profile", PROFILE, "--output", "json"]);
         command.envs([("AWS_CONFIG_FILE", store.aws_config())]).run().unwrap().json().unwrap()
     };
-    let created = with_store(&["backup", "create", "--to", &place]);
+    let created = with_store(&["backup", "create", "--to", &destination]);
     let (name, keyfile) = (created["name"].as_str().unwrap(), keyfile(&cluster).display().to_string());
-    let checked = with_store(&["backup", "check", &format!("{place}/{name}"), "--keyfile", &keyfile]);
+    let checked = with_store(&["backup", "check", &format!("{destination}/{name}"), "--keyfile", &keyfile]);
     assert_eq!((&checked["bytes"], &checked["secrets"]), (&created["bytes"], &json!(LARGE_FOR_PARTS)));
-    assert_eq!(with_store(&["backup", "list", &place])["backups"][0]["name"], name);
+    assert_eq!(with_store(&["backup", "list", &destination])["backups"][0]["name"], name);
 
     let (endpoint, ca) = (store.endpoint(), store.ca_file().display().to_string());
     let set = || {
-        let times = ["backup", "schedule", "set", "--every", "1h", "--credentials-secret", "ops/s3", "--to", &place];
+        let times =
+            ["backup", "schedule", "set", "--every", "1h", "--credentials-secret", "ops/s3", "--to", &destination];
         let set = cluster.conclave(times).args(["--endpoint-url", &endpoint, "--s3-ca", &ca]);
         set.run().unwrap().success().unwrap();
     };
     let wrong = json!({ "access_key_id": "AKIAOFNOBODY", "secret_access_key": "wrong" }).to_string();
     cluster.conclave(["secret", "create", "ops/s3"]).stdin(wrong).run().unwrap().success().unwrap();
     set();
-    let told = wait_for_scheduled_backup(&cluster, true).unwrap();
-    assert!(told["last"].is_null(), "{told}");
+    let output = wait_for_scheduled_backup(&cluster, true).unwrap();
+    assert!(output["last"].is_null(), "{output}");
     cluster.conclave(["secret", "put", "ops/s3"]).stdin(store.credentials()).run().unwrap().success().unwrap();
     set();
-    let told = wait_for_scheduled_backup(&cluster, false).unwrap();
-    assert_eq!(told["failure"], Value::Null, "{told}");
+    let output = wait_for_scheduled_backup(&cluster, false).unwrap();
+    assert_eq!(output["failure"], Value::Null, "{output}");
     let listed = cluster.conclave(["backup", "list", "--output", "json"]).run().unwrap().json().unwrap();
     let names = listed["backups"].as_array().unwrap().iter().map(|backup| &backup["name"]);
-    assert_eq!(names.collect::<Vec<_>>(), [&created["name"], &told["last"]["name"]]);
+    assert_eq!(names.collect::<Vec<_>>(), [&created["name"], &output["last"]["name"]]);
 }
 
 #[ignore = "needs `cargo xtask test`"]
@@ -262,9 +263,9 @@ async fn proxied_versioned_bucket_lists_deleted_backups() {
         |arguments: &[&str]| cluster.conclave(arguments).args(["--output", "json"]).run().unwrap().json().unwrap();
     cluster.conclave(["secret", "create", "ops/s3"]).stdin(store.credentials()).run().unwrap().success().unwrap();
     let key = json(&["key", "create"]);
-    let (place, endpoint, ca) =
+    let (destination, endpoint, ca) =
         (format!("s3://{BUCKET}/prod"), store.endpoint(), store.ca_file().display().to_string());
-    let set = ["backup", "schedule", "set", "--every", "1h", "--credentials-secret", "ops/s3", "--to", &place];
+    let set = ["backup", "schedule", "set", "--every", "1h", "--credentials-secret", "ops/s3", "--to", &destination];
     json(&[&set[..], &["--endpoint-url", &endpoint, "--s3-ca", &ca, "--s3-addressing-style", "virtual"]].concat());
     let shown = wait_for_scheduled_backup(&cluster, false).unwrap();
     assert_eq!(shown["schedule"]["addressing_style"], "virtual");
@@ -277,7 +278,7 @@ async fn proxied_versioned_bucket_lists_deleted_backups() {
     assert_eq!(status["backups"], "1 of the scheduled backups may contain it");
 
     let before = proxy.targets().len();
-    let check = cluster.conclave(["backup", "check", &format!("{place}/{name}"), "--s3-profile", PROFILE]);
+    let check = cluster.conclave(["backup", "check", &format!("{destination}/{name}"), "--s3-profile", PROFILE]);
     let check = check.envs([("AWS_CONFIG_FILE", store.aws_config())]).envs([("HTTPS_PROXY", proxy.url())]);
     check.run().unwrap().success().unwrap();
     assert!(proxy.targets().len() > before);

@@ -97,9 +97,9 @@ fn certificates(cluster: &Cluster) -> Value {
 async fn wait_for_auto_renewal(cluster: &Cluster) {
     let count = 2 * cluster.ids().unwrap().len();
     until_async("all nodes to renew their certificates", WAIT_TIMEOUT, async || {
-        let told = certificates(cluster);
-        let told = told["certificates"].as_array().unwrap();
-        Ok((told.iter().filter(|told| told["renews"].is_string()).count() == count).then_some(()))
+        let output = certificates(cluster);
+        let output = output["certificates"].as_array().unwrap();
+        Ok((output.iter().filter(|output| output["renews"].is_string()).count() == count).then_some(()))
     })
     .await
     .unwrap();
@@ -114,8 +114,8 @@ fn renewals(cluster: &Cluster) -> usize {
 /// Describes the current CA for `role`: its number, whether its predecessor is still trusted, and the nodes that the
 /// rotation is waiting for.
 fn authority(cluster: &Cluster, role: &str) -> (u64, bool, Vec<u64>) {
-    let told = certificates(cluster);
-    let found = told["authorities"].as_array().unwrap().iter().find(|told| told["authority"] == role).unwrap();
+    let output = certificates(cluster);
+    let found = output["authorities"].as_array().unwrap().iter().find(|output| output["authority"] == role).unwrap();
     let waits_for = found["waits_for"].as_array().unwrap().iter().map(|id| id.as_u64().unwrap()).collect();
     (found["number"].as_u64().unwrap(), found["former"].is_string(), waits_for)
 }
@@ -206,10 +206,10 @@ async fn reload_ignores_invalid_certificate_files() {
         signal(node.pid, Signal::HUP);
     };
     let key = own.key.expose_secret();
-    for (told, bad) in (1..).zip([&key[..key.len() / 2], other.key.expose_secret()]) {
+    for (count, bad) in (1..).zip([&key[..key.len() / 2], other.key.expose_secret()]) {
         put(bad);
         until("the node to log the invalid file", WAIT_TIMEOUT, || {
-            Ok((log_of(&cluster).matches("cannot load a changed file").count() >= told).then_some(()))
+            Ok((log_of(&cluster).matches("cannot load a changed file").count() >= count).then_some(()))
         })
         .unwrap();
         until_metrics_have(|| cluster.channel(1).unwrap(), "conclave_tls_reload_failed 1").await;

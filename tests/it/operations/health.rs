@@ -16,8 +16,8 @@ async fn get(cluster: &Cluster, address: &str, path: &str) -> Result<String, u16
     let authority = std::fs::read_to_string(cluster.variable("CONCLAVE_CA").unwrap()).unwrap();
     let address = format!("https://{address}{path}");
     let (trust, limit) = (Trust::Authorities(&authority), Duration::from_secs(10));
-    let asked = FetchRequest { address: &address, trust, bearer: None, message: None, most: 1 << 20, limit };
-    match fetch(&asked, net::Route::default()).await {
+    let request = FetchRequest { address: &address, trust, bearer: None, message: None, max_bytes: 1 << 20, limit };
+    match fetch(&request, net::Route::default()).await {
         Ok(text) => Ok(String::from_utf8(text).unwrap()),
         Err(FetchError::Status(status)) => Err(status.as_u16()),
         Err(error) => panic!("{address}: {error}"),
@@ -79,11 +79,11 @@ async fn missing_audit_trail_fails_readiness() {
     std::fs::rename(&trail, &aside).unwrap();
     std::os::unix::fs::symlink(&target, &trail).unwrap();
     let mut restart = cluster.restart_command(1).command().spawn().unwrap();
-    assert_eq!(until_readyz_says(&cluster, |reason| reason.starts_with("cannot record requests")).await, 503);
+    assert_eq!(until_readyz_reports(&cluster, |reason| reason.starts_with("cannot record requests")).await, 503);
     assert_eq!(grpc_health(&cluster, &node.client_addr).await, ServingStatus::NotServing);
 
     std::fs::rename(&aside, &target).unwrap();
-    assert_eq!(until_readyz_says(&cluster, |reason| reason == "ready\n").await, 200);
+    assert_eq!(until_readyz_reports(&cluster, |reason| reason == "ready\n").await, 200);
     assert!(restart.wait().unwrap().success());
 }
 
@@ -95,13 +95,13 @@ async fn hanging_disk_makes_a_node_unready() {
     let hang = Strace::attach(strace, pid, &["fdatasync"], &["-e", "inject=fdatasync:delay_enter=600s"]).unwrap();
     // The result does not matter, only that the request's audit record waits for the disk.
     let _response = cluster.signed(1).unwrap().call("ListSecrets", &serde_json::json!({})).await;
-    assert_eq!(until_readyz_says(&cluster, |reason| reason != "ready\n").await, 503);
+    assert_eq!(until_readyz_reports(&cluster, |reason| reason != "ready\n").await, 503);
     drop(hang);
-    assert_eq!(until_readyz_says(&cluster, |reason| reason == "ready\n").await, 200);
+    assert_eq!(until_readyz_reports(&cluster, |reason| reason == "ready\n").await, 200);
 }
 
 /// Waits for a matching response from node 1 and returns its status.
-async fn until_readyz_says(cluster: &Cluster, matches: impl Fn(&str) -> bool) -> u16 {
+async fn until_readyz_reports(cluster: &Cluster, matches: impl Fn(&str) -> bool) -> u16 {
     let look = async || Ok(cluster.get(1, "/readyz").await.ok().filter(|(_, body)| matches(body)));
     until_async("a response of /readyz", WAIT_TIMEOUT, look).await.unwrap().0.as_u16()
 }

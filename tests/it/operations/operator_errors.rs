@@ -46,8 +46,8 @@ fn add_node_verifies_the_peer_identity() {
     let _server = Server::start(&cluster, &config);
     until("node 2 to respond to clients", WAIT_TIMEOUT, || {
         let endpoint = [("CONCLAVE_ENDPOINTS", format!("127.0.0.1:{client}"))];
-        let told = cluster.conclave(["operator", "seal-status"]).envs(endpoint).run()?;
-        Ok(told.stdout.contains("node 2 is not sealed").then_some(()))
+        let output = cluster.conclave(["operator", "seal-status"]).envs(endpoint).run()?;
+        Ok(output.stdout.contains("node 2 is not sealed").then_some(()))
     })
     .unwrap();
     for (port, why) in
@@ -148,9 +148,10 @@ async fn one_endpoint_unseals_every_node() {
     for id in &ids {
         seal::assert_readable(&cluster, *id).await;
     }
-    let told = through_first(&["operator", "seal-status", "--output", "json"]).json().unwrap();
-    let told: Vec<u64> = told["nodes"].as_array().unwrap().iter().map(|node| node["id"].as_u64().unwrap()).collect();
-    assert_eq!(told, ids);
+    let output = through_first(&["operator", "seal-status", "--output", "json"]).json().unwrap();
+    let output: Vec<u64> =
+        output["nodes"].as_array().unwrap().iter().map(|node| node["id"].as_u64().unwrap()).collect();
+    assert_eq!(output, ids);
 
     // A removed node that is still among the configured endpoints does not cause a failure.
     cluster.kill_9(&[3]).unwrap();
@@ -241,15 +242,15 @@ fn unseal_shares_are_never_echoed() {
 #[test]
 fn sealing_the_cluster_requires_confirmation() {
     let cluster = Cluster::start(1).unwrap();
-    let mut asked = Terminal::start(&cluster.conclave(["operator", "seal"]));
-    asked.wait_for_text("This seals the whole cluster (nodes: 1)");
-    asked.type_text("no\n");
-    assert_eq!(asked.wait_for_exit().0, REFUSED);
+    let mut terminal = Terminal::start(&cluster.conclave(["operator", "seal"]));
+    terminal.wait_for_text("This seals the whole cluster (nodes: 1)");
+    terminal.type_text("no\n");
+    assert_eq!(terminal.wait_for_exit().0, REFUSED);
     assert_eq!(seal::seal_statuses(&cluster)[&1]["sealed"], false);
-    let mut asked = Terminal::start(&cluster.conclave(["operator", "seal"]));
-    asked.wait_for_text("Type `seal` to continue");
-    asked.type_text("seal\n");
-    assert_eq!(asked.wait_for_exit().0, OK, "{}", asked.screen());
+    let mut terminal = Terminal::start(&cluster.conclave(["operator", "seal"]));
+    terminal.wait_for_text("Type `seal` to continue");
+    terminal.type_text("seal\n");
+    assert_eq!(terminal.wait_for_exit().0, OK, "{}", terminal.screen());
     seal::until_sealed(&cluster, &[1]);
 }
 

@@ -11,10 +11,10 @@ use crate::support::terminal::Terminal;
 #[test]
 fn backup_progress_requires_a_terminal() {
     let cluster = Cluster::start(1).unwrap();
-    let (place, keyfile) = (TempDir::new().unwrap(), Restored::new(&cluster).keyfile());
-    let file = backup(&cluster, place.path());
+    let (directory, keyfile) = (TempDir::new().unwrap(), Restored::new(&cluster).keyfile());
+    let file = backup(&cluster, directory.path());
     for (command, phase) in [
-        (cluster.conclave(["backup", "create", "--to"]).args([place.path()]), "verifying the backup: "),
+        (cluster.conclave(["backup", "create", "--to"]).args([directory.path()]), "verifying the backup: "),
         (cluster.conclave(["backup", "check"]).args([&file]), "checking the backup: "),
         (cluster.conclave(["restore", "--check", "--keyfile"]).args([&keyfile, &file]), "reading backups: "),
     ] {

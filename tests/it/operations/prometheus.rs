@@ -58,7 +58,7 @@ async fn prometheus_queries_work_and_detect_node_loss() {
     let schedule = cluster.conclave(["backup", "schedule", "set", "--every", "1h", "--to"]).args([home.path()]);
     schedule.run().unwrap().success().unwrap();
     let prometheus = Prometheus::start(&cluster, home.path());
-    make_requests(&cluster).await;
+    send_requests(&cluster).await;
 
     let dashboard: Value = serde_json::from_str(&file("dashboard.json")).unwrap();
     for title in ["Nodes with quorum", "Sealed nodes", "Last backup age", "Next certificate expiry"] {
@@ -94,7 +94,7 @@ async fn prometheus_queries_work_and_detect_node_loss() {
 }
 
 /// Sends node 1 three reads, a denied read, a request with a wrong signature, and an unknown operation.
-async fn make_requests(cluster: &Cluster) {
+async fn send_requests(cluster: &Cluster) {
     let (root, secret) = (cluster.signed(1).unwrap(), json!({"SecretId": CANARY}));
     cluster.conclave(["secret", "create", CANARY]).stdin(CANARY).run().unwrap().success().unwrap();
     root.iam("CreateUser", &[("UserName", CANARY)]).await.unwrap();

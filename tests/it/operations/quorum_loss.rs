@@ -350,8 +350,8 @@ fn join_at(cluster: &Cluster, survivor: u64, old: u64) -> Running {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn fenced_disk_is_rescued_into_a_backup() {
     let cluster = Cluster::start(3).unwrap();
-    let place = TempDir::with_prefix("conclave-backups-").unwrap();
-    let older = backup(&cluster, place.path());
+    let directory = TempDir::with_prefix("conclave-backups-").unwrap();
+    let older = backup(&cluster, directory.path());
     cluster.settled().await.unwrap();
     cluster.kill_9(&[3]).unwrap();
     create(&cluster, "lost");
@@ -378,12 +378,12 @@ async fn fenced_disk_is_rescued_into_a_backup() {
     let (data_dir, keyfile) = (cluster.node(2).unwrap().data_dir, restored.keyfile());
     let before = contents(&data_dir);
     let rescue = cluster.conclave(["backup", "create", "--output", "json", "--from-data-dir"]).args([&data_dir]);
-    let rescue = rescue.args(["--to"]).args([place.path()]);
+    let rescue = rescue.args(["--to"]).args([directory.path()]);
     assert_refused(&rescue.run().unwrap(), "Pass --keyfile");
     let rescued = rescue.args(["--keyfile"]).args([&keyfile]).run().unwrap().json().unwrap();
     assert!(contents(&data_dir) == before, "the data directory has changed");
-    let file = place.path().join(rescued["name"].as_str().unwrap());
-    assert!(Canary::new([("value", VALUE)]).unwrap().scan([place.path()]).unwrap().findings.is_empty());
+    let file = directory.path().join(rescued["name"].as_str().unwrap());
+    assert!(Canary::new([("value", VALUE)]).unwrap().scan([directory.path()]).unwrap().findings.is_empty());
     cluster
         .conclave(["backup", "check"])
         .args([&file])
@@ -395,7 +395,7 @@ async fn fenced_disk_is_rescued_into_a_backup() {
         .unwrap();
 
     // The backup is dated by its last write, not by the rescue.
-    let schedule = cluster.conclave(["backup", "schedule", "set", "--every", "1h", "--to"]).args([place.path()]);
+    let schedule = cluster.conclave(["backup", "schedule", "set", "--every", "1h", "--to"]).args([directory.path()]);
     schedule.run().unwrap().success().unwrap();
     let at = rescued["at"].as_str().unwrap().parse::<jiff::Timestamp>().unwrap() + Duration::from_secs(1);
     cluster.conclave(["secret", "recover", "lost", "--at", &at.to_string()]).run().unwrap().success().unwrap();

@@ -61,7 +61,7 @@ fn user(number: usize) -> String {
     format!("user-{number}")
 }
 
-async fn make_user(at: &SignedClient, number: usize) -> Credentials {
+async fn create_user(at: &SignedClient, number: usize) -> Credentials {
     let name = user(number);
     let created = at.iam("CreateUser", &[("UserName", name.as_str())]).await.unwrap();
     assert!(created.status.is_success(), "{created:?}");
@@ -79,9 +79,9 @@ async fn sessions(of: &[Credentials], at: &SignedClient) -> Vec<Credentials> {
 }
 
 /// Creates a backup and returns its path.
-pub(crate) fn backup(cluster: &Cluster, place: &Path) -> PathBuf {
-    let line = cluster.conclave(["backup", "create", "--output", "json", "--to"]).args([place]);
-    place.join(line.run().unwrap().json().unwrap()["name"].as_str().unwrap())
+pub(crate) fn backup(cluster: &Cluster, directory: &Path) -> PathBuf {
+    let line = cluster.conclave(["backup", "create", "--output", "json", "--to"]).args([directory]);
+    directory.join(line.run().unwrap().json().unwrap()["name"].as_str().unwrap())
 }
 
 fn get(node: &Restored<'_>, name: &str) -> String {
@@ -96,14 +96,14 @@ fn status(node: &Restored<'_>) -> Value {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn restore_keeps_credentials_revoked() {
     let mut cluster = Cluster::start(3).unwrap();
-    let place = TempDir::with_prefix("conclave-backups-").unwrap();
+    let directory = TempDir::with_prefix("conclave-backups-").unwrap();
     cluster.conclave(["secret", "create", NAME]).stdin("one").run().unwrap().success().unwrap();
     let (at, mut users) = (cluster.signed(1).unwrap(), Vec::new());
     for number in 0..scaled(USERS) {
-        users.push(make_user(&at, number).await);
+        users.push(create_user(&at, number).await);
     }
     let mut old = sessions(&users, &at).await;
-    let first = backup(&cluster, place.path());
+    let first = backup(&cluster, directory.path());
 
     // These revocations are in the later backup, but not in the first.
     let (ended, kept) = users.split_at(users.len() / 2);
@@ -115,14 +115,14 @@ async fn restore_keeps_credentials_revoked() {
     }
     old.extend(sessions(kept, &at).await);
     cluster.conclave(["secret", "put", NAME]).stdin("two").run().unwrap().success().unwrap();
-    backup(&cluster, place.path());
+    backup(&cluster, directory.path());
     cluster.terminate().unwrap();
 
     let mut node = Restored::new(&cluster);
-    rejects_unreadable_backups(&node, &first, place.path());
+    rejects_unreadable_backups(&node, &first, directory.path());
     killed_restores_leave_no_node(&node, &first);
-    let told = node.restore(&first, &node.keyfile()).run().unwrap().success().unwrap();
-    assert!(told.contains("they stay revoked") && told.contains("To revoke all: --revoke-credentials"), "{told}");
+    let output = node.restore(&first, &node.keyfile()).run().unwrap().success().unwrap();
+    assert!(output.contains("they stay revoked") && output.contains("To revoke all: --revoke-credentials"), "{output}");
     node.start();
 
     assert_eq!(get(&node, NAME), "one");
@@ -145,20 +145,20 @@ async fn restore_keeps_credentials_revoked() {
 
     // The manual's steps use the newest backup.
     let mut node = Restored::new(&cluster);
-    node.follow(GUIDE, &["Restore a cluster"], place.path());
+    node.follow(GUIDE, &["Restore a cluster"], directory.path());
     node.start();
     assert_eq!((get(&node, NAME).as_str(), &status(&node)["held"]), ("two", &Value::Bool(false)));
 }
 
 /// Checks that a wrong keyfile or a truncated backup is rejected without side effects.
-fn rejects_unreadable_backups(node: &Restored<'_>, backup: &Path, place: &Path) {
-    let (wrong, cut) = (place.join("wrong.keyfile"), place.join("cut"));
+fn rejects_unreadable_backups(node: &Restored<'_>, backup: &Path, backup_dir: &Path) {
+    let (wrong, cut) = (backup_dir.join("wrong.keyfile"), backup_dir.join("cut"));
     let mut options = fs::OpenOptions::new();
     let mut file = options.write(true).create_new(true).mode(0o600).open(&wrong).unwrap();
     std::io::Write::write_all(&mut file, &[b'7'; 64]).unwrap();
     let whole = fs::read(backup).unwrap();
     fs::write(&cut, &whole[..whole.len() / 2]).unwrap();
-    let right = place.join("right.keyfile");
+    let right = backup_dir.join("right.keyfile");
     fs::copy(node.keyfile(), &right).unwrap();
     for (file, keyfile, why) in [(backup, &wrong, "cannot decrypt this backup"), (&*cut, &right, "is truncated")] {
         let rejected = node.restore(file, keyfile).run().unwrap();
@@ -212,17 +212,17 @@ fn old_nodes_are_fenced(cluster: &Cluster, node: &Restored<'_>) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn incremental_backup_restores_later_writes() {
     let mut cluster = Cluster::start(1).unwrap();
-    let place = TempDir::with_prefix("conclave-backups-").unwrap();
+    let directory = TempDir::with_prefix("conclave-backups-").unwrap();
     let run = |line: &[&str], stdin: &str| cluster.conclave(line).stdin(stdin).run().unwrap().success().unwrap();
     bulk::write(&cluster, LARGE, None).await.unwrap();
     run(&["secret", "create", NAME], "one");
     run(&["secret", "create", "restore/gone"], "one");
     // Schedule full backups for leap days only.
     let schedule = ["backup", "schedule", "set", "--full", "cron(30 2 29 2 ? *)", "--every", "1m", "--to"];
-    cluster.conclave(schedule).args([place.path()]).run().unwrap().success().unwrap();
+    cluster.conclave(schedule).args([directory.path()]).run().unwrap().success().unwrap();
     let made = |is_increment: bool| {
         until("a scheduled backup", SHORTEST_INTERVAL + WAIT_TIMEOUT, || {
-            let mut files = files(place.path(), "backup")?.into_iter();
+            let mut files = files(directory.path(), "backup")?.into_iter();
             Ok(files.find(|file| file.to_string_lossy().contains("-since-") == is_increment))
         })
         .unwrap()
@@ -242,17 +242,17 @@ async fn incremental_backup_restores_later_writes() {
 
     let mut node = Restored::new(&cluster);
     let check = cluster.conclave(["backup", "check", "--keyfile"]).args([&node.keyfile(), &increment]);
-    let said = check.run().unwrap().success().unwrap();
-    assert!(said.contains(&format!("digest verified; {} secrets", LARGE + 1)), "{said}");
-    let aside = place.path().join("aside/full");
-    fs::create_dir(place.path().join("aside")).unwrap();
+    let output = check.run().unwrap().success().unwrap();
+    assert!(output.contains(&format!("digest verified; {} secrets", LARGE + 1)), "{output}");
+    let aside = directory.path().join("aside/full");
+    fs::create_dir(directory.path().join("aside")).unwrap();
     fs::rename(&full, &aside).unwrap();
-    for rejected in [check.run().unwrap(), node.restore(place.path(), &node.keyfile()).run().unwrap()] {
+    for rejected in [check.run().unwrap(), node.restore(directory.path(), &node.keyfile()).run().unwrap()] {
         let needs = format!("requires {} in the same destination", full.file_name().unwrap().display());
         assert!(rejected.code == Some(1) && rejected.stderr.contains(&needs), "{rejected:?}");
     }
-    fs::rename(&aside, place.path().join("renamed")).unwrap();
-    node.restore(place.path(), &node.keyfile()).run().unwrap().success().unwrap();
+    fs::rename(&aside, directory.path().join("renamed")).unwrap();
+    node.restore(directory.path(), &node.keyfile()).run().unwrap().success().unwrap();
     node.start();
     assert_eq!(get(&node, NAME), "two");
     assert_eq!(node.conclave(["secret", "get", "restore/gone"]).run().unwrap().code, Some(4));
@@ -262,15 +262,15 @@ async fn incremental_backup_restores_later_writes() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn clone_and_recover_leave_the_cluster_intact() {
     let cluster = Cluster::start(1).unwrap();
-    let place = TempDir::with_prefix("conclave-backups-").unwrap();
+    let directory = TempDir::with_prefix("conclave-backups-").unwrap();
     let run = |line: &[&str], stdin: &str| {
-        let said = cluster.conclave(line).stdin(stdin).run().unwrap().success().unwrap();
-        said.trim_end().to_owned()
+        let output = cluster.conclave(line).stdin(stdin).run().unwrap().success().unwrap();
+        output.trim_end().to_owned()
     };
     run(&["secret", "create", NAME, "--description", "the main one"], "one");
     let schedule = ["backup", "schedule", "set", "--every", "1m", "--to"];
-    cluster.conclave(schedule).args([place.path()]).run().unwrap().success().unwrap();
-    let file = until("a scheduled backup", WAIT_TIMEOUT, || Ok(files(place.path(), "backup")?.pop())).unwrap();
+    cluster.conclave(schedule).args([directory.path()]).run().unwrap().success().unwrap();
+    let file = until("a scheduled backup", WAIT_TIMEOUT, || Ok(files(directory.path(), "backup")?.pop())).unwrap();
     let then = Timestamp::now().to_string();
 
     // Overwrite the secret, and later delete it permanently.
@@ -308,13 +308,13 @@ async fn clone_and_recover_leave_the_cluster_intact() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn new_provider_triggers_a_decryptable_backup() {
     let cluster = Cluster::start(1).unwrap();
-    let place = TempDir::with_prefix("conclave-backups-").unwrap();
+    let directory = TempDir::with_prefix("conclave-backups-").unwrap();
     let schedule = ["backup", "schedule", "set", "--every", "12h", "--to"];
-    cluster.conclave(schedule).args([place.path()]).run().unwrap().success().unwrap();
+    cluster.conclave(schedule).args([directory.path()]).run().unwrap().success().unwrap();
     let show = || cluster.conclave(["backup", "schedule", "show", "--output", "json"]).run()?.json();
     until("the first backup", WAIT_TIMEOUT, || Ok(show()?["last"].is_object().then_some(()))).unwrap();
 
-    fs::write(place.path().join("emptied.backup"), "").unwrap();
+    fs::write(directory.path().join("emptied.backup"), "").unwrap();
     let add = cluster.conclave(["operator", "provider", "add", "shamir", "--shares", "3", "--threshold", "2"]);
     let output = add.run().unwrap().success().unwrap();
     assert!(output.contains("1 scheduled backups can be decrypted only with keyfile"), "{output}");

@@ -12,15 +12,15 @@ use crate::security::builtin_policies::User;
 #[test]
 fn recovered_secret_keeps_policy_and_is_audited() {
     let cluster = Cluster::start(1).unwrap();
-    let place = TempDir::with_prefix("conclave-backups-").unwrap();
+    let directory = TempDir::with_prefix("conclave-backups-").unwrap();
     let run = |line: &[&str], stdin: &str| cluster.conclave(line).stdin(stdin).run().unwrap().success().unwrap();
     let user = User::with_policy(&cluster, "ann", "AdministratorAccess");
     let ann = cluster.conclave(["iam", "get-user", "--user-name", "ann"]).run().unwrap().json().unwrap();
     let deny = json!({ "Effect": "Deny", "Principal": { "AWS": ann["User"]["Arn"] }, "Action": "*", "Resource": "*" });
     run(&["secret", "create", "payroll"], "salaries");
     run(&["secret", "policy", "put", "payroll", "--from-file", "-"], &json!({ "Statement": deny }).to_string());
-    run(&["backup", "schedule", "set", "--every", "1h", "--to", place.path().to_str().unwrap()], "");
-    until("a scheduled backup", WAIT_TIMEOUT, || Ok(files(place.path(), "backup")?.pop())).unwrap();
+    run(&["backup", "schedule", "set", "--every", "1h", "--to", directory.path().to_str().unwrap()], "");
+    until("a scheduled backup", WAIT_TIMEOUT, || Ok(files(directory.path(), "backup")?.pop())).unwrap();
     let then = Timestamp::now().to_string();
     run(&["secret", "delete", "payroll", "--force", "--yes"], "");
 

@@ -187,8 +187,8 @@ fn startup_checks_file_ownership() {
 fn check_detects_startup_errors() {
     let (mut cluster, _) = ManualCluster::init(&["--provider", "keyfile"], "");
     cluster.issue(&[]);
-    let good = cluster.server(2, &["--check"]).run().unwrap().success().unwrap();
-    assert_eq!(good, "good: node 2 can start with this configuration\n");
+    let valid = cluster.server(2, &["--check"]).run().unwrap().success().unwrap();
+    assert_eq!(valid, "good: node 2 can start with this configuration\n");
     let file = cluster.node_dir(2).join("conclave.toml");
     let text = fs::read_to_string(&file).unwrap();
     let client = text.lines().find(|line| line.starts_with("listen = ")).unwrap();
@@ -238,8 +238,8 @@ async fn unjoined_node_suggests_add_node() {
     cluster.issue(&[]);
     cluster.start(&[1, 2]);
     let advice = "run `conclave cluster add-node 2 --peer-addr 127.0.0.1:";
-    let asked = cluster.at(&[2], ["cluster", "status"]).run().unwrap();
-    assert!(asked.code != Some(0) && asked.stderr.contains(advice), "{asked:?}");
+    let result = cluster.at(&[2], ["cluster", "status"]).run().unwrap();
+    assert!(result.code != Some(0) && result.stderr.contains(advice), "{result:?}");
     until("the advice in the log", WAIT_TIMEOUT, || Ok(cluster.logged(2).contains(advice).then_some(()))).unwrap();
     let (status, text) = get_by(cluster.channel(2), "/readyz").await;
     assert!(status == StatusCode::SERVICE_UNAVAILABLE && text.contains(advice), "{status}: {text}");

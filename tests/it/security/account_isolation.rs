@@ -135,8 +135,8 @@ async fn foreign_resources_look_missing(tenants: &Tenants, secret: &str) {
                 client.call(operation, &body(&nowhere)).await.unwrap(),
             );
             assert_eq!(one.status, other.status, "{operation}: {} {}", one.body, other.body);
-            let said = (without_names(&one.body, &there), without_names(&other.body, &nowhere));
-            assert_eq!(said.0, said.1, "{operation}");
+            let responses = (without_names(&one.body, &there), without_names(&other.body, &nowhere));
+            assert_eq!(responses.0, responses.1, "{operation}");
             let names = |response: &testkit::signed_client::AwsResponse| {
                 response.headers.keys().map(ToString::to_string).collect::<Vec<_>>()
             };

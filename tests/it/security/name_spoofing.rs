@@ -210,8 +210,8 @@ async fn name_variants_cannot_bypass_deny() {
                 ("aws", root.by_aws(kind, &spelled).await, ann.by_aws(kind, &spelled).await),
                 ("grpc", root.by_grpc(kind, &spelled).await, ann.by_grpc(kind, &spelled).await),
             ];
-            for (front, acted, of_ann) in ways {
-                let shown = format!("{kind:?} {spelled:?} by {front}: root {acted:?}, ann {of_ann:?}");
+            for (frontend, acted, of_ann) in ways {
+                let shown = format!("{kind:?} {spelled:?} by {frontend}: root {acted:?}, ann {of_ann:?}");
                 if acted.as_ref() == Ok(arn) {
                     let code = of_ann.unwrap_err();
                     assert!(["AccessDeniedException", "AccessDenied"].contains(&code.as_str()), "{shown}");

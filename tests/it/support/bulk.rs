@@ -52,7 +52,7 @@ async fn create(node: &mut SecretsClient<Channel>, value: &str) -> Result<()> {
         let request = requests::create_secret(&format!("bulk/{token}"), &token, value);
         match node.create_secret(request).await {
             Err(status) if is_transient(&status) && began.elapsed() < WAIT_TIMEOUT => tokio::task::yield_now().await,
-            answer => return Ok(answer.map(drop)?),
+            response => return Ok(response.map(drop)?),
         }
     }
 }

@@ -194,8 +194,8 @@ impl ManualCluster {
     /// Returns the seal status that each node reports, by node ID. Unreachable nodes are omitted.
     pub(crate) fn seal_statuses(&self) -> BTreeMap<u64, Value> {
         let finished = self.conclave(["operator", "seal-status", "--output", "json"]).run().unwrap();
-        let told: Value = serde_json::from_str(&finished.stdout).unwrap();
-        let nodes = told["nodes"].as_array().unwrap().iter();
+        let output: Value = serde_json::from_str(&finished.stdout).unwrap();
+        let nodes = output["nodes"].as_array().unwrap().iter();
         nodes.filter_map(|node| Some((node["id"].as_u64()?, node.clone()))).collect()
     }
 

@@ -13,7 +13,7 @@ use crate::support::server::Running;
 /// A restored node. It accepts the clients of the original cluster.
 pub(crate) struct Restored<'a> {
     cluster: &'a Cluster,
-    place: TempDir,
+    directory: TempDir,
     client_port: u16,
     peer_port: u16,
     running: Option<Running>,
@@ -22,14 +22,14 @@ pub(crate) struct Restored<'a> {
 impl<'a> Restored<'a> {
     /// Chooses directories and ports.
     pub(crate) fn new(cluster: &'a Cluster) -> Self {
-        let place = TempDir::with_prefix("conclave-restored-").unwrap();
+        let directory = TempDir::with_prefix("conclave-restored-").unwrap();
         let [client_port, peer_port] = [(); 2].map(|()| free_port().unwrap());
-        Self { cluster, place, client_port, peer_port, running: None }
+        Self { cluster, directory, client_port, peer_port, running: None }
     }
 
     /// Returns the configuration and data directories.
     pub(crate) fn directories(&self) -> [PathBuf; 2] {
-        ["node", "data"].map(|name| self.place.path().join(name))
+        ["node", "data"].map(|name| self.directory.path().join(name))
     }
 
     /// Returns the keyfile of the original cluster.
@@ -49,7 +49,7 @@ impl<'a> Restored<'a> {
     /// Builds a `conclave server` command with this node's configuration.
     pub(crate) fn server(&self, more: &[&str]) -> Program {
         let config = self.directories()[0].join("conclave.toml");
-        let server = Program::new(self.cluster.provision().binary(), self.place.path());
+        let server = Program::new(self.cluster.provision().binary(), self.directory.path());
         server.args(["server", "--config"]).args([config]).args(more)
     }
 
@@ -61,15 +61,16 @@ impl<'a> Restored<'a> {
     /// Like [`Self::start`], with settings from environment variables.
     pub(crate) fn start_with(&mut self, settings: &[(&str, &str)]) {
         self.running = None;
-        self.running = Some(Running::start(&self.server(&[]).envs(settings.iter().copied()), self.place.path()));
+        self.running = Some(Running::start(&self.server(&[]).envs(settings.iter().copied()), self.directory.path()));
         until("the restored node to serve", WAIT_TIMEOUT, || {
             Ok((self.conclave(["secret", "list"]).run()?.code == Some(0)).then_some(()))
         })
         .unwrap();
     }
 
-    /// Runs the steps under `headings` of a manual page, with the backups in `place`. The node stops when they finish.
-    pub(crate) fn follow(&self, page: &str, headings: &[&str], place: &Path) {
+    /// Runs the steps under `headings` of a manual page, with the backups in `directory`. The node stops when they
+    /// finish.
+    pub(crate) fn follow(&self, page: &str, headings: &[&str], directory: &Path) {
         let provision = self.cluster.provision();
         let path = format!("{}:/usr/bin:/bin", provision.binary().parent().unwrap().display());
         let bash = self.redirect(self.cluster.program("/bin/bash")).envs([("PATH", path)]);
@@ -80,16 +81,16 @@ impl<'a> Restored<'a> {
         );
         let serves = "until conclave secret list > /dev/null 2>&1; do sleep 0.2; done";
         let start = format!("conclave server --config {dir}/conclave.toml & {serves}");
-        let (place, keyfile) = (place.display().to_string(), keyfile.display().to_string());
+        let (directory, keyfile) = (directory.display().to_string(), keyfile.display().to_string());
         let shown = [
-            ("/mnt/backup", &place),
+            ("/mnt/backup", &directory),
             ("root.keyfile", &keyfile),
             ("node1.example.com", &host),
             ("systemctl start conclave", &start),
         ];
         let adapt =
             |command: &str| shown.into_iter().fold(command.to_owned(), |text, (shown, real)| text.replace(shown, real));
-        follow(page, headings, bash.in_directory(self.place.path()), adapt);
+        follow(page, headings, bash.in_directory(self.directory.path()), adapt);
     }
 
     /// Returns the client address as `host:port`.

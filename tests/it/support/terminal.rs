@@ -37,10 +37,10 @@ impl Terminal {
         std::thread::spawn({
             let (mut shown, screen) = (keyboard.try_clone().unwrap(), screen.clone());
             move || {
-                let mut piece = [0; 4096];
+                let mut chunk = [0; 4096];
                 // The read fails once every handle to the program's end of the pseudo-terminal is closed.
-                while let Ok(read) = shown.read(&mut piece) {
-                    screen.lock().unwrap().push_str(&String::from_utf8_lossy(&piece[..read]));
+                while let Ok(read) = shown.read(&mut chunk) {
+                    screen.lock().unwrap().push_str(&String::from_utf8_lossy(&chunk[..read]));
                 }
             }
         });

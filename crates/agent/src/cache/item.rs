@@ -28,9 +28,9 @@ impl Selector {
 impl Key {
     /// Checks the lengths of a local caller's input. The cluster validates everything else.
     pub(crate) fn new(secret_id: String, selector: Selector) -> Result<Self, ApiError> {
-        let check = |field: &str, text: Option<&String>, most: usize| match text.map(|text| text.chars().count()) {
-            Some(length) if !(1..=most).contains(&length) => {
-                Err(ApiError::new(ErrorCode::Validation, format!("The {field} must have 1 to {most} characters.")))
+        let check = |field: &str, text: Option<&String>, max: usize| match text.map(|text| text.chars().count()) {
+            Some(length) if !(1..=max).contains(&length) => {
+                Err(ApiError::new(ErrorCode::Validation, format!("The {field} must have 1 to {max} characters.")))
             }
             _ => Ok(()),
         };

@@ -103,10 +103,10 @@ pub fn obsolete(
     oldest_backup: Option<u64>,
 ) -> Vec<String> {
     let cluster = current.cluster();
-    let mut kept = BTreeMap::from([((newest.epoch, newest.lineage, newest.term), 1)]);
+    let mut retained = BTreeMap::from([((newest.epoch, newest.lineage, newest.term), 1)]);
     let (mut needed, mut obsolete) = (BTreeSet::new(), Vec::new());
     for name in ManifestName::all_in(files.keys(), cluster).into_iter().filter(|name| *name != newest) {
-        let count = kept.entry((name.epoch, name.lineage, name.term)).or_insert(0);
+        let count = retained.entry((name.epoch, name.lineage, name.term)).or_insert(0);
         if name > newest || *count < SPARE_MANIFESTS && oldest_backup.is_none_or(|oldest| name.index >= oldest) {
             *count += 1;
             needed.insert(name.series);
@@ -142,7 +142,7 @@ mod tests {
     fn retention_keeps_manifests_for_retained_backups() {
         let current = Series::new(&Barrier::ephemeral(CLUSTER));
         let (own, other_cluster) = (|index, term| name(CLUSTER, index, term, current.id), ClusterId([8; 16]));
-        let kept = [
+        let retained = [
             name(CLUSTER, 20, 2, 2).to_string(),
             segment_name(CLUSTER, 2, 1),
             own(41, 3).to_string(),
@@ -154,7 +154,7 @@ mod tests {
         let manifests = [name(CLUSTER, 9, 1, 1).to_string(), own(40, 3).to_string()];
         let segments = BTreeSet::from([segment_name(CLUSTER, 1, 1), segment_name(CLUSTER, current.id, 5)]);
         let deleted: Vec<String> = manifests.into_iter().chain(segments).collect();
-        let files = kept.iter().chain(&deleted).map(|file| (file.clone(), 0)).collect();
+        let files = retained.iter().chain(&deleted).map(|file| (file.clone(), 0)).collect();
         assert_eq!(obsolete(&files, &current, own(43, 3), Some(10)), deleted);
     }
 }

@@ -66,7 +66,7 @@ fn located(actor: Actor) -> LocatedRecord {
         details: Vec::new(),
         count: 1,
     };
-    LocatedRecord { place: RecordPosition { time, node: 2, sequence: 9 }, event_id: "event".to_owned(), record }
+    LocatedRecord { position: RecordPosition { time, node: 2, sequence: 9 }, event_id: "event".to_owned(), record }
 }
 
 fn written(located: &LocatedRecord) -> Json {

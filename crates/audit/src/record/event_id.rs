@@ -57,9 +57,9 @@ mod tests {
 
     #[test]
     fn event_ids_are_unique_and_invertible() {
-        let places = (0..200).flat_map(|node| [1, 2, 1 << 50, HALF].map(|sequence| (node, sequence)));
+        let positions = (0..200).flat_map(|node| [1, 2, 1 << 50, HALF].map(|sequence| (node, sequence)));
         let mut ids = BTreeSet::new();
-        for (node, sequence) in places {
+        for (node, sequence) in positions {
             let id = event_id(CLUSTER, node, sequence);
             assert_eq!(Uuid::try_parse(&id).unwrap().get_version_num(), 4);
             assert_eq!(decode_event_id(CLUSTER, &id), Some((node, sequence)));

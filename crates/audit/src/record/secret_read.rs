@@ -70,8 +70,8 @@ mod tests {
             let mut record = Record::new(time, Kind::Call, action.to_owned());
             record.failure = code.map(|code| Failure { code: code.to_owned(), message: String::new(), reason: None });
             record.resources = vec![Resource::from_arn(arn.to_owned())];
-            let place = RecordPosition { time, node: 1, sequence: 1 };
-            let located = LocatedRecord { place, event_id: String::new(), record };
+            let position = RecordPosition { time, node: 1, sequence: 1 };
+            let located = LocatedRecord { position, event_id: String::new(), record };
             let event = serde_json::from_str(&cloudtrail(&located)).unwrap();
             assert_eq!([located.record.is_read_of(ARN), is_read_of(&event, ARN)], [expected; 2], "{event}");
         }

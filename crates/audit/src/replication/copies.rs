@@ -135,7 +135,7 @@ pub(crate) struct ParcelSource<'a> {
     pub(crate) store: &'a Store,
     pub(crate) catalog: &'a Catalog,
     pub(crate) cluster: &'a Barrier,
-    pub(crate) made: &'a RecentParcels,
+    pub(crate) recent_parcels: &'a RecentParcels,
     /// This node's ID and its most recent runs.
     pub(crate) own: (NodeId, &'a RecentRuns),
 }
@@ -157,12 +157,12 @@ impl ParcelSource<'_> {
         for (node, head) in self.catalog.heads() {
             let mut sequence = known.get(&node).copied().unwrap_or(0);
             while sequence < head.sequence && bytes < RESPONSE_BYTES {
-                let created = self.made.after(node, sequence, self.cluster.active_term(), packed);
+                let created = self.recent_parcels.after(node, sequence, self.cluster.active_term(), packed);
                 let created = match created.filter(|created| !is_expired(created.latest)) {
                     Some(created) => Ok(Some(created)),
                     None => self
                         .build_parcel(&mut reader, node, sequence, packed, &is_expired)
-                        .inspect(|created| self.made.insert(created.as_ref())),
+                        .inspect(|created| self.recent_parcels.insert(created.as_ref())),
                 };
                 match created {
                     Ok(Some(CachedParcel { parcel, last, .. })) => {

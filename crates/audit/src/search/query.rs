@@ -58,7 +58,7 @@ pub struct Search {
 /// A record with its position and event ID.
 #[derive(Clone, Debug, PartialEq)]
 pub struct LocatedRecord {
-    pub place: RecordPosition,
+    pub position: RecordPosition,
     /// The event ID, a UUID.
     pub event_id: String,
     pub record: Record,
@@ -80,15 +80,15 @@ impl Search {
             Attribute::EventId(id) => located.event_id == *id,
             _ => true,
         };
-        self.matches_record(located.place, &located.record) && self.attributes.iter().all(has_id)
+        self.matches_record(located.position, &located.record) && self.attributes.iter().all(has_id)
     }
 
     /// Like [`Self::matches`], but ignores event ID filters.
-    pub(crate) fn matches_record(&self, place: RecordPosition, record: &Record) -> bool {
+    pub(crate) fn matches_record(&self, position: RecordPosition, record: &Record) -> bool {
         self.account.is_none_or(|account| record.account == Some(account))
             && self.region.as_ref().is_none_or(|region| record.region == *region)
-            && (self.from..=self.until).contains(&place.time)
-            && self.before.is_none_or(|before| place < before)
+            && (self.from..=self.until).contains(&position.time)
+            && self.before.is_none_or(|before| position < before)
             && self.attributes.iter().all(|attribute| attribute.applies_to(record))
     }
 }

@@ -38,11 +38,11 @@ impl<'a> PageScan<'a> {
         let mut only = None;
         for attribute in &search.attributes {
             if let Attribute::EventId(id) = attribute {
-                let place = decode_event_id(cluster, id)?;
-                if only.is_some_and(|only| only != place) {
+                let position = decode_event_id(cluster, id)?;
+                if only.is_some_and(|only| only != position) {
                     return None;
                 }
-                only = Some(place);
+                only = Some(position);
             }
         }
         let texts = search.attributes.iter().filter_map(Attribute::required_substring).collect();
@@ -92,9 +92,9 @@ impl<'a> PageScan<'a> {
                 tracing::warn!(node, sequence, "skipping an audit record that this release cannot decode");
                 continue;
             };
-            let place = RecordPosition { time: record.time, node, sequence };
-            if self.search.matches_record(place, &record) {
-                self.found.insert(place, record);
+            let position = RecordPosition { time: record.time, node, sequence };
+            if self.search.matches_record(position, &record) {
+                self.found.insert(position, record);
                 if self.found.len() > self.limit + 1 {
                     self.found.pop_first();
                 }
@@ -112,17 +112,17 @@ impl<'a> PageScan<'a> {
         let mut next = None;
         if let Some(time) = rest.filter(|rest| !self.is_complete_without(*rest)) {
             // Unscanned runs may contain records up to this time, so defer older matches to the next page.
-            let place = RecordPosition { time, node: u64::MAX, sequence: u64::MAX };
-            self.found = self.found.split_off(&place);
-            next = Some(place);
+            let position = RecordPosition { time, node: u64::MAX, sequence: u64::MAX };
+            self.found = self.found.split_off(&position);
+            next = Some(position);
         }
         if self.found.len() > self.limit {
             self.found.pop_first();
             next = self.found.keys().next().copied();
         }
-        let locate = |(place, record): (RecordPosition, Record)| {
-            let event_id = event_id(self.cluster, place.node, place.sequence);
-            LocatedRecord { place, event_id, record }
+        let locate = |(position, record): (RecordPosition, Record)| {
+            let event_id = event_id(self.cluster, position.node, position.sequence);
+            LocatedRecord { position, event_id, record }
         };
         Page { records: self.found.into_iter().rev().map(locate).collect(), next }
     }

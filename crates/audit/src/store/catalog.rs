@@ -43,7 +43,7 @@ struct Content {
     /// Index by the time of each run's latest record.
     by_time: BTreeSet<(Timestamp, Slot)>,
     /// Index by node and first sequence number.
-    by_place: BTreeMap<(NodeId, u64), Slot>,
+    by_position: BTreeMap<(NodeId, u64), Slot>,
     /// The head of each node's chain.
     heads: BTreeMap<NodeId, Head>,
     /// The cached result of [`Catalog::holes`].
@@ -54,7 +54,7 @@ impl Content {
     fn insert(&mut self, slot: Slot, facts: RunSummary) {
         self.runs.insert(slot, facts);
         self.by_time.insert((facts.latest, slot));
-        self.by_place.insert((facts.node, facts.first), slot);
+        self.by_position.insert((facts.node, facts.first), slot);
     }
 
     /// Removes the runs in the slots `from..end`.
@@ -63,10 +63,10 @@ impl Content {
         for (slot, facts) in gone {
             self.runs.remove(&slot);
             self.by_time.remove(&(facts.latest, slot));
-            let place = (facts.node, facts.first);
+            let key = (facts.node, facts.first);
             // The key may already point to the archived copy of these records.
-            if self.by_place.get(&place) == Some(&slot) {
-                self.by_place.remove(&place);
+            if self.by_position.get(&key) == Some(&slot) {
+                self.by_position.remove(&key);
             }
         }
     }
@@ -128,7 +128,7 @@ impl Catalog {
         let find = || {
             let mut holes = Vec::new();
             for (&node, head) in &content.heads {
-                let slots = content.by_place.range((node, 0)..=(node, u64::MAX));
+                let slots = content.by_position.range((node, 0)..=(node, u64::MAX));
                 let mut next = 1;
                 for run in slots.filter_map(|(_, slot)| content.runs.get(slot)) {
                     holes.extend((next < run.first).then(|| (node, next..=run.first - 1)));
@@ -184,10 +184,10 @@ impl Catalog {
         self.lock().by_time.last().map_or(Timestamp::ZERO, |(latest, _)| *latest)
     }
 
-    /// Returns the next batch of runs that precede `place` in time order, newest first.
-    pub(crate) fn before(&self, place: (Timestamp, Slot)) -> Vec<(Slot, RunSummary)> {
+    /// Returns the next batch of runs that precede `key` in time order, newest first.
+    pub(crate) fn before(&self, key: (Timestamp, Slot)) -> Vec<(Slot, RunSummary)> {
         let content = self.lock();
-        let older = content.by_time.range(..place).rev().take(SCAN_BATCH_RUNS);
+        let older = content.by_time.range(..key).rev().take(SCAN_BATCH_RUNS);
         older.filter_map(|(_, slot)| Some((*slot, *content.runs.get(slot)?))).collect()
     }
 
@@ -195,8 +195,8 @@ impl Catalog {
     pub(crate) fn count_after(&self, node: NodeId, sequence: u64) -> u64 {
         let content = self.lock();
         let facts = |(_, slot): (&(NodeId, u64), &Slot)| content.runs.get(slot).copied();
-        let started = content.by_place.range((node, 0)..=(node, sequence)).next_back().and_then(facts);
-        let later = content.by_place.range((Excluded((node, sequence)), Included((node, u64::MAX))));
+        let started = content.by_position.range((node, 0)..=(node, sequence)).next_back().and_then(facts);
+        let later = content.by_position.range((Excluded((node, sequence)), Included((node, u64::MAX))));
         started.map_or(0, |facts| facts.last().saturating_sub(sequence))
             + later.filter_map(facts).map(|facts| facts.count).sum::<u64>()
     }
@@ -205,10 +205,10 @@ impl Catalog {
     pub(crate) fn after(&self, node: NodeId, sequence: u64) -> Option<(Slot, RunSummary)> {
         let content = self.lock();
         let with_facts = |slot: &Slot| Some((*slot, *content.runs.get(slot)?));
-        let before = content.by_place.range((node, 0)..=(node, sequence)).next_back();
+        let before = content.by_position.range((node, 0)..=(node, sequence)).next_back();
         let started = before.and_then(|(_, slot)| with_facts(slot)).filter(|(_, facts)| facts.last() > sequence);
         started.or_else(|| {
-            let next = content.by_place.range((node, sequence.checked_add(1)?)..=(node, u64::MAX)).next()?;
+            let next = content.by_position.range((node, sequence.checked_add(1)?)..=(node, u64::MAX)).next()?;
             with_facts(next.1)
         })
     }

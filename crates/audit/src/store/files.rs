@@ -316,19 +316,19 @@ impl Store {
     /// Hard-links the log segments into a quarantine directory, where they are never deleted. Returns that directory.
     fn quarantine_segments(&self) -> io::Result<PathBuf> {
         let kept = self.quarantine_dir()?;
-        let folder = kept.join(LOG);
-        DirBuilder::new().recursive(true).mode(0o700).create(&folder)?;
+        let directory = kept.join(LOG);
+        DirBuilder::new().recursive(true).mode(0o700).create(&directory)?;
         for entry in fs::read_dir(self.dir.join(LOG))? {
             let path = entry?.path();
             let is_segment = path.extension().is_some_and(|extension| extension == SEGMENT);
             let Some(name) = path.file_name().filter(|_| is_segment) else { continue };
-            match fs::hard_link(&path, folder.join(name)) {
+            match fs::hard_link(&path, directory.join(name)) {
                 // The segment was fully archived in the meantime, or already linked for an earlier damaged entry.
                 Err(error) if [io::ErrorKind::NotFound, io::ErrorKind::AlreadyExists].contains(&error.kind()) => {}
                 linked => linked?,
             }
         }
-        [&folder, &kept, &self.dir].into_iter().try_for_each(|dir| File::open(dir)?.sync_all())?;
+        [&directory, &kept, &self.dir].into_iter().try_for_each(|dir| File::open(dir)?.sync_all())?;
         Ok(kept)
     }
 }

@@ -138,9 +138,9 @@ pub(crate) fn chunk_frames(mut rest: &[u8]) -> impl Iterator<Item = &[u8]> {
                 break;
             }
         }
-        let (piece, later) = rest.split_at(end);
+        let (chunk, later) = rest.split_at(end);
         rest = later;
-        (!piece.is_empty()).then_some(piece)
+        (!chunk.is_empty()).then_some(chunk)
     })
 }
 
@@ -224,9 +224,9 @@ impl Run {
     /// Splits frames into runs that continue the chain at `head`. Returns each run with the head after it.
     pub(crate) fn from_frames(node: NodeId, mut head: Head, all: &[u8]) -> Vec<(Self, Head)> {
         let mut runs = Vec::with_capacity(all.len() / RUN_BYTES + 1);
-        for piece in chunk_frames(all) {
-            let Ok(run) = Self::parse(node, head.sequence + 1, Self::bytes_of(head, piece)) else { break };
-            head = frames(piece).fold(head, Head::after);
+        for chunk in chunk_frames(all) {
+            let Ok(run) = Self::parse(node, head.sequence + 1, Self::bytes_of(head, chunk)) else { break };
+            head = frames(chunk).fold(head, Head::after);
             runs.push((run, head));
         }
         runs
@@ -319,8 +319,8 @@ pub(crate) fn open(barrier: &Barrier, node: NodeId, first: u64, sealed: &[u8]) -
 
 /// Returns the associated data that binds a ciphertext to its position in a node's chain.
 pub(crate) fn associated_data(node: NodeId, first: u64) -> [u8; 16] {
-    let mut place = [0; 16];
-    place[..8].copy_from_slice(&node.0.to_le_bytes());
-    place[8..].copy_from_slice(&first.to_le_bytes());
-    place
+    let mut associated = [0; 16];
+    associated[..8].copy_from_slice(&node.0.to_le_bytes());
+    associated[8..].copy_from_slice(&first.to_le_bytes());
+    associated
 }

@@ -164,7 +164,7 @@ async fn concurrent_records_share_syncs() {
     let (mut times, mut pages) = (Vec::new(), 0);
     loop {
         let Page { records, next } = trail.find(&search).await.unwrap();
-        times.extend(records.iter().map(|located| located.place.time.as_millis()));
+        times.extend(records.iter().map(|located| located.position.time.as_millis()));
         pages += 1;
         search.before = next;
         if next.is_none() {
@@ -271,7 +271,7 @@ async fn event_is_found_by_id() {
     let wanted = &page.records[50];
     let located = trail.find(&with(Attribute::EventId(wanted.event_id.clone()))).await.unwrap();
     assert_eq!(located, Page { records: vec![wanted.clone()], next: None });
-    let RecordPosition { node, sequence, .. } = wanted.place;
+    let RecordPosition { node, sequence, .. } = wanted.position;
     assert_eq!((node, sequence), (3, trail.head().unwrap().sequence - 50));
     assert!(found(&trail, &with(Attribute::EventId("1".to_owned()))).await.is_empty());
 }
@@ -515,13 +515,13 @@ async fn intent_resolved_in_same_batch_is_omitted() {
     let home = TrailFixture::new();
     let trail = home.open();
     trail.enable_intents(|| true);
-    let beginning = trail.begin(&read(1)).unwrap();
-    drop(trail.end(&read(1), &beginning));
-    beginning.durable().await.unwrap();
+    let intent = trail.begin(&read(1)).unwrap();
+    drop(trail.end(&read(1), &intent));
+    intent.durable().await.unwrap();
     assert!(!trail.log_has_intents());
 
-    let beginnings = [2, 3, 4].map(|time| trail.begin(&read(time)).unwrap());
-    drop(trail.end(&read(3), &beginnings[1]));
+    let intents = [2, 3, 4].map(|time| trail.begin(&read(time)).unwrap());
+    drop(trail.end(&read(3), &intents[1]));
     drop(trail);
     let trail = home.open();
     assert_eq!(trail.take_unfinished(), [read(2), read(4)]);
@@ -642,8 +642,8 @@ async fn sinks_skip_only_damaged_records() {
     loop {
         let records = trail.own_after(after).unwrap();
         let Some(last) = records.last() else { break };
-        after = last.place.sequence;
-        times.extend(records.iter().map(|located| located.place.time.as_millis()));
+        after = last.position.sequence;
+        times.extend(records.iter().map(|located| located.position.time.as_millis()));
     }
     assert_eq!(after, trail.head().unwrap().sequence);
     let lost: Vec<u64> = (0..1_500).filter(|time| !times.contains(time)).collect();
@@ -763,8 +763,8 @@ async fn tampering_contradicts_anchors_and_copies() {
     add(&trail, (10..20).map(read)).await;
     anchors.push(anchor(&trail));
     let first = anchors[0].head.sequence - 9;
-    let good = only_chain(&trail, &anchors);
-    assert_eq!((good.first, good.last, good.anchors, good.fault.as_ref()), (first, first + 19, 2, None));
+    let valid = only_chain(&trail, &anchors);
+    assert_eq!((valid.first, valid.last, valid.anchors, valid.fault.as_ref()), (first, first + 19, 2, None));
 
     // An attacker with all of the node's keys rewrites its history, omitting one record.
     let faked = forged.open();

@@ -38,16 +38,16 @@ fn failed(record: Record, code: &str) -> Record {
 
 /// Writes one victim record in each round of a flood, and returns the victim's records, newest first.
 async fn flood(trail: &NodeTrail, victim: fn(u64) -> Record, flooding: fn(u64) -> Record) -> Vec<Record> {
-    let mut kept = Vec::new();
+    let mut retained = Vec::new();
     for round in 0..ROUNDS {
         let start = round * (FLOOD + 1);
         let mut record = victim(start);
         record.actor.name = Some("victim".to_owned());
-        kept.insert(0, record.clone());
+        retained.insert(0, record.clone());
         add(trail, [record].into_iter().chain((start + 1..=start + FLOOD).map(flooding))).await;
         trail.settle().await;
     }
-    kept
+    retained
 }
 
 fn of_victim() -> Search {
@@ -69,9 +69,9 @@ async fn floods_evict_only_their_own_records() {
     ];
     for (number, flooding) in floods.into_iter().enumerate() {
         let home = home();
-        let kept = flood(&home.open(), read, flooding).await;
+        let retained = flood(&home.open(), read, flooding).await;
         let trail = home.open();
-        assert_eq!(found(&trail, &of_victim()).await, kept, "flood {number}");
+        assert_eq!(found(&trail, &of_victim()).await, retained, "flood {number}");
         let oldest = Search { until: Timestamp::from_millis(FLOOD), ..all() };
         assert_eq!(found(&trail, &oldest).await.len(), 1, "flood {number} lost its oldest records");
         assert_eq!(fs::read_dir(home.audit().join("retained")).unwrap().count(), 1, "small files are merged");
@@ -82,8 +82,8 @@ async fn floods_evict_only_their_own_records() {
 async fn tenant_cannot_erase_cross_account_access() {
     let home = home();
     let trail = home.open();
-    let kept = flood(&trail, |time| Record { account: Some(account()), ..by_tenant(time) }, by_tenant).await;
-    assert_eq!(found(&trail, &of_victim()).await, kept);
+    let retained = flood(&trail, |time| Record { account: Some(account()), ..by_tenant(time) }, by_tenant).await;
+    assert_eq!(found(&trail, &of_victim()).await, retained);
 }
 
 #[tokio::test]
@@ -92,7 +92,7 @@ async fn retained_records_keep_ids_and_order() {
     let trail = home.open();
     add(&trail, [read(0)]).await;
     let first = trail.find(&all()).await.unwrap().records.remove(0);
-    let kept = flood(&trail, read, by_tenant).await;
+    let retained = flood(&trail, read, by_tenant).await;
     let by_id = trail.find(&with(Attribute::EventId(first.event_id.clone()))).await.unwrap();
     assert_eq!(by_id.records, [first]);
     let (mut search, mut paged) = (Search { limit: 3, ..of_victim() }, Vec::new());
@@ -104,7 +104,7 @@ async fn retained_records_keep_ids_and_order() {
             break;
         }
     }
-    assert_eq!(paged, kept);
+    assert_eq!(paged, retained);
 }
 
 #[tokio::test]
@@ -170,22 +170,22 @@ async fn damaged_eviction_list_fails_verification() {
 async fn retained_data_outlives_its_barrier_term() {
     let home = home();
     let trail = home.open();
-    let kept = flood(&trail, read, by_tenant).await;
+    let retained = flood(&trail, read, by_tenant).await;
     let evicted = trail.metrics().evicted;
     home.cluster.adopt(&home.cluster.with_new_term());
     home.cluster.retire_before(trail.rewrap_keys().unwrap());
     drop(trail);
     let trail = home.open();
-    assert_eq!((found(&trail, &of_victim()).await, trail.metrics().evicted), (kept, evicted));
+    assert_eq!((found(&trail, &of_victim()).await, trail.metrics().evicted), (retained, evicted));
 }
 
 #[tokio::test]
 async fn retained_records_are_restored() {
     let home = home();
     let trail = home.open();
-    let kept = flood(&trail, read, by_tenant).await;
+    let retained = flood(&trail, read, by_tenant).await;
     let restored = backup::restore(&home, &backup::back_up(&home, &trail).await, &[]);
-    assert_eq!(found(&restored.open(), &of_victim()).await, kept);
+    assert_eq!(found(&restored.open(), &of_victim()).await, retained);
 }
 
 #[tokio::test]

@@ -48,9 +48,15 @@ impl FormerTrail {
     /// # Errors
     /// Fails if later records exist but cannot be read.
     pub fn parcels_after(&self, known: &BTreeMap<NodeId, u64>, packed: bool) -> io::Result<Vec<Parcel>> {
-        let (made, recent) = (RecentParcels::default(), RecentRuns::default());
+        let (recent_parcels, recent) = (RecentParcels::default(), RecentRuns::default());
         let (store, catalog) = (&self.store, &self.catalog);
-        let source = ParcelSource { store, catalog, cluster: &self.cluster, made: &made, own: (self.node, &recent) };
+        let source = ParcelSource {
+            store,
+            catalog,
+            cluster: &self.cluster,
+            recent_parcels: &recent_parcels,
+            own: (self.node, &recent),
+        };
         let parcels = source.parcels_after(known, packed, |time| time < self.cutoff);
         let is_left = |(node, head): (NodeId, crate::Head)| {
             let last_run = catalog.after(node, head.sequence.saturating_sub(1));

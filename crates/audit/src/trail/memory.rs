@@ -28,13 +28,13 @@ impl MemoryTrail {
 impl Trail for MemoryTrail {
     fn add(&self, record: Record) -> Ticket {
         let mut records = self.records.lock().unwrap_or_else(PoisonError::into_inner);
-        let sequence = records.back().map_or(0, |last| last.place.sequence) + 1;
+        let sequence = records.back().map_or(0, |last| last.position.sequence) + 1;
         let event_id = format!("00000000-0000-4000-8000-{sequence:012x}");
         if records.len() == MAX_RECORDS {
             records.pop_front();
         }
         records.push_back(LocatedRecord {
-            place: RecordPosition { time: record.time, node: 1, sequence },
+            position: RecordPosition { time: record.time, node: 1, sequence },
             event_id,
             record,
         });
@@ -42,7 +42,7 @@ impl Trail for MemoryTrail {
     }
 
     fn last_sequences(&self) -> BTreeMap<NodeId, u64> {
-        self.records().last().map(|last| (NodeId(last.place.node), last.place.sequence)).into_iter().collect()
+        self.records().last().map(|last| (NodeId(last.position.node), last.position.sequence)).into_iter().collect()
     }
 
     fn each_after(
@@ -52,8 +52,8 @@ impl Trail for MemoryTrail {
         to: &mut dyn FnMut(&LocatedRecord) -> bool,
     ) -> Result<u64, Unavailable> {
         let mut last = after;
-        self.records().iter().filter(|located| located.place.sequence > after).all(|located| {
-            last = located.place.sequence;
+        self.records().iter().filter(|located| located.position.sequence > after).all(|located| {
+            last = located.position.sequence;
             to(located)
         });
         Ok(last)
@@ -62,10 +62,10 @@ impl Trail for MemoryTrail {
     fn find<'a>(&'a self, search: &'a Search) -> TrailFuture<'a, Page> {
         let mut found = self.records();
         found.retain(|located| search.matches(located));
-        found.sort_by_key(|located| std::cmp::Reverse(located.place));
+        found.sort_by_key(|located| std::cmp::Reverse(located.position));
         let has_more = found.len() > search.limit;
         found.truncate(search.limit);
-        let next = found.last().filter(|_| has_more).map(|last| last.place);
+        let next = found.last().filter(|_| has_more).map(|last| last.position);
         Box::pin(async move { Ok(Page { records: found, next }) })
     }
 }

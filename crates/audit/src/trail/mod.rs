@@ -63,17 +63,17 @@ pub trait Trail: Send + Sync {
 
     /// Logs an intent for a request, so that its response need not wait for the final record. The caller must follow up
     /// with [`Self::end`] or [`Self::withdraw`]. Returns `None` if intents are disabled.
-    fn begin(&self, _beginning: &Record) -> Option<Ticket> {
+    fn begin(&self, _intent: &Record) -> Option<Ticket> {
         None
     }
 
     /// Adds the final record of a request, given the ticket of its intent.
-    fn end(&self, record: &Record, _beginning: &Ticket) -> Ticket {
+    fn end(&self, record: &Record, _intent: &Ticket) -> Ticket {
         self.add(record.clone())
     }
 
     /// Withdraws the intent of a request that will not get its own record.
-    fn withdraw(&self, _request_id: &str, _beginning: &Ticket) {}
+    fn withdraw(&self, _request_id: &str, _intent: &Ticket) {}
 
     /// Writes pending intents without waiting for more.
     fn flush_soon(&self) {}
@@ -118,7 +118,7 @@ pub struct Ticket(State);
 enum State {
     Completed(Result<(), Unavailable>),
     Waiting {
-        fate: Arc<Completion>,
+        completion: Arc<Completion>,
         committer: Arc<Committer>,
         /// `None` for a final record, which is never sent to a witness.
         intent: Option<IntentPosition>,
@@ -132,13 +132,17 @@ impl Ticket {
     }
 
     /// Returns a ticket for a record that is not yet durable.
-    pub(crate) const fn waiting(fate: Arc<Completion>, committer: Arc<Committer>) -> Self {
-        Self(State::Waiting { fate, committer, intent: None })
+    pub(crate) const fn waiting(completion: Arc<Completion>, committer: Arc<Committer>) -> Self {
+        Self(State::Waiting { completion, committer, intent: None })
     }
 
     /// Returns a ticket for an intent.
-    pub(crate) const fn for_intent(fate: Arc<Completion>, committer: Arc<Committer>, position: IntentPosition) -> Self {
-        Self(State::Waiting { fate, committer, intent: Some(position) })
+    pub(crate) const fn for_intent(
+        completion: Arc<Completion>,
+        committer: Arc<Committer>,
+        position: IntentPosition,
+    ) -> Self {
+        Self(State::Waiting { completion, committer, intent: Some(position) })
     }
 
     /// Makes the ticket wait for the disk even if a witness holds the intent.
@@ -161,7 +165,7 @@ impl Ticket {
     /// Returns the end offset of the intent if it belongs to `batch`.
     pub(crate) fn intent_end_in(&self, batch: &Completer) -> Option<usize> {
         match &self.0 {
-            State::Waiting { fate, intent, .. } if batch.completes(fate) => intent.map(|intent| intent.end),
+            State::Waiting { completion, intent, .. } if batch.completes(completion) => intent.map(|intent| intent.end),
             _ => None,
         }
     }
@@ -170,12 +174,12 @@ impl Ticket {
     pub async fn durable(self) -> Result<(), Unavailable> {
         match self.0 {
             State::Completed(result) => result,
-            State::Waiting { fate, committer, intent } => match fate.result() {
+            State::Waiting { completion, committer, intent } => match completion.result() {
                 Some(result) => result,
-                None if intent.is_some_and(|intent| intent.end <= fate.witnessed()) => Ok(()),
+                None if intent.is_some_and(|intent| intent.end <= completion.witnessed()) => Ok(()),
                 None => {
-                    committer.flush_soon_for(&fate);
-                    fate.wait().await
+                    committer.flush_soon_for(&completion);
+                    completion.wait().await
                 }
             },
         }

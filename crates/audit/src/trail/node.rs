@@ -81,7 +81,7 @@ pub struct TrailMetrics {
 #[derive(Debug)]
 pub struct NodeTrail {
     pub(super) inner: Arc<TrailCore>,
-    keeper: Option<JoinHandle<()>>,
+    maintenance: Option<JoinHandle<()>>,
 }
 
 impl NodeTrail {
@@ -106,8 +106,9 @@ impl NodeTrail {
         let inner = Arc::new(TrailCore::new(dir, node, cluster, options));
         inner.try_open();
         let keeping = Arc::clone(&inner);
-        let keeper = thread::Builder::new().name("audit-keeper".to_owned()).spawn(move || keeping.run_maintenance())?;
-        Ok(Self { inner, keeper: Some(keeper) })
+        let maintenance =
+            thread::Builder::new().name("audit-keeper".to_owned()).spawn(move || keeping.run_maintenance())?;
+        Ok(Self { inner, maintenance: Some(maintenance) })
     }
 
     /// Deletes records according to `limits` from now on.
@@ -285,8 +286,13 @@ impl NodeTrail {
     pub fn parcels_after(&self, known: &BTreeMap<NodeId, u64>, packed: bool) -> Result<Vec<Parcel>, Unavailable> {
         let (inner, store) = (&self.inner, self.inner.require_store()?);
         let own = (inner.node, inner.committer.recent());
-        let source =
-            ParcelSource { store: &store, catalog: &inner.catalog, cluster: &inner.cluster, made: &inner.parcels, own };
+        let source = ParcelSource {
+            store: &store,
+            catalog: &inner.catalog,
+            cluster: &inner.cluster,
+            recent_parcels: &inner.parcels,
+            own,
+        };
         Ok(source.parcels_after(known, packed, inner.expiry()))
     }
 
@@ -450,16 +456,16 @@ impl Trail for NodeTrail {
         self.inner.committer.intents_enabled()
     }
 
-    fn begin(&self, beginning: &Record) -> Option<Ticket> {
-        self.inner.committer.begin(beginning)
+    fn begin(&self, intent: &Record) -> Option<Ticket> {
+        self.inner.committer.begin(intent)
     }
 
-    fn end(&self, record: &Record, beginning: &Ticket) -> Ticket {
-        self.inner.committer.end_request(record, beginning)
+    fn end(&self, record: &Record, intent: &Ticket) -> Ticket {
+        self.inner.committer.end_request(record, intent)
     }
 
-    fn withdraw(&self, request_id: &str, beginning: &Ticket) {
-        self.inner.committer.withdraw(request_id, beginning);
+    fn withdraw(&self, request_id: &str, intent: &Ticket) {
+        self.inner.committer.withdraw(request_id, intent);
     }
 
     fn flush_soon(&self) {
@@ -529,9 +535,9 @@ impl Drop for NodeTrail {
     fn drop(&mut self) {
         *self.inner.is_closing.lock().unwrap_or_else(PoisonError::into_inner) = true;
         self.inner.closing.notify_all();
-        if let Some(keeper) = self.keeper.take() {
+        if let Some(maintenance) = self.maintenance.take() {
             // A panic in that thread has already been reported.
-            let _ended = keeper.join();
+            let _ended = maintenance.join();
         }
         self.inner.committer.close();
         self.inner.store.write().unwrap_or_else(PoisonError::into_inner).take();

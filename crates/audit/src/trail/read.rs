@@ -41,8 +41,8 @@ impl TrailCore {
                 else {
                     continue;
                 };
-                let place = RecordPosition { time: record.time, node: node.0, sequence };
-                if !to(&LocatedRecord { place, event_id: String::new(), record }) {
+                let position = RecordPosition { time: record.time, node: node.0, sequence };
+                if !to(&LocatedRecord { position, event_id: String::new(), record }) {
                     return Ok(sequence);
                 }
             }
@@ -59,8 +59,12 @@ impl TrailCore {
             let Some(run) = run.map_err(|error| unreadable(&error))? else { return Ok(Vec::new()) };
             let locate = |(number, frame): (u64, &[u8])| {
                 let record = decode_record(pb::Record::decode(message(frame)).ok()?).ok()?;
-                let place = RecordPosition { time: record.time, node: self.node.0, sequence: number };
-                Some(LocatedRecord { place, event_id: event_id(self.cluster.cluster(), self.node.0, number), record })
+                let position = RecordPosition { time: record.time, node: self.node.0, sequence: number };
+                Some(LocatedRecord {
+                    position,
+                    event_id: event_id(self.cluster.cluster(), self.node.0, number),
+                    record,
+                })
             };
             let records: Vec<LocatedRecord> =
                 run.frames().filter(|(number, _)| *number > sequence).filter_map(locate).collect();

@@ -98,12 +98,12 @@ mod tests {
 
     #[test]
     fn all_waiters_wake_if_first_is_dropped() {
-        let promise = Completer::default();
-        let outcome = promise.completion();
+        let completer = Completer::default();
+        let outcome = completer.completion();
         let mut context = Context::from_waker(Waker::noop());
         let mut waiting: Vec<_> = (0..4).map(|_| Box::pin(outcome.wait())).collect();
         assert!(waiting.iter_mut().all(|request| request.as_mut().poll(&mut context).is_pending()));
-        promise.complete(Ok(()));
+        completer.complete(Ok(()));
         drop(waiting.remove(0));
         for mut request in waiting {
             assert_eq!(request.as_mut().poll(&mut context), Poll::Ready(Ok(())));

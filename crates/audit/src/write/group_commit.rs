@@ -67,7 +67,7 @@ struct Batch {
     /// The head that the frames follow, if they do not continue the chain.
     restart: Option<Head>,
     /// Intent frames.
-    beginnings: Vec<u8>,
+    intents: Vec<u8>,
     /// End offsets of the intents whose final records are in this batch too. These intents are not written.
     ended: Vec<usize>,
     /// Intent frames of other nodes. They are never included in witness notes.
@@ -76,19 +76,19 @@ struct Batch {
     copies: Vec<CopiedRun>,
     /// Number of requests that are waiting for this batch or soon will be.
     awaited: usize,
-    promise: Completer,
+    completer: Completer,
 }
 
 impl Batch {
     /// Returns an empty batch with twice the capacity that this batch's frames need, so that requests rarely
     /// reallocate.
     fn next(&self) -> Self {
-        let room = |frames: &[u8]| Vec::with_capacity((2 * frames.len()).min(RUN_BYTES));
-        Self { frames: room(&self.frames), beginnings: room(&self.beginnings), ..Self::default() }
+        let capacity = |frames: &[u8]| Vec::with_capacity((2 * frames.len()).min(RUN_BYTES));
+        Self { frames: capacity(&self.frames), intents: capacity(&self.intents), ..Self::default() }
     }
 
     const fn is_empty(&self) -> bool {
-        self.frames.is_empty() && self.beginnings.is_empty() && self.witnessed.is_empty() && self.copies.is_empty()
+        self.frames.is_empty() && self.intents.is_empty() && self.witnessed.is_empty() && self.copies.is_empty()
     }
 }
 
@@ -108,9 +108,9 @@ struct State {
     /// The log, or the reason why it is unavailable.
     log: Result<Tail, Unavailable>,
     /// Completion of the in-flight batch. It stays set while the log thread collects the next batch.
-    on_way: Option<Arc<Completion>>,
+    in_flight_batch: Option<Arc<Completion>>,
     /// Number of this node's records in the in-flight batch.
-    on_way_count: u64,
+    in_flight_records: u64,
     /// The log thread's current timeout, if it is waiting for more records.
     gathers_for: Option<Duration>,
     /// True if a request is waiting for the open batch.
@@ -135,7 +135,7 @@ impl State {
     fn rejection(&self) -> Option<Unavailable> {
         match &self.log {
             Err(reason) => Some(reason.clone()),
-            Ok(_) if self.open.frames.len() + self.open.beginnings.len() >= MAX_PENDING_BYTES => {
+            Ok(_) if self.open.frames.len() + self.open.intents.len() >= MAX_PENDING_BYTES => {
                 Some(Unavailable("its disk is too slow".to_owned()))
             }
             Ok(_) => None,
@@ -144,13 +144,13 @@ impl State {
 
     /// Notes that a request has ended. Returns whether its final record or withdrawal can be written. If not, its
     /// intent stays open, so that the next start finds it.
-    fn end_intent(&mut self, request_id: &str, beginning: &Ticket) -> bool {
+    fn end_intent(&mut self, request_id: &str, intent_ticket: &Ticket) -> bool {
         self.begun = self.begun.saturating_sub(1);
         if self.rejection().is_some() {
             return false;
         }
         self.unfinished.resolve(request_id);
-        if let Some(intent) = beginning.intent() {
+        if let Some(intent) = intent_ticket.intent() {
             self.open_intents.remove(intent.earliest_index);
         }
         true
@@ -164,7 +164,7 @@ impl State {
         self.failed = Some(Instant::now());
         self.is_urgent = false;
         self.refused += open.count as u64;
-        open.promise
+        open.completer
     }
 }
 
@@ -194,7 +194,7 @@ struct InFlightBatch {
     /// The values for [`Tail`] after this batch.
     head: Head,
     next: Index,
-    promise: Completer,
+    completer: Completer,
 }
 
 impl Committer {
@@ -203,8 +203,8 @@ impl Committer {
             open: Batch::default(),
             mark: BatchMark::new(),
             log: Err(reason),
-            on_way: None,
-            on_way_count: 0,
+            in_flight_batch: None,
+            in_flight_records: 0,
             gathers_for: None,
             is_urgent: false,
             is_closing: false,
@@ -314,7 +314,7 @@ impl Committer {
     /// Returns the number of this node's records that are not yet durable.
     pub(crate) fn waiting(&self) -> u64 {
         let state = self.lock();
-        state.on_way_count + state.open.count as u64
+        state.in_flight_records + state.open.count as u64
     }
 
     /// Returns the reason why the log is unavailable, if it is.
@@ -334,7 +334,7 @@ impl Committer {
     pub(crate) fn suspend(&self, reason: Unavailable) {
         let open = self.lock().stop(reason.clone());
         open.complete(Err(reason));
-        while self.lock().on_way.is_some() {
+        while self.lock().in_flight_batch.is_some() {
             std::thread::sleep(SUSPEND_POLL_INTERVAL);
         }
     }
@@ -343,7 +343,7 @@ impl Committer {
     pub(crate) fn close(self: &Arc<Self>) {
         let mut state = self.lock();
         state.is_closing = true;
-        if state.on_way.is_none() && !state.open.is_empty() {
+        if state.in_flight_batch.is_none() && !state.open.is_empty() {
             self.send(state);
         } else {
             drop(state);
@@ -352,8 +352,8 @@ impl Committer {
     }
 
     /// Adds an intent to the open batch without triggering a flush. Returns `None` if intents are disabled.
-    pub(crate) fn begin(self: &Arc<Self>, beginning: &Record) -> Option<Ticket> {
-        let frame = to_frame(beginning);
+    pub(crate) fn begin(self: &Arc<Self>, intent: &Record) -> Option<Ticket> {
+        let frame = to_frame(intent);
         let mut state = self.lock();
         // Check under the lock, so that a flush issued after intents are disabled covers the last intent.
         if !self.intents_enabled() {
@@ -363,11 +363,11 @@ impl Committer {
         if let Some(reason) = state.rejection() {
             return Some(Ticket::completed(Err(reason)));
         }
-        state.open.beginnings.extend_from_slice(&frame);
+        state.open.intents.extend_from_slice(&frame);
         state.open.awaited += 1;
         let earliest_index = state.log.as_ref().map_or(0, |tail| tail.next);
         state.open_intents.insert(earliest_index);
-        let (completion, end) = (state.open.promise.completion(), state.open.beginnings.len());
+        let (completion, end) = (state.open.completer.completion(), state.open.intents.len());
         drop(state);
         Some(Ticket::for_intent(completion, Arc::clone(self), IntentPosition { end, earliest_index }))
     }
@@ -380,11 +380,11 @@ impl Committer {
     /// Builds a witness note from the intents in the open batch that no witness holds yet.
     pub(crate) fn note(&self, cluster: &Barrier) -> Option<(Bytes, Receipt)> {
         let state = self.lock();
-        let (fate, beginnings) = (state.open.promise.completion(), &state.open.beginnings);
-        let frames = beginnings.get(fate.witnessed()..).filter(|frames| frames.len() <= MAX_NOTE_BYTES)?;
-        let (mark, frames, end) = (state.mark, frames.to_vec(), beginnings.len());
+        let (completion, intents) = (state.open.completer.completion(), &state.open.intents);
+        let frames = intents.get(completion.witnessed()..).filter(|frames| frames.len() <= MAX_NOTE_BYTES)?;
+        let (mark, frames, end) = (state.mark, frames.to_vec(), intents.len());
         drop(state);
-        Some((mark.note(cluster, self.node, &frames), Receipt { fate, end }))
+        Some((mark.note(cluster, self.node, &frames), Receipt { completion, end }))
     }
 
     /// Adds frames with witnessed intents or their withdrawals. Returns whether they were accepted.
@@ -416,12 +416,12 @@ impl Committer {
     }
 
     /// Withdraws the intent of a request that will not get its own record.
-    pub(crate) fn withdraw(&self, request_id: &str, beginning: &Ticket) {
+    pub(crate) fn withdraw(&self, request_id: &str, intent: &Ticket) {
         let mut frame = Vec::new();
         push_frame(&mut frame, |bytes| encode::withdrawal(bytes, request_id));
         let mut state = self.lock();
-        if state.end_intent(request_id, beginning) {
-            state.open.beginnings.extend_from_slice(&frame);
+        if state.end_intent(request_id, intent) {
+            state.open.intents.extend_from_slice(&frame);
         }
     }
 
@@ -441,11 +441,11 @@ impl Committer {
     }
 
     /// Adds the final record of a request whose intent was logged on this node.
-    pub(crate) fn end_request(self: &Arc<Self>, record: &Record, beginning: &Ticket) -> Ticket {
+    pub(crate) fn end_request(self: &Arc<Self>, record: &Record, intent: &Ticket) -> Ticket {
         let frame = to_frame(record);
         let mut state = self.lock();
-        if state.end_intent(&record.request_id, beginning) {
-            let end = beginning.intent_end_in(&state.open.promise);
+        if state.end_intent(&record.request_id, intent) {
+            let end = intent.intent_end_in(&state.open.completer);
             state.open.ended.extend(end);
         }
         self.add_own(state, &frame)
@@ -485,9 +485,9 @@ impl Committer {
     /// Returns a ticket that completes when all previously added records are durable.
     pub(crate) fn flush(self: &Arc<Self>) -> Ticket {
         let state = self.lock();
-        match &state.on_way {
-            _ if !state.open.is_empty() => self.ticket(&state.open.promise),
-            Some(on_way) => Ticket::waiting(Arc::clone(on_way), Arc::clone(self)),
+        match &state.in_flight_batch {
+            _ if !state.open.is_empty() => self.ticket(&state.open.completer),
+            Some(in_flight_batch) => Ticket::waiting(Arc::clone(in_flight_batch), Arc::clone(self)),
             None => Ticket::completed(state.log.as_ref().map(|_| ()).map_err(Clone::clone)),
         }
     }
@@ -508,7 +508,7 @@ impl Committer {
             return;
         }
         let mut state = self.lock();
-        if state.open.promise.completes(outcome) {
+        if state.open.completer.completes(outcome) {
             state.open.awaited += 1;
             self.expedite(state);
         }
@@ -516,7 +516,7 @@ impl Committer {
 
     fn expedite(self: &Arc<Self>, mut state: MutexGuard<'_, State>) {
         state.is_urgent = true;
-        if state.on_way.is_none() {
+        if state.in_flight_batch.is_none() {
             self.send(state);
         } else if state.gathers_for.is_some_and(|time| time > MAX_BATCH_INTERVAL || self.is_batch_ready(&state)) {
             // Wake the log thread only once.
@@ -526,8 +526,8 @@ impl Committer {
         }
     }
 
-    fn ticket(self: &Arc<Self>, promise: &Completer) -> Ticket {
-        Ticket::waiting(promise.completion(), Arc::clone(self))
+    fn ticket(self: &Arc<Self>, completer: &Completer) -> Ticket {
+        Ticket::waiting(completer.completion(), Arc::clone(self))
     }
 
     fn submit(
@@ -541,8 +541,8 @@ impl Committer {
             return Ticket::completed(Err(reason));
         }
         change(&mut state.open);
-        let ticket = self.ticket(&state.open.promise);
-        if state.on_way.is_none() {
+        let ticket = self.ticket(&state.open.completer);
+        if state.in_flight_batch.is_none() {
             self.send(state);
         }
         ticket
@@ -561,26 +561,26 @@ impl Committer {
     fn send(self: &Arc<Self>, mut state: MutexGuard<'_, State>) {
         let began = Instant::now();
         let Ok(Tail { appender, terms, mut head, mut next }) = state.log.as_ref().map(Tail::share) else {
-            state.on_way = None;
+            state.in_flight_batch = None;
             return;
         };
         let next_batch = state.open.next();
-        let Batch { frames, count, restart, beginnings, ended, witnessed, copies, promise, .. } =
+        let Batch { frames, count, restart, intents, ended, witnessed, copies, completer, .. } =
             std::mem::replace(&mut state.open, next_batch);
         state.mark.open += 1;
         state.is_urgent = false;
-        state.on_way_count = count as u64;
-        state.on_way = Some(promise.completion());
+        state.in_flight_records = count as u64;
+        state.in_flight_batch = Some(completer.completion());
         // Safe to unlock: nothing else extends the chain while a batch is in flight.
         drop(state);
-        promise.mark_submitted();
+        completer.mark_submitted();
         let own = Run::from_frames(self.node, restart.unwrap_or(head), &frames);
         head = own.last().map_or(head, |(_, after)| *after);
         let mut entries = Vec::with_capacity(own.len() + copies.len() + 1);
         let mut runs = Vec::with_capacity(entries.capacity());
         // Write the intents first, because on replay a final record resolves only an intent that precedes it.
-        for piece in chunk_frames(&intents::without_resolved(beginnings, ended)).chain(chunk_frames(&witnessed)) {
-            entries.push(intents::entry(&terms.barrier, self.node, next, piece));
+        for chunk in chunk_frames(&intents::without_resolved(intents, ended)).chain(chunk_frames(&witnessed)) {
+            entries.push(intents::entry(&terms.barrier, self.node, next, chunk));
             next += 1;
         }
         for (run, after) in &own {
@@ -593,7 +593,7 @@ impl Committer {
             runs.push((next, copied.facts(), copied.after()));
             next += 1;
         }
-        let written = InFlightBatch { began, runs, own, head, next, promise };
+        let written = InFlightBatch { began, runs, own, head, next, completer };
         let committer = Arc::clone(self);
         appender.append(entries, Box::new(move |result| committer.on_batch_written(result, written)));
     }
@@ -601,7 +601,7 @@ impl Committer {
     /// Handles the completion of a batch. Runs on the log thread.
     fn on_batch_written(self: Arc<Self>, result: io::Result<()>, batch: InFlightBatch) {
         if let Err(error) = result {
-            self.fail(&error, batch.promise);
+            self.fail(&error, batch.completer);
             return;
         }
         for (index, facts, after) in batch.runs {
@@ -610,13 +610,13 @@ impl Committer {
                 self.written.fetch_add(facts.count, Ordering::Relaxed);
             }
         }
-        batch.promise.complete(Ok(()));
+        batch.completer.complete(Ok(()));
         if !batch.own.is_empty() {
             self.head_file.set(batch.head);
         }
         self.recent.add(batch.own);
         let mut state = self.lock();
-        state.on_way_count = 0;
+        state.in_flight_records = 0;
         state.mark.durable_before = state.mark.open;
         if let Ok(tail) = &mut state.log {
             let written = tail.next..batch.next;
@@ -625,7 +625,7 @@ impl Committer {
         }
         state = self.wait_for_batch(state, batch.began);
         if state.open.is_empty() {
-            state.on_way = None;
+            state.in_flight_batch = None;
         } else {
             self.send(state);
         }
@@ -648,15 +648,15 @@ impl Committer {
     }
 
     /// Fails all waiters and rejects records until the log is reopened.
-    fn fail(&self, error: &io::Error, promise: Completer) {
+    fn fail(&self, error: &io::Error, completer: Completer) {
         tracing::error!(error = error as &dyn std::error::Error, "cannot write the audit trail");
         let reason = unavailable_reason(error);
         let mut state = self.lock();
         let open = state.stop(reason.clone());
-        state.on_way = None;
-        state.refused += std::mem::take(&mut state.on_way_count);
+        state.in_flight_batch = None;
+        state.refused += std::mem::take(&mut state.in_flight_records);
         drop(state);
-        promise.complete(Err(reason.clone()));
+        completer.complete(Err(reason.clone()));
         open.complete(Err(reason));
     }
 }

@@ -44,13 +44,13 @@ pub(crate) const fn blank(node: NodeId, index: Index) -> LogEntry {
 }
 
 /// Removes the intent frames that end at the offsets in `ends`.
-pub(crate) fn without_resolved(beginnings: Vec<u8>, mut ends: Vec<usize>) -> Vec<u8> {
+pub(crate) fn without_resolved(intents: Vec<u8>, mut ends: Vec<usize>) -> Vec<u8> {
     if ends.is_empty() {
-        return beginnings;
+        return intents;
     }
     ends.sort_unstable();
     let (mut left, mut end) = (Vec::new(), 0);
-    for frame in frames(&beginnings) {
+    for frame in frames(&intents) {
         end += frame.len();
         if ends.binary_search(&end).is_err() {
             left.extend_from_slice(frame);
@@ -127,13 +127,13 @@ impl PendingIntents {
         if entry.payload == Payload::Blank {
             return Ok(());
         }
-        let place = associated_data(entry.id.leader, entry.id.index);
-        self.read_frames(&barrier.open(SealedKind::AuditIntents, &place, entry.payload.bytes())?)
+        let associated = associated_data(entry.id.leader, entry.id.index);
+        self.read_frames(&barrier.open(SealedKind::AuditIntents, &associated, entry.payload.bytes())?)
     }
 
     /// Applies intent frames, including withdrawals.
-    pub(crate) fn read_frames(&mut self, beginnings: &[u8]) -> Result<(), Damaged> {
-        for message in frames(beginnings).map(message) {
+    pub(crate) fn read_frames(&mut self, intents: &[u8]) -> Result<(), Damaged> {
+        for message in frames(intents).map(message) {
             let request = pb::RequestOfRecord::decode(message).map_err(|_| Damaged::Malformed)?;
             let is_withdrawn = request.kind() == pb::Kind::Unspecified;
             let id = decode_id(&request.request_uuid, request.request_id);

@@ -83,7 +83,7 @@ impl BatchMark {
 /// A handle for the requests that are waiting for a witness to confirm a note.
 #[derive(Debug)]
 pub struct Receipt {
-    pub(crate) fate: Arc<Completion>,
+    pub(crate) completion: Arc<Completion>,
     /// The offset in the batch's intents at which the note ends.
     pub(crate) end: usize,
 }
@@ -91,7 +91,7 @@ pub struct Receipt {
 impl Receipt {
     /// Records that a witness holds the note, so that its requests can respond without waiting for the disk.
     pub fn confirm(self) {
-        self.fate.mark_witnessed(self.end);
+        self.completion.mark_witnessed(self.end);
     }
 }
 
@@ -110,7 +110,7 @@ struct Note {
     node: NodeId,
     mark: BatchMark,
     sealed: Vec<u8>,
-    came: Instant,
+    received: Instant,
 }
 
 /// Intents of another member whose final records have not been replicated here.
@@ -120,7 +120,7 @@ struct UnresolvedIntents {
     requests: PendingIntents,
     /// Time of the earliest intent, by the sender's clock.
     earliest: Timestamp,
-    came: Instant,
+    received: Instant,
     /// True once the witness's own log has accepted the intents.
     is_written: bool,
 }
@@ -158,10 +158,11 @@ impl Witness {
         notes.retain(|held| {
             held.node != node || held.mark.series != mark.series || held.mark.open >= mark.durable_before
         });
-        let has_room = || notes.iter().map(|held| held.sealed.len()).sum::<usize>() + sealed.len() <= MAX_HELD_BYTES;
-        let is_held = can_record && !self.is_closed.load(Ordering::Relaxed) && has_room();
+        let has_capacity =
+            || notes.iter().map(|held| held.sealed.len()).sum::<usize>() + sealed.len() <= MAX_HELD_BYTES;
+        let is_held = can_record && !self.is_closed.load(Ordering::Relaxed) && has_capacity();
         if is_held {
-            notes.push_back(Note { node, mark, sealed: sealed.to_vec(), came: Instant::now() });
+            notes.push_back(Note { node, mark, sealed: sealed.to_vec(), received: Instant::now() });
         }
         is_held
     }
@@ -186,7 +187,7 @@ impl Witness {
             } else {
                 missing.is_written = log.add_witnessed(&missing.requests.frames());
             }
-            if now >= missing.came + MAX_REQUEST_TIME && !missing.requests.is_empty() {
+            if now >= missing.received + MAX_REQUEST_TIME && !missing.requests.is_empty() {
                 tracing::warn!(node = %missing.node, "recording unfinished requests on behalf of a peer");
                 log.add_unfinished(std::mem::take(&mut missing.requests));
             }
@@ -197,17 +198,17 @@ impl Witness {
     /// Removes and decrypts the stale notes.
     fn take_stale(&self, now: Instant, cluster: &Barrier) -> Vec<UnresolvedIntents> {
         let mut notes = self.notes();
-        let count = notes.partition_point(|note| now >= note.came + NOTE_STALE_AFTER);
+        let count = notes.partition_point(|note| now >= note.received + NOTE_STALE_AFTER);
         let left_over: Vec<Note> = notes.drain(..count).collect();
         drop(notes);
         let mut missing: Vec<UnresolvedIntents> = Vec::new();
-        for Note { node, mark, sealed, came } in left_over {
+        for Note { node, mark, sealed, received } in left_over {
             let at = missing.iter().position(|missing| missing.node == node).unwrap_or_else(|| {
                 let (requests, earliest) = (PendingIntents::default(), Timestamp::ZERO);
-                missing.push(UnresolvedIntents { node, requests, earliest, came, is_written: false });
+                missing.push(UnresolvedIntents { node, requests, earliest, received, is_written: false });
                 missing.len() - 1
             });
-            missing[at].came = came;
+            missing[at].received = received;
             let frames = cluster.open(SealedKind::AuditIntents, &associated_data(node, mark.open), &sealed);
             if let Err(error) =
                 frames.map_err(Damaged::from).and_then(|frames| missing[at].requests.read_frames(&frames))

@@ -42,7 +42,7 @@ fn empty() -> ApiError {
 
 /// Rejects a body that is nested too deeply or has too many entries, since an entry of a few bytes can take a hundred
 /// bytes once decoded. Unknown fields count too.
-fn check_limits(body: &[u8], most_entries: usize) -> Result<(), ApiError> {
+fn check_limits(body: &[u8], max_entries: usize) -> Result<(), ApiError> {
     let (mut depth, mut commas, mut in_string, mut escaped) = (0_usize, 0_usize, false, false);
     for byte in body {
         match (in_string, byte) {
@@ -61,8 +61,8 @@ fn check_limits(body: &[u8], most_entries: usize) -> Result<(), ApiError> {
             (false, b'}' | b']') => depth = depth.saturating_sub(1),
             (false, b',') => {
                 commas += 1;
-                if commas > most_entries {
-                    let text = format!("The request has more than {most_entries} entries in its lists.");
+                if commas > max_entries {
+                    let text = format!("The request has more than {max_entries} entries in its lists.");
                     return Err(ApiError::new(ErrorCode::Validation, text));
                 }
             }
@@ -96,7 +96,7 @@ impl<'de> Visitor<'de> for Object<'_> {
 
     fn visit_map<A: MapAccess<'de>>(self, mut members: A) -> Result<(), A::Error> {
         while let Some(field) = members.next_key_seed(Name(self.message))? {
-            let known = field.and_then(|place| Some((&self.message.fields[place], self.input.slot(place)?)));
+            let known = field.and_then(|index| Some((&self.message.fields[index], self.input.slot(index)?)));
             let Some((field, slot)) = known else {
                 members.next_value::<IgnoredAny>()?;
                 continue;

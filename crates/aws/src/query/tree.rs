@@ -160,9 +160,9 @@ fn parse_index(text: &str) -> Result<u32, ParameterError> {
 /// Decodes a structure into `input` using the field table of `message`. Unknown fields are ignored.
 pub(super) fn read(tree: Tree<'_>, message: &Message, input: &mut dyn Input) -> Result<(), ParameterError> {
     for (name, member) in tree.members()? {
-        let Some(place) = message.fields.iter().position(|field| field.name == name) else { continue };
-        if let Some(slot) = input.slot(place) {
-            read_field(member, &message.fields[place], slot)?;
+        let Some(index) = message.fields.iter().position(|field| field.name == name) else { continue };
+        if let Some(slot) = input.slot(index) {
+            read_field(member, &message.fields[index], slot)?;
         }
     }
     Ok(())

@@ -44,7 +44,7 @@ pub struct BackupInfo {
     /// The cluster that wrote the backup.
     pub cluster: ClusterId,
     /// The epoch and lineage of the state.
-    pub founding: ClusterEpoch,
+    pub cluster_epoch: ClusterEpoch,
     pub bytes: u64,
     /// Start time of the backup, from its header.
     pub at: Timestamp,
@@ -133,8 +133,8 @@ impl Listing {
 
 impl BackupInfo {
     pub(crate) fn new(file: &Path, header: &BackupHeader, bytes: u64, is_whole: bool) -> Self {
-        let BackupHeader { cluster, founding, at, .. } = *header;
-        Self { file: file.to_owned(), name: BackupName::of(header), cluster, founding, bytes, at, is_whole }
+        let BackupHeader { cluster, cluster_epoch, at, .. } = *header;
+        Self { file: file.to_owned(), name: BackupName::of(header), cluster, cluster_epoch, bytes, at, is_whole }
     }
 
     /// Returns the epoch and the log index, which order the backups of one [history](crate::History).

@@ -120,11 +120,11 @@ impl Bucket {
         &self,
         name: &BackupName,
         file: &str,
-        pieces: BackupChunks,
+        chunks: BackupChunks,
         barrier: Option<Arc<Barrier>>,
     ) -> Result<BackupChecksum, DestinationError> {
         let of_cluster = format!("{}conclave-{}-", self.prefix, name.cluster);
-        Box::pin(self.upload(&format!("{}{file}", self.prefix), &of_cluster, pieces, barrier)).await
+        Box::pin(self.upload(&format!("{}{file}", self.prefix), &of_cluster, chunks, barrier)).await
     }
 
     /// Lists all objects directly under the prefix, regardless of their names.

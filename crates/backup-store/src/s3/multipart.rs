@@ -26,7 +26,7 @@ const MAX_BUFFERED_BYTES: usize = 64 << 20;
 
 pub(super) struct Parts {
     /// `None` once the source is exhausted.
-    pieces: Option<BackupChunks>,
+    chunks: Option<BackupChunks>,
     buffer: BytesMut,
     written: WrittenDigest,
     /// The URL of the store, for errors.
@@ -34,8 +34,8 @@ pub(super) struct Parts {
 }
 
 impl Parts {
-    pub(super) fn new(pieces: BackupChunks, endpoint: String) -> Self {
-        Self { pieces: Some(pieces), buffer: BytesMut::new(), written: WrittenDigest::default(), endpoint }
+    pub(super) fn new(chunks: BackupChunks, endpoint: String) -> Self {
+        Self { chunks: Some(chunks), buffer: BytesMut::new(), written: WrittenDigest::default(), endpoint }
     }
 
     /// Returns the next part, and whether it is the last.
@@ -51,7 +51,7 @@ impl Parts {
         work: impl Future<Output = Result<T, DestinationError>>,
     ) -> Result<T, DestinationError> {
         let trickle = pin!(async {
-            while self.pieces.is_some() {
+            while self.chunks.is_some() {
                 tokio::time::sleep(TRICKLE_PAUSE).await;
                 if self.buffer.len() >= MAX_BUFFERED_BYTES {
                     return Err(DestinationError::TooSlow(self.endpoint.clone()));
@@ -74,14 +74,14 @@ impl Parts {
     /// Reads until the buffer has `bytes` or the source is exhausted. This method is cancel safe.
     async fn fill(&mut self, bytes: usize) -> Result<(), DestinationError> {
         while self.buffer.len() < bytes
-            && let Some(pieces) = &mut self.pieces
+            && let Some(chunks) = &mut self.chunks
         {
-            match pieces.next().await.transpose().map_err(DestinationError::SourceFailed)? {
-                Some(piece) => {
-                    self.written.add(&piece);
-                    self.buffer.extend_from_slice(&piece);
+            match chunks.next().await.transpose().map_err(DestinationError::SourceFailed)? {
+                Some(chunk) => {
+                    self.written.add(&chunk);
+                    self.buffer.extend_from_slice(&chunk);
                 }
-                None => self.pieces = None,
+                None => self.chunks = None,
             }
         }
         Ok(())
@@ -98,11 +98,11 @@ mod tests {
     /// Returns an endless backup stream. Like a real node's, it fails if it goes unread for too long.
     fn parts() -> Parts {
         let mut last_read = Instant::now();
-        let pieces = stream::repeat_with(move || {
+        let chunks = stream::repeat_with(move || {
             let idle = std::mem::replace(&mut last_read, Instant::now()).elapsed();
             if idle < limits::BACKUP_READ_TIMEOUT { Ok(vec![0; TRICKLE_BYTES].into()) } else { Err("idle".to_owned()) }
         });
-        Parts::new(pieces.boxed(), "https://store.test".to_owned())
+        Parts::new(chunks.boxed(), "https://store.test".to_owned())
     }
 
     #[tokio::test(start_paused = true)]

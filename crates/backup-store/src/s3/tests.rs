@@ -17,7 +17,7 @@ use crate::retention::MAX_REFUSALS;
 use crate::{BackupDestination, History, StoredBackup};
 
 const CLUSTER: ClusterId = ClusterId([0x7f; 16]);
-const BEGINNING: u64 = 1_700_000_000_000;
+const START_MS: u64 = 1_700_000_000_000;
 
 fn bucket(store: &S3ClientOptions) -> Bucket {
     let secret_access_key = Zeroizing::new("secret".to_owned());
@@ -25,7 +25,7 @@ fn bucket(store: &S3ClientOptions) -> Bucket {
     Bucket::new("s3://backup/prod", store, Some(credentials), Arc::new(|_, _| true)).unwrap()
 }
 
-fn place(store: &S3ClientOptions) -> BackupDestination {
+fn destination_of(store: &S3ClientOptions) -> BackupDestination {
     BackupDestination::Bucket(Arc::new(bucket(store)))
 }
 
@@ -34,16 +34,16 @@ async fn put(store: &S3ClientOptions, index: u64) -> Result<StoredBackup, Destin
     let last = LogId { term: 1, leader: NodeId(1), index };
     let head = Head { last, membership_log_id: None, membership: Vec::new() };
     let (barrier, keyring) = (Arc::new(Barrier::ephemeral(CLUSTER)), scratch::keyring(CLUSTER));
-    let at = Timestamp::from_millis(BEGINNING + index);
+    let at = Timestamp::from_millis(START_MS + index);
     let writer = BackupWriter::begin(&barrier, keyring, head, &state::State::default(), None, at).unwrap();
-    let pieces: Vec<_> = writer.map(|piece| Ok(Bytes::from(piece))).collect();
-    place(store).put(stream::iter(pieces).boxed(), None).await
+    let chunks: Vec<_> = writer.map(|chunk| Ok(Bytes::from(chunk))).collect();
+    destination_of(store).put(stream::iter(chunks).boxed(), None).await
 }
 
 /// Runs retention at a time when all but the last three backups are outdated.
 async fn apply_retention(fake: &Fake) {
-    let (keep, now) = (Duration::from_hours(1), Timestamp::from_millis(2 * BEGINNING));
-    place(&fake.store()).prune(&History::of(&state::State::default(), CLUSTER), keep, &[], now).await.unwrap();
+    let (keep, now) = (Duration::from_hours(1), Timestamp::from_millis(2 * START_MS));
+    destination_of(&fake.store()).prune(&History::of(&state::State::default(), CLUSTER), keep, &[], now).await.unwrap();
 }
 
 async fn download(fake: &Fake, key: &str) -> Result<Vec<u8>, String> {
@@ -101,7 +101,7 @@ async fn failure_after_status_200_is_retried() {
             let cut_after = if is_cut { 5 } else { usize::MAX };
             let fake =
                 failing(operation, 2, move |_, _| Response::error(200, "InternalError").cut_after(cut_after)).await;
-            place(&fake.store()).list().await.unwrap();
+            destination_of(&fake.store()).list().await.unwrap();
             put(&fake.store(), 1).await.unwrap();
         }
     }
@@ -244,7 +244,7 @@ async fn backup_behind_delete_marker_is_accessible() {
     let key = "prod/conclave-7f7f7f7f-e1-i1.backup";
     let data = download(&fake, key).await.unwrap();
     fake.state().write(key, None);
-    assert_eq!(place(&fake.store()).list().await.unwrap().backups.len(), 4);
+    assert_eq!(destination_of(&fake.store()).list().await.unwrap().backups.len(), 4);
     assert_eq!(download(&fake, key).await.unwrap(), data);
     apply_retention(&fake).await;
     assert!(fake.state().versions.iter().all(|version| version.key != key));

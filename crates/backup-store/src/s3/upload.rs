@@ -35,10 +35,10 @@ impl Bucket {
         &self,
         key: &str,
         stale_prefix: &str,
-        pieces: BackupChunks,
+        chunks: BackupChunks,
         barrier: Option<Arc<Barrier>>,
     ) -> Result<BackupChecksum, DestinationError> {
-        let mut parts = Parts::new(pieces, self.address.endpoint());
+        let mut parts = Parts::new(chunks, self.address.endpoint());
         let is_new = parts.during(self.prepare(key, stale_prefix)).await?;
         let mut upload = Upload { bucket: self, key, id: None };
         let commit = match Box::pin(upload.send(&mut parts)).await {

@@ -173,9 +173,9 @@ async fn measure(cluster: &Cluster, leader: u64, kind: Arc<Kind>, args: &Args) -
                 let mut request = kind.client.request(kind.operation, &kind.body);
                 request.headers_mut().insert("user-agent", HeaderValue::from_str(&kind.user_agent)?);
                 let request = kind.client.sign(request, SystemTime::now())?;
-                let asked = Instant::now();
+                let sent_at = Instant::now();
                 let response = kind.client.send(request).await?;
-                slowest = slowest.max(asked.elapsed());
+                slowest = slowest.max(sent_at.elapsed());
                 last = format!("{} {}", response.status.as_u16(), response.error_code());
             }
             anyhow::Ok((slowest, last))
@@ -190,7 +190,7 @@ async fn measure(cluster: &Cluster, leader: u64, kind: Arc<Kind>, args: &Args) -
     let took = started.elapsed();
     let health = pulse.stop().await?;
     let after = leadership(cluster, leader).await?;
-    let is_good = before == after && health.slowest <= HEALTH_TARGET;
+    let meets_target = before == after && health.slowest <= HEALTH_TARGET;
     print_line(format_args!(
         "{:<32} {took:>8.1?}, slowest response {slowest:.1?} ({}); /healthz {} times, median {:.1?}, slowest \
          {:.1?}; leader {} in term {}, previously {} in term {}{}",
@@ -203,7 +203,7 @@ async fn measure(cluster: &Cluster, leader: u64, kind: Arc<Kind>, args: &Args) -
         after.1,
         before.0,
         before.1,
-        if is_good { "" } else { "  MISSED TARGET" },
+        if meets_target { "" } else { "  MISSED TARGET" },
     ))
 }
 
@@ -236,9 +236,9 @@ impl HealthPoller {
             let mut times = Vec::new();
             while !stopped.load(Ordering::Relaxed) {
                 let request = Request::get("/healthz").header("host", "localhost").body(Bytes::new())?;
-                let asked = Instant::now();
+                let started = Instant::now();
                 let response = connection.send(request).await?;
-                times.push(asked.elapsed());
+                times.push(started.elapsed());
                 ensure!(response.status.is_success(), "/healthz: {}", response.status);
                 tokio::time::sleep(HEALTH_INTERVAL).await;
             }
@@ -296,28 +296,29 @@ async fn memory(args: &Args) -> Result<()> {
 async fn peak_growth(format: Format, has_quorum: bool, args: &Args) -> Result<usize> {
     let cluster = Cluster::start(NODES)?;
     cluster.settled().await?;
-    let asked = cluster.leader(None).await?;
-    let strangers =
-        (0..args.strangers).map(|_| UnauthenticatedClient::new(&cluster, asked, format)).collect::<Result<Vec<_>>>()?;
+    let target = cluster.leader(None).await?;
+    let unauthenticated = (0..args.strangers)
+        .map(|_| UnauthenticatedClient::new(&cluster, target, format))
+        .collect::<Result<Vec<_>>>()?;
     if !has_quorum {
-        for other in cluster.ids()?.into_iter().filter(|id| *id != asked) {
+        for other in cluster.ids()?.into_iter().filter(|id| *id != target) {
             cluster.pause(other)?;
         }
     }
-    let pid = cluster.node(asked)?.pid;
+    let pid = cluster.node(target)?.pid;
     let before = resident(pid)?;
     let mut sent = JoinSet::new();
-    for outsider in strangers {
+    for outsider in unauthenticated {
         sent.spawn(outsider.send());
     }
-    let mut most = before;
+    let mut max = before;
     while !sent.is_empty() {
-        most = most.max(resident(pid)?);
+        max = max.max(resident(pid)?);
         // The responses do not matter. Some requests are rejected for lack of capacity.
         while sent.try_join_next().is_some() {}
         tokio::time::sleep(SAMPLE_INTERVAL).await;
     }
-    Ok(most - before)
+    Ok(max - before)
 }
 
 /// A client with a large request and invalid credentials.
@@ -329,9 +330,9 @@ enum UnauthenticatedClient {
 impl UnauthenticatedClient {
     fn new(cluster: &Cluster, node: u64, format: Format) -> Result<Self> {
         let invented = cluster.signed(node)?.with_key("AKIAINVENTEDINVENTED", "invented");
-        let room = limits::REQUEST_BODY_BYTES;
+        let capacity = limits::REQUEST_BODY_BYTES;
         let json = |start: &str, end: &str| {
-            let entries = (room - start.len() - end.len()) / "{},".len();
+            let entries = (capacity - start.len() - end.len()) / "{},".len();
             format!("{start}{}{{}}{end}", "{},".repeat(entries - 1))
         };
         let (client, request) = match format {
@@ -350,7 +351,7 @@ impl UnauthenticatedClient {
                 let channel = cluster.channel_as(node, "spiffe://nobody/at-all")?;
                 // Each empty tag takes two bytes on the wire.
                 let mut request = requests::create_secret("s", "token", "value");
-                request.tags = vec![proto::secrets::v1::Tag::default(); room / 2 - 100];
+                request.tags = vec![proto::secrets::v1::Tag::default(); capacity / 2 - 100];
                 return Ok(Self::Certified(Box::new(SecretsClient::new(channel)), Box::new(request)));
             }
         };
@@ -372,10 +373,10 @@ impl UnauthenticatedClient {
 /// Builds a form with as many long parameters as the limits allow.
 fn form(client: &SignedClient, action: &str, version: &str) -> (SignedClient, Request<Bytes>) {
     let mut form = format!("Action={action}&Version={version}");
-    let room = limits::REQUEST_BODY_BYTES / limits::FORM_PARAMETERS;
+    let capacity = limits::REQUEST_BODY_BYTES / limits::FORM_PARAMETERS;
     for number in 1.. {
         let name = format!("&Tags.member.{number}.a.b.c.d.e=");
-        let parameter = format!("{name}{}", "v".repeat(room.saturating_sub(name.len())));
+        let parameter = format!("{name}{}", "v".repeat(capacity.saturating_sub(name.len())));
         if form.len() + parameter.len() > limits::REQUEST_BODY_BYTES {
             break;
         }

@@ -80,7 +80,7 @@ async fn measure(workload: Workload, args: &Args) -> Result<()> {
 
     let on_time = delays.iter().flatten().filter(|delay| **delay <= ALARM_TARGET).count();
     let slowest = delays.iter().map(|delay| delay.unwrap_or(ALARM_TIMEOUT)).max().unwrap_or_default();
-    let is_good = before == after && health.slowest <= HEALTH_TARGET && on_time == delays.len();
+    let meets_target = before == after && health.slowest <= HEALTH_TARGET && on_time == delays.len();
     print_line(format_args!(
         "{:<18} {accepted:>5} accepted, {rejected:>5} rejected; {} elections; /healthz median {:.1?}, slowest {:.1?}; \
          {on_time} of {} alarms on time, slowest {slowest:.1?}{}",
@@ -89,7 +89,7 @@ async fn measure(workload: Workload, args: &Args) -> Result<()> {
         health.median,
         health.slowest,
         delays.len(),
-        if is_good { "" } else { "  MISSED TARGET" },
+        if meets_target { "" } else { "  MISSED TARGET" },
     ))
 }
 

@@ -65,8 +65,8 @@ pub(crate) async fn run(args: &ScaleArgs) -> Result<()> {
 /// Checks the largest size against the targets. Gets should keep their rate at the smallest size. Memory and start
 /// time should grow no faster than the data from the second largest size, where fixed costs matter least.
 fn verdicts(report: &Report, sizes: &[usize]) -> Vec<String> {
-    let [.., previous, most] = *sizes else { return Vec::new() };
-    let (largest, growth) = (sizes.len() - 1, most as f64 / previous as f64);
+    let [.., previous, max] = *sizes else { return Vec::new() };
+    let (largest, growth) = (sizes.len() - 1, max as f64 / previous as f64);
     let verdicts = report.rows().iter().filter_map(|row| {
         let (base, is_minimum, target) = match row.metric {
             Metric::Rate if row.subject.starts_with(rounds::GETS) => (0, true, READS_TARGET),

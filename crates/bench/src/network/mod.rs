@@ -124,7 +124,7 @@ fn minority(lab: &Lab, cut: Duration) -> Result<()> {
             at if at < healed => format!("{:.1} s after the partition", seconds(at - began)),
             at => format!("{:.1} s after healing", seconds(at - healed)),
         };
-        let changes = looked.lines()?.into_iter().map(|(at, answer)| format!("{answer} ({})", since(at)));
+        let changes = looked.lines()?.into_iter().map(|(at, response)| format!("{response} ({})", since(at)));
         print_line(format_args!("node {id}: {}", changes.collect::<Vec<_>>().join(", ")))?;
     }
     Ok(())

@@ -68,13 +68,13 @@ impl Lab {
             self.ip(&["-n", &hub, "link", "add", bridge, "type", "bridge"])?;
             self.ip(&["-n", &hub, "link", "set", bridge, "up"])?;
         }
-        for place in self.ids().chain([CLIENTS]) {
-            let (namespace, port) = (self.namespace(&place.to_string()), port(place));
+        for host in self.ids().chain([CLIENTS]) {
+            let (namespace, port) = (self.namespace(&host.to_string()), port(host));
             self.ip(&["netns", "add", &namespace])?;
             let link = ["-n", &hub, "link", "add", &port, "type", "veth", "peer", "name", "eth0", "netns", &namespace];
             self.ip(&link)?;
             self.ip(&["-n", &hub, "link", "set", &port, "master", LAN, "up"])?;
-            let address = format!("{}/24", address(place));
+            let address = format!("{}/24", address(host));
             self.ip(&["-n", &namespace, "address", "add", &address, "dev", "eth0"])?;
             self.ip(&["-n", &namespace, "link", "set", "eth0", "up"])?;
             self.ip(&["-n", &namespace, "link", "set", "lo", "up"])?;
@@ -181,9 +181,9 @@ impl Lab {
         command
     }
 
-    fn command_in(&self, place: &str, program: &Path) -> Command {
+    fn command_in(&self, host: &str, program: &Path) -> Command {
         let mut command = Program::new("ip", self.dir.path()).command();
-        command.env("PATH", SEARCH_PATH).args(["netns", "exec", &self.namespace(place)]).arg(program);
+        command.env("PATH", SEARCH_PATH).args(["netns", "exec", &self.namespace(host)]).arg(program);
         command
     }
 
@@ -194,8 +194,8 @@ impl Lab {
         Ok(String::from_utf8(output.stdout)?)
     }
 
-    fn namespace(&self, place: &str) -> String {
-        format!("{}-{place}", self.prefix)
+    fn namespace(&self, host: &str) -> String {
+        format!("{}-{host}", self.prefix)
     }
 
     fn ip(&self, arguments: &[&str]) -> Result<()> {
@@ -208,8 +208,8 @@ impl Lab {
     }
 
     /// Kills the remaining processes in one of the lab's namespaces and deletes it.
-    fn remove(&self, place: &str) -> Result<()> {
-        let namespace = self.namespace(place);
+    fn remove(&self, host: &str) -> Result<()> {
+        let namespace = self.namespace(host);
         let mut ip = Program::new("ip", self.dir.path()).command();
         let pids = ip.env("PATH", SEARCH_PATH).args(["netns", "pids", &namespace]).output()?;
         for pid in String::from_utf8(pids.stdout)?.lines() {
@@ -221,10 +221,10 @@ impl Lab {
 
 impl Drop for Lab {
     fn drop(&mut self) {
-        let places = self.ids().chain([CLIENTS]).map(|place| place.to_string()).chain(["hub".to_owned()]);
-        for place in places {
+        let hosts = self.ids().chain([CLIENTS]).map(|host| host.to_string()).chain(["hub".to_owned()]);
+        for host in hosts {
             // The namespace may not have been created yet.
-            let _missing = self.remove(&place);
+            let _missing = self.remove(&host);
         }
         for node in &mut self.nodes {
             let _reaped = node.wait();
@@ -238,10 +238,10 @@ impl Drop for Lab {
     }
 }
 
-fn address(place: u64) -> String {
-    format!("10.77.0.{place}")
+fn address(host: u64) -> String {
+    format!("10.77.0.{host}")
 }
 
-fn port(place: u64) -> String {
-    format!("port{place}")
+fn port(host: u64) -> String {
+    format!("port{host}")
 }

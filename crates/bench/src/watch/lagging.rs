@@ -108,7 +108,7 @@ fn is_last(event: &Event) -> bool {
 /// Watches until the watcher is in sync, and updates `request` to resume from that point.
 async fn catch_up(cluster: &Cluster, request: &mut WatchSecretsRequest) -> Result<CatchUpEvents> {
     let mut stream = cluster.secrets(1)?.watch_secrets(request.clone()).await?.into_inner();
-    let mut told = CatchUpEvents::default();
+    let mut events = CatchUpEvents::default();
     loop {
         let message = stream.message().await?.context("the watch stream closed")?;
         request.after_index = Some(message.index);
@@ -116,9 +116,9 @@ async fn catch_up(cluster: &Cluster, request: &mut WatchSecretsRequest) -> Resul
             request.history = message.history;
         }
         match message.event {
-            Some(Event::Changed(changed)) => told.changed.extend(changed.secret.map(|secret| secret.name)),
-            Some(Event::Reset(_)) => told.resets += 1,
-            Some(Event::Synced(_)) => return Ok(told),
+            Some(Event::Changed(changed)) => events.changed.extend(changed.secret.map(|secret| secret.name)),
+            Some(Event::Reset(_)) => events.resets += 1,
+            Some(Event::Synced(_)) => return Ok(events),
             _ => {}
         }
     }

@@ -107,16 +107,16 @@ pub(crate) async fn run(args: &Args) -> Result<()> {
         done.push(ms(began.elapsed()));
     }
     let mut watchers = Watchers::start(&cluster, args.watchers, |_| name(0)).await?;
-    let mut told = Vec::new();
+    let mut events = Vec::new();
     for _ in 0..args.changes {
         sleep(PAUSE).await;
         let began = Instant::now();
         put(&mut client, &name(0)).await?;
-        told.extend(watchers.wait_notified().await?.into_iter().map(|told| ms(told.duration_since(began))));
+        events.extend(watchers.wait_notified().await?.into_iter().map(|events| ms(events.duration_since(began))));
     }
 
-    let (ratio, told) = (quantile(ratios, 50), quantile(told, 99));
-    let verdict = |is_good: bool| if is_good { "" } else { "  MISSED TARGET" };
+    let (ratio, events) = (quantile(ratios, 50), quantile(events, 99));
+    let verdict = |meets_target: bool| if meets_target { "" } else { "  MISSED TARGET" };
     let mut out = std::io::stdout().lock();
     writeln!(
         out,
@@ -134,9 +134,9 @@ pub(crate) async fn run(args: &Args) -> Result<()> {
     writeln!(out, "{:<40} {:>8.1} ms (p99)", "put latency without watchers", quantile(done, 99))?;
     writeln!(
         out,
-        "{:<40} {told:>8.1} ms (p99, target {LATENCY_TARGET}){}",
+        "{:<40} {events:>8.1} ms (p99, target {LATENCY_TARGET}){}",
         "notification latency, one shared secret",
-        verdict(told <= LATENCY_TARGET)
+        verdict(events <= LATENCY_TARGET)
     )?;
     Ok(())
 }
@@ -183,7 +183,7 @@ async fn watched_puts(cluster: &Cluster, clients: &[SecretsClient<Channel>], arg
 struct Watchers {
     count: u32,
     /// The times at which watchers received a change.
-    told: UnboundedReceiver<Instant>,
+    events: UnboundedReceiver<Instant>,
     _tasks: JoinSet<Result<()>>,
     /// Keeps the connections open.
     _clients: Vec<SecretsClient<Channel>>,
@@ -193,35 +193,35 @@ impl Watchers {
     /// Starts `count` watches, spread over all nodes. `name` maps each watcher's number to its secret.
     async fn start(cluster: &Cluster, count: u32, name: impl Fn(u32) -> String) -> Result<Self> {
         let ids = cluster.ids()?;
-        let (tell, told) = unbounded_channel();
+        let (sender, events) = unbounded_channel();
         let (mut tasks, mut clients) = (JoinSet::new(), Vec::new());
         for (number, id) in (0..count).zip(ids.iter().cycle()) {
             let request = WatchSecretsRequest { secret_ids: vec![name(number)], ..WatchSecretsRequest::default() };
             let mut client = cluster.secrets(*id)?;
             let mut stream = client.watch_secrets(request).await?.into_inner();
             while !matches!(next(&mut stream).await?, Event::Synced(_)) {}
-            tasks.spawn(follow(stream, tell.clone()));
+            tasks.spawn(follow(stream, sender.clone()));
             clients.push(client);
         }
-        Ok(Self { count, told, _tasks: tasks, _clients: clients })
+        Ok(Self { count, events, _tasks: tasks, _clients: clients })
     }
 
     /// Waits for one notification per watcher and returns the arrival times.
     async fn wait_notified(&mut self) -> Result<Vec<Instant>> {
         let mut times = Vec::new();
         for _ in 0..self.count {
-            let told =
-                timeout(WAIT_TIMEOUT, self.told.recv()).await.context("a watcher was not notified of a change")?;
-            times.push(told.context("all watch streams closed")?);
+            let events =
+                timeout(WAIT_TIMEOUT, self.events.recv()).await.context("a watcher was not notified of a change")?;
+            times.push(events.context("all watch streams closed")?);
         }
         Ok(times)
     }
 }
 
-async fn follow(mut stream: Streaming<WatchSecretsResponse>, tell: UnboundedSender<Instant>) -> Result<()> {
+async fn follow(mut stream: Streaming<WatchSecretsResponse>, sender: UnboundedSender<Instant>) -> Result<()> {
     loop {
         if matches!(next(&mut stream).await?, Event::Changed(_)) {
-            tell.send(Instant::now())?;
+            sender.send(Instant::now())?;
         }
     }
 }

@@ -34,8 +34,8 @@ pub(super) struct Proxy {
 impl Proxy {
     /// Accepts connections until the runtime shuts down.
     pub(super) async fn run(self) {
-        let places = Arc::new(Semaphore::new(MAX_CONNECTIONS));
-        while let Ok(place) = places.clone().acquire_owned().await {
+        let permits = Arc::new(Semaphore::new(MAX_CONNECTIONS));
+        while let Ok(permit) = permits.clone().acquire_owned().await {
             // Either the connection was aborted before it was accepted, or the process is out of file descriptors.
             let Ok((dialled, _)) = self.listener.accept().await else {
                 tokio::time::sleep(ACCEPT_RETRY).await;
@@ -45,7 +45,7 @@ impl Proxy {
             tokio::spawn(async move {
                 // Either side may close the connection at any time.
                 let _broken = connection(dialled, server, there, back).await;
-                drop(place);
+                drop(permit);
             });
         }
     }

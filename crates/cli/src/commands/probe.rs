@@ -31,7 +31,7 @@ pub(crate) fn run(args: &ProbeArgs, output: Output) -> anyhow::Result<()> {
         trust: Trust::Authorities(&ca),
         bearer: None,
         message: None,
-        most: RESPONSE_BYTES,
+        max_bytes: RESPONSE_BYTES,
         limit: TIMEOUT,
     };
     block_on(Box::pin(async {

@@ -97,9 +97,9 @@ impl ProvisionArgs {
         for (option, hosts) in [("--host", &self.hosts), ("--peer", &self.peers)] {
             net::pki::check_hosts(hosts).map_err(|error| Usage(format!("{option}: {error}")))?;
         }
-        let most_hosts = types::limits::JOIN_HOSTS;
-        if self.hosts.len() > most_hosts {
-            return Err(Usage(format!("--host: a node can have at most {most_hosts} hosts")).into());
+        let max_hosts = types::limits::JOIN_HOSTS;
+        if self.hosts.len() > max_hosts {
+            return Err(Usage(format!("--host: a node can have at most {max_hosts} hosts")).into());
         }
         if !self.peers.iter().any(|peer| peer == self.host()) {
             return Err(Usage(format!("--peer must include this node's first host, {}", self.host())).into());

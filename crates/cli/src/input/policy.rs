@@ -51,15 +51,15 @@ pub(crate) fn read_policy(path: Option<&Path>) -> anyhow::Result<String> {
 
 fn read(path: Option<&Path>, charset: Charset) -> anyhow::Result<String> {
     // A larger policy would not fit in a request.
-    let most = limits::REQUEST_BODY_BYTES;
+    let max = limits::REQUEST_BODY_BYTES;
     let Some(path) = path.filter(|path| path.as_os_str() != STDIN) else {
         prompt::print_hint("Reading the policy from the terminal; press Ctrl-D on an empty line to finish")?;
-        let text = read_text_from(io::stdin().lock(), most).and_then(|text| checked_policy(&text, charset));
+        let text = read_text_from(io::stdin().lock(), max).and_then(|text| checked_policy(&text, charset));
         return text.context("cannot read the policy from stdin");
     };
     let path = path.to_str().and_then(|path| path.strip_prefix(FILE)).map_or(path, Path::new);
     let file = File::open(path).with_context(|| format!("cannot open {}", path.display()))?;
-    let text = read_text_from(file, most).and_then(|text| checked_policy(&text, charset));
+    let text = read_text_from(file, max).and_then(|text| checked_policy(&text, charset));
     text.with_context(|| format!("cannot read the policy from {}", path.display()))
 }
 

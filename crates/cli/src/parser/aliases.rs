@@ -45,9 +45,9 @@ fn parse_strict(words: &[OsString]) -> Result<Cli, Error> {
 fn options_to_positionals(words: &[OsString]) -> Option<Vec<OsString>> {
     let command = tree();
     let (mut last, mut end) = (&command, 1);
-    for (place, word) in words.iter().enumerate().skip(1) {
+    for (index, word) in words.iter().enumerate().skip(1) {
         if let Some(next) = last.find_subcommand(word) {
-            (last, end) = (next, place + 1);
+            (last, end) = (next, index + 1);
         }
     }
     let (before, behind) = words.split_at_checked(end)?;
@@ -71,11 +71,11 @@ fn options_to_positionals(words: &[OsString]) -> Option<Vec<OsString>> {
 /// Removes an option from `words` and returns its value.
 fn take(words: &mut Vec<OsString>, option: &str) -> Option<OsString> {
     let with_value = format!("{option}=");
-    let place = words.iter().position(|word| word == option || word.to_string_lossy().starts_with(&with_value))?;
-    let word = words.remove(place);
+    let index = words.iter().position(|word| word == option || word.to_string_lossy().starts_with(&with_value))?;
+    let word = words.remove(index);
     match word.to_str().and_then(|word| word.strip_prefix(&with_value)) {
         Some(value) => Some(value.into()),
-        None => (place < words.len()).then(|| words.remove(place)),
+        None => (index < words.len()).then(|| words.remove(index)),
     }
 }
 
@@ -179,8 +179,9 @@ mod tests {
         for (line, unrelated) in [("conclave key list --secret x", "--cert"), ("conclave secret remove-tag", "'rm'")] {
             assert!(!error_text(line).contains(unrelated), "{}", error_text(line));
         }
-        for (line, meant) in [("conclave secret get x --feild y", "'--field'"), ("conclave key sched", "'schedule-")] {
-            assert!(error_text(line).contains(meant), "{}", error_text(line));
+        for (line, intended) in [("conclave secret get x --feild y", "'--field'"), ("conclave key sched", "'schedule-")]
+        {
+            assert!(error_text(line).contains(intended), "{}", error_text(line));
         }
         assert!(read(&words("conclave audit lookup --secret prod/db")).is_ok());
     }

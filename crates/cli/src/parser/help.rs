@@ -426,10 +426,12 @@ mod tests {
         command.build();
         let get = command.find_subcommand_mut("secret").unwrap().find_subcommand_mut("get").unwrap();
         let help = get.render_long_help().to_string();
-        let place = |text: &str| help.find(text).unwrap_or_else(|| panic!("no {text} in {help}"));
-        assert!(place("Examples:") < place("Options:") && place("--field") < place("Connection and output:"));
+        let index_of = |text: &str| help.find(text).unwrap_or_else(|| panic!("no {text} in {help}"));
+        assert!(
+            index_of("Examples:") < index_of("Options:") && index_of("--field") < index_of("Connection and output:")
+        );
         for last in ["--cluster", "--endpoints", "--region", "--output"] {
-            assert!(place(last) > place("Connection and output:"), "{last}");
+            assert!(index_of(last) > index_of("Connection and output:"), "{last}");
         }
     }
 

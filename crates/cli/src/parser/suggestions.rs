@@ -23,8 +23,8 @@ const IAM_ENTITIES: [&str; 3] = ["user", "group", "role"];
 pub(super) fn with_tip(mut error: Error, words: &[OsString]) -> Error {
     if let Some(ContextValue::String(typed)) = error.get(ContextKind::InvalidSubcommand).cloned() {
         let similar = error.remove(ContextKind::SuggestedSubcommand);
-        if let Some(meant) = intended_command(&typed, words) {
-            let tip = format!("did you mean `conclave {meant}`?");
+        if let Some(intended) = intended_command(&typed, words) {
+            let tip = format!("did you mean `conclave {intended}`?");
             error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![tip.into()]));
         } else if let Some(ContextValue::Strings(mut names)) = similar {
             names.retain(|name| is_close(&typed, name));
@@ -55,7 +55,7 @@ fn intended_command(typed: &str, words: &[OsString]) -> Option<String> {
     let parent = words[1..position].iter().try_fold(&root, |command, word| command.find_subcommand(word))?.get_name();
     let verb = words.get(position + 1).and_then(|word| word.to_str());
     let guess = GUESSES.iter().find(|(of, names, _)| *of == parent && names.contains(&typed));
-    guess.map(|(_, _, meant)| (*meant).to_owned()).or_else(|| match parent {
+    guess.map(|(_, _, intended)| (*intended).to_owned()).or_else(|| match parent {
         "conclave" => iam_command(&root, typed, verb).or_else(|| full_command(&root, typed)),
         "iam" => iam_command(&root, typed, verb),
         _ => None,

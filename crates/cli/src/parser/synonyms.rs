@@ -94,7 +94,7 @@ mod tests {
         for (path, _) in SPECIFIC {
             assert_eq!(resolve(&root, path).as_deref(), Some(path));
         }
-        for (typed, meant) in [
+        for (typed, intended) in [
             ("secret ls", "secret list"),
             ("secrets rm", "secret delete"),
             ("secret show", "secret describe"),
@@ -103,7 +103,7 @@ mod tests {
             ("iam mfa ls", "iam mfa list"),
             ("secretsmanager get-secret-value", "secret get"),
         ] {
-            assert_eq!(resolve(&root, typed).as_deref(), Some(meant));
+            assert_eq!(resolve(&root, typed).as_deref(), Some(intended));
         }
     }
 }

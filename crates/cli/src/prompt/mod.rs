@@ -30,9 +30,9 @@ pub(crate) fn line(prompt: &str) -> anyhow::Result<Option<Zeroizing<String>>> {
     read_utf8_line(io::stdin().lock())
 }
 
-/// Reads a line of at most `most` bytes from the terminal, with echo disabled.
-pub(crate) fn read_hidden_line(prompt: &str, most: usize) -> anyhow::Result<Option<Zeroizing<String>>> {
-    terminal::read_hidden(prompt, most).context("cannot read terminal input")
+/// Reads a line of at most `max` bytes from the terminal, with echo disabled.
+pub(crate) fn read_hidden_line(prompt: &str, max: usize) -> anyhow::Result<Option<Zeroizing<String>>> {
+    terminal::read_hidden(prompt, max).context("cannot read terminal input")
 }
 
 /// Sets or clears the message to print if a signal interrupts the command during hidden input.

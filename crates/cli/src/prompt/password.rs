@@ -48,10 +48,10 @@ pub(crate) fn read(what: &str) -> anyhow::Result<Zeroizing<String>> {
 /// Reads and validates a new password. On a terminal, it must be entered twice.
 pub(crate) fn read_new() -> anyhow::Result<Zeroizing<String>> {
     let typed = read("New password")?;
-    let (least, most) = limits::LOGIN_PASSWORD_CHARS.into_inner();
+    let (min, max) = limits::LOGIN_PASSWORD_CHARS.into_inner();
     ensure!(
         limits::LOGIN_PASSWORD_CHARS.contains(&typed.chars().count()),
-        "a password must have {least} to {most} characters; nothing was changed"
+        "a password must have {min} to {max} characters; nothing was changed"
     );
     if io::stdin().is_terminal() {
         ensure!(*read("Repeated password")? == *typed, "the passwords do not match; nothing was changed");

@@ -87,7 +87,7 @@ impl ShareReader {
     /// its own end.
     pub(crate) fn has_complete_sets(&self, sets: usize) -> bool {
         let first_of =
-            |(place, typed): &(usize, &EnteredShare)| !self.typed[..*place].iter().any(|one| one.set == typed.set);
+            |(index, typed): &(usize, &EnteredShare)| !self.typed[..*index].iter().any(|one| one.set == typed.set);
         let firsts = self.typed.iter().enumerate().filter(first_of);
         firsts.filter(|(_, typed)| self.count(typed.set) >= usize::from(typed.threshold)).count() >= sets
     }
@@ -134,7 +134,7 @@ mod tests {
 
     use super::*;
 
-    fn dealt() -> (Shamir, Vec<Zeroizing<String>>) {
+    fn new_shares() -> (Shamir, Vec<Zeroizing<String>>) {
         let (shamir, shares) = Shamir::generate(2, 3).unwrap();
         (shamir, shares.iter().map(Share::to_text).collect())
     }
@@ -142,7 +142,7 @@ mod tests {
     #[test]
     fn prompts_count_shares_and_report_mistakes() {
         use key_service::RootKeyProvider;
-        let ((one, of_one), (_, of_other)) = (dealt(), dealt());
+        let ((one, of_one), (_, of_other)) = (new_shares(), new_shares());
         let mut shares = ShareReader::of([one.id(), "keyfile-0011223344556677"]);
         assert_eq!(shares.prompt(), "Share 1 (not shown): ");
         assert!(shares.accept(&of_other[0]).unwrap_err().contains("of a different set"));
@@ -157,7 +157,7 @@ mod tests {
 
     #[test]
     fn sets_are_counted_separately() {
-        let ((_, of_one), (_, of_other)) = (dealt(), dealt());
+        let ((_, of_one), (_, of_other)) = (new_shares(), new_shares());
         let mut shares = ShareReader::of([]);
         for share in [&of_one[0], &of_other[0], &of_other[1]] {
             shares.accept(share).unwrap();
@@ -171,13 +171,13 @@ mod tests {
 
     #[test]
     fn empty_line_ends_input_after_complete_set() {
-        let (_, dealt) = dealt();
-        let text = format!("\u{feff}\r\n{}\r\n \r\n{}\r\n\r\nnew passphrase", *dealt[0], *dealt[1]);
+        let (_, new_shares) = new_shares();
+        let text = format!("\u{feff}\r\n{}\r\n \r\n{}\r\n\r\nnew passphrase", *new_shares[0], *new_shares[1]);
         let utf16: Vec<u8> = text.encode_utf16().flat_map(u16::to_le_bytes).collect();
         for mut source in [text.as_bytes(), &utf16] {
             let mut shares = ShareReader::of([]);
             let read: Vec<_> = std::iter::from_fn(|| shares.next_piped(&mut source).unwrap()).collect();
-            assert_eq!(read, dealt[..2]);
+            assert_eq!(read, new_shares[..2]);
             assert!(source.len() >= "new passphrase".len());
         }
     }

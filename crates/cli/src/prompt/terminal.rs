@@ -84,11 +84,11 @@ pub(crate) fn on_continue() {
     }
 }
 
-/// Prompts for a hidden line of at most `most` bytes. Returns `None` for Ctrl-D on an empty line.
-pub(super) fn read_hidden(prompt: &str, most: usize) -> io::Result<Option<Zeroizing<String>>> {
+/// Prompts for a hidden line of at most `max` bytes. Returns `None` for Ctrl-D on an empty line.
+pub(super) fn read_hidden(prompt: &str, max: usize) -> io::Result<Option<Zeroizing<String>>> {
     disable_echo()?;
     write_prompt(prompt)?;
-    let line = read_line(most, || {
+    let line = read_line(max, || {
         let mut byte = [0];
         let read = rustix::io::retry_on_intr(|| rustix::io::read(io::stdin(), &mut byte))?;
         Ok((read > 0).then_some(byte[0]))
@@ -112,9 +112,9 @@ pub(super) fn write_prompt(prompt: &str) -> io::Result<()> {
 }
 
 /// Reads a line from the bytes that `next` returns, handling the line editing keys.
-fn read_line(most: usize, mut next: impl FnMut() -> io::Result<Option<u8>>) -> io::Result<Option<Zeroizing<String>>> {
+fn read_line(max: usize, mut next: impl FnMut() -> io::Result<Option<u8>>) -> io::Result<Option<Zeroizing<String>>> {
     // Preallocated, because a reallocation would leave a copy of the secret in freed memory.
-    let mut line = Zeroizing::new(Vec::with_capacity(most));
+    let mut line = Zeroizing::new(Vec::with_capacity(max));
     loop {
         match next()? {
             Some(b'\n' | b'\r') => break,
@@ -125,9 +125,9 @@ fn read_line(most: usize, mut next: impl FnMut() -> io::Result<Option<u8>>) -> i
                 while line.pop().is_some_and(|byte| byte & 0xc0 == 0x80) {}
             }
             Some(CLEAR) => line.zeroize(),
-            Some(byte) if line.len() < most => line.push(byte),
+            Some(byte) if line.len() < max => line.push(byte),
             Some(_) => {
-                return Err(io::Error::new(io::ErrorKind::InvalidData, format!("the line has more than {most} bytes")));
+                return Err(io::Error::new(io::ErrorKind::InvalidData, format!("the line has more than {max} bytes")));
             }
         }
     }

@@ -101,8 +101,9 @@ async fn each_write_gets_its_own_token() {
 #[tokio::test]
 async fn tokenless_write_stops_on_unknown_outcome() {
     let pki = Pki::new();
-    for say in [UNKNOWN, Reaction::Bare(Code::Unavailable), Reaction::Crash] {
-        let (first, second) = (Node::start(&pki, [UNAVAILABLE, say]).await, Node::start(&pki, [UNAVAILABLE]).await);
+    for reaction in [UNKNOWN, Reaction::Bare(Code::Unavailable), Reaction::Crash] {
+        let (first, second) =
+            (Node::start(&pki, [UNAVAILABLE, reaction]).await, Node::start(&pki, [UNAVAILABLE]).await);
         let client = pki.client(&[first.address, second.address]).connect().unwrap();
         let error = client.delete_secret("prod/db").await.unwrap_err();
         assert!(error.is_outcome_unknown(), "{error:?}");

@@ -61,8 +61,8 @@ async fn batch_returns_values_and_errors() {
     let pki = Pki::new();
     let node = Node::start(&pki, []).await;
     let client = pki.client(&[node.address]).connect().unwrap();
-    let asked = || BatchGetSecretValue::new(["prod/db", "nothing"]);
-    let batch = client.batch_get_secret_value(asked()).await.unwrap();
+    let request = || BatchGetSecretValue::new(["prod/db", "nothing"]);
+    let batch = client.batch_get_secret_value(request()).await.unwrap();
     let secret = &batch.secrets[0];
     assert_eq!(
         (secret.name.as_str(), secret.value.expose_str(), secret.applied_index),
@@ -70,7 +70,7 @@ async fn batch_returns_values_and_errors() {
     );
     assert_eq!(batch.errors[0].code, Some(ErrorCode::ResourceNotFound));
     assert_eq!(batch.errors[0].to_string(), "nothing: ResourceNotFoundException: It is not there.");
-    let all = client.list(asked()).all().await.unwrap();
+    let all = client.list(request()).all().await.unwrap();
     assert!(matches!(&all[..], [Ok(secret), Err(unread)] if secret.name == "prod/db" && *unread == batch.errors[0]));
 }
 
@@ -104,8 +104,8 @@ async fn only_relaxed_reads_send_consistency_header() {
     relaxed.put_secret_value(PutSecretValue::new("prod/db", SecretValue::string("x"))).await.unwrap();
     let usual = pki.client(&[node.address]).consistency(Consistency::Linearizable).connect().unwrap();
     usual.get_secret_value("prod/db").await.unwrap();
-    let asked: Vec<_> = node.calls().into_iter().map(|call| call.consistency).collect();
-    assert_eq!(asked, [Some("stale; max-age=5".to_owned()), None, None]);
+    let consistencies: Vec<_> = node.calls().into_iter().map(|call| call.consistency).collect();
+    assert_eq!(consistencies, [Some("stale; max-age=5".to_owned()), None, None]);
 }
 
 #[tokio::test]

@@ -16,7 +16,7 @@ async fn rotate_and_cancel_round_trip() {
     let rotated = client.rotate_secret(request.client_request_token("t").not_immediately()).await.unwrap();
     assert_eq!((rotated.arn.as_str(), rotated.name.as_str(), rotated.applied_index), (ARN, "prod/db", 7));
     assert_eq!(rotated.version_id.as_deref(), Some("t"));
-    let drawn = client.rotate_secret(RotateSecret::new("prod/db").automatically_after_days(7)).await.unwrap();
-    assert_eq!(drawn.version_id.map(|token| token.len()), Some(36));
+    let generated = client.rotate_secret(RotateSecret::new("prod/db").automatically_after_days(7)).await.unwrap();
+    assert_eq!(generated.version_id.map(|token| token.len()), Some(36));
     assert_eq!(client.cancel_rotate_secret("prod/db").await.unwrap().version_id, None);
 }

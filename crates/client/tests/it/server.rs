@@ -165,8 +165,8 @@ impl Node {
     }
 
     /// Appends a reaction to the script.
-    pub(crate) fn push_reaction(&self, say: Reaction) {
-        self.script.left.lock().unwrap().push_back(say);
+    pub(crate) fn push_reaction(&self, reaction: Reaction) {
+        self.script.left.lock().unwrap().push_back(reaction);
     }
 
     /// Returns the URI in each connection's client certificate.
@@ -193,8 +193,8 @@ impl Script {
             calls.push(Call { region, consistency, ..call });
             format!("request-{}", calls.len())
         };
-        let say = self.left.lock().unwrap().pop_front();
-        match say {
+        let reaction = self.left.lock().unwrap().pop_front();
+        match reaction {
             None => Ok(()),
             Some(Reaction::Error(code)) => Err(to_wire_error(&code.into(), &id)),
             Some(Reaction::Bare(code)) => Err(Status::new(code, "not from the cluster")),

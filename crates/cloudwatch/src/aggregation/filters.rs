@@ -227,19 +227,19 @@ enum ValueSource {
 
 impl Filter {
     fn parse(stored: &Arc<MetricFilter>) -> Option<Self> {
-        let terms = &stored.terms;
-        let constant = Decimal::parse(&terms.value).map(ValueSource::Constant);
+        let settings = &stored.terms;
+        let constant = Decimal::parse(&settings.value).map(ValueSource::Constant);
         let dimension = |one: &Dimension| Some((one.name.clone(), Selector::parse_stored(&one.value)?));
         Some(Self {
             stored: stored.clone(),
-            matcher: match watched_secret(terms) {
+            matcher: match watched_secret(settings) {
                 Some(arn) => Matcher::ReadsOf(arn.to_owned()),
-                None => Matcher::Pattern(Pattern::parse_stored(&terms.pattern)?),
+                None => Matcher::Pattern(Pattern::parse_stored(&settings.pattern)?),
             },
-            value: constant.or_else(|| Selector::parse_stored(&terms.value).map(ValueSource::Field))?,
-            default_value: terms.default_value.as_deref().and_then(Decimal::parse),
-            dimensions: terms.metric.dimensions.iter().map(dimension).collect::<Option<_>>()?,
-            unit: terms.unit.clone().unwrap_or_else(|| NO_UNIT.into()),
+            value: constant.or_else(|| Selector::parse_stored(&settings.value).map(ValueSource::Field))?,
+            default_value: settings.default_value.as_deref().and_then(Decimal::parse),
+            dimensions: settings.metric.dimensions.iter().map(dimension).collect::<Option<_>>()?,
+            unit: settings.unit.clone().unwrap_or_else(|| NO_UNIT.into()),
         })
     }
 

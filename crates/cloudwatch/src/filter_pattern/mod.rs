@@ -361,8 +361,8 @@ mod tests {
             let mut record = Record::new(Timestamp::ZERO, Kind::Call, action.to_owned());
             record.failure =
                 failure.map(|(code, text)| Failure { code: code.to_owned(), message: text.to_owned(), reason: None });
-            let place = RecordPosition { time: record.time, node: 1, sequence: 1 };
-            let located = LocatedRecord { place, event_id: String::new(), record };
+            let position = RecordPosition { time: record.time, node: 1, sequence: 1 };
+            let located = LocatedRecord { position, event_id: String::new(), record };
             let (json, record) = (cloudtrail(&located), Text::from_record(&located));
             for name in ["eventName", "eventSource", "eventType", "errorCode", "errorMessage"] {
                 let selector = Selector::parse(&format!("$.{name}")).unwrap();

@@ -155,14 +155,14 @@ impl DevCluster {
             });
             // A failed read is retried on the next poll.
             for entry in self.layout.read_nodes().unwrap_or_default() {
-                let lives = node::is_alive(&self.layout, &entry);
+                let is_alive = node::is_alive(&self.layout, &entry);
                 let is_child = |pid| self.children.iter().any(|(_, child)| child.id() == pid);
-                let (pid, lived) = seen.insert(entry.id, (entry.pid, lives)).unwrap_or((entry.pid, lives));
-                if lived && (pid != entry.pid || !lives) && !is_child(pid) {
+                let (pid, lived) = seen.insert(entry.id, (entry.pid, is_alive)).unwrap_or((entry.pid, is_alive));
+                if lived && (pid != entry.pid || !is_alive) && !is_child(pid) {
                     report_exit(&self.layout, entry.id, "");
                 }
                 // The node started and exited between two polls.
-                if pid != entry.pid && !lives && !is_child(entry.pid) {
+                if pid != entry.pid && !is_alive && !is_child(entry.pid) {
                     report_exit(&self.layout, entry.id, "");
                 }
             }

@@ -7,7 +7,7 @@ use anyhow::Context;
 use audit::{Kind, MissingRange, NodeTrail, RECOVERY_REASON, Record, Trail, Value};
 use key_service::Barrier;
 use server::{StoppedNode, anchors};
-use state::{Founding, State};
+use state::{LastRestore, State};
 
 const ACTION: &str = "conclave:RecoverCluster";
 /// How many of the newest records are searched for the record of an interrupted run.
@@ -20,39 +20,39 @@ pub(super) async fn record(
     state: &State,
     revoked_credentials: Option<usize>,
 ) -> anyhow::Result<()> {
-    let founding = state.founding().context("the node has not been recovered")?;
+    let restore = state.last_restore().context("the node has not been recovered")?;
     let trail = node.open_trail(barrier).await?;
-    if is_recorded(&trail, founding)? {
+    if is_recorded(&trail, restore)? {
         return Ok(());
     }
     let record = |action: &str, details| Record {
         region: node.region(),
         account: state.cluster().map(|cluster| cluster.account),
         details,
-        ..Record::new(founding.at, Kind::Service, action.to_owned())
+        ..Record::new(restore.at, Kind::Service, action.to_owned())
     };
     let gap = record("conclave:AuditGap", vec![("reason".to_owned(), Value::Text(RECOVERY_REASON.to_owned()))]);
     // Records that were neither copied nor anchored leave no trace, so every account gets a gap record in any case.
-    let missing = missing(&trail, state, founding);
+    let missing = missing(&trail, state, restore);
     let mut records = if missing.is_empty() { vec![gap.clone()] } else { MissingRange::records(&missing, &gap) };
     let tenants = state.accounts_after(None).filter(|account| state.is_open(account.id));
     records.extend(tenants.map(|account| Record { account: Some(account.id), ..gap.clone() }));
-    records.push(record(ACTION, details(founding, revoked_credentials)));
+    records.push(record(ACTION, details(restore, revoked_credentials)));
     for record in records {
         trail.add(record).durable().await.context("cannot write to the audit trail")?;
     }
     Ok(())
 }
 
-fn epoch_field(founding: &Founding) -> (String, Value) {
-    ("epoch".to_owned(), Value::Integer(founding.epoch.cast_signed()))
+fn epoch_field(restore: &LastRestore) -> (String, Value) {
+    ("epoch".to_owned(), Value::Integer(restore.epoch.cast_signed()))
 }
 
-fn details(founding: &Founding, revoked_credentials: Option<usize>) -> Vec<(String, Value)> {
-    let former = founding.former.iter().map(|member| Value::Integer(member.node.0.cast_signed()));
+fn details(restore: &LastRestore, revoked_credentials: Option<usize>) -> Vec<(String, Value)> {
+    let former = restore.former.iter().map(|member| Value::Integer(member.node.0.cast_signed()));
     let mut details = vec![
-        epoch_field(founding),
-        ("lastLogIndex".to_owned(), Value::Integer(founding.parent_index.cast_signed())),
+        epoch_field(restore),
+        ("lastLogIndex".to_owned(), Value::Integer(restore.parent_index.cast_signed())),
         ("formerNodes".to_owned(), Value::List(former.collect())),
     ];
     let revoked = revoked_credentials.map(|count| Value::Integer((count as u64).cast_signed()));
@@ -60,9 +60,9 @@ fn details(founding: &Founding, revoked_credentials: Option<usize>) -> Vec<(Stri
     details
 }
 
-fn is_recorded(trail: &NodeTrail, founding: &Founding) -> anyhow::Result<bool> {
+fn is_recorded(trail: &NodeTrail, restore: &LastRestore) -> anyhow::Result<bool> {
     let after = trail.head().map_or(0, |head| head.sequence.saturating_sub(SEARCHED_RECORDS));
-    let (epoch, mut is_found) = (epoch_field(founding), false);
+    let (epoch, mut is_found) = (epoch_field(restore), false);
     let searched = trail.each_after(trail.node(), after, &mut |found| {
         is_found = found.record.action == ACTION && found.record.details.contains(&epoch);
         !is_found
@@ -72,10 +72,10 @@ fn is_recorded(trail: &NodeTrail, founding: &Founding) -> anyhow::Result<bool> {
 }
 
 /// Returns the ends of the former members' chains that are anchored in the state but were never copied to this node.
-fn missing(trail: &NodeTrail, state: &State, founding: &Founding) -> Vec<MissingRange> {
+fn missing(trail: &NodeTrail, state: &State, restore: &LastRestore) -> Vec<MissingRange> {
     let copied = trail.last_sequences();
     let last = |node| copied.get(&node).copied().unwrap_or(0);
-    let is_former = |node| founding.former.iter().any(|member| member.node == node);
+    let is_former = |node| restore.former.iter().any(|member| member.node == node);
     let lost =
         anchors(state).into_iter().filter(|anchor| is_former(anchor.node) && anchor.head.sequence > last(anchor.node));
     let ranges: BTreeSet<_> =

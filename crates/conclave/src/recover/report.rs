@@ -172,7 +172,7 @@ pub(super) fn print_result(
     revoked: Option<&Revoked>,
     output: Output,
 ) -> anyhow::Result<()> {
-    let (id, epoch, index) = (node.id(), state.epoch(), state.founding().map_or(0, |founding| founding.parent_index));
+    let (id, epoch, index) = (node.id(), state.epoch(), state.last_restore().map_or(0, |restore| restore.parent_index));
     let json = json!({
         "code": args.apply.map(RecoverArgs::format_code),
         "recovered": { "cluster_id": node.cluster().to_string(), "epoch": epoch, "node": id.0, "last_log_index": index },

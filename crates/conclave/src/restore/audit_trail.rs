@@ -43,7 +43,7 @@ pub(super) struct AuditRestore {
 }
 
 struct Source {
-    place: BackupDestination,
+    destination: BackupDestination,
     series: Series,
     /// The segments that could be read.
     segments: Vec<Segment>,
@@ -55,12 +55,12 @@ impl AuditRestore {
         Self { details: details(states), is_new_cluster: true, now, ..Self::default() }
     }
 
-    /// Reads and authenticates the audit files in `place`.
+    /// Reads and authenticates the audit files in `destination`.
     ///
     /// # Errors
     /// Fails on an unreadable file unless `--skip-unreadable` is set.
     pub(super) async fn read(
-        place: &BackupDestination,
+        destination: &BackupDestination,
         states: &RestoreInputs,
         args: &RestoreArgs,
         now: Timestamp,
@@ -69,7 +69,7 @@ impl AuditRestore {
             return Ok(Self::for_new_cluster(states, now));
         }
         let skip_unreadable = args.skip_unreadable;
-        let mut reader = Reader { place, skip_unreadable, skipped: Vec::new(), inventory: Inventory::default() };
+        let mut reader = Reader { destination, skip_unreadable, skipped: Vec::new(), inventory: Inventory::default() };
         let source = Box::pin(reader.read(states, now)).await?;
         let days = source.as_ref().map_or(0, |source| source.series.days()).max(DEFAULT_DAYS);
         let mut anchors = anchors(&states.newest().state);
@@ -128,9 +128,9 @@ impl AuditRestore {
         let runtime = Handle::current();
         let write = || -> anyhow::Result<()> {
             let mut trail = RestoredTrail::create(&data_dir.join(AUDIT_DIR), node, barrier.clone())?;
-            if let Some(Source { place, series, segments }) = &self.source {
+            if let Some(Source { destination, series, segments }) = &self.source {
                 for segment in segments {
-                    let chunk = runtime.block_on(Box::pin(read_segment(place, series, segment)));
+                    let chunk = runtime.block_on(Box::pin(read_segment(destination, series, segment)));
                     trail.add(&chunk.with_context(|| format!("audit/{}", segment.name))?)?;
                 }
                 trail.add(series.tail())?;
@@ -173,7 +173,7 @@ impl AuditRestore {
 
 /// The first pass over the files.
 struct Reader<'a> {
-    place: &'a BackupDestination,
+    destination: &'a BackupDestination,
     skip_unreadable: bool,
     skipped: Vec<String>,
     inventory: Inventory,
@@ -181,7 +181,7 @@ struct Reader<'a> {
 
 impl Reader<'_> {
     async fn read(&mut self, states: &RestoreInputs, now: Timestamp) -> anyhow::Result<Option<Source>> {
-        let listed = self.place.audit_files().await.map_err(anyhow::Error::from);
+        let listed = self.destination.audit_files().await.map_err(anyhow::Error::from);
         let Some(files) = self.accept("", listed)? else { return Ok(None) };
         let Some(series) = self.newest_series(states, files.keys()).await? else { return Ok(None) };
         let mut segments = Vec::new();
@@ -190,7 +190,7 @@ impl Reader<'_> {
             if segment.expires < now && !files.contains_key(&segment.name) {
                 continue;
             }
-            let chunk = read_segment(self.place, &series, &segment).await;
+            let chunk = read_segment(self.destination, &series, &segment).await;
             let added = chunk.and_then(|chunk| Ok(self.inventory.add(&chunk)?));
             match self.accept(&segment.name, added)? {
                 Some(()) => segments.push(segment),
@@ -198,7 +198,7 @@ impl Reader<'_> {
             }
         }
         self.inventory.add(series.tail()).context("the newest audit manifest")?;
-        Ok(Some(Source { place: self.place.clone(), series, segments }))
+        Ok(Some(Source { destination: self.destination.clone(), series, segments }))
     }
 
     async fn newest_series(
@@ -209,14 +209,14 @@ impl Reader<'_> {
         let (header, barrier) = (&states.newest().header, &states.unsealed.barrier);
         for name in ManifestName::all_in(files, header.cluster) {
             let (file, term) = (name.to_string(), name.term());
-            let is_ancestor = name.epoch() < header.founding.epoch
+            let is_ancestor = name.epoch() < header.cluster_epoch.epoch
                 && states.newest().history().may_include(|lineage| name.is_of(name.epoch(), lineage));
-            if !name.is_of(header.founding.epoch, header.founding.lineage) && !is_ancestor {
+            if !name.is_of(header.cluster_epoch.epoch, header.cluster_epoch.lineage) && !is_ancestor {
                 self.skipped.push(format!("audit/{file}: it was written after a different restore"));
             } else if !barrier.terms().contains(&term) {
                 self.skipped.push(format!("audit/{file}: the backup does not have barrier key term {term}"));
             } else {
-                let bytes = self.place.read_audit_file(&file, MAX_FILE_BYTES).await.map_err(anyhow::Error::from);
+                let bytes = self.destination.read_audit_file(&file, MAX_FILE_BYTES).await.map_err(anyhow::Error::from);
                 let series = bytes.and_then(|bytes| Ok(Series::open(barrier, name, &bytes)?));
                 if let Some(series) = self.accept(&file, series)? {
                     return Ok(Some(series));
@@ -242,15 +242,15 @@ impl Reader<'_> {
     }
 }
 
-async fn read_segment(place: &BackupDestination, series: &Series, segment: &Segment) -> anyhow::Result<Chunk> {
-    Ok(series.open_segment(segment, &place.read_audit_file(&segment.name, MAX_FILE_BYTES).await?)?)
+async fn read_segment(destination: &BackupDestination, series: &Series, segment: &Segment) -> anyhow::Result<Chunk> {
+    Ok(series.open_segment(segment, &destination.read_audit_file(&segment.name, MAX_FILE_BYTES).await?)?)
 }
 
 fn details(states: &RestoreInputs) -> Vec<(String, Value)> {
     let header = &states.chosen.header;
     let fields = [
         ("backupCluster", Value::Text(header.cluster.to_string())),
-        ("backupEpoch", Value::Integer(header.founding.epoch.cast_signed())),
+        ("backupEpoch", Value::Integer(header.cluster_epoch.epoch.cast_signed())),
         ("backupIndex", Value::Integer(header.index.cast_signed())),
         ("backupTime", Value::Text(date(header.at))),
         ("credentialsTime", Value::Text(date(states.newest().header.at))),

@@ -72,7 +72,7 @@ pub(super) fn has_rotated_server_ca(state: &State) -> bool {
 /// Looks for the client CA file next to a keyfile.
 fn find_client_ca_file(keyfile: &Path) -> Option<PathBuf> {
     let directory = std::path::absolute(keyfile).ok()?.parent()?.to_owned();
-    CLIENT_CA_PATHS.map(|place| directory.join(place)).into_iter().find(|file| file.exists())
+    CLIENT_CA_PATHS.map(|path| directory.join(path)).into_iter().find(|file| file.exists())
 }
 
 /// Loads a CA if its private key is next to the certificate.

@@ -11,7 +11,7 @@ use consensus::PriorMembership;
 use key_service::pkcs11::Token;
 use key_service::{Barrier, Keyring, Unsealed};
 use server::AvailableProviders;
-use service::Given;
+use service::UnsealCredential;
 use state::{Ancestor, Lineage, State};
 use storage::Head;
 use storage::backup::BackupHeader;
@@ -29,7 +29,7 @@ const UNKNOWN_ANCESTRY: &str = "the cluster was restored more than once since th
 pub(super) struct UnsealKeys {
     keyfile: Option<PathBuf>,
     token: Option<Token>,
-    given: Vec<Given>,
+    given: Vec<UnsealCredential>,
 }
 
 /// A decrypted backup.
@@ -57,7 +57,7 @@ pub(super) struct RestoreInputs {
     pub(super) unsealed: Unsealed,
     /// The files that were skipped although they may be newer, with the reasons.
     pub(super) passed_over: Vec<String>,
-    /// See [`state::Founding::known_backups`].
+    /// See [`state::LastRestore::known_backups`].
     pub(super) known_backups: Vec<Ancestor>,
 }
 
@@ -80,8 +80,10 @@ impl UnsealKeys {
     /// Returns [`Usage`] if there are none.
     pub(super) fn of(args: &RestoreArgs, keyring: &Keyring) -> anyhow::Result<Self> {
         let given = args.prompt_credentials(keyring)?.into_iter().map(|typed| match typed {
-            EnteredCredential::Passphrase(passphrase) => Given::Passphrase(Plaintext::copy_from(&passphrase)),
-            EnteredCredential::Share(share) => Given::Share(share),
+            EnteredCredential::Passphrase(passphrase) => {
+                UnsealCredential::Passphrase(Plaintext::copy_from(&passphrase))
+            }
+            EnteredCredential::Share(share) => UnsealCredential::Share(share),
         });
         let keys = Self { keyfile: args.keyfile.clone(), token: args.token()?, given: given.collect() };
         if keys.keyfile.is_none() && keys.token.is_none() && keys.given.is_empty() {
@@ -100,14 +102,14 @@ impl UnsealKeys {
     /// # Errors
     /// Fails if the keyfile is unreadable or there are too few shares.
     fn available_providers(&self, keyring: &Keyring) -> anyhow::Result<AvailableProviders> {
-        let mut at_hand = AvailableProviders::from_credentials(keyring, &self.given).map_err(anyhow::Error::msg)?;
+        let mut available = AvailableProviders::from_credentials(keyring, &self.given).map_err(anyhow::Error::msg)?;
         if let Some(path) = &self.keyfile {
-            at_hand.providers.push(Box::new(keyfile(path)?));
+            available.providers.push(Box::new(keyfile(path)?));
         }
         if let Some(token) = &self.token {
-            at_hand.providers.push(Box::new(token.provider()?));
+            available.providers.push(Box::new(token.provider()?));
         }
-        Ok(at_hand)
+        Ok(available)
     }
 
     /// Unseals a backup's keyring. The error lists the providers that can unseal it.
@@ -118,7 +120,7 @@ impl UnsealKeys {
 
 /// Returns the lineage of the backup's epoch, or `None` if the cluster had never been restored.
 fn lineage_of(header: &BackupHeader) -> Option<Lineage> {
-    let lineage = header.founding.lineage;
+    let lineage = header.cluster_epoch.lineage;
     (lineage != header.cluster.0).then_some(Lineage(lineage))
 }
 
@@ -254,7 +256,7 @@ async fn newest_descendant(
     // All backups of an epoch have the same ancestors, so checking one backup is enough to rule out the epoch.
     let mut ruled_out = Vec::new();
     for found in sources.newer_than(chosen) {
-        if ruled_out.contains(&found.founding) || failures.all.iter().any(|failure| failure.file == found.file) {
+        if ruled_out.contains(&found.cluster_epoch) || failures.all.iter().any(|failure| failure.file == found.file) {
             continue;
         }
         failures.allow_fallback_to(found.position())?;
@@ -272,13 +274,13 @@ async fn newest_descendant(
             Some(false) => unrelated.push(format!(
                 "{} and the rest of epoch {}: they descend from a restore of a backup older than the chosen one",
                 found.file.display(),
-                found.founding.epoch
+                found.cluster_epoch.epoch
             )),
             None => failures.add(&source, &anyhow::Error::msg(UNKNOWN_ANCESTRY)),
         }
-        ruled_out.push(found.founding);
+        ruled_out.push(found.cluster_epoch);
     }
-    failures.allow_fallback_to((chosen.founding.epoch, chosen.index))?;
+    failures.allow_fallback_to((chosen.cluster_epoch.epoch, chosen.index))?;
     Ok(None)
 }
 

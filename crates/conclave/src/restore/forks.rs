@@ -26,7 +26,7 @@ pub(super) fn witnesses<'a>(sources: &'a Sources, args: &RestoreArgs) -> anyhow:
         None => {}
     }
     let of_history = |newest: &'a BackupInfo| {
-        sources.backups.iter().rev().filter(|backup| backup.founding == newest.founding).take(MAX_ATTEMPTS)
+        sources.backups.iter().rev().filter(|backup| backup.cluster_epoch == newest.cluster_epoch).take(MAX_ATTEMPTS)
     };
     Ok(wanted.into_iter().flat_map(of_history).collect())
 }
@@ -62,10 +62,11 @@ pub(super) fn check_named_file(
 ) -> anyhow::Result<Vec<String>> {
     let mut forks = history.forks(&sources.backups);
     // The search for the newest descendant has already ruled out everything after it.
-    forks.retain(|fork| fork.position() <= (newest.founding.epoch, newest.index));
-    let (rivals, earlier): (Vec<_>, Vec<_>) =
-        forks.into_iter().partition(|fork| fork.founding == chosen.founding || fork.name.epoch > chosen.founding.epoch);
-    if let Some(newest) = sources.backups.iter().rfind(|backup| backup.founding == newest.founding) {
+    forks.retain(|fork| fork.position() <= (newest.cluster_epoch.epoch, newest.index));
+    let (rivals, earlier): (Vec<_>, Vec<_>) = forks
+        .into_iter()
+        .partition(|fork| fork.cluster_epoch == chosen.cluster_epoch || fork.name.epoch > chosen.cluster_epoch.epoch);
+    if let Some(newest) = sources.backups.iter().rfind(|backup| backup.cluster_epoch == newest.cluster_epoch) {
         ensure_none(newest, &rivals)?;
     }
     Ok(earlier.into_iter().map(passed_over).collect())

@@ -56,8 +56,8 @@ async fn restore(args: &RestoreArgs, output: Output) -> anyhow::Result<()> {
     let progress = Progress::start();
     let mut states = Box::pin(decrypt::open(&sources, args, &progress)).await?;
     progress.phase("reading the audit trail");
-    let audit_place = sources.audit_place(&states.newest().header).await;
-    states.audit = Box::pin(AuditRestore::read(&audit_place, &states, args, now)).await?.into();
+    let audit_destination = sources.audit_destination(&states.newest().header).await;
+    states.audit = Box::pin(AuditRestore::read(&audit_destination, &states, args, now)).await?.into();
     let mut state = merged_state(&states)?;
     if !args.regions.is_empty() {
         state.override_regions(cli::operator::regions(&args.regions)?);
@@ -79,9 +79,9 @@ async fn restore(args: &RestoreArgs, output: Output) -> anyhow::Result<()> {
         return output.print(&summary.json(), |out| summary.write(out));
     }
     progress.phase("writing the node");
-    let (beginning, created, silent) = Box::pin(restore_node(args, &sources, &states, state)).await?;
+    let (restored, created, silent) = Box::pin(restore_node(args, &sources, &states, state)).await?;
     drop(progress);
-    print_result(args, &summary, &beginning, &created, &silent, output)
+    print_result(args, &summary, &restored, &created, &silent, output)
 }
 
 /// Writes the node. Also returns the addresses of the old members that did not respond.
@@ -91,14 +91,14 @@ async fn restore_node(
     states: &RestoreInputs,
     state: State,
 ) -> anyhow::Result<(RestoredCluster, RestoredNode, Vec<String>)> {
-    let Prepared { beginning, silent, .. } = Box::pin(prepare(args, sources, states, state)).await?;
-    let created = beginning.write(args)?;
-    Ok((beginning, created, silent))
+    let Prepared { restored, silent, .. } = Box::pin(prepare(args, sources, states, state)).await?;
+    let created = restored.write(args)?;
+    Ok((restored, created, silent))
 }
 
 /// A restore that is ready to be written.
 struct Prepared {
-    beginning: RestoredCluster,
+    restored: RestoredCluster,
     /// Addresses of the old members that did not respond.
     silent: Vec<String>,
     /// Reasons why a restore would currently fail on this machine. Non-empty only when `--check` is run without
@@ -114,7 +114,7 @@ async fn prepare(
     state: State,
 ) -> anyhow::Result<Prepared> {
     let clients = ClientCas::find(args, &state)?;
-    let (beginning, silent) = if args.as_new_cluster {
+    let (restored, silent) = if args.as_new_cluster {
         (RestoredCluster::as_new_cluster(states, &state, clients)?, Ok(Vec::new()))
     } else if args.drill || state.is_drill() {
         (RestoredCluster::next_epoch(states, state, sources.last(), clients, args)?, Ok(Vec::new()))
@@ -124,15 +124,15 @@ async fn prepare(
         let last = Box::pin(former_members::survey(states, &remains, sources.last())).await;
         (RestoredCluster::next_epoch(states, state, last, clients, args)?, silent)
     };
-    beginning.check(args)?;
+    restored.check(args)?;
     let directories = first_node::check_directories(args);
     if args.specifies_node() {
         let silent = silent?;
-        return directories.map(|()| Prepared { beginning, silent, blockers: Vec::new() });
+        return directories.map(|()| Prepared { restored, silent, blockers: Vec::new() });
     }
     let errors = silent.as_ref().err().into_iter().chain(directories.as_ref().err());
     let blockers = errors.map(|error| format!("{error:#}")).collect();
-    Ok(Prepared { beginning, silent: silent.unwrap_or_default(), blockers })
+    Ok(Prepared { restored, silent: silent.unwrap_or_default(), blockers })
 }
 
 /// Returns the initial state: secrets from the chosen backup, and everything else from the newest one.
@@ -148,17 +148,17 @@ fn merged_state(states: &RestoreInputs) -> anyhow::Result<State> {
 fn print_result(
     args: &RestoreArgs,
     summary: &Summary,
-    beginning: &RestoredCluster,
+    restored: &RestoredCluster,
     created: &RestoredNode,
     silent: &[String],
     output: Output,
 ) -> anyhow::Result<()> {
-    let new_ca = beginning.has_new_authority.then(|| args.dir.join("tls/client-ca.pem"));
+    let new_ca = restored.has_new_authority.then(|| args.dir.join("tls/client-ca.pem"));
     let new_keyfile = args.as_new_cluster.then(|| args.dir.join("root.keyfile"));
     let mut json = summary.json();
     json["restored"] = json!({
-        "cluster_id": beginning.cluster.to_string(),
-        "epoch": beginning.state.epoch(),
+        "cluster_id": restored.cluster.to_string(),
+        "epoch": restored.state.epoch(),
         "node": created.node.0,
         "config": created.config,
         "data_dir": created.data_dir,
@@ -177,11 +177,11 @@ fn print_result(
         if let Some(file) = &new_keyfile {
             writeln!(out, "new keyfile   only {} unseals the clone and its backups: keep a copy", file.display())?;
         }
-        if beginning.keyfile.is_none() && beginning.token.is_none() {
+        if restored.keyfile.is_none() && restored.token.is_none() {
             writeln!(out, "sealed        the node starts sealed: run `conclave operator unseal`")?;
         }
         writeln!(out, "wrote node {} to {} and {}", created.node, args.dir.display(), created.data_dir.display())?;
-        if let Some(host) = args.hosts.first().filter(|_| beginning.state.is_drill()) {
+        if let Some(host) = args.hosts.first().filter(|_| restored.state.is_drill()) {
             writeln!(
                 out,
                 "first set CONCLAVE_ENDPOINTS to {host}, port {}, or commands will reach production",

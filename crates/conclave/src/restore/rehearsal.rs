@@ -44,21 +44,21 @@ pub(super) async fn run(
     let directory = ScratchDir::new("conclave-rehearsal-")?;
     let authority = CertificateAuthority::create("conclave rehearsal", SystemTime::now())?;
     let clients = ClientCas { trusted: authority.to_pem().0.to_owned(), authority: None, of_nodes: None };
-    let beginning = RestoredCluster::as_new_cluster(states, state, clients)?;
+    let restored_cluster = RestoredCluster::as_new_cluster(states, state, clients)?;
     let own = loopback_args(args, directory.path())?;
-    let created = beginning.write(&own)?;
+    let created = restored_cluster.write(&own)?;
     let restored = started.elapsed();
 
     let log = directory.path().join("log");
     let mut node = start(&created, &directory, &log)?;
-    let read = read_one(&beginning.state, &authority, &own, &mut node).await;
+    let read = read_one(&restored_cluster.state, &authority, &own, &mut node).await;
     // The node is disposable, so it needs no graceful shutdown.
     let _killed = node.kill().await;
     let name = read.with_context(|| failure_with_log_tail(&log))?;
     let all = started.elapsed();
     drop(directory);
 
-    let (secrets, seconds) = (beginning.state.secret_count(), all.as_secs_f64());
+    let (secrets, seconds) = (restored_cluster.state.secret_count(), all.as_secs_f64());
     let json = json!({
         "secrets": secrets,
         "read": name.is_some(),

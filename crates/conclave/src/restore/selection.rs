@@ -28,7 +28,7 @@ pub(super) type Position = (u64, u64);
 #[derive(Clone, Debug)]
 pub(super) struct Sources {
     /// The directory or the bucket prefix that holds the backups.
-    place: BackupDestination,
+    destination: BackupDestination,
     /// The file whose secrets are restored, followed by its fallbacks from newest to oldest. Never empty.
     pub(super) candidates: Vec<Source>,
     /// The files skipped because of `--skip-unreadable`, with their errors.
@@ -93,20 +93,26 @@ impl Sources {
 
     /// Returns the backups after `chosen`, newest first.
     pub(super) fn newer_than(&self, chosen: &BackupHeader) -> Vec<&BackupInfo> {
-        self.backups.iter().rev().filter(|found| found.position() > (chosen.founding.epoch, chosen.index)).collect()
+        self.backups
+            .iter()
+            .rev()
+            .filter(|found| found.position() > (chosen.cluster_epoch.epoch, chosen.index))
+            .collect()
     }
 
     /// Returns the destination that holds the audit files for `backup`, which may have been reached through a link.
-    pub(super) async fn audit_place(&self, backup: &BackupHeader) -> BackupDestination {
-        let found =
-            self.backups.iter().rfind(|found| (found.founding, found.name.index) == (backup.founding, backup.index));
+    pub(super) async fn audit_destination(&self, backup: &BackupHeader) -> BackupDestination {
+        let found = self
+            .backups
+            .iter()
+            .rfind(|found| (found.cluster_epoch, found.name.index) == (backup.cluster_epoch, backup.index));
         if let Some(found) = found
-            && let Some(directory) = self.place.directory_of_target(&found.file).await
-            && self.place.audit_files().await.is_ok_and(|files| files.is_empty())
+            && let Some(directory) = self.destination.directory_of_target(&found.file).await
+            && self.destination.audit_files().await.is_ok_and(|files| files.is_empty())
         {
             return BackupDestination::Directory(directory);
         }
-        self.place.clone()
+        self.destination.clone()
     }
 
     /// Opens a backup and reads its header.
@@ -117,7 +123,7 @@ impl Sources {
         if let Some(truncated) = source.listed.as_ref().filter(|found| !found.is_whole) {
             return Err(BackupError::Truncated(truncated.bytes).into());
         }
-        Ok(self.place.open(&source.file, meter).await?)
+        Ok(self.destination.open(&source.file, meter).await?)
     }
 }
 
@@ -131,17 +137,17 @@ pub(super) async fn choose(args: &RestoreArgs) -> anyhow::Result<Sources> {
     }
     let metadata = fs::metadata(&args.from).with_context(|| format!("cannot read {}", args.from))?;
     if metadata.is_dir() {
-        let place = resolve_location(&args.from, &args.store)?;
-        let listing = follow_links(&place, place.list().await?).await;
-        return from_destination(place, listing, args);
+        let destination = resolve_location(&args.from, &args.store)?;
+        let listing = follow_links(&destination, destination.list().await?).await;
+        return from_destination(destination, listing, args);
     }
-    let (place, file) = locate(&args.from, &args.store)?;
+    let (destination, file) = locate(&args.from, &args.store)?;
     if !metadata.is_file() {
         // A pipe can be read only once and has no sibling files.
-        return from_named_file(place, file, Listing::default(), args);
+        return from_named_file(destination, file, Listing::default(), args);
     }
-    let backup = place.open(&file, &Meter::default()).await.with_context(|| args.from.clone())?;
-    with_neighbors(place, file, backup, args).await
+    let backup = destination.open(&file, &Meter::default()).await.with_context(|| args.from.clone())?;
+    with_neighbors(destination, file, backup, args).await
 }
 
 /// Treats a bucket URL as a prefix if there are backups under it, and as an object otherwise.
@@ -151,9 +157,11 @@ async fn from_bucket(args: &RestoreArgs) -> anyhow::Result<Sources> {
         Ok(listing) if listing != Listing::default() => return from_destination(prefix, listing, args),
         listed => listed,
     };
-    let Ok((place, object)) = locate(&args.from, &args.store) else { return from_destination(prefix, listed?, args) };
-    match place.open(&object, &Meter::default()).await {
-        Ok(backup) => with_neighbors(place, object, backup, args).await,
+    let Ok((destination, object)) = locate(&args.from, &args.store) else {
+        return from_destination(prefix, listed?, args);
+    };
+    match destination.open(&object, &Meter::default()).await {
+        Ok(backup) => with_neighbors(destination, object, backup, args).await,
         Err(error) => Err(anyhow::Error::new(error).context(match listed {
             Ok(_) => format!("{} contains no backups and cannot be read as a backup", args.from),
             Err(error) => format!("cannot list {} ({}), nor read it as a backup", args.from, error.with_causes()),
@@ -162,31 +170,32 @@ async fn from_bucket(args: &RestoreArgs) -> anyhow::Result<Sources> {
 }
 
 async fn with_neighbors(
-    place: BackupDestination,
+    destination: BackupDestination,
     file: PathBuf,
     backup: OpenBackup,
     args: &RestoreArgs,
 ) -> anyhow::Result<Sources> {
     let cluster = backup.header().cluster;
     drop(backup);
-    match place.list_of(cluster).await {
+    match destination.list_of(cluster).await {
         Ok(listing) => {
-            let listing = follow_links(&place, listing).await;
-            from_named_file(place, file, listing, args)
+            let listing = follow_links(&destination, listing).await;
+            from_named_file(destination, file, listing, args)
         }
         Err(error) => {
             let error = format!("cannot look for newer backups next to {}: {}", args.from, error.with_causes());
             anyhow::ensure!(args.skip_unreadable, "{error}. {SKIP_ADVICE}");
-            Ok(Sources { skipped: vec![error], ..from_named_file(place, file, Listing::default(), args)? })
+            Ok(Sources { skipped: vec![error], ..from_named_file(destination, file, Listing::default(), args)? })
         }
     }
 }
 
 /// Adds the backups beside the targets of symbolic links, because they may record later revocations.
-async fn follow_links(place: &BackupDestination, mut listing: Listing) -> Listing {
+async fn follow_links(destination: &BackupDestination, mut listing: Listing) -> Listing {
     let mut directories = BTreeMap::new();
     for found in &listing.backups {
-        directories.extend(place.directory_of_target(&found.file).await.map(|directory| (directory, found.cluster)));
+        directories
+            .extend(destination.directory_of_target(&found.file).await.map(|directory| (directory, found.cluster)));
     }
     for (directory, cluster) in directories {
         match BackupDestination::Directory(directory.clone()).list_of(cluster).await {
@@ -198,7 +207,7 @@ async fn follow_links(place: &BackupDestination, mut listing: Listing) -> Listin
 }
 
 fn from_named_file(
-    place: BackupDestination,
+    destination: BackupDestination,
     file: PathBuf,
     listing: Listing,
     args: &RestoreArgs,
@@ -213,7 +222,7 @@ fn from_named_file(
     ensure_newest_is_committed(&listing.backups)?;
     let unreadable = unreadable_names(&listing);
     Ok(Sources {
-        place,
+        destination,
         candidates: vec![Source { file, listed: None }],
         skipped,
         unreadable,
@@ -221,7 +230,7 @@ fn from_named_file(
     })
 }
 
-fn from_destination(place: BackupDestination, listing: Listing, args: &RestoreArgs) -> anyhow::Result<Sources> {
+fn from_destination(destination: BackupDestination, listing: Listing, args: &RestoreArgs) -> anyhow::Result<Sources> {
     let skipped = skipped(&listing, args)?;
     let Some(first) = listing.backups.first() else {
         let problems = listing.problem_summary().map(|problems| format!(" that can be read: {problems}"));
@@ -245,7 +254,7 @@ fn from_destination(place: BackupDestination, listing: Listing, args: &RestoreAr
         first.file.display()
     );
     let unreadable = unreadable_names(&listing);
-    Ok(Sources { place, candidates, skipped, unreadable, backups: listing.backups })
+    Ok(Sources { destination, candidates, skipped, unreadable, backups: listing.backups })
 }
 
 /// Fails if the backup with the longest log was rescued from a deposed leader.
@@ -256,7 +265,7 @@ fn ensure_newest_is_committed(backups: &[BackupInfo]) -> anyhow::Result<()> {
     let Some(rescued) = backups.last().filter(|found| found.is_rescued()) else { return Ok(()) };
     let is_later = |other: &&BackupInfo| {
         !other.is_rescued()
-            && other.founding == rescued.founding
+            && other.cluster_epoch == rescued.cluster_epoch
             && other.position() < rescued.position()
             && other.at > rescued.at
     };

@@ -64,7 +64,7 @@ impl Summary {
         let due = state.due(now).count() + state.keys_due(now).count() + state.accounts_due(now).count();
         Self {
             cluster: BackupName::short(header.cluster),
-            epoch: header.founding.epoch,
+            epoch: header.cluster_epoch.epoch,
             index: header.index,
             secrets: state.secret_count(),
             // `accounts_after` does not include the first account.

@@ -42,7 +42,7 @@ pub(crate) struct Probation {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Standing {
+enum ClockStatus {
     Uncompared,
     /// No quorum has agreed on a time since startup.
     Disputed,
@@ -54,7 +54,7 @@ pub(super) struct Timeline {
     current: i64,
     system: i64,
     trusted: i64,
-    standing: Standing,
+    status: ClockStatus,
     /// The uptime since which a quorum has agreed with the system clock.
     supported_since: Option<i64>,
     /// The uptime until which `trusted` is retained.
@@ -68,7 +68,7 @@ impl Timeline {
             current: system,
             system,
             trusted: system,
-            standing: Standing::Uncompared,
+            status: ClockStatus::Uncompared,
             supported_since: None,
             probation_ends: 0,
             delays_deletions: false,
@@ -85,7 +85,7 @@ impl Timeline {
 
     pub(super) fn earliest(&self) -> i64 {
         let earliest = self.current.min(self.system);
-        if self.delays_deletions || self.standing != Standing::Confirmed {
+        if self.delays_deletions || self.status != ClockStatus::Confirmed {
             earliest.min(self.trusted)
         } else {
             earliest
@@ -97,7 +97,7 @@ impl Timeline {
     }
 
     pub(super) fn is_compared(&self) -> bool {
-        self.standing != Standing::Uncompared
+        self.status != ClockStatus::Uncompared
     }
 
     pub(super) fn is_consistent_with_history(&self) -> bool {
@@ -115,9 +115,9 @@ impl Timeline {
         self.probation_ends = uptime + SHORT_PROBATION;
         self.delays_deletions = self.current.saturating_sub(log_time) > SHORT_DOWNTIME;
         if let Some(Probation { trusted_time, remaining }) = unfinished {
-            let least = if self.delays_deletions { SHORT_PROBATION } else { 0 };
+            let min = if self.delays_deletions { SHORT_PROBATION } else { 0 };
             self.trusted = log_time.min(trusted_time.saturating_sub(uptime));
-            self.probation_ends = uptime + remaining.clamp(least, LONG_PROBATION);
+            self.probation_ends = uptime + remaining.clamp(min, LONG_PROBATION);
             self.delays_deletions = true;
         }
     }
@@ -149,12 +149,12 @@ impl Timeline {
         let has_quorum = |offset: &i64| guarded().filter(|other| agree(*other, *offset)).count() * 2 > voters;
         if let Some(agreed) = has_settled.then_some(own.system).or_else(|| guarded().find(has_quorum)) {
             self.accept(agreed, uptime);
-            self.standing = Standing::Confirmed;
-        } else if self.standing != Standing::Confirmed {
+            self.status = ClockStatus::Confirmed;
+        } else if self.status != ClockStatus::Confirmed {
             // Too early a time only pauses log time, whereas too late a time would advance it.
             let possible = guarded().filter(|offset| is_not_before(*offset, log_time));
             self.accept(possible.min().unwrap_or(own.guarded), uptime);
-            self.standing = Standing::Disputed;
+            self.status = ClockStatus::Disputed;
         }
         let is_over = uptime >= self.probation_ends || is_not_before(self.trusted, self.current);
         if is_over && is_not_before(self.current, log_time) {

@@ -90,12 +90,12 @@ pub enum DataDirError {
     OlderCopy { dir: PathBuf, node: NodeId },
     /// The cluster was restored or recovered without this node.
     #[error(
-        "the cluster was restored or recovered without this node ({life}). The node's data remains in {}. If that was \
+        "the cluster was restored or recovered without this node ({next_epoch}). The node's data remains in {}. If that was \
          a mistake, stop the new cluster and run `conclave cluster unfence` here. Otherwise, to reuse this machine, \
          create a token with `conclave cluster join-token create` and run `conclave join` here",
         dir.display()
     )]
-    Superseded { dir: PathBuf, life: NextEpoch },
+    Superseded { dir: PathBuf, next_epoch: NextEpoch },
     /// A command was interrupted while creating the directory.
     #[error("{} is incomplete because `conclave restore` was interrupted: run the command again", .0.display())]
     Incomplete(PathBuf),
@@ -131,9 +131,9 @@ pub(crate) fn failed<'a>(what: &'static str, path: &'a Path) -> impl FnOnce(io::
 }
 
 fn random_bytes<const N: usize>() -> io::Result<[u8; N]> {
-    let mut drawn = [0; N];
-    getrandom::fill(&mut drawn).map_err(io::Error::other)?;
-    Ok(drawn)
+    let mut random = [0; N];
+    getrandom::fill(&mut random).map_err(io::Error::other)?;
+    Ok(random)
 }
 
 /// The contents of the `node` file.
@@ -145,7 +145,7 @@ struct Marker {
     /// Absent in the first format, which did not count boots.
     boots: Option<Boots>,
     /// Set if the directory must never be used again.
-    condemned: Option<Tombstone>,
+    tombstone: Option<Tombstone>,
     /// The highest level of any data in the directory.
     level: Level,
     /// Set from the loss of synced data until the node has been refilled.
@@ -154,14 +154,14 @@ struct Marker {
 
 impl Marker {
     fn encode(&self) -> String {
-        let Self { cluster, node, data, boots, condemned, level, loss } = self;
+        let Self { cluster, node, data, boots, tombstone, level, loss } = self;
         let format =
             if *level > Level::FIRST { format!("{LEVEL_FORMAT}\n{LEVEL_LINE}{level}") } else { FORMAT.to_owned() };
         let mut text = format!("{format}\ncluster {cluster}\nid {node}\ndata {data}\n");
         if let Some(boots) = boots {
             text += &format!("boots {}\n", boots_to_text(boots));
         }
-        text += &format!("copy {}\n", Tombstone::to_text(*condemned));
+        text += &format!("copy {}\n", Tombstone::to_text(*tombstone));
         if let Some(loss) = loss {
             text += &format!("lost {}\n", loss.to_text());
         }
@@ -179,7 +179,7 @@ impl Marker {
         let cluster = lines.next()?.strip_prefix("cluster ")?.parse().ok()?;
         let node = NodeId(lines.next()?.strip_prefix("id ")?.parse().ok()?);
         let data = DataId::from_text(lines.next()?.strip_prefix("data ")?)?;
-        let (boots, condemned) = match format {
+        let (boots, tombstone) = match format {
             FIRST_FORMAT => (None, None),
             FORMAT | LEVEL_FORMAT => {
                 let boots = boots_from_text(lines.next()?.strip_prefix("boots ")?)?;
@@ -191,7 +191,7 @@ impl Marker {
             Some(line) => Some(Loss::from_text(line.strip_prefix("lost ")?)?),
             None => None,
         };
-        lines.next().is_none().then_some(Self { cluster, node, data, boots, condemned, level, loss })
+        lines.next().is_none().then_some(Self { cluster, node, data, boots, tombstone, level, loss })
     }
 
     fn read(dir: &Path) -> Result<Option<Self>, DataDirError> {
@@ -311,7 +311,7 @@ impl Claim {
                 let (found, cluster) = (marker.node, marker.cluster);
                 return Err(DataDirError::Foreign { dir: dir.to_owned(), found, cluster });
             }
-            if let Some(reason) = marker.condemned {
+            if let Some(reason) = marker.tombstone {
                 return Err(reason.startup_error(dir, node));
             }
             if !has_segments(dir)? && !EndRecord::path(&dir.join(LOG)).exists() {
@@ -331,7 +331,7 @@ impl Claim {
             None => {
                 let data = DataId(random_bytes().map_err(failed("generate an ID for", &self.dir))?);
                 let (cluster, node) = (self.cluster, self.node);
-                Marker { cluster, node, data, boots: None, condemned: None, level: Level::FIRST, loss: None }
+                Marker { cluster, node, data, boots: None, tombstone: None, level: Level::FIRST, loss: None }
             }
         };
         let mut dir = DataDir { dir: self.dir, marker, level: Level::FIRST };
@@ -430,7 +430,7 @@ impl DataDir {
 
     /// Records that the directory must never be used again under its node ID.
     pub(crate) fn write_tombstone(&mut self, reason: Tombstone) -> Result<(), DataDirError> {
-        self.write(Marker { condemned: Some(reason), ..self.marker.clone() })
+        self.write(Marker { tombstone: Some(reason), ..self.marker.clone() })
     }
 
     /// Returns the error shown to an operator who tries to start a node from this tombstoned directory.
@@ -463,9 +463,9 @@ pub fn unfence(dir: &Path) -> Result<Option<NextEpoch>, DataDirError> {
     let _lock = lock(dir)?;
     let missing = || failed("find a node's data in", dir)(io::ErrorKind::NotFound.into());
     let marker = Marker::read(dir)?.ok_or_else(missing)?;
-    match marker.condemned {
+    match marker.tombstone {
         None => Ok(None),
-        Some(Tombstone::Superseded(epoch)) => Marker { condemned: None, ..marker }.write(dir).map(|()| Some(epoch)),
+        Some(Tombstone::Superseded(epoch)) => Marker { tombstone: None, ..marker }.write(dir).map(|()| Some(epoch)),
         Some(stale) => Err(stale.startup_error(dir, marker.node)),
     }
 }
@@ -651,12 +651,12 @@ mod tests {
     #[test]
     fn superseded_directory_fails_every_start() {
         let dir = used();
-        let life = NextEpoch { epoch: 2, at: types::Timestamp::from_millis(1_798_070_400_000) };
-        start(dir.path()).write_tombstone(Tombstone::Superseded(life)).unwrap();
+        let next_epoch = NextEpoch { epoch: 2, at: types::Timestamp::from_millis(1_798_070_400_000) };
+        start(dir.path()).write_tombstone(Tombstone::Superseded(next_epoch)).unwrap();
         for _ in 0..2 {
             let rejected = text(check_data_dir(dir.path(), CLUSTER, NodeId(3), Levels::SUPPORTED).unwrap_err());
-            let told = "the cluster was restored or recovered without this node (epoch 2, 2026-12-24). The node's data remains in ";
-            assert!(rejected.starts_with(told) && rejected.contains("join-token create"), "{rejected}");
+            let message = "the cluster was restored or recovered without this node (epoch 2, 2026-12-24). The node's data remains in ";
+            assert!(rejected.starts_with(message) && rejected.contains("join-token create"), "{rejected}");
         }
     }
 
@@ -756,15 +756,15 @@ mod tests {
     fn every_marker_bit_flip_is_detected() {
         let dir = used();
         let path = dir.path().join(MARKER);
-        let good = fs::read(&path).unwrap();
-        for bit in 0..good.len() * 8 {
-            let mut bad = good.clone();
+        let valid = fs::read(&path).unwrap();
+        for bit in 0..valid.len() * 8 {
+            let mut bad = valid.clone();
             bad[bit / 8] ^= 1 << (bit % 8);
             fs::write(&path, bad).unwrap();
             assert!(Claim::check(dir.path(), CLUSTER, NodeId(3)).is_err(), "bit {bit}");
         }
-        for length in 0..good.len() {
-            fs::write(&path, &good[..length]).unwrap();
+        for length in 0..valid.len() {
+            fs::write(&path, &valid[..length]).unwrap();
             assert!(Claim::check(dir.path(), CLUSTER, NodeId(3)).is_err(), "length {length}");
         }
     }
@@ -786,7 +786,7 @@ mod tests {
         check(3).unwrap();
         assert!(matches!(check(4), Err(DataDirError::Foreign { found: NodeId(3), .. })));
         let marker = Marker::read(dir.path()).unwrap().unwrap();
-        Marker { condemned: Some(Tombstone::OlderCopy), ..marker.clone() }.write(dir.path()).unwrap();
+        Marker { tombstone: Some(Tombstone::OlderCopy), ..marker.clone() }.write(dir.path()).unwrap();
         assert!(matches!(check(3), Err(DataDirError::OlderCopy { .. })));
         marker.write(dir.path()).unwrap();
         fs::remove_dir_all(dir.path().join(LOG)).unwrap();

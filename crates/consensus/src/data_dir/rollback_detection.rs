@@ -123,8 +123,8 @@ impl KnownBoot {
 
 impl fmt::Display for KnownBoot {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let standing = if self.reverted { "reverted" } else { "current" };
-        write!(f, "{} {} {:016x} {standing}", self.data, self.boot.counter, self.boot.nonce)
+        let status = if self.reverted { "reverted" } else { "current" };
+        write!(f, "{} {} {:016x} {status}", self.data, self.boot.counter, self.boot.nonce)
     }
 }
 
@@ -159,7 +159,7 @@ struct PeerReports {
     reports: BTreeMap<NodeId, BootReport>,
     /// The encoded `reports`.
     texts: BTreeMap<NodeId, AsciiMetadataValue>,
-    told: BTreeMap<NodeId, (KnownBoot, AsciiMetadataValue)>,
+    reported: BTreeMap<NodeId, (KnownBoot, AsciiMetadataValue)>,
     /// Data directories that are missing entries they acknowledged to this node.
     reverted: BTreeMap<NodeId, DataId>,
 }
@@ -170,10 +170,10 @@ pub(crate) struct BootRecords {
     dir: Arc<Mutex<DataDir>>,
     own: ArcSwap<OwnReport>,
     publisher: Publisher,
-    heard: Mutex<PeerReports>,
+    peer_reports: Mutex<PeerReports>,
     news: Arc<Notify>,
     /// Set after the attempt to write this directory's tombstone, whether or not it succeeded.
-    condemned: watch::Sender<Option<Tombstone>>,
+    tombstone: watch::Sender<Option<Tombstone>>,
 }
 
 pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
@@ -193,9 +193,9 @@ impl BootRecords {
             dir,
             own: ArcSwap::new(own),
             publisher,
-            heard: Mutex::default(),
+            peer_reports: Mutex::default(),
             news: Arc::default(),
-            condemned: watch::Sender::new(None),
+            tombstone: watch::Sender::new(None),
         })
     }
 
@@ -216,27 +216,29 @@ impl BootRecords {
 
     /// Returns the encoded `conclave-known` value to send to `node`.
     pub(crate) fn known_text(&self, node: NodeId) -> Option<AsciiMetadataValue> {
-        let mut heard = lock(&self.heard);
-        let known = self.known(node, &heard)?;
-        if let Some((_, text)) = heard.told.get(&node).filter(|(told, _)| *told == known) {
+        let mut peer_reports = lock(&self.peer_reports);
+        let known = self.known(node, &peer_reports)?;
+        if let Some((_, text)) = peer_reports.reported.get(&node).filter(|(reported, _)| *reported == known) {
             return Some(text.clone());
         }
         let text: AsciiMetadataValue = known.to_string().parse().ok()?;
-        heard.told.insert(node, (known, text.clone()));
+        peer_reports.reported.insert(node, (known, text.clone()));
         Some(text)
     }
 
     /// Returns the latest known boot of `node`, from the replicated state or from its own reports.
-    fn known(&self, node: NodeId, heard: &PeerReports) -> Option<KnownBoot> {
+    fn known(&self, node: NodeId, peer_reports: &PeerReports) -> Option<KnownBoot> {
         let applied = self.publisher.current().state.node_boot(node).map(|known| KnownBoot::from(&**known));
-        let report =
-            heard.reports.get(&node).filter(|report| !applied.is_some_and(|known| known.proves_rollback(report)));
+        let report = peer_reports
+            .reports
+            .get(&node)
+            .filter(|report| !applied.is_some_and(|known| known.proves_rollback(report)));
         let reported = report.map(|r| KnownBoot { data: r.data, boot: r.boots.last(), reverted: false });
         let known = match (applied, reported) {
             (Some(applied), Some(reported)) if reported.boot.counter > applied.boot.counter => reported,
             (applied, reported) => applied.or(reported)?,
         };
-        Some(KnownBoot { reverted: known.reverted || heard.reverted.get(&node) == Some(&known.data), ..known })
+        Some(KnownBoot { reverted: known.reverted || peer_reports.reverted.get(&node) == Some(&known.data), ..known })
     }
 
     /// Checks and records the boot report in a request or response from `node`.
@@ -245,18 +247,19 @@ impl BootRecords {
     /// Returns the status to send to the peer if its report is malformed or its directory is a stale copy.
     pub(crate) fn observe_report(&self, node: NodeId, metadata: &MetadataMap) -> Result<(), Status> {
         let Some(text) = metadata.get(BOOTS_METADATA) else { return Ok(()) };
-        let mut heard = lock(&self.heard);
-        if let Some(report) = heard.reports.get(&node).filter(|_| heard.texts.get(&node) == Some(text)) {
-            return self.check_report(node, report, &heard);
+        let mut peer_reports = lock(&self.peer_reports);
+        if let Some(report) = peer_reports.reports.get(&node).filter(|_| peer_reports.texts.get(&node) == Some(text)) {
+            return self.check_report(node, report, &peer_reports);
         }
         let report = text.to_str().ok().and_then(BootReport::from_text);
         let report = report.ok_or_else(|| Status::invalid_argument("the sender's boot report is malformed"))?;
-        self.check_report(node, &report, &heard)?;
+        self.check_report(node, &report, &peer_reports)?;
         // A reordered report is still valid but carries no new information.
-        let is_later = heard.reports.get(&node).is_none_or(|r| r.boots.last().counter <= report.boots.last().counter);
+        let is_later =
+            peer_reports.reports.get(&node).is_none_or(|r| r.boots.last().counter <= report.boots.last().counter);
         if is_later {
-            heard.texts.insert(node, text.clone());
-            if heard.reports.insert(node, report.clone()) != Some(report) {
+            peer_reports.texts.insert(node, text.clone());
+            if peer_reports.reports.insert(node, report.clone()) != Some(report) {
                 self.news.notify_one();
             }
         }
@@ -264,12 +267,12 @@ impl BootRecords {
     }
 
     /// Rejects a report from a stale copy, or from a directory that does not belong to `node`.
-    fn check_report(&self, node: NodeId, report: &BootReport, heard: &PeerReports) -> Result<(), Status> {
+    fn check_report(&self, node: NodeId, report: &BootReport, peer_reports: &PeerReports) -> Result<(), Status> {
         let applied = self.publisher.current().state.node_boot(node).map(|known| KnownBoot::from(&**known));
         if applied.is_some_and(|applied| applied.data != report.data) {
             return Err(Status::permission_denied("the sender's node ID belongs to another data directory"));
         }
-        let known = self.known(node, heard);
+        let known = self.known(node, peer_reports);
         if let Some(known) = applied.into_iter().chain(known).find(|known| known.proves_rollback(report)) {
             tracing::debug!(%node, "rejecting a peer whose data directory is a stale copy");
             return Err(older_copy(known));
@@ -279,17 +282,17 @@ impl BootRecords {
 
     /// Returns the data directory ID that `node` last reported.
     pub(crate) fn reported_data(&self, node: NodeId) -> Option<DataId> {
-        lock(&self.heard).reports.get(&node).map(|report| report.data)
+        lock(&self.peer_reports).reports.get(&node).map(|report| report.data)
     }
 
     /// Returns whether `node` is known to have been rolled back, in which case its open streams must be rejected too.
     pub(crate) fn is_reverted(&self, node: NodeId) -> bool {
-        self.known(node, &lock(&self.heard)).is_some_and(|known| known.reverted)
+        self.known(node, &lock(&self.peer_reports)).is_some_and(|known| known.reverted)
     }
 
     /// Records that a peer's log is missing entries it acknowledged to this node.
     pub(crate) fn mark_reverted(&self, node: NodeId, data: DataId) {
-        if lock(&self.heard).reverted.insert(node, data) != Some(data) {
+        if lock(&self.peer_reports).reverted.insert(node, data) != Some(data) {
             tracing::error!(%node, "peer's log is missing entries that it acknowledged: its data directory was restored from a stale \
                  copy, or its disk lost synced writes. Its messages are rejected from now on; start it with --rejoin");
             self.news.notify_one();
@@ -326,14 +329,14 @@ impl BootRecords {
 
     /// Returns the commands that the leader should propose to register new reports. Non-members are ignored.
     fn pending_commands(&self, members: &[NodeId]) -> Vec<Command> {
-        let mut heard = lock(&self.heard);
-        heard.reports.retain(|node, _| members.contains(node));
-        heard.texts.retain(|node, _| members.contains(node));
-        heard.told.retain(|node, _| members.contains(node));
-        heard.reverted.retain(|node, _| members.contains(node));
+        let mut peer_reports = lock(&self.peer_reports);
+        peer_reports.reports.retain(|node, _| members.contains(node));
+        peer_reports.texts.retain(|node, _| members.contains(node));
+        peer_reports.reported.retain(|node, _| members.contains(node));
+        peer_reports.reverted.retain(|node, _| members.contains(node));
         let published = self.publisher.current();
         let own = self.own.load().report.clone();
-        let reports = heard.reports.iter().chain(members.contains(&self.this).then_some((&self.this, &own)));
+        let reports = peer_reports.reports.iter().chain(members.contains(&self.this).then_some((&self.this, &own)));
         let new = reports.filter(|(node, report)| {
             let known = published.state.node_boot(**node);
             known.is_none_or(|known| !known.reverted && known.boot.counter < report.boots.last().counter)
@@ -342,7 +345,7 @@ impl BootRecords {
             let BootReport { data, boots } = report.clone();
             Command::RegisterBoot(RegisterBoot { node: *node, data, boots })
         };
-        let lost = heard.reverted.iter().filter(|(node, data)| {
+        let lost = peer_reports.reverted.iter().filter(|(node, data)| {
             let known = published.state.node_boot(**node);
             known.is_none_or(|known| known.data == **data && !known.reverted)
         });
@@ -363,8 +366,8 @@ impl Replica {
     /// Resolves when this node's data directory must never be used again, because it is a stale copy or because the
     /// cluster was restored from a backup without this node. Returns the error that the process should exit with.
     pub async fn tombstoned(&self) -> DataDirError {
-        let mut condemned = self.inner.handles.boots.condemned.subscribe();
-        let reason = condemned.wait_for(Option::is_some).await.ok().and_then(|reason| *reason);
+        let mut tombstone = self.inner.handles.boots.tombstone.subscribe();
+        let reason = tombstone.wait_for(Option::is_some).await.ok().and_then(|reason| *reason);
         match reason {
             Some(reason) => lock(&self.inner.handles.boots.dir).startup_error(reason),
             None => std::future::pending().await,
@@ -386,7 +389,7 @@ pub(crate) async fn run(boot_tracker: Weak<BootTracker>) {
             return;
         }
         boot_tracker.maintain_boots(&mut turns).await;
-        if boot_tracker.standing.current().is_some() {
+        if boot_tracker.eviction.current().is_some() {
             boot_tracker.write_tombstone().await;
             return;
         }
@@ -415,7 +418,7 @@ pub(crate) struct BootTracker {
     data: DataId,
     view: RaftView,
     publisher: Publisher,
-    standing: Arc<EvictionState>,
+    eviction: Arc<EvictionState>,
     boots: Arc<BootRecords>,
     clock: Arc<dyn Clock>,
     writes: Arc<Writes>,
@@ -428,7 +431,7 @@ impl BootTracker {
             data: handles.data,
             view: handles.view.clone(),
             publisher: handles.publisher.clone(),
-            standing: handles.standing.clone(),
+            eviction: handles.eviction.clone(),
             boots: handles.boots.clone(),
             clock: handles.clock.clone(),
             writes: writes.clone(),
@@ -439,9 +442,9 @@ impl BootTracker {
         let now = self.clock.now();
         let mine = self.publisher.current().state.node_boot(self.id).map(|known| KnownBoot::from(&**known));
         if mine.is_some_and(|mine| self.boots.is_contradicted_by(mine)) {
-            self.standing.evict(EvictionReason::OlderCopy);
+            self.eviction.evict(EvictionReason::OlderCopy);
         }
-        if self.standing.current().is_some() {
+        if self.eviction.current().is_some() {
             return;
         }
         let raise = turns.is_due(now);
@@ -489,17 +492,17 @@ impl BootTracker {
 
     /// Writes a tombstone if the eviction reason means that this directory must never be used again.
     async fn write_tombstone(&self) {
-        let reason = match self.standing.current() {
+        let reason = match self.eviction.current() {
             Some(EvictionReason::OlderCopy) => Tombstone::OlderCopy,
-            Some(EvictionReason::Superseded(life)) => Tombstone::Superseded(life),
+            Some(EvictionReason::Superseded(next_epoch)) => Tombstone::Superseded(next_epoch),
             Some(EvictionReason::Removed | EvictionReason::OtherData) | None => return,
         };
         let boots = self.boots.clone();
-        let condemned = tasks::blocking(move || boots.write(|dir| dir.write_tombstone(reason))).await;
-        if !matches!(condemned, Ok(Ok(()))) {
+        let tombstone = tasks::blocking(move || boots.write(|dir| dir.write_tombstone(reason))).await;
+        if !matches!(tombstone, Ok(Ok(()))) {
             tracing::warn!("cannot mark the data directory as permanently unusable");
         }
-        self.boots.condemned.send_replace(Some(reason));
+        self.boots.tombstone.send_replace(Some(reason));
     }
 }
 

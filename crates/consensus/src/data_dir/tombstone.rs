@@ -30,7 +30,7 @@ impl NextEpoch {
     /// Returns the epoch of `state`, or `None` for a cluster's first epoch. A drill reports `None` too, so that it
     /// supersedes no node of any release.
     pub fn of(state: &State) -> Option<Self> {
-        state.founding().filter(|_| !state.is_drill()).map(|founding| Self { epoch: founding.epoch, at: founding.at })
+        state.last_restore().filter(|_| !state.is_drill()).map(|restore| Self { epoch: restore.epoch, at: restore.at })
     }
 
     /// Parses the encoding used by the peer protocol and the peers file, in which the first epoch is 0.
@@ -71,8 +71,8 @@ impl Tombstone {
             _ => {}
         }
         let (epoch, at) = text.strip_prefix("superseded ")?.split_once(' ')?;
-        let life = NextEpoch { epoch: epoch.parse().ok()?, at: Timestamp::from_millis(at.parse().ok()?) };
-        Some(Some(Self::Superseded(life)))
+        let next_epoch = NextEpoch { epoch: epoch.parse().ok()?, at: Timestamp::from_millis(at.parse().ok()?) };
+        Some(Some(Self::Superseded(next_epoch)))
     }
 
     /// Returns the error shown to an operator who tries to start a node from the directory.
@@ -80,7 +80,7 @@ impl Tombstone {
         let dir = dir.to_owned();
         match self {
             Self::OlderCopy => DataDirError::OlderCopy { dir, node },
-            Self::Superseded(life) => DataDirError::Superseded { dir, life },
+            Self::Superseded(next_epoch) => DataDirError::Superseded { dir, next_epoch },
         }
     }
 }

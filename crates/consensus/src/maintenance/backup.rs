@@ -100,9 +100,9 @@ impl RetainedBase {
 
 /// A backup in progress, streamed as chunks of the backup file.
 pub struct Backup {
-    maker: NodeId,
+    source_node: NodeId,
     secrets: u64,
-    pieces: BoxStream<'static, Result<Bytes, BackupError>>,
+    chunks: BoxStream<'static, Result<Bytes, BackupError>>,
 }
 
 impl fmt::Debug for Backup {
@@ -114,7 +114,7 @@ impl fmt::Debug for Backup {
 impl Backup {
     /// Returns the node that is creating the backup.
     pub const fn source_node(&self) -> NodeId {
-        self.maker
+        self.source_node
     }
 
     /// Returns the number of secrets in the backup.
@@ -124,13 +124,13 @@ impl Backup {
 
     /// Returns the chunks. The file is complete if the stream ends without an error.
     pub fn into_chunks(self) -> BoxStream<'static, Result<Bytes, BackupError>> {
-        self.pieces
+        self.chunks
     }
 
     /// Converts the backup to a response stream for a peer.
     pub(crate) fn into_messages(self) -> impl Stream<Item = Result<pb::BackupResponse, Status>> + Send + 'static {
-        let Self { secrets, pieces, .. } = self;
-        pieces.map(move |piece| match piece {
+        let Self { secrets, chunks, .. } = self;
+        chunks.map(move |piece| match piece {
             Ok(piece) => Ok(pb::BackupResponse { secrets, piece }),
             Err(error) => Err(Status::aborted(error.to_string())),
         })
@@ -142,12 +142,12 @@ impl Replica {
     pub async fn backup(&self, series: Series, deadline: impl Into<Instant>) -> Result<Backup, BackupError> {
         let deadline = deadline.into();
         let index = self.inner.reads.read_barrier(deadline).await?.applied_index;
-        let (maker, since) = series.since.map(|full| (full.node, full.index)).unzip();
+        let (source_node, since) = series.since.map(|full| (full.node, full.index)).unzip();
         let remember_ms = u64::try_from(series.remember.as_millis()).unwrap_or(u64::MAX);
         let request = pb::BackupRequest { index, since, remember_ms };
         let mut followers = self.inner.transfers.responsive_voters().unwrap_or_default();
         followers.retain(|follower| follower.id != self.inner.handles.id);
-        followers.sort_by_key(|follower| (Some(follower.id) != maker, Reverse(follower.matched)));
+        followers.sort_by_key(|follower| (Some(follower.id) != source_node, Reverse(follower.matched)));
         for follower in followers {
             match self.inner.backups.start_remote_backup(follower.id, request).await {
                 Ok(backup) => return Ok(backup),
@@ -213,9 +213,9 @@ impl Backups {
         let (first, messages) = started.ok_or_else(|| aborted("the node sent an empty response"))?;
         let secrets = first.secrets;
         let messages = stream::iter([Ok(first)]).chain(messages);
-        let pieces =
+        let chunks =
             messages.map(|message| message.map(|message| message.piece).map_err(|status| aborted_by_peer(&status)));
-        Ok(Backup { maker: follower, secrets, pieces: pieces.boxed() })
+        Ok(Backup { source_node: follower, secrets, chunks: chunks.boxed() })
     }
 
     /// Starts a backup of the local state once it has reached the requested index.
@@ -242,12 +242,12 @@ impl Backups {
             BackupWriter::begin(&barrier, keyring, head, &state, since.as_ref(), at).map_err(io::Error::other)
         });
         let writer = started.await.map_err(io::Error::other).flatten().map_err(|error| aborted(&error))?;
-        let (created, pieces) = mpsc::channel(BUFFERED_CHUNKS);
+        let (created, chunks) = mpsc::channel(BUFFERED_CHUNKS);
         tasks::spawn(async move {
             let _turn = turn;
             produce_chunks(writer, created).await;
         });
-        Ok(Backup { maker: self.id, secrets, pieces: chunk_stream(pieces).boxed() })
+        Ok(Backup { source_node: self.id, secrets, chunks: chunk_stream(chunks).boxed() })
     }
 }
 
@@ -260,16 +260,16 @@ fn keyring_of(state: &State, custody: &dyn Custody) -> io::Result<Keyring> {
 
 /// Produces chunks for as long as the reader consumes them. Sends `None` after the last chunk.
 async fn produce_chunks(
-    mut pieces: impl Iterator<Item = Vec<u8>> + Send + 'static,
+    mut chunks: impl Iterator<Item = Vec<u8>> + Send + 'static,
     created: mpsc::Sender<Option<Bytes>>,
 ) {
     loop {
-        let next = tasks::blocking(move || (pieces.next(), pieces)).await;
+        let next = tasks::blocking(move || (chunks.next(), chunks)).await;
         // The reader detects the missing end marker.
-        let Ok((piece, rest)) = next else { return };
-        pieces = rest;
-        let is_over = piece.is_none();
-        match tokio::time::timeout(limits::BACKUP_READ_TIMEOUT, created.send(piece.map(Bytes::from))).await {
+        let Ok((chunk, rest)) = next else { return };
+        chunks = rest;
+        let is_over = chunk.is_none();
+        match tokio::time::timeout(limits::BACKUP_READ_TIMEOUT, created.send(chunk.map(Bytes::from))).await {
             Ok(Ok(())) if !is_over => {}
             Ok(_) => return,
             Err(_) => return tracing::warn!("backup aborted: timed out waiting for the reader"),
@@ -279,12 +279,12 @@ async fn produce_chunks(
 
 /// Streams the chunks from [`produce_chunks`], yielding an error if the end marker is missing.
 fn chunk_stream(
-    pieces: mpsc::Receiver<Option<Bytes>>,
+    chunks: mpsc::Receiver<Option<Bytes>>,
 ) -> impl Stream<Item = Result<Bytes, BackupError>> + Send + 'static {
-    stream::unfold(Some(pieces), |pieces| async move {
-        let mut pieces = pieces?;
-        match pieces.recv().await {
-            Some(Some(piece)) => Some((Ok(piece), Some(pieces))),
+    stream::unfold(Some(chunks), |chunks| async move {
+        let mut chunks = chunks?;
+        match chunks.recv().await {
+            Some(Some(chunk)) => Some((Ok(chunk), Some(chunks))),
             Some(None) => None,
             None => Some((Err(aborted("the node stopped sending data")), None)),
         }
@@ -305,10 +305,10 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn stalled_reader_aborts_backup_with_error() {
-        let (created, pieces) = mpsc::channel(BUFFERED_CHUNKS);
+        let (created, chunks) = mpsc::channel(BUFFERED_CHUNKS);
         // The call returns even though the iterator is infinite.
         produce_chunks(std::iter::repeat_with(|| vec![7]), created).await;
-        let taken: Vec<_> = chunk_stream(pieces).collect().await;
+        let taken: Vec<_> = chunk_stream(chunks).collect().await;
         assert_eq!(taken.len(), BUFFERED_CHUNKS + 1);
         assert!(taken[..BUFFERED_CHUNKS].iter().all(Result::is_ok));
         assert!(matches!(taken[BUFFERED_CHUNKS], Err(BackupError::Aborted(_))));
@@ -330,9 +330,9 @@ mod tests {
 
     #[tokio::test]
     async fn chunks_arrive_in_order() {
-        let (created, pieces) = mpsc::channel(1);
+        let (created, chunks) = mpsc::channel(1);
         tokio::spawn(produce_chunks((0..100).map(|number| vec![number]), created));
-        let taken: Result<Vec<_>, _> = chunk_stream(pieces).collect::<Vec<_>>().await.into_iter().collect();
+        let taken: Result<Vec<_>, _> = chunk_stream(chunks).collect::<Vec<_>>().await.into_iter().collect();
         assert_eq!(taken.unwrap().concat(), (0..100).collect::<Vec<u8>>());
     }
 }

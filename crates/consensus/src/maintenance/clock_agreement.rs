@@ -131,7 +131,7 @@ mod tests {
     fn failed_check_resets_count() {
         let mut agreement = Agreement::default();
         let checks = [Some(1), Some(2), None, Some(4), Some(5), Some(6), Some(7), None, Some(9)];
-        let told = checks.map(|ms| agreement.record_check(ms.map(at)));
-        assert_eq!(told, [None, None, None, None, None, Some(at(6)), Some(at(7)), None, None]);
+        let reported = checks.map(|ms| agreement.record_check(ms.map(at)));
+        assert_eq!(reported, [None, None, None, None, None, Some(at(6)), Some(at(7)), None, None]);
     }
 }

@@ -61,19 +61,19 @@ impl Holdings {
 impl Replica {
     /// Returns each member's holdings report, or the reason why it is unavailable.
     pub async fn holdings(&self) -> BTreeMap<NodeId, Result<Holdings, String>> {
-        let asked = self.members().into_keys().map(|id| async move {
-            let said = if id == self.id() {
+        let call = self.members().into_keys().map(|id| async move {
+            let holdings = if id == self.id() {
                 self.inner.store.holdings().await.map_err(|error| error.to_string())
             } else {
                 self.peer_holdings(id).await.map_err(|error| error.to_string())
             };
-            (id, said)
+            (id, holdings)
         });
-        join_all(asked).await.into_iter().collect()
+        join_all(call).await.into_iter().collect()
     }
 
     async fn peer_holdings(&self, id: NodeId) -> Result<Holdings, PeerError> {
-        let said = self
+        let holdings = self
             .inner
             .handles
             .calls
@@ -81,7 +81,7 @@ impl Replica {
                 peer.local_holdings(pb::LocalHoldingsRequest {}).await
             })
             .await?;
-        Ok(holdings_from(&said))
+        Ok(holdings_from(&holdings))
     }
 
     pub async fn compact(&self, id: NodeId) -> Result<(), String> {
@@ -89,13 +89,13 @@ impl Replica {
             return self.inner.store.compact().await.map_err(|error| error.to_string());
         }
         let request = pb::LocalCheckpointRequest { compact: true, level: 0 };
-        let asked = self
+        let call = self
             .inner
             .handles
             .calls
             .call_peer(id, COMPACTION_TIMEOUT, async move |mut peer| peer.local_checkpoint(request).await)
             .await;
-        asked.map(|_| ()).map_err(|error| error.to_string())
+        call.map(|_| ()).map_err(|error| error.to_string())
     }
 
     /// Compacts every member, this node last, and returns the result for each.
@@ -228,7 +228,7 @@ pub(crate) fn holdings_to(holdings: &Holdings) -> pb::LocalHoldingsResponse {
     }
 }
 
-fn holdings_from(said: &pb::LocalHoldingsResponse) -> Holdings {
+fn holdings_from(holdings: &pb::LocalHoldingsResponse) -> Holdings {
     let pb::LocalHoldingsResponse {
         applied,
         log_from,
@@ -239,7 +239,7 @@ fn holdings_from(said: &pb::LocalHoldingsResponse) -> Holdings {
         sealed_records,
         is_receiving,
         set_aside,
-    } = *said;
+    } = *holdings;
     Holdings {
         applied,
         log_from,

@@ -27,7 +27,7 @@ pub(crate) async fn run(cleanup: Weak<Cleanup>) {
     loop {
         tokio::time::sleep(POLL_INTERVAL).await;
         let Some(cleanup) = cleanup.upgrade() else { return };
-        if cleanup.view.has_stopped() || cleanup.standing.current().is_some() {
+        if cleanup.view.has_stopped() || cleanup.eviction.current().is_some() {
             return;
         }
         let applied = cleanup.publisher.current().applied_index;

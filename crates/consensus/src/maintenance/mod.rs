@@ -33,7 +33,7 @@ pub(crate) struct Cleanup {
     view: RaftView,
     publisher: Publisher,
     calls: PeerCalls,
-    standing: Arc<EvictionState>,
+    eviction: Arc<EvictionState>,
     clock: Arc<dyn Clock>,
     writes: Arc<Writes>,
 }
@@ -46,7 +46,7 @@ impl Cleanup {
             view: handles.view.clone(),
             publisher: handles.publisher.clone(),
             calls: handles.calls.clone(),
-            standing: handles.standing.clone(),
+            eviction: handles.eviction.clone(),
             clock: handles.clock.clone(),
             writes: writes.clone(),
         })

@@ -56,7 +56,7 @@ pub(crate) async fn run(cleanup: Weak<Cleanup>) {
     loop {
         tokio::time::sleep(pause).await;
         let Some(cleanup) = cleanup.upgrade() else { return };
-        if cleanup.view.has_stopped() || cleanup.standing.current().is_some() {
+        if cleanup.view.has_stopped() || cleanup.eviction.current().is_some() {
             return;
         }
         pause = if cleanup.purge_due(&mut agreement).await { PAUSE } else { POLL_INTERVAL };

@@ -102,13 +102,13 @@ impl Upgrades {
         let Some(own) = digests.last() else { return BTreeSet::new() };
         let members = self.view.members();
         let others = members.keys().copied().filter(|id| *id != self.id);
-        let told = join_all(
+        let reported = join_all(
             others.map(|id| async move { Some((id, self.calls.peer_status_of(id).await.ok()?.status.digest?)) }),
         );
-        let told = told.await.into_iter().flatten();
+        let reported = reported.await.into_iter().flatten();
         let mut differing = lock(&digests.differing);
         differing.retain(|id| members.contains_key(id));
-        for (id, other) in told.filter(|(_, other)| other.index == own.index) {
+        for (id, other) in reported.filter(|(_, other)| other.index == own.index) {
             if other == own {
                 differing.remove(&id);
             } else if differing.insert(id) {

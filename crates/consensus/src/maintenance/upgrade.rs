@@ -242,12 +242,12 @@ impl Replica {
             forgotten.map_or(Ok(()), |forgotten| forgotten.map_err(|error| error.to_string()))
         } else {
             let request = pb::LocalCheckpointRequest { compact: true, level: level.0 };
-            let asked = self
+            let call = self
                 .inner
                 .handles
                 .calls
                 .call_peer(id, left, async move |mut peer| peer.local_checkpoint(request).await);
-            asked.await.map(drop).map_err(|error| error.to_string())
+            call.await.map(drop).map_err(|error| error.to_string())
         };
         if let Err(error) = done {
             tracing::warn!(node = %id, error, "a node's files still contain data from the reverted cluster version");
@@ -278,7 +278,7 @@ pub(crate) async fn run(upgrades: Weak<Upgrades>) {
     loop {
         tokio::time::sleep(POLL_INTERVAL).await;
         let Some(upgrades) = upgrades.upgrade() else { return };
-        if upgrades.view.has_stopped() || upgrades.standing.current().is_some() {
+        if upgrades.view.has_stopped() || upgrades.eviction.current().is_some() {
             return;
         }
         upgrades.raise_after(MIN_UPTIME, &mut reports).await;
@@ -308,7 +308,7 @@ pub(crate) struct Upgrades {
     pub(super) publisher: Publisher,
     level: Arc<DataLevel>,
     pub(super) calls: PeerCalls,
-    standing: Arc<EvictionState>,
+    eviction: Arc<EvictionState>,
     trail: Arc<AuditTrail>,
     clock: Arc<dyn Clock>,
     reads: Arc<Reads>,
@@ -332,7 +332,7 @@ impl Upgrades {
             publisher: handles.publisher.clone(),
             level: handles.level.clone(),
             calls: handles.calls.clone(),
-            standing: handles.standing.clone(),
+            eviction: handles.eviction.clone(),
             trail: handles.trail.clone(),
             clock: handles.clock.clone(),
             reads: reads.clone(),
@@ -487,16 +487,16 @@ mod tests {
         let refused = |status: &UpgradeStatus| status.ensure_all_support(Level(3)).unwrap_err().to_string();
         let mixed = status([node(3, 30), node(2, 30)]);
         assert_eq!((mixed.newest(), mixed.rises_in()), (Level(3), None));
-        let said = refused(&mixed);
+        let message = refused(&mixed);
         assert!(
-            said.starts_with(
+            message.starts_with(
                 "node 2 runs conclave 0.9.1, which does not support cluster version 3 (it supports levels 1-2)"
             ),
-            "{said}"
+            "{message}"
         );
         let silent = status([node(3, 30), Err("node 2 is not responding".to_owned())]);
-        let said = refused(&silent);
-        assert!(said.starts_with("node 2 is not responding") && said.contains("remove-node 2"), "{said}");
+        let message = refused(&silent);
+        assert!(message.starts_with("node 2 is not responding") && message.contains("remove-node 2"), "{message}");
         assert_eq!(silent.rises_in(), None);
         assert_eq!(status([node(3, 1), node(3, 1)]).ensure_all_support(Level(3)), Ok(()));
     }

@@ -194,7 +194,7 @@ impl MembershipChanges {
         id: NodeId,
         change: Change,
     ) -> Result<BTreeSet<NodeId>, MembershipError> {
-        use pb::change_membership_response::Result as Answer;
+        use pb::change_membership_response::Result as WireResult;
         let mut client = self.calls.peer_client(leader, Traffic::Command).ok_or(MembershipError::NoLeader)?;
         let request = pb::ChangeMembershipRequest { change: Some(change) };
         let response = client.change_membership(request).await.map_err(|status| {
@@ -208,8 +208,8 @@ impl MembershipChanges {
             }
         })?;
         match response.into_inner().result {
-            Some(Answer::Voters(voters)) => Ok(voters.ids.into_iter().map(NodeId).collect()),
-            Some(Answer::NotLeader(_)) | None => Err(MembershipError::NoLeader),
+            Some(WireResult::Voters(voters)) => Ok(voters.ids.into_iter().map(NodeId).collect()),
+            Some(WireResult::NotLeader(_)) | None => Err(MembershipError::NoLeader),
         }
     }
 
@@ -482,8 +482,8 @@ impl MembershipChanges {
         let mut metrics = self.raft.metrics();
         let enough = async {
             loop {
-                let answering = self.transfers.responsive_voters().ok_or(MembershipError::NoLeader)?;
-                let able = answering.iter().filter(|voter| remaining.contains(&voter.id) && voter.matched >= shown);
+                let responsive = self.transfers.responsive_voters().ok_or(MembershipError::NoLeader)?;
+                let able = responsive.iter().filter(|voter| remaining.contains(&voter.id) && voter.matched >= shown);
                 if able.count() >= needed {
                     return Ok(());
                 }

@@ -69,10 +69,10 @@ impl EvictionReason {
 impl fmt::Display for EvictionReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Self::Superseded(life) => {
+            Self::Superseded(next_epoch) => {
                 return write!(
                     f,
-                    "The cluster was restored or recovered without this node ({life}), so it cannot serve \
+                    "The cluster was restored or recovered without this node ({next_epoch}), so it cannot serve \
                      requests. Use another node."
                 );
             }
@@ -104,7 +104,7 @@ pub(crate) struct EvictionState {
     /// Set if this node, while it had no membership, received a request with its node ID but a different data directory
     /// ID.
     is_other: AtomicBool,
-    asked: Notify,
+    check_requested: Notify,
     /// Wakes the task that writes the tombstone.
     on_eviction: Arc<Notify>,
 }
@@ -116,7 +116,7 @@ impl EvictionState {
             doubt: AtomicBool::new(false),
             refuted: Mutex::default(),
             is_other: AtomicBool::new(false),
-            asked: Notify::new(),
+            check_requested: Notify::new(),
             on_eviction,
         }
     }
@@ -157,7 +157,7 @@ impl EvictionState {
 
     /// Triggers a poll of the voters.
     pub(crate) fn request_poll(&self) {
-        self.asked.notify_one();
+        self.check_requested.notify_one();
     }
 
     /// Records a peer's claim that this node's data directory is a stale copy.
@@ -224,9 +224,9 @@ pub(crate) fn removed() -> Status {
 impl Replica {
     /// Returns why this node cannot serve requests, if it has found that it does not belong to its cluster.
     pub fn eviction_reason(&self) -> Option<EvictionReason> {
-        let is_other = self.inner.handles.standing.is_other.load(Ordering::Relaxed);
+        let is_other = self.inner.handles.eviction.is_other.load(Ordering::Relaxed);
         let other = (is_other && self.inner.handles.view.members().is_empty()).then_some(EvictionReason::OtherData);
-        self.inner.handles.standing.current().or(other)
+        self.inner.handles.eviction.current().or(other)
     }
 }
 
@@ -235,7 +235,7 @@ pub(crate) struct EvictionCheck {
     id: NodeId,
     view: RaftView,
     calls: PeerCalls,
-    standing: Arc<EvictionState>,
+    eviction: Arc<EvictionState>,
     boots: Arc<BootRecords>,
 }
 
@@ -245,7 +245,7 @@ impl EvictionCheck {
             id: handles.id,
             view: handles.view.clone(),
             calls: handles.calls.clone(),
-            standing: handles.standing.clone(),
+            eviction: handles.eviction.clone(),
             boots: handles.boots.clone(),
         })
     }
@@ -256,13 +256,14 @@ impl EvictionCheck {
         let others = voters.iter().filter(|id| **id != self.id);
         let words = join_all(others.map(|id| self.poll_voter(*id))).await;
         // With two voters, the other voter decides.
-        let says = |word: VoterVerdict| words.iter().filter(|said| **said == word).count() > words.len() / 2;
-        if says(VoterVerdict::Removed) {
-            self.standing.evict(EvictionReason::Removed);
-        } else if says(VoterVerdict::OlderCopy) {
-            self.standing.evict(EvictionReason::OlderCopy);
-        } else if says(VoterVerdict::Belongs) {
-            self.standing.clear_suspicion();
+        let is_majority =
+            |word: VoterVerdict| words.iter().filter(|verdict| **verdict == word).count() > words.len() / 2;
+        if is_majority(VoterVerdict::Removed) {
+            self.eviction.evict(EvictionReason::Removed);
+        } else if is_majority(VoterVerdict::OlderCopy) {
+            self.eviction.evict(EvictionReason::OlderCopy);
+        } else if is_majority(VoterVerdict::Belongs) {
+            self.eviction.clear_suspicion();
         }
     }
 
@@ -284,19 +285,19 @@ impl EvictionCheck {
 
 /// Checks for eviction until the replica is dropped.
 pub(crate) async fn run(evictions: Weak<EvictionCheck>) {
-    let Some(standing) = evictions.upgrade().map(|evictions| evictions.standing.clone()) else { return };
+    let Some(eviction) = evictions.upgrade().map(|evictions| evictions.eviction.clone()) else { return };
     loop {
-        let was_told = tokio::select! {
-            () = standing.asked.notified() => true,
+        let was_notified = tokio::select! {
+            () = eviction.check_requested.notified() => true,
             () = tokio::time::sleep(POLL_INTERVAL) => false,
         };
         let Some(evictions) = evictions.upgrade() else { return };
-        if evictions.view.has_stopped() || evictions.standing.current().is_some() {
+        if evictions.view.has_stopped() || evictions.eviction.current().is_some() {
             return;
         }
         if evictions.view.is_removed(evictions.id) {
-            standing.evict(EvictionReason::Removed);
-        } else if was_told || standing.is_suspected() || evictions.may_be_removed() {
+            eviction.evict(EvictionReason::Removed);
+        } else if was_notified || eviction.is_suspected() || evictions.may_be_removed() {
             evictions.poll_voters().await;
             drop(evictions);
             tokio::time::sleep(POLL_PAUSE).await;

@@ -56,8 +56,8 @@ pub enum TransferError {
     /// The target cannot take over now. Nothing was changed.
     #[error("node {id} cannot become leader now: {why}")]
     NotReady { id: NodeId, why: String },
-    #[error("leadership was offered to node {asked}, but node {leader} was elected")]
-    OtherNodeElected { asked: NodeId, leader: NodeId },
+    #[error("leadership was offered to node {requested}, but node {leader} was elected")]
+    OtherNodeElected { requested: NodeId, leader: NodeId },
     /// The transfer may have started, but no new leader is known yet.
     #[error("the outcome of the leadership transfer is unknown: {0}. Check `conclave cluster status`")]
     Unknown(String),
@@ -117,7 +117,7 @@ enum Readiness {
 /// Returns the new leader, or an error if a node other than the requested one was elected.
 fn check_elected(to: Option<NodeId>, leader: NodeId) -> Result<NodeId, TransferError> {
     match to {
-        Some(asked) if asked != leader => Err(TransferError::OtherNodeElected { asked, leader }),
+        Some(requested) if requested != leader => Err(TransferError::OtherNodeElected { requested, leader }),
         _ => Ok(leader),
     }
 }
@@ -136,7 +136,7 @@ pub(crate) struct Transfers {
     pub(crate) view: RaftView,
     raft: Raft,
     calls: PeerCalls,
-    pub(crate) standing: Arc<EvictionState>,
+    pub(crate) eviction: Arc<EvictionState>,
     pub(crate) trail: Arc<AuditTrail>,
 }
 
@@ -151,7 +151,7 @@ impl Transfers {
             view: handles.view.clone(),
             raft: handles.raft.clone(),
             calls: handles.calls.clone(),
-            standing: handles.standing.clone(),
+            eviction: handles.eviction.clone(),
             trail: handles.trail.clone(),
         })
     }
@@ -164,9 +164,9 @@ impl Transfers {
         }
         // Even if the response is lost, the change of leader can still be observed.
         let next = tokio::select! {
-            answered = self.forward_transfer(leader, to) => match answered {
+            response = self.forward_transfer(leader, to) => match response {
                 Err(error @ TransferError::Unknown(_)) => self.elected_after(leader).await.ok_or(error)?,
-                answered => answered?,
+                response => response?,
             },
             Some(next) = self.leader_after(leader) => next,
         };
@@ -174,13 +174,13 @@ impl Transfers {
     }
 
     async fn forward_transfer(&self, leader: NodeId, to: Option<NodeId>) -> Result<NodeId, TransferError> {
-        use pb::hand_over_response::Result as Answer;
+        use pb::hand_over_response::Result as WireResult;
         let mut client = self.calls.peer_client(leader, Traffic::Command).ok_or(TransferError::NoLeader)?;
         let call = client.hand_over(pb::HandOverRequest { to: to.map_or(0, |id| id.0) });
         match tokio::time::timeout(FORWARDED_TIMEOUT, call).await {
             Ok(Ok(response)) => match response.into_inner().result {
-                Some(Answer::Leader(id)) => Ok(NodeId(id)),
-                Some(Answer::NotLeader(_)) | None => Err(TransferError::NoLeader),
+                Some(WireResult::Leader(id)) => Ok(NodeId(id)),
+                Some(WireResult::NotLeader(_)) | None => Err(TransferError::NoLeader),
             },
             Ok(Err(status)) => {
                 self.calls.inspect_response(&status);
@@ -217,8 +217,8 @@ impl Transfers {
             }
         };
         tracing::info!(to = %next, "transferring leadership");
-        let told = self.raft.trigger().transfer_leader(next).await;
-        told.map_err(|error| TransferError::Refused(error.to_string()))?;
+        let result = self.raft.trigger().transfer_leader(next).await;
+        result.map_err(|error| TransferError::Refused(error.to_string()))?;
         let elected = tokio::select! {
             elected = self.elected_after(self.id) => elected,
             // The whole cluster is shutting down, and the target has exited in the meantime.
@@ -286,8 +286,8 @@ impl Transfers {
                 let candidates = responsive_voters_in(&metrics, self.silence).ok_or(TransferError::NoLeader)?;
                 let others = candidates.into_iter().filter(|next| next.id != self.id && !unready.contains(&next.id));
                 let next = others.filter(|next| to.is_none_or(|to| next.id == to)).max_by_key(|next| next.matched);
-                let least = written.max(metrics.last_log_index.unwrap_or(0).saturating_sub(MAX_TARGET_LAG));
-                if let Some(next) = next.filter(|next| next.matched >= least) {
+                let min = written.max(metrics.last_log_index.unwrap_or(0).saturating_sub(MAX_TARGET_LAG));
+                if let Some(next) = next.filter(|next| next.matched >= min) {
                     return Ok(next.id);
                 }
                 if metrics.membership_config.voter_ids().count() == 1 {
@@ -341,13 +341,13 @@ impl Transfers {
 }
 
 fn responsive_voters_in(metrics: &Metrics, silence: Duration) -> Option<Vec<ResponsiveVoter>> {
-    let (heard, replication) = (metrics.heartbeat.as_ref()?, metrics.replication.as_ref()?);
-    let answering = |id: NodeId| {
-        if id != metrics.id && heard.get(&id).copied().flatten()?.into_inner().elapsed() > silence {
+    let (heartbeats, replication) = (metrics.heartbeat.as_ref()?, metrics.replication.as_ref()?);
+    let responsive = |id: NodeId| {
+        if id != metrics.id && heartbeats.get(&id).copied().flatten()?.into_inner().elapsed() > silence {
             return None;
         }
         let matched = replication.get(&id).copied().flatten()?.index;
         Some(ResponsiveVoter { id, matched })
     };
-    Some(metrics.membership_config.voter_ids().filter_map(answering).collect())
+    Some(metrics.membership_config.voter_ids().filter_map(responsive).collect())
 }

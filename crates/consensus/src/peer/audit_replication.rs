@@ -57,12 +57,12 @@ impl TrailNote {
     /// Returns the bytes to attach to a message, and a callback to invoke with whether the member accepted them.
     pub(crate) fn of(trail: Option<&dyn TrailSource>) -> (Bytes, impl FnOnce(bool) + Send + use<>) {
         let (sealed, confirm) = trail.and_then(TrailSource::note).map(|note| (note.sealed, note.confirm)).unzip();
-        let answered = move |is_witness: bool| {
+        let on_response = move |is_witness: bool| {
             if let Some(confirm) = confirm.filter(|_| is_witness) {
                 confirm();
             }
         };
-        (sealed.unwrap_or_default(), answered)
+        (sealed.unwrap_or_default(), on_response)
     }
 }
 
@@ -178,7 +178,7 @@ pub(crate) async fn transfer_on_trail_failure(transfers: Weak<Transfers>) {
     loop {
         tokio::time::sleep(std::mem::replace(&mut pause, POLL_INTERVAL)).await;
         let Some(transfers) = transfers.upgrade() else { return };
-        if transfers.view.has_stopped() || transfers.standing.current().is_some() {
+        if transfers.view.has_stopped() || transfers.eviction.current().is_some() {
             return;
         }
         let is_without = transfers.view.leader() == Some(transfers.id)

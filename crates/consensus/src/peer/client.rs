@@ -82,7 +82,7 @@ pub(crate) enum Traffic {
 /// directory ID and last known boot, so that a node with a lost or rolled-back directory does not respond.
 #[derive(Clone, PartialEq)]
 pub(crate) struct PeerInterceptor {
-    meant: Option<AsciiMetadataValue>,
+    expected_node: Option<AsciiMetadataValue>,
     known: Option<AsciiMetadataValue>,
     boots: AsciiMetadataValue,
     lineage: Option<AsciiMetadataValue>,
@@ -91,8 +91,8 @@ pub(crate) struct PeerInterceptor {
 impl Interceptor for PeerInterceptor {
     fn call(&mut self, mut request: tonic::Request<()>) -> Result<tonic::Request<()>, tonic::Status> {
         let metadata = request.metadata_mut();
-        if let Some(meant) = &self.meant {
-            metadata.insert(DATA_METADATA, meant.clone());
+        if let Some(expected_node) = &self.expected_node {
+            metadata.insert(DATA_METADATA, expected_node.clone());
         }
         if let Some(known) = &self.known {
             metadata.insert(KNOWN_METADATA, known.clone());
@@ -118,9 +118,9 @@ pub(crate) struct CallContext {
 #[derive(Clone)]
 struct Dialled {
     address: String,
-    /// The peer's data directory ID. `meant` is its encoding, which is sent with every request.
+    /// The peer's data directory ID. `expected_node` is its encoding, which is sent with every request.
     data: Option<DataId>,
-    meant: Option<AsciiMetadataValue>,
+    expected_node: Option<AsciiMetadataValue>,
     /// The oldest barrier key term when the connection was dialled. The peer is redialled when a term is retired, since
     /// it may have authenticated with that term.
     oldest_term: u32,
@@ -137,7 +137,7 @@ pub(crate) struct Peers {
     /// A peer is reported as unresponsive after this long without a response.
     silence: Duration,
     dialled: ArcSwap<HashMap<(NodeId, Traffic), Dialled>>,
-    pub(crate) standing: Arc<EvictionState>,
+    pub(crate) eviction: Arc<EvictionState>,
     pub(crate) lease: Arc<EpochLease>,
     pub(crate) boots: Arc<BootRecords>,
     pub(crate) acknowledged: Acknowledged,
@@ -158,7 +158,7 @@ impl Peers {
         silence: Duration,
         boots: BootRecords,
     ) -> Self {
-        let (standing, acknowledged) = (Arc::new(EvictionState::new(boots.waker())), Acknowledged::default());
+        let (eviction, acknowledged) = (Arc::new(EvictionState::new(boots.waker())), Acknowledged::default());
         let (dialled, trail) = (ArcSwap::default(), OnceLock::new());
         let lease = Arc::new(EpochLease::new(silence));
         Self {
@@ -169,7 +169,7 @@ impl Peers {
             publisher,
             silence,
             dialled,
-            standing,
+            eviction,
             lease,
             boots: Arc::new(boots),
             acknowledged,
@@ -203,8 +203,8 @@ impl Peers {
         node: &Node,
         traffic: Traffic,
     ) -> Result<PeerRpcClient, net::connect::ConnectError> {
-        let (channel, meant) = self.dialled(target, node, traffic)?;
-        Ok(RaftClient::with_interceptor(channel, self.interceptor(target, meant))
+        let (channel, expected_node) = self.dialled(target, node, traffic)?;
+        Ok(RaftClient::with_interceptor(channel, self.interceptor(target, expected_node))
             .max_decoding_message_size(limits::PEER_MESSAGE_BYTES)
             .max_encoding_message_size(limits::PEER_MESSAGE_BYTES))
     }
@@ -218,10 +218,10 @@ impl Peers {
         }
     }
 
-    fn interceptor(&self, target: NodeId, meant: Option<AsciiMetadataValue>) -> PeerInterceptor {
+    fn interceptor(&self, target: NodeId, expected_node: Option<AsciiMetadataValue>) -> PeerInterceptor {
         let (known, boots) = (self.boots.known_text(target), self.boots.own_text());
         let lineage = self.publisher.current().state.lineage().and_then(|lineage| lineage.to_string().parse().ok());
-        PeerInterceptor { meant, known, boots, lineage }
+        PeerInterceptor { expected_node, known, boots, lineage }
     }
 
     /// Returns the channel for one kind of traffic to `target`, and the encoded ID of its expected data directory.
@@ -236,15 +236,15 @@ impl Peers {
         let known = self.dialled.load();
         let known = known.get(&(target, traffic));
         let channel = match known.filter(|known| known.address == *address && known.oldest_term == oldest_term) {
-            Some(known) if known.data == node.data => return Ok((known.channel.clone(), known.meant.clone())),
+            Some(known) if known.data == node.data => return Ok((known.channel.clone(), known.expected_node.clone())),
             Some(known) => known.channel.clone(),
             None => self.dial(target, address, traffic)?,
         };
-        let meant: Option<AsciiMetadataValue> = node.data.and_then(|data| data.to_string().parse().ok());
+        let expected_node: Option<AsciiMetadataValue> = node.data.and_then(|data| data.to_string().parse().ok());
         let dialled = Dialled {
             address: address.clone(),
             data: node.data,
-            meant: meant.clone(),
+            expected_node: expected_node.clone(),
             oldest_term,
             channel: channel.clone(),
         };
@@ -253,17 +253,17 @@ impl Peers {
             known.insert((target, traffic), dialled.clone());
             known
         });
-        Ok((channel, meant))
+        Ok((channel, expected_node))
     }
 
     /// Checks a peer's error response for a claim that this node was removed or rolled back. A single peer may be
     /// wrong, so a claim only triggers a poll of the voters.
     pub(crate) fn inspect_response(&self, status: &tonic::Status) {
         if eviction::is_removed_status(status) {
-            self.standing.request_poll();
+            self.eviction.request_poll();
         }
         if self.boots.peer_reports_rollback(status.metadata()) {
-            self.standing.suspect_rollback();
+            self.eviction.suspect_rollback();
         }
     }
 
@@ -295,7 +295,7 @@ impl RaftNetworkFactory<Config> for Network {
 
 impl Network {
     fn connection(&self, target: NodeId, node: &Node, traffic: Traffic) -> Connection {
-        let contact = PeerLiveness { heard: Instant::now(), silent: false };
+        let contact = PeerLiveness { last_contact: Instant::now(), silent: false };
         Connection { peers: self.0.clone(), target, node: node.clone(), traffic, contact }
     }
 }
@@ -313,7 +313,7 @@ pub(crate) struct Connection {
 /// unresponsive only after a full election timeout without any response.
 #[derive(Debug, PartialEq, Eq)]
 struct PeerLiveness {
-    heard: Instant,
+    last_contact: Instant,
     silent: bool,
 }
 
@@ -326,12 +326,12 @@ enum LivenessChange {
 
 impl PeerLiveness {
     /// Records the outcome of one heartbeat.
-    fn record(&mut self, answered: bool, now: Instant, silence: Duration) -> Option<LivenessChange> {
-        if answered {
-            self.heard = now;
+    fn record(&mut self, responded: bool, now: Instant, silence: Duration) -> Option<LivenessChange> {
+        if responded {
+            self.last_contact = now;
             return std::mem::replace(&mut self.silent, false).then_some(LivenessChange::Regained);
         }
-        let is_lost = !self.silent && now.duration_since(self.heard) > silence;
+        let is_lost = !self.silent && now.duration_since(self.last_contact) > silence;
         self.silent |= is_lost;
         is_lost.then_some(LivenessChange::Lost)
     }
@@ -339,7 +339,7 @@ impl PeerLiveness {
 
 impl Connection {
     fn client(&self, traffic: Traffic) -> Result<PeerClient, RpcError> {
-        if self.peers.standing.is_fenced() {
+        if self.peers.eviction.is_fenced() {
             return Err(RpcError::Unreachable(Unreachable::from_string(eviction::SUSPECTED_ROLLBACK)));
         }
         // openraft keeps a connection when its target's address changes.
@@ -426,13 +426,13 @@ impl RaftNetworkV2<Config> for Connection {
     ) -> Result<AppendResult<Config>, RpcError> {
         let mut client = self.client(Traffic::Control)?;
         let (responses, previous) = (self.response_filter(&rpc.vote), rpc.prev_log_id);
-        let (trail_note, answered) = TrailNote::of(self.peers.trail().as_deref());
+        let (trail_note, on_response) = TrailNote::of(self.peers.trail().as_deref());
         let call = client.heartbeat(pb::AppendRequest { trail_note, ..wire::append_to(rpc) });
         let response = self.call(RPCTypes::AppendEntries, &option, call).await;
         self.log_change(response.as_ref().err());
         let response = response?;
         self.peers.lease.renew();
-        answered(response.is_witness);
+        on_response(response.is_witness);
         if !response.trail_note.is_empty()
             && let Some(trail) = self.peers.trail()
         {
@@ -463,7 +463,7 @@ impl RaftNetworkV2<Config> for Connection {
             // openraft applies its backoff inside the input stream. Without waiting for the first item, an unreachable
             // peer would be redialled thousands of times per second.
             let Some(first) = input.next().await else { return Ok(Box::pin(stream::empty()) as BoxStream<'s, _>) };
-            let answers = self.response_filter(&first.vote);
+            let replies = self.response_filter(&first.vote);
             let requests = stream::iter([first]).chain(input).map(wire::append_to);
             let requests = self.peers.commit_delay.apply(self.target, requests);
             let mut client = self.client(Traffic::Replication)?;
@@ -477,7 +477,7 @@ impl RaftNetworkV2<Config> for Connection {
                 Err(elapsed) => return Err(RpcError::Unreachable(Unreachable::new(&elapsed))),
             };
             let responses = self.inspect_response(response)?;
-            let (mut answers, peers, target) = (answers.with_data_dir(self.data()), self.peers.clone(), self.target);
+            let (mut replies, peers, target) = (replies.with_data_dir(self.data()), self.peers.clone(), self.target);
             let oldest_term = peers.barrier.oldest_term();
             let results = responses.map(move |item| match item {
                 Ok(_) if peers.boots.is_reverted(target) => Err(withheld(Withheld::Reverted)),
@@ -485,7 +485,7 @@ impl RaftNetworkV2<Config> for Connection {
                     Err(RpcError::Unreachable(Unreachable::from_string("a barrier key term was retired")))
                 }
                 Ok(response) => {
-                    answers.check_response(wire::append_response_from(response).map_err(malformed)?).map_err(withheld)
+                    replies.check_response(wire::append_response_from(response).map_err(malformed)?).map_err(withheld)
                 }
                 Err(status) => Err(unreachable_peer(&status)),
             });
@@ -536,12 +536,12 @@ impl RaftNetworkV2<Config> for Connection {
                     self.peers.inspect_response(&status);
                     unreachable_peer(&status)
                 })?;
-                let answer = wire::vote_from(self.inspect_response(response)?.vote).map_err(malformed)?;
-                if let Some(last) = last.filter(|_| answer.leader_id == vote.leader_id) {
+                let reply = wire::vote_from(self.inspect_response(response)?.vote).map_err(malformed)?;
+                if let Some(last) = last.filter(|_| reply.leader_id == vote.leader_id) {
                     // The snapshot is durable on the peer.
                     self.peers.acknowledged.record(self.target, vote.leader_id, last);
                 }
-                Ok(SnapshotResponse::new(answer))
+                Ok(SnapshotResponse::new(reply))
             }
         }
     }
@@ -625,7 +625,7 @@ mod tests {
     fn late_heartbeat_is_tolerated_and_loss_reported_once() {
         let (start, silence) = (Instant::now(), Duration::from_millis(800));
         let at = |ms| start + Duration::from_millis(ms);
-        let mut contact = PeerLiveness { heard: start, silent: false };
+        let mut contact = PeerLiveness { last_contact: start, silent: false };
         assert_eq!(contact.record(false, at(112), silence), None);
         assert_eq!(contact.record(true, at(262), silence), None);
         assert_eq!(contact.record(false, at(1_000), silence), None);

@@ -34,13 +34,13 @@ impl Follower {
     ///
     /// Raft rules this out, and openraft would stop the node. However, two nodes that have both lost acknowledged
     /// entries can elect each other, and then this node is the one that still has the acknowledged data.
-    pub(crate) fn ensure_applied_entries_kept(
+    pub(crate) fn ensure_applied_entries_retained(
         &self,
         sender: NodeId,
-        told: impl IntoIterator<Item = LogId>,
+        reported: impl IntoIterator<Item = LogId>,
     ) -> Result<(), Status> {
         let Some(applied) = self.raft.metrics().borrow_watched().last_applied else { return Ok(()) };
-        if told.into_iter().all(|id| id.index > applied.index || id <= applied) {
+        if reported.into_iter().all(|id| id.index > applied.index || id <= applied) {
             return Ok(());
         }
         if !self.outlived.swap(true, Ordering::Relaxed) {

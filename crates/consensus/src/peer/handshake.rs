@@ -32,7 +32,7 @@ use crate::peer::known_peers::KnownPeers;
 
 const LABEL: &[u8] = b"conclave/peer-proof/v1";
 /// How long a connection without a proof may stay open in order to request the key terms.
-const UNPROVEN_LIFETIME: Duration = Duration::from_secs(10);
+const UNAUTHENTICATED_LIFETIME: Duration = Duration::from_secs(10);
 /// Minimum interval between warnings about callers without a valid proof.
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 
@@ -233,7 +233,7 @@ impl Serving<'_> {
             Kind::OnlyTerms => Ok(PeerAuthentication::Nothing),
             Kind::Refused | Kind::Removed | Kind::Unspecified => {
                 if matches!(self, Self::Open { .. }) {
-                    warn_unproven_caller(caller.node);
+                    warn_unauthenticated_caller(caller.node);
                 }
                 Err(PeerHandshakeError::Unproven.into())
             }
@@ -262,7 +262,7 @@ impl Serving<'_> {
 
 /// Warns about a node certificate presented without a valid proof. The warning is rate-limited, since the certificate's
 /// holder can retry at will.
-fn warn_unproven_caller(caller: NodeId) {
+fn warn_unauthenticated_caller(caller: NodeId) {
     static WARNED: Mutex<Option<Instant>> = Mutex::new(None);
     let mut warned = WARNED.lock().unwrap_or_else(PoisonError::into_inner);
     if warned.is_none_or(|at| at.elapsed() >= WARNING_INTERVAL) {
@@ -272,10 +272,10 @@ fn warn_unproven_caller(caller: NodeId) {
 }
 
 /// Returns whether a connection may stay open on a node whose oldest key term is `oldest_term`.
-pub(crate) fn may_stay_open(proven: PeerAuthentication, age: Duration, oldest_term: u32) -> bool {
-    match proven {
+pub(crate) fn may_stay_open(authentication: PeerAuthentication, age: Duration, oldest_term: u32) -> bool {
+    match authentication {
         PeerAuthentication::Term(term) => term >= oldest_term,
-        PeerAuthentication::Nothing => age < UNPROVEN_LIFETIME,
+        PeerAuthentication::Nothing => age < UNAUTHENTICATED_LIFETIME,
     }
 }
 
@@ -288,6 +288,6 @@ mod tests {
         assert!(may_stay_open(PeerAuthentication::Term(3), Duration::MAX, 3));
         assert!(!may_stay_open(PeerAuthentication::Term(2), Duration::ZERO, 3));
         assert!(may_stay_open(PeerAuthentication::Nothing, Duration::ZERO, 3));
-        assert!(!may_stay_open(PeerAuthentication::Nothing, UNPROVEN_LIFETIME, 3));
+        assert!(!may_stay_open(PeerAuthentication::Nothing, UNAUTHENTICATED_LIFETIME, 3));
     }
 }

@@ -100,7 +100,7 @@ struct Peer {
     /// Recent samples, with `None` for probes that got no response.
     samples: VecDeque<Option<Sample>>,
     /// The round trip to a quorum that the peer reports for itself.
-    told: Option<Duration>,
+    reported: Option<Duration>,
 }
 
 impl Peer {
@@ -109,7 +109,7 @@ impl Peer {
             self.samples.pop_front();
         }
         self.samples.push_back(response.map(|response| response.sample));
-        self.told = response.and_then(|response| response.told);
+        self.reported = response.and_then(|response| response.reported);
     }
 
     /// Returns the recent round trip, unless a recent probe failed. The first response after a partition has waited
@@ -141,22 +141,22 @@ struct Sample {
 #[derive(Clone, Copy, Debug)]
 struct ProbeResult {
     sample: Sample,
-    told: Option<Duration>,
+    reported: Option<Duration>,
 }
 
 impl Measurements {
     /// Records one round of probes to all other voters.
     fn record(&mut self, responses: Vec<(NodeId, Option<ProbeResult>)>) {
-        self.peers.retain(|id, _| responses.iter().any(|(asked, _)| asked == id));
+        self.peers.retain(|id, _| responses.iter().any(|(probed, _)| probed == id));
         let (cut_off, callers): (Vec<ProbeResult>, Vec<_>) =
             responses.iter().filter_map(|(_, response)| *response).partition(|it| it.sample.cannot_call);
         let is_majority = |nodes: usize| 2 * nodes > responses.len() + 1;
         // A silent voter may be down. It counts only if a successor could be elected without this node's vote.
-        let has_other_quorum = cut_off.iter().any(|peer| peer.told.is_some());
+        let has_other_quorum = cut_off.iter().any(|peer| peer.reported.is_some());
         let is_unreachable = is_majority(cut_off.len()) || has_other_quorum && !is_majority(callers.len() + 1);
         self.unreachable_rounds = if is_unreachable { self.unreachable_rounds.saturating_add(1) } else { 0 };
-        for (id, answer) in responses {
-            self.peers.entry(id).or_default().record(answer);
+        for (id, probe_outcome) in responses {
+            self.peers.entry(id).or_default().record(probe_outcome);
         }
         self.own = self.to_quorum(|peer| peer.shortest(SAMPLES, |sample| sample.distance));
         self.recent = self.to_quorum(Peer::steady_round_trip);
@@ -174,8 +174,10 @@ impl Measurements {
     /// Returns the voter that should lead instead of this node, if any.
     fn better_leader(&self) -> Option<(NodeId, Duration)> {
         let own = self.own?;
-        let told = self.peers.iter().filter_map(|(id, peer)| Some((*id, peer.told?)));
-        told.min_by_key(|(_, told)| *told).filter(|(_, told)| own > *told * FACTOR && own > *told + MARGIN)
+        let reported = self.peers.iter().filter_map(|(id, peer)| Some((*id, peer.reported?)));
+        reported
+            .min_by_key(|(_, reported)| *reported)
+            .filter(|(_, reported)| own > *reported * FACTOR && own > *reported + MARGIN)
     }
 }
 
@@ -320,21 +322,21 @@ impl LatencyMonitor {
         let calls = join_all(others.map(async |id| (id, self.measure_to(id).await)));
         let (mut responses, delay) = with_delay(calls).await;
         // Both the request and the response may have been delayed locally.
-        for sample in responses.iter_mut().filter_map(|(_, answer)| Some(&mut answer.as_mut()?.sample)) {
+        for sample in responses.iter_mut().filter_map(|(_, probe_outcome)| Some(&mut probe_outcome.as_mut()?.sample)) {
             sample.distance = sample.took.saturating_sub(delay * 2);
         }
         self.round_trips.with_measurements(|known| known.record(responses));
     }
 
     async fn measure_to(&self, id: NodeId) -> Option<ProbeResult> {
-        let (began, asked_at) = (Instant::now(), self.clock.system());
+        let (began, sent_at) = (Instant::now(), self.clock.system());
         let call = async |mut peer: PeerClient| peer.local_clock(pb::LocalClockRequest {}).await;
         let response = self.calls.call_peer(id, PROBE_TIMEOUT, call).await.ok()?;
-        let told = Some(response.quorum_round_trip_us).filter(|told| *told > 0).map(Duration::from_micros);
+        let reported = Some(response.quorum_round_trip_us).filter(|reported| *reported > 0).map(Duration::from_micros);
         let took = began.elapsed();
-        let clock_ahead_ms = response.now_ms.wrapping_sub(asked_at.plus(took / 2).as_millis()).cast_signed();
+        let clock_ahead_ms = response.now_ms.wrapping_sub(sent_at.plus(took / 2).as_millis()).cast_signed();
         let (sync_delay, cannot_call) = (Duration::from_millis(response.sync_delay_ms), response.cannot_call_you);
-        Some(ProbeResult { sample: Sample { took, distance: took, clock_ahead_ms, sync_delay, cannot_call }, told })
+        Some(ProbeResult { sample: Sample { took, distance: took, clock_ahead_ms, sync_delay, cannot_call }, reported })
     }
 
     /// Transfers leadership to a voter that is much closer to a quorum, if this node is the leader and has not
@@ -390,8 +392,11 @@ mod tests {
         Duration::from_millis(ms)
     }
 
-    fn answer(took: u64, told: Option<u64>) -> ProbeResult {
-        ProbeResult { sample: Sample { took: ms(took), distance: ms(took), ..Sample::default() }, told: told.map(ms) }
+    fn answer(took: u64, reported: Option<u64>) -> ProbeResult {
+        ProbeResult {
+            sample: Sample { took: ms(took), distance: ms(took), ..Sample::default() },
+            reported: reported.map(ms),
+        }
     }
 
     /// Builds a node's view after several rounds. Each peer is given as its measured round trip and its own reported
@@ -399,8 +404,10 @@ mod tests {
     fn known(peers: &[(Option<u64>, Option<u64>)]) -> Measurements {
         let mut known = Measurements::default();
         for _ in 0..SAMPLES {
-            let responses =
-                peers.iter().zip(2..).map(|((took, told), id)| (NodeId(id), took.map(|took| answer(took, *told))));
+            let responses = peers
+                .iter()
+                .zip(2..)
+                .map(|((took, reported), id)| (NodeId(id), took.map(|took| answer(took, *reported))));
             known.record(responses.collect());
         }
         known
@@ -425,8 +432,8 @@ mod tests {
     fn pace_reacts_before_leader_choice() {
         let mut known = known(&[(Some(1), None), (Some(1), None)]);
         let late = |known: &mut Measurements| {
-            let answer = Some(answer(450, None));
-            known.record(vec![(NodeId(2), answer), (NodeId(3), answer)]);
+            let probe_outcome = Some(answer(450, None));
+            known.record(vec![(NodeId(2), probe_outcome), (NodeId(3), probe_outcome)]);
             (known.recent.unwrap().as_millis(), known.own.unwrap().as_millis())
         };
         let seen: Vec<_> = (0..SAMPLES).map(|_| late(&mut known)).collect();
@@ -438,8 +445,8 @@ mod tests {
 
     #[test]
     fn leader_transfers_only_to_much_closer_voter() {
-        let better = |own, told: [Option<u64>; 2]| {
-            known(&told.map(|told| (Some(own), told))).better_leader().map(|(id, _)| id.0)
+        let better = |own, reported: [Option<u64>; 2]| {
+            known(&reported.map(|reported| (Some(own), reported))).better_leader().map(|(id, _)| id.0)
         };
         assert_eq!(better(450, [Some(2), Some(1)]), Some(3));
         assert_eq!(better(450, [Some(2), None]), Some(2));

@@ -65,8 +65,8 @@ impl ServerExchange for SealedPeer {
         Box::pin(Serving::Sealed { known: &self.known, cluster: self.cluster }.run(self.node, caller, link))
     }
 
-    fn may_stay_open(&self, proven: PeerAuthentication, age: Duration) -> bool {
-        may_stay_open(proven, age, 0)
+    fn may_stay_open(&self, authentication: PeerAuthentication, age: Duration) -> bool {
+        may_stay_open(authentication, age, 0)
     }
 }
 

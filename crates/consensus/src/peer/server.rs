@@ -77,7 +77,7 @@ impl PeerService {
     /// Authenticates the sender of a Raft message. Fails if this node's directory may be a stale copy.
     fn sender<T>(&self, request: &Request<T>) -> Result<NodeId, Status> {
         let sender = self.caller(request)?;
-        if self.inner.handles.standing.is_fenced() {
+        if self.inner.handles.eviction.is_fenced() {
             Err(Status::permission_denied(SUSPECTED_ROLLBACK))
         } else {
             Ok(sender)
@@ -110,9 +110,9 @@ impl PeerService {
 
     fn ensure_addressed_to_self<T>(&self, request: &Request<T>) -> Result<(), Status> {
         if self.inner.handles.boots.peer_reports_rollback(request.metadata()) {
-            self.inner.handles.standing.suspect_rollback();
+            self.inner.handles.eviction.suspect_rollback();
         }
-        if self.inner.handles.standing.current().is_some_and(EvictionReason::is_fenced) {
+        if self.inner.handles.eviction.current().is_some_and(EvictionReason::is_fenced) {
             return Err(Status::permission_denied(SUSPECTED_ROLLBACK));
         }
         let named = request.metadata().get(DATA_METADATA).map(|named| named.to_str().unwrap_or_default());
@@ -121,7 +121,7 @@ impl PeerService {
         }
         // If this node has a membership, it still has its data and the caller is mistaken.
         if self.inner.handles.view.members().is_empty() {
-            self.inner.handles.standing.record_data_mismatch();
+            self.inner.handles.eviction.record_data_mismatch();
         }
         Err(eviction::other_data())
     }
@@ -172,8 +172,8 @@ impl ServerExchange for PeerService {
         Box::pin(serving.run(self.inner.handles.id, caller, link))
     }
 
-    fn may_stay_open(&self, proven: PeerAuthentication, age: Duration) -> bool {
-        may_stay_open(proven, age, self.inner.handles.barrier.oldest_term())
+    fn may_stay_open(&self, authentication: PeerAuthentication, age: Duration) -> bool {
+        may_stay_open(authentication, age, self.inner.handles.barrier.oldest_term())
     }
 }
 
@@ -211,7 +211,7 @@ impl Raft for PeerService {
         // End the stream at the first message that is malformed or carries another node's vote.
         let (inner, draining) = (self.inner.clone(), stream::draining(&request));
         let requests = request.into_inner().take_until(draining).scan((), move |(), message| {
-            if inner.handles.standing.is_fenced()
+            if inner.handles.eviction.is_fenced()
                 || inner.handles.boots.is_reverted(sender)
                 || !inner.handles.lease.extend()
             {
@@ -220,7 +220,7 @@ impl Raft for PeerService {
             let request = message.and_then(|message| {
                 let request = wire::append_from(message)?;
                 ensure_vote_from(sender, &request.vote)?;
-                inner.follower.ensure_applied_entries_kept(sender, referenced_log_ids(&request))?;
+                inner.follower.ensure_applied_entries_retained(sender, referenced_log_ids(&request))?;
                 inner.follower.mark_reached();
                 Ok(request)
             });
@@ -244,7 +244,7 @@ impl Raft for PeerService {
         let note = std::mem::take(&mut request.trail_note);
         let request = wire::append_from(request)?;
         ensure_vote_from(sender, &request.vote)?;
-        self.inner.follower.ensure_applied_entries_kept(sender, referenced_log_ids(&request))?;
+        self.inner.follower.ensure_applied_entries_retained(sender, referenced_log_ids(&request))?;
         self.inner.follower.mark_reached();
         let response = wire::append_response_to(self.inner.handles.raft.append_entries(request).await.map_err(fatal)?);
         let is_witness = self.inner.handles.trail.witness(sender, &note);
@@ -307,7 +307,7 @@ impl Raft for PeerService {
         if snapshot.meta.last_log_id.is_some_and(|last| last.leader_id > vote.leader_id) {
             return Err(Malformed("the snapshot is newer than the sender's Raft term").into());
         }
-        self.inner.follower.ensure_applied_entries_kept(sender, snapshot.meta.last_log_id)?;
+        self.inner.follower.ensure_applied_entries_retained(sender, snapshot.meta.last_log_id)?;
         tracing::info!(%sender, index = snapshot.meta.last_log_id.map(|id| id.index), "snapshot received");
         let response = Box::pin(self.inner.handles.raft.install_full_snapshot(vote, snapshot)).await.map_err(fatal)?;
         Ok(self.respond(pb::SnapshotResponse { vote: Some(wire::vote_to(&response.vote)) }))
@@ -369,8 +369,8 @@ impl Raft for PeerService {
         request: Request<pb::SupersedeRequest>,
     ) -> Result<Response<pb::SupersedeResponse>, Status> {
         self.node(&request)?;
-        let told = request.into_inner();
-        Ok(Response::new(Box::pin(self.inner.fencing.handle_supersede(&told)).await))
+        let reported = request.into_inner();
+        Ok(Response::new(Box::pin(self.inner.fencing.handle_supersede(&reported)).await))
     }
 
     async fn local_status(
@@ -380,7 +380,7 @@ impl Raft for PeerService {
         self.member(&request)?;
         // Peers use this RPC to check whether they have been evicted, and an evicted node's view of its peers is no
         // longer updated.
-        if self.inner.handles.standing.current().is_some() {
+        if self.inner.handles.eviction.current().is_some() {
             return Err(Status::failed_precondition("this node no longer belongs to the cluster"));
         }
         let status =
@@ -444,7 +444,7 @@ impl Raft for PeerService {
         request: Request<pb::ChangeMembershipRequest>,
     ) -> Result<Response<pb::ChangeMembershipResponse>, Status> {
         use pb::change_membership_request::Change;
-        use pb::change_membership_response::Result as Answer;
+        use pb::change_membership_response::Result as WireResult;
         let caller = self.member(&request)?;
         let changed = match request.into_inner().change.ok_or(Malformed("the request has no membership change"))? {
             Change::Add(add) => {
@@ -457,8 +457,10 @@ impl Raft for PeerService {
             Change::Remove(id) => Box::pin(self.inner.changes.remove_node_here(NodeId(id))).await,
         };
         let response = match changed {
-            Ok(voters) => Answer::Voters(pb::VoterSet { ids: voters.into_iter().map(|id| id.0).collect() }),
-            Err(MembershipError::NoLeader) => Answer::NotLeader(wire::not_leader_to(self.inner.handles.view.leader())),
+            Ok(voters) => WireResult::Voters(pb::VoterSet { ids: voters.into_iter().map(|id| id.0).collect() }),
+            Err(MembershipError::NoLeader) => {
+                WireResult::NotLeader(wire::not_leader_to(self.inner.handles.view.leader()))
+            }
             Err(error @ MembershipError::IdTaken(_)) => return Err(Status::already_exists(error.to_string())),
             Err(MembershipError::NotAllowed(why)) => return Err(Status::failed_precondition(why)),
             Err(MembershipError::Refused(why)) => return Err(Status::aborted(why)),
@@ -468,11 +470,13 @@ impl Raft for PeerService {
     }
 
     async fn hand_over(&self, request: Request<pb::HandOverRequest>) -> Result<Response<pb::HandOverResponse>, Status> {
-        use pb::hand_over_response::Result as Answer;
+        use pb::hand_over_response::Result as WireResult;
         self.member(&request)?;
         let response = match self.inner.transfers.hand_over(wire::nonzero_node_id(request.into_inner().to)).await {
-            Ok(leader) | Err(TransferError::OtherNodeElected { leader, .. }) => Answer::Leader(leader.0),
-            Err(TransferError::NoLeader) => Answer::NotLeader(wire::not_leader_to(self.inner.handles.view.leader())),
+            Ok(leader) | Err(TransferError::OtherNodeElected { leader, .. }) => WireResult::Leader(leader.0),
+            Err(TransferError::NoLeader) => {
+                WireResult::NotLeader(wire::not_leader_to(self.inner.handles.view.leader()))
+            }
             Err(error) => return Err(error.into()),
         };
         Ok(self.respond(pb::HandOverResponse { result: Some(response) }))
@@ -549,17 +553,17 @@ impl PeerService {
         };
         let identity = connection.peer_identity.ok_or_else(|| Status::unauthenticated("no node certificate"))?;
         let leaf = connection.leaf.ok_or_else(|| Status::unauthenticated("no node certificate"))?;
-        let asking = identity.node;
+        let requester = identity.node;
         if identity.cluster != self.inner.handles.cluster {
             return Err(Status::permission_denied("the caller belongs to another cluster"));
         }
         if !self.inner.handles.custody.allows_peer_unseal() {
             return Err(Status::failed_precondition("peer unseal is disabled on this node (`peer_unseal` in [keys])"));
         }
-        if self.inner.handles.standing.is_fenced() || self.inner.handles.standing.current().is_some() {
+        if self.inner.handles.eviction.is_fenced() || self.inner.handles.eviction.current().is_some() {
             return Err(Status::permission_denied("this node does not belong to the cluster"));
         }
-        let binding = unseal::binding(asking, self.inner.handles.id);
+        let binding = unseal::binding(requester, self.inner.handles.id);
         let message = unseal::message_to_sign(self.inner.handles.cluster, &binding, &request.public_key);
         if !net::tls::verify_node_signature(&leaf, &message, &request.signature) {
             return Err(Status::permission_denied("the transfer key's signature does not match the node certificate"));
@@ -567,14 +571,14 @@ impl PeerService {
         // Pass the read barrier to see any removals that this node has not applied yet.
         let deadline = Instant::now() + limits::FORWARD_TIMEOUT;
         self.inner.reads.read_barrier(deadline).await.map_err(|error| Status::unavailable(error.to_string()))?;
-        if self.inner.handles.view.is_removed(asking) {
+        if self.inner.handles.view.is_removed(requester) {
             return Err(eviction::removed());
         }
-        if !self.inner.handles.view.members().contains_key(&asking) {
+        if !self.inner.handles.view.members().contains_key(&requester) {
             return Err(Status::permission_denied("not a member"));
         }
         let (custody, address) = (self.inner.handles.custody.clone(), connection.peer_addr);
-        let recorded = tasks::blocking(move || custody.record_transfer(asking, address));
+        let recorded = tasks::blocking(move || custody.record_transfer(requester, address));
         if !recorded.await.map_err(fatal)?.map_err(fatal)? {
             return Err(Status::resource_exhausted(
                 "the barrier key terms have been sent to this node too many times recently",
@@ -582,7 +586,7 @@ impl PeerService {
         }
         let transfer = self.inner.handles.barrier.seal_for(&request.public_key, &binding);
         let transfer = transfer.map_err(|error| Status::invalid_argument(error.to_string()))?.into();
-        tracing::warn!(%asking, %address, "sending the barrier key terms to a sealed peer");
+        tracing::warn!(asking = %requester, %address, "sending the barrier key terms to a sealed peer");
         // Read the keyring after the terms, because a new keyring may have been applied since the read barrier. The
         // caller may still receive a term that this keyring lacks, if the command that adds the term is still being
         // applied. In that case, the caller retries.

@@ -19,7 +19,7 @@ pub(crate) type PeerRpcClient = RaftClient<InterceptedService<Channel, PeerInter
 /// A client for a peer that has proven possession of a barrier key term. If the peer is sealed instead, the RPCs that a
 /// sealed node supports are sent over a second connection.
 pub(crate) struct PeerClient {
-    proven: PeerRpcClient,
+    authenticated: PeerRpcClient,
     sealed: Option<PeerRpcClient>,
 }
 
@@ -27,19 +27,19 @@ impl Deref for PeerClient {
     type Target = PeerRpcClient;
 
     fn deref(&self) -> &PeerRpcClient {
-        &self.proven
+        &self.authenticated
     }
 }
 
 impl DerefMut for PeerClient {
     fn deref_mut(&mut self) -> &mut PeerRpcClient {
-        &mut self.proven
+        &mut self.authenticated
     }
 }
 
 impl PeerClient {
-    pub(crate) const fn new(proven: PeerRpcClient, sealed: Option<PeerRpcClient>) -> Self {
-        Self { proven, sealed }
+    pub(crate) const fn new(authenticated: PeerRpcClient, sealed: Option<PeerRpcClient>) -> Self {
+        Self { authenticated, sealed }
     }
 
     /// Returns the peer's status. Only the version is accepted from a sealed peer, since it has not proven possession
@@ -48,16 +48,16 @@ impl PeerClient {
         &mut self,
         request: pb::LocalStatusRequest,
     ) -> Result<Response<pb::LocalStatusResponse>, Status> {
-        match (self.proven.local_status(request).await, &mut self.sealed) {
+        match (self.authenticated.local_status(request).await, &mut self.sealed) {
             (Err(refused), Some(sealed))
                 if PeerHandshakeError::find_in(&refused) == Some(PeerHandshakeError::Sealed) =>
             {
                 // A sealed node that knows no key terms rejects the request, and reveals only that it is sealed.
-                let told = sealed.local_status(request).await.map(Response::into_inner).unwrap_or_default();
-                let version = told.version.chars().take(VERSION_CHARS).collect();
+                let response = sealed.local_status(request).await.map(Response::into_inner).unwrap_or_default();
+                let version = response.version.chars().take(VERSION_CHARS).collect();
                 Ok(Response::new(pb::LocalStatusResponse { sealed: true, version, ..Default::default() }))
             }
-            (answer, _) => answer,
+            (reply, _) => reply,
         }
     }
 
@@ -66,13 +66,13 @@ impl PeerClient {
         &mut self,
         request: pb::LocalSealRequest,
     ) -> Result<Response<pb::LocalSealResponse>, Status> {
-        match (self.proven.local_seal(request).await, &mut self.sealed) {
+        match (self.authenticated.local_seal(request).await, &mut self.sealed) {
             (Err(refused), Some(sealed))
                 if PeerHandshakeError::find_in(&refused) == Some(PeerHandshakeError::Sealed) =>
             {
                 sealed.local_seal(request).await
             }
-            (answer, _) => answer,
+            (response, _) => response,
         }
     }
 }

@@ -81,7 +81,7 @@ pub(crate) async fn run(trust: Weak<TrustUpdater>) {
     loop {
         tokio::time::sleep(POLL_INTERVAL).await;
         let Some(trust) = trust.upgrade() else { return };
-        if trust.view.has_stopped() || trust.standing.current().is_some() {
+        if trust.view.has_stopped() || trust.eviction.current().is_some() {
             return;
         }
         if !trust.reads.has_caught_up() {
@@ -112,7 +112,7 @@ pub(crate) struct TrustUpdater {
     view: RaftView,
     publisher: Publisher,
     dialer: PeerDialer,
-    standing: Arc<EvictionState>,
+    eviction: Arc<EvictionState>,
     reads: Arc<Reads>,
     writes: Arc<Writes>,
 }
@@ -124,7 +124,7 @@ impl TrustUpdater {
             view: handles.view.clone(),
             publisher: handles.publisher.clone(),
             dialer: handles.dialer.clone(),
-            standing: handles.standing.clone(),
+            eviction: handles.eviction.clone(),
             reads: reads.clone(),
             writes: writes.clone(),
         })

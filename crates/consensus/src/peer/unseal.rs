@@ -35,8 +35,8 @@ fn list(refusals: &[(NodeId, String)]) -> String {
 }
 
 /// Encodes the two node IDs that a transfer is bound to.
-pub(crate) fn binding(asking: NodeId, giving: NodeId) -> Vec<u8> {
-    [asking.0.to_le_bytes(), giving.0.to_le_bytes()].concat()
+pub(crate) fn binding(requester: NodeId, responder: NodeId) -> Vec<u8> {
+    [requester.0.to_le_bytes(), responder.0.to_le_bytes()].concat()
 }
 
 /// Returns the message that the requester signs.

@@ -48,9 +48,9 @@ pub struct Retention {
     /// Take a checkpoint once the previous checkpoint is at most this old, if any entry has been applied since then.
     pub age: Duration,
     /// Maximum number of entries retained behind a checkpoint.
-    pub kept_entries: u64,
+    pub retained_entries: u64,
     /// Maximum size of the retained entries, estimated from the average entry size.
-    pub kept_bytes: u64,
+    pub retained_bytes: u64,
 }
 
 impl Default for Retention {
@@ -58,8 +58,8 @@ impl Default for Retention {
         Self {
             log_bytes: limits::CHECKPOINT_LOG_BYTES,
             age: limits::CHECKPOINT_AGE,
-            kept_entries: limits::RETAINED_LOG_ENTRIES,
-            kept_bytes: limits::RETAINED_LOG_BYTES,
+            retained_entries: limits::RETAINED_LOG_ENTRIES,
+            retained_bytes: limits::RETAINED_LOG_BYTES,
         }
     }
 }
@@ -77,8 +77,8 @@ impl Retention {
 
     /// Returns the last index that can be purged once the checkpoint at `checkpoint` is durable.
     fn purge_up_to(&self, checkpoint: u64, log: &LogState) -> Option<u64> {
-        let kept = self.kept_entries.min(self.kept_bytes / average_bytes(log));
-        let up_to = checkpoint.checked_sub(kept)?;
+        let retained = self.retained_entries.min(self.retained_bytes / average_bytes(log));
+        let up_to = checkpoint.checked_sub(retained)?;
         log.purged.is_none_or(|purged| up_to > purged.index).then_some(up_to)
     }
 }
@@ -329,9 +329,9 @@ impl LocalStore {
             metrics.changed().await.map_err(|_| CheckpointError::Stopping)?;
         }
         let target = metrics.borrow_watched().last_applied;
-        let mut asked_from = None;
+        let mut requested_from = None;
         let mut attempts = self.checkpoints.failure.subscribe();
-        let (is_retry, mut ask_again) = (self.checkpoints.failure().is_some(), Instant::now());
+        let (is_retry, mut retry_at) = (self.checkpoints.failure().is_some(), Instant::now());
         loop {
             let checkpoint = metrics.borrow_watched().snapshot;
             if checkpoint >= target {
@@ -339,10 +339,10 @@ impl LocalStore {
             }
             // A checkpoint that is already in progress may stop short of the target, so trigger a new one each time a
             // checkpoint completes.
-            if asked_from != Some(checkpoint) {
+            if requested_from != Some(checkpoint) {
                 self.raft.trigger().snapshot().await.map_err(|_| CheckpointError::Stopping)?;
-                asked_from = Some(checkpoint);
-                ask_again = Instant::now() + POLL_INTERVAL;
+                requested_from = Some(checkpoint);
+                retry_at = Instant::now() + POLL_INTERVAL;
             }
             tokio::select! {
                 changed = metrics.changed() => changed.map_err(|_| CheckpointError::Stopping)?,
@@ -352,7 +352,7 @@ impl LocalStore {
                     }
                 }
                 // Raft ignores a trigger until it has seen the end of a failed attempt, which changes no metric.
-                () = tokio::time::sleep_until(ask_again), if is_retry => asked_from = None,
+                () = tokio::time::sleep_until(retry_at), if is_retry => requested_from = None,
             }
             if metrics.borrow_watched().running_state.is_err() {
                 return Err(CheckpointError::Stopping);
@@ -425,7 +425,7 @@ mod tests {
 
     #[test]
     fn retained_log_is_bounded_by_count_and_bytes() {
-        let retention = Retention { kept_entries: 100, kept_bytes: 1_000, ..Retention::default() };
+        let retention = Retention { retained_entries: 100, retained_bytes: 1_000, ..Retention::default() };
         // 10 entries of 100 bytes fit.
         assert_eq!(retention.purge_up_to(500, &log(None, 999, 100_000)), Some(490));
         // 100 entries of 1 byte.

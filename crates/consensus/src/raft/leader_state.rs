@@ -55,7 +55,7 @@ impl LeaderState {
             leadership_transfer_from: None,
         };
         match self.raft.vote(request).await {
-            Ok(answer) if answer.vote_granted => tracing::warn!("leader lost its quorum and stepped down"),
+            Ok(response) if response.vote_granted => tracing::warn!("leader lost its quorum and stepped down"),
             Ok(_) => tracing::debug!("not stepping down: a quorum acknowledged this leader after all"),
             Err(error) => tracing::debug!(%error, "raft has stopped"),
         }

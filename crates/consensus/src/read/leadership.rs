@@ -160,7 +160,7 @@ impl Reads {
 
     /// Returns this node's vote, unless the node must not confirm a leader.
     pub(crate) fn confirming_vote(&self) -> Option<Vote> {
-        let may_confirm = !self.standing.is_fenced() && self.epoch_check.has_lease() && !self.view.has_stopped();
+        let may_confirm = !self.eviction.is_fenced() && self.epoch_check.has_lease() && !self.view.has_stopped();
         self.vote.latest().filter(|_| may_confirm)
     }
 
@@ -180,7 +180,7 @@ impl Reads {
 
     /// Returns `None` unless this node is a leader that has committed an entry in its term.
     pub(crate) async fn leadership(&self) -> Option<Leadership> {
-        if self.standing.is_fenced() || self.standing.current().is_some() || self.must_wait() {
+        if self.eviction.is_fenced() || self.eviction.current().is_some() || self.must_wait() {
             return None;
         }
         let leadership = self.leader_state.inspect(|state| {
@@ -211,7 +211,7 @@ impl Reads {
     }
 
     async fn request_vote_of(&self, leadership: &Leadership, follower: NodeId) -> Option<(NodeId, Vote)> {
-        let (trail_note, answered) = TrailNote::of(self.trail.get().map(Arc::as_ref));
+        let (trail_note, on_response) = TrailNote::of(self.trail.get().map(Arc::as_ref));
         let request = pb::ConfirmLeaderRequest { trail_note };
         let response = match self.confirm_leader_stream.call(&self.calls, follower, request).await {
             Err(status) if status.code() == Code::Unimplemented => {
@@ -219,7 +219,7 @@ impl Reads {
             }
             response => response.ok()?,
         };
-        answered(response.is_witness);
+        on_response(response.is_witness);
         self.trail.witness(follower, &response.trail_note);
         Some((follower, wire::vote_from(response.vote).ok()?))
     }

@@ -92,7 +92,7 @@ pub(crate) async fn watch(reads: Weak<Reads>) {
 impl Reads {
     /// Runs a round unless a recent round succeeded. Returns the delay until the next probe.
     async fn probe_quorum(&self) -> Duration {
-        if !self.standing.is_in_cluster(&self.view) {
+        if !self.eviction.is_in_cluster(&self.view) {
             // A node that is not in a cluster has no quorum to lose.
             self.quorum.confirm(Instant::now());
             return PROBE_INTERVAL;

@@ -211,7 +211,7 @@ impl Reads {
     /// Only the leader serves followers. If this node has lost leadership, the follower must retry: it may be the next
     /// leader, and would otherwise wait for itself.
     fn has_waiters(&self, waiters: &mut Vec<Waiter>) -> bool {
-        if !self.standing.is_in_cluster(&self.view) || self.view.has_stopped() || self.must_wait() {
+        if !self.eviction.is_in_cluster(&self.view) || self.view.has_stopped() || self.must_wait() {
             waiters.clear();
         }
         let leads = self.view.leader() == Some(self.id);
@@ -237,12 +237,12 @@ impl Reads {
             // state contains all of them anyway.
             return Some(Round { began, index, access_index: index });
         }
-        let (trail_note, answered) = TrailNote::of(self.trail.get().map(Arc::as_ref));
+        let (trail_note, on_response) = TrailNote::of(self.trail.get().map(Arc::as_ref));
         // The vote confirms the leader only for reads that began before this point.
         let vote = self.confirming_vote().as_ref().map(wire::vote_to);
         let call = self.call_read_index(leader, pb::ReadIndexRequest { access, trail_note, vote });
         let response = self.view.unless_replaced(leader, call).await??;
-        answered(response.is_witness);
+        on_response(response.is_witness);
         match response.result? {
             pb::read_index_response::Result::Index(index) => {
                 // Leaders running an older release do not set this field.
@@ -269,10 +269,10 @@ impl Reads {
         follower: NodeId,
         request: pb::ReadIndexRequest,
     ) -> Result<pb::ReadIndexResponse, Status> {
-        use pb::read_index_response::Result as Answer;
+        use pb::read_index_response::Result as WireResult;
         let leader = self.view.leader();
         if leader != Some(self.id) {
-            let result = Some(Answer::NotLeader(wire::not_leader_to(leader)));
+            let result = Some(WireResult::NotLeader(wire::not_leader_to(leader)));
             return Ok(pb::ReadIndexResponse { result, ..Default::default() });
         }
         let index = if let Ok(vote) = wire::vote_from(request.vote)
@@ -286,7 +286,7 @@ impl Reads {
         self.commit_delay.expedite(follower, index);
         let access_index = if request.access { self.access_index(index).await } else { 0 };
         let is_witness = self.trail.witness(follower, &request.trail_note);
-        Ok(pb::ReadIndexResponse { result: Some(Answer::Index(index)), access_index, is_witness })
+        Ok(pb::ReadIndexResponse { result: Some(WireResult::Index(index)), access_index, is_witness })
     }
 }
 

@@ -45,7 +45,7 @@ const SURVEY_INTERVAL: Duration = Duration::from_secs(5);
 
 /// One survey of the members' addresses. It does not keep the replica alive.
 struct Round {
-    standing: Arc<EvictionState>,
+    eviction: Arc<EvictionState>,
     lease: Arc<EpochLease>,
     activity: Arc<Activity>,
     surveyor: Surveyor,
@@ -68,7 +68,7 @@ impl Round {
                 self.activity.record_outlived(epoch);
             }
             if is_proven && !self.activity.has_outlived(epoch, self.now) {
-                self.standing.evict(EvictionReason::Superseded(epoch));
+                self.eviction.evict(EvictionReason::Superseded(epoch));
                 return false;
             }
             found = Some(Conflict { address: address.to_owned(), other_serves: is_proven, must_wait: true });
@@ -88,7 +88,7 @@ impl Round {
 pub(crate) async fn run(epoch_check: Weak<EpochCheck>) {
     while let Some(epoch_check) = epoch_check
         .upgrade()
-        .filter(|epoch_check| !epoch_check.view.has_stopped() && !epoch_check.standing.is_superseded())
+        .filter(|epoch_check| !epoch_check.view.has_stopped() && !epoch_check.eviction.is_superseded())
     {
         let round = (!epoch_check.lease.has_lease()).then(|| epoch_check.epoch_round());
         drop(epoch_check);
@@ -99,7 +99,7 @@ pub(crate) async fn run(epoch_check: Weak<EpochCheck>) {
     }
 }
 
-/// Grants the lease, or evicts this node through `standing`. If the node's certificate has expired, a survey uses
+/// Grants the lease, or evicts this node through `eviction`. If the node's certificate has expired, a survey uses
 /// `barrier` to issue a temporary one.
 pub(crate) struct EpochCheck {
     id: NodeId,
@@ -107,7 +107,7 @@ pub(crate) struct EpochCheck {
     publisher: Publisher,
     dialer: PeerDialer,
     dial: BTreeMap<NodeId, String>,
-    standing: Arc<EvictionState>,
+    eviction: Arc<EvictionState>,
     lease: Arc<EpochLease>,
     barrier: Arc<Barrier>,
     clock: Arc<dyn Clock>,
@@ -121,7 +121,7 @@ impl EpochCheck {
             publisher: handles.publisher.clone(),
             dialer: handles.dialer.clone(),
             dial: handles.dial.clone(),
-            standing: handles.standing.clone(),
+            eviction: handles.eviction.clone(),
             lease: handles.lease.clone(),
             barrier: handles.barrier.clone(),
             clock: handles.clock.clone(),
@@ -180,7 +180,7 @@ impl EpochCheck {
     }
 
     fn epoch_round(&self) -> Round {
-        let (published, standing, lease) = (self.publisher.current(), self.standing.clone(), self.lease.clone());
+        let (published, eviction, lease) = (self.publisher.current(), self.eviction.clone(), self.lease.clone());
         let members = self.view.members();
         // Read after the members, so that the index is at least as new as they are.
         let index = self.view.server.borrow_watched().membership_config.log_id().as_ref().map_or(0, |id| id.index);
@@ -190,7 +190,7 @@ impl EpochCheck {
         let addresses = addresses.collect();
         let (surveyor, activity) = (self.surveyor(&published.state), self.publisher.activity.clone());
         Round {
-            standing,
+            eviction,
             lease,
             activity,
             surveyor,

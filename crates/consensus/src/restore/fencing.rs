@@ -70,7 +70,7 @@ impl Replica {
 pub(crate) async fn run(fencing: Weak<Fencing>) {
     loop {
         let Some(fencing) = fencing.upgrade() else { return };
-        if fencing.view.has_stopped() || fencing.standing.current().is_some() {
+        if fencing.view.has_stopped() || fencing.eviction.current().is_some() {
             return;
         }
         // After a crash, the state may not show yet that the epoch has been resumed.
@@ -91,7 +91,7 @@ pub(crate) struct Fencing {
     view: RaftView,
     publisher: Publisher,
     calls: PeerCalls,
-    standing: Arc<EvictionState>,
+    eviction: Arc<EvictionState>,
     lease: Arc<EpochLease>,
     clock: Arc<dyn Clock>,
     epoch_check: Arc<EpochCheck>,
@@ -111,7 +111,7 @@ impl Fencing {
             view: handles.view.clone(),
             publisher: handles.publisher.clone(),
             calls: handles.calls.clone(),
-            standing: handles.standing.clone(),
+            eviction: handles.eviction.clone(),
             lease: handles.lease.clone(),
             clock: handles.clock.clone(),
             epoch_check: epoch_check.clone(),
@@ -145,29 +145,29 @@ impl Fencing {
 
     pub(crate) async fn fence_former_members(&self) {
         let published = self.publisher.current();
-        let Some(founding) = published.state.founding().filter(|_| published.state.allows(Effect::Fencing)) else {
+        let Some(restore) = published.state.last_restore().filter(|_| published.state.allows(Effect::Fencing)) else {
             return;
         };
         // A waiting node has no quorum, but must notice when the other side has gone.
         if !self.reads.has_quorum() && self.lease.conflicts.current().is_none() {
             return;
         }
-        let has_changes = self.publisher.activity.has_changes_since(founding.at, &published.state, self.clock.latest());
+        let has_changes = self.publisher.activity.has_changes_since(restore.at, &published.state, self.clock.latest());
         let request = pb::SupersedeRequest {
-            epoch: founding.epoch,
-            lineage: founding.lineage.0.to_vec().into(),
-            founded_ms: founding.at.as_millis(),
-            age_ms: u64::try_from(self.clock.now().since(founding.at).as_millis()).unwrap_or(u64::MAX),
+            epoch: restore.epoch,
+            lineage: restore.lineage.0.to_vec().into(),
+            founded_ms: restore.at.as_millis(),
+            age_ms: u64::try_from(self.clock.now().since(restore.at).as_millis()).unwrap_or(u64::MAX),
             client_address: self.client_address(),
-            resumed: !founding.held,
-            has_changes: founding.held && has_changes.await,
+            resumed: !restore.held,
+            has_changes: restore.held && has_changes.await,
             serves: self.serves(),
         };
         // A new node may have reused a former node's address.
         let mut skipped: BTreeSet<String> =
             self.view.members().into_values().map(|member| member.peer_address).collect();
         let mut targets: Vec<_> =
-            founding.former.iter().map(|former| (former.node, former.peer_address.to_string())).collect();
+            restore.former.iter().map(|former| (former.node, former.peer_address.to_string())).collect();
         let (surveyor, mut responses) = (self.epoch_check.surveyor(&published.state), Vec::new());
         // The second pass reaches the members that the first responses name.
         for _ in 0..2 {
@@ -236,7 +236,7 @@ impl Fencing {
                 activity.record_outlived(later);
             }
         } else if !activity.has_outlived(later, now) {
-            self.standing.evict(EvictionReason::Superseded(later));
+            self.eviction.evict(EvictionReason::Superseded(later));
         }
         activity.has_outlived(later, now)
     }

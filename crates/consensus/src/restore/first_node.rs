@@ -82,7 +82,7 @@ impl PriorMembership {
     /// Accounts for the cluster's other epochs: those before the epoch of `state`, and those after it up to `last_epoch`.
     #[must_use]
     pub fn with_history(self, state: &State, last_epoch: u64) -> Self {
-        let earlier = state.founding().map(|founding| founding.former.clone()).unwrap_or_default();
+        let earlier = state.last_restore().map(|restore| restore.former.clone()).unwrap_or_default();
         Self { earlier, skipped_epochs: last_epoch.saturating_sub(state.epoch()).min(MAX_SKIPPED_EPOCHS), ..self }
     }
 
@@ -153,7 +153,7 @@ pub(crate) fn create_node(
     remains: &PriorMembership,
     level: Level,
 ) -> Result<(), FirstNodeError> {
-    state.founding().ok_or(FirstNodeError::NotRestored)?;
+    state.last_restore().ok_or(FirstNodeError::NotRestored)?;
     let cluster = barrier.cluster();
     let log = SegmentLog::open(&dir.join("log"), cluster, node)?;
     let (store, loaded) = SledStateStore::open(&dir.join("state"), barrier.clone())?;
@@ -175,7 +175,7 @@ pub(crate) fn first_head(
     data: DataId,
     remains: &PriorMembership,
 ) -> Result<Head, FirstNodeError> {
-    let index = state.founding().ok_or(FirstNodeError::NotRestored)?.index;
+    let index = state.last_restore().ok_or(FirstNodeError::NotRestored)?.index;
     // A recovered node retires the new epoch's first ID, so that the membership shows which IDs the epoch uses.
     let mut removed = remains.retired_ids();
     removed.insert(remains.next_id());

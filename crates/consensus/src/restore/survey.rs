@@ -250,7 +250,7 @@ impl Reporter {
             return pb::SurveyResponse::default();
         }
         let former_last = self.refill.former_last().map(|last| wire::log_id_to(from_store(last)));
-        if !self.standing.is_in_cluster(&self.view) {
+        if !self.eviction.is_in_cluster(&self.view) {
             return pb::SurveyResponse { former_last, ..pb::SurveyResponse::default() };
         }
         let quorum = request.check_quorum

@@ -12,8 +12,8 @@ use crate::{BackupBase, Series};
 async fn backup(cluster: &Cluster, id: u64) -> CheckedBackup {
     let backup = cluster.node(id).backup(Series::default(), soon()).await.unwrap();
     let secrets = backup.secrets();
-    let pieces: Vec<_> = backup.into_chunks().try_collect().await.unwrap();
-    let checked = BackupReader::begin(&pieces.concat()[..]).unwrap().check(&cluster.barrier).unwrap();
+    let chunks: Vec<_> = backup.into_chunks().try_collect().await.unwrap();
+    let checked = BackupReader::begin(&chunks.concat()[..]).unwrap().check(&cluster.barrier).unwrap();
     assert_eq!(checked.content.count(RecordKind::Secret), secrets);
     checked
 }
@@ -28,18 +28,18 @@ fn backup_sources(cluster: &Cluster) -> Vec<u64> {
 async fn backup_is_complete_and_offloaded_from_leader() {
     let cluster = Cluster::start().await;
     let (leader, followers) = cluster.leader_and_followers().await;
-    for (count, asked) in (1..).zip([followers[0], followers[1], leader]) {
+    for (count, target) in (1..).zip([followers[0], followers[1], leader]) {
         let receipt = cluster.write(leader, &format!("secret-{count}")).await;
-        let checked = backup(&cluster, asked).await;
+        let checked = backup(&cluster, target).await;
         assert_eq!(checked.content.count(RecordKind::Secret), count);
         assert!(checked.content.head.last.index >= receipt.index);
-        let mut makers = backup_sources(&cluster);
+        let mut sources = backup_sources(&cluster);
         // A leader that has briefly lost contact with its followers creates the backup itself.
-        while asked == leader && makers == [leader] {
+        while target == leader && sources == [leader] {
             backup(&cluster, leader).await;
-            makers = backup_sources(&cluster);
+            sources = backup_sources(&cluster);
         }
-        assert!(makers == [asked] || asked == leader && makers.len() == 1, "{makers:?} for {asked}");
+        assert!(sources == [target] || target == leader && sources.len() == 1, "{sources:?} for {target}");
     }
 
     // Use up the followers' backup slots.
@@ -56,8 +56,8 @@ async fn backup_is_complete_and_offloaded_from_leader() {
 async fn next_of(cluster: &Cluster, id: u64, since: Option<BackupBase>) -> (BackupHeader, BackupBase) {
     let backup = cluster.node(id).backup(Series { since, remember: LIMIT }, soon()).await.unwrap();
     let node = backup.source_node();
-    let pieces: Vec<_> = backup.into_chunks().try_collect().await.unwrap();
-    let header = BackupReader::begin(&pieces[0][..]).unwrap().header().clone();
+    let chunks: Vec<_> = backup.into_chunks().try_collect().await.unwrap();
+    let header = BackupReader::begin(&chunks[0][..]).unwrap().header().clone();
     let index = header.index;
     (header, BackupBase { node, index })
 }

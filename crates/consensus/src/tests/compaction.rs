@@ -36,11 +36,14 @@ async fn compaction_erases_old_data_on_all_nodes() {
     // A log sector holds at most 504 payload bytes, so the entry may span a sector boundary. Search only for the end of
     // the entry.
     let part = &payload[payload.len() - 48..];
-    for (id, said) in cluster.node(leader).holdings().await {
-        let said = said.unwrap();
-        assert!(!said.is_free_of(entry) && said.log_from <= entry && said.state_from <= entry, "node {id}: {said:?}");
-        assert_eq!((said.active_term, said.oldest_term), (1, 1));
-        assert!(said.sealed_records > 0);
+    for (id, holdings) in cluster.node(leader).holdings().await {
+        let holdings = holdings.unwrap();
+        assert!(
+            !holdings.is_free_of(entry) && holdings.log_from <= entry && holdings.state_from <= entry,
+            "node {id}: {holdings:?}"
+        );
+        assert_eq!((holdings.active_term, holdings.oldest_term), (1, 1));
+        assert!(holdings.sealed_records > 0);
     }
     let on_disk = |id| is_on_disk(&cluster.data_dir(id), part);
     assert!([1, 2, 3].into_iter().any(on_disk), "the search finds nothing at all");
@@ -48,9 +51,9 @@ async fn compaction_erases_old_data_on_all_nodes() {
     for (id, result) in cluster.node(followers[1]).compact_all().await {
         result.unwrap_or_else(|reason| panic!("node {id}: {reason}"));
     }
-    for (id, said) in cluster.node(followers[0]).holdings().await {
-        let said = said.unwrap();
-        assert!(said.is_free_of(entry) && said.purged >= entry, "node {id}: {said:?}");
+    for (id, holdings) in cluster.node(followers[0]).holdings().await {
+        let holdings = holdings.unwrap();
+        assert!(holdings.is_free_of(entry) && holdings.purged >= entry, "node {id}: {holdings:?}");
         assert!(!on_disk(id.0), "node {id}");
     }
     cluster.write(leader, "after").await;
@@ -72,16 +75,16 @@ async fn nodes_restart_and_catch_up_after_compaction() {
 
     cluster.start_node(followers[0]).await;
     cluster.converge().await;
-    let said = cluster.node(leader).holdings().await[&NodeId(followers[0])].clone().unwrap();
-    assert!(!said.is_free_of(last), "its files still hold the data from before the outage");
+    let holdings = cluster.node(leader).holdings().await[&NodeId(followers[0])].clone().unwrap();
+    assert!(!holdings.is_free_of(last), "its files still hold the data from before the outage");
     for id in [followers[0], followers[1]] {
         cluster.stop_node(id).await;
         cluster.start_node(id).await;
         assert!(cluster.sees(id, "before").await && cluster.sees(id, "away").await, "node {id}");
     }
     cluster.node(followers[1]).compact(NodeId(followers[0])).await.unwrap();
-    let said = cluster.node(leader).holdings().await[&NodeId(followers[0])].clone().unwrap();
-    assert!(said.is_free_of(last), "{said:?}");
+    let holdings = cluster.node(leader).holdings().await[&NodeId(followers[0])].clone().unwrap();
+    assert!(holdings.is_free_of(last), "{holdings:?}");
     cluster.converge().await;
 }
 

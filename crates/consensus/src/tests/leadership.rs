@@ -6,7 +6,7 @@ use futures_util::stream;
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::raft::TransferLeaderRequest;
 use proto::raft::v1 as pb;
-use proto::raft::v1::read_index_response::Result as Answer;
+use proto::raft::v1::read_index_response::Result as WireResult;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout};
 use tonic::Code;
@@ -186,10 +186,10 @@ async fn fenced_node_confirms_nothing() {
     assert!(leader.inner.reads.read_index_for(NodeId(2), &vote).await.is_some());
     assert_eq!(leader.inner.reads.read_index_for(NodeId(4), &vote).await, None, "node 4 is not a voter");
 
-    follower.inner.handles.standing.evict(EvictionReason::OlderCopy);
+    follower.inner.handles.eviction.evict(EvictionReason::OlderCopy);
     assert_eq!(follower.inner.reads.confirming_vote(), None);
     assert!(read_fails(&leader).await, "the stream was open before the follower was fenced");
-    leader.inner.handles.standing.evict(EvictionReason::OlderCopy);
+    leader.inner.handles.eviction.evict(EvictionReason::OlderCopy);
     assert_eq!(leader.inner.reads.read_index_for(NodeId(2), &vote).await, None);
 }
 
@@ -205,7 +205,7 @@ async fn open_stream_rejects_removed_node() {
         requests.send(pb::ReadIndexRequest { vote, ..Default::default() }).await.unwrap();
         responses.message().await
     };
-    assert!(matches!(read_index().await.unwrap().unwrap().result, Some(Answer::Index(_))));
+    assert!(matches!(read_index().await.unwrap().unwrap().result, Some(WireResult::Index(_))));
 
     leader.remove_node(NodeId(3)).await.unwrap();
     until("the leader knows of the removal", || leader.inner.handles.view.is_removed(NodeId(3))).await;

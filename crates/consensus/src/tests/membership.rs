@@ -86,12 +86,12 @@ async fn no_request_fails_during_leadership_transfer() {
     for _ in 0..3 {
         load.wait_for_progress().await;
         let (leader, followers) = cluster.leader_and_followers().await;
-        let asked = cluster.node(followers[0]);
-        let term = asked.status().term;
-        assert_eq!(asked.transfer_leader(Some(NodeId(followers[1]))).await, Ok(NodeId(followers[1])));
+        let target = cluster.node(followers[0]);
+        let term = target.status().term;
+        assert_eq!(target.transfer_leader(Some(NodeId(followers[1]))).await, Ok(NodeId(followers[1])));
         wait(&cluster.node(leader), "the old leader follows", |m| m.current_leader == Some(NodeId(followers[1]))).await;
-        wait(&asked, "the other one follows, too", |m| m.current_leader == Some(NodeId(followers[1]))).await;
-        assert_eq!(asked.status().term, term + 1);
+        wait(&target, "the other one follows, too", |m| m.current_leader == Some(NodeId(followers[1]))).await;
+        assert_eq!(target.status().term, term + 1);
     }
     load.wait_for_progress().await;
     assert_eq!(load.failures().await, [""; 0]);
@@ -231,7 +231,7 @@ async fn removal_that_loses_quorum_is_rejected() {
     // With one of three nodes down, only that node may be removed.
     Box::pin(cluster.stop_node(followers[0])).await;
     wait(&replica, "silence", |_| {
-        replica.inner.transfers.responsive_voters().is_some_and(|answering| answering.len() == 2)
+        replica.inner.transfers.responsive_voters().is_some_and(|responsive| responsive.len() == 2)
     })
     .await;
     refused(replica.remove_node(NodeId(followers[1])).await, "no quorum");
@@ -253,8 +253,8 @@ async fn removing_unused_id_bans_it_permanently() {
     let mut issued = client(&cluster, 4, leader);
     assert_eq!(code(issued.pre_vote(vote()).await), None);
     // Removal is idempotent, whichever node receives the request.
-    for asked in [followers[0], leader] {
-        assert_eq!(ids(cluster.node(asked).remove_node(NodeId(4)).await.unwrap()), [1, 2, 3]);
+    for target in [followers[0], leader] {
+        assert_eq!(ids(cluster.node(target).remove_node(NodeId(4)).await.unwrap()), [1, 2, 3]);
     }
     assert_eq!(ids(cluster.node(leader).members().into_keys()), [1, 2, 3]);
     for node in cluster.all() {
@@ -304,8 +304,8 @@ async fn wiped_node_is_rejected_under_old_id() {
     assert_eq!(empty.status().term, 0, "it voted");
     cluster.write(leader, "after").await;
     assert_eq!(cluster.node(leader).status().role, Role::Leader);
-    for asked in [leader, followers[1]] {
-        let again = cluster.node(asked).add_node(NodeId(lost), member(lost)).await;
+    for target in [leader, followers[1]] {
+        let again = cluster.node(target).add_node(NodeId(lost), member(lost)).await;
         let way_out = format!("remove-node {lost}");
         assert!(matches!(&again, Err(MembershipError::NotAllowed(why)) if why.contains(&way_out)), "{again:?}");
     }
@@ -364,8 +364,8 @@ async fn unreachable_node_is_not_added() {
     let mut cluster = Cluster::start_with_short_timeouts().await;
     let (leader, followers) = cluster.leader_and_followers().await;
     let before = cluster.node(leader).status().last_log;
-    let asked = [leader, followers[0]].map(|asked| cluster.node(asked));
-    for rejected in join_all(asked.iter().map(|asked| asked.add_node(NodeId(4), member(4)))).await {
+    let target = [leader, followers[0]].map(|target| cluster.node(target));
+    for rejected in join_all(target.iter().map(|target| target.add_node(NodeId(4), member(4)))).await {
         match rejected {
             Err(MembershipError::NotAllowed(why)) => {
                 assert!(why.contains("cannot reach node 4 at node-4.invalid:1"), "{why}");
@@ -399,8 +399,8 @@ async fn lagging_node_stays_learner_until_retry() {
     let added = inner.changes.make_voter(NodeId(4), member(4), newcomer);
     assert!(tokio::time::timeout(Duration::from_millis(500), added).await.is_err());
     assert_eq!(ids(inner.handles.view.voters()), [1, 2, 3]);
-    let said = inner.changes.describe_add_progress(NodeId(4));
-    assert!(said.contains("node 4 was added as a learner") && said.contains("remove-node 4"), "{said}");
+    let message = inner.changes.describe_add_progress(NodeId(4));
+    assert!(message.contains("node 4 was added as a learner") && message.contains("remove-node 4"), "{message}");
 
     // An immediate retry is rejected. Once the node is reachable again, a retry completes the change.
     assert!(matches!(replica.add_node(NodeId(4), member(4)).await, Err(MembershipError::NotAllowed(_))));

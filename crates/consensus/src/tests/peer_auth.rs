@@ -131,7 +131,7 @@ async fn certificate_alone_cannot_propose_or_evict() {
     request.metadata_mut().insert(KNOWN_METADATA, known.parse().unwrap());
     assert_eq!(code(thief.local_status(request).await), rejected);
     assert!(!cluster.sees(leader, "stolen").await);
-    assert!(!node.inner.handles.standing.is_fenced());
+    assert!(!node.inner.handles.eviction.is_fenced());
     assert_eq!(node.eviction_reason(), None);
 }
 

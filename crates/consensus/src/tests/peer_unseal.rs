@@ -14,27 +14,32 @@ use types::{ClusterId, NodeId};
 use super::harness::{CLUSTER, Cluster, LIMIT, member, proposal, wait};
 use crate::{KnownPeers, PeerUnsealError, request_terms};
 
-/// Requests the key terms as the sealed node `asking` would, using only its certificate and the address of one peer.
-async fn request_unseal(cluster: &Cluster, asking: u64, giving: u64) -> Result<Barrier, String> {
-    request_unseal_as(cluster, CLUSTER, asking, giving).await
+/// Requests the key terms as the sealed node `requester` would, using only its certificate and the address of one peer.
+async fn request_unseal(cluster: &Cluster, requester: u64, responder: u64) -> Result<Barrier, String> {
+    request_unseal_as(cluster, CLUSTER, requester, responder).await
 }
 
-async fn request_unseal_as(cluster: &Cluster, of: ClusterId, asking: u64, giving: u64) -> Result<Barrier, String> {
-    let CertificateAndKey { certificate, key } = cluster.issue(of, asking);
+async fn request_unseal_as(
+    cluster: &Cluster,
+    of: ClusterId,
+    requester: u64,
+    responder: u64,
+) -> Result<Barrier, String> {
+    let CertificateAndKey { certificate, key } = cluster.issue(of, requester);
     let dialer = PeerDialer::new(cluster.authority.to_pem().0, &certificate, &key, of).unwrap();
-    let members = BTreeMap::from([(NodeId(giving), cluster.address_of(giving))]);
-    let peers = KnownPeers { members, ..cluster.node(giving).known_peers(&KnownPeers::default()) };
+    let members = BTreeMap::from([(NodeId(responder), cluster.address_of(responder))]);
+    let peers = KnownPeers { members, ..cluster.node(responder).known_peers(&KnownPeers::default()) };
     match request_terms(&dialer, of, &peers).await {
         Ok((peer, barrier, _)) => {
-            assert_eq!(peer, NodeId(giving));
+            assert_eq!(peer, NodeId(responder));
             Ok(barrier)
         }
         Err(PeerUnsealError(refusals)) => Err(refusals.into_iter().map(|(_, why)| why).collect()),
     }
 }
 
-fn allow(cluster: &Cluster, giving: u64, transfers: u64) {
-    let custody = &cluster.custody[&giving];
+fn allow(cluster: &Cluster, responder: u64, transfers: u64) {
+    let custody = &cluster.custody[&responder];
     custody.gives_terms.store(true, Ordering::Relaxed);
     custody.transfers.store(transfers, Ordering::Relaxed);
 }
@@ -43,19 +48,19 @@ fn allow(cluster: &Cluster, giving: u64, transfers: u64) {
 async fn peer_unseal_is_opt_in_and_rate_limited() {
     let mut cluster = Cluster::start().await;
     let (_, followers) = cluster.leader_and_followers().await;
-    let (asking, giving) = (followers[0], followers[1]);
-    cluster.stop_node(asking).await;
+    let (requester, responder) = (followers[0], followers[1]);
+    cluster.stop_node(requester).await;
 
-    let rejected = request_unseal(&cluster, asking, giving).await.unwrap_err();
+    let rejected = request_unseal(&cluster, requester, responder).await.unwrap_err();
     assert!(rejected.contains("peer unseal is disabled"), "{rejected}");
-    allow(&cluster, giving, 2);
+    allow(&cluster, responder, 2);
     for _ in 0..2 {
-        let given = request_unseal(&cluster, asking, giving).await.unwrap();
+        let given = request_unseal(&cluster, requester, responder).await.unwrap();
         assert_eq!(given.terms(), cluster.barrier.terms());
         let sealed = cluster.barrier.seal(key_kind(), b"key", b"value");
         assert_eq!(given.open(key_kind(), b"key", &sealed).unwrap().as_slice(), b"value");
     }
-    let rejected = request_unseal(&cluster, asking, giving).await.unwrap_err();
+    let rejected = request_unseal(&cluster, requester, responder).await.unwrap_err();
     assert!(rejected.contains("too many times"), "{rejected}");
 }
 
@@ -76,8 +81,8 @@ async fn peer_unseal_requires_membership_and_quorum() {
     request_unseal_as(&cluster, ClusterId([9; 16]), 4, leader).await.unwrap_err();
 
     cluster.node(leader).remove_node(NodeId(followers[0])).await.unwrap();
-    for giving in [leader, followers[1]] {
-        let rejected = request_unseal(&cluster, followers[0], giving).await.unwrap_err();
+    for responder in [leader, followers[1]] {
+        let rejected = request_unseal(&cluster, followers[0], responder).await.unwrap_err();
         assert!(rejected.contains("was removed"), "{rejected}");
     }
 
@@ -122,8 +127,8 @@ async fn seal_all_seals_every_reachable_node() {
     let (leader, followers) = cluster.leader_and_followers().await;
     cluster.stop_node(followers[0]).await;
     let nodes = cluster.node(followers[1]).seal_all(None).await;
-    let told: BTreeMap<u64, bool> = nodes.iter().map(|(id, result)| (id.0, result.is_ok())).collect();
-    assert_eq!(told, BTreeMap::from([(leader, true), (followers[0], false), (followers[1], true)]));
+    let reported: BTreeMap<u64, bool> = nodes.iter().map(|(id, result)| (id.0, result.is_ok())).collect();
+    assert_eq!(reported, BTreeMap::from([(leader, true), (followers[0], false), (followers[1], true)]));
     for id in [leader, followers[0], followers[1]] {
         assert_eq!(cluster.custody[&id].is_sealed.load(Ordering::Relaxed), id != followers[0], "node {id}");
     }

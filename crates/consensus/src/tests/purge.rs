@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
 
 use state::{
-    ChangeKey, Command, CreateKey, DeleteMode, DeleteSecret, Envelope, GrantConstraints, GrantId, GrantTerms,
+    ChangeKey, Command, CreateKey, DeleteMode, DeleteSecret, Envelope, GrantConstraints, GrantId, GrantSettings,
     KeyChange, KeyManager, NewGrant, Proposal, PurgeKeys, State,
 };
 use types::{KeyId, Principal, ProposalId, Timestamp, limits};
@@ -130,8 +130,8 @@ async fn one_pass_purges_and_reports_everything_due() {
     cluster.delete("deleted", 7).await;
     cluster.pass_days(8);
     let (leader, _) = cluster.leader_and_followers().await;
-    let told = Arc::new(Mutex::new(BTreeSet::new()));
-    let witness = told.clone();
+    let reported = Arc::new(Mutex::new(BTreeSet::new()));
+    let witness = reported.clone();
     cluster.node(leader).on_purge(move |purged| {
         witness.lock().unwrap().insert(match purged {
             Purged::Secret(secret) => secret.name.as_str().to_owned(),
@@ -142,7 +142,7 @@ async fn one_pass_purges_and_reports_everything_due() {
     let state = cluster.node(leader).read_barrier(soon()).await.unwrap().state.clone();
     assert!(keys.iter().all(|key| state.encryption_key(key).is_none() && state.destroyed_key(key).is_some()));
     let gone: BTreeSet<String> = keys.iter().map(KeyId::to_string).chain(["deleted".to_owned()]).collect();
-    assert_eq!(*told.lock().unwrap(), gone);
+    assert_eq!(*reported.lock().unwrap(), gone);
 }
 
 fn create_key(key: KeyId) -> Command {
@@ -201,7 +201,7 @@ fn state_with_keys(grants: &[usize]) -> State {
         assert!(state.apply(index, envelope).is_ok());
     };
     apply(Command::Bootstrap(bootstrap()));
-    let terms = Arc::new(GrantTerms {
+    let terms = Arc::new(GrantSettings {
         name: None,
         grantee: "any".into(),
         retiring: None,

@@ -62,21 +62,21 @@ async fn leader_is_elected_when_quorum_returns() {
 async fn lost_transfer_response_means_unknown_outcome() {
     let cluster = Cluster::start_with(FAST, Tuning::default()).await;
     let (leader, followers) = cluster.leader_and_followers().await;
-    let (asked, next) = (followers[0], followers[1]);
+    let (target, next) = (followers[0], followers[1]);
     // The transfer target is missing an entry, so the leader waits for it.
     let disk = cluster.hold_disk(next).await;
     cluster.write(leader, "not-on-all").await;
-    let replica = cluster.node(asked);
+    let replica = cluster.node(target);
     let transfer = tokio::spawn(async move { replica.transfer_leader(Some(NodeId(next))).await });
     let old = cluster.node(leader);
     until("the leader has been asked", || old.inner.transfers.handing_over.try_lock().is_err()).await;
-    cluster.isolate(asked, true);
+    cluster.isolate(target, true);
     drop(disk);
     let response = transfer.await.unwrap();
     assert!(matches!(response, Err(TransferError::Unknown(_))), "{response:?}");
 
-    cluster.isolate(asked, false);
-    assert!(cluster.node(asked).read_barrier(soon()).await.is_ok());
+    cluster.isolate(target, false);
+    assert!(cluster.node(target).read_barrier(soon()).await.is_ok());
     cluster.converge().await;
 }
 

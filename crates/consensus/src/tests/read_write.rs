@@ -129,7 +129,7 @@ async fn acked_writes_survive_leader_partition() {
 
 #[tokio::test(start_paused = true)]
 async fn node_behind_purged_log_gets_snapshot() {
-    let retention = Retention { kept_entries: 5, ..Retention::default() };
+    let retention = Retention { retained_entries: 5, ..Retention::default() };
     let mut cluster = Cluster::start_with(Timing::default(), Tuning { retention, ..Tuning::default() }).await;
     let (leader, followers) = cluster.leader_and_followers().await;
     let (behind, other) = (followers[0], followers[1]);
@@ -288,14 +288,14 @@ async fn peers_report_status_and_digest() {
     cluster.write(2, "a").await;
     cluster.converge().await;
     let (leader, _) = cluster.leader_and_followers().await;
-    for (asked, asking) in [(1, 2), (2, 3), (3, 1)] {
-        let peer = cluster.node(asking).peer_status(NodeId(asked)).await.unwrap();
-        assert_eq!(peer.status.role == Role::Leader, asked == leader);
+    for (target, requester) in [(1, 2), (2, 3), (3, 1)] {
+        let peer = cluster.node(requester).peer_status(NodeId(target)).await.unwrap();
+        assert_eq!(peer.status.role == Role::Leader, target == leader);
         assert_eq!(peer.version, "test");
-        let checkpoint = cluster.node(asking).peer_checkpoint(NodeId(asked)).await.unwrap();
+        let checkpoint = cluster.node(requester).peer_checkpoint(NodeId(target)).await.unwrap();
         assert!(checkpoint >= peer.status.applied);
-        let digest = cluster.node(asking).peer_digest(NodeId(asked)).await.unwrap();
-        assert_eq!(digest, cluster.node(asked).digest().await);
+        let digest = cluster.node(requester).peer_digest(NodeId(target)).await.unwrap();
+        assert_eq!(digest, cluster.node(target).digest().await);
     }
 }
 

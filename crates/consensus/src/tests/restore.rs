@@ -71,7 +71,7 @@ async fn restored_cluster_fences_previous_epoch() {
             first.inner.fencing.fence_former_members().await;
         }
         assert!(
-            matches!(cluster.node(id).eviction_reason(), Some(EvictionReason::Superseded(life)) if life.epoch == 2)
+            matches!(cluster.node(id).eviction_reason(), Some(EvictionReason::Superseded(next_epoch)) if next_epoch.epoch == 2)
         );
         let reason = tokio::time::timeout_at(soon(), cluster.node(id).tombstoned()).await.unwrap();
         assert!(matches!(reason, DataDirError::Superseded { .. }), "{reason}");

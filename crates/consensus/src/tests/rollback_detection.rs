@@ -180,7 +180,7 @@ async fn older_copy_and_lagging_node_elect_no_leader() {
     Box::pin(cluster.start_node(lags)).await;
     Box::pin(cluster.start_node(id)).await;
     // One peer's claim is not enough to evict the node, but it does stop the node from participating in Raft.
-    until("the copy is suspected", || cluster.node(id).inner.handles.standing.is_fenced()).await;
+    until("the copy is suspected", || cluster.node(id).inner.handles.eviction.is_fenced()).await;
     cluster.assert_healthy(id);
     assert_ne!(cluster.node(lags).status().role, Role::Leader);
     Box::pin(cluster.start_node(leader)).await;
@@ -207,7 +207,7 @@ async fn single_peer_cannot_evict_a_node() {
         };
         assert_eq!(code(accuse().await), None);
         // All voters are polled, including the accuser, and their states do not support the claim.
-        until("the suspicion is cleared", || !node.inner.handles.standing.is_fenced()).await;
+        until("the suspicion is cleared", || !node.inner.handles.eviction.is_fenced()).await;
         cluster.assert_healthy(accused);
         cluster.write(accused, &format!("after-the-claim-{accused}")).await;
     }

@@ -53,9 +53,9 @@ async fn upgrade_and_downgrade_restore_old_binary() {
     replace_binary(&mut cluster, 3, Levels::LEGACY).await;
     cluster.write(3, "through-the-old-one").await;
     run_upgrade_check(&cluster).await;
-    let said = refused(cluster.node(1).finalize_upgrade().await);
+    let message = refused(cluster.node(1).finalize_upgrade().await);
     let unsupported = format!("does not support cluster version {} (it supports level 1)", Level::NEWEST);
-    assert!(said.contains(&format!("node 3 runs conclave test, which {unsupported}")), "{said}");
+    assert!(message.contains(&format!("node 3 runs conclave test, which {unsupported}")), "{message}");
     assert!(refused(cluster.node(1).hold_upgrade().await).contains("cluster version 1 does not support holds"));
     until_all_have(&cluster, Level::FIRST).await;
 
@@ -112,8 +112,8 @@ async fn unsupported_level_stops_node_with_error() {
     // No node would propose this while a member does not support the level.
     let rise = SetLevel { from: Level::FIRST, to: SECOND, held: false };
     cluster.propose_on(1, proposal(77, Command::SetLevel(rise))).await.unwrap().outcome.unwrap();
-    let said = tokio::time::timeout(LIMIT, old.failed()).await.unwrap();
-    assert!(said.starts_with("this data has level 2: conclave "), "{said}");
+    let message = tokio::time::timeout(LIMIT, old.failed()).await.unwrap();
+    assert!(message.starts_with("this data has level 2: conclave "), "{message}");
     drop(old);
     replace_binary(&mut cluster, 3, Levels::SUPPORTED).await;
     until_all_have(&cluster, SECOND).await;
@@ -131,20 +131,20 @@ async fn hourly_digest_mismatch_blocks_upgrade() {
     let right = digest(&nodes[0]).unwrap();
     assert!(nodes.iter().all(|node| digest(node) == Some(right)));
 
-    let tell = async |digest, differing: &[NodeId]| {
+    let report = async |digest, differing: &[NodeId]| {
         *lock(&cluster.node(3).inner.handles.publisher.digests.last) = Some(digest);
         let node = cluster.node(1);
         // A peer may respond too late for a given comparison.
         let compared = async { while !node.inner.upgrades.compare_digests().await.iter().eq(differing) {} };
         tokio::time::timeout(LIMIT, compared).await.expect("the digests are compared");
     };
-    tell(HourlyDigest { digest: [0; 32], ..right }, &[NodeId(3)]).await;
+    report(HourlyDigest { digest: [0; 32], ..right }, &[NodeId(3)]).await;
     assert_eq!(run_upgrade_check(&cluster).await.local_state().state.level(), Level::FIRST);
     // The mismatch remains reported while the digests are from different hours.
-    tell(HourlyDigest { index: right.index + 1, ..right }, &[NodeId(3)]).await;
-    let said = refused(cluster.node(1).finalize_upgrade().await);
-    assert!(said.starts_with("node 3 has a different state"), "{said}");
+    report(HourlyDigest { index: right.index + 1, ..right }, &[NodeId(3)]).await;
+    let message = refused(cluster.node(1).finalize_upgrade().await);
+    assert!(message.starts_with("node 3 has a different state"), "{message}");
 
-    tell(right, &[]).await;
+    report(right, &[]).await;
     assert_eq!(cluster.node(1).finalize_upgrade().await.unwrap().level, Level::NEWEST);
 }

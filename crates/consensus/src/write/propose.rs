@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use proto::raft::v1 as pb;
-use proto::raft::v1::propose_result::Result as Answer;
+use proto::raft::v1::propose_result::Result as WireResult;
 use state::{Command, Level, Outcome, Proposal, Refusal};
 use storage::{OpenError, codec};
 use tokio::time::Instant;
@@ -63,9 +63,9 @@ impl Writes {
         decided_at: u64,
         timeout: Duration,
     ) -> Result<Receipt, ProposeError> {
-        let mut drawn = [0; 10];
-        getrandom::fill(&mut drawn).map_err(|_| ProposeError::Unavailable)?;
-        let id = ProposalId::new(decided_at, drawn);
+        let mut random = [0; 10];
+        getrandom::fill(&mut random).map_err(|_| ProposeError::Unavailable)?;
+        let id = ProposalId::new(decided_at, random);
         let proposal = Proposal { id, principal: Principal::System, decided_at, command };
         self.propose(proposal, Instant::now() + timeout).await
     }
@@ -99,7 +99,7 @@ impl Writes {
                 return Err(give_up_error(perhaps_appended));
             }
             tokio::time::sleep(limits::LEADER_RETRY_DELAY).await;
-            if !self.standing.is_in_cluster(&self.view) {
+            if !self.eviction.is_in_cluster(&self.view) {
                 return Err(give_up_error(perhaps_appended));
             }
         }
@@ -139,13 +139,13 @@ impl Writes {
 
     fn encode_attempt(&self, attempt: Attempt) -> pb::ProposeResult {
         let result = match attempt {
-            Attempt::Applied(receipt) => Answer::Applied(pb::Applied {
+            Attempt::Applied(receipt) => WireResult::Applied(pb::Applied {
                 index: receipt.index,
                 outcome: codec::encode_outcome(&receipt.outcome).into(),
             }),
-            Attempt::NotLeader => Answer::NotLeader(wire::not_leader_to(self.view.leader())),
-            Attempt::Busy => Answer::Busy(pb::Busy {}),
-            Attempt::Unknown => Answer::Unknown(pb::Unknown {}),
+            Attempt::NotLeader => WireResult::NotLeader(wire::not_leader_to(self.view.leader())),
+            Attempt::Busy => WireResult::Busy(pb::Busy {}),
+            Attempt::Unknown => WireResult::Unknown(pb::Unknown {}),
         };
         pb::ProposeResult { result: Some(result) }
     }
@@ -154,16 +154,16 @@ impl Writes {
 impl From<pb::ProposeResult> for Attempt {
     fn from(result: pb::ProposeResult) -> Self {
         match result.result {
-            Some(Answer::Applied(applied)) => match codec::decode_outcome(&applied.outcome) {
+            Some(WireResult::Applied(applied)) => match codec::decode_outcome(&applied.outcome) {
                 Ok(outcome) => Self::Applied(Receipt { index: applied.index, outcome }),
                 Err(error) => {
                     tracing::error!(%error, "cannot decode the leader's response");
                     Self::Unknown
                 }
             },
-            Some(Answer::NotLeader(_)) => Self::NotLeader,
-            Some(Answer::Busy(_)) => Self::Busy,
-            Some(Answer::Unknown(_)) | None => Self::Unknown,
+            Some(WireResult::NotLeader(_)) => Self::NotLeader,
+            Some(WireResult::Busy(_)) => Self::Busy,
+            Some(WireResult::Unknown(_)) | None => Self::Unknown,
         }
     }
 }

@@ -10,8 +10,8 @@ impl BackupSource for Fake {
     async fn back_up(&self, caller: Caller) -> Result<BackupDownload, ApiError> {
         self.record_call(&caller, "a backup".to_owned(), &[])?;
         let end = Err(ApiError::new(ErrorCode::ServiceUnavailable, "The node has stopped."));
-        let pieces = [Ok(Bytes::from_static(b"one")), Ok(Bytes::from(vec![7; 256 << 10])), end];
-        Ok(BackupDownload { secrets: 3, pieces: stream::iter(pieces).boxed() })
+        let chunks = [Ok(Bytes::from_static(b"one")), Ok(Bytes::from(vec![7; 256 << 10])), end];
+        Ok(BackupDownload { secrets: 3, chunks: stream::iter(chunks).boxed() })
     }
 }
 

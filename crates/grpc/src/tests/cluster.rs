@@ -7,9 +7,9 @@ use service::api::cluster::{
     TryRotationsInput, UpgradeStatusInput, VerifyTrailInput,
 };
 use service::{
-    AuthorityStatus, CheckpointOutput, ClusterStatus, DigestOutput, DueDeletion, EndingClient, FailedTrial, HoldOutput,
-    KnownLevels, ListCertificatesOutput, ListQuotasOutput, NodeCertificate, NodeCheckpoint, NodeDigest, NodeFacts,
-    NodeLevels, NodeStatus, NodeTrail, QuotaValue, Role, SetQuotaOutput, StateDigest, TrailAnchorsOutput,
+    AuthorityStatus, CheckpointOutput, ClusterStatus, DigestOutput, DueDeletion, ExpiringClient, FailedTrial,
+    HoldOutput, KnownLevels, ListCertificatesOutput, ListQuotasOutput, NodeCertificate, NodeCheckpoint, NodeDigest,
+    NodeFacts, NodeLevels, NodeStatus, NodeTrail, QuotaValue, Role, SetQuotaOutput, StateDigest, TrailAnchorsOutput,
     TransferLeaderOutput, TryRotationsOutput, UpgradeOutput, VerifyTrailOutput, VotersOutput,
 };
 use types::{SecretArn, TrailChain, TrailFault};
@@ -60,7 +60,7 @@ pub(super) fn output(input: &dyn Any) -> Option<Box<dyn Output>> {
         let (certificate_text, former) = ("new".to_owned(), Some("old".to_owned()));
         let waits_for = vec![NodeId(3)];
         let authority = AuthorityStatus { role: "node", number: 2, certificate: certificate_text, former, waits_for };
-        let clients = vec![EndingClient { name: "spiffe://corp/billing".to_owned(), ends }];
+        let clients = vec![ExpiringClient { name: "spiffe://corp/billing".to_owned(), ends }];
         Box::new(ListCertificatesOutput { certificates: vec![certificate], authorities: vec![authority], clients })
     } else if input.is::<SetAuthorityInput>()
         || input.is::<DropAuthorityInput>()
@@ -169,8 +169,8 @@ async fn restore_hold_is_reported_and_released() {
         due_count: 5,
         rotating: 7,
     };
-    let told = cluster(&fake).describe_hold(cluster_pb::DescribeHoldRequest {}).await.unwrap().into_inner();
-    assert_eq!(told, waits);
+    let response = cluster(&fake).describe_hold(cluster_pb::DescribeHoldRequest {}).await.unwrap().into_inner();
+    assert_eq!(response, waits);
     let trial = cluster(&fake).try_rotations(cluster_pb::TryRotationsRequest { from: 3 }).await.unwrap().into_inner();
     assert_eq!((trial.tried, trial.failures[0].secret.as_str(), trial.next), (3, "arn", Some(4)));
     let request = cluster_pb::ResumeRequest { epoch: 2, rotate: vec!["arn".to_owned()] };
@@ -195,7 +195,7 @@ async fn add_node_passes_both_addresses() {
 /// The response bytes match those of the generated code.
 #[test]
 fn repeated_integers_are_packed() {
-    let answered = |voters: &[u64]| {
+    let encode = |voters: &[u64]| {
         let output = VotersOutput { voters: voters.iter().copied().map(NodeId).collect() };
         let response = ServiceResponse { output: Box::new(output) as Box<dyn Output>, applied_index: INDEX, age: None };
         let mut bytes = Vec::new();
@@ -203,7 +203,7 @@ fn repeated_integers_are_packed() {
         bytes
     };
     for voters in [vec![], vec![0], vec![1, 300, u64::MAX]] {
-        assert_eq!(answered(&voters), cluster_pb::AddNodeResponse { voters }.encode_to_vec());
+        assert_eq!(encode(&voters), cluster_pb::AddNodeResponse { voters }.encode_to_vec());
     }
 }
 
@@ -222,7 +222,7 @@ async fn remove_node_and_transfer_leader_round_trip() {
 #[tokio::test]
 async fn certificates_are_listed_and_ca_key_is_redacted() {
     let fake = Fake::new();
-    let told = cluster(&fake).list_certificates(cluster_pb::ListCertificatesRequest {}).await.unwrap().into_inner();
+    let response = cluster(&fake).list_certificates(cluster_pb::ListCertificatesRequest {}).await.unwrap().into_inner();
     let certificate = cluster_pb::NodeCertificate {
         node: 2,
         kind: "node".to_owned(),
@@ -230,9 +230,12 @@ async fn certificates_are_listed_and_ca_key_is_redacted() {
         renews_ms: Some(6),
         path: "node.pem".to_owned(),
     };
-    assert_eq!((told.certificates, told.applied_index), (vec![certificate], INDEX));
-    assert_eq!((told.authorities[0].former.as_deref(), &told.authorities[0].waits_for[..]), (Some("old"), &[3][..]));
-    assert_eq!(told.clients, [cluster_pb::EndingClient { name: "spiffe://corp/billing".to_owned(), ends_ms: 9 }]);
+    assert_eq!((response.certificates, response.applied_index), (vec![certificate], INDEX));
+    assert_eq!(
+        (response.authorities[0].former.as_deref(), &response.authorities[0].waits_for[..]),
+        (Some("old"), &[3][..])
+    );
+    assert_eq!(response.clients, [cluster_pb::EndingClient { name: "spiffe://corp/billing".to_owned(), ends_ms: 9 }]);
 
     let fake = Fake::new();
     let request = cluster_pb::SetAuthorityRequest {
@@ -248,13 +251,13 @@ async fn certificates_are_listed_and_ca_key_is_redacted() {
 
 #[tokio::test]
 async fn upgrade_status_includes_member_levels() {
-    use cluster_pb::node_levels::Result as Told;
+    use cluster_pb::node_levels::Result as NodeResult;
     let fake = Fake::new();
-    let told = cluster(&fake).upgrade_status(cluster_pb::UpgradeStatusRequest {}).await.unwrap().into_inner();
-    assert_eq!((told.level, told.held, told.rises_in_ms), (2, false, Some(3_000)));
+    let status = cluster(&fake).upgrade_status(cluster_pb::UpgradeStatusRequest {}).await.unwrap().into_inner();
+    assert_eq!((status.level, status.held, status.rises_in_ms), (2, false, Some(3_000)));
     let levels = cluster_pb::KnownLevels { version: "0.9.1".to_owned(), oldest: 1, newest: 3, in_files: 2 };
-    let nodes: Vec<_> = told.nodes.into_iter().map(|node| (node.id, node.result.unwrap())).collect();
-    assert_eq!(nodes, [(1, Told::Levels(levels)), (2, Told::Error("unreachable".to_owned()))]);
+    let nodes: Vec<_> = status.nodes.into_iter().map(|node| (node.id, node.result.unwrap())).collect();
+    assert_eq!(nodes, [(1, NodeResult::Levels(levels)), (2, NodeResult::Error("unreachable".to_owned()))]);
 
     let held = cluster_pb::UpgradeStatusResponse { level: 2, held: true, rises_in_ms: None, nodes: Vec::new() };
     let response = cluster(&fake).hold_upgrade(cluster_pb::HoldUpgradeRequest {}).await.unwrap().into_inner();

@@ -103,10 +103,10 @@ fn decoded<I: RequestInput>(message: &impl Message) -> I {
 /// Encodes an output as the response message of the operation for `I`.
 fn encoded<I: RequestInput, M: Message + Default>(output: impl Output + 'static) -> M {
     let response = ServiceResponse { output: Box::new(output) as Box<dyn Output>, applied_index: INDEX, age: None };
-    let answered = PreparedResponse::new(response, OPERATIONS[I::OPERATION].response).unwrap();
+    let prepared = PreparedResponse::new(response, OPERATIONS[I::OPERATION].response).unwrap();
     let mut bytes = Vec::new();
-    answered.write(&mut bytes);
-    assert_eq!(bytes.len(), answered.length());
+    prepared.write(&mut bytes);
+    assert_eq!(bytes.len(), prepared.length());
     M::decode(&*bytes).unwrap()
 }
 
@@ -350,16 +350,16 @@ async fn consistency_is_forwarded_and_age_returned() {
         }
         request
     };
-    for (asked, age_ms) in [
+    for (requested, age_ms) in [
         (&[][..], None),
         (&["linearizable"], None),
         (&["stale; max-age=5"], Some("5000")),
         // Sending two values is invalid, and the service reports the error.
         (&["stale; max-age=5", "stale; max-age=6"], None),
     ] {
-        let response = secrets(&fake).describe_secret(asking(asked)).await.unwrap();
+        let response = secrets(&fake).describe_secret(asking(requested)).await.unwrap();
         let age = response.metadata().get(AGE_HEADER).map(|age| age.to_str().unwrap());
-        assert_eq!(age, age_ms, "{asked:?}");
+        assert_eq!(age, age_ms, "{requested:?}");
     }
 }
 

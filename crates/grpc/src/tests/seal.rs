@@ -109,7 +109,7 @@ async fn keyring_change_redacts_credentials_and_returns_shares() {
         vec![credential(Credential::Passphrase(b"horse".to_vec())), credential(Credential::Share("CKS-7".to_owned()))];
     let request = wire::ChangeKeyringRequest { change: Some(Change::AddProvider(add)), credentials };
     let input: ChangeKeyringInput = decoded(&request);
-    let given = |place: usize| &input.credentials.as_ref().unwrap()[place];
+    let given = |index: usize| &input.credentials.as_ref().unwrap()[index];
     let added = input.add_provider.as_ref().unwrap();
     for (secret, expected) in
         [(&given(0).passphrase, &b"horse"[..]), (&given(1).share, b"CKS-7"), (&added.passphrase, b"staple")]
@@ -130,8 +130,8 @@ async fn keyring_change_redacts_credentials_and_returns_shares() {
 async fn seal_and_verify_report_individual_results() {
     let fake = Fake::new();
     let nodes = seal(&fake).seal(wire::SealRequest {}).await.unwrap().into_inner().nodes;
-    let told: Vec<(u64, &str)> = nodes.iter().map(|node| (node.id, node.error.as_str())).collect();
-    assert_eq!(told, [(1, ""), (2, "request timed out")]);
+    let response: Vec<(u64, &str)> = nodes.iter().map(|node| (node.id, node.error.as_str())).collect();
+    assert_eq!(response, [(1, ""), (2, "request timed out")]);
     let request = wire::VerifyProvidersRequest { credentials: Vec::new() };
     let reports = seal(&fake).verify_providers(request).await.unwrap().into_inner().reports;
     assert_eq!(reports[0].error, "it is not available");

@@ -88,9 +88,9 @@ pub(super) fn clients(facts: &ClusterFacts) -> Vec<Finding> {
         let expiry = expiry(Timestamp::from_millis(*expires_ms), facts.now);
         renew_root(Severity::Warning, &format!("a recently used client certificate of root {expiry}"), account)
     });
-    let most = facts.reports().map(|(_, report)| report.expiring_clients).max().filter(|most| *most > 0);
-    let others = most.map(|most| {
-        let message = format!("at least {} will expire soon", count(most, "recently used client certificate"));
+    let max = facts.reports().map(|(_, report)| report.expiring_clients).max().filter(|max| *max > 0);
+    let others = max.map(|max| {
+        let message = format!("at least {} will expire soon", count(max, "recently used client certificate"));
         Finding::warning(Check::ClientCertificate, message, "List and renew them").run("conclave cluster certificates")
     });
     root.into_iter().chain(others).collect()

@@ -31,8 +31,8 @@ pub(super) fn lag(facts: &ClusterFacts) -> Vec<Finding> {
 
 pub(super) fn digests(facts: &ClusterFacts) -> Vec<Finding> {
     let conflicts = conflicts(facts);
-    let most = conflicts.values().map(BTreeSet::len).max().unwrap_or(0);
-    let suspects: Vec<u64> = conflicts.iter().filter(|(_, others)| others.len() == most).map(|(id, _)| *id).collect();
+    let max = conflicts.values().map(BTreeSet::len).max().unwrap_or(0);
+    let suspects: Vec<u64> = conflicts.iter().filter(|(_, others)| others.len() == max).map(|(id, _)| *id).collect();
     let outlier = facts.members.iter().find(|member| suspects == [member.id.0]);
     if let Some(member) = outlier {
         let message = format!("the state of node {} differs from that of the other nodes", member.id);

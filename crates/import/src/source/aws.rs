@@ -77,10 +77,10 @@ impl SecretsManager {
     /// # Errors
     /// Fails if the secrets cannot be listed, or if nothing matches.
     pub async fn read(&self, selection: Selection<'_>, progress: &Progress) -> anyhow::Result<Vec<Entry>> {
-        let place = format!("{} ({})", self.connection.url, self.region);
+        let location = format!("{} ({})", self.connection.url, self.region);
         let names = self.list(selection.prefix, progress).await;
-        let names = names.with_context(|| format!("cannot list the secrets at {place}"))?;
-        ensure!(!names.is_empty(), "there are no matching secrets at {place}");
+        let names = names.with_context(|| format!("cannot list the secrets at {location}"))?;
+        ensure!(!names.is_empty(), "there are no matching secrets at {location}");
         read_each(&names, progress, async |name| self.read_secret(name, selection).await).await
     }
 

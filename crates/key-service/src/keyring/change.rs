@@ -138,11 +138,11 @@ impl Keyring {
     /// The provider can still unseal old copies of the file. If it was compromised, the root key and the barrier key
     /// term must be rotated too.
     pub fn remove_provider(&mut self, name: &ProviderName) -> Result<(), ChangeError> {
-        let place = self.wrap_index(name)?;
+        let index = self.wrap_index(name)?;
         if self.wraps.len() == 1 {
             return Err(ChangeError::Last(name.clone()));
         }
-        self.wraps.remove(place);
+        self.wraps.remove(index);
         Ok(())
     }
 
@@ -170,15 +170,15 @@ impl Keyring {
     /// # Panics
     /// If the OS random number generator fails.
     pub fn rotate_root(&mut self, root: &RootKey, providers: &[&dyn RootKeyProvider]) -> Result<RootKey, ChangeError> {
-        let at_hand = |wrap: &Wrap| providers.iter().copied().find(|provider| wrap.name.identifies(*provider));
-        let missing = self.wraps.iter().filter(|wrap| at_hand(wrap).is_none());
+        let available = |wrap: &Wrap| providers.iter().copied().find(|provider| wrap.name.identifies(*provider));
+        let missing = self.wraps.iter().filter(|wrap| available(wrap).is_none());
         let missing: Vec<ProviderName> = missing.map(|wrap| wrap.name.clone()).collect();
         if !missing.is_empty() {
             return Err(ChangeError::NotAvailable(missing));
         }
         let new = RootKey::generate();
         let renew = |(wrap, provider)| Wrap::renewed(wrap, self.cluster, provider, &new);
-        let pairs = self.wraps.iter().filter_map(|wrap| Some((wrap, at_hand(wrap)?)));
+        let pairs = self.wraps.iter().filter_map(|wrap| Some((wrap, available(wrap)?)));
         let wraps = pairs.map(renew).collect::<Result<Vec<_>, _>>()?;
         let reseal = |term: &SealedTerm| {
             let key = term.open(self.cluster, root).ok_or(ChangeError::Term(term.number))?;
@@ -214,8 +214,8 @@ impl Keyring {
     }
 
     fn wrap_index(&self, name: &ProviderName) -> Result<usize, ChangeError> {
-        let place = self.wraps.iter().position(|wrap| wrap.name == *name);
-        place.ok_or_else(|| ChangeError::Absent(name.clone()))
+        let index = self.wraps.iter().position(|wrap| wrap.name == *name);
+        index.ok_or_else(|| ChangeError::Absent(name.clone()))
     }
 }
 
@@ -242,13 +242,13 @@ impl PendingRekey {
     /// [`ChangeError`] if `shown` cannot unwrap the new wrapped key or the root key was rotated in the meantime. The
     /// keyring is left unchanged.
     pub fn confirm(&self, keyring: &mut Keyring, shown: &dyn RootKeyProvider) -> Result<(), ChangeError> {
-        let place = keyring.wrap_index(&self.replaces)?;
+        let index = keyring.wrap_index(&self.replaces)?;
         if !self.wrap.name.identifies(shown) {
             return Err(ChangeError::Absent(ProviderName::of(shown)));
         }
         let root = self.wrap.open(keyring.cluster, shown)?;
         keyring.open_terms(&root)?;
-        keyring.wraps[place] = self.wrap.clone();
+        keyring.wraps[index] = self.wrap.clone();
         Ok(())
     }
 }

@@ -286,8 +286,9 @@ fn wraps_are_verified_individually() {
     keyring.wraps[2] = strange;
     fs::set_permissions(two.path(), fs::Permissions::from_mode(0o644)).unwrap();
     let outcomes = |providers: &[&dyn RootKeyProvider]| -> Vec<String> {
-        let told = |report: ProviderReport| report.outcome.map_or_else(|error| error.to_string(), |()| String::new());
-        keyring.verify(providers).into_iter().map(told).collect()
+        let describe =
+            |report: ProviderReport| report.outcome.map_or_else(|error| error.to_string(), |()| String::new());
+        keyring.verify(providers).into_iter().map(describe).collect()
     };
     let found = outcomes(&[&three, &two, &one]);
     assert_eq!(found[0], "");
@@ -312,7 +313,7 @@ fn root_rotation_replaces_all_wraps() {
         "{missing}"
     );
     let typed = |which: [usize; 2]| {
-        let texts = which.map(|place| shares[place].to_text());
+        let texts = which.map(|index| shares[index].to_text());
         Shamir::from_texts(&texts.each_ref().map(|text| text.as_str()), Some(dealt.set())).unwrap()
     };
     let strange = keyring.rotate_root(&RootKey::generate(), &[&keyfile, &typed([0, 1])]).unwrap_err();
@@ -351,7 +352,7 @@ fn new_shares_take_effect_on_confirmation() {
     let (mut keyring, Unsealed { root, .. }) = Keyring::create(golden::CLUSTER, &[&keyfile, &old], NOW).unwrap();
     let (new, new_shares) = Shamir::generate(3, 5).unwrap();
     let given = |shares: &[Share], which: &[usize]| {
-        let texts: Vec<_> = which.iter().map(|place| shares[*place].to_text().to_string()).collect();
+        let texts: Vec<_> = which.iter().map(|index| shares[*index].to_text().to_string()).collect();
         Shamir::from_texts(&texts, None).unwrap()
     };
 

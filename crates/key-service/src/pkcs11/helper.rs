@@ -73,10 +73,11 @@ fn harden() -> io::Result<()> {
 
 fn handle_request(token: &mut Option<Token>, request: &Request<'_>) -> Result<HelperResponse, Failure> {
     if let Request::Open { module, token: label, key, pin_file, create } = *request {
-        let place = KeyLocation { token: text(label)?, key: text(key)?, pin_file: OsStr::from_bytes(pin_file).into() };
+        let location =
+            KeyLocation { token: text(label)?, key: text(key)?, pin_file: OsStr::from_bytes(pin_file).into() };
         let library = load(OsStr::from_bytes(module).as_ref())?;
-        let session = if create { place.create(&library)? } else { place.open(&library)? };
-        *token = Some(Token { library, place, session: Some(session) });
+        let session = if create { location.create(&library)? } else { location.open(&library)? };
+        *token = Some(Token { library, location, session: Some(session) });
         return Ok(HelperResponse::Done(Zeroizing::default()));
     }
     let token = token.as_mut().ok_or_else(|| Failure::message("no token is open"))?;
@@ -86,7 +87,7 @@ fn handle_request(token: &mut Option<Token>, request: &Request<'_>) -> Result<He
             token.session = None;
             token.perform(request)
         }
-        answered => answered,
+        response => response,
     }
 }
 
@@ -105,7 +106,7 @@ fn load(module: &Path) -> Result<Pkcs11, Failure> {
 
 struct Token {
     library: Pkcs11,
-    place: KeyLocation,
+    location: KeyLocation,
     session: Option<(Session, ObjectHandle)>,
 }
 
@@ -113,7 +114,7 @@ impl Token {
     fn perform(&mut self, request: &Request<'_>) -> Result<HelperResponse, Failure> {
         let (session, key) = match self.session.take() {
             Some(open) => open,
-            None => self.place.open(&self.library)?,
+            None => self.location.open(&self.library)?,
         };
         let (session, key) = self.session.insert((session, key));
         let body = match *request {
@@ -394,11 +395,11 @@ mod tests {
     fn iv_comes_from_the_token() {
         let (given, zeros, sealed) = ([7; IV_BYTES], [0; IV_BYTES], vec![1; SEALED_BYTES]);
         assert_eq!(split_iv(&given, sealed.clone()), Some((given.to_vec(), sealed.clone())));
-        for drawn in [vec![9; 12], vec![9; 16]] {
+        for random in [vec![9; 12], vec![9; 16]] {
             for given in [given, zeros] {
                 assert_eq!(
-                    split_iv(&given, [sealed.clone(), drawn.clone()].concat()),
-                    Some((drawn.clone(), sealed.clone()))
+                    split_iv(&given, [sealed.clone(), random.clone()].concat()),
+                    Some((random.clone(), sealed.clone()))
                 );
             }
         }

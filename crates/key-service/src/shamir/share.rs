@@ -112,11 +112,11 @@ impl Share {
         text.extend(PREFIX.iter().copied().map(char::from));
         for five in bytes.chunks_exact(5) {
             let bits = five.iter().fold(0u64, |bits, byte| bits << 8 | u64::from(*byte));
-            for place in 0..8 {
+            for index in 0..8 {
                 if (text.len() - PREFIX.len()).is_multiple_of(GROUP + 1) {
                     text.push('-');
                 }
-                let five_bits = bits >> (35 - 5 * place) & 31;
+                let five_bits = bits >> (35 - 5 * index) & 31;
                 text.push(char::from(*ALPHABET.get(usize::try_from(five_bits).unwrap_or(0)).unwrap_or(&b'0')));
             }
         }
@@ -203,7 +203,7 @@ fn digit(byte: u8) -> Option<u8> {
         b'I' | b'L' => b'1',
         other => other,
     };
-    ALPHABET.iter().position(|letter| *letter == upper).and_then(|place| u8::try_from(place).ok())
+    ALPHABET.iter().position(|letter| *letter == upper).and_then(|index| u8::try_from(index).ok())
 }
 
 #[cfg(test)]
@@ -245,16 +245,16 @@ mod tests {
     #[test]
     fn single_character_typos_are_detected() {
         let printed = share(0x3c).to_text();
-        for place in PREFIX.len()..printed.len() {
-            let right = printed.as_bytes()[place];
+        for index in PREFIX.len()..printed.len() {
+            let right = printed.as_bytes()[index];
             if right == b'-' {
                 continue;
             }
             for wrong in ALPHABET.iter().filter(|wrong| **wrong != right) {
                 let mut typed = printed.as_bytes().to_vec();
-                typed[place] = *wrong;
+                typed[index] = *wrong;
                 let typed = String::from_utf8(typed).unwrap();
-                assert_eq!(Share::parse(&typed).unwrap_err(), ShareFormatError::Checksum, "place {place}");
+                assert_eq!(Share::parse(&typed).unwrap_err(), ShareFormatError::Checksum, "place {index}");
             }
         }
     }
@@ -262,11 +262,11 @@ mod tests {
     #[test]
     fn adjacent_transpositions_are_detected() {
         let printed: Vec<u8> = share(0x3c).to_text().bytes().filter(|byte| *byte != b'-').collect();
-        for place in PREFIX.len()..printed.len() - 1 {
+        for index in PREFIX.len()..printed.len() - 1 {
             let mut typed = printed.clone();
-            typed.swap(place, place + 1);
+            typed.swap(index, index + 1);
             let parsed = Share::parse(std::str::from_utf8(&typed).unwrap());
-            assert_eq!(parsed.is_ok(), typed == printed, "place {place}");
+            assert_eq!(parsed.is_ok(), typed == printed, "place {index}");
         }
     }
 

@@ -17,7 +17,7 @@ const FORGET_AFTER: Duration = Duration::from_hours(7 * 24);
 
 #[derive(Clone, Copy, Debug)]
 struct Seen {
-    ends: SystemTime,
+    expires: SystemTime,
     last: SystemTime,
 }
 
@@ -28,21 +28,21 @@ pub(crate) struct SeenClients(Mutex<BTreeMap<Arc<str>, Seen>>);
 impl SeenClients {
     /// Records a client connection. A client that has renewed its certificate is removed.
     pub(crate) fn record(&self, uri: &str, valid: &RangeInclusive<SystemTime>, now: SystemTime) {
-        let ends = *valid.end();
-        let soon = WARNING_PERIOD.min(ends.duration_since(*valid.start()).unwrap_or_default() / LIFETIME_DIVISOR);
+        let expires = *valid.end();
+        let soon = WARNING_PERIOD.min(expires.duration_since(*valid.start()).unwrap_or_default() / LIFETIME_DIVISOR);
         let mut clients = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        if ends > now + soon {
+        if expires > now + soon {
             clients.remove(uri);
         } else if clients.contains_key(uri) || clients.len() < limits::EXPIRING_CLIENT_CERTIFICATES {
-            clients.insert(uri.into(), Seen { ends, last: now });
+            clients.insert(uri.into(), Seen { expires, last: now });
         }
     }
 
     /// Returns the clients and their certificates' expiry times, sorted by URI.
     pub(crate) fn expiring(&self, now: SystemTime) -> Vec<(Arc<str>, SystemTime)> {
         let mut clients = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        clients.retain(|_, seen| seen.ends > now && seen.last + FORGET_AFTER > now);
-        clients.iter().map(|(uri, seen)| (uri.clone(), seen.ends)).collect()
+        clients.retain(|_, seen| seen.expires > now && seen.last + FORGET_AFTER > now);
+        clients.iter().map(|(uri, seen)| (uri.clone(), seen.expires)).collect()
     }
 }
 

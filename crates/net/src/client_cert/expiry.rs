@@ -198,7 +198,7 @@ impl ConnectionLifetime {
     /// Resolves when the client should be asked to disconnect.
     pub(crate) async fn drain_due(&self) {
         if let Some(rejected) = &self.refused {
-            return rejected.told.notified().await;
+            return rejected.notified.notified().await;
         }
         let Some(leave) = self.leave else { return std::future::pending().await };
         while let Ok(left) = leave.duration_since(SystemTime::now())
@@ -225,7 +225,7 @@ impl ConnectionLifetime {
     fn rejection<B>(&self, request: &Request<B>) -> Option<Response<Body>> {
         let text = match &self.refused {
             Some(rejected) => {
-                rejected.told.notify_one();
+                rejected.notified.notify_one();
                 rejected.text.clone()
             }
             None => {

@@ -71,14 +71,14 @@ pub(crate) fn nearest_valid(leaf: &CertificateDer<'_>, now: UnixTime) -> Option<
 pub(crate) struct CertificateRejection {
     pub(crate) text: String,
     /// Notified once a request has been rejected, so that the connection can close.
-    pub(crate) told: Notify,
+    pub(crate) notified: Notify,
 }
 
 impl CertificateRejection {
     pub(crate) fn new(name: &str, fault: ClientCertificateError) -> Self {
         let text =
             format!("The client certificate {name} cannot be used: {fault}. Reconnect with a different certificate.");
-        Self { text, told: Notify::new() }
+        Self { text, notified: Notify::new() }
     }
 }
 
@@ -99,12 +99,12 @@ impl LogThrottle {
     /// Returns whether `name` should be logged now, and records it if so. New names are suppressed while the table is
     /// full.
     pub fn should_log(&self, name: &str) -> bool {
-        let mut told = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        told.retain(|_, at| at.elapsed() < LOG_INTERVAL);
-        if told.len() >= MAX_THROTTLED_NAMES || told.contains_key(name) {
+        let mut throttle = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        throttle.retain(|_, at| at.elapsed() < LOG_INTERVAL);
+        if throttle.len() >= MAX_THROTTLED_NAMES || throttle.contains_key(name) {
             return false;
         }
-        told.insert(name.to_owned(), Instant::now());
+        throttle.insert(name.to_owned(), Instant::now());
         true
     }
 }
@@ -143,8 +143,8 @@ mod tests {
 
     #[test]
     fn log_throttle_limits_repeats_and_names() {
-        let told = LogThrottle::default();
-        assert!(told.should_log("a") && !told.should_log("a") && told.should_log("b"));
-        assert_eq!((0..1_000).filter(|name| told.should_log(&name.to_string())).count(), MAX_THROTTLED_NAMES - 2);
+        let throttle = LogThrottle::default();
+        assert!(throttle.should_log("a") && !throttle.should_log("a") && throttle.should_log("b"));
+        assert_eq!((0..1_000).filter(|name| throttle.should_log(&name.to_string())).count(), MAX_THROTTLED_NAMES - 2);
     }
 }

@@ -143,8 +143,8 @@ impl StreamingResponse {
     /// [`FetchError::Http`] if the body is truncated.
     pub async fn next(&mut self) -> Result<Option<Bytes>, FetchError> {
         while let Some(frame) = self.response.body_mut().frame().await {
-            if let Ok(piece) = frame.map_err(|error| FetchError::Http(error.into()))?.into_data() {
-                return Ok(Some(piece));
+            if let Ok(chunk) = frame.map_err(|error| FetchError::Http(error.into()))?.into_data() {
+                return Ok(Some(chunk));
             }
         }
         Ok(None)
@@ -153,14 +153,14 @@ impl StreamingResponse {
     /// Reads the entire body.
     ///
     /// # Errors
-    /// [`FetchError`] if the body is longer than `most` bytes or is truncated.
-    pub async fn read_to_end(mut self, most: usize) -> Result<Vec<u8>, FetchError> {
+    /// [`FetchError`] if the body is longer than `max_bytes` bytes or is truncated.
+    pub async fn read_to_end(mut self, max_bytes: usize) -> Result<Vec<u8>, FetchError> {
         let mut body = Vec::new();
-        while let Some(piece) = self.next().await? {
-            if body.len() + piece.len() > most {
+        while let Some(chunk) = self.next().await? {
+            if body.len() + chunk.len() > max_bytes {
                 return Err(FetchError::Body);
             }
-            body.extend_from_slice(&piece);
+            body.extend_from_slice(&chunk);
         }
         Ok(body)
     }
@@ -272,16 +272,16 @@ mod tests {
                 socket.write_all(b"HTTP/1.1 409 Conflict\r\ncontent-length: 3\r\netag: x\r\n\r\nwhy").await.unwrap();
             }
         });
-        let asked = async |may_reach: bool| {
+        let send = async |may_reach: bool| {
             let request = Request::put(format!("http://{address}/a?b=c")).body(Bytes::from_static(b"body")).unwrap();
             let route = Route { egress: Some(Arc::new(move |_, _| may_reach)), ..Route::default() };
             send_request(request, Trust::of(None), route).await
         };
-        let answered = asked(true).await.unwrap();
-        assert_eq!((answered.status(), answered.header("etag")), (StatusCode::CONFLICT, Some("x")));
-        assert_eq!(answered.read_to_end(3).await.unwrap(), b"why");
-        assert!(matches!(asked(true).await.unwrap().read_to_end(2).await, Err(FetchError::Body)));
-        assert!(matches!(asked(false).await, Err(FetchError::Forbidden)));
+        let response = send(true).await.unwrap();
+        assert_eq!((response.status(), response.header("etag")), (StatusCode::CONFLICT, Some("x")));
+        assert_eq!(response.read_to_end(3).await.unwrap(), b"why");
+        assert!(matches!(send(true).await.unwrap().read_to_end(2).await, Err(FetchError::Body)));
+        assert!(matches!(send(false).await, Err(FetchError::Forbidden)));
     }
 
     #[tokio::test(start_paused = true)]

@@ -30,7 +30,7 @@ pub struct FetchRequest<'a> {
     /// A JSON body to POST. If `None`, the request is a GET.
     pub message: Option<&'a Plaintext>,
     /// Maximum size of the response body, in bytes.
-    pub most: usize,
+    pub max_bytes: usize,
     /// Timeout for the whole request, after the DNS lookup.
     pub limit: Duration,
 }
@@ -62,17 +62,17 @@ impl FetchRequest<'_> {
 }
 
 /// Fetches a document.
-pub async fn fetch(asked: &FetchRequest<'_>, route: Route) -> Result<Vec<u8>, FetchError> {
-    let request = asked.request()?;
-    let client = client_for(&request, asked.trust, route).await?;
+pub async fn fetch(fetch_request: &FetchRequest<'_>, route: Route) -> Result<Vec<u8>, FetchError> {
+    let request = fetch_request.request()?;
+    let client = client_for(&request, fetch_request.trust, route).await?;
     let fetched = async {
         let response = client.send(request).await?;
         match response.status() {
-            StatusCode::OK | StatusCode::CREATED => response.read_to_end(asked.most).await,
+            StatusCode::OK | StatusCode::CREATED => response.read_to_end(fetch_request.max_bytes).await,
             status => Err(FetchError::Status(status)),
         }
     };
-    timeout(asked.limit, fetched).await.map_err(|_| FetchError::Timeout)?
+    timeout(fetch_request.limit, fetched).await.map_err(|_| FetchError::Timeout)?
 }
 
 /// The content of a POST request.
@@ -187,16 +187,18 @@ mod tests {
         (port, ca.to_owned())
     }
 
-    fn asked<'a>(address: &'a str, ca: &'a str, most: usize) -> FetchRequest<'a> {
+    fn fetch_request<'a>(address: &'a str, ca: &'a str, max_bytes: usize) -> FetchRequest<'a> {
         let limit = Duration::from_secs(30);
-        FetchRequest { address, trust: Trust::Authorities(ca), bearer: None, message: None, most, limit }
+        FetchRequest { address, trust: Trust::Authorities(ca), bearer: None, message: None, max_bytes, limit }
     }
 
     #[tokio::test]
     async fn fetch_enforces_trust_and_limits() {
         let (port, ca) = server().await;
         let at = |path: &str| format!("https://localhost:{port}{path}");
-        let get = async |path: &str, most: usize| fetch(&asked(&at(path), &ca, most), Route::default()).await;
+        let get = async |path: &str, max_bytes: usize| {
+            fetch(&fetch_request(&at(path), &ca, max_bytes), Route::default()).await
+        };
         assert_eq!(get("/keys?a=b", 4).await.unwrap(), b"keys");
         assert_eq!(get("?a", 4).await.unwrap(), b"keys");
         assert_eq!(get("/jwks", 4).await.unwrap(), b"jwks");
@@ -213,17 +215,17 @@ mod tests {
         assert!(matches!(post("/moved").await, Err(FetchError::Status(StatusCode::FOUND))));
         let here = at("/keys?a=b");
         let forbidden = fetch(
-            &asked(&here, &ca, 9),
+            &fetch_request(&here, &ca, 9),
             Route { egress: Some(Arc::new(move |_, address| address.port() != port)), ..Route::default() },
         )
         .await;
         assert!(matches!(forbidden, Err(FetchError::Forbidden)));
 
         let other = CertificateAuthority::create("other", SystemTime::now()).unwrap();
-        let outsider = fetch(&asked(&here, other.to_pem().0, 9), Route::default()).await;
+        let outsider = fetch(&fetch_request(&here, other.to_pem().0, 9), Route::default()).await;
         assert!(matches!(outsider, Err(FetchError::Connection(_))));
         for address in ["http://localhost/", "https://a@localhost/", "/keys", "", "ftp://localhost/"] {
-            let rejected = fetch(&asked(address, &ca, 9), Route::default()).await;
+            let rejected = fetch(&fetch_request(address, &ca, 9), Route::default()).await;
             assert!(matches!(rejected, Err(FetchError::Address)), "{address}");
         }
         // The server exits when a client sends nothing.
@@ -238,7 +240,8 @@ mod tests {
         let address = format!("https://localhost:{port}/review");
         let [credential, broken, message] =
             [&b"credential"[..], b"a\nb", b"{}"].map(|text| Plaintext::new(text.to_vec()));
-        let with = |bearer| FetchRequest { bearer: Some(bearer), message: Some(&message), ..asked(&address, &ca, 4) };
+        let with =
+            |bearer| FetchRequest { bearer: Some(bearer), message: Some(&message), ..fetch_request(&address, &ca, 4) };
         assert_eq!(fetch(&with(&credential), Route::default()).await.unwrap(), b"good");
         assert!(matches!(fetch(&with(&broken), Route::default()).await, Err(FetchError::Credential)));
         assert_eq!(format!("{:?}", with(&credential)), format!("FetchRequest({address})"));

@@ -40,7 +40,7 @@ pub(crate) struct SendBudgetExhausted;
 #[derive(Debug)]
 pub(crate) struct SendQueue {
     /// The port's byte budget, shared between source addresses.
-    room: FairBudget,
+    budget: FairBudget,
     source: Source,
     waiting: Mutex<Waiting>,
 }
@@ -53,8 +53,8 @@ struct Waiting {
 }
 
 impl SendQueue {
-    pub(crate) fn new(room: FairBudget, source: Source) -> Arc<Self> {
-        Arc::new(Self { room, source, waiting: Mutex::default() })
+    pub(crate) fn new(budget: FairBudget, source: Source) -> Arc<Self> {
+        Arc::new(Self { budget, source, waiting: Mutex::default() })
     }
 
     /// Charges a response to the budget until its last byte is dropped or copied into the connection's bounded buffers.
@@ -63,19 +63,19 @@ impl SendQueue {
             let (line, leisure) =
                 (self.clone(), response.extensions().get().map_or(Duration::ZERO, |ExtraSendTime(more)| *more));
             return Ok(
-                response.map(|body| Body::new(TrackedBody { body, room: Accounting::PerMessage(line, leisure) }))
+                response.map(|body| Body::new(TrackedBody { body, budget: Accounting::PerMessage(line, leisure) }))
             );
         }
-        let told = response.extensions().get().map_or(0, |ResponseBytes(bytes)| *bytes);
-        let body = usize::try_from(response.body().size_hint().lower()).unwrap_or(usize::MAX).max(told);
-        let place = self.reserve(body, Duration::ZERO)?;
-        Ok(response.map(|body| Body::new(TrackedBody { body, room: Accounting::PerResponse(place) })))
+        let declared = response.extensions().get().map_or(0, |ResponseBytes(bytes)| *bytes);
+        let body = usize::try_from(response.body().size_hint().lower()).unwrap_or(usize::MAX).max(declared);
+        let reservation = self.reserve(body, Duration::ZERO)?;
+        Ok(response.map(|body| Body::new(TrackedBody { body, budget: Accounting::PerResponse(reservation) })))
     }
 
     /// Reserves `bytes` and a slot at the back of the queue. The slot's send timeout is extended by `leisure`.
     fn reserve(self: &Arc<Self>, bytes: usize, leisure: Duration) -> Result<Arc<Reservation>, SendBudgetExhausted> {
         let bytes = self
-            .room
+            .budget
             .try_acquire(self.source, bytes.saturating_add(OVERHEAD_BYTES))
             .map_err(|_| SendBudgetExhausted)?;
         let mut waiting = self.waiting.lock().unwrap_or_else(PoisonError::into_inner);
@@ -127,7 +127,7 @@ impl Drop for Reservation {
 /// A body whose chunks keep their reservation after they are yielded.
 struct TrackedBody {
     body: Body,
-    room: Accounting,
+    budget: Accounting,
 }
 
 /// How a body is charged.
@@ -164,13 +164,13 @@ impl HttpBody for TrackedBody {
                 Ok(bytes) => bytes,
                 Err(trailers) => return Ok(trailers),
             };
-            let place = match &self.room {
-                Accounting::PerResponse(place) => place.clone(),
+            let reservation = match &self.budget {
+                Accounting::PerResponse(reservation) => reservation.clone(),
                 Accounting::PerMessage(line, leisure) => {
                     line.reserve(bytes.len(), *leisure).map_err(axum::Error::new)?
                 }
             };
-            Ok(Frame::data(Bytes::from_owner(TrackedBytes { bytes, _place: place })))
+            Ok(Frame::data(Bytes::from_owner(TrackedBytes { bytes, _place: reservation })))
         }))
     }
 
@@ -187,7 +187,7 @@ impl HttpBody for TrackedBody {
 mod tests {
     use super::*;
 
-    fn answer(bytes: usize) -> Response<Body> {
+    fn response_of(bytes: usize) -> Response<Body> {
         Response::new(Body::from(vec![0; bytes]))
     }
 
@@ -196,46 +196,46 @@ mod tests {
     }
 
     fn line(capacity: usize) -> (FairBudget, Arc<SendQueue>) {
-        let room = FairBudget::new(capacity, 100);
-        (room.clone(), SendQueue::new(room, source(1)))
+        let budget = FairBudget::new(capacity, 100);
+        (budget.clone(), SendQueue::new(budget, source(1)))
     }
 
     #[tokio::test]
     async fn unread_responses_do_not_block_other_sources() {
-        let room = FairBudget::new(1 << 20, 90);
-        let [greedy, other] = [1, 2].map(|host| SendQueue::new(room.clone(), source(host)));
-        let _unread: Vec<_> = std::iter::from_fn(|| greedy.track(answer(0)).ok()).collect();
-        other.track(answer(1_000)).unwrap();
+        let budget = FairBudget::new(1 << 20, 90);
+        let [greedy, other] = [1, 2].map(|host| SendQueue::new(budget.clone(), source(host)));
+        let _unread: Vec<_> = std::iter::from_fn(|| greedy.track(response_of(0)).ok()).collect();
+        other.track(response_of(1_000)).unwrap();
     }
 
     #[tokio::test]
     async fn response_is_charged_until_last_chunk_drops() {
-        let (room, line) = line(2 * OVERHEAD_BYTES + 100);
-        let mut one = line.track(answer(100)).unwrap().into_body();
+        let (budget, line) = line(2 * OVERHEAD_BYTES + 100);
+        let mut one = line.track(response_of(100)).unwrap().into_body();
         assert_eq!(one.size_hint().exact(), Some(100));
-        assert!(line.track(answer(1)).is_err());
+        assert!(line.track(response_of(1)).is_err());
         let sent = std::future::poll_fn(|context| Pin::new(&mut one).poll_frame(context)).await.unwrap().unwrap();
         drop(one);
         let bytes = sent.into_data().unwrap();
-        assert_eq!((bytes.len(), room.in_use()), (100, OVERHEAD_BYTES + 100));
+        assert_eq!((bytes.len(), budget.in_use()), (100, OVERHEAD_BYTES + 100));
         drop(bytes);
-        assert_eq!(room.in_use(), 0);
-        line.track(answer(100)).unwrap();
+        assert_eq!(budget.in_use(), 0);
+        line.track(response_of(100)).unwrap();
     }
 
     #[tokio::test]
     async fn size_extension_overrides_size_hint() {
-        let (room, line) = line(1 << 20);
-        let mut streamed = answer(0);
+        let (budget, line) = line(1 << 20);
+        let mut streamed = response_of(0);
         streamed.extensions_mut().insert(ResponseBytes(1 << 19));
         let kept = line.track(streamed).unwrap();
-        assert_eq!(room.in_use(), (1 << 19) + OVERHEAD_BYTES);
+        assert_eq!(budget.in_use(), (1 << 19) + OVERHEAD_BYTES);
         drop(kept);
     }
 
     #[tokio::test(start_paused = true)]
     async fn stream_is_charged_only_for_unread_messages() {
-        let (room, line) = line(2 * OVERHEAD_BYTES);
+        let (budget, line) = line(2 * OVERHEAD_BYTES);
         let messages = futures_util::stream::iter(["one", "two", "three"].map(Ok::<_, std::io::Error>));
         let mut endless = Response::new(Body::from_stream(messages));
         endless.extensions_mut().insert(UnboundedResponse);
@@ -248,19 +248,19 @@ mod tests {
         let is_stuck = async || tokio::time::timeout(3 * stall_timeout, line.stalled(stall_timeout)).await.is_ok();
         assert!(!is_stuck().await);
         let one = next().await.unwrap();
-        assert_eq!((&*one, room.in_use()), (&b"one"[..], OVERHEAD_BYTES + 3));
+        assert_eq!((&*one, budget.in_use()), (&b"one"[..], OVERHEAD_BYTES + 3));
         assert!(next().await.is_err(), "there is capacity for one");
         assert!(is_stuck().await);
         drop(one);
         assert!(!is_stuck().await);
         assert_eq!(&*next().await.unwrap(), b"three");
-        assert_eq!(room.in_use(), 0);
+        assert_eq!(budget.in_use(), 0);
     }
 
     #[tokio::test(start_paused = true)]
     async fn extra_send_time_delays_timeout() {
         let (_, line) = line(1 << 20);
-        let mut endless = answer(1);
+        let mut endless = response_of(1);
         endless.extensions_mut().insert(UnboundedResponse);
         endless.extensions_mut().insert(ExtraSendTime(Duration::from_secs(30)));
         let mut endless = line.track(endless).unwrap().into_body();
@@ -284,14 +284,14 @@ mod tests {
         });
         // Every response is read in time, in any order.
         for _ in 0..5 {
-            let [one, two, three] = [(), (), ()].map(|()| line.track(answer(1)).unwrap());
+            let [one, two, three] = [(), (), ()].map(|()| line.track(response_of(1)).unwrap());
             tokio::time::sleep(timeout / 2).await;
             drop(two);
             drop(one);
             drop(three);
         }
         assert!(line.waiting.lock().unwrap().since.is_empty() && !stuck.is_finished());
-        let unread = line.track(answer(1)).unwrap();
+        let unread = line.track(response_of(1)).unwrap();
         tokio::time::sleep(2 * timeout + Duration::from_millis(1)).await;
         assert!(stuck.is_finished());
         drop(unread);

@@ -36,7 +36,7 @@ impl From<Router> for Handler {
     fn from(router: Router) -> Self {
         // Without `with_state`, the router would rebuild its layers for every request.
         let router: Router = router.with_state(());
-        Self::new(move |request| Box::pin(router.clone().call(request).map(|Ok(answer)| answer)))
+        Self::new(move |request| Box::pin(router.clone().call(request).map(|Ok(response)| response)))
     }
 }
 

@@ -331,7 +331,7 @@ fn listen(
         clients: SeenClients::default(),
     });
     let acceptor = Acceptor::new(tls, limits.certificate_notice);
-    let room = FairBudget::new(limits.unsent_bytes, limits.source_share_percent);
+    let budget = FairBudget::new(limits.unsent_bytes, limits.source_share_percent);
     let port = Listener {
         acceptor,
         port: tls.port(),
@@ -339,9 +339,9 @@ fn listen(
         exchange,
         http: https(&limits),
         limits,
-        room,
+        budget,
         stats: stats.clone(),
-        told: LogThrottle::default(),
+        log_throttle: LogThrottle::default(),
         shutdown,
         retired,
         runtime: Handle::current().id(),
@@ -358,10 +358,10 @@ struct Listener {
     http: auto::Builder<Executor>,
     limits: ListenerLimits,
     /// Enforces [`ListenerLimits::unsent_bytes`].
-    room: FairBudget,
+    budget: FairBudget,
     stats: Arc<ListenerStats>,
     /// Throttles warnings about unusable client certificates.
-    told: LogThrottle,
+    log_throttle: LogThrottle,
     shutdown: CancellationToken,
     retired: CancellationToken,
     /// The runtime that accepted sockets are registered with.
@@ -380,7 +380,7 @@ enum Accepted {
 struct Established {
     stream: TlsStream<Socket>,
     info: ConnectionInfo,
-    proven: Option<PeerAuthentication>,
+    authentication: Option<PeerAuthentication>,
     /// Set if all requests must be rejected.
     refused: Option<Arc<CertificateRejection>>,
     /// The client's certificate chain, leaf first.
@@ -532,15 +532,15 @@ impl Listener {
             (Port::Peer(_), None) => return Err(HandshakeError::Anonymous),
             (Port::Client, None) => {}
         }
-        let proven = match (&self.exchange, &info.peer_identity) {
+        let authentication = match (&self.exchange, &info.peer_identity) {
             (Some(exchange), Some(caller)) => {
                 let binding = peer_handshake::binding(stream.get_ref().1)?;
-                let proven = exchange.run(caller, PeerLink::new(&mut stream, binding)).await;
-                Some(proven.map_err(HandshakeError::Exchange)?)
+                let authentication = exchange.run(caller, PeerLink::new(&mut stream, binding)).await;
+                Some(authentication.map_err(HandshakeError::Exchange)?)
             }
             _ => None,
         };
-        Ok(Accepted::Http(Box::new(Established { stream, info, proven, refused, chain })))
+        Ok(Accepted::Http(Box::new(Established { stream, info, authentication, refused, chain })))
     }
 
     /// Builds the rejection for an unusable client certificate, and counts and logs it.
@@ -552,17 +552,19 @@ impl Listener {
     ) -> Arc<CertificateRejection> {
         self.stats.refused_certificates.fetch_add(1, Ordering::Relaxed);
         let name = display_name(leaf);
-        if self.told.should_log(&name) {
+        if self.log_throttle.should_log(&name) {
             tracing::warn!(certificate = name, %fault, %peer_addr, "a client certificate cannot be used");
         }
         Arc::new(CertificateRejection::new(&name, fault))
     }
 
     /// Resolves when the peer's authentication is no longer sufficient to keep the connection open.
-    async fn proof_expired(&self, proven: Option<PeerAuthentication>) {
+    async fn proof_expired(&self, authentication: Option<PeerAuthentication>) {
         let began = Instant::now();
-        let (Some(exchange), Some(proven)) = (&self.exchange, proven) else { return std::future::pending().await };
-        while exchange.may_stay_open(proven, began.elapsed()) {
+        let (Some(exchange), Some(authentication)) = (&self.exchange, authentication) else {
+            return std::future::pending().await;
+        };
+        while exchange.may_stay_open(authentication, began.elapsed()) {
             sleep(PROOF_CHECK_INTERVAL).await;
         }
     }
@@ -577,9 +579,9 @@ impl Listener {
     }
 
     async fn serve_requests(&self, greeted: Established, retired: bool, trust: ClientTrust) {
-        let Established { stream, info, proven, refused, chain } = greeted;
+        let Established { stream, info, authentication, refused, chain } = greeted;
         let (peer_addr, leaving) = (info.peer_addr, info.leaving.clone());
-        let asked = Arc::new(AtomicBool::new(false));
+        let requested = Arc::new(AtomicBool::new(false));
         let stay = match refused {
             Some(refused) => ConnectionLifetime::refused(refused),
             None => {
@@ -587,15 +589,15 @@ impl Listener {
                 ConnectionLifetime::of(self.port, certificate, self.limits.certificate_notice)
             }
         };
-        let unsent = SendQueue::new(self.room.clone(), peer_addr.ip().into());
+        let unsent = SendQueue::new(self.budget.clone(), peer_addr.ip().into());
         let is_bounded = self.limits.unsent_bytes < usize::MAX;
         let service = service_fn({
-            let (app, asked, unsent) = (self.app.clone(), asked.clone(), unsent.clone());
+            let (app, requested, unsent) = (self.app.clone(), requested.clone(), unsent.clone());
             move |mut request: Request<Incoming>| {
-                asked.store(true, Ordering::Relaxed);
+                requested.store(true, Ordering::Relaxed);
                 request.extensions_mut().insert(info.clone());
-                if let Some(proven) = proven {
-                    request.extensions_mut().insert(proven);
+                if let Some(authentication) = authentication {
+                    request.extensions_mut().insert(authentication);
                 }
                 let (response, unsent) = (app.handle(request.map(Body::new)), unsent.clone());
                 async move {
@@ -607,7 +609,7 @@ impl Listener {
         let service = stay.serve(service);
         let silent = async {
             sleep(self.limits.header_timeout).await;
-            if asked.load(Ordering::Relaxed) {
+            if requested.load(Ordering::Relaxed) {
                 std::future::pending::<()>().await;
             }
         };
@@ -617,7 +619,7 @@ impl Listener {
                 () = stay.drain_due() => CloseMode::Drain,
                 () = self.shutdown.cancelled() => CloseMode::Drain,
                 () = silent => CloseMode::Drain,
-                () = self.proof_expired(proven) => CloseMode::Drain,
+                () = self.proof_expired(authentication) => CloseMode::Drain,
                 () = trust.distrusted(&chain) => CloseMode::Drain,
                 () = self.wait_for_retirement(retired) => CloseMode::Drain,
                 () = unsent.stalled(self.limits.send_timeout) => CloseMode::Abort,

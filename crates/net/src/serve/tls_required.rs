@@ -50,8 +50,8 @@ mod tests {
     async fn plaintext_request_gets_https_hint() {
         let answer_to = |method: &str| format!("{method} / HTTP/1.1\r\nHost: localhost\r\n\r\n");
         for method in ["GET", "POST"] {
-            let answer = answer(answer_to(method).as_bytes()).await.unwrap();
-            assert!(answer.starts_with("HTTP/1.1 400 ") && answer.ends_with("use https://\n"), "{answer}");
+            let response = answer(answer_to(method).as_bytes()).await.unwrap();
+            assert!(response.starts_with("HTTP/1.1 400 ") && response.ends_with("use https://\n"), "{response}");
         }
         assert_eq!(answer(&[22, 3, 1]).await, None);
     }

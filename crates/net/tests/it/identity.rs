@@ -26,8 +26,8 @@ use crate::support::{
 async fn peer_is_identified_by_certificate() {
     let pki = Pki::new();
     let server = start(pki.peer_port(1), ListenerLimits::peer()).await;
-    let said = call_peer(&server, &pki.dialer(&pki.node(2)), 1).await.unwrap();
-    assert_eq!(said, "node 2 of 07070707-0707-0707-0707-070707070707");
+    let response = call_peer(&server, &pki.dialer(&pki.node(2)), 1).await.unwrap();
+    assert_eq!(response, "node 2 of 07070707-0707-0707-0707-070707070707");
 }
 
 #[tokio::test]
@@ -254,8 +254,8 @@ async fn unusable_certificate_gets_reason_and_disconnect() {
 
         let channel = connect::client_channel(&format!("localhost:{}", server.address.port()), config).unwrap();
         let call = Request::post("/conclave.test.v1.Echo/Who").header("content-type", "application/grpc");
-        let answer = timeout(EVENT_TIMEOUT, channel.oneshot(call.body(tonic::body::Body::empty()).unwrap())).await;
-        let status = tonic::Status::from_header_map(answer.unwrap().unwrap().headers()).unwrap();
+        let reply = timeout(EVENT_TIMEOUT, channel.oneshot(call.body(tonic::body::Body::empty()).unwrap())).await;
+        let status = tonic::Status::from_header_map(reply.unwrap().unwrap().headers()).unwrap();
         assert!(status.code() == tonic::Code::Unauthenticated && status.message().contains(why), "{status:?}");
     }
     let stats = server.handle.stats();

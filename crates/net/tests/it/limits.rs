@@ -86,10 +86,10 @@ async fn silent_or_stalled_client_is_disconnected() {
     for half in silences {
         let mut stream = tls_stream(server.address, &config).await.unwrap();
         stream.write_all(half).await.unwrap();
-        let mut said = Vec::new();
-        let ended = timeout(EVENT_TIMEOUT, stream.read_to_end(&mut said)).await;
+        let mut received = Vec::new();
+        let ended = timeout(EVENT_TIMEOUT, stream.read_to_end(&mut received)).await;
         assert!(ended.is_ok(), "kept open after {:?}", String::from_utf8_lossy(half));
-        assert!(!String::from_utf8_lossy(&said).contains("nobody"));
+        assert!(!String::from_utf8_lossy(&received).contains("nobody"));
         eventually(|| stats.connections() == 0).await;
     }
 
@@ -98,13 +98,13 @@ async fn silent_or_stalled_client_is_disconnected() {
         ListenerLimits { header_timeout: 10 * brief, idle_timeout, drain_timeout: brief, ..ListenerLimits::client() };
     let server = start(pki.client_port(), limits).await;
     let mut stream = tls_stream(server.address, &config).await.unwrap();
-    let asked = Instant::now();
+    let started = Instant::now();
     stream.write_all(b"GET /who HTTP/1.1\r\nhost: localhost\r\n\r\n").await.unwrap();
-    let mut said = Vec::new();
+    let mut received = Vec::new();
     // hyper sends no TLS close_notify when it times out a client, which rustls reports as an error.
-    let _ = timeout(EVENT_TIMEOUT, stream.read_to_end(&mut said)).await.expect("it was kept open");
-    assert!(String::from_utf8_lossy(&said).ends_with("nobody"));
-    assert!(asked.elapsed() >= idle_timeout, "closed after {:?}", asked.elapsed());
+    let _ = timeout(EVENT_TIMEOUT, stream.read_to_end(&mut received)).await.expect("it was kept open");
+    assert!(String::from_utf8_lossy(&received).ends_with("nobody"));
+    assert!(started.elapsed() >= idle_timeout, "closed after {:?}", started.elapsed());
 }
 
 #[tokio::test]
@@ -168,9 +168,9 @@ async fn send_whole(server: SocketAddr, config: &ClientConfig, head: &str, rest:
     let name = ServerName::try_from("localhost").unwrap();
     let mut stream = TlsConnector::from(Arc::new(config.clone())).connect(name, socket).await.unwrap();
     stream.write_all(head.as_bytes()).await.unwrap();
-    let piece = vec![b'x'; 64 << 10];
-    for _ in 0..rest / piece.len() {
-        stream.write_all(&piece).await.unwrap();
+    let chunk = vec![b'x'; 64 << 10];
+    for _ in 0..rest / chunk.len() {
+        stream.write_all(&chunk).await.unwrap();
     }
     let mut response = vec![0; 64];
     let length = timeout(EVENT_TIMEOUT, stream.read(&mut response)).await.unwrap().unwrap();

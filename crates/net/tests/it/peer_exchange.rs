@@ -27,13 +27,17 @@ impl ServerExchange for BindingServer {
     fn run<'a>(&'a self, caller: &'a PeerIdentity, mut link: PeerLink<'a>) -> ExchangeFuture<'a, PeerAuthentication> {
         Box::pin(async move {
             assert_eq!(caller.node, NodeId(2));
-            let said = link.receive().await?;
-            if said == link.binding() { Ok(PeerAuthentication::Term(7)) } else { Err("another connection's".into()) }
+            let received = link.receive().await?;
+            if received == link.binding() {
+                Ok(PeerAuthentication::Term(7))
+            } else {
+                Err("another connection's".into())
+            }
         })
     }
 
-    fn may_stay_open(&self, proven: PeerAuthentication, _: Duration) -> bool {
-        assert_eq!(proven, PeerAuthentication::Term(7));
+    fn may_stay_open(&self, authentication: PeerAuthentication, _: Duration) -> bool {
+        assert_eq!(authentication, PeerAuthentication::Term(7));
         self.lasts.load(Ordering::Relaxed)
     }
 }
@@ -45,8 +49,8 @@ impl ClientExchange for BindingClient {
     fn run<'a>(&'a self, mut link: PeerLink<'a>) -> ExchangeFuture<'a, ()> {
         Box::pin(async move {
             *self.1.lock().unwrap() = link.binding().to_vec();
-            let said = self.0.clone().unwrap_or_else(|| link.binding().to_vec());
-            Ok(link.send(&said).await?)
+            let received = self.0.clone().unwrap_or_else(|| link.binding().to_vec());
+            Ok(link.send(&received).await?)
         })
     }
 }
@@ -58,7 +62,7 @@ async fn peer_exchange_is_bound_to_its_connection() {
     let address = listener.local_addr().unwrap().to_string();
     let app = Router::new().route(
         "/conclave.test.v1.Echo/Who",
-        post(async |Extension(proven): Extension<PeerAuthentication>| format!("{proven:?}")),
+        post(async |Extension(authentication): Extension<PeerAuthentication>| format!("{authentication:?}")),
     );
     let limits = ListenerLimits { handshake_timeout: Duration::from_secs(2), ..ListenerLimits::peer() };
     let exchange = Arc::new(BindingServer { lasts: AtomicBool::new(true) });
@@ -70,8 +74,8 @@ async fn peer_exchange_is_bound_to_its_connection() {
         connect::peer_channel(&address, config.clone(), Arc::new(BindingClient(says, binding.clone()))).unwrap()
     };
 
-    let good = channel(None);
-    assert_eq!(call(good.clone()).await.unwrap(), "Term(7)");
+    let valid = channel(None);
+    assert_eq!(call(valid.clone()).await.unwrap(), "Term(7)");
     let of_another = binding.lock().unwrap().clone();
     for rejected in [of_another, Vec::new(), vec![0; EXCHANGE_MESSAGE_BYTES + 1]] {
         call(channel(Some(rejected))).await.unwrap_err();

@@ -14,8 +14,8 @@ const WORDS: usize = 3;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Hint {
     actions: ActionHint,
-    beginning: ResourcePrefix,
-    /// The significant bits of `beginning`.
+    prefix: ResourcePrefix,
+    /// The significant bits of `prefix`.
     mask: ResourcePrefix,
 }
 
@@ -37,7 +37,7 @@ impl ResourcePrefix {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct RequestSummary {
     actions: ActionHint,
-    beginning: ResourcePrefix,
+    prefix: ResourcePrefix,
 }
 
 impl RequestSummary {
@@ -47,7 +47,7 @@ impl RequestSummary {
             // Only the pattern `*` matches such a request, and its prefix is empty.
             RequestResource::None => &[],
         };
-        Self { actions: request.action.hint(), beginning: ResourcePrefix::of(text) }
+        Self { actions: request.action.hint(), prefix: ResourcePrefix::of(text) }
     }
 }
 
@@ -55,16 +55,12 @@ impl Hint {
     pub(super) fn of(statement: &CompiledStatement) -> Self {
         let text = statement.resources.as_ref().map(ResourceSet::common_resource_prefix).unwrap_or_default();
         let known = vec![u8::MAX; text.len()];
-        Self {
-            actions: statement.actions.hint(),
-            beginning: ResourcePrefix::of(text),
-            mask: ResourcePrefix::of(&known),
-        }
+        Self { actions: statement.actions.hint(), prefix: ResourcePrefix::of(text), mask: ResourcePrefix::of(&known) }
     }
 
     /// Returns whether the statement may apply to the request. There are no false negatives.
     pub(super) fn may_match(&self, request: &RequestSummary) -> bool {
-        let words = self.beginning.0.iter().zip(&self.mask.0).zip(&request.beginning.0);
+        let words = self.prefix.0.iter().zip(&self.mask.0).zip(&request.prefix.0);
         let differences = words.fold(0, |all, ((wanted, mask), word)| all | (wanted ^ word) & mask);
         differences == 0 && self.actions.may_match(request.actions)
     }

@@ -72,8 +72,8 @@ impl ResourceSet {
         if self.is_not || self.patterns.iter().any(has_variables) {
             return &[];
         }
-        let beginnings = self.patterns.iter().map(|pattern| pattern.resource_prefix().as_bytes());
-        beginnings.reduce(common_prefix).unwrap_or_default()
+        let prefixes = self.patterns.iter().map(|pattern| pattern.resource_prefix().as_bytes());
+        prefixes.reduce(common_prefix).unwrap_or_default()
     }
 
     /// Returns whether this is a `NotResource` element.

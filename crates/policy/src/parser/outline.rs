@@ -18,7 +18,7 @@ pub(super) fn read(text: &str) -> Result<Vec<Span>, Malformed> {
 
 #[derive(Default)]
 struct Outline {
-    place: Cursor,
+    cursor: Cursor,
     is_text: bool,
     is_escaped: bool,
     /// The number of open objects and lists.
@@ -54,7 +54,7 @@ impl Outline {
             '}' | ']' => self.close(),
             _ => {}
         }
-        self.place.advance(c);
+        self.cursor.advance(c);
         if self.depth > Policy::MAX_DEPTH {
             return Err(self
                 .limit_error(format!("the policy is nested more than {} objects and lists deep", Policy::MAX_DEPTH)));
@@ -69,8 +69,8 @@ impl Outline {
     fn open(&mut self, c: char) {
         match (c, self.depth) {
             ('[', 1) => self.is_in_list = true,
-            ('{', 1) => self.start = Some(self.place.0),
-            ('{', 2) if self.is_in_list => self.start = Some(self.place.0),
+            ('{', 1) => self.start = Some(self.cursor.0),
+            ('{', 2) if self.is_in_list => self.start = Some(self.cursor.0),
             _ => {}
         }
         self.depth += 1;
@@ -80,14 +80,14 @@ impl Outline {
         self.depth = self.depth.saturating_sub(1);
         let is_statement = self.depth == 1 || (self.depth == 2 && self.is_in_list);
         if let Some(start) = self.start.take_if(|_| is_statement) {
-            let Position { line, column } = self.place.0;
+            let Position { line, column } = self.cursor.0;
             self.spans.push(Span { start, end: Position { line, column: column + 1 } });
         }
         self.is_in_list &= self.depth > 1;
     }
 
     fn limit_error(&self, what: String) -> Malformed {
-        let Position { line, column } = self.place.0;
+        let Position { line, column } = self.cursor.0;
         Malformed { what, line, column, is_principal: false }
     }
 }

@@ -2,7 +2,7 @@ use proptest::prelude::*;
 
 use super::*;
 
-const GOOD: &str = r#"{
+const VALID: &str = r#"{
   "Version": "2012-10-17",
   "Id": "team",
   "Statement": [
@@ -35,7 +35,7 @@ const REST: &str = r#""Effect":"Allow","Principal":"*","Action":"*","Resource":"
 
 #[test]
 fn valid_document_is_parsed() {
-    let policy = resource(GOOD).unwrap();
+    let policy = resource(VALID).unwrap();
     assert_eq!((policy.version, policy.id.as_deref()), (Version::V2012, Some("team")));
     let [read, rest] = policy.statements.as_slice() else { panic!("{policy:?}") };
     assert_eq!((read.sid.as_deref(), read.effect), (Some("Read it"), Effect::Allow));
@@ -178,10 +178,10 @@ proptest! {
     }
 
     #[test]
-    fn corrupted_document_does_not_panic(at in 0..GOOD.len(), with in any::<char>()) {
-        let mut text: String = GOOD.chars().take(at).collect();
+    fn corrupted_document_does_not_panic(at in 0..VALID.len(), with in any::<char>()) {
+        let mut text: String = VALID.chars().take(at).collect();
         text.push(with);
-        text.extend(GOOD.chars().skip(at + 1));
+        text.extend(VALID.chars().skip(at + 1));
         let _ = resource(&text);
     }
 }

@@ -120,8 +120,8 @@ fn boundary_and_resource_policy_apply() {
     let resource_policy = Some(source("resource", &to_alice));
     let named = Simulation { policies: &none, resource_policy, ..simulation };
     assert_eq!(one(named), (Outcome::Allow, Layer::Resource, Some(false), 1));
-    let abroad = Simulation { resource_owner: Some("arn:aws:iam::444455556666:root"), ..named };
-    assert_eq!(one(abroad), (Outcome::ImplicitDeny, Layer::Identity, Some(false), 0));
+    let cross_account = Simulation { resource_owner: Some("arn:aws:iam::444455556666:root"), ..named };
+    assert_eq!(one(cross_account), (Outcome::ImplicitDeny, Layer::Identity, Some(false), 0));
     // Identity policies have no effect unless the key policy delegates to the account.
     let key = Simulation { boundary: None, resource_policy, actions: &["kms:Decrypt"], ..simulation };
     assert_eq!(one(key), (Outcome::ImplicitDeny, Layer::Resource, None, 0));

@@ -4,7 +4,7 @@ use policy::{Cause, Context, Decision, Kind, Layer, Layers, Named, Outcome, Poli
 use policy::{SubjectKind, evaluate, explain};
 
 const HOME: &str = "111122223333";
-const ABROAD: &str = "444455556666";
+const OTHER_ACCOUNT: &str = "444455556666";
 const ALICE: &str = "arn:aws:iam::111122223333:user/alice";
 const ALICE_ID: &str = "AIDAAAAAAAAAAAAAAAAA1";
 const ROLE: &str = "arn:aws:iam::111122223333:role/path/app";
@@ -62,7 +62,7 @@ struct Given<'a> {
     resource: Option<&'a Policy>,
     guardrail: Option<&'a str>,
     rule: Option<Rule>,
-    is_abroad: bool,
+    is_cross_account: bool,
     granted: bool,
 }
 
@@ -83,7 +83,7 @@ fn decided_on(subject: Subject<'_>, action: &str, given: Given<'_>) -> (Outcome,
     let identity = all(identity.as_slice());
     let sessions = sessions.as_deref().map(all);
     let guardrails = all(guardrail.as_slice());
-    let owner = if given.is_abroad { ABROAD } else { HOME };
+    let owner = if given.is_cross_account { OTHER_ACCOUNT } else { HOME };
     let layers = Layers {
         identity: &identity,
         boundary: boundary.as_ref().map(|policy| Named { name: "boundary", policy }),
@@ -182,19 +182,19 @@ fn principal_specificity_decides_which_limits_apply() {
 fn cross_account_requires_both_sides() {
     for principal in [HOME, ALICE, "*"] {
         let open = of_resource("Allow", &named(principal));
-        let given = Given { identity: ALLOW, resource: Some(&open), is_abroad: true, ..Given::default() };
+        let given = Given { identity: ALLOW, resource: Some(&open), is_cross_account: true, ..Given::default() };
         assert_eq!(decided(alice(), given), (ALLOWED, Layer::Identity), "{principal}");
         assert_eq!(decided(alice(), Given { identity: "", ..given }), (LACKS, Layer::Identity));
         assert_eq!(decided(alice(), Given { boundary: Some(OTHER), ..given }), (LACKS, Layer::Boundary));
         assert_eq!(decided(alice(), Given { session: Some(OTHER), ..given }), (LACKS, Layer::Session));
         assert_eq!(decided(alice(), Given { resource: None, ..given }), (LACKS, Layer::Resource));
     }
-    let other = of_resource("Allow", &named(ABROAD));
-    let given = Given { identity: ALLOW, resource: Some(&other), is_abroad: true, ..Given::default() };
+    let other = of_resource("Allow", &named(OTHER_ACCOUNT));
+    let given = Given { identity: ALLOW, resource: Some(&other), is_cross_account: true, ..Given::default() };
     assert_eq!(decided(alice(), given), (LACKS, Layer::Resource));
     assert_eq!(decided(root(), given), (LACKS, Layer::Resource));
     let invited = of_resource("Allow", &named(HOME));
-    let guest = Given { resource: Some(&invited), is_abroad: true, ..Given::default() };
+    let guest = Given { resource: Some(&invited), is_cross_account: true, ..Given::default() };
     assert_eq!(decided(root(), guest), (ALLOWED, Layer::Root));
 }
 
@@ -253,8 +253,8 @@ fn assume_role_requires_trust() {
     assert_eq!(assume(alice(), of(&by_account, ALLOW)), (ALLOWED, Layer::Identity));
     assert_eq!(assume(session(), of(&by_name, ALLOW)), (LACKS, Layer::Resource));
     // Across accounts, the caller's identity policy must allow the call too.
-    assert_eq!(assume(alice(), Given { is_abroad: true, ..of(&by_name, "") }), (LACKS, Layer::Identity));
-    assert_eq!(assume(alice(), Given { is_abroad: true, ..of(&by_name, ALLOW) }), (ALLOWED, Layer::Identity));
+    assert_eq!(assume(alice(), Given { is_cross_account: true, ..of(&by_name, "") }), (LACKS, Layer::Identity));
+    assert_eq!(assume(alice(), Given { is_cross_account: true, ..of(&by_name, ALLOW) }), (ALLOWED, Layer::Identity));
     let lambda = trust(r#""Principal":{"Service":"lambda.amazonaws.com"}"#);
     let service = |host| Subject { account: None, arn: host, kind: SubjectKind::Service };
     assert_eq!(assume(service("lambda.amazonaws.com"), of(&lambda, "")), (ALLOWED, Layer::Resource));
@@ -320,7 +320,7 @@ fn not_principal_deny_exempts_only_fully_listed_callers() {
 
 #[test]
 fn not_principal_allow_excludes_covered_callers() {
-    for (principal, outcome) in [(HOME, LACKS), (ALICE, LACKS), (ABROAD, ALLOWED), (ROLE, ALLOWED)] {
+    for (principal, outcome) in [(HOME, LACKS), (ALICE, LACKS), (OTHER_ACCOUNT, ALLOWED), (ROLE, ALLOWED)] {
         let open = of_resource("Allow", &format!(r#""NotPrincipal":{{"AWS":"{principal}"}}"#));
         let given = Given { resource: Some(&open), ..Given::default() };
         assert_eq!(decided(alice(), given).0, outcome, "{principal}");

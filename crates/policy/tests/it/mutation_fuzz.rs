@@ -14,7 +14,7 @@ use policy::{Kind, Policy};
 use crate::fuzz_target::use_it;
 
 /// Fragments of the policy language, inserted at random positions.
-const PIECES: [&str; 34] = [
+const FRAGMENTS: [&str; 34] = [
     "\"",
     "\\",
     "\\u0000",
@@ -72,8 +72,8 @@ fn mutated(rng: &mut Rng, corpus: &[String]) -> String {
             0 => bytes.truncate(at),
             1 => drop(bytes.drain(at..to)),
             2 => {
-                let piece = PIECES[rng.usize(..PIECES.len())];
-                bytes.splice(at..at, piece.bytes());
+                let fragment = FRAGMENTS[rng.usize(..FRAGMENTS.len())];
+                bytes.splice(at..at, fragment.bytes());
             }
             3 => {
                 // Splice in part of another document.
@@ -110,9 +110,9 @@ fn corpus_does_not_panic() {
 fn mutated_documents_do_not_panic() {
     let corpus = corpus();
     let first = from_env("CONCLAVE_TEST_SEED").unwrap_or_else(|| RandomState::new().hash_one(0));
-    let most = 5_000 * from_env("CONCLAVE_TEST_SCALE").unwrap_or(1);
+    let max = 5_000 * from_env("CONCLAVE_TEST_SCALE").unwrap_or(1);
     let (mut created, mut read) = (0_u64, 0_u64);
-    while created < most {
+    while created < max {
         let seed = first.wrapping_add(created);
         let text = mutated(&mut Rng::with_seed(seed), &corpus);
         if catch_unwind(AssertUnwindSafe(|| use_it(&text))).is_err() {

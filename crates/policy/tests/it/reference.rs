@@ -102,14 +102,14 @@ pub(crate) fn decide(case: &Case) -> Verdict {
         resource = layer(case, std::slice::from_ref(policy));
     }
 
-    for (name, said) in [
+    for (name, decision) in [
         ("identity", &identity),
         ("boundary", &boundary),
         ("session", &session),
         ("resource", &resource),
         ("guardrail", &guardrails),
     ] {
-        if let Some(denial) = said.iter().find(|said| said.effect == "Deny") {
+        if let Some(denial) = decision.iter().find(|decision| decision.effect == "Deny") {
             return ("explicit", name, Some((denial.policy, denial.statement)));
         }
     }
@@ -127,7 +127,7 @@ pub(crate) fn decide(case: &Case) -> Verdict {
     let own = if caller.kind == "root" && identity.is_empty() { "root" } else { "identity" };
     let boundary_allows = case.boundary.is_none() || !boundary.is_empty();
     let session_allows = case.session.is_none() || !session.is_empty();
-    let names = |what: &str| resource.iter().any(|said| said.names == what);
+    let names = |what: &str| resource.iter().any(|decision| decision.names == what);
     let named_itself = names("itself") || names("session") || names("anyone");
     let granted = case.granted && rule == "key";
 
@@ -171,7 +171,7 @@ fn layer(case: &Case, policies: &[Value]) -> Vec<AppliedStatement> {
     let mut all = Vec::new();
     for (number, policy) in policies.iter().enumerate() {
         let variables = policy.get("Version").and_then(Value::as_str) == Some("2012-10-17");
-        for (place, statement) in listed(&policy["Statement"]).into_iter().enumerate() {
+        for (index, statement) in listed(&policy["Statement"]).into_iter().enumerate() {
             let statement = statement.as_object().unwrap();
             let effect = statement["Effect"].as_str().unwrap().to_owned();
             let Some(names) = principal(case, statement, &effect) else { continue };
@@ -187,7 +187,7 @@ fn layer(case: &Case, policies: &[Value]) -> Vec<AppliedStatement> {
                 Truth::Unknown => effect == "Deny",
             };
             if applies {
-                all.push(AppliedStatement { effect, names, policy: number, statement: place });
+                all.push(AppliedStatement { effect, names, policy: number, statement: index });
             }
         }
     }
@@ -205,8 +205,8 @@ fn texts(value: &Value) -> Vec<String> {
 
 fn action(case: &Case, statement: &Map<String, Value>) -> Truth {
     let matches = |pattern: &String| {
-        let (pattern, asked) = (pattern.to_ascii_lowercase(), case.action.to_ascii_lowercase());
-        pattern == "*" || glob(&pieces_of(&pattern, true), &asked)
+        let (pattern, requested) = (pattern.to_ascii_lowercase(), case.action.to_ascii_lowercase());
+        pattern == "*" || glob(&pieces_of(&pattern, true), &requested)
     };
     match (statement.get("Action"), statement.get("NotAction")) {
         (Some(list), None) => Truth::of(texts(list).iter().any(matches)),
@@ -217,10 +217,10 @@ fn action(case: &Case, statement: &Map<String, Value>) -> Truth {
 
 fn resource(case: &Case, statement: &Map<String, Value>, variables: bool) -> Truth {
     let matches = |pattern: &String| {
-        let asked = case.resource.as_ref().filter(|resource| arn_parts(resource).is_some());
-        let Some(asked) = asked else { return Truth::of(pattern == "*") };
+        let requested = case.resource.as_ref().filter(|resource| arn_parts(resource).is_some());
+        let Some(requested) = requested else { return Truth::of(pattern == "*") };
         match expanded(case, pattern, variables, true) {
-            Expanded::Pieces(pieces) => Truth::of(arn_matches(&pieces, asked)),
+            Expanded::Pieces(pieces) => Truth::of(arn_matches(&pieces, requested)),
             Expanded::Nothing => Truth::No,
             Expanded::Unknown => Truth::Unknown,
         }

@@ -83,8 +83,8 @@ impl Server for MongoDb {
     }
 
     async fn log_in(&self, address: SocketAddr, tls: &Tls, login: &Login) -> Result<MongoDbSession, LoginError> {
-        let way = Upstream { protocol: Protocol::MongoDb, address, host: server_name(login)?, tls: tls.clone() };
-        let relay = Relay::start(way).await.map_err(LoginError::Failed)?;
+        let upstream = Upstream { protocol: Protocol::MongoDb, address, host: server_name(login)?, tls: tls.clone() };
+        let relay = Relay::start(upstream).await.map_err(LoginError::Failed)?;
         let credential = Credential::builder()
             .username(login.user().to_owned())
             .password(login.password().to_owned())
@@ -153,8 +153,8 @@ impl Session for MongoDbSession {
     async fn run_test(self, query: Option<&str>) -> Result<(), Failure> {
         let Some(query) = query else {
             // The login has already run a command, but check the server again.
-            let asked = self.client.database(DEFAULT_AUTH_DATABASE).run_command(doc! {"ping": 1}).await;
-            return asked.map(drop).map_err(|error| failure(LOGIN_CHECK_FAILED, &error, "allow the user to run ping"));
+            let result = self.client.database(DEFAULT_AUTH_DATABASE).run_command(doc! {"ping": 1}).await;
+            return result.map(drop).map_err(|error| failure(LOGIN_CHECK_FAILED, &error, "allow the user to run ping"));
         };
         let (database, collection) = query.split_once('.').ok_or_else(|| {
             Failure::new(format_args!("{TEST_FAILED}: for MongoDB, it must have the form DATABASE.COLLECTION"))
@@ -235,9 +235,9 @@ impl MongoDbSession {
         command.insert("maxTimeMS", limit);
         // Otherwise a failover could bring back the old password.
         command.insert("writeConcern", doc! {"w": "majority", "wtimeout": limit});
-        let asked = Instant::now();
+        let sent_at = Instant::now();
         store.confirm_leadership().await?;
-        self.relay.gate().close_after(asked, SESSION_IDLE_LIMIT);
+        self.relay.gate().close_after(sent_at, SESSION_IDLE_LIMIT);
         let changed = self.users(login).run_command(command).await;
         let changed = changed.map_err(|error| explain(&error))?;
         if changed.contains_key("writeConcernError") {
@@ -254,8 +254,8 @@ impl MongoDbSession {
         let whole = doc! {"usersInfo": &user, "showAuthenticationRestrictions": true};
         let mut response = self.users(login).run_command(whole).await;
         if let Err(error) = &response
-            && let ErrorKind::Command(said) = &*error.kind
-            && UNKNOWN_FIELD.contains(&said.code)
+            && let ErrorKind::Command(server_error) = &*error.kind
+            && UNKNOWN_FIELD.contains(&server_error.code)
         {
             response = self.users(login).run_command(doc! {"usersInfo": user}).await;
         }

@@ -75,8 +75,8 @@ impl Server for MySql {
             SESSION_IDLE_LIMIT.as_secs(),
             STATEMENT_LIMIT.as_secs()
         );
-        let way = Upstream { protocol: Protocol::MySql, address, host: server_name(login)?, tls: tls.clone() };
-        let relay = Relay::start(way).await.map_err(LoginError::Failed)?;
+        let upstream = Upstream { protocol: Protocol::MySql, address, host: server_name(login)?, tls: tls.clone() };
+        let relay = Relay::start(upstream).await.map_err(LoginError::Failed)?;
         let options = OptsBuilder::default()
             .socket(Some(relay.socket().display().to_string()))
             .user(Some(login.user()))
@@ -94,7 +94,7 @@ impl Server for MySql {
             Ok(connection) => {
                 Ok(MySqlSession { connection, relay, password: Zeroizing::new(login.password().to_owned()) })
             }
-            Err(Error::Server(said)) => Err(LoginError::Refused(describe_error(&said))),
+            Err(Error::Server(server_error)) => Err(LoginError::Refused(describe_error(&server_error))),
             Err(_) => Err(match relay.refusal() {
                 // MySQL requests a random authentication plugin for an unknown user.
                 Some((ErrorKind::PermissionDenied, refusal)) => LoginError::Refused(refusal.message),
@@ -140,8 +140,8 @@ impl Session for MySqlSession {
         let change = format!("SET PASSWORD = {password}");
         let changed = match self.try_to_change(&change, store).await? {
             // MariaDB never asks for the current password, but an untrusted server could be posing as MariaDB.
-            Err(Error::Server(said))
-                if said.code == MISSING_CURRENT_PASSWORD && self.relay.allows_cleartext_password() =>
+            Err(Error::Server(server_error))
+                if server_error.code == MISSING_CURRENT_PASSWORD && self.relay.allows_cleartext_password() =>
             {
                 let proved = format!("{change} REPLACE {}", literal(&self.password));
                 self.try_to_change(&proved, store).await?
@@ -177,7 +177,7 @@ impl MySqlSession {
         match version {
             Ok(version) => Ok(version.is_some_and(|version| version.contains("MariaDB"))),
             // MySQL rejects an expired password at login. MariaDB admits the user, but only to change the password.
-            Err(Error::Server(said)) if said.code == EXPIRED => Ok(true),
+            Err(Error::Server(server_error)) if server_error.code == EXPIRED => Ok(true),
             Err(error) => Err(failure(LOGIN_CHECK_FAILED, &error)),
         }
     }

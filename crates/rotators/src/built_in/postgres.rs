@@ -73,9 +73,9 @@ impl Server for Postgres {
         let socket = timeout(CONNECT_TIMEOUT, TcpStream::connect(address)).await.map_err(timed_out)?;
         let socket = socket.map_err(|error| LoginError::Failed(connection_failure(&error)))?;
         let socket = Guard::new(metered(socket, MAX_RESPONSE_BYTES), tls.mode);
-        let (client, acquaintance) = tls.client().map_err(|error| LoginError::Failed(Failure::internal(error)))?;
+        let (client, trust) = tls.client().map_err(|error| LoginError::Failed(Failure::internal(error)))?;
         let Ok(tls) = MakeTlsConnect::<Metered>::make_tls_connect(&mut MakeRustlsConnect::new(client), login.host());
-        let connected = timeout(CONNECT_TIMEOUT, config.connect_raw(socket, Connector { tls, acquaintance })).await;
+        let connected = timeout(CONNECT_TIMEOUT, config.connect_raw(socket, Connector { tls, trust })).await;
         let (client, connection) = connected.map_err(timed_out)?.map_err(|error| login_error(&error))?;
         // The task ends when the client is dropped, but needs a timeout because the server may never read the final
         // message.

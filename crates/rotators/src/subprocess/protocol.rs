@@ -229,13 +229,13 @@ impl Reader<'_> {
     }
 }
 
-/// Reads a frame of at most `most` bytes.
+/// Reads a frame of at most `max` bytes.
 ///
 /// # Errors
 /// Returns `UnexpectedEof` at the end of the input, and `InvalidData` for an oversized frame.
-pub(super) async fn read_frame(input: &mut (impl AsyncReadExt + Unpin), most: usize) -> io::Result<Frame> {
+pub(super) async fn read_frame(input: &mut (impl AsyncReadExt + Unpin), max: usize) -> io::Result<Frame> {
     let length = input.read_u32_le().await?;
-    let bytes = usize::try_from(length).ok().filter(|bytes| *bytes <= most);
+    let bytes = usize::try_from(length).ok().filter(|bytes| *bytes <= max);
     let bytes =
         bytes.ok_or_else(|| io::Error::new(io::ErrorKind::InvalidData, format!("a frame of {length} bytes")))?;
     let mut frame = Zeroizing::new(vec![0; bytes]);
@@ -243,16 +243,12 @@ pub(super) async fn read_frame(input: &mut (impl AsyncReadExt + Unpin), most: us
     Ok(frame)
 }
 
-/// Writes a frame of at most `most` bytes.
+/// Writes a frame of at most `max` bytes.
 ///
 /// # Errors
 /// Returns `InvalidInput` for an oversized frame.
-pub(super) async fn write_frame(
-    output: &mut (impl AsyncWriteExt + Unpin),
-    frame: &[u8],
-    most: usize,
-) -> io::Result<()> {
-    let length = u32::try_from(frame.len()).ok().filter(|_| frame.len() <= most).ok_or(io::ErrorKind::InvalidInput)?;
+pub(super) async fn write_frame(output: &mut (impl AsyncWriteExt + Unpin), frame: &[u8], max: usize) -> io::Result<()> {
+    let length = u32::try_from(frame.len()).ok().filter(|_| frame.len() <= max).ok_or(io::ErrorKind::InvalidInput)?;
     output.write_u32_le(length).await?;
     output.write_all(frame).await?;
     output.flush().await
@@ -293,7 +289,7 @@ mod tests {
     #[test]
     fn messages_round_trip_and_reject_malformed_frames() {
         let value = || Plaintext::copy_from(b"hunter2");
-        for said in [
+        for message in [
             ChildMessage::StoreRequest(StoreRequest::Value(SecretStage::Previous)),
             ChildMessage::StoreRequest(StoreRequest::Master("arn".to_owned())),
             ChildMessage::StoreRequest(StoreRequest::RandomPassword { length: 32, excluded: "/@".to_owned() }),
@@ -302,8 +298,8 @@ mod tests {
             ChildMessage::Done(Ok(())),
             ChildMessage::Done(Err(Failure::new("no login"))),
         ] {
-            let frame = said.encode();
-            assert_eq!(ChildMessage::decode(&frame).unwrap().encode(), frame, "{said:?}");
+            let frame = message.encode();
+            assert_eq!(ChildMessage::decode(&frame).unwrap().encode(), frame, "{message:?}");
         }
         for response in [
             StoreResponse::Done,

@@ -39,8 +39,8 @@ fn harden() -> io::Result<()> {
     set_dumpable_behavior(DumpableBehavior::NotDumpable)?;
     // A driver's panic message may quote the server or contain a password.
     std::panic::set_hook(Box::new(|panic| {
-        let place = panic.location().map(ToString::to_string).unwrap_or_default();
-        let _nobody_listens = writeln!(io::stderr(), "a rotator panicked at {place}");
+        let location = panic.location().map(ToString::to_string).unwrap_or_default();
+        let _nobody_listens = writeln!(io::stderr(), "a rotator panicked at {location}");
         std::process::exit(PANICKED)
     }));
     Ok(())
@@ -50,9 +50,9 @@ async fn serve() -> io::Result<()> {
     let mut input = Receiver::from_owned_fd(io::stdin().as_fd().try_clone_to_owned()?)?;
     let frame = protocol::read_frame(&mut input, protocol::JOB_BYTES).await?;
     let job = Job::decode(&frame).ok_or(io::ErrorKind::InvalidData)?;
-    let (sender, answers) = mpsc::channel(1);
+    let (sender, responses) = mpsc::channel(1);
     tokio::spawn(listen(input, sender));
-    let store = Parent { answers: Mutex::new(answers) };
+    let store = Parent { responses: Mutex::new(responses) };
     let done = match built_in::rotator(&job.config) {
         Ok(rotator) => {
             // The ARN and token are placeholders. A built-in rotator accesses its secret only through the store.
@@ -88,8 +88,8 @@ async fn listen(mut input: Receiver, sender: mpsc::Sender<StoreResponse>) {
 }
 
 /// Writes a message to the parent. Blocking is fine, because there is nothing else to do meanwhile.
-fn send_to_parent(said: &ChildMessage) -> io::Result<()> {
-    let frame = said.encode();
+fn send_to_parent(message: &ChildMessage) -> io::Result<()> {
+    let frame = message.encode();
     let length = u32::try_from(frame.len()).ok().filter(|_| frame.len() <= protocol::FRAME_BYTES);
     let length = length.ok_or(io::ErrorKind::InvalidInput)?;
     let mut output = io::stdout().lock();
@@ -100,30 +100,30 @@ fn send_to_parent(said: &ChildMessage) -> io::Result<()> {
 
 /// A [`Store`] that forwards every call to the parent.
 struct Parent {
-    answers: Mutex<mpsc::Receiver<StoreResponse>>,
+    responses: Mutex<mpsc::Receiver<StoreResponse>>,
 }
 
 impl Parent {
-    async fn request(&self, ask: StoreRequest) -> Result<StoreResponse, Failure> {
+    async fn request(&self, request: StoreRequest) -> Result<StoreResponse, Failure> {
         let gone = || Failure::internal("the rotator's process lost contact with the node");
         // Only one request may be in flight.
-        let mut responses = self.answers.lock().await;
-        send_to_parent(&ChildMessage::StoreRequest(ask)).map_err(|_| gone())?;
+        let mut responses = self.responses.lock().await;
+        send_to_parent(&ChildMessage::StoreRequest(request)).map_err(|_| gone())?;
         match responses.recv().await.ok_or_else(gone)? {
             StoreResponse::Failed(message) => Err(Failure { message }),
-            answer => Ok(answer),
+            response => Ok(response),
         }
     }
 
-    async fn request_value(&self, ask: StoreRequest) -> Result<Option<Plaintext>, Failure> {
-        match self.request(ask).await? {
+    async fn request_value(&self, request: StoreRequest) -> Result<Option<Plaintext>, Failure> {
+        match self.request(request).await? {
             StoreResponse::Value(value) => Ok(value),
             StoreResponse::Done | StoreResponse::Failed(_) => Err(unexpected()),
         }
     }
 
-    async fn request_ack(&self, ask: StoreRequest) -> Result<(), Failure> {
-        match self.request(ask).await? {
+    async fn request_ack(&self, request: StoreRequest) -> Result<(), Failure> {
+        match self.request(request).await? {
             StoreResponse::Done => Ok(()),
             StoreResponse::Value(_) | StoreResponse::Failed(_) => Err(unexpected()),
         }
@@ -140,14 +140,14 @@ impl Store for Parent {
     }
 
     fn master(&self, arn: &str) -> RotationFuture<'_, Plaintext> {
-        let ask = StoreRequest::Master(arn.to_owned());
-        Box::pin(async { self.request_value(ask).await?.ok_or_else(unexpected) })
+        let request = StoreRequest::Master(arn.to_owned());
+        Box::pin(async { self.request_value(request).await?.ok_or_else(unexpected) })
     }
 
     fn random_password<'a>(&'a self, length: usize, excluded: &'a str) -> RotationFuture<'a, Plaintext> {
         let length = u32::try_from(length).unwrap_or(u32::MAX);
-        let ask = StoreRequest::RandomPassword { length, excluded: excluded.to_owned() };
-        Box::pin(async { self.request_value(ask).await?.ok_or_else(unexpected) })
+        let request = StoreRequest::RandomPassword { length, excluded: excluded.to_owned() };
+        Box::pin(async { self.request_value(request).await?.ok_or_else(unexpected) })
     }
 
     fn put_pending(&self, value: Plaintext) -> RotationFuture<'_, ()> {

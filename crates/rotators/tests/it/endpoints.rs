@@ -38,7 +38,7 @@ async fn call_within(rotator: &dyn Rotator, step: Step, timeout: Duration) -> Re
             &store,
         )
         .await;
-    assert_eq!(*store.asked.lock().unwrap(), 0, "the endpoint must read the secret itself");
+    assert_eq!(*store.requests.lock().unwrap(), 0, "the endpoint must read the secret itself");
     response
 }
 
@@ -52,10 +52,10 @@ enum Version {
 }
 
 /// Starts a mock emulator that handles one request at a time, reports it to the test, and responds with the result of
-/// `answer`.
+/// `response`.
 async fn emulator(
     version: Version,
-    answer: fn(&Value) -> Option<String>,
+    response: fn(&Value) -> Option<String>,
 ) -> (String, mpsc::UnboundedReceiver<(String, Value)>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("http://{}", listener.local_addr().unwrap());
@@ -68,7 +68,7 @@ async fn emulator(
                 socket.write_all(rejected).await.unwrap();
                 continue;
             }
-            let body = answer(&event);
+            let body = response(&event);
             let _nobody_listens = sender.send((head, event));
             match body {
                 Some(body) => {
@@ -134,13 +134,13 @@ async fn emulator_failure_is_detected_despite_status_200() {
     })
     .await;
     let rotator = rotators::rotator(&config(Kind::Lambda { url: url.clone() }), None).unwrap();
-    for (step, said) in [
+    for (step, expected) in [
         (Step::CreateSecret, "failed with ValueError"),
         (Step::SetSecret, "function timed out"),
         (Step::TestSecret, "empty response"),
     ] {
         let failure = call(&*rotator, step).await.unwrap_err();
-        assert!(failure.message.contains(said), "{failure}");
+        assert!(failure.message.contains(expected), "{failure}");
     }
     let hung = call_within(&*rotator, Step::FinishSecret, Duration::from_millis(200)).await.unwrap_err();
     assert!(hung.message.contains("finishSecret timed out after"), "{hung}");
@@ -178,8 +178,8 @@ async fn empty_response_succeeds_only_on_new_emulator() {
 #[derive(Debug, Default)]
 struct Counting {
     now: AtomicUsize,
-    most: AtomicUsize,
-    heard: Mutex<Vec<RotateRequest>>,
+    peak: AtomicUsize,
+    received: Mutex<Vec<RotateRequest>>,
 }
 
 struct Shared(Arc<Counting>);
@@ -189,12 +189,12 @@ impl Served for Shared {
     async fn rotate(&self, request: Request<RotateRequest>) -> Result<Response<RotateResponse>, Status> {
         let Self(service) = self;
         let now = service.now.fetch_add(1, Ordering::SeqCst) + 1;
-        service.most.fetch_max(now, Ordering::SeqCst);
+        service.peak.fetch_max(now, Ordering::SeqCst);
         tokio::task::yield_now().await;
         service.now.fetch_sub(1, Ordering::SeqCst);
         let request = request.into_inner();
         let step = request.step();
-        service.heard.lock().await.push(request);
+        service.received.lock().await.push(request);
         match step {
             proto::rotator::v1::Step::TestSecret => Err(Status::failed_precondition("the new password\nis refused")),
             _ => Ok(Response::new(RotateResponse {})),
@@ -220,10 +220,10 @@ async fn grpc_service_receives_steps_within_concurrency_limit() {
     for done in calls {
         done.await.unwrap().unwrap();
     }
-    assert_eq!(service.most.load(Ordering::SeqCst), 1);
-    let heard = service.heard.lock().await.pop().unwrap();
-    assert_eq!(heard.step(), proto::rotator::v1::Step::SetSecret);
-    assert_eq!((heard.secret_id.as_str(), heard.client_request_token.as_str()), (SECRET, TOKEN));
+    assert_eq!(service.peak.load(Ordering::SeqCst), 1);
+    let received = service.received.lock().await.pop().unwrap();
+    assert_eq!(received.step(), proto::rotator::v1::Step::SetSecret);
+    assert_eq!((received.secret_id.as_str(), received.client_request_token.as_str()), (SECRET, TOKEN));
 
     let failure = call(&*rotator, Step::TestSecret).await.unwrap_err();
     assert!(failure.message.contains(&format!("{:?}", Code::FailedPrecondition)), "{failure}");
@@ -237,13 +237,13 @@ async fn invalid_config_reports_cause() {
             assert!(matches!(rotators::rotator(&config(kind), None), Err(InvalidConfig::Url(_))), "{url:?}");
         }
     }
-    let good = config(Kind::Lambda { url: "https://[::1]:8080/x".to_owned() });
-    assert!(rotators::rotator(&good, None).is_ok());
+    let valid = config(Kind::Lambda { url: "https://[::1]:8080/x".to_owned() });
+    assert!(rotators::rotator(&valid, None).is_ok());
     for (wrong, why) in [
-        (Config { ca: Some("no PEM".to_owned()), ..good.clone() }, InvalidConfig::Ca),
-        (Config { timeout: Duration::ZERO, ..good.clone() }, InvalidConfig::Timeout),
-        (Config { timeout: Duration::from_secs(1_000_000), ..good.clone() }, InvalidConfig::Timeout),
-        (Config { at_once: 0, ..good.clone() }, InvalidConfig::Concurrency),
+        (Config { ca: Some("no PEM".to_owned()), ..valid.clone() }, InvalidConfig::Ca),
+        (Config { timeout: Duration::ZERO, ..valid.clone() }, InvalidConfig::Timeout),
+        (Config { timeout: Duration::from_secs(1_000_000), ..valid.clone() }, InvalidConfig::Timeout),
+        (Config { at_once: 0, ..valid.clone() }, InvalidConfig::Concurrency),
     ] {
         assert_eq!(rotators::rotator(&wrong, None).unwrap_err(), why);
     }

@@ -77,17 +77,17 @@ async fn cannot_change_other_users(software: DatabaseKind) {
         (&turns, json!({"username": "app_turns_clone", "masterarn": format!("{MASTER_SECRET}x")}), "may not use"),
         (&secret, json!({"username": "app".repeat(100)}), "too long"),
     ];
-    for (number, (secret, change, said)) in (2..).zip(attempts) {
+    for (number, (secret, change, expected)) in (2..).zip(attempts) {
         let mut value = secret.current().1;
         value["password"] = "chosen by somebody else".into();
         value.as_object_mut().unwrap().extend(change.as_object().unwrap().clone());
         secret.put(number, value);
         let failure = secret.rotation(number).step(&*rotator, Step::SetSecret).await.unwrap_err();
-        assert!(failure.message.contains(said), "{change}: {failure}");
+        assert!(failure.message.contains(expected), "{change}: {failure}");
         assert!(!failure.message.contains("chosen by"), "{failure}");
         // The value's other fields must not leak to callers who can see the rotation status either.
         let written = change.as_object().unwrap().values().filter_map(Value::as_str);
-        let mut written = written.filter(|text| text.len() > 4 && !said.contains(text));
+        let mut written = written.filter(|text| text.len() > 4 && !expected.contains(text));
         assert!(written.all(|text| !failure.message.contains(text)), "{change}: {failure}");
     }
     for value in [victim.current().1, secret.current().1, turns.current().1] {

@@ -74,13 +74,13 @@ impl Secret {
     /// Starts setSecret for version 2 on a leader that pauses just before its statement. It resumes once the semaphore
     /// has permits.
     pub(crate) async fn paused(&self, rotator: &Arc<dyn Rotator>) -> (Arc<Semaphore>, JoinHandle<Result<(), Failure>>) {
-        let (asked, goes_on) = (Arc::new(Semaphore::new(0)), Arc::new(Semaphore::new(0)));
+        let (entered, goes_on) = (Arc::new(Semaphore::new(0)), Arc::new(Semaphore::new(0)));
         let mut paused = self.rotation(2);
-        paused.leads = Leadership::Paused(asked.clone(), goes_on.clone());
+        paused.leads = Leadership::Paused(entered.clone(), goes_on.clone());
         paused.step(&**rotator, Step::CreateSecret).await.unwrap();
         let rotator = rotator.clone();
         let late = tokio::spawn(async move { paused.step(&*rotator, Step::SetSecret).await });
-        asked.acquire().await.unwrap().forget();
+        entered.acquire().await.unwrap().forget();
         (goes_on, late)
     }
 
@@ -193,8 +193,8 @@ impl Store for Rotation {
                     let led = left.fetch_update(Ordering::SeqCst, Ordering::SeqCst, |left| left.checked_sub(1));
                     led.map(drop).map_err(|_| Failure::new("this node does not lead"))
                 }
-                Leadership::Paused(asked, goes_on) => {
-                    asked.add_permits(1);
+                Leadership::Paused(entered, goes_on) => {
+                    entered.add_permits(1);
                     goes_on.acquire().await.unwrap().forget();
                     Ok(())
                 }
@@ -206,12 +206,12 @@ impl Store for Rotation {
 /// A store that rejects every call, for rotators that read their secrets themselves.
 #[derive(Debug, Default)]
 pub(crate) struct NoStore {
-    pub(crate) asked: Mutex<usize>,
+    pub(crate) requests: Mutex<usize>,
 }
 
 impl NoStore {
     fn refuse<T>(&self) -> Result<T, Failure> {
-        *self.asked.lock().unwrap() += 1;
+        *self.requests.lock().unwrap() += 1;
         Err(Failure::new("nothing was to be asked"))
     }
 }

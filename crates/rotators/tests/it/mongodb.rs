@@ -70,8 +70,8 @@ async fn old_server() -> u16 {
                 // The header: length, request ID, response-to ID and opcode.
                 let mut head = [0; 16];
                 while socket.read_exact(&mut head).await.is_ok() {
-                    let asked = u32::from_le_bytes(head[..4].try_into().unwrap()) as usize - head.len();
-                    socket.read_exact(&mut vec![0; asked]).await.unwrap();
+                    let request_length = u32::from_le_bytes(head[..4].try_into().unwrap()) as usize - head.len();
+                    socket.read_exact(&mut vec![0; request_length]).await.unwrap();
                     let greeting = doc! {
                         "ismaster": true, "minWireVersion": 0, "maxWireVersion": 7, "maxBsonObjectSize": 16_777_216,
                         "maxMessageSizeBytes": 48_000_000, "ok": 1.0,

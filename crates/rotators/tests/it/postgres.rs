@@ -16,7 +16,7 @@ const TRAITS: &str = "SELECT concat(rolconnlimit, rolvaliduntil, rolreplication,
                       FROM pg_roles WHERE rolname = ";
 
 /// Runs statements as the master user, and returns the first column of the last result.
-async fn ask(served: &TestDatabase, statements: &[&str]) -> Vec<String> {
+async fn run_statements(served: &TestDatabase, statements: &[&str]) -> Vec<String> {
     let mut response = Vec::new();
     for statement in statements {
         response = served.server.query(statement).await.unwrap();
@@ -25,13 +25,13 @@ async fn ask(served: &TestDatabase, statements: &[&str]) -> Vec<String> {
 }
 
 async fn traits(served: &TestDatabase, role: &str) -> Vec<String> {
-    ask(served, &[&format!("{TRAITS} '{role}'")]).await
+    run_statements(served, &[&format!("{TRAITS} '{role}'")]).await
 }
 
 /// Returns a secret for `app` whose master user is not a superuser.
 async fn managed(served: &TestDatabase) -> Secret {
     served.server.create_user("app", "the first").await.unwrap();
-    ask(served, &["CREATE ROLE manager LOGIN CREATEROLE PASSWORD 'of the manager'"]).await;
+    run_statements(served, &["CREATE ROLE manager LOGIN CREATEROLE PASSWORD 'of the manager'"]).await;
     let mut value = served.server.secret("app", "the first");
     value["masterarn"] = MASTER_SECRET.into();
     Secret::new(value, served.server.secret("manager", "of the manager"))
@@ -42,7 +42,7 @@ async fn managed(served: &TestDatabase) -> Secret {
 async fn alternate_copies_settings_and_attributes() {
     let served = TestDatabase::start(DatabaseKind::Postgres).await;
     let (rotator, secret) = (served.rotator(), managed(&served).await);
-    let version = ask(
+    let version = run_statements(
         &served,
         &[
             "ALTER ROLE app CONNECTION LIMIT 7 VALID UNTIL '2100-01-01'",
@@ -56,13 +56,13 @@ async fn alternate_copies_settings_and_attributes() {
         let rejected = secret.refused(&*rotator).await;
         assert!(rejected.contains("WITH ADMIN OPTION"), "{rejected}");
         assert!(traits(&served, "app_clone").await.is_empty(), "a rejected step created a user");
-        ask(&served, &["GRANT app TO manager WITH ADMIN OPTION, INHERIT FALSE, SET FALSE"]).await;
+        run_statements(&served, &["GRANT app TO manager WITH ADMIN OPTION, INHERIT FALSE, SET FALSE"]).await;
     }
     secret.rotate(&*rotator).await;
     assert_eq!(traits(&served, "app_clone").await, traits(&served, "app").await);
 
     // A setting that is reset on the first user is reset on the alternate at its next rotation.
-    ask(&served, &["ALTER ROLE app RESET work_mem"]).await;
+    run_statements(&served, &["ALTER ROLE app RESET work_mem"]).await;
     secret.rotate(&*rotator).await;
     secret.rotate(&*rotator).await;
     let alike = traits(&served, "app").await;
@@ -75,16 +75,20 @@ async fn alternate_copies_settings_and_attributes() {
 async fn superuser_only_setting_is_reported() {
     let served = TestDatabase::start(DatabaseKind::Postgres).await;
     let (rotator, secret) = (served.rotator(), managed(&served).await);
-    let own = ask(&served, &["ALTER ROLE app SET log_statement = 'none'", "SHOW server_version_num"]).await;
+    let own = run_statements(&served, &["ALTER ROLE app SET log_statement = 'none'", "SHOW server_version_num"]).await;
     if own[0].parse::<u32>().unwrap() >= NEEDS_ADMIN_OPTION {
-        ask(&served, &["GRANT app TO manager WITH ADMIN OPTION"]).await;
+        run_statements(&served, &["GRANT app TO manager WITH ADMIN OPTION"]).await;
     }
     let rejected = secret.refused(&*rotator).await;
     assert!(rejected.contains("log_statement") && rejected.contains("superuser"), "{rejected}");
     assert!(traits(&served, "app_clone").await.is_empty(), "a rejected step created a user");
-    ask(&served, &["CREATE ROLE app_clone LOGIN IN ROLE app", "ALTER ROLE app_clone SET log_statement = 'none'"]).await;
+    run_statements(
+        &served,
+        &["CREATE ROLE app_clone LOGIN IN ROLE app", "ALTER ROLE app_clone SET log_statement = 'none'"],
+    )
+    .await;
     if own[0].parse::<u32>().unwrap() >= NEEDS_ADMIN_OPTION {
-        ask(&served, &["GRANT app_clone TO manager WITH ADMIN OPTION"]).await;
+        run_statements(&served, &["GRANT app_clone TO manager WITH ADMIN OPTION"]).await;
     }
     secret.rotation(2).step(&*rotator, Step::SetSecret).await.unwrap();
 }
@@ -96,7 +100,7 @@ async fn master_never_calls_user_defined_functions() {
     let served = TestDatabase::start(DatabaseKind::Postgres).await;
     let secret = served.user("app", true).await;
     let body = "BEGIN RAISE 'called'; END";
-    ask(
+    run_statements(
         &served,
         &[
             "ALTER ROLE app SET work_mem = '7MB'",
@@ -113,13 +117,13 @@ async fn master_never_calls_user_defined_functions() {
 async fn hba_rejection_is_not_blamed_on_password() {
     let served = TestDatabase::start(DatabaseKind::Postgres).await;
     let (rotator, secret) = (served.rotator(), served.user("app", false).await);
-    ask(&served, &["ALTER ROLE app NOLOGIN"]).await;
+    run_statements(&served, &["ALTER ROLE app NOLOGIN"]).await;
     let rejected = secret.rotation(1).step(&*rotator, Step::TestSecret).await.unwrap_err().message;
     assert!(rejected.contains("28000") && rejected.contains("may not log in"), "{rejected}");
 
-    let rules = ask(&served, &["ALTER ROLE app LOGIN", "SHOW hba_file"]).await.remove(0);
+    let rules = run_statements(&served, &["ALTER ROLE app LOGIN", "SHOW hba_file"]).await.remove(0);
     let only_master = "host all master 127.0.0.1/32 scram-sha-256";
-    ask(&served, &[&format!("COPY (SELECT '{only_master}') TO '{rules}'"), "SELECT pg_reload_conf()"]).await;
+    run_statements(&served, &[&format!("COPY (SELECT '{only_master}') TO '{rules}'"), "SELECT pg_reload_conf()"]).await;
     let rejected = loop {
         // The server reloads its rules asynchronously.
         if let Err(rejected) = secret.rotation(1).step(&*rotator, Step::TestSecret).await {
@@ -135,10 +139,10 @@ async fn verifier_uses_server_scram_iterations() {
     let served = TestDatabase::start(DatabaseKind::Postgres).await;
     let rotator = served.rotator();
     let setting = "SELECT name FROM pg_settings WHERE name = 'scram_iterations'";
-    let wanted = if ask(&served, &[setting]).await.is_empty() {
+    let wanted = if run_statements(&served, &[setting]).await.is_empty() {
         "4096"
     } else {
-        ask(&served, &["ALTER DATABASE postgres SET scram_iterations = 20000"]).await;
+        run_statements(&served, &["ALTER DATABASE postgres SET scram_iterations = 20000"]).await;
         "20000"
     };
     for (name, alternating) in [("single", false), ("turns", true)] {
@@ -147,7 +151,7 @@ async fn verifier_uses_server_scram_iterations() {
         let (_, value) = secret.current();
         let kept =
             format!("SELECT rolpassword FROM pg_authid WHERE rolname = '{}'", value["username"].as_str().unwrap());
-        let kept = ask(&served, &[&kept]).await.remove(0);
+        let kept = run_statements(&served, &[&kept]).await.remove(0);
         assert!(kept.starts_with(&format!("SCRAM-SHA-256${wanted}:")), "{name}");
         assert!(served.accepts_login(&value).await);
     }

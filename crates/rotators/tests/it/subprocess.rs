@@ -27,7 +27,7 @@ async fn failure_from_script(script: &str, timeout: Duration) -> String {
 async fn crashed_hung_or_garbled_child_fails_step() {
     let long = Duration::from_secs(60);
     let mut trials = JoinSet::new();
-    for (script, timeout, said) in [
+    for (script, timeout, expected) in [
         ("exit 3", long, "crashed (exit status: 3"),
         ("kill -9 $$", long, "crashed (signal: 9"),
         ("exec sleep 1000", Duration::from_secs(1), "timed out after 1s"),
@@ -36,7 +36,7 @@ async fn crashed_hung_or_garbled_child_fails_step() {
     ] {
         trials.spawn(async move {
             let failure = failure_from_script(script, timeout).await;
-            assert!(failure.contains(said), "{script}: {failure}");
+            assert!(failure.contains(expected), "{script}: {failure}");
         });
     }
     trials.join_all().await;

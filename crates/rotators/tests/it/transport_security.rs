@@ -27,8 +27,8 @@ const SHOWN: &str = "asked for the password in cleartext";
 struct Wire(Arc<Mutex<Vec<u8>>>);
 
 impl Wire {
-    fn record(&self, said: &[u8]) {
-        self.0.lock().unwrap().extend_from_slice(said);
+    fn record(&self, received: &[u8]) {
+        self.0.lock().unwrap().extend_from_slice(received);
     }
 
     fn has(&self, text: &str) -> bool {
@@ -60,12 +60,12 @@ impl Mock {
     async fn start(self) -> (u16, Wire) {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let (port, wire) = (listener.local_addr().unwrap().port(), Wire::default());
-        let heard = wire.clone();
+        let received = wire.clone();
         let acceptor = acceptor();
         tokio::spawn(async move {
             while let Ok((socket, _)) = listener.accept().await {
-                let (heard, acceptor) = (heard.clone(), acceptor.clone());
-                tokio::spawn(async move { self.serve(socket, &heard, &acceptor).await });
+                let (received, acceptor) = (received.clone(), acceptor.clone());
+                tokio::spawn(async move { self.serve(socket, &received, &acceptor).await });
             }
         });
         (port, wire)
@@ -79,7 +79,7 @@ impl Mock {
                 let asks_for_tls = first[4..] == 80_877_103_u32.to_be_bytes();
                 if asks_for_tls && self == Self::PostgresWithTls {
                     socket.write_all(b"S").await?;
-                    return ask_for_cleartext(acceptor.accept(socket).await?, wire).await;
+                    return request_cleartext(acceptor.accept(socket).await?, wire).await;
                 }
                 if asks_for_tls && self == Self::PostgresBrokenTls {
                     return socket.write_all(b"S").await;
@@ -87,7 +87,7 @@ impl Mock {
                 if asks_for_tls {
                     socket.write_all(b"N").await?;
                 }
-                ask_for_cleartext(socket, wire).await
+                request_cleartext(socket, wire).await
             }
             Self::MySqlSha2 | Self::MySqlClear => {
                 let mut greeting = b"\x0a8.4.0\0\x01\0\0\0challeng\0".to_vec();
@@ -99,8 +99,9 @@ impl Mock {
                 let mut response = [0; 1_024];
                 let length = socket.read(&mut response).await?;
                 wire.record(&response[..length]);
-                let asks: &[u8] = if self == Self::MySqlSha2 { b"\x01\x04" } else { b"\xfemysql_clear_password\0" };
-                socket.write_all(&packet(2, asks)).await?;
+                let auth_request: &[u8] =
+                    if self == Self::MySqlSha2 { b"\x01\x04" } else { b"\xfemysql_clear_password\0" };
+                socket.write_all(&packet(2, auth_request)).await?;
                 // If the driver requests a public key to encrypt the password, it gets none. Record whatever it sends.
                 listen(socket, wire).await
             }
@@ -115,7 +116,7 @@ impl Mock {
     }
 }
 
-async fn ask_for_cleartext(mut socket: impl AsyncRead + AsyncWrite + Unpin, wire: &Wire) -> std::io::Result<()> {
+async fn request_cleartext(mut socket: impl AsyncRead + AsyncWrite + Unpin, wire: &Wire) -> std::io::Result<()> {
     let mut startup = [0; 1_024];
     let length = socket.read(&mut startup).await?;
     wire.record(&startup[..length]);
@@ -127,10 +128,10 @@ async fn ask_for_cleartext(mut socket: impl AsyncRead + AsyncWrite + Unpin, wire
 /// Records everything that a client sends. Disconnects once the password arrives, because the client would wait for a
 /// response.
 async fn listen(mut socket: impl AsyncRead + Unpin, wire: &Wire) -> std::io::Result<()> {
-    let mut said = Vec::new();
-    while !wire.has(PASSWORD) && socket.read_buf(&mut said).await? > 0 {
-        wire.record(&said);
-        said.clear();
+    let mut received = Vec::new();
+    while !wire.has(PASSWORD) && socket.read_buf(&mut received).await? > 0 {
+        wire.record(&received);
+        received.clear();
     }
     Ok(())
 }
@@ -244,11 +245,11 @@ async fn invalid_sslmode_is_reported() {
 async fn without_tls(software: DatabaseKind, port: u16) -> (u16, Wire) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let (own, wire) = (listener.local_addr().unwrap().port(), Wire::default());
-    let heard = wire.clone();
+    let received = wire.clone();
     tokio::spawn(async move {
         while let Ok((client, _)) = listener.accept().await {
-            let heard = heard.clone();
-            tokio::spawn(async move { pass_plain(software, client, port, &heard).await });
+            let received = received.clone();
+            tokio::spawn(async move { pass_plain(software, client, port, &received).await });
         }
     });
     (own, wire)
@@ -280,11 +281,11 @@ async fn pass_plain(software: DatabaseKind, mut client: TcpStream, port: u16, wi
     let (mut from_client, mut to_client) = client.into_split();
     let (mut from_server, mut to_server) = server.into_split();
     let there = async {
-        let mut said = Vec::new();
-        while from_client.read_buf(&mut said).await? > 0 {
-            wire.record(&said);
-            to_server.write_all(&said).await?;
-            said.clear();
+        let mut received = Vec::new();
+        while from_client.read_buf(&mut received).await? > 0 {
+            wire.record(&received);
+            to_server.write_all(&received).await?;
+            received.clear();
         }
         Ok::<_, std::io::Error>(())
     };

@@ -34,8 +34,8 @@ pub(super) fn is_override(name: &str) -> bool {
 
 /// Returns the section and key that a variable overrides, or `None` for other variables such as `CONCLAVE_ENDPOINTS`.
 fn override_target(name: &str) -> Option<(String, String)> {
-    let place = name.strip_prefix(ENV_PREFIX)?.to_ascii_lowercase();
-    let (section, key) = place.split_once('_').filter(|(section, _)| SECTIONS.contains(section))?;
+    let key_path = name.strip_prefix(ENV_PREFIX)?.to_ascii_lowercase();
+    let (section, key) = key_path.split_once('_').filter(|(section, _)| SECTIONS.contains(section))?;
     Some((section.to_owned(), key.to_owned()))
 }
 

@@ -372,8 +372,8 @@ impl Default for Storage {
             log_segment_bytes: None,
             checkpoint_log_bytes: retention.log_bytes,
             checkpoint_age_s: retention.age.as_secs(),
-            kept_log_entries: retention.kept_entries,
-            kept_log_bytes: retention.kept_bytes,
+            kept_log_entries: retention.retained_entries,
+            kept_log_bytes: retention.retained_bytes,
         }
     }
 }
@@ -392,8 +392,8 @@ impl Storage {
             retention: consensus::Retention {
                 log_bytes: self.checkpoint_log_bytes,
                 age: Duration::from_secs(self.checkpoint_age_s),
-                kept_entries: self.kept_log_entries,
-                kept_bytes: self.kept_log_bytes,
+                retained_entries: self.kept_log_entries,
+                retained_bytes: self.kept_log_bytes,
             },
         }
     }

@@ -42,8 +42,12 @@ fn storage_settings_are_applied() {
     );
     let tuning = parse(&text, &[]).unwrap().storage.tuning();
     assert_eq!(tuning.log, LogOptions { segment_bytes: 1 << 20, ..LogOptions::default() });
-    let expected =
-        consensus::Retention { log_bytes: 2_000, age: Duration::from_secs(30), kept_entries: 40, kept_bytes: 5_000 };
+    let expected = consensus::Retention {
+        log_bytes: 2_000,
+        age: Duration::from_secs(30),
+        retained_entries: 40,
+        retained_bytes: 5_000,
+    };
     assert_eq!(tuning.retention, expected);
     for (key, value) in [
         ("LOG_SEGMENT_BYTES", "1023"),

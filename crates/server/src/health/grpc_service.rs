@@ -69,17 +69,17 @@ async fn poll_readiness(
 /// A watch stream, which yields the current status and then each change.
 struct HealthWatch {
     seen: watch::Receiver<ServingStatus>,
-    has_told: bool,
+    has_reported: bool,
     is_known: bool,
     _place: Permit<Option<Source>>,
 }
 
 impl HealthWatch {
     async fn next(mut self) -> Option<(Result<HealthCheckResponse, Status>, Self)> {
-        if self.has_told {
+        if self.has_reported {
             self.seen.changed().await.ok()?;
         }
-        self.has_told = true;
+        self.has_reported = true;
         let seen = *self.seen.borrow_and_update();
         let status = if self.is_known { seen } else { ServingStatus::ServiceUnknown };
         Some((Ok(HealthCheckResponse { status: status.into() }), self))
@@ -109,11 +109,11 @@ impl<F: Fn() -> bool + Send + Sync + 'static> Health for HealthService<F> {
         request: tonic::Request<HealthCheckRequest>,
     ) -> Result<tonic::Response<Self::WatchStream>, Status> {
         let source = request.extensions().get::<ConnectionInfo>().map(|connection| connection.peer_addr.ip().into());
-        let place = self.watches.try_acquire(source, 1);
+        let permit = self.watches.try_acquire(source, 1);
         // On `UNIMPLEMENTED`, the protocol tells clients to continue without health checking.
-        let place = place.map_err(|_| Status::unimplemented("too many clients are watching this node's health"))?;
+        let permit = permit.map_err(|_| Status::unimplemented("too many clients are watching this node's health"))?;
         let is_known = is_known(&request.get_ref().service);
-        let watched = HealthWatch { seen: self.seen.clone(), has_told: false, is_known, _place: place };
+        let watched = HealthWatch { seen: self.seen.clone(), has_reported: false, is_known, _place: permit };
         let stream: Self::WatchStream = Box::pin(stream::unfold(watched, HealthWatch::next));
         let mut response = tonic::Response::new(stream);
         response.extensions_mut().insert(net::UnboundedResponse);

@@ -44,14 +44,14 @@ pub(crate) async fn throttle(State(pace): State<Arc<ProbeLimiter>>, request: Req
 impl ProbeLimiter {
     fn wait(&self, address: IpAddr, now: Instant) -> Duration {
         let mut until = self.until.lock().unwrap_or_else(PoisonError::into_inner);
-        let mut asker = network(address);
-        if until.len() >= MAX_TRACKED_ADDRESSES && !until.contains_key(&asker) {
+        let mut source_network = network(address);
+        if until.len() >= MAX_TRACKED_ADDRESSES && !until.contains_key(&source_network) {
             until.retain(|_, until| *until > now);
             if until.len() >= MAX_TRACKED_ADDRESSES {
-                asker = OVERFLOW_BUCKET;
+                source_network = OVERFLOW_BUCKET;
             }
         }
-        let until = until.entry(asker).or_insert(now);
+        let until = until.entry(source_network).or_insert(now);
         let free = now + BURST * INTERVAL;
         *until = ((*until).max(now) + INTERVAL).min(free + MAX_DELAY);
         until.saturating_duration_since(free)

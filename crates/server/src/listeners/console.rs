@@ -20,7 +20,7 @@ const SOURCE_SHARE_PERCENT: u8 = 50;
 
 pub(crate) struct ConsolePort {
     console: Arc<Console>,
-    place: ConsoleEndpoint,
+    endpoint: ConsoleEndpoint,
 }
 
 impl ConsolePort {
@@ -58,14 +58,14 @@ impl ConsolePort {
             tasks::spawn(net::serve_plaintext(listener, app.into(), limits));
         }
         let certificate = Box::new(move || browsers.certificate().filter(|_| is_https));
-        let place = ConsoleEndpoint { url, certificate, session_lifetime: section.times().whole };
-        Ok(Some(Self { console, place }))
+        let endpoint = ConsoleEndpoint { url, certificate, session_lifetime: section.times().whole };
+        Ok(Some(Self { console, endpoint }))
     }
 
     /// Connects the console to the service, which enables its pages.
     pub(crate) fn open(self, service: &Service) {
-        tracing::info!(url = self.place.url, "console is listening");
-        service.set_console_endpoint(self.place);
+        tracing::info!(url = self.endpoint.url, "console is listening");
+        service.set_console_endpoint(self.endpoint);
         self.console.open(service.clone());
     }
 }

@@ -19,8 +19,8 @@ impl ServerExchange for PeerExchange {
         self.members.run(caller, link)
     }
 
-    fn may_stay_open(&self, proven: PeerAuthentication, age: Duration) -> bool {
-        self.members.may_stay_open(proven, age)
+    fn may_stay_open(&self, authentication: PeerAuthentication, age: Duration) -> bool {
+        self.members.may_stay_open(authentication, age)
     }
 
     fn join_handler(&self) -> Option<&dyn JoinHandler> {

@@ -22,7 +22,7 @@ pub(crate) struct MetricSources {
     pub(crate) service: Service,
     pub(crate) counts: Arc<RequestMetrics>,
     pub(crate) barrier: Arc<Barrier>,
-    pub(crate) keeper: Arc<dyn KeyringEditor>,
+    pub(crate) keyring_editor: Arc<dyn KeyringEditor>,
     pub(crate) terms_health: Arc<TermsHealth>,
     pub(crate) certificates: Arc<Certificates>,
     pub(crate) trail: Arc<NodeTrail>,
@@ -50,7 +50,7 @@ impl MetricSources {
         super::stored_bytes::export(&sheet, replica);
         disk(&sheet, &self.data_dir);
         rotations(&sheet, self.service.rotation_counts());
-        let created = self.keeper.terms(state.keyring().map(Arc::as_ref)).ok().and_then(|terms| terms.created);
+        let created = self.keyring_editor.terms(state.keyring().map(Arc::as_ref)).ok().and_then(|terms| terms.created);
         terms(&sheet, &self.barrier, created, now, self.terms_health.is_term_overdue(self.barrier.active_term()));
         let sinks = self.sinks.progress();
         let lag = |sink: &Arc<Progress>| (sink.sink, sink.lag(&self.trail) as f64);
@@ -103,10 +103,10 @@ fn peers(sheet: &MetricSet, replica: &Replica) {
     let links = replica.links();
     let up = links.iter().map(|(id, link)| (id, u8::from(link.is_some()).into()));
     sheet.gauges("peer_up", "Whether another voter is responding to this node.", "peer", up);
-    let answering = || links.iter().filter_map(|(id, link)| Some((id, (*link)?)));
-    let round_trips = answering().map(|(id, link)| (id, link.round_trip.as_secs_f64()));
+    let responsive = || links.iter().filter_map(|(id, link)| Some((id, (*link)?)));
+    let round_trips = responsive().map(|(id, link)| (id, link.round_trip.as_secs_f64()));
     sheet.gauges("peer_round_trip_seconds", "Round-trip time of the last probe to another voter.", "peer", round_trips);
-    let offsets = answering().map(|(id, link)| (id, link.clock_ahead_ms as f64 / 1e3));
+    let offsets = responsive().map(|(id, link)| (id, link.clock_ahead_ms as f64 / 1e3));
     sheet.gauges(
         "peer_clock_offset_seconds",
         "How far another voter's clock is ahead of this node's.",
@@ -207,12 +207,12 @@ mod tests {
     use super::*;
 
     /// Renders some metrics and asserts that the text contains `lines`.
-    fn shown(show: impl FnOnce(&MetricSet), beginning: &str, lines: &[&str]) -> String {
+    fn shown(show: impl FnOnce(&MetricSet), prefix: &str, lines: &[&str]) -> String {
         let sheet = MetricSet::new();
         show(&sheet);
         let text = sheet.text();
         for line in lines {
-            assert!(text.contains(&format!("\nconclave_{beginning}{line}\n")), "{line}: {text}");
+            assert!(text.contains(&format!("\nconclave_{prefix}{line}\n")), "{line}: {text}");
         }
         text
     }

@@ -19,8 +19,8 @@ use key_service::{
 };
 use serde::{Deserialize, Serialize};
 use service::{
-    ChangedTerms, Given, KeyCustody, KeyringChange, KeyringEditor, NewProvider, PreparedKeyring, ProviderFacts,
-    ProviderId, ProviderReport, SealStatus, Terms,
+    ChangedTerms, KeyCustody, KeyringChange, KeyringEditor, NewProvider, PreparedKeyring, ProviderFacts, ProviderId,
+    ProviderReport, SealStatus, Terms, UnsealCredential,
 };
 use storage::log::watch_sync;
 use storage::repairs::{self, Component};
@@ -139,10 +139,10 @@ impl Custody {
         &self,
         keyring: &mut Keyring,
         change: &KeyringChange,
-        given: &[Given],
+        given: &[UnsealCredential],
         chain: &mut Vec<u8>,
     ) -> Result<Changed, String> {
-        let mut at_hand = AvailableProviders::with_credentials(&self.keys, keyring, given)?;
+        let mut available = AvailableProviders::with_credentials(&self.keys, keyring, given)?;
         let rejected = |error: ChangeError| match &error {
             ChangeError::NotAvailable(missing) => with_option_hint(with_causes(&error), missing, " and "),
             _ if error.lacks_key() => {
@@ -150,12 +150,12 @@ impl Custody {
             }
             _ => with_causes(&error),
         };
-        let unsealed = keyring.unseal(&at_hand.refs()).map_err(|error| {
+        let unsealed = keyring.unseal(&available.refs()).map_err(|error| {
             let reason = match &error {
                 UnsealError::NoProvider { wrapped_by, .. } => with_option_hint(with_causes(&error), wrapped_by, " or "),
                 _ => with_causes(&error),
             };
-            at_hand.failures.iter().fold(reason, |all, failure| format!("{all}; {failure}"))
+            available.failures.iter().fold(reason, |all, failure| format!("{all}; {failure}"))
         })?;
         let mut shares = Vec::new();
         match change {
@@ -165,19 +165,19 @@ impl Custody {
                 ensure_capacity(keyring, chain)?;
             }
             KeyringChange::RotateRoot => {
-                keyring.rotate_root(&unsealed.root, &at_hand.refs()).map_err(rejected)?;
+                keyring.rotate_root(&unsealed.root, &available.refs()).map_err(rejected)?;
             }
             KeyringChange::AddProvider(new) => {
                 let new = self.new_provider(new, &mut shares)?;
                 keyring.add_provider(&unsealed.root, &*new, now()).map_err(rejected)?;
-                at_hand.providers.push(new);
+                available.providers.push(new);
             }
             KeyringChange::RemoveProvider(ProviderId { kind, id }) => {
                 let name = ProviderName { kind: *kind, id: id.clone() };
                 keyring.remove_provider(&name).map_err(rejected)?;
             }
         }
-        Ok(Changed { at_hand, shares })
+        Ok(Changed { available, shares })
     }
 
     fn new_provider(
@@ -226,7 +226,7 @@ fn with_option_hint<'a>(reason: String, missing: impl IntoIterator<Item = &'a Pr
 }
 
 struct Changed {
-    at_hand: AvailableProviders,
+    available: AvailableProviders,
     shares: Vec<Zeroizing<String>>,
 }
 
@@ -250,18 +250,18 @@ impl KeyCustody for Custody {
         &self,
         current: Option<&state::Keyring>,
         change: &KeyringChange,
-        given: &[Given],
+        given: &[UnsealCredential],
     ) -> Result<PreparedKeyring, String> {
         let mut keyring = self.keyring(current)?;
         let mut terms = current.map(|current| current.terms.to_vec()).unwrap_or_default();
         let known: Vec<ProviderName> = keyring.providers().cloned().collect();
-        let Changed { at_hand, shares } = self.change(&mut keyring, change, given, &mut terms)?;
+        let Changed { available, shares } = self.change(&mut keyring, change, given, &mut terms)?;
         let sealed = keyring.encode();
         // Verify the encoded bytes rather than the in-memory keyring, because these bytes will replace a keyring that
         // is known to work.
         let read = Keyring::decode(&sealed).map_err(|error| with_causes(&error))?;
         let (mut opens, mut failed) = (false, Vec::new());
-        for report in read.verify(&at_hand.refs()) {
+        for report in read.verify(&available.refs()) {
             match report.outcome {
                 Ok(()) => opens = true,
                 Err(VerifyError::NotAvailable) => {}
@@ -293,20 +293,20 @@ impl KeyCustody for Custody {
         Ok(PreparedKeyring { sealed, terms, barrier_term: read.newest_term(), providers, shares })
     }
 
-    fn verify(&self, given: &[Given]) -> Result<Vec<ProviderReport>, String> {
+    fn verify(&self, given: &[UnsealCredential]) -> Result<Vec<ProviderReport>, String> {
         let keyring = self.keyring(None)?;
-        let at_hand = AvailableProviders::with_credentials(&self.keys, &keyring, given)?;
+        let available = AvailableProviders::with_credentials(&self.keys, &keyring, given)?;
         let report = |report: key_service::ProviderReport| {
             let failed = |error: VerifyError| match error {
                 VerifyError::NotAvailable => {
                     let reason = with_option_hint(error.to_string(), [&report.name], " or ");
-                    at_hand.failures.iter().fold(reason, |all, failure| format!("{all}; {failure}"))
+                    available.failures.iter().fold(reason, |all, failure| format!("{all}; {failure}"))
                 }
                 error => with_causes(&error),
             };
             ProviderReport { provider: facts(&keyring, &report.name), result: report.outcome.map_err(failed) }
         };
-        Ok(keyring.verify(&at_hand.refs()).into_iter().map(report).collect())
+        Ok(keyring.verify(&available.refs()).into_iter().map(report).collect())
     }
 }
 
@@ -354,8 +354,8 @@ impl consensus::Custody for Custody {
         if let Err(error) = self.barrier.admit_chain(&keyring.terms) {
             // The terms that precede the chain have been retired on all other nodes. A provider that unwraps the root
             // key can still unseal the new keyring's terms directly.
-            let at_hand = AvailableProviders::unattended(&self.keys);
-            let unsealed = held.unseal(&at_hand.refs()).map_err(|_| io::Error::other(error))?;
+            let available = AvailableProviders::unattended(&self.keys);
+            let unsealed = held.unseal(&available.refs()).map_err(|_| io::Error::other(error))?;
             self.barrier.adopt(&unsealed.barrier);
         }
         self.barrier.retire_before(held.oldest_term());
@@ -387,8 +387,8 @@ impl consensus::Custody for Custody {
 
     fn record_transfer(&self, to: NodeId, address: SocketAddr) -> io::Result<bool> {
         let is_given = self.transfers.record(to, address, Moment::now())?;
-        if let Some(tell) = self.terms_witness.get().filter(|_| is_given) {
-            tell(to, address);
+        if let Some(witness) = self.terms_witness.get().filter(|_| is_given) {
+            witness(to, address);
         }
         Ok(is_given)
     }

@@ -9,7 +9,7 @@ use key_service::{
     Barrier, Candidates, Keyfile, Keyring, Passphrase, PassphraseCost, ProviderKind, ProviderName, RootKeyProvider,
     Shamir, Share, ShareSet, UnsealError,
 };
-use service::Given;
+use service::UnsealCredential;
 use types::report::with_causes;
 use zeroize::Zeroizing;
 
@@ -39,14 +39,14 @@ impl fmt::Debug for AvailableProviders {
 impl AvailableProviders {
     /// Loads the configured providers that need no operator input.
     pub(crate) fn unattended(keys: &Keys) -> Self {
-        let mut at_hand = Self::default();
+        let mut available = Self::default();
         if let Some(keyfile) = keyfile(keys) {
-            at_hand.push_result(keyfile.map_err(|error| format!("{error:#}")));
+            available.push_result(keyfile.map_err(|error| format!("{error:#}")));
         }
         if let Some(token) = &keys.pkcs11 {
-            at_hand.push_result(token.provider().map_err(|error| with_causes(&error)));
+            available.push_result(token.provider().map_err(|error| with_causes(&error)));
         }
-        at_hand
+        available
     }
 
     fn push_result<P: RootKeyProvider + 'static>(&mut self, provider: Result<P, String>) {
@@ -61,30 +61,30 @@ impl AvailableProviders {
     ///
     /// # Errors
     /// Fails if a credential is invalid. The error identifies it.
-    pub(crate) fn with_credentials(keys: &Keys, keyring: &Keyring, given: &[Given]) -> Result<Self, String> {
-        let mut at_hand = Self::unattended(keys);
-        at_hand.add(keyring, given)?;
-        Ok(at_hand)
+    pub(crate) fn with_credentials(keys: &Keys, keyring: &Keyring, given: &[UnsealCredential]) -> Result<Self, String> {
+        let mut available = Self::unattended(keys);
+        available.add(keyring, given)?;
+        Ok(available)
     }
 
     /// Returns only the providers built from an operator's credentials.
     ///
     /// # Errors
     /// Fails if a credential is invalid. The error identifies it.
-    pub fn from_credentials(keyring: &Keyring, given: &[Given]) -> Result<Self, String> {
-        let mut at_hand = Self::default();
-        at_hand.add(keyring, given)?;
-        Ok(at_hand)
+    pub fn from_credentials(keyring: &Keyring, given: &[UnsealCredential]) -> Result<Self, String> {
+        let mut available = Self::default();
+        available.add(keyring, given)?;
+        Ok(available)
     }
 
-    fn add(&mut self, keyring: &Keyring, given: &[Given]) -> Result<(), String> {
+    fn add(&mut self, keyring: &Keyring, given: &[UnsealCredential]) -> Result<(), String> {
         let (mut passphrases, mut shares) = (Vec::new(), Vec::new());
         for given in given {
             match given {
-                Given::Passphrase(passphrase) => {
+                UnsealCredential::Passphrase(passphrase) => {
                     passphrases.push(Zeroizing::new(passphrase.expose_secret().to_vec()));
                 }
-                Given::Share(text) => {
+                UnsealCredential::Share(text) => {
                     let share = Share::parse(text);
                     shares.push(share.map_err(|error| format!("share {}: it {error}", shares.len() + 1))?);
                 }
@@ -171,9 +171,9 @@ pub(crate) fn explain_unseal_failure(keyring: &Keyring, error: &UnsealError, fai
 pub fn barrier(config: &Path) -> anyhow::Result<(Barrier, u32)> {
     let Config { keys, audit, storage, .. } = Config::load(config)?;
     let keyring = Keyring::load(&keys.keyring)?;
-    let at_hand = AvailableProviders::unattended(&keys);
-    let unsealed = keyring.unseal(&at_hand.refs());
-    let failed = || format!("cannot unseal {}: {}", keys.keyring.display(), at_hand.failures.join("; "));
+    let available = AvailableProviders::unattended(&keys);
+    let unsealed = keyring.unseal(&available.refs());
+    let failed = || format!("cannot unseal {}: {}", keys.keyring.display(), available.failures.join("; "));
     Ok((unsealed.with_context(failed)?.barrier, audit.options(&storage).days))
 }
 

@@ -31,7 +31,7 @@ pub struct CheckReport {
 /// # Errors
 /// Fails if the configuration has defects, or if the node would stay sealed or could not bind a port.
 pub(crate) async fn run(prepared: Prepared, levels: Levels) -> anyhow::Result<CheckReport> {
-    let Prepared { config, keeper, defects, mut warnings, .. } = prepared;
+    let Prepared { config, renewer, defects, mut warnings, .. } = prepared;
     let defects: Vec<String> = defects.iter().map(|defect| format!("{defect:#}")).collect();
     ensure!(defects.is_empty(), "{}", defects.join("; "));
     let level = consensus::level_of_data(&config.node.data_dir)?;
@@ -39,7 +39,7 @@ pub(crate) async fn run(prepared: Prepared, levels: Levels) -> anyhow::Result<Ch
         Ok(barrier) => bootstrap::check(&barrier, config.cluster.bootstrap_file.as_deref())?,
         Err(reason) => ensure!(sealed::needs_an_operator(&config)?, "the node would stay sealed: {reason}"),
     }
-    warnings.extend(keeper.certificates().expiry_warnings(SystemTime::now()));
+    warnings.extend(renewer.certificates().expiry_warnings(SystemTime::now()));
     for (name, address) in ports(&config) {
         warnings.extend(in_use(name, address)?);
     }

@@ -88,12 +88,12 @@ pub(crate) fn check(config: &Config, args: &Options) -> anyhow::Result<Vec<Strin
 }
 
 fn ensure_distinct_ports(ports: &[(&str, SocketAddr)]) -> anyhow::Result<()> {
-    for (place, (name, address)) in ports.iter().enumerate() {
+    for (index, (name, address)) in ports.iter().enumerate() {
         let overlaps = |other: &SocketAddr| {
             let any = address.ip().is_unspecified() || other.ip().is_unspecified();
             address.port() != 0 && address.port() == other.port() && (any || address.ip() == other.ip())
         };
-        if let Some((other, same)) = ports[..place].iter().find(|(_, other)| overlaps(other)) {
+        if let Some((other, same)) = ports[..index].iter().find(|(_, other)| overlaps(other)) {
             return Err(Usage(format!("{other} {same} and {name} {address} are the same port")).into());
         }
     }

@@ -177,8 +177,8 @@ impl Certificates {
     /// Adds the certificate expiry and reload metrics to `sheet`.
     pub(crate) fn export_metrics(&self, sheet: &MetricSet) {
         let (all, help) = (self.all(), "Expiry time of a certificate on this node.");
-        let ends = all.iter().map(|Certificate { name, valid, .. }| (name, seconds(*valid.end()) as f64));
-        sheet.gauges("certificate_end_timestamp_seconds", help, "certificate", ends);
+        let expires = all.iter().map(|Certificate { name, valid, .. }| (name, seconds(*valid.end()) as f64));
+        sheet.gauges("certificate_end_timestamp_seconds", help, "certificate", expires);
         let help = "Whether a changed certificate file failed to load.";
         sheet.flag("tls_reload_failed", help, self.has_reload_failed());
     }

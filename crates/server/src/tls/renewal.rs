@@ -16,7 +16,7 @@ use anyhow::Context;
 use consensus::{AccessChanges, Clock, Replica, trusted_authorities};
 use files::validity::{date, seconds};
 use net::pki::{self, CertificateAndKey};
-use state::{AuthorityRole, CertificateNote, Command, EndingClient, NodeCertificates, NoteCertificates, State};
+use state::{AuthorityRole, CertificateNote, Command, ExpiringClient, NodeCertificates, NoteCertificates, State};
 use storage::repairs::{self, Component};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::Mutex;
@@ -54,9 +54,9 @@ impl CertificateRenewer {
     /// Loads the node's certificates and CAs.
     pub(crate) fn read(config: &Arc<Config>) -> anyhow::Result<Self> {
         let (files, config) = (TlsFiles::read(config)?, config.clone());
-        let keeper = Self { config, files, replica: None, certificates: Arc::default() };
-        keeper.publish(false)?;
-        Ok(keeper)
+        let renewer = Self { config, files, replica: None, certificates: Arc::default() };
+        renewer.publish(false)?;
+        Ok(renewer)
     }
 
     pub(crate) fn tls(&self) -> &Tls {
@@ -71,8 +71,8 @@ impl CertificateRenewer {
     pub(crate) fn spawn(self) -> anyhow::Result<Arc<Mutex<Self>>> {
         let mut hangup = signal(SignalKind::hangup())?;
         let pause = (self.config.tls.certificate_lifetime() / CHECKS_PER_LIFETIME).min(MAX_CHECK_INTERVAL);
-        let keeper = Arc::new(Mutex::new(self));
-        let working = keeper.clone();
+        let shared_renewer = Arc::new(Mutex::new(self));
+        let working = shared_renewer.clone();
         tokio::spawn(async move {
             loop {
                 tokio::select! {
@@ -84,7 +84,7 @@ impl CertificateRenewer {
                 renewer.check(now).await;
             }
         });
-        Ok(keeper)
+        Ok(shared_renewer)
     }
 
     /// Starts using the replicated state. On return, the client port has a valid certificate if the node can issue one,
@@ -265,7 +265,7 @@ impl CertificateRenewer {
         let certificate = &self.files.key_pair_in_use(AuthorityRole::Node).pair().certificate;
         let mut authorities = self.files.node_ca().iter().cloned().chain(known);
         let client_authorities = without_cluster_cas(state, self.files.client_ca().clone());
-        let ending = self.certificates.expiring_clients(now).into_iter();
+        let expiring = self.certificates.expiring_clients(now).into_iter();
         let hosts = match state.level() >= NodeCertificates::HOSTS_SINCE {
             true => pki::hosts(&self.files.key_pair_in_use(AuthorityRole::Server).pair().certificate)?,
             false => Vec::new(),
@@ -278,7 +278,7 @@ impl CertificateRenewer {
             node_authority: authorities.find(|it| pki::is_signed_by(certificate, it)).unwrap_or_default(),
             server,
             client_authorities: client_authorities.into_iter().take(limits::CLIENT_CAS).collect(),
-            clients: ending.map(|(name, ends)| EndingClient { name, ends: timestamp(ends) }).collect(),
+            clients: expiring.map(|(name, expires)| ExpiringClient { name, ends: timestamp(expires) }).collect(),
         })
     }
 
@@ -343,23 +343,23 @@ impl CertificateRenewer {
 }
 
 /// Applies changes to the trusted client CAs as soon as the state changes, until the replica stops.
-pub(crate) async fn watch_client_trust(keeper: Arc<Mutex<CertificateRenewer>>, mut changes: AccessChanges) {
-    tokio::spawn(tokio::time::timeout(MAX_CHECK_INTERVAL, report_early(keeper.clone())));
+pub(crate) async fn watch_client_trust(renewer: Arc<Mutex<CertificateRenewer>>, mut changes: AccessChanges) {
+    tokio::spawn(tokio::time::timeout(MAX_CHECK_INTERVAL, report_early(renewer.clone())));
     while changes.next().await.is_some() {
         // The next periodic check logs any failure.
-        let _told_later = keeper.lock().await.trust_clients();
+        let _reported_later = renewer.lock().await.trust_clients();
     }
 }
 
 /// Sends the node's first report without waiting for the first periodic check. Until a node has reported, backups do
 /// not include the client CA and cannot be restored without a separate copy of that CA.
-async fn report_early(keeper: Arc<Mutex<CertificateRenewer>>) {
-    let Some(replica) = keeper.lock().await.replica.clone() else { return };
+async fn report_early(renewer: Arc<Mutex<CertificateRenewer>>) {
+    let Some(replica) = renewer.lock().await.replica.clone() else { return };
     while !is_in_cluster(&replica) || replica.local_state().state.cluster().is_none() {
         tokio::time::sleep(FIRST_REPORT_POLL).await;
     }
     if replica.local_state().state.certificates_of(replica.id()).is_none()
-        && let Err(error) = keeper.lock().await.report(&replica, SystemTime::now()).await
+        && let Err(error) = renewer.lock().await.report(&replica, SystemTime::now()).await
     {
         tracing::debug!("the first certificate report failed and will be retried: {error:#}");
     }
@@ -367,7 +367,7 @@ async fn report_early(keeper: Arc<Mutex<CertificateRenewer>>) {
     while replica.local_state().state.authority(AuthorityRole::Node).is_none() {
         tokio::time::sleep(FIRST_REPORT_POLL).await;
     }
-    if let Err(error) = keeper.lock().await.report(&replica, SystemTime::now()).await {
+    if let Err(error) = renewer.lock().await.report(&replica, SystemTime::now()).await {
         tracing::debug!("the second certificate report failed and will be retried: {error:#}");
     }
 }

@@ -231,8 +231,8 @@ fn validated_id(id: Option<AccountId>) -> Result<AccountId, ApiError> {
 
 /// Generates a random account ID. In the unlikely case of a collision, `apply` rejects it.
 fn generate_id() -> Option<AccountId> {
-    let drawn = u64::from_le_bytes(key_service::random());
-    AccountId::from_number(GENERATED_IDS.start + drawn % (GENERATED_IDS.end - GENERATED_IDS.start))
+    let random = u64::from_le_bytes(key_service::random());
+    AccountId::from_number(GENERATED_IDS.start + random % (GENERATED_IDS.end - GENERATED_IDS.start))
 }
 
 /// Returns the client certificate URI of the account's root user. `operator issue-root` issues such a certificate.

@@ -113,12 +113,15 @@ impl Service {
     /// `grace` is `None`, retirement is disabled.
     pub fn start_term_maintenance(
         &self,
-        keeper: Arc<dyn KeyringEditor>,
+        keyring_editor: Arc<dyn KeyringEditor>,
         bounds: TermBounds,
         grace: Option<Duration>,
     ) -> Arc<TermsHealth> {
         let health = Arc::<TermsHealth>::default();
-        tasks::spawn(run(Arc::downgrade(&self.pipeline), TermMaintenance::new(keeper, bounds, grace, health.clone())));
+        tasks::spawn(run(
+            Arc::downgrade(&self.pipeline),
+            TermMaintenance::new(keyring_editor, bounds, grace, health.clone()),
+        ));
         health
     }
 }
@@ -163,7 +166,7 @@ async fn run(pipeline: Weak<Pipeline<Replica>>, mut turns: TermMaintenance) {
 
 /// Drives barrier key term maintenance, one step at a time.
 pub(crate) struct TermMaintenance {
-    keeper: Arc<dyn KeyringEditor>,
+    keyring_editor: Arc<dyn KeyringEditor>,
     bounds: TermBounds,
     grace: Option<Duration>,
     health: Arc<TermsHealth>,
@@ -180,12 +183,12 @@ struct Fence {
 
 impl TermMaintenance {
     pub(crate) fn new(
-        keeper: Arc<dyn KeyringEditor>,
+        keyring_editor: Arc<dyn KeyringEditor>,
         bounds: TermBounds,
         grace: Option<Duration>,
         health: Arc<TermsHealth>,
     ) -> Self {
-        Self { keeper, bounds, grace, health, fence: None }
+        Self { keyring_editor, bounds, grace, health, fence: None }
     }
 
     /// Runs one step if this node is the leader and work is due. Returns whether another step may follow immediately.
@@ -209,24 +212,25 @@ impl TermMaintenance {
         if published.state.cluster().is_none() {
             return Ok(false);
         }
-        let (current, made_of) = (published.state.keyring().cloned(), BaseKeyring::of(&published));
+        let (current, base) = (published.state.keyring().cloned(), BaseKeyring::of(&published));
         // A compaction can take ten minutes, and holding this state would keep all of its secrets in memory that long.
         drop(published);
         let terms = self.with_keyring_editor({
             let current = current.clone();
-            move |keeper| keeper.terms(current.as_deref())
+            move |keyring_editor| keyring_editor.terms(current.as_deref())
         });
         let (terms, members) = (terms.await?, pipeline.replicated.holdings().await);
         let now = pipeline.clock.now();
         // The age of a term that was created under a wrong clock is unknown, which makes it due.
         let created = terms.created.filter(|created| *created <= now.plus_days(1));
         if let Some(due) = self.bounds.due(created, records(&members, terms.newest), now) {
-            let prepared = self.with_keyring_editor(move |keeper| keeper.rotate(current.as_deref())).await;
+            let prepared =
+                self.with_keyring_editor(move |keyring_editor| keyring_editor.rotate(current.as_deref())).await;
             self.health.due_term.store(terms.newest, Ordering::Relaxed);
             self.health.overdue.store(prepared.is_err(), Ordering::Relaxed);
             match prepared {
                 Ok(prepared) => {
-                    set_keyring(pipeline, made_of, prepared, false).await?;
+                    set_keyring(pipeline, base, prepared, false).await?;
                     tracing::info!(?due, after = terms.newest, "started a new barrier key term");
                     return Ok(true);
                 }
@@ -260,9 +264,9 @@ impl TermMaintenance {
         }
         drop(published);
         let mut holdings = Vec::with_capacity(members.len());
-        for (id, said) in members {
-            match said {
-                Ok(said) if said.active_term == terms.newest => holdings.push((*id, *said)),
+        for (id, reported) in members {
+            match reported {
+                Ok(reported) if reported.active_term == terms.newest => holdings.push((*id, *reported)),
                 Ok(_) => return Ok(false),
                 Err(why) => {
                     tracing::debug!(member = %id, why, "cannot retire older barrier key terms: a member did not respond");
@@ -281,9 +285,10 @@ impl TermMaintenance {
             }
             return Ok(true);
         };
-        let is_old =
-            |said: &Holdings| said.oldest_term < terms.newest || said.purged < fence.index || said.is_receiving;
-        if let Some((member, _)) = holdings.iter().find(|(_, said)| is_old(said)) {
+        let is_old = |reported: &Holdings| {
+            reported.oldest_term < terms.newest || reported.purged < fence.index || reported.is_receiving
+        };
+        if let Some((member, _)) = holdings.iter().find(|(_, reported)| is_old(reported)) {
             pipeline
                 .replicated
                 .compact(*member)
@@ -293,7 +298,9 @@ impl TermMaintenance {
         }
         let published = pipeline.replicated.local_state();
         let current = published.state.keyring().cloned();
-        let left = self.with_keyring_editor(move |keeper| keeper.retire(current.as_deref(), terms.newest)).await?;
+        let left = self
+            .with_keyring_editor(move |keyring_editor| keyring_editor.retire(current.as_deref(), terms.newest))
+            .await?;
         set_keyring(pipeline, BaseKeyring::of(&published), left, true).await?;
         tracing::info!(before = terms.newest, "retired older barrier key terms");
         self.fence = None;
@@ -304,8 +311,8 @@ impl TermMaintenance {
         &self,
         work: impl FnOnce(&dyn KeyringEditor) -> Result<T, String> + Send + 'static,
     ) -> Result<T, String> {
-        let keeper = self.keeper.clone();
-        tasks::blocking(move || work(&*keeper)).await.map_err(|error| error.to_string())?
+        let keyring_editor = self.keyring_editor.clone();
+        tasks::blocking(move || work(&*keyring_editor)).await.map_err(|error| error.to_string())?
     }
 }
 
@@ -327,25 +334,25 @@ impl BaseKeyring {
 /// Proposes a new keyring to replace its base keyring.
 async fn set_keyring<R: Replicated>(
     pipeline: &Pipeline<R>,
-    made_of: BaseKeyring,
+    base: BaseKeyring,
     changed: ChangedTerms,
     retires: bool,
 ) -> Result<(), String> {
     let ChangedTerms { sealed, terms } = changed;
-    let set = SetKeyring { revision: made_of.revision + 1, sealed: sealed.into(), terms: terms.into(), retires };
-    propose(pipeline, made_of.index, Command::SetKeyring(set)).await.map(drop)
+    let set = SetKeyring { revision: base.revision + 1, sealed: sealed.into(), terms: terms.into(), retires };
+    propose(pipeline, base.index, Command::SetKeyring(set)).await.map(drop)
 }
 
 /// Returns the number of records that all members have encrypted under a barrier key term. An unresponsive member may
 /// have been the leader, so it is assumed to have encrypted as many as the busiest member that responded.
 fn records(members: &BTreeMap<NodeId, Result<Holdings, String>>, term: u32) -> u64 {
-    let said = |said: &Result<Holdings, String>| match said {
-        Ok(said) if said.active_term == term => Some(said.sealed_records),
+    let records_of = |records_of: &Result<Holdings, String>| match records_of {
+        Ok(records_of) if records_of.active_term == term => Some(records_of.sealed_records),
         Ok(_) => Some(0),
         Err(_) => None,
     };
-    let most = members.values().filter_map(said).max().unwrap_or(0);
-    members.values().map(|member| said(member).unwrap_or(most)).fold(0, u64::saturating_add)
+    let max = members.values().filter_map(records_of).max().unwrap_or(0);
+    members.values().map(|member| records_of(member).unwrap_or(max)).fold(0, u64::saturating_add)
 }
 
 /// Re-encrypts as many keys as fit in one command, out of those in the state that are still encrypted under older

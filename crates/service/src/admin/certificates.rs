@@ -31,7 +31,7 @@ pub struct ListCertificatesOutput {
     /// The CAs that sign them.
     pub authorities: Vec<AuthorityStatus>,
     /// Recently seen clients whose certificates expire soon.
-    pub clients: Vec<EndingClient>,
+    pub clients: Vec<ExpiringClient>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -64,7 +64,7 @@ pub struct AuthorityStatus {
 
 /// A client whose certificate expires soon.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct EndingClient {
+pub struct ExpiringClient {
     /// The URI in the certificate.
     pub name: String,
     /// Expiry time.
@@ -91,7 +91,7 @@ responses! {
         "Former": authority.former,
         "WaitsFor": authority.waits_for,
     }
-    EndingClient: |client| {
+    ExpiringClient: |client| {
         "Name": client.name,
         "EndsMs": client.ends.as_millis(),
     }
@@ -118,7 +118,8 @@ impl Read for ListCertificates {
         let of_node = |node: &Arc<state::NodeCertificates>| {
             [("node", &node.peer), ("server", &node.server)].map(|(kind, note)| certificate(node.node, kind, note))
         };
-        let client = |client: &state::EndingClient| EndingClient { name: client.name.to_string(), ends: client.ends };
+        let client =
+            |client: &state::ExpiringClient| ExpiringClient { name: client.name.to_string(), ends: client.ends };
         let mut clients: Vec<_> = state.node_certificates().flat_map(|node| node.clients.iter().map(client)).collect();
         // Several members may have seen the same client, some with an older certificate. Keep the latest expiry.
         clients.sort_by(|one, next| (&one.name, next.ends).cmp(&(&next.name, one.ends)));

@@ -137,8 +137,8 @@ responses! {
         "Version": facts.version,
         "Quorum": facts.quorum,
     }
-    CheckpointOutput: |made| {
-        "Nodes": made.nodes,
+    CheckpointOutput: |created| {
+        "Nodes": created.nodes,
     }
     NodeCheckpoint: |node| {
         "Id": node.id,
@@ -214,22 +214,24 @@ impl Administration for DescribeCluster {
     ) -> Result<ClusterStatus, ApiError> {
         let replica = service.replica();
         let nodes = replica.members().into_iter().map(|(id, member)| async move {
-            let said = if id == replica.id() {
+            let node_status = if id == replica.id() {
                 Ok(facts_of(replica.status(), false, replica.version()))
             } else {
-                let said = replica.peer_status(id).await;
-                said.map(|PeerStatus { status, version, sealed }| facts_of(status, sealed, &version))
+                let node_status = replica.peer_status(id).await;
+                node_status.map(|PeerStatus { status, version, sealed }| facts_of(status, sealed, &version))
             };
-            (id, member.peer_address, said)
+            (id, member.peer_address, node_status)
         });
         let nodes = join_all(nodes).await;
-        if let Some(reason) = replica.eviction_reason_given(nodes.iter().filter_map(|(.., said)| said.as_ref().err())) {
+        if let Some(reason) =
+            replica.eviction_reason_given(nodes.iter().filter_map(|(.., node_status)| node_status.as_ref().err()))
+        {
             return Err(ApiError::new(ErrorCode::ServiceUnavailable, reason.to_string()));
         }
-        let node = |(id, address, said): (NodeId, String, Result<NodeFacts, PeerError>)| NodeStatus {
+        let node = |(id, address, node_status): (NodeId, String, Result<NodeFacts, PeerError>)| NodeStatus {
             id,
             address,
-            facts: said.ok(),
+            facts: node_status.ok(),
         };
         let (cluster, held) = (replica.cluster(), replica.local_state().state.is_paused_after_restore());
         let nodes = nodes.into_iter().map(node).collect();

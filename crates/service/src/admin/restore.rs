@@ -141,7 +141,7 @@ fn hold_of(replica: &Replica, state: &State, now: Timestamp) -> HoldOutput {
     HoldOutput {
         held: state.is_paused_after_restore(),
         epoch: state.epoch(),
-        restored: state.founding().map(|founding| founding.at),
+        restored: state.last_restore().map(|restore| restore.at),
         rival: replica.split_brain_peer(),
         due,
         due_count,

@@ -17,7 +17,7 @@ use api::{Entries, Value, responses};
 use consensus::{Proposal, ProposeError, Receipt, Replica};
 use key_service::{ProviderKind, ProviderName};
 use policy::Scope;
-use state::{Applied, BackupProgress, Command, KeptBackups, Keyring, Refusal, SetKeyring};
+use state::{Applied, BackupProgress, Command, Keyring, Refusal, RetainedBackups, SetKeyring};
 use tokio::sync::Mutex;
 use types::{ApiError, ErrorCode, Namespace, NodeId, Plaintext, Principal, ProposalId, Timestamp, limits};
 use zeroize::Zeroizing;
@@ -63,7 +63,7 @@ impl From<ProviderId> for ProviderFacts {
 }
 
 /// A credential that an operator enters for a provider that requires manual input.
-pub enum Given {
+pub enum UnsealCredential {
     Passphrase(Plaintext),
     /// One unseal share, as printed.
     Share(Zeroizing<String>),
@@ -128,7 +128,7 @@ macro_rules! debug_as_name {
     };
 }
 
-debug_as_name!(Given, NewProvider, KeyringChange, PreparedKeyring, ChangeKeyringOutput);
+debug_as_name!(UnsealCredential, NewProvider, KeyringChange, PreparedKeyring, ChangeKeyringOutput);
 
 /// A keyring that is ready to propose: every wrapped key in it has been test-unwrapped.
 pub struct PreparedKeyring {
@@ -154,9 +154,9 @@ pub struct ChangeKeyringOutput {
     /// Number of retained scheduled backups.
     pub kept_backups: u64,
     /// Retained backups that none of the keyring's providers can decrypt.
-    pub need_old_providers: Vec<KeptBackups>,
+    pub need_old_providers: Vec<RetainedBackups>,
     /// Retained backups that only some of the keyring's providers can decrypt.
-    pub lack_new_providers: Vec<KeptBackups>,
+    pub lack_new_providers: Vec<RetainedBackups>,
 }
 
 /// A node's keyring and the ways to unseal it.
@@ -207,12 +207,12 @@ struct NodeSealed<'a>(&'a (NodeId, Result<(), String>));
 // A node that handles this request is unsealed and has no pending shares. The other fields of `SealStatusResponse`
 // apply only to a sealed node, which has its own frontend.
 responses! {
-    SealStatusOutput: |told| {
-        "Node": told.node,
-        "Providers": told.status.providers,
-        "BarrierTerm": told.status.barrier_term,
-        "PeerUnseal": told.status.peer_unseal,
-        "Members": Entries(&told.members, |member, to| to(Value::Object(&ClientPort(member)))),
+    SealStatusOutput: |output| {
+        "Node": output.node,
+        "Providers": output.status.providers,
+        "BarrierTerm": output.status.barrier_term,
+        "PeerUnseal": output.status.peer_unseal,
+        "Members": Entries(&output.members, |member, to| to(Value::Object(&ClientPort(member)))),
     }
     ClientPort<'_>: |member| {
         "Id": member.0.0,
@@ -238,8 +238,8 @@ responses! {
         "Providers": changed.providers,
         "Shares": Entries(&changed.shares, |share, to| to(Value::SecretText(share))),
         "KeptBackups": changed.kept_backups,
-        "NeedOldProviders": Entries(&changed.need_old_providers, |kept, to| to(Value::Object(&RetainedBackupFields(kept)))),
-        "LackNewProviders": Entries(&changed.lack_new_providers, |kept, to| to(Value::Object(&RetainedBackupFields(kept)))),
+        "NeedOldProviders": Entries(&changed.need_old_providers, |retained, to| to(Value::Object(&RetainedBackupFields(retained)))),
+        "LackNewProviders": Entries(&changed.lack_new_providers, |retained, to| to(Value::Object(&RetainedBackupFields(retained)))),
     }
     VerifyProvidersOutput: |verified| {
         "Reports": verified.reports,
@@ -269,14 +269,14 @@ pub trait KeyCustody: Send + Sync {
         &self,
         current: Option<&Keyring>,
         change: &KeyringChange,
-        given: &[Given],
+        given: &[UnsealCredential],
     ) -> Result<PreparedKeyring, String>;
 
     /// Tries to unwrap the root key with every available provider.
     ///
     /// # Errors
     /// A message that describes the invalid credential.
-    fn verify(&self, given: &[Given]) -> Result<Vec<ProviderReport>, String>;
+    fn verify(&self, given: &[UnsealCredential]) -> Result<Vec<ProviderReport>, String>;
 }
 
 impl Service {
@@ -389,7 +389,7 @@ impl Administration for SealCluster {
 #[derive(Debug)]
 pub(crate) struct ChangeKeyringRequest {
     /// The change, and the credentials for it.
-    asked: Arc<(KeyringChange, Vec<Given>)>,
+    params: Arc<(KeyringChange, Vec<UnsealCredential>)>,
 }
 
 impl Target for ChangeKeyringRequest {
@@ -402,7 +402,7 @@ impl Target for ChangeKeyringRequest {
     }
 
     fn scope(&self) -> Option<Scope> {
-        Some(match self.asked.0 {
+        Some(match self.params.0 {
             KeyringChange::RotateBarrier => Scope::RotateBarrier,
             KeyringChange::RotateRoot => Scope::RotateRoot,
             KeyringChange::AddProvider(_) => Scope::AddProvider,
@@ -420,12 +420,12 @@ use_case! {
 
 fn parse_change_keyring(mut input: ChangeKeyringInput, _: &Namespace) -> Result<ChangeKeyringRequest, ApiError> {
     let credentials = input.credentials.take();
-    Ok(ChangeKeyringRequest { asked: Arc::new((change(input)?, given(credentials)?)) })
+    Ok(ChangeKeyringRequest { params: Arc::new((change(input)?, given(credentials)?)) })
 }
 
 impl Administration for ChangeKeyring {
     fn subject(request: &ChangeKeyringRequest) -> Option<String> {
-        Some(request.asked.0.subject())
+        Some(request.params.0.subject())
     }
 
     async fn perform(
@@ -437,11 +437,11 @@ impl Administration for ChangeKeyring {
         let published = replica.read_barrier(deadline).await.map_err(crate::pipeline::no_quorum)?;
         let current = published.state.keyring().cloned();
         let revision = current.as_ref().map_or(0, |keyring| keyring.revision) + 1;
-        let asked = request.asked.clone();
+        let params = request.params.clone();
         let prepared = service
             .pipeline
             .extension::<Providers>()
-            .with_custody(move |custody| custody.prepare(current.as_deref(), &asked.0, &asked.1));
+            .with_custody(move |custody| custody.prepare(current.as_deref(), &params.0, &params.1));
         let PreparedKeyring { sealed, terms, barrier_term, providers, shares } = prepared.await?;
         let proposal = Proposal {
             id: ProposalId::new(published.applied_index, key_service::random()),
@@ -482,16 +482,23 @@ impl Administration for ChangeKeyring {
 fn with_other_providers(
     progress: &BackupProgress,
     providers: &[ProviderFacts],
-) -> (Vec<KeptBackups>, Vec<KeptBackups>) {
+) -> (Vec<RetainedBackups>, Vec<RetainedBackups>) {
     let name = |provider: &ProviderFacts| ProviderName { kind: provider.id.kind, id: provider.id.id.clone() };
     let here: Vec<String> = providers.iter().map(|provider| provider_id(&name(provider))).collect();
-    let opening = |kept: &KeptBackups| here.iter().filter(|id| kept.providers.iter().any(|own| **own == ***id)).count();
-    progress.kept.iter().filter(|kept| opening(kept) < here.len()).cloned().partition(|kept| opening(kept) == 0)
+    let opening = |retained: &RetainedBackups| {
+        here.iter().filter(|id| retained.providers.iter().any(|own| **own == ***id)).count()
+    };
+    progress
+        .kept
+        .iter()
+        .filter(|retained| opening(retained) < here.len())
+        .cloned()
+        .partition(|retained| opening(retained) == 0)
 }
 
 #[derive(Debug)]
 pub(crate) struct VerifyProvidersRequest {
-    given: Arc<Vec<Given>>,
+    given: Arc<Vec<UnsealCredential>>,
 }
 
 use_case! {
@@ -518,14 +525,14 @@ impl Administration for VerifyProviders {
 
 no_resource!(VerifyProvidersRequest);
 
-fn given(credentials: Option<Vec<CredentialInput>>) -> Result<Vec<Given>, ApiError> {
+fn given(credentials: Option<Vec<CredentialInput>>) -> Result<Vec<UnsealCredential>, ApiError> {
     let credentials = credentials.unwrap_or_default();
     if credentials.len() > limits::CREDENTIALS_PER_REQUEST {
         return Err(ApiError::validation("credentials: too many were supplied"));
     }
     let credential = |input: CredentialInput| match (input.passphrase, input.share) {
-        (Some(passphrase), None) => Ok(Given::Passphrase(passphrase)),
-        (None, Some(share)) => text(&share).map(Given::Share),
+        (Some(passphrase), None) => Ok(UnsealCredential::Passphrase(passphrase)),
+        (None, Some(share)) => text(&share).map(UnsealCredential::Share),
         _ => Err(ApiError::validation("credentials: an entry is empty; each needs either a passphrase or a share")),
     };
     credentials.into_iter().map(credential).collect()
@@ -617,7 +624,7 @@ mod tests {
     #[derive(Default)]
     struct Slow {
         inside: AtomicUsize,
-        most: AtomicUsize,
+        peak: AtomicUsize,
     }
 
     impl KeyCustody for Slow {
@@ -629,13 +636,18 @@ mod tests {
             SealStatus { providers: Vec::new(), barrier_term: 1, peer_unseal: false }
         }
 
-        fn prepare(&self, _: Option<&Keyring>, _: &KeyringChange, _: &[Given]) -> Result<PreparedKeyring, String> {
+        fn prepare(
+            &self,
+            _: Option<&Keyring>,
+            _: &KeyringChange,
+            _: &[UnsealCredential],
+        ) -> Result<PreparedKeyring, String> {
             Err("no".to_owned())
         }
 
-        fn verify(&self, _: &[Given]) -> Result<Vec<ProviderReport>, String> {
+        fn verify(&self, _: &[UnsealCredential]) -> Result<Vec<ProviderReport>, String> {
             let inside = self.inside.fetch_add(1, Ordering::SeqCst) + 1;
-            self.most.fetch_max(inside, Ordering::SeqCst);
+            self.peak.fetch_max(inside, Ordering::SeqCst);
             std::thread::yield_now();
             self.inside.fetch_sub(1, Ordering::SeqCst);
             Ok(Vec::new())
@@ -653,7 +665,7 @@ mod tests {
         for asked in (0..64).map(ask).collect::<Vec<_>>() {
             asked.await.unwrap().unwrap();
         }
-        assert_eq!(custody.most.load(Ordering::SeqCst), 1);
+        assert_eq!(custody.peak.load(Ordering::SeqCst), 1);
     }
 
     #[tokio::test]
@@ -745,7 +757,9 @@ mod tests {
     fn credentials_are_parsed_verbatim() {
         let share = CredentialInput { passphrase: None, share: Some(Plaintext::copy_from(b"CKS-7")) };
         let taken = given(Some(vec![passphrase("horse"), share])).unwrap();
-        let [Given::Passphrase(passphrase), Given::Share(share)] = &taken[..] else { panic!("{taken:?}") };
+        let [UnsealCredential::Passphrase(passphrase), UnsealCredential::Share(share)] = &taken[..] else {
+            panic!("{taken:?}")
+        };
         assert_eq!((passphrase.expose_secret(), share.as_str()), (&b"horse"[..], "CKS-7"));
         assert!(given(None).unwrap().is_empty());
         let too_many = (0..=limits::CREDENTIALS_PER_REQUEST).map(|_| self::passphrase("horse")).collect();

@@ -26,7 +26,7 @@ pub(super) fn fit_page(page: Page) -> (Vec<Event>, Option<RecordPosition>) {
         if bytes > limits::EVENTS_BYTES && last.is_some() {
             return (events, last);
         }
-        last = Some(located.place);
+        last = Some(located.position);
         events.push(Event { source: located.record.source(), located, json });
     }
     (events, page.next)
@@ -50,7 +50,7 @@ responses! {
         "EventName": event.located.record.name(),
         "ReadOnly": if event.located.record.read_only { "true" } else { "false" },
         "AccessKeyId": event.located.record.actor.access_key,
-        "EventTime": in_seconds(event.located.place.time),
+        "EventTime": in_seconds(event.located.position.time),
         "EventSource": event.source,
         "Username": event.located.record.actor.name,
         "Resources": Entries(&event.located.record.resources, |object, to| to(Value::Object(&EventResource(object)))),

@@ -136,8 +136,8 @@ fn attribute(given: LookupAttributeInput) -> Option<Attribute> {
 }
 
 fn limit(given: Option<i64>, allowed: &std::ops::RangeInclusive<i64>) -> Result<usize, ApiError> {
-    let most = PAGE.end();
-    let limit = usize::try_from(given.unwrap_or(*most)).ok();
+    let max = PAGE.end();
+    let limit = usize::try_from(given.unwrap_or(*max)).ok();
     limit.filter(|_| given.is_none_or(|given| allowed.contains(&given))).ok_or_else(|| {
         let text = format!("MaxResults must be between {} and {}.", allowed.start(), allowed.end());
         ApiError::new(ErrorCode::InvalidMaxResults, text)
@@ -165,7 +165,7 @@ async fn find(request: &EventsRequest, ctx: &RequestContext<'_>) -> Result<Event
         .map_err(|_| unreadable(&Unavailable("the search took too long".to_owned())))?
         .map_err(|error| unreadable(&error))?;
     let (events, next) = fit_page(page);
-    Ok(Events { events, next_token: next.map(|place| encode_token(ctx, &binding, place)) })
+    Ok(Events { events, next_token: next.map(|position| encode_token(ctx, &binding, position)) })
 }
 
 /// Extends a whole-second end time to the end of that second, because events and most clients show only whole seconds.
@@ -215,14 +215,14 @@ fn key_and_value(attribute: &Attribute) -> (&'static str, &str) {
 }
 
 /// Encrypts a search position into a pagination token.
-fn encode_token(ctx: &RequestContext<'_>, binding: &[u8], place: RecordPosition) -> String {
-    let place = [place.time.as_millis(), place.node, place.sequence].map(u64::to_le_bytes).concat();
-    URL_SAFE_NO_PAD.encode(ctx.barrier.seal(SealedKind::NextToken, binding, &place))
+fn encode_token(ctx: &RequestContext<'_>, binding: &[u8], position: RecordPosition) -> String {
+    let position = [position.time.as_millis(), position.node, position.sequence].map(u64::to_le_bytes).concat();
+    URL_SAFE_NO_PAD.encode(ctx.barrier.seal(SealedKind::NextToken, binding, &position))
 }
 
 /// Decrypts a pagination token issued for this search into a position.
 fn decode_token(ctx: &RequestContext<'_>, binding: &[u8], token: &str) -> Result<RecordPosition, ApiError> {
-    let place = || {
+    let position = || {
         let sealed = URL_SAFE_NO_PAD.decode(token).ok()?;
         let opened = ctx.barrier.open(SealedKind::NextToken, binding, &sealed).ok()?;
         let (numbers, []) = opened.as_chunks::<8>() else { return None };
@@ -231,5 +231,5 @@ fn decode_token(ctx: &RequestContext<'_>, binding: &[u8], token: &str) -> Result
         Some(RecordPosition { time: Timestamp::from_millis(time), node, sequence })
     };
     let text = "The pagination token is not valid for this search.";
-    place().ok_or_else(|| ApiError::new(ErrorCode::InvalidNextToken, text))
+    position().ok_or_else(|| ApiError::new(ErrorCode::InvalidNextToken, text))
 }

@@ -8,7 +8,7 @@ use api::monitoring::{
     DeleteAlarmsInput, DisableAlarmActionsInput, EnableAlarmActionsInput, PutCompositeAlarmInput, PutMetricAlarmInput,
     SetAlarmStateInput,
 };
-use state::{Alarm, AlarmChange, AlarmEdit, AlarmTerms, Command, EditAlarms, MetricWatch, NewAlarm, Topic, Watched};
+use state::{Alarm, AlarmChange, AlarmEdit, AlarmSettings, Command, EditAlarms, MetricWatch, NewAlarm, Topic, Watched};
 use types::{AccountId, ApiError, ErrorCode, Namespace, Region};
 
 use super::composite_rules::{changed_parents, check_rule, check_unreferenced};
@@ -31,9 +31,9 @@ changes! {
     type Change = Option<Command>;
 
     /// Creates or replaces a metric alarm. An existing alarm keeps its state and tags.
-    PutMetricAlarm(PutMetricAlarmInput => ResourceRequest<AlarmTerms>) -> () = metric_alarm, change = put;
+    PutMetricAlarm(PutMetricAlarmInput => ResourceRequest<AlarmSettings>) -> () = metric_alarm, change = put;
     /// Creates or replaces a composite alarm. An existing alarm keeps its state and tags.
-    PutCompositeAlarm(PutCompositeAlarmInput => ResourceRequest<AlarmTerms>) -> () = composite_alarm, change = put;
+    PutCompositeAlarm(PutCompositeAlarmInput => ResourceRequest<AlarmSettings>) -> () = composite_alarm, change = put;
     /// Overrides an alarm's state until its next evaluation, and runs the actions for that state.
     SetAlarmState(SetAlarmStateInput => ResourceRequest<NewState>) -> () = new_state, change = set_state;
     EnableAlarmActions(EnableAlarmActionsInput => Named) -> () = |input, home| named(input.alarm_names, home),
@@ -58,7 +58,7 @@ struct Common {
 }
 
 impl Common {
-    fn with(self, watched: Watched, home: &Namespace) -> Result<ResourceRequest<AlarmTerms>, ApiError> {
+    fn with(self, watched: Watched, home: &Namespace) -> Result<ResourceRequest<AlarmSettings>, ApiError> {
         let mut constraints = Constraints::default();
         let name = constraints.required("alarmName", self.name, NAME);
         let description = constraints.text("alarmDescription", self.description, 0..=1_024).map(Into::into);
@@ -70,7 +70,7 @@ impl Common {
             return Err(validation_error("An alarm name must not contain control characters."));
         }
         let [ok, alarm, unknown] = self.actions.map(|actions| topics(actions.unwrap_or_default(), home));
-        let terms = AlarmTerms {
+        let settings = AlarmSettings {
             description,
             actions_enabled: self.actions_enabled.unwrap_or(true),
             ok_actions: ok?,
@@ -78,7 +78,7 @@ impl Common {
             insufficient_data_actions: unknown?,
             watched,
         };
-        Ok(ResourceRequest { tags: validate::tags(self.tags)?, ..Subject::alarm(home, &name).with(terms) })
+        Ok(ResourceRequest { tags: validate::tags(self.tags)?, ..Subject::alarm(home, &name).with(settings) })
     }
 }
 
@@ -103,7 +103,7 @@ fn topics(actions: Vec<String>, home: &Namespace) -> Result<Vec<Arc<str>>, ApiEr
     Ok(actions.into_iter().map(Arc::from).filter(|action: &Arc<str>| seen.insert(action.clone())).collect())
 }
 
-fn metric_alarm(input: PutMetricAlarmInput, home: &Namespace) -> Result<ResourceRequest<AlarmTerms>, ApiError> {
+fn metric_alarm(input: PutMetricAlarmInput, home: &Namespace) -> Result<ResourceRequest<AlarmSettings>, ApiError> {
     if input.metrics.is_some_and(|queries| !queries.is_empty()) {
         return Err(validation_error(
             "The Metrics parameter is not supported. Specify a single metric with Namespace and MetricName.",
@@ -167,9 +167,9 @@ fn check_periods(period: i64, periods: i64, needed: Option<i64>) -> Result<(), A
     if ![10, 20, 30].contains(&period) && period % 60 != 0 {
         return Err(validation_error("Period must be 10, 20, 30 or a multiple of 60"));
     }
-    let most = if period < HOUR { 24 * HOUR } else { 7 * 24 * HOUR };
-    if period * periods > most {
-        return Err(validation_error(format!("EvaluationPeriods * Period must be at most {most} for this period.")));
+    let max = if period < HOUR { 24 * HOUR } else { 7 * 24 * HOUR };
+    if period * periods > max {
+        return Err(validation_error(format!("EvaluationPeriods * Period must be at most {max} for this period.")));
     }
     if needed.is_some_and(|needed| needed > periods) {
         return Err(validation_error("DatapointsToAlarm must be at most EvaluationPeriods."));
@@ -177,7 +177,10 @@ fn check_periods(period: i64, periods: i64, needed: Option<i64>) -> Result<(), A
     Ok(())
 }
 
-fn composite_alarm(input: PutCompositeAlarmInput, home: &Namespace) -> Result<ResourceRequest<AlarmTerms>, ApiError> {
+fn composite_alarm(
+    input: PutCompositeAlarmInput,
+    home: &Namespace,
+) -> Result<ResourceRequest<AlarmSettings>, ApiError> {
     let mut constraints = Constraints::default();
     let rule = constraints.required("alarmRule", input.alarm_rule, 1..=10_240);
     constraints.finish()?;
@@ -194,20 +197,20 @@ fn composite_alarm(input: PutCompositeAlarmInput, home: &Namespace) -> Result<Re
     common.with(Watched::Rule(rule.into()), home)
 }
 
-fn put(request: &ResourceRequest<AlarmTerms>, ctx: &RequestContext<'_>) -> Result<Option<Command>, ApiError> {
+fn put(request: &ResourceRequest<AlarmSettings>, ctx: &RequestContext<'_>) -> Result<Option<Command>, ApiError> {
     let (name, known) = (request.subject.name.clone(), request.subject.find_alarm(ctx));
     if known.is_none() {
         may_tag(ctx, Action::TagAlarm, &request.tags, request)?;
     }
-    if known.is_some_and(|known| known.is_composite() != matches!(request.asked.watched, Watched::Rule(_))) {
+    if known.is_some_and(|known| known.is_composite() != matches!(request.params.watched, Watched::Rule(_))) {
         return Err(validation_error(
             "An alarm of a different type already has this name. Choose another name, or delete that alarm first.",
         ));
     }
-    if let Watched::Rule(rule) = &request.asked.watched {
+    if let Watched::Rule(rule) = &request.params.watched {
         check_rule(rule, &name, ctx)?;
     }
-    let change = AlarmChange::Put(NewAlarm { terms: request.asked.clone(), tags: request.tags.clone() });
+    let change = AlarmChange::Put(NewAlarm { terms: request.params.clone(), tags: request.tags.clone() });
     Ok(edit(ctx, vec![AlarmEdit { name, decided_on: known.map_or(0, |known| known.changed_at), change }]))
 }
 
@@ -229,8 +232,8 @@ fn set_state(request: &ResourceRequest<NewState>, ctx: &RequestContext<'_>) -> R
     // AWS returns this error without a message.
     let alarm = request.subject.find_alarm(ctx).ok_or_else(|| ApiError::new(ErrorCode::NotFound, ""))?;
     // Update composite alarms in the same command, so that they do not miss a short-lived state.
-    let parents = changed_parents(alarm, request.asked.value, ctx);
-    let changes = [(alarm.clone(), request.asked.clone())].into_iter().chain(parents);
+    let parents = changed_parents(alarm, request.params.value, ctx);
+    let changes = [(alarm.clone(), request.params.clone())].into_iter().chain(parents);
     Ok(edit(ctx, state_edits(changes, ctx)))
 }
 
@@ -250,8 +253,8 @@ fn authorized_alarms<'v>(
     ctx: &'v RequestContext<'_>,
     action: Action,
 ) -> Result<Vec<&'v Arc<Alarm>>, ApiError> {
-    request.asked.iter().try_for_each(|subject| also_allowed(ctx, action, subject))?;
-    Ok(request.asked.iter().filter_map(|subject| subject.find_alarm(ctx)).collect())
+    request.params.iter().try_for_each(|subject| also_allowed(ctx, action, subject))?;
+    Ok(request.params.iter().filter_map(|subject| subject.find_alarm(ctx)).collect())
 }
 
 fn enable(request: &Named, ctx: &RequestContext<'_>, action: Action, is_on: bool) -> Result<Option<Command>, ApiError> {

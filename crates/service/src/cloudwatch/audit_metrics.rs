@@ -69,7 +69,7 @@ pub(crate) async fn count(pipeline: &Pipeline<impl Replicated>, node: NodeId, en
 fn tally(trail: &Arc<dyn Trail>, mut tally: Tally<'_>, node: NodeId, after: u64) -> Result<CountRecords, Unavailable> {
     let through = trail.each_after(node, after, &mut |located| {
         tally.add(located);
-        !tally.is_full() && located.place.sequence - after < RECORDS_PER_REPORT
+        !tally.is_full() && located.position.sequence - after < RECORDS_PER_REPORT
     })?;
     for ((account, reason), count) in tally.dropped_points() {
         tracing::warn!(%account, reason, count, "metric filters dropped data points");

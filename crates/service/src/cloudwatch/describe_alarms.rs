@@ -138,7 +138,7 @@ fn alarm_bytes(alarm: &Alarm) -> usize {
 
 impl Read for DescribeAlarms {
     async fn act(request: Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Alarms, ApiError> {
-        let query = &request.asked;
+        let query = &request.params;
         for name in query.names.iter().skip(1).chain(&query.children_of) {
             also_allowed(ctx, Action::DescribeAlarms, &Subject::alarm(&ctx.namespace, name))?;
             ctx.work.yield_if_needed().await?;
@@ -247,7 +247,7 @@ fn history_query(
 
 impl Read for DescribeAlarmHistory {
     async fn act(request: Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<History, ApiError> {
-        let query = &request.asked;
+        let query = &request.params;
         let is_left = |sequence: u64, from: u64| if query.is_ascending { sequence >= from } else { sequence <= from };
         let is_wanted = |event: &&Arc<AlarmEvent>| {
             ctx.work.steps.take(32);

@@ -62,8 +62,8 @@ pub(super) async fn run(pipeline: Weak<Pipeline<Replica>>, sink_lag: impl Fn() -
 
 async fn sealed_nodes(replica: &Replica) -> u64 {
     let others = replica.members().into_keys().filter(|id| *id != replica.id());
-    let said = join_all(others.map(|id| replica.peer_status(id))).await;
-    said.into_iter().flatten().map(|status| u64::from(status.sealed)).sum()
+    let statuses = join_all(others.map(|id| replica.peer_status(id))).await;
+    statuses.into_iter().flatten().map(|status| u64::from(status.sealed)).sum()
 }
 
 pub(crate) fn state_gauges(state: &State, now: Timestamp) -> Gauges {

@@ -93,7 +93,7 @@ impl Read for DescribeLogStreams {
         request.subject.check_log_group_exists()?;
         let name = stream_of(&ctx.namespace);
         let stream = Stream { arn: format!("{}:log-stream:{name}", request.subject.arn), name, created: created(ctx) };
-        Ok(Streams(Vec::from_iter(request.asked.then_some(stream))))
+        Ok(Streams(Vec::from_iter(request.params.then_some(stream))))
     }
 }
 
@@ -140,7 +140,7 @@ impl Read for FilterLogEvents {
         ctx: &RequestContext<'_>,
     ) -> Result<Events, ApiError> {
         request.subject.check_log_group_exists()?;
-        let (query, now, began) = (&request.asked, ctx.now.as_millis(), Instant::now());
+        let (query, now, began) = (&request.params, ctx.now.as_millis(), Instant::now());
         let earliest = now.saturating_sub(DAYS * 24 * 60 * 60 * 1_000).max(query.from);
         let from = query.after.map_or(earliest, |after| after.time.as_millis().max(earliest));
         let end = query.until.min(now.saturating_sub(ARRIVAL_MS));
@@ -181,15 +181,15 @@ impl Scan {
     /// Adds the matches among `records`, which are ordered newest first. Returns whether the page is full.
     fn add(&mut self, records: &[LocatedRecord], steps: &Steps) -> Result<bool, OverBudget> {
         let after = self.query.after;
-        for located in records.iter().rev().filter(|located| after.is_none_or(|after| located.place > after)) {
+        for located in records.iter().rev().filter(|located| after.is_none_or(|after| located.position > after)) {
             let text = Text::from_record(located);
             if self.query.pattern.matches(&text, steps)? {
                 self.bytes += text.as_str().len();
                 let (id, at, message) =
-                    (located.event_id.clone(), located.place.time.as_millis(), text.as_str().to_owned());
+                    (located.event_id.clone(), located.position.time.as_millis(), text.as_str().to_owned());
                 self.events.push(Event { stream: self.stream.clone(), id, at, message });
             }
-            self.last = Some(located.place);
+            self.last = Some(located.position);
             if self.events.len() >= self.query.size || self.bytes >= limits::EVENTS_BYTES {
                 return Ok(true);
             }
@@ -219,7 +219,7 @@ impl Windows {
             let until = crowded.map_or(self.end, |crowded| self.from.midpoint(crowded));
             let mut page = find(ctx, self.from, until, None).await?;
             if page.next.is_some() && until > self.from {
-                self.crowded = Some(page.records.last().map_or(until, |oldest| oldest.place.time.as_millis()));
+                self.crowded = Some(page.records.last().map_or(until, |oldest| oldest.position.time.as_millis()));
                 continue;
             }
             // A one-millisecond window cannot be halved, so paginate through it.

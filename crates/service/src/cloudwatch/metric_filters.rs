@@ -6,7 +6,7 @@ use std::sync::Arc;
 use ::cloudwatch::{Pattern, Selector, Text, decimal};
 use api::logs::{DeleteMetricFilterInput, DescribeMetricFiltersInput, PutMetricFilterInput, TestMetricFilterInput};
 use api::responses;
-use state::{Command, Dimension, FilterTerms, Metric, MetricFilter};
+use state::{Command, Dimension, FilterSettings, Metric, MetricFilter};
 use types::{ApiError, Decimal, ErrorCode, Namespace};
 
 use super::log_group::{group, pattern};
@@ -34,15 +34,15 @@ changes! {
     type Change = Option<Command>;
 
     /// Creates or replaces a metric filter. It applies only to subsequent records.
-    PutMetricFilter(PutMetricFilterInput => ResourceRequest<(Arc<str>, FilterTerms)>) -> () = new_filter, change = |request, ctx| {
+    PutMetricFilter(PutMetricFilterInput => ResourceRequest<(Arc<str>, FilterSettings)>) -> () = new_filter, change = |request, ctx| {
         request.subject.check_log_group_exists()?;
-        let (name, terms) = request.asked.clone();
+        let (name, terms) = request.params.clone();
         Ok(Some(Command::PutMetricFilter(state::PutMetricFilter { home: ctx.namespace.clone(), name, terms: Some(terms) })))
     };
     /// Deletes a metric filter but keeps its data points.
     DeleteMetricFilter(DeleteMetricFilterInput => ResourceRequest<Arc<str>>) -> () = named_filter, change = |request, ctx| {
         request.subject.check_log_group_exists()?;
-        let (home, name) = (ctx.namespace.clone(), request.asked.clone());
+        let (home, name) = (ctx.namespace.clone(), request.params.clone());
         match ctx.state().monitoring().filter(&home, &name) {
             Some(_) => Ok(Some(Command::PutMetricFilter(state::PutMetricFilter { home, name, terms: None }))),
             None => Err(ApiError::new(ErrorCode::ResourceNotFound, "The specified metric filter does not exist.")),
@@ -53,7 +53,7 @@ changes! {
 fn new_filter(
     input: PutMetricFilterInput,
     home: &Namespace,
-) -> Result<ResourceRequest<(Arc<str>, FilterTerms)>, ApiError> {
+) -> Result<ResourceRequest<(Arc<str>, FilterSettings)>, ApiError> {
     let (mut constraints, mut given) = (Constraints::default(), input.metric_transformations.unwrap_or_default());
     let name = constraints.required("filterName", input.filter_name, FILTER_NAME).into();
     constraints.list_length("metricTransformations", Some(given.len()), 1..=1);
@@ -92,8 +92,8 @@ fn new_filter(
         None => None,
     };
     let metric = Metric { namespace: namespace.into(), name: metric_name.into(), dimensions };
-    let terms = FilterTerms { pattern: text.into(), metric, value: value.into(), default_value, unit };
-    Ok(group(input.log_group_name, home)?.with((name, terms)))
+    let settings = FilterSettings { pattern: text.into(), metric, value: value.into(), default_value, unit };
+    Ok(group(input.log_group_name, home)?.with((name, settings)))
 }
 
 fn named_filter(input: DeleteMetricFilterInput, home: &Namespace) -> Result<ResourceRequest<Arc<str>>, ApiError> {
@@ -134,7 +134,7 @@ impl Read for DescribeMetricFilters {
         ctx: &RequestContext<'_>,
     ) -> Result<Filters, ApiError> {
         request.subject.check_log_group_exists()?;
-        let query = &request.asked;
+        let query = &request.params;
         let is = |wanted: &Option<String>, text: &str| wanted.as_ref().is_none_or(|wanted| wanted == text);
         let is_wanted = |filter: &&Arc<MetricFilter>| {
             let metric = &filter.terms.metric;
@@ -186,7 +186,7 @@ pub(crate) struct Filters {
 
 struct Listed(Arc<MetricFilter>);
 
-struct Transformation<'a>(&'a FilterTerms);
+struct Transformation<'a>(&'a FilterSettings);
 
 impl Transformation<'_> {
     fn dimensions(&self) -> Option<BTreeMap<String, String>> {
@@ -211,13 +211,13 @@ responses! {
         "creationTime": filter.0.created.as_millis(),
         "logGroupName": LOG_GROUP,
     }
-    Transformation<'_>: |terms| {
-        "metricName": terms.0.metric.name,
-        "metricNamespace": terms.0.metric.namespace,
-        "metricValue": terms.0.value,
-        "defaultValue": terms.0.default_value.as_ref().and_then(|number| number.parse::<f64>().ok()),
-        "dimensions": terms.dimensions(),
-        "unit": terms.0.unit,
+    Transformation<'_>: |settings| {
+        "metricName": settings.0.metric.name,
+        "metricNamespace": settings.0.metric.namespace,
+        "metricValue": settings.0.value,
+        "defaultValue": settings.0.default_value.as_ref().and_then(|number| number.parse::<f64>().ok()),
+        "dimensions": settings.dimensions(),
+        "unit": settings.0.unit,
     }
     Matches: |matches| {
         "matches": matches.0,

@@ -75,7 +75,7 @@ impl MetricSelection {
         steps: &Steps,
     ) -> Result<Vec<(&'s Series, Vec<Point>)>, OverBudget> {
         // Older data points are stored at a coarser resolution than this period.
-        let kept_days = match self.period_seconds {
+        let retention_days = match self.period_seconds {
             ..300 => 15,
             300..3_600 => 63,
             _ => 455,
@@ -83,7 +83,7 @@ impl MetricSelection {
         let period_ms = u64::from(self.period_seconds) * 1_000;
         let step_ms = if self.period_seconds < 60 { period_ms } else { 60_000 };
         let from = from.as_millis() / step_ms * step_ms;
-        let too_old = now.as_millis().saturating_sub(kept_days * DAY_SECONDS * 1_000).saturating_sub(from);
+        let too_old = now.as_millis().saturating_sub(retention_days * DAY_SECONDS * 1_000).saturating_sub(from);
         let range = (Timestamp::from_millis(from + too_old / period_ms * period_ms), until);
         let mut found = Vec::new();
         for series in series_of(all, home, &self.metric, self.unit.as_deref()) {
@@ -135,9 +135,9 @@ fn data_query(input: GetMetricDataInput, _: &Namespace) -> Result<DataQuery, Api
         return Err(validation_error("The parameter EndTime must be greater than StartTime."));
     }
     let (mut queries, mut ids) = (Vec::new(), BTreeSet::new());
-    for (place, given) in given.into_iter().enumerate() {
+    for (index, given) in given.into_iter().enumerate() {
         let is_returned = given.return_data != Some(false);
-        let query = query(given, place + 1)?;
+        let query = query(given, index + 1)?;
         if !ids.insert(query.id.clone()) {
             return Err(validation_error("The values for parameter id in MetricDataQueries are not unique."));
         }
@@ -195,8 +195,8 @@ impl DataQuery {
     }
 
     fn results(&self, snapshot: &Snapshot, steps: &Steps) -> Result<Results, OverBudget> {
-        let (mut results, mut room, (first, mut skipped)) = (Vec::new(), self.size, self.from);
-        for (place, query) in self.queries.iter().enumerate().skip(first) {
+        let (mut results, mut remaining, (first, mut skipped)) = (Vec::new(), self.size, self.from);
+        for (index, query) in self.queries.iter().enumerate().skip(first) {
             let found = query.wanted.find(self.range, query.statistic.is_percentile(), snapshot, steps)?;
             let units: Vec<&str> = found.iter().map(|(series, _)| &*series.unit).collect();
             let mut points = Vec::new();
@@ -217,10 +217,10 @@ impl DataQuery {
             if !self.is_ascending {
                 points.reverse();
             }
-            let is_cut = points.len().saturating_sub(skipped) > room;
-            let (timestamps, values): (Vec<_>, _) = points.into_iter().skip(skipped).take(room).unzip();
-            room -= timestamps.len();
-            let next_token = is_cut.then(|| format!("{place}-{}", skipped + timestamps.len()));
+            let is_cut = points.len().saturating_sub(skipped) > remaining;
+            let (timestamps, values): (Vec<_>, _) = points.into_iter().skip(skipped).take(remaining).unzip();
+            remaining -= timestamps.len();
+            let next_token = is_cut.then(|| format!("{index}-{}", skipped + timestamps.len()));
             let several =
                 (units.len() > 1).then(|| Message(format!("Multiple units returned: '[{}]'", units.join(", "))));
             results.push(QueryResult {

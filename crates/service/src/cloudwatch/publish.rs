@@ -67,13 +67,13 @@ fn attribute(given: MessageAttributeInput) -> Option<MessageAttribute> {
 
 impl Write for Publish {
     fn plan(request: &Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Plan<Published>, ApiError> {
-        let (topic, text) = (request.subject.existing_topic(ctx)?, request.asked.clone());
+        let (topic, text) = (request.subject.existing_topic(ctx)?, request.params.clone());
         let (home, decided_on) = (topic.home.clone(), topic.changed_at);
         Ok(Plan::Propose(Command::Publish(state::Publish { home, topic: topic.name.clone(), decided_on, text })))
     }
 
     fn output(applied: Applied, request: &Self::Request, _: &RequestContext<'_>) -> Option<Published> {
-        (applied == Applied::Noted).then(|| Published(request.asked.id.to_string()))
+        (applied == Applied::Noted).then(|| Published(request.params.id.to_string()))
     }
 }
 

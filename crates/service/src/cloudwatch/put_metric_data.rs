@@ -58,8 +58,8 @@ fn parse(input: PutMetricDataInput, home: &Namespace) -> Result<NewPoints, ApiEr
     validate::check_custom_namespace(&namespace)?;
     let given = input.metric_data.filter(|given| !given.is_empty()).ok_or_else(|| missing("MetricData"))?;
     let mut data = Vec::new();
-    for (place, given) in given.into_iter().enumerate() {
-        data.extend(datum(given, place + 1, &namespace, home)?);
+    for (index, given) in given.into_iter().enumerate() {
+        data.extend(datum(given, index + 1, &namespace, home)?);
     }
     if data.iter().map(|(datum, _)| bytes(datum)).sum::<usize>() > COMMAND_BYTES {
         return Err(ApiError::new(

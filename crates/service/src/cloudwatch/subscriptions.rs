@@ -52,12 +52,12 @@ changes! {
     /// Deletes a subscription. Succeeds if it does not exist.
     Unsubscribe(UnsubscribeInput => ResourceRequest<String>) -> () = |input, home| subscription(input.subscription_arn, home),
         change = |request, ctx| {
-            let topic = request.subject.find_topic(ctx).filter(|topic| topic.subscription(&request.asked).is_some());
-            Ok(topic.map(|topic| with_subscriptions(topic, |all| all.retain(|one| *one.id != *request.asked))))
+            let topic = request.subject.find_topic(ctx).filter(|topic| topic.subscription(&request.params).is_some());
+            Ok(topic.map(|topic| with_subscriptions(topic, |all| all.retain(|one| *one.id != *request.params))))
         };
     SetSubscriptionAttributes(SetSubscriptionAttributesInput => ResourceRequest<NewAttribute>) -> () = new_attribute,
         change = |request, ctx| {
-            let NewAttribute { id, name, value } = &request.asked;
+            let NewAttribute { id, name, value } = &request.params;
             let (topic, known) = existing(&request.subject, id, ctx)?;
             let mut changed = known.clone();
             set(&mut changed, name, value)?;
@@ -176,9 +176,9 @@ pub(super) fn arn_of(topic: &Topic, subscription: &Subscription) -> String {
 }
 
 fn with_subscriptions(topic: &Topic, change: impl FnOnce(&mut Vec<Subscription>)) -> Command {
-    let mut terms = topic.terms.clone();
-    change(&mut terms.subscriptions);
-    Command::PutTopic(topic.with(Some(terms)))
+    let mut settings = topic.terms.clone();
+    change(&mut settings.subscriptions);
+    Command::PutTopic(topic.with(Some(settings)))
 }
 
 fn set(subscription: &mut Subscription, name: &str, value: &str) -> Result<(), ApiError> {
@@ -242,7 +242,7 @@ fn new_attribute(
     input: SetSubscriptionAttributesInput,
     home: &Namespace,
 ) -> Result<ResourceRequest<NewAttribute>, ApiError> {
-    let ResourceRequest { subject, asked: id, .. } = subscription(input.subscription_arn, home)?;
+    let ResourceRequest { subject, params: id, .. } = subscription(input.subscription_arn, home)?;
     let (name, value) = (input.attribute_name.unwrap_or_default(), input.attribute_value.unwrap_or_default());
     Ok(subject.with(NewAttribute { id, name, value }))
 }
@@ -252,7 +252,7 @@ impl Read for GetSubscriptionAttributes {
         request: Authorized<'_, ResourceRequest<String>>,
         ctx: &RequestContext<'_>,
     ) -> Result<Attributes, ApiError> {
-        let (topic, found) = existing(&request.subject, &request.asked, ctx)?;
+        let (topic, found) = existing(&request.subject, &request.params, ctx)?;
         let scope = if found.filters_body { "MessageBody" } else { "MessageAttributes" };
         let filter = found
             .filter_policy

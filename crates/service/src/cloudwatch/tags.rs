@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use api::{Output, Writer, logs, monitoring, responses, topics};
-use state::{AlarmChange, Command, TopicTerms};
+use state::{AlarmChange, Command, TopicSettings};
 use types::{ApiError, ErrorCode, Namespace, Tag, limits};
 
 use super::alarms::edit;
@@ -102,7 +102,7 @@ fn retag_alarm(request: &ResourceRequest<()>, ctx: &RequestContext<'_>) -> Resul
 
 fn retag_topic(request: &ResourceRequest<()>, ctx: &RequestContext<'_>) -> Result<Option<Command>, ApiError> {
     let (tags, topic) = (tags_after(request, ctx)?, request.subject.existing_topic(ctx)?);
-    Ok(Some(Command::PutTopic(topic.with(Some(TopicTerms { tags, ..topic.terms.clone() })))))
+    Ok(Some(Command::PutTopic(topic.with(Some(TopicSettings { tags, ..topic.terms.clone() })))))
 }
 
 pub(crate) struct Tags(Vec<Tag>);

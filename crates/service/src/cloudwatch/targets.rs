@@ -38,7 +38,7 @@ pub(crate) struct ResourceRequest<T> {
     /// The tag keys that the request removes.
     pub(super) tag_keys: Vec<Arc<str>>,
     /// The remaining request parameters.
-    pub(super) asked: T,
+    pub(super) params: T,
 }
 
 impl Subject {
@@ -74,8 +74,8 @@ impl Subject {
         }
     }
 
-    pub(super) const fn with<T>(self, asked: T) -> ResourceRequest<T> {
-        ResourceRequest { subject: self, tags: Vec::new(), tag_keys: Vec::new(), asked }
+    pub(super) const fn with<T>(self, params: T) -> ResourceRequest<T> {
+        ResourceRequest { subject: self, tags: Vec::new(), tag_keys: Vec::new(), params }
     }
 
     pub(super) fn find_alarm<'v>(&self, ctx: &'v RequestContext<'_>) -> Option<&'v Arc<Alarm>> {

@@ -7,7 +7,7 @@ use api::responses;
 use api::topics::{
     CreateTopicInput, DeleteTopicInput, GetTopicAttributesInput, ListTopicsInput, SetTopicAttributesInput,
 };
-use state::{Applied, Command, PutTopic, TopicTerms};
+use state::{Applied, Command, PutTopic, TopicSettings};
 use types::{ApiError, Namespace};
 
 use super::targets::{ResourceRequest, Subject};
@@ -41,8 +41,8 @@ changes! {
     /// Changes the display name or the policy of a topic.
     SetTopicAttributes(SetTopicAttributesInput => ResourceRequest<Settings>) -> () = new_attribute, change = |request, ctx| {
         let topic = request.subject.existing_topic(ctx)?;
-        let terms = changed_terms(request, &topic.terms, ctx)?;
-        Ok((terms != topic.terms).then(|| Command::PutTopic(topic.with(Some(terms)))))
+        let settings = changed_settings(request, &topic.terms, ctx)?;
+        Ok((settings != topic.terms).then(|| Command::PutTopic(topic.with(Some(settings)))))
     };
 }
 
@@ -84,8 +84,9 @@ impl Settings {
 
 fn display_name(value: &str) -> Result<Arc<str>, ApiError> {
     let fits = value.chars().count() <= DISPLAY_NAME_CHARS && !value.chars().any(char::is_control);
-    let unfit = || invalid("Invalid parameter: DisplayName Reason: must be a single line of at most 100 characters");
-    fits.then(|| value.into()).ok_or_else(unfit)
+    let invalid_value =
+        || invalid("Invalid parameter: DisplayName Reason: must be a single line of at most 100 characters");
+    fits.then(|| value.into()).ok_or_else(invalid_value)
 }
 
 /// Accepts an attribute for an unsupported feature only if its value turns the feature off. Terraform sets several such
@@ -138,32 +139,32 @@ fn new_attribute(input: SetTopicAttributesInput, home: &Namespace) -> Result<Res
 ///
 /// A policy grants permissions, so setting one requires `sns:AddPermission`. Otherwise a caller who may only rename a
 /// topic could grant itself permission to subscribe.
-fn changed_terms(
+fn changed_settings(
     request: &ResourceRequest<Settings>,
-    before: &TopicTerms,
+    before: &TopicSettings,
     ctx: &RequestContext<'_>,
-) -> Result<TopicTerms, ApiError> {
-    let mut terms = before.clone();
-    if let Some(display_name) = &request.asked.display_name {
-        terms.display_name = display_name.clone();
+) -> Result<TopicSettings, ApiError> {
+    let mut settings = before.clone();
+    if let Some(display_name) = &request.params.display_name {
+        settings.display_name = display_name.clone();
     }
-    if let Some(policy) = request.asked.policy.as_ref().filter(|policy| policy.is_some() || before.policy.is_some()) {
+    if let Some(policy) = request.params.policy.as_ref().filter(|policy| policy.is_some() || before.policy.is_some()) {
         also_allowed(ctx, Action::AddTopicPermission, request)?;
-        terms.policy = policy.as_ref().map(|policy| policy.document(ctx)).transpose()?;
+        settings.policy = policy.as_ref().map(|policy| policy.document(ctx)).transpose()?;
     }
-    Ok(terms)
+    Ok(settings)
 }
 
 impl Write for CreateTopic {
     fn plan(request: &Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Plan<NamedTopic>, ApiError> {
         may_tag(ctx, Action::TagTopic, &request.tags, &**request)?;
         let Some(known) = request.subject.find_topic(ctx) else {
-            let tagged = TopicTerms { tags: request.tags.clone(), ..TopicTerms::default() };
-            let terms = Some(changed_terms(request, &tagged, ctx)?);
+            let tagged = TopicSettings { tags: request.tags.clone(), ..TopicSettings::default() };
+            let terms = Some(changed_settings(request, &tagged, ctx)?);
             let (home, name) = (ctx.namespace.clone(), request.subject.name.clone());
             return Ok(Plan::Propose(Command::PutTopic(PutTopic { home, name, decided_on: 0, terms })));
         };
-        if changed_terms(request, &known.terms, ctx)? != known.terms {
+        if changed_settings(request, &known.terms, ctx)? != known.terms {
             return Err(invalid(
                 "Invalid parameter: Attributes Reason: Topic already exists with different attributes",
             ));

@@ -61,8 +61,8 @@ pub(super) fn metric(
     let namespace = constraints.required(&format!("{path}namespace"), namespace, NAME).into();
     let name = constraints.required(&format!("{path}metricName"), name, NAME).into();
     constraints.list_length(&format!("{path}dimensions"), dimensions.as_ref().map(Vec::len), 0..=DIMENSIONS);
-    let dimension = |(place, given): (usize, DimensionInput)| {
-        let path = format!("{path}dimensions.{}.member", place + 1);
+    let dimension = |(index, given): (usize, DimensionInput)| {
+        let path = format!("{path}dimensions.{}.member", index + 1);
         Dimension {
             name: constraints.required(&format!("{path}.name"), given.name, NAME).into(),
             value: constraints.required(&format!("{path}.value"), given.value, 1..=1_024).into(),
@@ -97,10 +97,10 @@ pub(super) fn tags(given: Option<Vec<TagInput>>) -> Result<Vec<Tag>, ApiError> {
     Ok(taken)
 }
 
-/// Validates the requested page size. `most` is both the maximum and the default.
-pub(super) fn page_size(constraints: &mut Constraints, path: &str, given: Option<i64>, most: u16) -> usize {
-    let given = constraints.number(path, given, 1..=most.into());
-    given.and_then(|given| usize::try_from(given).ok()).unwrap_or(most.into())
+/// Validates the requested page size. `max` is both the maximum and the default.
+pub(super) fn page_size(constraints: &mut Constraints, path: &str, given: Option<i64>, max: u16) -> usize {
+    let given = constraints.number(path, given, 1..=max.into());
+    given.and_then(|given| usize::try_from(given).ok()).unwrap_or(max.into())
 }
 
 /// Returns the first `size` entries, and the token of the next entry if there is one.

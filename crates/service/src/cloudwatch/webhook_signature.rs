@@ -95,7 +95,7 @@ impl<'de> Visitor<'de> for Fields {
 #[cfg(test)]
 mod tests {
     use serde_json::json;
-    use state::TopicTerms;
+    use state::TopicSettings;
     use types::{AccountId, Namespace, Region};
 
     use super::*;
@@ -106,7 +106,7 @@ mod tests {
     fn sign_raw(body: &str) -> Option<String> {
         let home =
             Namespace { account: AccountId::from_number(2).unwrap(), region: Region::parse("us-east-1").unwrap() };
-        let topic = Topic { uid: 1, home, name: "own".into(), terms: TopicTerms::default(), changed_at: 1 };
+        let topic = Topic { uid: 1, home, name: "own".into(), terms: TopicSettings::default(), changed_at: 1 };
         Signer::new(b"key").sign_body(&topic, body, true)
     }
 

@@ -100,28 +100,31 @@ impl Read for ListAllowedPrincipals {
         let own: Vec<_> =
             [(root.clone(), root.arn(), "root", "root".to_owned())].into_iter().chain(users).chain(roles).collect();
         let (mut allowed, mut bytes) = (Vec::new(), 0);
-        let mut fit = |mut terms: AccessConditions| {
-            bytes += terms.conditions.iter().map(String::len).sum::<usize>();
-            if bytes > CONDITION_BYTES && !terms.conditions.is_empty() {
-                terms.conditions = vec![OMITTED.to_owned()];
+        let mut fit = |mut conditions: AccessConditions| {
+            bytes += conditions.conditions.iter().map(String::len).sum::<usize>();
+            if bytes > CONDITION_BYTES && !conditions.conditions.is_empty() {
+                conditions.conditions = vec![OMITTED.to_owned()];
             }
-            terms
+            conditions
         };
         for (principal, arn, kind, name) in own {
-            let terms = access_conditions(ctx, &ctx.as_principal(principal, &ctx.namespace), question.action, &object);
-            if terms.is_some() {
+            let conditions =
+                access_conditions(ctx, &ctx.as_principal(principal, &ctx.namespace), question.action, &object);
+            if conditions.is_some() {
                 may_simulate(ctx, &arn)?;
             }
-            allowed.extend(terms.map(|terms| Allowed { arn, kind, name, terms: fit(terms) }));
+            allowed.extend(conditions.map(|conditions| Allowed { arn, kind, name, conditions: fit(conditions) }));
             ctx.work.steps.take(STEPS_PER_PRINCIPAL);
             ctx.work.yield_if_needed().await?;
         }
         let Some((policy, text)) = written.zip(text) else { return Ok(Principals(allowed)) };
         for (name, owner, arn) in policy_principals(&text).into_iter().filter(|(_, owner, _)| *owner != account) {
-            if let Some(mut terms) = cross_account_conditions(ctx, question.action, (&object, &policy), (owner, &arn)) {
-                terms.conditions.push(THEIR_ACCOUNT.to_owned());
+            if let Some(mut conditions) =
+                cross_account_conditions(ctx, question.action, (&object, &policy), (owner, &arn))
+            {
+                conditions.conditions.push(THEIR_ACCOUNT.to_owned());
                 let arn = if name == "*" { name.clone() } else { arn };
-                allowed.push(Allowed { arn, kind: "other account", name, terms: fit(terms) });
+                allowed.push(Allowed { arn, kind: "other account", name, conditions: fit(conditions) });
             }
             ctx.work.steps.take(STEPS_PER_PRINCIPAL);
             ctx.work.yield_if_needed().await?;
@@ -205,7 +208,7 @@ pub(crate) struct Principals(Vec<Allowed>);
 #[cfg(test)]
 impl Principals {
     pub(crate) fn conditions_of(self, arn: &str) -> Option<Vec<String>> {
-        self.0.into_iter().find(|allowed| allowed.arn == arn).map(|allowed| allowed.terms.conditions)
+        self.0.into_iter().find(|allowed| allowed.arn == arn).map(|allowed| allowed.conditions.conditions)
     }
 }
 
@@ -213,7 +216,7 @@ struct Allowed {
     arn: String,
     kind: &'static str,
     name: String,
-    terms: AccessConditions,
+    conditions: AccessConditions,
 }
 
 #[derive(Debug)]
@@ -227,8 +230,8 @@ responses! {
         "Arn": allowed.arn,
         "Kind": allowed.kind,
         "Name": allowed.name,
-        "Conditions": allowed.terms.conditions,
-        "Reason": allowed.terms.reason,
+        "Conditions": allowed.conditions.conditions,
+        "Reason": allowed.conditions.reason,
     }
     Denials: |denials| {
         "Denials": denials.0,

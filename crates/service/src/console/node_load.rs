@@ -82,8 +82,8 @@ impl Administration for DescribeNodeLoad {
 }
 
 fn mean(samples: &[&LoadSample]) -> LoadSample {
-    let of = |figure: fn(&LoadSample) -> f64| {
-        samples.iter().map(|sample| figure(sample)).sum::<f64>() / samples.len() as f64
+    let of = |metric: fn(&LoadSample) -> f64| {
+        samples.iter().map(|sample| metric(sample)).sum::<f64>() / samples.len() as f64
     };
     LoadSample {
         time: samples.last().map(|last| last.time).unwrap_or_default(),

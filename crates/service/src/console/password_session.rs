@@ -67,7 +67,7 @@ impl<R: Replicated> Pipeline<R> {
             .map(|secret| secret.unwrap_or_else(|| Plaintext::new(Vec::new())));
         let (claims, origin) = self.by_password(&own, (&account, &user), secrets, record).await?;
 
-        let claims = Claims { secret: generate_secret_access_key(), ends: own.now.plus(lifetime), ..claims };
+        let claims = Claims { secret: generate_secret_access_key(), expires: own.now.plus(lifetime), ..claims };
         let (origin, lineage) = (origin.with_sign_out_list(own.state())?, own.state().lineage());
         let (token, _) = seal_with_origin(self.barrier(), lineage, &claims, &origin);
         admit(&own, Session::open(self.barrier(), lineage, &token).ok_or(ErrorCode::InternalService)?, record)?;
@@ -79,10 +79,10 @@ impl<R: Replicated> Pipeline<R> {
 
 /// Returns the requested lifetime, capped at that of a console session.
 pub(super) fn lifetime(seconds: Option<i64>, console: &ConsoleEndpoint) -> Result<Duration, ApiError> {
-    let (least, most) = limits::ROLE_SESSION_SECS.into_inner();
-    let seconds = seconds.unwrap_or(most);
+    let (min, max) = limits::ROLE_SESSION_SECS.into_inner();
+    let seconds = seconds.unwrap_or(max);
     if !limits::ROLE_SESSION_SECS.contains(&seconds) {
-        return Err(ApiError::new(ErrorCode::Validation, format!("A session must last {least} to {most} seconds.")));
+        return Err(ApiError::new(ErrorCode::Validation, format!("A session must last {min} to {max} seconds.")));
     }
     Ok(Duration::from_secs(seconds.unsigned_abs()).min(console.session_lifetime))
 }

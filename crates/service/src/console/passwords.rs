@@ -31,21 +31,21 @@ use crate::pipeline::{Pipeline, Plan, Read, RequestContext, Write};
 const HASHES: PoolLimits = PoolLimits { capacity: 2, share_percent: 100, waiters: 32 };
 const WRONG_OLD: &str = "The old password is incorrect, or there were too many failed attempts.";
 
-type Asked = IdentityRequest<PasswordParams>;
+type PasswordRequest = IdentityRequest<PasswordParams>;
 
 use_case! {
     /// Sets a user's first password.
-    CreateLoginProfile(CreateLoginProfileInput => Asked) -> LoginProfileOutput
+    CreateLoginProfile(CreateLoginProfileInput => PasswordRequest) -> LoginProfileOutput
         = |input, _| parse_login_profile(input.user_name, Some(input.password.unwrap_or_else(invalid_password)), input.password_reset_required);
     /// Returns a user's login profile, if the user has a password.
-    GetLoginProfile(GetLoginProfileInput => Asked) -> LoginProfileOutput = |input, _| parse_login_profile(input.user_name, None, None);
+    GetLoginProfile(GetLoginProfileInput => PasswordRequest) -> LoginProfileOutput = |input, _| parse_login_profile(input.user_name, None, None);
 }
 
 changes! {
     type Change = Option<Command>;
 
     /// Changes a user's password, or requires the user to change it.
-    UpdateLoginProfile(UpdateLoginProfileInput => Asked) -> ()
+    UpdateLoginProfile(UpdateLoginProfileInput => PasswordRequest) -> ()
         = |input, _| parse_login_profile(Some(input.user_name.unwrap_or_default()), input.password, input.password_reset_required),
         change = |request, ctx| {
             let (user, known) = existing(request, ctx)?;
@@ -54,7 +54,7 @@ changes! {
             Ok(Some(put(user, known.changed_at, Some(Password { hash, must_change }))))
         };
     /// Removes a user's password.
-    DeleteLoginProfile(DeleteLoginProfileInput => Asked) -> () = |input, _| parse_login_profile(input.user_name, None, None),
+    DeleteLoginProfile(DeleteLoginProfileInput => PasswordRequest) -> () = |input, _| parse_login_profile(input.user_name, None, None),
         change = |request, ctx| existing(request, ctx).map(|(user, known)| Some(put(user, known.changed_at, None)));
 }
 
@@ -70,27 +70,27 @@ pub(super) fn check_password_length(typed: &Plaintext) -> Result<(), ApiError> {
 }
 
 fn violation() -> ApiError {
-    let (least, most) = limits::LOGIN_PASSWORD_CHARS.into_inner();
-    ApiError::new(ErrorCode::PasswordPolicyViolation, format!("A password must have {least} to {most} characters."))
+    let (min, max) = limits::LOGIN_PASSWORD_CHARS.into_inner();
+    ApiError::new(ErrorCode::PasswordPolicyViolation, format!("A password must have {min} to {max} characters."))
 }
 
 fn parse_login_profile(
     user_name: Option<String>,
     hash: Option<Plaintext>,
     must_change: Option<bool>,
-) -> Result<Asked, ApiError> {
+) -> Result<PasswordRequest, ApiError> {
     if hash.as_ref().is_some_and(Plaintext::is_empty) {
         return Err(violation());
     }
     on_login_profile(user_name, PasswordParams { hash: hash.map(|hash| hash.expose_secret().into()), must_change })
 }
 
-fn user<'v>(request: &Asked, ctx: &'v RequestContext<'_>) -> Result<&'v Arc<User>, ApiError> {
+fn user<'v>(request: &PasswordRequest, ctx: &'v RequestContext<'_>) -> Result<&'v Arc<User>, ApiError> {
     ctx.state().user(&id_of(&request.entity, ctx)?).ok_or_else(|| ErrorCode::InternalService.into())
 }
 
 fn existing<'v>(
-    request: &Asked,
+    request: &PasswordRequest,
     ctx: &'v RequestContext<'_>,
 ) -> Result<(&'v Arc<User>, &'v Arc<LoginProfile>), ApiError> {
     let user = user(request, ctx)?;
@@ -104,7 +104,10 @@ fn put(user: &User, decided_on: u64, password: Option<Password>) -> Command {
 }
 
 impl Write for CreateLoginProfile {
-    fn plan(request: &Authorized<'_, Asked>, ctx: &RequestContext<'_>) -> Result<Plan<LoginProfileOutput>, ApiError> {
+    fn plan(
+        request: &Authorized<'_, PasswordRequest>,
+        ctx: &RequestContext<'_>,
+    ) -> Result<Plan<LoginProfileOutput>, ApiError> {
         let user = user(request, ctx)?;
         if ctx.state().login_profile(&user.id).is_some() {
             let text = format!("Login Profile for user {} already exists.", user.name);
@@ -117,7 +120,7 @@ impl Write for CreateLoginProfile {
         Ok(Plan::Propose(put(user, 0, Some(password))))
     }
 
-    fn output(applied: Applied, request: &Asked, ctx: &RequestContext<'_>) -> Option<LoginProfileOutput> {
+    fn output(applied: Applied, request: &PasswordRequest, ctx: &RequestContext<'_>) -> Option<LoginProfileOutput> {
         let profile = Profile {
             user: user(request, ctx).ok()?.name.clone(),
             created: ctx.now,
@@ -128,7 +131,10 @@ impl Write for CreateLoginProfile {
 }
 
 impl Read for GetLoginProfile {
-    async fn act(request: Authorized<'_, Asked>, ctx: &RequestContext<'_>) -> Result<LoginProfileOutput, ApiError> {
+    async fn act(
+        request: Authorized<'_, PasswordRequest>,
+        ctx: &RequestContext<'_>,
+    ) -> Result<LoginProfileOutput, ApiError> {
         let (user, known) = existing(&request, ctx)?;
         Ok(LoginProfileOutput(Profile {
             user: user.name.clone(),

@@ -140,8 +140,8 @@ fn parse(input: SearchSecretsInput, _: &Namespace) -> Result<Search, ApiError> {
     let words: Vec<String> = words.split_whitespace().map(str::to_owned).collect();
     constraints.list_length("words", Some(words.len()), 0..=WORDS);
     let (mut tags, mut names) = (input.tag_filters.unwrap_or_default(), input.names.unwrap_or_default());
-    for (path, list, most) in [("tagFilters", &tags, TAGS), ("names", &names, NAMES)] {
-        constraints.list_length(path, Some(list.len()), 0..=most);
+    for (path, list, max) in [("tagFilters", &tags, TAGS), ("names", &names, NAMES)] {
+        constraints.list_length(path, Some(list.len()), 0..=max);
         constraints.each(path, list, 1..=512, None);
     }
     tags.extend(tag);

@@ -106,7 +106,7 @@ pub struct Visitor {
     /// `None` for the initial account.
     pub account_name: Option<Arc<str>>,
     /// When the session expires.
-    pub ends: Timestamp,
+    pub expires: Timestamp,
     /// Log index of this node's state.
     pub applied_index: u64,
     /// A cookie with a later idle expiry, if renewal is due.
@@ -115,8 +115,8 @@ pub struct Visitor {
 
 impl Service {
     /// Registers this node's console endpoint, which enables `conclave console` and password login.
-    pub fn set_console_endpoint(&self, place: ConsoleEndpoint) {
-        self.pipeline.extension::<OnceLock<ConsoleEndpoint>>().get_or_init(|| place);
+    pub fn set_console_endpoint(&self, endpoint: ConsoleEndpoint) {
+        self.pipeline.extension::<OnceLock<ConsoleEndpoint>>().get_or_init(|| endpoint);
     }
 
     /// Starts a console session and returns its cookie. The credential in `caller` is used only for [`SignIn::Role`].
@@ -124,8 +124,8 @@ impl Service {
     /// # Errors
     /// UnrecognizedClient for invalid credentials; MissingParameter or PasswordPolicyViolation if the user must enter
     /// an MFA code or a new password; InvalidAuthenticationCode for a wrong MFA code.
-    pub async fn sign_in(&self, caller: Caller, way: SignIn, times: SessionTimeouts) -> Result<Plaintext, ApiError> {
-        Box::pin(self.pipeline.sign_in(caller, way, times)).await
+    pub async fn sign_in(&self, caller: Caller, method: SignIn, times: SessionTimeouts) -> Result<Plaintext, ApiError> {
+        Box::pin(self.pipeline.sign_in(caller, method, times)).await
     }
 
     /// Identifies the user behind a cookie. Grants no permissions: every operation authenticates the cookie again.
@@ -146,14 +146,14 @@ impl Service {
         let Authenticated { principal, session } =
             pipeline.authenticator.authenticate(&caller.credential, &published.state, now)?;
         let found = session.as_ref().and_then(|session| Some((session, session.console?)));
-        let (session, terms) = found.ok_or(ErrorCode::UnrecognizedClient)?;
-        let next = ConsoleAttributes { idle_ends: now.plus(times.idle), ..terms };
-        let is_due = next.idle_ends.since(terms.idle_ends) >= RENEWAL.min(times.idle / 4);
+        let (session, attributes) = found.ok_or(ErrorCode::UnrecognizedClient)?;
+        let next = ConsoleAttributes { idle_expires: now.plus(times.idle), ..attributes };
+        let is_due = next.idle_expires.since(attributes.idle_expires) >= RENEWAL.min(times.idle / 4);
         Ok(Visitor {
             principal,
             account: session.account,
             account_name: published.state.account(&session.account).map(|account| account.name.clone()),
-            ends: session.ends,
+            expires: session.expires,
             applied_index: published.applied_index,
             renewed: is_due
                 .then(|| session.ticket(pipeline.barrier(), &published.state, Purpose::Cookie, next))
@@ -166,10 +166,10 @@ impl<R: Replicated> Pipeline<R> {
     pub(crate) async fn sign_in(
         &self,
         mut caller: Caller,
-        way: SignIn,
+        method: SignIn,
         times: SessionTimeouts,
     ) -> Result<Plaintext, ApiError> {
-        let typed = match &way {
+        let typed = match &method {
             SignIn::AccessKey { id, secret, token, .. } | SignIn::Role { id, secret, token } => {
                 EnteredAccessKey::credential(id, secret, token)
             }
@@ -177,9 +177,9 @@ impl<R: Replicated> Pipeline<R> {
         };
         let cookie = std::mem::replace(&mut caller.credential, typed);
         let mut record = self.open_record(Action::ConsoleLogin, &caller);
-        record.event_name = matches!(way, SignIn::Role { .. }).then_some("SwitchRole");
-        let lacks_code = matches!(&way, SignIn::Password { code, .. } if code.is_empty());
-        let result = self.sign_in_recorded((&caller, &cookie), way, times, &mut record).await;
+        record.event_name = matches!(method, SignIn::Role { .. }).then_some("SwitchRole");
+        let lacks_code = matches!(&method, SignIn::Password { code, .. } if code.is_empty());
+        let result = self.sign_in_recorded((&caller, &cookie), method, times, &mut record).await;
         if lacks_code {
             note_mfa_prompt(&mut record, result.as_ref().err());
         }
@@ -189,7 +189,7 @@ impl<R: Replicated> Pipeline<R> {
     async fn sign_in_recorded(
         &self,
         (caller, cookie): (&Caller, &Credential),
-        way: SignIn,
+        method: SignIn,
         times: SessionTimeouts,
         record: &mut OpenRecord<'_>,
     ) -> Result<Plaintext, ApiError> {
@@ -197,9 +197,9 @@ impl<R: Replicated> Pipeline<R> {
         record.check_recordable()?;
         let published = self.state_for_sign_in(caller).await?;
         let own = self.system_view_in_first_account(caller, published.clone())?;
-        let by_password = matches!(way, SignIn::Password { .. });
+        let by_password = matches!(method, SignIn::Password { .. });
         let mut person = None;
-        let (mut claims, origin) = match way {
+        let (mut claims, origin) = match method {
             SignIn::Link(token) => self.by_link(&own, &token, record).await?,
             SignIn::AccessKey { code, .. } => self.by_key(&own, published, &code, record).await?,
             SignIn::Role { .. } => {
@@ -209,22 +209,22 @@ impl<R: Replicated> Pipeline<R> {
                 record.details.push(("SwitchFrom".to_owned(), audit::Value::Text(principal.arn())));
                 let origin = before.origin.clone().ok_or(ErrorCode::UnrecognizedClient)?;
                 let (claims, of_role) = self.by_key(&own, published, &Plaintext::new(Vec::new()), record).await?;
-                person = before.console.and_then(|terms| terms.person);
+                person = before.console.and_then(|attributes| attributes.person);
                 // Both were authenticated at this index, so all their parents were valid until then.
                 let origin = of_role.parents.into_iter().fold(Origin { since: own.index(), ..origin }, Origin::with);
                 let ancestors =
                     before.ancestors.clone().with(before.identities().chain(claims.ancestors.iter()), own.state())?;
-                (Claims { ends: claims.ends.min(before.ends), ancestors, ..claims }, origin)
+                (Claims { expires: claims.expires.min(before.expires), ancestors, ..claims }, origin)
             }
             SignIn::Password { account, user, password, code, new_password } => {
                 self.by_password(&own, (&account, &user), [password, code, new_password], record).await?
             }
         };
-        claims.ends = claims.ends.min(own.now.plus(times.whole));
+        claims.expires = claims.expires.min(own.now.plus(times.whole));
         claims.secret = origin.encode(own.state())?;
         let person = person.or_else(|| SignedInUser::of(&claims, by_password));
-        let terms = ConsoleAttributes { idle_ends: own.now.plus(times.idle), person };
-        let cookie = claims.ticket(self.barrier(), own.state(), Purpose::Cookie, terms)?;
+        let attributes = ConsoleAttributes { idle_expires: own.now.plus(times.idle), person };
+        let cookie = claims.ticket(self.barrier(), own.state(), Purpose::Cookie, attributes)?;
         let session = Session::of_ticket(self.barrier(), own.state(), Purpose::Cookie, &cookie);
         admit(&own, session.ok_or(ErrorCode::InternalService)?, record)?;
         Ok(cookie)
@@ -285,8 +285,8 @@ impl<R: Replicated> Pipeline<R> {
         record: &mut OpenRecord<'_>,
     ) -> Result<(Claims, Origin), ApiError> {
         let link = Session::of_ticket(self.barrier(), own.state(), Purpose::Link, token);
-        let proved = link.and_then(|link| Authenticated::in_session(Arc::new(link), own.state(), own.now).ok());
-        let Some(Authenticated { principal, session: Some(link) }) = proved else {
+        let authenticated = link.and_then(|link| Authenticated::in_session(Arc::new(link), own.state(), own.now).ok());
+        let Some(Authenticated { principal, session: Some(link) }) = authenticated else {
             return Err(self.reject_anonymous(own.caller.peer, unauthenticated_error(USED_LINK)));
         };
         (record.principal, record.session) = (Some(principal.clone()), Some(link.clone()));
@@ -489,14 +489,14 @@ impl Write for CreateConsoleLink {
         }
         let Derived { claims, origin } = Derived::from_caller(ctx)?;
         let claims = Claims { secret: origin.encode(ctx.state())?, ..claims };
-        let terms = ConsoleAttributes { idle_ends: ctx.now.plus(LINK_LIFETIME), person: None };
+        let attributes = ConsoleAttributes { idle_expires: ctx.now.plus(LINK_LIFETIME), person: None };
         let fingerprint = (console.certificate)().map(|der| {
             let digest = aws_lc_rs::digest::digest(&aws_lc_rs::digest::SHA256, &der);
             digest.as_ref().iter().map(|byte| format!("{byte:02X}")).collect::<Vec<_>>().join(":")
         });
         Ok(Plan::Respond(Link {
             url: console.url.clone(),
-            token: claims.ticket(ctx.barrier, ctx.state(), Purpose::Link, terms)?,
+            token: claims.ticket(ctx.barrier, ctx.state(), Purpose::Link, attributes)?,
             fingerprint,
         }))
     }

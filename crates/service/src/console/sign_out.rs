@@ -73,7 +73,7 @@ impl<R: Replicated> Pipeline<R> {
         session: &Session,
         record: &mut OpenRecord<'_>,
     ) -> Result<bool, ApiError> {
-        match self.consume_ticket(own, session, session.ends).await {
+        match self.consume_ticket(own, session, session.expires).await {
             Err(error) if error.code == ErrorCode::LimitExceeded => {}
             result => return result,
         }
@@ -94,7 +94,7 @@ impl<R: Replicated> Pipeline<R> {
         until: Timestamp,
     ) -> Result<bool, ApiError> {
         // The start of the chain is charged, so that assuming more roles does not yield more shares.
-        let person = session.console.and_then(|terms| terms.person).map(|person| person.user);
+        let person = session.console.and_then(|attributes| attributes.person).map(|person| person.user);
         let subject = session.subject().map(|subject| quota_holder("sign-out", subject));
         let role =
             session.identities().find(|(account, id)| *account == session.account && id.kind() == IdentityKind::Role);

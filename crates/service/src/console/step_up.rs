@@ -76,7 +76,7 @@ impl<R: Replicated> Pipeline<R> {
         let ctx = self.linearizable_view(caller, record).await?;
         self.throttle.charge(&ctx.principal, caller.arrived)?;
         let before = ctx.session.clone().ok_or(ErrorCode::UnrecognizedClient)?;
-        let terms = before.console.ok_or(ErrorCode::UnrecognizedClient)?;
+        let attributes = before.console.ok_or(ErrorCode::UnrecognizedClient)?;
         let Principal::User(_) = ctx.principal else {
             return Err(ApiError::new(ErrorCode::InvalidRequest, NOT_A_USER));
         };
@@ -86,12 +86,12 @@ impl<R: Replicated> Pipeline<R> {
         };
         let Derived { claims, origin } = Derived::from_caller(&ctx)?;
         let claims = Claims { mfa: Some(ctx.now), secret: origin.with(device).encode(ctx.state())?, ..claims };
-        let cookie = claims.ticket(self.barrier(), ctx.state(), Purpose::Cookie, terms)?;
+        let cookie = claims.ticket(self.barrier(), ctx.state(), Purpose::Cookie, attributes)?;
         let session = Session::of_ticket(self.barrier(), ctx.state(), Purpose::Cookie, &cookie);
         let system = ctx.as_principal(Principal::System, &ctx.namespace);
         admit(&system, session.ok_or(ErrorCode::InternalService)?, record)?;
         // A session that was signed out in the meantime must not get a successor.
-        match self.consume_ticket(&system, &before, before.ends).await? {
+        match self.consume_ticket(&system, &before, before.expires).await? {
             true => Ok(cookie),
             false => Err(ErrorCode::UnrecognizedClient.into()),
         }

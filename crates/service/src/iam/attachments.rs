@@ -144,21 +144,23 @@ list_attached!(ListAttachedUserPolicies, ListAttachedGroupPolicies, ListAttached
 
 impl Read for ListEntitiesForPolicy {
     async fn act(request: Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Self::Output, ApiError> {
-        let asked: &ListEntitiesParams = &request;
+        let params: &ListEntitiesParams = &request;
         let policy = policy_ref(ctx, arn(&request.entity))?;
-        let filter = format!("{:?}{:?}", asked.kind, asked.usage);
-        let listing =
-            Listing { action: Action::ListEntitiesForPolicy, of: &[arn(&request.entity), &filter, &asked.path_prefix] };
+        let filter = format!("{:?}{:?}", params.kind, params.usage);
+        let listing = Listing {
+            action: Action::ListEntitiesForPolicy,
+            of: &[arn(&request.entity), &filter, &params.path_prefix],
+        };
         let listed = |id: UniqueId| {
             let (path, name) = path_and_name(id, ctx)?;
-            let is_listed = asked.kind.is_none_or(|kind| id.kind() == kind) && path.starts_with(&asked.path_prefix);
+            let is_listed = params.kind.is_none_or(|kind| id.kind() == kind) && path.starts_with(&params.path_prefix);
             is_listed.then(|| (format!("{}{id}", order(id)), PolicyHolder { name, id }))
         };
-        let (holders, marker) = page_from(ctx, &listing, &asked.page, |after| {
+        let (holders, marker) = page_from(ctx, &listing, &params.page, |after| {
             // Group IDs sort before user IDs, which sort before role IDs.
             let after = after.and_then(|key| UniqueId::parse(key.get(1..)?));
             let (state, account) = (ctx.state(), ctx.namespace.account);
-            let ids: Box<dyn Iterator<Item = UniqueId>> = match asked.usage {
+            let ids: Box<dyn Iterator<Item = UniqueId>> = match params.usage {
                 None => Box::new(state.identities_using_policy(policy, account, after)),
                 Some(Usage::Permissions) => Box::new(state.attached_to(policy, account, after)),
                 Some(Usage::Boundary) => Box::new(state.bounded_by(policy, account, after)),

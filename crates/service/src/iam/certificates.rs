@@ -110,9 +110,9 @@ fn binding(request: &BoundCertificate, holder: Holder) -> IdentityChange {
     IdentityChange::BindCertificate(NewBinding { name, holder, pinned_ca: None, spares_roots: true })
 }
 
-fn holder(entity: &Entity, asked: &BoundCertificate, ctx: &RequestContext<'_>) -> Result<Holder, ApiError> {
+fn holder(entity: &Entity, params: &BoundCertificate, ctx: &RequestContext<'_>) -> Result<Holder, ApiError> {
     if let Entity::Role(name) = entity {
-        let session = asked.session.clone().ok_or(ErrorCode::InternalService)?;
+        let session = params.session.clone().ok_or(ErrorCode::InternalService)?;
         return Ok(Holder::Role { role: role(ctx, name)?.id, session });
     }
     Ok(match owner(entity, ctx)? {

@@ -88,8 +88,8 @@ fn must(what: &str) -> String {
     format!("Cannot delete entity, must {what} first.")
 }
 
-fn quota(name: &str, most: usize) -> String {
-    format!("Cannot exceed quota for {name}: {most}")
+fn quota(name: &str, max: usize) -> String {
+    format!("Cannot exceed quota for {name}: {max}")
 }
 
 fn exists(entity: &Entity) -> String {
@@ -106,11 +106,11 @@ fn exists(entity: &Entity) -> String {
 }
 
 fn no_more_certificates() -> String {
-    let (of_tenant, most) = (limits::TENANT_CERTIFICATE_BINDINGS, limits::CERTIFICATE_BINDINGS);
+    let (of_tenant, max) = (limits::TENANT_CERTIFICATE_BINDINGS, limits::CERTIFICATE_BINDINGS);
     format!(
         "No more client certificates can be bound. The limit is {of_tenant} per tenant account, {} for all tenants \
-         together and {most} for the cluster, not counting the first certificate of each account.",
-        most / 2
+         together and {max} for the cluster, not counting the first certificate of each account.",
+        max / 2
     )
 }
 
@@ -123,13 +123,13 @@ const fn attachments(entity: &Entity) -> &'static str {
 }
 
 fn inline(entity: &Entity) -> String {
-    let (what, name, most) = match entity {
+    let (what, name, max) = match entity {
         Entity::User(name) => ("user", name.as_str(), limits::USER_INLINE_CHARS),
         Entity::Group(name) => ("group", name.as_str(), limits::GROUP_INLINE_CHARS),
         Entity::Role(name) => ("role", name.as_str(), limits::ROLE_INLINE_CHARS),
         _ => ("entity", "", limits::ROLE_INLINE_CHARS),
     };
-    format!("Maximum policy size of {most} bytes exceeded for {what} {name}")
+    format!("Maximum policy size of {max} bytes exceeded for {what} {name}")
 }
 
 #[cfg(test)]

@@ -55,9 +55,9 @@ impl Read for ExplainDecision {
     }
 }
 
-fn object<'v>(asked: &'v ExplainedResource, ctx: &'v RequestContext<'_>) -> Object<'v> {
+fn object<'v>(params: &'v ExplainedResource, ctx: &'v RequestContext<'_>) -> Object<'v> {
     let state = ctx.state();
-    match asked {
+    match params {
         ExplainedResource::Any => Object::Any,
         ExplainedResource::Secret(target) => Object::Secret(SecretObject::of(target, ctx)),
         ExplainedResource::Role(arn) => Object::Role(RoleObject::of(arn, ctx)),

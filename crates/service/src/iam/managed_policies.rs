@@ -126,11 +126,11 @@ impl Read for GetPolicy {
 
 impl Read for ListPolicies {
     async fn act(request: Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Self::Output, ApiError> {
-        let asked: &ListPoliciesParams = &request;
-        let scope = format!("{}{}{}{:?}", asked.built_in, asked.customer, asked.only_attached, asked.usage);
-        let listing = Listing { action: Action::ListPolicies, of: &[&scope, &asked.path_prefix] };
+        let params: &ListPoliciesParams = &request;
+        let scope = format!("{}{}{}{:?}", params.built_in, params.customer, params.only_attached, params.usage);
+        let listing = Listing { action: Action::ListPolicies, of: &[&scope, &params.path_prefix] };
         let (state, account) = (ctx.state(), ctx.namespace.account);
-        let mut built_in: Vec<_> = state::BuiltInPolicy::ALL.iter().filter(|_| asked.built_in).collect();
+        let mut built_in: Vec<_> = state::BuiltInPolicy::ALL.iter().filter(|_| params.built_in).collect();
         built_in.sort_unstable_by_key(|policy| policy.name().to_ascii_lowercase());
         let built_in = built_in
             .into_iter()
@@ -138,16 +138,16 @@ impl Read for ListPolicies {
         let is_listed = |(_, policy, path): &(String, PolicyRef, &str)| {
             let attached = || state.attachment_count(*policy, account) > 0;
             let bounds = || state.boundary_count(*policy, account) > 0;
-            let has_usage = match asked.usage {
+            let has_usage = match params.usage {
                 None => true,
                 Some(Usage::Permissions) => attached(),
                 Some(Usage::Boundary) => bounds(),
             };
-            path.starts_with(&asked.path_prefix) && has_usage && (!asked.only_attached || attached())
+            path.starts_with(&params.path_prefix) && has_usage && (!params.only_attached || attached())
         };
-        let (policies, marker) = page_from(ctx, &listing, &asked.page, |after| {
+        let (policies, marker) = page_from(ctx, &listing, &params.page, |after| {
             // Built-in policies come last.
-            let has_customers = asked.customer && after.is_none_or(|key| key.starts_with('0'));
+            let has_customers = params.customer && after.is_none_or(|key| key.starts_with('0'));
             let customer = state.managed_policies(account, after.and_then(|key| key.strip_prefix('0')));
             let customer = customer.take(if has_customers { usize::MAX } else { 0 }).map(|policy| {
                 (format!("0{}", policy.name.folded()), PolicyRef::Customer(policy.id), policy.path.as_str())

@@ -54,8 +54,8 @@ changes! {
             let mut facts = provider(&request.entity, ctx)?.facts.clone();
             if !facts.client_ids.contains(&request.0) {
                 if facts.client_ids.len() >= limits::CLIENT_IDS_PER_PROVIDER {
-                    let most = limits::CLIENT_IDS_PER_PROVIDER;
-                    let text = format!("Cannot exceed quota for ClientIdsPerOpenIdConnectProvider: {most}");
+                    let max = limits::CLIENT_IDS_PER_PROVIDER;
+                    let text = format!("Cannot exceed quota for ClientIdsPerOpenIdConnectProvider: {max}");
                     return Err(ApiError::new(ErrorCode::LimitExceeded, text));
                 }
                 facts.client_ids.push(request.0.clone());
@@ -85,11 +85,11 @@ changes! {
     UpdateOpenIDConnectProviderTokenReview(UpdateOpenIDConnectProviderTokenReviewInput => IdentityRequest<Option<ApiServerParams>>)
         -> () = update_open_id_connect_provider_token_review, change = |request, ctx| {
             let provider = provider(&request.entity, ctx)?.facts.arn.clone();
-            let asked: &Option<ApiServerParams> = request;
-            let review = asked.as_ref().map(|asked| TokenReview {
-                server: asked.server.clone(),
-                credential: seal_credential(ctx.barrier, &provider, &asked.credential),
-                authorities: asked.authorities.clone(),
+            let requested: &Option<ApiServerParams> = request;
+            let review = requested.as_ref().map(|requested| TokenReview {
+                server: requested.server.clone(),
+                credential: seal_credential(ctx.barrier, &provider, &requested.credential),
+                authorities: requested.authorities.clone(),
             });
             Ok(IdentityChange::ReviewTokens { provider, review })
         };

@@ -58,7 +58,7 @@ mod tests {
             otpauth_uri("anna@home", "123456789012".parse().unwrap(), &Plaintext::copy_from(b"JBSWY3DPEHPK3PXP"));
         let shown = String::from_utf8(text.expose_secret().to_vec()).unwrap();
         assert_eq!(shown, "otpauth://totp/Conclave:anna%40home%40123456789012?secret=JBSWY3DPEHPK3PXP&issuer=Conclave");
-        let picture = png(&text).unwrap();
-        assert!(picture.expose_secret().starts_with(b"\x89PNG\r\n\x1a\n"));
+        let image = png(&text).unwrap();
+        assert!(image.expose_secret().starts_with(b"\x89PNG\r\n\x1a\n"));
     }
 }

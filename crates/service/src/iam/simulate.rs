@@ -124,16 +124,16 @@ async fn read(
 }
 
 async fn simulate(
-    asked: &SimulationParams,
+    params: &SimulationParams,
     mut sources: Vec<Named>,
     boundary: Option<Named>,
     caller: Option<&str>,
     listing: &Listing<'_>,
     ctx: &RequestContext<'_>,
 ) -> Result<SimulatePolicyOutput, ApiError> {
-    let (given, _memory) = read(&asked.policies, Kind::Identity, ctx).await?;
-    let (given_boundary, _memory) = read(&asked.boundary, Kind::Identity, ctx).await?;
-    let (given_of_resource, _memory) = read(&asked.resource_policy, Kind::Resource, ctx).await?;
+    let (given, _memory) = read(&params.policies, Kind::Identity, ctx).await?;
+    let (given_boundary, _memory) = read(&params.boundary, Kind::Identity, ctx).await?;
+    let (given_of_resource, _memory) = read(&params.resource_policy, Kind::Resource, ctx).await?;
     let given = given.into_iter().enumerate();
     sources.extend(given.map(|(at, policy)| (format!("PolicyInputList.{}", at + 1), INPUT_POLICY_TYPE, policy)));
     let boundary = match given_boundary.into_iter().next() {
@@ -143,21 +143,21 @@ async fn simulate(
     let resource_policy =
         given_of_resource.first().map(|policy| Source { id: "ResourcePolicy", kind: RESOURCE_POLICY_TYPE, policy });
     let policies: Vec<Source<'_>> = sources.iter().map(source).collect();
-    let actions: Vec<&str> = asked.actions.iter().map(String::as_str).collect();
-    let resources: Vec<&str> = asked.resources.iter().map(String::as_str).collect();
-    let context = asked.entries.iter().map(entry).collect::<Result<Vec<_>, _>>()?;
+    let actions: Vec<&str> = params.actions.iter().map(String::as_str).collect();
+    let resources: Vec<&str> = params.resources.iter().map(String::as_str).collect();
+    let context = params.entries.iter().map(entry).collect::<Result<Vec<_>, _>>()?;
     let simulation = Simulation {
         policies: &policies,
         boundary: boundary.as_ref().map(source),
         resource_policy,
-        resource_owner: asked.resource_owner.as_deref(),
+        resource_owner: params.resource_owner.as_deref(),
         caller,
         actions: &actions,
         resources: &resources,
         context: &context,
     };
     let all = || (0..actions.len() * resources.len()).map(|number| (format!("{number:010}"), number));
-    let (numbers, _) = page(ctx, listing, &asked.page, all())?;
+    let (numbers, _) = page(ctx, listing, &params.page, all())?;
     let first = numbers.first().copied().unwrap_or_default();
     let results = policy::simulate_pairs(&ctx.work.steps, &simulation, first..first + numbers.len());
     let (mut evaluation_results, mut bytes) = (Vec::new(), 0);
@@ -179,7 +179,7 @@ async fn simulate(
             return Err(ApiError::new(ErrorCode::ServiceUnavailable, TOO_LONG));
         }
     }
-    let served = Page { limit: evaluation_results.len(), marker: asked.page.marker.clone() };
+    let served = Page { limit: evaluation_results.len(), marker: params.page.marker.clone() };
     let (_, marker) = page(ctx, listing, &served, all())?;
     Ok(SimulatePolicyOutput { evaluation_results, marker })
 }

@@ -66,7 +66,7 @@ impl DynRead for OnAbsent {
                 Entity::Role(name) => _ = role(ctx, name)?,
                 _ => {}
             }
-            match self.absent.answer {
+            match self.absent.response {
                 StubResponse::List { .. } => Ok(()),
                 StubResponse::NoSuchEntity { text, .. } => {
                     let name = request.name.clone().unwrap_or_else(|| subject(&request.entity, ctx));
@@ -89,7 +89,7 @@ fn subject(entity: &Entity, ctx: &RequestContext<'_>) -> String {
 
 impl Output for OnAbsent {
     fn members(&self, to: &mut dyn Writer) {
-        if let StubResponse::List { name, has_pages } = self.absent.answer {
+        if let StubResponse::List { name, has_pages } = self.absent.response {
             to.member(name, Value::List(&Vec::<String>::new()));
             if has_pages {
                 to.member("IsTruncated", Value::Bool(false));

@@ -61,13 +61,13 @@ pub(super) fn listed(
     action: Action,
     of: &str,
     tags: &[Tag],
-    asked: &Page,
+    params: &Page,
     ctx: &RequestContext<'_>,
 ) -> Result<ListTagsOutput, ApiError> {
     let mut tags: Vec<&Tag> = tags.iter().collect();
     tags.sort_unstable_by(|one, other| one.key.cmp(&other.key));
     let entries = tags.into_iter().map(|tag| (tag.key.as_ref().to_owned(), tag.clone()));
-    let (tags, marker) = page(ctx, &Listing { action, of: &[of] }, asked, entries)?;
+    let (tags, marker) = page(ctx, &Listing { action, of: &[of] }, params, entries)?;
     Ok(ListTagsOutput { tags, marker })
 }
 

@@ -32,13 +32,13 @@ use_case! {
 impl Write for CreateGrant {
     fn plan(request: &Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Plan<Self::Output>, ApiError> {
         let key = usable(&request.key, Self::ACTION, ctx)?;
-        let terms = &request.terms;
-        if !key.kind.accepts_grant(terms) {
+        let settings = &request.terms;
+        if !key.kind.accepts_grant(settings) {
             let usage = key.kind.spec().usage();
             let message = format!("The grant has operations or constraints that key usage {usage} does not support.");
             return Err(ApiError::new(ErrorCode::Validation, message));
         }
-        [Some(&terms.grantee), terms.retiring.as_ref()]
+        [Some(&settings.grantee), settings.retiring.as_ref()]
             .into_iter()
             .flatten()
             .try_for_each(|arn| check_principal_exists(arn, ctx))?;
@@ -207,27 +207,27 @@ fn check_principal_exists(principal: &str, ctx: &RequestContext<'_>) -> Result<(
 }
 
 fn entry(grant: &Grant, ctx: &RequestContext<'_>) -> GrantListEntry {
-    let (terms, namespace) = (&grant.terms, &ctx.namespace);
+    let (settings, namespace) = (&grant.terms, &ctx.namespace);
     let principal = |arn: &Arc<str>| ctx.state().render_grant_principal(grant, arn).to_owned();
     let issuer = grant.issuer.account().unwrap_or(namespace.account);
     let texts = |pairs: &BTreeMap<Arc<str>, Arc<str>>| {
         pairs.iter().map(|(key, value)| (key.as_ref().to_owned(), value.as_ref().to_owned())).collect()
     };
     let constraints = GrantConstraints {
-        encryption_context_subset: terms.constraints.subset.as_ref().map(texts),
-        encryption_context_equals: terms.constraints.equals.as_ref().map(texts),
+        encryption_context_subset: settings.constraints.subset.as_ref().map(texts),
+        encryption_context_equals: settings.constraints.equals.as_ref().map(texts),
     };
     let has_constraints =
         constraints.encryption_context_subset.is_some() || constraints.encryption_context_equals.is_some();
     GrantListEntry {
         key_id: arn_of(grant.key, namespace),
         grant_id: grant.id.to_string(),
-        name: terms.name.as_deref().map(str::to_owned),
+        name: settings.name.as_deref().map(str::to_owned),
         creation_date: grant.created,
-        grantee_principal: principal(&terms.grantee),
-        retiring_principal: terms.retiring.as_ref().map(principal),
+        grantee_principal: principal(&settings.grantee),
+        retiring_principal: settings.retiring.as_ref().map(principal),
         issuing_account: format!("arn:aws:iam::{issuer}:root"),
-        operations: terms.operations.iter().map(|operation| operation.name().to_owned()).collect(),
+        operations: settings.operations.iter().map(|operation| operation.name().to_owned()).collect(),
         constraints: Some(constraints).filter(|_| has_constraints),
     }
 }

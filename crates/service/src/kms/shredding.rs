@@ -22,7 +22,7 @@ use crate::service::Service;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ShredStatus {
     pub key: KeyId,
-    pub fate: KeyLifecycle,
+    pub lifecycle: KeyLifecycle,
     /// For each member, which of its files may contain the key, or why that is unknown.
     pub nodes: BTreeMap<NodeId, Result<KeyRemains, String>>,
 }
@@ -67,7 +67,7 @@ impl ShredStatus {
     /// Returns the log time of the key's destruction, and the index of the last log entry that may contain the
     /// material.
     const fn destroyed(&self) -> Option<(Timestamp, u64)> {
-        match self.fate {
+        match self.lifecycle {
             KeyLifecycle::Destroyed { at, index } => Some((at, index)),
             KeyLifecycle::Present { .. } => None,
         }
@@ -75,7 +75,7 @@ impl ShredStatus {
 
     /// Returns the scheduled deletion date of a key that still exists.
     const fn deletion_date(&self) -> Option<Timestamp> {
-        match self.fate {
+        match self.lifecycle {
             KeyLifecycle::Present { deletion_date } => deletion_date,
             KeyLifecycle::Destroyed { .. } => None,
         }
@@ -84,14 +84,14 @@ impl ShredStatus {
     /// Returns whether the material is gone from every member's files, or `None` if this is unknown because some
     /// members did not respond.
     pub fn is_gone(&self) -> Option<bool> {
-        if matches!(self.fate, KeyLifecycle::Present { .. }) {
+        if matches!(self.lifecycle, KeyLifecycle::Present { .. }) {
             return Some(false);
         }
-        let told = self.nodes.values().filter_map(|node| node.as_ref().ok());
-        if told.clone().any(|remains| !remains.is_none()) {
+        let reported = self.nodes.values().filter_map(|node| node.as_ref().ok());
+        if reported.clone().any(|remains| !remains.is_none()) {
             return Some(false);
         }
-        (told.count() == self.nodes.len()).then_some(true)
+        (reported.count() == self.nodes.len()).then_some(true)
     }
 }
 
@@ -208,28 +208,33 @@ async fn status(
     key: KeyId,
     compacted: &BTreeMap<NodeId, Result<(), String>>,
 ) -> Result<ShredStatus, ApiError> {
-    let fate = key_lifecycle(replica, key)?;
+    let lifecycle = key_lifecycle(replica, key)?;
     let mut nodes = BTreeMap::new();
-    for (id, said) in replica.holdings().await {
-        let remains = match (said, compacted.get(&id)) {
-            (Ok(said), _) if remains_of(fate, &said).is_none() => Ok(KeyRemains::default()),
+    for (id, holdings) in replica.holdings().await {
+        let remains = match (holdings, compacted.get(&id)) {
+            (Ok(holdings), _) if remains_of(lifecycle, &holdings).is_none() => Ok(KeyRemains::default()),
             (_, Some(Err(why))) => Err(why.clone()),
-            (said, _) => said.map(|said| remains_of(fate, &said)),
+            (holdings, _) => holdings.map(|holdings| remains_of(lifecycle, &holdings)),
         };
         nodes.insert(id, remains);
     }
-    Ok(ShredStatus { key, fate, nodes })
+    Ok(ShredStatus { key, lifecycle, nodes })
 }
 
-fn remains_of(outcome: KeyLifecycle, said: &Holdings) -> KeyRemains {
+fn remains_of(outcome: KeyLifecycle, holdings: &Holdings) -> KeyRemains {
     let KeyLifecycle::Destroyed { index, .. } = outcome else {
-        return KeyRemains { log: true, checkpoints: true, snapshot: said.is_receiving, set_aside: said.set_aside };
+        return KeyRemains {
+            log: true,
+            checkpoints: true,
+            snapshot: holdings.is_receiving,
+            set_aside: holdings.set_aside,
+        };
     };
     KeyRemains {
-        log: said.log_from <= index,
-        checkpoints: said.state_from < index,
-        snapshot: said.is_receiving,
-        set_aside: said.set_aside,
+        log: holdings.log_from <= index,
+        checkpoints: holdings.state_from < index,
+        snapshot: holdings.is_receiving,
+        set_aside: holdings.set_aside,
     }
 }
 
@@ -254,9 +259,9 @@ mod tests {
     }
 
     fn status(nodes: [Result<Holdings, String>; 2]) -> ShredStatus {
-        let told = nodes.map(|node| node.map(|node| remains_of(DESTROYED, &node)));
-        let nodes = (1..).map(NodeId).zip(told).collect();
-        ShredStatus { key: KeyId([1; 16]), fate: DESTROYED, nodes }
+        let reported = nodes.map(|node| node.map(|node| remains_of(DESTROYED, &node)));
+        let nodes = (1..).map(NodeId).zip(reported).collect();
+        ShredStatus { key: KeyId([1; 16]), lifecycle: DESTROYED, nodes }
     }
 
     #[test]
@@ -281,7 +286,7 @@ mod tests {
         assert_eq!(status([free.clone(), silent.clone()]).is_gone(), None);
         assert_eq!(status([holds, silent]).is_gone(), Some(false));
         let present =
-            ShredStatus { fate: KeyLifecycle::Present { deletion_date: None }, ..status([free.clone(), free]) };
+            ShredStatus { lifecycle: KeyLifecycle::Present { deletion_date: None }, ..status([free.clone(), free]) };
         assert_eq!(present.is_gone(), Some(false));
     }
 

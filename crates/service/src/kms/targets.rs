@@ -115,12 +115,12 @@ impl Target for CreateGrantRequest {
     }
 
     fn conditions<'v>(&'v self, keys: &mut Conditions<'_, 'v>, _: &'v RequestContext<'_>) {
-        let terms = &self.terms;
+        let settings = &self.terms;
         keys.flag("kms:GrantIsForAWSResource", false);
-        keys.set_many("kms:GrantOperations", terms.operations.iter().map(|operation| operation.name()));
-        keys.set("kms:GranteePrincipal", &*terms.grantee);
-        keys.set_some("kms:RetiringPrincipal", terms.retiring.as_deref());
-        let kind = match (&terms.constraints.subset, &terms.constraints.equals) {
+        keys.set_many("kms:GrantOperations", settings.operations.iter().map(|operation| operation.name()));
+        keys.set("kms:GranteePrincipal", &*settings.grantee);
+        keys.set_some("kms:RetiringPrincipal", settings.retiring.as_deref());
+        let kind = match (&settings.constraints.subset, &settings.constraints.equals) {
             (Some(_), _) => Some("EncryptionContextSubset"),
             (None, Some(_)) => Some("EncryptionContextEquals"),
             (None, None) => None,

@@ -206,8 +206,8 @@ mod tests {
         for operation in api::OPERATIONS {
             let mut request = Request::new(operation);
             let fields = operation.request.fields;
-            for (place, field) in fields.iter().enumerate() {
-                let fits = match request.input().slot(place).unwrap() {
+            for (index, field) in fields.iter().enumerate() {
+                let fits = match request.input().slot(index).unwrap() {
                     Slot::Text(_) | Slot::Texts(_) if field.kind == Kind::Text => true,
                     Slot::Secret(_) => matches!(field.kind, Kind::Text | Kind::Blob),
                     Slot::Bool(_) => field.kind == Kind::Bool,

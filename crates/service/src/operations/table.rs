@@ -87,14 +87,14 @@ use crate::sts::operations::{AssumeRole, GetAccessKeyInfo, GetCallerIdentity, Ge
 
 /// Returns the action that identifies an operation in policies and audit records.
 pub(crate) fn action_of(operation: &Operation) -> Action {
-    operation.absent.map_or_else(|| TABLE[operation.place].action, |absent| Action::OnAbsent(absent.action))
+    operation.absent.map_or_else(|| TABLE[operation.index].action, |absent| Action::OnAbsent(absent.action))
 }
 
 /// Creates the handler of an operation, with an empty input.
 pub(super) fn handler_of(operation: &Operation) -> Box<dyn Handler> {
     match operation.absent {
         Some(absent) => Box::new(crate::iam::OnAbsent::new(absent)),
-        None => (TABLE[operation.place].handler)(),
+        None => (TABLE[operation.index].handler)(),
     }
 }
 

@@ -47,8 +47,8 @@ impl RequestBudget {
         let is_of_secret = |(given, decision): &(String, Decision)| {
             given == secret || decision.resource.as_ref().is_some_and(|resource| resource.arn == secret)
         };
-        let place = decisions.iter().position(is_of_secret)?;
-        Some(decisions.swap_remove(place).1)
+        let index = decisions.iter().position(is_of_secret)?;
+        Some(decisions.swap_remove(index).1)
     }
 
     /// Yields to other requests if this one has used up its time slice. Call it once per item in long loops.

@@ -36,8 +36,8 @@ impl Relaxation {
 
 /// Parses the consistency that the caller requested. Fails with `Validation` if it is invalid.
 pub(crate) fn consistency(caller: &Caller) -> Result<Consistency, ApiError> {
-    let asked = caller.consistency.as_deref().map_or(Ok(Consistency::Linearizable), str::parse);
-    asked.map_err(|_| {
+    let requested = caller.consistency.as_deref().map_or(Ok(Consistency::Linearizable), str::parse);
+    requested.map_err(|_| {
         ApiError::validation(
             "Value at 'x-conclave-consistency' failed to satisfy constraint: Member must be one of [linearizable, \
              lease, stale, stale; max-age=SECONDS]",
@@ -57,8 +57,8 @@ impl RelaxedReads {
             Consistency::Lease if self.lease => Ok(Some(Relaxation::Lease)),
             Consistency::Lease => Err(reads_disabled("lease", "lease")),
             Consistency::Stale { max_age } => {
-                let most = self.stale_max_age.ok_or_else(|| reads_disabled("stale", "stale_max_age_ms"))?;
-                Ok(Some(Relaxation::Stale { max_age: max_age.map_or(most, |asked| asked.min(most)) }))
+                let max = self.stale_max_age.ok_or_else(|| reads_disabled("stale", "stale_max_age_ms"))?;
+                Ok(Some(Relaxation::Stale { max_age: max_age.map_or(max, |requested| requested.min(max)) }))
             }
         }
     }

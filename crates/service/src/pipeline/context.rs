@@ -134,5 +134,6 @@ pub(crate) fn not_on_a_replica() -> ApiError {
 }
 
 pub(crate) fn deadline(caller: &Caller) -> Instant {
-    caller.arrived + caller.response_timeout.map_or(limits::REQUEST_DEADLINE, |told| told.min(limits::REQUEST_DEADLINE))
+    caller.arrived
+        + caller.response_timeout.map_or(limits::REQUEST_DEADLINE, |requested| requested.min(limits::REQUEST_DEADLINE))
 }

@@ -63,7 +63,7 @@ impl<K: Clone + Eq + Hash, V> KeyCache<K, V> {
     fn insert_entry(&self, name: K, entry: Entry<V>) {
         let mut entries = self.entries.write().unwrap_or_else(PoisonError::into_inner);
         // A request on an older state must not evict a newer entry.
-        if entries.get(&name).is_some_and(|kept| kept.changed_at > entry.changed_at) {
+        if entries.get(&name).is_some_and(|cached| cached.changed_at > entry.changed_at) {
             return;
         }
         if entries.len() >= self.capacity && !entries.contains_key(&name) {

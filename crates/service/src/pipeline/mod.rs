@@ -336,8 +336,8 @@ impl<R: Replicated> Pipeline<R> {
         let mut backoff = Backoff::default();
         for _ in 0..limits::DECISIONS_PER_REQUEST {
             let started = Instant::now();
-            let abroad = ctx.cross_account(call.action(), call.target()?);
-            let here = abroad.as_ref().unwrap_or(&ctx);
+            let cross_account = ctx.cross_account(call.action(), call.target()?);
+            let here = cross_account.as_ref().unwrap_or(&ctx);
             let rejection = match call.plan(here, &mut record.decision) {
                 Ok(Plan::Propose(command)) => match self.propose(here, command).await? {
                     (Ok(applied), applied_index) => {
@@ -522,21 +522,22 @@ impl<R: Replicated> Pipeline<R> {
         record: &mut OpenRecord<'_>,
     ) -> Result<RequestContext<'a>, ApiError> {
         let now = self.clock.latest();
-        let proved = self.authenticator.authenticate(&caller.credential, &published.state, now)?;
-        record.principal = Some(proved.principal.clone());
-        record.session.clone_from(&proved.session);
+        let authenticated = self.authenticator.authenticate(&caller.credential, &published.state, now)?;
+        record.principal = Some(authenticated.principal.clone());
+        record.session.clone_from(&authenticated.session);
         if let Credential::Signature(signature) = &caller.credential
-            && proved.session.is_none()
+            && authenticated.session.is_none()
         {
             self.key_uses.note(signature.as_ref(), &caller.region, now, &published);
         }
         if !published.state.served_regions(&self.configured_regions).contains(&caller.region) {
             return Err(self.region_not_served(caller));
         }
-        let account = proved.principal.account().or_else(|| published.state.cluster().map(|cluster| cluster.account));
+        let account =
+            authenticated.principal.account().or_else(|| published.state.cluster().map(|cluster| cluster.account));
         let account = account.ok_or(ErrorCode::ServiceUnavailable)?;
         let namespace = Namespace { account, region: caller.region.clone() };
-        let ctx = self.view_of(caller, proved, namespace, now, published, record.work.clone());
+        let ctx = self.view_of(caller, authenticated, namespace, now, published, record.work.clone());
         // A suspended session must be able to sign out, or it would work again when the Deny is removed.
         if record.action != Action::ConsoleLogout {
             must_be_admitted(&ctx)?;

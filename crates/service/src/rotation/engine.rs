@@ -271,7 +271,7 @@ fn record_events<R: Replicated>(
 ) {
     let Some(after) = after else { return };
     let Some(secret) = state.secret(after.secret) else { return };
-    let tell = |kind: RotationEventKind, job: &RotationJob, reason| {
+    let report = |kind: RotationEventKind, job: &RotationJob, reason| {
         pipeline.extension::<RotationState>().counters.count(kind);
         let (secret, version) = (&secret.arn, &job.token);
         pipeline.recording.rotation(&RotationEvent { kind, secret, version, number: after.secret.0, reason });
@@ -287,13 +287,13 @@ fn record_events<R: Replicated>(
                 && job.token != after.token
         };
         if let Some(before) = before.filter(is_finishing) {
-            tell(RotationEventKind::for_result(before, RotationResult::Succeeded), before, None);
+            report(RotationEventKind::for_result(before, RotationResult::Succeeded), before, None);
         }
-        tell(RotationEventKind::for_start(after), after, None);
+        report(RotationEventKind::for_start(after), after, None);
     }
     let was_in_progress = !is_same || before.is_some_and(|before| before.is_in_progress());
     if let Some((_, result)) = after.ended.filter(|_| was_in_progress) {
         let failure = after.last_failure.as_ref().filter(|_| result == RotationResult::Failed);
-        tell(RotationEventKind::for_result(after, result), after, failure.map(|failure| &*failure.reason));
+        report(RotationEventKind::for_result(after, result), after, failure.map(|failure| &*failure.reason));
     }
 }

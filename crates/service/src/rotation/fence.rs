@@ -56,7 +56,7 @@ impl Fence {
             jobs.push(EarlierJob { ended, is_clean: job.task != RotationTask::RollBack });
         }
         // The cluster that ran the jobs before a restore has been stopped.
-        jobs.retain(|earlier| state.founding().is_none_or(|founding| earlier.ended >= founding.at));
+        jobs.retain(|earlier| state.last_restore().is_none_or(|restore| earlier.ended >= restore.at));
         Self(jobs)
     }
 

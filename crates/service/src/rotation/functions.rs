@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use rotation::Rotator;
 use rotators::{ChildCommand, RotatorEgress};
-use state::{Database, RegisteredRotator, RotatorKind, RotatorTerms, State};
+use state::{Database, RegisteredRotator, RotatorKind, RotatorSettings, State};
 use types::Namespace;
 
 /// The rotation functions that this cluster can invoke.
@@ -45,7 +45,7 @@ pub(crate) struct Function {
 pub(crate) struct RegisteredFunctions {
     /// Cached functions, by the UID of their immutable state record. Rotators are reused because each counts its own
     /// in-flight steps.
-    made: Mutex<BTreeMap<u64, Function>>,
+    functions: Mutex<BTreeMap<u64, Function>>,
     helper: OnceLock<ChildCommand>,
     callees: OnceLock<Arc<dyn RotatorEgress>>,
 }
@@ -61,7 +61,7 @@ impl RotationFunctions for RegisteredFunctions {
 
     fn function(&self, state: &State, namespace: &Namespace, arn: &str) -> Option<Function> {
         let registered = state.rotator(namespace, arn)?;
-        let mut created = self.made.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut created = self.functions.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(function) = created.get(&registered.uid) {
             return Some(function.clone());
         }
@@ -86,24 +86,24 @@ fn make(
     helper: Option<&ChildCommand>,
     callees: Option<&Arc<dyn RotatorEgress>>,
 ) -> Result<Function, rotators::InvalidConfig> {
-    let terms = &registered.terms;
+    let settings = &registered.terms;
     Ok(Function {
         arn: registered.arn().into(),
         rotator: match callees {
-            Some(callees) => rotators::rotator_with_egress(&config(terms), helper, callees)?,
-            None => rotators::rotator(&config(terms), helper)?,
+            Some(callees) => rotators::rotator_with_egress(&config(settings), helper, callees)?,
+            None => rotators::rotator(&config(settings), helper)?,
         },
-        is_built_in: matches!(terms.kind, RotatorKind::BuiltIn { .. }),
+        is_built_in: matches!(settings.kind, RotatorKind::BuiltIn { .. }),
         master_secrets: registered.master_secrets().to_vec(),
-        timeout: Duration::from_millis(terms.timeout_ms),
-        at_once: usize::try_from(terms.at_once).unwrap_or(usize::MAX),
+        timeout: Duration::from_millis(settings.timeout_ms),
+        at_once: usize::try_from(settings.at_once).unwrap_or(usize::MAX),
     })
 }
 
 /// Converts a registered rotator's stored settings into its configuration.
-pub(crate) fn config(terms: &RotatorTerms) -> rotators::Config {
+pub(crate) fn config(settings: &RotatorSettings) -> rotators::Config {
     let texts = |texts: &[Arc<str>]| texts.iter().map(|text| text.as_ref().to_owned()).collect();
-    let kind = match &terms.kind {
+    let kind = match &settings.kind {
         RotatorKind::BuiltIn { database, reach, tls_mode } => rotators::Kind::BuiltIn {
             database: match database {
                 Database::Postgres => rotators::Database::Postgres,
@@ -123,8 +123,8 @@ pub(crate) fn config(terms: &RotatorTerms) -> rotators::Config {
     };
     rotators::Config {
         kind,
-        ca: terms.ca.as_deref().map(str::to_owned),
-        timeout: Duration::from_millis(terms.timeout_ms),
-        at_once: terms.at_once,
+        ca: settings.ca.as_deref().map(str::to_owned),
+        timeout: Duration::from_millis(settings.timeout_ms),
+        at_once: settings.at_once,
     }
 }

@@ -75,8 +75,8 @@ impl Write for RetryRotation {
         if function_of(secret, ctx).is_some_and(|function| function.is_built_in) {
             authorize_rotation(&**request, secret, &token, ctx)?;
         }
-        let is_under_way = ctx.state().rotation_job(secret.uid).is_some_and(|job| job.is_in_progress());
-        let how = if is_under_way { RotationChange::Retry } else { resumption(secret, ctx) };
+        let is_in_progress = ctx.state().rotation_job(secret.uid).is_some_and(|job| job.is_in_progress());
+        let how = if is_in_progress { RotationChange::Retry } else { resumption(secret, ctx) };
         Ok(Plan::Propose(change(secret, token, how)))
     }
 
@@ -130,8 +130,8 @@ fn output(applied: Applied) -> Option<ResumedRotationOutput> {
 pub(super) fn resume_command(secret: &Secret, ctx: &RequestContext<'_>) -> Option<Command> {
     let (token, rotation) = (secret.pending_rotation()?, secret.rotation.as_ref()?);
     let job = ctx.state().rotation_job(secret.uid);
-    let is_under_way = job.is_some_and(|job| job.is_in_progress());
-    let how = Some(resumption(secret, ctx)).filter(|_| !is_under_way)?;
+    let is_in_progress = job.is_some_and(|job| job.is_in_progress());
+    let how = Some(resumption(secret, ctx)).filter(|_| !is_in_progress)?;
     let goes_on_by_itself = !rotation.enabled && how == RotationChange::Retry;
     (!goes_on_by_itself).then(|| change(secret, token.clone(), how))
 }

@@ -47,8 +47,8 @@ impl StartRateLimiter {
     pub(super) fn available_starts(&self) -> usize {
         let interval = self.interval();
         let ahead = (Instant::now() + interval * Self::BURST).saturating_duration_since(self.next);
-        let room = ahead.as_nanos() / interval.as_nanos().max(1);
-        usize::try_from(room).unwrap_or(usize::MAX).min(Self::BURST as usize)
+        let capacity = ahead.as_nanos() / interval.as_nanos().max(1);
+        usize::try_from(capacity).unwrap_or(usize::MAX).min(Self::BURST as usize)
     }
 
     /// Records how many rotations started, and whether the rate limit held others back.

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use rotation::{Invocation, Purpose, Step};
 use rotators::{Config, Database, InvalidConfig, Kind, RotatorAllowlist};
-use state::{Applied, Command, Effect, RegisteredRotator, RotatorKind, RotatorTerms, Secret};
+use state::{Applied, Command, Effect, RegisteredRotator, RotatorKind, RotatorSettings, Secret};
 use types::{AccountId, ApiError, ErrorCode, Namespace, SecretArn, StagingLabel, TlsMode, VersionId, limits};
 
 use super::SecretStore;
@@ -235,8 +235,8 @@ fn namespace_of(account: Option<AccountId>, ctx: &RequestContext<'_>) -> Result<
 /// uses the secret's privileges.
 pub(crate) fn may_read(target: &SecretTarget, ctx: &RequestContext<'_>) -> Result<(), ApiError> {
     let value = CurrentValue::Named(target);
-    let abroad = ctx.cross_account(Action::GetSecretValue, &value);
-    let ctx = abroad.as_ref().unwrap_or(ctx);
+    let cross_account = ctx.cross_account(Action::GetSecretValue, &value);
+    let ctx = cross_account.as_ref().unwrap_or(ctx);
     authorize_delegated_use(Action::GetSecretValue, &value, ctx.secret(target).ok().map(Arc::as_ref), ctx)
 }
 
@@ -249,18 +249,18 @@ fn may_read_master(arn: &str, ctx: &RequestContext<'_>) -> Result<(), ApiError> 
 }
 
 fn listed(rotator: &RegisteredRotator) -> ListedRotator {
-    let terms = &rotator.terms;
+    let settings = &rotator.terms;
     let mut described = RotatorDescription {
         name: rotator.name.clone(),
         built_in: None,
         lambda_url: None,
         grpc_url: None,
-        ca: terms.ca.clone(),
-        timeout_ms: terms.timeout_ms,
-        at_once: terms.at_once,
+        ca: settings.ca.clone(),
+        timeout_ms: settings.timeout_ms,
+        at_once: settings.at_once,
         tls_mode: None,
     };
-    match &terms.kind {
+    match &settings.kind {
         RotatorKind::BuiltIn { database, reach, tls_mode } => {
             described.built_in = Some(built_in(*database, reach.clone()));
             described.tls_mode = tls_mode.map(TlsMode::name);
@@ -303,9 +303,9 @@ fn parse_rotator_name(name: Option<String>) -> Result<Arc<str>, ApiError> {
     if (1..=limits::ROTATOR_NAME_CHARS).contains(&name.len()) && name.chars().all(is_known) {
         return Ok(name.into());
     }
-    let most = limits::ROTATOR_NAME_CHARS;
+    let max = limits::ROTATOR_NAME_CHARS;
     Err(ApiError::validation(format_args!(
-        "A rotator name must consist of 1 to {most} letters, digits, hyphens and underscores."
+        "A rotator name must consist of 1 to {max} letters, digits, hyphens and underscores."
     )))
 }
 
@@ -328,7 +328,7 @@ fn sentence(text: &str) -> String {
     first.into_iter().chain(characters).chain(['.']).collect()
 }
 
-fn terms(config: &Config) -> RotatorTerms {
+fn terms(config: &Config) -> RotatorSettings {
     let texts = |texts: &[String]| texts.iter().map(|text| text.as_str().into()).collect();
     let reach = |reach: &RotatorAllowlist| state::RotatorAllowlist {
         hosts: texts(&reach.hosts),
@@ -349,7 +349,7 @@ fn terms(config: &Config) -> RotatorTerms {
         Kind::Lambda { url } => RotatorKind::Lambda { url: url.as_str().into() },
         Kind::Grpc { url } => RotatorKind::Grpc { url: url.as_str().into() },
     };
-    RotatorTerms {
+    RotatorSettings {
         kind,
         ca: config.ca.as_deref().map(Into::into),
         timeout_ms: milliseconds(config.timeout),

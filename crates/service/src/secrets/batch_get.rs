@@ -30,18 +30,18 @@ type Found<'a> = (String, &'a RequestContext<'a>, Result<&'a Arc<Secret>, ApiErr
 impl Read for BatchGetSecretValue {
     async fn act(request: Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Self::Output, ApiError> {
         let listed: Vec<Arc<Secret>>;
-        let mut abroad: Vec<Option<RequestContext<'_>>> = Vec::new();
+        let mut cross_account: Vec<Option<RequestContext<'_>>> = Vec::new();
         let mut found: Vec<Found<'_>> = Vec::new();
         let mut next_token = None;
         match &*request {
             BatchGetSecretValueRequest::Named(secrets) => {
                 for secret in secrets {
                     ctx.work.yield_if_needed().await?;
-                    abroad.push(cross_account_context(secret, ctx));
+                    cross_account.push(cross_account_context(secret, ctx));
                 }
-                for (secret, abroad) in secrets.iter().zip(&abroad) {
+                for (secret, cross_account) in secrets.iter().zip(&cross_account) {
                     ctx.work.yield_if_needed().await?;
-                    let ctx = abroad.as_ref().unwrap_or(ctx);
+                    let ctx = cross_account.as_ref().unwrap_or(ctx);
                     found.push((secret.given.clone(), ctx, named(secret, ctx)));
                 }
             }

@@ -30,8 +30,8 @@ impl DateOrders {
             // Rebuild the index if there are more changes than it has secrets. The extra changes come from other
             // accounts and regions.
             Some(known) => {
-                let most = known.len().max(MIN_INCREMENTAL_STEPS);
-                finished(known.update_to(ctx.state()), most, ctx).await?
+                let max = known.len().max(MIN_INCREMENTAL_STEPS);
+                finished(known.update_to(ctx.state()), max, ctx).await?
             }
             None => None,
         };
@@ -66,10 +66,10 @@ impl DateOrders {
         let mut orders = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         gone.extend(orders.extract_if(.., |(_, known)| is_of(known, order.namespace(), order.date())));
         orders.push((Instant::now(), order));
-        let mut room = limits::DATE_ORDER_ENTRIES;
+        let mut remaining = limits::DATE_ORDER_ENTRIES;
         let fitting = orders.iter().rev().take_while(|(_, order)| {
-            let fits = order.len() <= room;
-            room = room.saturating_sub(order.len());
+            let fits = order.len() <= remaining;
+            remaining = remaining.saturating_sub(order.len());
             fits
         });
         // Always keep the newest.
@@ -85,13 +85,13 @@ fn is_of(order: &DateOrder, namespace: &Namespace, date: SecretDate) -> bool {
     order.date() == date && order.namespace() == namespace
 }
 
-/// Drives `ordering` to completion. Returns `None` if that takes more than `most` steps.
+/// Drives `ordering` to completion. Returns `None` if that takes more than `max` steps.
 async fn finished(
     mut ordering: DateOrdering<'_>,
-    most: usize,
+    max: usize,
     ctx: &RequestContext<'_>,
 ) -> Result<Option<DateOrder>, ApiError> {
-    let mut left = most;
+    let mut left = max;
     while ordering.step() {
         let Some(fewer) = left.checked_sub(1) else { return Ok(None) };
         left = fewer;

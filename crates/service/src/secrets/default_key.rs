@@ -88,7 +88,7 @@ impl<'a> SecretKmsKey<'a> {
     ) -> Result<SymmetricKey<'a>, Box<Command>> {
         match self {
             Self::Default(key) | Self::Customer(key) => Ok(key),
-            Self::Missing => Err(Box::new(make_default_key(namespace, ctx))),
+            Self::Missing => Err(Box::new(create_default_key(namespace, ctx))),
         }
     }
 }
@@ -169,7 +169,7 @@ pub(super) fn listed_id(secret: &Secret, version: &Version, state: &State) -> Op
 }
 
 /// Returns the command that creates the default key of an account and region.
-pub(super) fn make_default_key(namespace: &Namespace, ctx: &RequestContext<'_>) -> Command {
+pub(super) fn create_default_key(namespace: &Namespace, ctx: &RequestContext<'_>) -> Command {
     let key = KeyId(crate::pipeline::request_id::new_uuid());
     Command::CreateKey(CreateKey {
         namespace: namespace.clone(),

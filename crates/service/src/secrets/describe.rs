@@ -45,7 +45,7 @@ pub(crate) fn describe(secret: &Secret, state: &State) -> SecretDescription {
         created_date: secret.created,
         last_changed_date: secret.last_changed,
         last_accessed_date: secret.last_accessed,
-        deleted_date: secret.deletion.map(|deletion| deletion.asked),
+        deleted_date: secret.deletion.map(|deletion| deletion.requested),
         primary_region: state.primary_region(secret).cloned(),
         replication_status: Vec::new(),
         rotation: rotate_secret::describe(secret),

@@ -141,26 +141,26 @@ impl<'s> Attributes<'s> {
     }
 
     /// Returns the attribute at an index. The order is description, name, then each tag's key and value.
-    fn text(&self, place: usize) -> Option<&'s str> {
-        match place.checked_sub(2) {
-            None if place == 0 => Some(self.secret.description.as_deref().unwrap_or_default()),
+    fn text(&self, index: usize) -> Option<&'s str> {
+        match index.checked_sub(2) {
+            None if index == 0 => Some(self.secret.description.as_deref().unwrap_or_default()),
             None => Some(self.secret.name.as_str()),
-            Some(place) => {
-                let tag = self.secret.tags.as_ref()?.get(place / 2)?;
-                Some(if place % 2 == 0 { &tag.key } else { &tag.value })
+            Some(index) => {
+                let tag = self.secret.tags.as_ref()?.get(index / 2)?;
+                Some(if index % 2 == 0 { &tag.key } else { &tag.value })
             }
         }
     }
 
     /// Returns the words of the attribute at an index, if there is one. Callers must visit indices in ascending order,
     /// without gaps.
-    fn words(&mut self, place: usize, work: &RequestBudget) -> Option<&[&'s str]> {
-        if place == self.words.len() {
-            let text = self.text(place)?;
+    fn words(&mut self, index: usize, work: &RequestBudget) -> Option<&[&'s str]> {
+        if index == self.words.len() {
+            let text = self.text(index)?;
             work.steps.take(STEPS_PER_BYTE * (text.len() as u64 + 1));
             self.words.push(words(text).collect());
         }
-        self.words.get(place).map(Vec::as_slice)
+        self.words.get(index).map(Vec::as_slice)
     }
 }
 
@@ -207,8 +207,8 @@ impl SearchTerms {
         work: &RequestBudget,
     ) -> Result<bool, ApiError> {
         let searched = if key == FilterKey::Description { 1 } else { usize::MAX };
-        for place in 0..searched {
-            let Some(words) = attributes.words(place, work) else { break };
+        for index in 0..searched {
+            let Some(words) = attributes.words(index, work) else { break };
             work.steps.take(self.steps(words.len()));
             work.yield_if_needed().await?;
             if self.match_words(words) {

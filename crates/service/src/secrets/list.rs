@@ -217,11 +217,11 @@ const fn date(sort_by: SortBy) -> Option<SecretDate> {
 }
 
 fn in_order<'a>(order: &'a DateOrder, request: &ListSecretsRequest, after: Option<Position>) -> Candidates<'a> {
-    let place = match after {
+    let position = match after {
         Some(Position::Dated(date, uid)) => Some((date, uid)),
         _ => None,
     };
-    order.secrets_from(place, request.descending)
+    order.secrets_from(position, request.descending)
 }
 
 fn by_creation<'a>(index: &'a NamespaceIndex, request: &ListSecretsRequest, after: Option<Position>) -> Candidates<'a> {

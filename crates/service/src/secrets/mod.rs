@@ -72,8 +72,8 @@ pub(crate) fn new_arn(namespace: &Namespace, name: &SecretName) -> SecretArn {
     let mut suffix = String::with_capacity(ARN_SUFFIX_CHARS);
     while suffix.len() < ARN_SUFFIX_CHARS {
         // Rejection sampling avoids bias: six bits give 64 values, and the two outside the alphabet are discarded.
-        let drawn = key_service::random::<{ 2 * ARN_SUFFIX_CHARS }>();
-        let characters = drawn.iter().filter_map(|byte| SUFFIX_ALPHABET.get(usize::from(byte & 0x3f)));
+        let random = key_service::random::<{ 2 * ARN_SUFFIX_CHARS }>();
+        let characters = random.iter().filter_map(|byte| SUFFIX_ALPHABET.get(usize::from(byte & 0x3f)));
         suffix.extend(characters.map(|&byte| char::from(byte)).take(ARN_SUFFIX_CHARS - suffix.len()));
     }
     SecretArn::new(namespace, name, &suffix)

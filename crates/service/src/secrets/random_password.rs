@@ -31,17 +31,17 @@ pub(crate) fn random_password(input: GetRandomPasswordInput) -> Result<Plaintext
 
 /// Picks one character of each required type, fills the remaining length from all allowed characters, and shuffles the
 /// result.
-fn password(request: &GetRandomPasswordRequest, draws: &mut RandomSource) -> Plaintext {
+fn password(request: &GetRandomPasswordRequest, random: &mut RandomSource) -> Plaintext {
     let any = request.types.concat();
     let mut characters = Zeroizing::new(Vec::with_capacity(request.length));
     if request.require_each {
-        characters.extend(request.types.iter().map(|of_type| draws.one_of(of_type)));
+        characters.extend(request.types.iter().map(|of_type| random.one_of(of_type)));
     }
     while characters.len() < request.length {
-        characters.push(draws.one_of(&any));
+        characters.push(random.one_of(&any));
     }
     for end in (2..=characters.len()).rev() {
-        characters.swap(end - 1, draws.below(end));
+        characters.swap(end - 1, random.below(end));
     }
     Plaintext::copy_from(&characters)
 }
@@ -64,9 +64,9 @@ impl RandomSource {
     fn below(&mut self, end: usize) -> usize {
         let round = (usize::from(u16::MAX) + 1) / end * end;
         loop {
-            let drawn = usize::from(self.next());
-            if drawn < round {
-                return drawn % end;
+            let random = usize::from(self.next());
+            if random < round {
+                return random % end;
             }
         }
     }
@@ -88,7 +88,7 @@ mod tests {
 
     use super::*;
 
-    fn made(input: GetRandomPasswordInput) -> String {
+    fn generated(input: GetRandomPasswordInput) -> String {
         let request = validate::get_random_password(input).unwrap();
         let password = password(&request, &mut RandomSource::default());
         String::from_utf8(password.expose_secret().to_vec()).unwrap()
@@ -102,7 +102,7 @@ mod tests {
     fn password_has_length_and_required_types() {
         for length in [4, 5, 32, 4096] {
             for _ in 0..50 {
-                let password = made(of_length(length));
+                let password = generated(of_length(length));
                 assert_eq!(password.len(), usize::try_from(length).unwrap());
                 let has = |is_member: fn(&u8) -> bool| password.bytes().any(|byte| is_member(&byte));
                 assert!(has(u8::is_ascii_lowercase) && has(u8::is_ascii_uppercase));
@@ -110,7 +110,7 @@ mod tests {
             }
         }
         let spaced = GetRandomPasswordInput { include_space: Some(true), ..of_length(5) };
-        assert!(made(spaced).contains(' '));
+        assert!(generated(spaced).contains(' '));
     }
 
     #[test]
@@ -120,7 +120,7 @@ mod tests {
             exclude_numbers: Some(true),
             ..of_length(4096)
         };
-        let password = made(input());
+        let password = generated(input());
         assert!(!password.contains(|c: char| c.is_ascii_digit() || "abcdefABCDEF/@\"' \\".contains(c)));
     }
 
@@ -128,17 +128,17 @@ mod tests {
     fn optional_types_may_be_missing() {
         let input = || GetRandomPasswordInput { require_each_included_type: Some(false), ..of_length(1) };
         let types: std::collections::BTreeSet<bool> =
-            (0..200).map(|_| made(input()).bytes().all(|byte| byte.is_ascii_alphanumeric())).collect();
+            (0..200).map(|_| generated(input()).bytes().all(|byte| byte.is_ascii_alphanumeric())).collect();
         assert_eq!(types.len(), 2);
     }
 
     #[test]
     fn characters_and_positions_are_uniform() {
-        let mut draws = RandomSource::default();
+        let mut random = RandomSource::default();
         for end in [1, 3, 10, 62, 94] {
             let mut seen = BTreeMap::<usize, u32>::new();
             let rounds = 4_000 * u32::try_from(end).unwrap();
-            (0..rounds).for_each(|_| *seen.entry(draws.below(end)).or_default() += 1);
+            (0..rounds).for_each(|_| *seen.entry(random.below(end)).or_default() += 1);
             // Each value is expected 4,000 times, with a standard deviation of at most 63.
             assert_eq!(seen.len(), end);
             assert!(seen.values().all(|count| (4_000 - 400..=4_000 + 400).contains(count)), "{end}: {seen:?}");
@@ -146,13 +146,13 @@ mod tests {
         // With four types in four positions, the digit is equally likely to be in each position.
         let mut places = [0_u32; 4];
         for _ in 0..4_000 {
-            places[made(of_length(4)).find(|c: char| c.is_ascii_digit()).unwrap()] += 1;
+            places[generated(of_length(4)).find(|c: char| c.is_ascii_digit()).unwrap()] += 1;
         }
         assert!(places.iter().all(|count| (800..1_200).contains(count)), "{places:?}");
     }
 
     #[test]
     fn passwords_are_unique() {
-        assert_ne!(made(of_length(32)), made(of_length(32)));
+        assert_ne!(generated(of_length(32)), generated(of_length(32)));
     }
 }

@@ -11,7 +11,7 @@ use state::{
 };
 use types::{AliasName, ApiError, ErrorCode, Namespace, Region, SecretArn, SecretName, VersionId, limits};
 
-use super::default_key::{SecretKmsKey, customer_key, given_alias, key_of, kms_key_id, make_default_key};
+use super::default_key::{SecretKmsKey, create_default_key, customer_key, given_alias, key_of, kms_key_id};
 use super::encryption::{
     authorize_key_assignment, may_decrypt, may_encrypt, may_use_own_key, newest_key_version, rewrap_version,
 };
@@ -205,17 +205,17 @@ impl NewReplica<'_> {
 /// InvalidParameter if a replica's region is the same as the request's region or is not served by the cluster.
 /// AccessDenied if a replica would overwrite a secret that the caller may not delete.
 pub(super) fn new_replicas<'a>(
-    asked: &'a RequestedReplicas,
+    requested: &'a RequestedReplicas,
     name: &SecretName,
     ctx: &'a RequestContext<'_>,
 ) -> Result<NewReplicas<'a>, ApiError> {
-    let force = asked.force.then(|| replaced(asked, name, ctx)).transpose()?;
+    let force = requested.force.then(|| replaced(requested, name, ctx)).transpose()?;
     let mut replicas = Vec::new();
-    for asked in &asked.regions {
+    for requested in &requested.regions {
         let is_elsewhere = |region: &&Region| **region != ctx.namespace.region && ctx.regions().contains(region);
-        let region = asked.region.as_ref().filter(is_elsewhere).ok_or_else(bad_replica_region)?.clone();
+        let region = requested.region.as_ref().filter(is_elsewhere).ok_or_else(bad_replica_region)?.clone();
         let there = Namespace { region: region.clone(), ..ctx.namespace };
-        let given = asked.kms_key_id.as_deref();
+        let given = requested.kms_key_id.as_deref();
         let key = match SecretKmsKey::from_request(given, &there, ctx) {
             Ok(SecretKmsKey::Customer(key) | SecretKmsKey::Default(key)) => ReplicaKey::Found(key),
             Ok(SecretKmsKey::Missing) => ReplicaKey::Missing,
@@ -233,12 +233,12 @@ pub(super) fn new_replicas<'a>(
 /// # Errors
 /// AccessDenied if the caller may not delete one of them.
 fn replaced(
-    asked: &RequestedReplicas,
+    requested: &RequestedReplicas,
     name: &SecretName,
     ctx: &RequestContext<'_>,
 ) -> Result<Vec<SecretArn>, ApiError> {
     let mut replaced = Vec::new();
-    for region in asked.regions.iter().filter_map(|asked| asked.region.as_ref()) {
+    for region in requested.regions.iter().filter_map(|requested| requested.region.as_ref()) {
         let there = ctx.in_region(region);
         let named = there.state().secret_named(&there.namespace, name);
         // Existing replicas are never overwritten.
@@ -252,8 +252,8 @@ fn replaced(
 
 /// Audits the deletion of secrets that were overwritten by forced replication. `ctx` holds the state from before the
 /// write.
-pub(super) fn record_overwritten(applied: &Applied, asked: &RequestedReplicas, ctx: &RequestContext<'_>) {
-    let (true, Applied::Replicated { name, regions, .. }) = (asked.force, applied) else { return };
+pub(super) fn record_overwritten(applied: &Applied, requested: &RequestedReplicas, ctx: &RequestContext<'_>) {
+    let (true, Applied::Replicated { name, regions, .. }) = (requested.force, applied) else { return };
     for replica in regions.iter().filter(|replica| matches!(replica.status, ReplicaStatus::InSync)) {
         let there = Namespace { region: replica.region.clone(), ..ctx.namespace };
         if let Some(secret) = ctx.state().secret_named(&there, name).filter(|secret| !ctx.state().is_replica(secret)) {
@@ -269,7 +269,7 @@ impl<'a> NewReplicas<'a> {
             ReplicaKey::Found(key) => Some(Ok((replica.region.clone(), key))),
             ReplicaKey::Missing => {
                 let there = Namespace { region: replica.region.clone(), ..ctx.namespace };
-                Some(Err(Box::new(make_default_key(&there, ctx))))
+                Some(Err(Box::new(create_default_key(&there, ctx))))
             }
             ReplicaKey::Unusable => None,
         };

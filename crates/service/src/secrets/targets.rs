@@ -122,12 +122,12 @@ impl Target for CreateSecretRequest {
     }
 }
 
-fn replicas<'v>(asked: &'v RequestedReplicas, keys: &mut Conditions<'_, 'v>) {
+fn replicas<'v>(requested: &'v RequestedReplicas, keys: &mut Conditions<'_, 'v>) {
     keys.set_many(
         "secretsmanager:AddReplicaRegions",
-        asked.regions.iter().filter_map(|asked| Some(asked.region.as_ref()?.as_str())),
+        requested.regions.iter().filter_map(|requested| Some(requested.region.as_ref()?.as_str())),
     );
-    keys.flag("secretsmanager:ForceOverwriteReplicaSecret", asked.force);
+    keys.flag("secretsmanager:ForceOverwriteReplicaSecret", requested.force);
 }
 
 fn key<'v>(given: Option<&'v str>, keys: &mut Conditions<'_, 'v>, ctx: &'v RequestContext<'_>) {

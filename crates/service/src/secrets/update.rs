@@ -27,10 +27,10 @@ use_case! {
 impl Write for UpdateSecret {
     fn plan(request: &Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Plan<Self::Output>, ApiError> {
         let secret = ctx.live_secret(&request.secret)?;
-        let asked = request.kms_key_id.as_deref();
+        let requested = request.kms_key_id.as_deref();
         if ctx.state().is_replica(secret) {
             // Only the key can be changed on a replica.
-            return match (asked, &request.description, &request.value) {
+            return match (requested, &request.description, &request.value) {
                 (Some(key), None, Ok(None)) if request.expected_current.is_none() => {
                     plan_replica_key_change(secret, key, ctx)
                 }
@@ -38,8 +38,8 @@ impl Write for UpdateSecret {
             };
         }
         let value = request.value.as_ref().map_err(ApiError::clone)?;
-        let key = match (asked, value) {
-            (Some(_), _) => Some(SecretKmsKey::from_request(asked, &secret.namespace, ctx)?),
+        let key = match (requested, value) {
+            (Some(_), _) => Some(SecretKmsKey::from_request(requested, &secret.namespace, ctx)?),
             (None, Some(_)) => Some(SecretKmsKey::of(secret, ctx)?),
             // A change that does not involve the key does not require a usable key.
             (None, None) => None,
@@ -48,7 +48,7 @@ impl Write for UpdateSecret {
             Ok(key) => key,
             Err(make) => return Ok(Plan::Prepare(*make)),
         };
-        if let Some(key) = key.filter(|_| asked.is_some()) {
+        if let Some(key) = key.filter(|_| requested.is_some()) {
             authorize_key_assignment(&key, &secret.arn, ctx)?;
         }
         let keys = key.filter(|_| value.is_some()).map(|key| sealing_keys(key, secret, ctx));
@@ -56,7 +56,7 @@ impl Write for UpdateSecret {
             Ok(keys) => keys,
             Err(make) => return Ok(Plan::Prepare(*make)),
         };
-        let rewrap = key.filter(|_| asked.is_some()).map(|key| rewrap(secret, key, ctx));
+        let rewrap = key.filter(|_| requested.is_some()).map(|key| rewrap(secret, key, ctx));
         let is_other_key = || key.map(|key| key.id) != key_of(secret, ctx.state()).map(|key| key.id);
         if rewrap.is_some()
             && value.is_none()
@@ -72,12 +72,12 @@ impl Write for UpdateSecret {
             target: secret.arn.clone(),
             token: request.token.clone(),
             description: request.description.clone(),
-            kms_key_id: key.filter(|_| asked.is_some()).map(|key| {
+            kms_key_id: key.filter(|_| requested.is_some()).map(|key| {
                 // An empty ID means the default key. Responses omit that key, regardless of how the request specified
                 // it.
-                kms_key_id(&key, asked, &secret.namespace).unwrap_or_else(|| "".into())
+                kms_key_id(&key, requested, &secret.namespace).unwrap_or_else(|| "".into())
             }),
-            key_alias: given_alias(asked, &secret.namespace),
+            key_alias: given_alias(requested, &secret.namespace),
             value: match (value, &keys) {
                 (Some(value), Some(keys)) => Some(seal(keys, &of, value, ctx)?),
                 _ => None,

@@ -73,7 +73,7 @@ impl Inherited {
         Ok(Self {
             source: claims.subject().cloned(),
             ancestors: Ancestors::default().with(claims.identities(), ctx.state())?,
-            login: is_login.then_some((origin, claims.ends)),
+            login: is_login.then_some((origin, claims.expires)),
             certificate: claims.certificate,
         })
     }
@@ -89,16 +89,16 @@ pub(crate) struct IssuedSession {
 ///
 /// # Errors
 /// Those of [`issue_session`]; LimitExceeded if the role chain is too long.
-pub(crate) fn issue_to_caller(ctx: &RequestContext<'_>, asked: SessionParams) -> Result<IssuedSession, ApiError> {
-    let (inherited, &RequestContext { barrier, now, clock, .. }) = (Inherited::from_caller(ctx, &asked.holder)?, ctx);
-    issue_session(IssueContext { barrier, index: ctx.index(), state: ctx.state(), now, clock, inherited }, asked)
+pub(crate) fn issue_to_caller(ctx: &RequestContext<'_>, params: SessionParams) -> Result<IssuedSession, ApiError> {
+    let (inherited, &RequestContext { barrier, now, clock, .. }) = (Inherited::from_caller(ctx, &params.holder)?, ctx);
+    issue_session(IssueContext { barrier, index: ctx.index(), state: ctx.state(), now, clock, inherited }, params)
 }
 
 /// Issues a session.
 ///
 /// # Errors
 /// PackedPolicyTooLarge, or ServiceUnavailable while the system clock is far ahead.
-pub(crate) fn issue_session(beginning: IssueContext<'_>, asked: SessionParams) -> Result<IssuedSession, ApiError> {
+pub(crate) fn issue_session(issue: IssueContext<'_>, params: SessionParams) -> Result<IssuedSession, ApiError> {
     let SessionParams {
         account,
         holder,
@@ -110,23 +110,23 @@ pub(crate) fn issue_session(beginning: IssueContext<'_>, asked: SessionParams) -
         policy,
         policies,
         federation,
-    } = asked;
+    } = params;
     // A session from the future would be rejected at first, and become valid later.
-    if beginning.now.since(beginning.clock.now()) > limits::SESSION_CLOCK_SKEW {
+    if issue.now.since(issue.clock.now()) > limits::SESSION_CLOCK_SKEW {
         return Err(ApiError::new(ErrorCode::ServiceUnavailable, CLOCK_AHEAD));
     }
     let is_packed = !tags.is_empty() || policy.is_some() || !policies.is_empty();
-    let ends = Timestamp::from_millis(beginning.now.as_millis().saturating_add(u64::from(seconds) * 1_000));
-    let Inherited { certificate, source, ancestors, login } = beginning.inherited;
-    let ends = login.as_ref().map_or(ends, |(_, latest)| ends.min(*latest));
+    let expires = Timestamp::from_millis(issue.now.as_millis().saturating_add(u64::from(seconds) * 1_000));
+    let Inherited { certificate, source, ancestors, login } = issue.inherited;
+    let expires = login.as_ref().map_or(expires, |(_, latest)| expires.min(*latest));
     let claims = Claims {
         access_key: generate_session_key_id(account)?,
         secret: generate_secret_access_key(),
         account,
         holder,
-        begun_on: beginning.index,
-        begun: beginning.now,
-        ends,
+        begun_on: issue.index,
+        begun: issue.now,
+        expires,
         mfa,
         certificate,
         source_identity,
@@ -139,8 +139,8 @@ pub(crate) fn issue_session(beginning: IssueContext<'_>, asked: SessionParams) -
         ancestors,
     };
     let (token, bytes) = match login {
-        Some((origin, _)) => seal_with_origin(beginning.barrier, beginning.state.lineage(), &claims, &origin),
-        None => seal(beginning.barrier, beginning.state.lineage(), &claims),
+        Some((origin, _)) => seal_with_origin(issue.barrier, issue.state.lineage(), &claims, &origin),
+        None => seal(issue.barrier, issue.state.lineage(), &claims),
     };
     // Ancestors have their own limit.
     let bytes = bytes - claims.ancestors.encoded_len();
@@ -160,7 +160,7 @@ impl Credentials {
             secret_access_key: claims.secret,
             session_token: Plaintext::new(token.into_bytes()),
             // AWS returns whole seconds, and some clients cannot parse anything else.
-            expiration: Timestamp::from_millis(claims.ends.as_millis() / 1_000 * 1_000),
+            expiration: Timestamp::from_millis(claims.expires.as_millis() / 1_000 * 1_000),
         }
     }
 }

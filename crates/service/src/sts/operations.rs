@@ -99,7 +99,7 @@ fn session_token(request: &SessionTokenRequest, ctx: &RequestContext<'_>) -> Res
     if holder == Holder::Root && seconds > limits::SHORT_SESSION_SECS {
         return Err(ApiError::new(ErrorCode::Validation, TOO_LONG_FOR_ROOT));
     }
-    let asked = SessionParams {
+    let params = SessionParams {
         account: ctx.namespace.account,
         holder,
         seconds,
@@ -111,7 +111,7 @@ fn session_token(request: &SessionTokenRequest, ctx: &RequestContext<'_>) -> Res
         policies: Vec::new(),
         federation: None,
     };
-    issue_to_caller(ctx, asked)
+    issue_to_caller(ctx, params)
 }
 
 impl Write for AssumeRole {
@@ -172,7 +172,7 @@ fn assumed(request: &AssumeRoleRequest, role: &Role, ctx: &RequestContext<'_>) -
         Some(_) => Some(ctx.now),
         None => ctx.session.as_ref().and_then(|session| session.mfa),
     };
-    let asked = SessionParams {
+    let params = SessionParams {
         account: role.account,
         holder: Holder::Role { role: role.id, session: request.session.clone() },
         seconds,
@@ -184,7 +184,7 @@ fn assumed(request: &AssumeRoleRequest, role: &Role, ctx: &RequestContext<'_>) -
         policies: policies(&request.limits, role, ctx.state())?,
         federation: None,
     };
-    let IssuedSession { credentials, packed_percent } = issue_to_caller(ctx, asked)?;
+    let IssuedSession { credentials, packed_percent } = issue_to_caller(ctx, params)?;
     Ok(AssumeRoleOutput {
         credentials,
         assumed_role_user: assumed_role_user(role, &request.session),

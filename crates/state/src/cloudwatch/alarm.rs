@@ -22,7 +22,7 @@ pub struct Alarm {
     pub home: Namespace,
     /// Unique within the account and region.
     pub name: Arc<str>,
-    pub terms: AlarmTerms,
+    pub terms: AlarmSettings,
     pub tags: Vec<Tag>,
     /// When the configuration was last set.
     pub configured: Timestamp,
@@ -33,7 +33,7 @@ pub struct Alarm {
 
 /// An alarm's configuration: its condition and its actions.
 #[derive(Clone, PartialEq, Eq)]
-pub struct AlarmTerms {
+pub struct AlarmSettings {
     pub description: Option<Arc<str>>,
     /// If false, state changes send no notifications.
     pub actions_enabled: bool,
@@ -193,7 +193,7 @@ pub enum AlarmChange {
 /// The parameters for creating or updating an alarm.
 #[derive(Clone, PartialEq, Eq)]
 pub struct NewAlarm {
-    pub terms: AlarmTerms,
+    pub terms: AlarmSettings,
     /// Ignored if the alarm already exists.
     pub tags: Vec<Tag>,
 }
@@ -234,7 +234,7 @@ impl Alarm {
     }
 }
 
-impl AlarmTerms {
+impl AlarmSettings {
     /// Returns the ARNs of the topics to notify on entering `state`.
     pub fn actions(&self, state: AlarmState) -> &[Arc<str>] {
         match state {
@@ -316,7 +316,7 @@ impl State {
         match change {
             AlarmChange::Put(NewAlarm { terms, .. }) => self.configure(&mut alarm, terms),
             AlarmChange::EnableActions(actions_enabled) => {
-                let terms = AlarmTerms { actions_enabled, ..alarm.terms.clone() };
+                let terms = AlarmSettings { actions_enabled, ..alarm.terms.clone() };
                 self.configure(&mut alarm, terms);
             }
             AlarmChange::Retag { tags } => alarm.tags = tags,
@@ -329,8 +329,8 @@ impl State {
         Some(alarm)
     }
 
-    fn configure(&mut self, alarm: &mut Alarm, terms: AlarmTerms) {
-        (alarm.terms, alarm.configured) = (terms, self.time);
+    fn configure(&mut self, alarm: &mut Alarm, settings: AlarmSettings) {
+        (alarm.terms, alarm.configured) = (settings, self.time);
         self.record_configuration_event(alarm, "updated", "Update");
     }
 
@@ -409,5 +409,5 @@ impl Stored for AlarmEvent {
     }
 }
 
-debug_as_name!(Alarm, AlarmTerms, Watched, MetricWatch, AlarmStatus, AlarmEvent);
+debug_as_name!(Alarm, AlarmSettings, Watched, MetricWatch, AlarmStatus, AlarmEvent);
 debug_as_name!(EditAlarms, AlarmEdit, AlarmChange, NewAlarm, NewAlarmState);

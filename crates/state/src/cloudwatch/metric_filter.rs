@@ -17,14 +17,14 @@ pub struct MetricFilter {
     pub home: Namespace,
     /// Unique within the account and region.
     pub name: Arc<str>,
-    pub terms: FilterTerms,
+    pub terms: FilterSettings,
     /// When the configuration was last set. Older audit records are not counted.
     pub created: Timestamp,
 }
 
 /// A filter pattern, and the data point that each matching audit record produces.
 #[derive(Clone, PartialEq, Eq)]
-pub struct FilterTerms {
+pub struct FilterSettings {
     pub pattern: Arc<str>,
     /// The target metric. Its dimension values select fields of the audit record, such as `$.eventName`.
     pub metric: Metric,
@@ -41,7 +41,7 @@ pub struct PutMetricFilter {
     pub home: Namespace,
     pub name: Arc<str>,
     /// `None` deletes the filter.
-    pub terms: Option<FilterTerms>,
+    pub terms: Option<FilterSettings>,
 }
 
 impl Monitoring {
@@ -94,4 +94,4 @@ impl Stored for MetricFilter {
     }
 }
 
-debug_as_name!(MetricFilter, FilterTerms, PutMetricFilter);
+debug_as_name!(MetricFilter, FilterSettings, PutMetricFilter);

@@ -26,16 +26,16 @@ use std::sync::Arc;
 use types::{AccountId, Namespace, Region};
 
 pub use self::alarm::{
-    Alarm, AlarmChange, AlarmEdit, AlarmEvent, AlarmEventKind, AlarmState, AlarmStatus, AlarmTerms, Comparison,
+    Alarm, AlarmChange, AlarmEdit, AlarmEvent, AlarmEventKind, AlarmSettings, AlarmState, AlarmStatus, Comparison,
     EditAlarms, MetricWatch, MissingData, NewAlarm, NewAlarmState, Watched,
 };
 pub use self::datapoint::{Point, WeightedValue};
-pub use self::metric_filter::{FilterTerms, MetricFilter, PutMetricFilter};
+pub use self::metric_filter::{FilterSettings, MetricFilter, PutMetricFilter};
 pub use self::notification::{Delivery, MessageAttribute, NoteDeliveries, Notice, NoticeText, Publish};
 pub use self::request_counts::{CountRecords, CountedCalls, Meter};
 pub use self::retention::TidyMonitoring;
 pub use self::series::{Datum, Dimension, Metric, Points, PutPoints, Series, SeriesKind};
-pub use self::topic::{PutTopic, Subscription, Topic, TopicTerms};
+pub use self::topic::{PutTopic, Subscription, Topic, TopicSettings};
 pub use self::topic_policy::PublishDecision;
 pub use self::usage::{Stretch, Trial, Usage, UsageAmounts, UsageGroup, UsageRow};
 use crate::cluster::level::Level;
@@ -92,14 +92,14 @@ impl State {
         let series: Vec<_> = self.monitoring.series_of(account).take(at_most).cloned().collect();
         series.iter().for_each(|series| self.monitoring.remove_series(series));
         let Monitoring { alarms, events, topics, notices, filters, usage, .. } = &mut self.monitoring;
-        let mut room = at_most - series.len();
-        room -= remove_where(alarms, room, |alarm| alarm.home.account == account);
-        room -= remove_where(events, room, |event| event.home.account == account);
-        room -= remove_where(topics, room, |topic| topic.home.account == account);
-        room -= remove_where(notices, room, |notice| notice.home.account == account);
-        room -= remove_where(filters, room, |filter| filter.home.account == account);
-        room -= remove_where(usage, room, |usage| usage.account == account && usage.group != UsageGroup::All);
-        at_most - room
+        let mut remaining = at_most - series.len();
+        remaining -= remove_where(alarms, remaining, |alarm| alarm.home.account == account);
+        remaining -= remove_where(events, remaining, |event| event.home.account == account);
+        remaining -= remove_where(topics, remaining, |topic| topic.home.account == account);
+        remaining -= remove_where(notices, remaining, |notice| notice.home.account == account);
+        remaining -= remove_where(filters, remaining, |filter| filter.home.account == account);
+        remaining -= remove_where(usage, remaining, |usage| usage.account == account && usage.group != UsageGroup::All);
+        at_most - remaining
     }
 }
 

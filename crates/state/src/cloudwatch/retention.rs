@@ -31,7 +31,7 @@ impl Monitoring {
     fn due_tier(&self, series: &Series, now: Timestamp) -> Option<usize> {
         TIERS.iter().position(|tier| {
             let oldest = self.records_of(series.uid, tier.grain).next();
-            oldest.is_some_and(|record| now.since(record.start).as_secs() >= tier.span + tier.kept)
+            oldest.is_some_and(|record| now.since(record.start).as_secs() >= tier.span + tier.retention)
         })
     }
 }
@@ -43,8 +43,8 @@ impl State {
         let due: Vec<Arc<Series>> = due.take(BATCH_SIZE).cloned().collect();
         let mut left = BATCH_SIZE;
         for mut series in due.into_iter().map(Arc::unwrap_or_clone) {
-            while let Some(place) = self.monitoring.due_tier(&series, now).filter(|_| left > 0) {
-                self.downsample_oldest(&mut series, place);
+            while let Some(tier) = self.monitoring.due_tier(&series, now).filter(|_| left > 0) {
+                self.downsample_oldest(&mut series, tier);
                 left -= 1;
             }
             match series.weight {

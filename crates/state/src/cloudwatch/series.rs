@@ -36,10 +36,10 @@ const FILTER_BACKSTOP: MetricFootprint =
 
 /// The resolution tiers, with AWS's retention periods. Source: CloudWatch API reference, `GetMetricData`.
 pub(super) const TIERS: [Tier; 4] = [
-    Tier { grain: 1, span: 10 * MINUTE, kept: 3 * HOUR },
-    Tier { grain: 60, span: HOUR, kept: 15 * DAY },
-    Tier { grain: 300, span: DAY, kept: 63 * DAY },
-    Tier { grain: 3_600, span: 10 * DAY, kept: 455 * DAY },
+    Tier { grain: 1, span: 10 * MINUTE, retention: 3 * HOUR },
+    Tier { grain: 60, span: HOUR, retention: 15 * DAY },
+    Tier { grain: 300, span: DAY, retention: 63 * DAY },
+    Tier { grain: 3_600, span: 10 * DAY, retention: 455 * DAY },
 ];
 
 /// A resolution tier. All durations are in seconds.
@@ -50,7 +50,7 @@ pub(super) struct Tier {
     /// The period that one record covers.
     pub(super) span: u64,
     /// The age at which a record is downsampled into the next tier, or removed.
-    pub(super) kept: u64,
+    pub(super) retention: u64,
 }
 
 /// The identity of a metric.
@@ -229,9 +229,9 @@ impl Monitoring {
 
     pub(super) fn footprint(&self, account: AccountId, is_custom: bool) -> MetricFootprint {
         let counted = self.series_of(account).filter(|series| (series.kind == SeriesKind::Custom) == is_custom);
-        counted.fold(MetricFootprint::default(), |room, one| MetricFootprint {
-            series: room.series + 1,
-            weight: room.weight + one.weight,
+        counted.fold(MetricFootprint::default(), |footprint, one| MetricFootprint {
+            series: footprint.series + 1,
+            weight: footprint.weight + one.weight,
         })
     }
 }
@@ -253,14 +253,14 @@ impl State {
 
     /// Stores all points of a request, or rejects the whole request.
     pub(crate) fn put_points(&mut self, PutPoints { account, data }: PutPoints) -> Outcome {
-        let room = self.monitoring.footprint(account, true);
+        let footprint = self.monitoring.footprint(account, true);
         let custom = data.iter().filter(|datum| datum.kind == SeriesKind::Custom);
         let keys: BTreeSet<_> = custom.map(Datum::key).collect();
         let new = keys.iter().filter(|key| !self.monitoring.series.contains_key(*key)).count();
-        if new > 0 && room.series + new > limits::CUSTOM_SERIES_PER_ACCOUNT {
+        if new > 0 && footprint.series + new > limits::CUSTOM_SERIES_PER_ACCOUNT {
             return Err(self.errors().too_many_metrics().into());
         }
-        if !keys.is_empty() && room.weight >= 2 * limits::POINTS_PER_ACCOUNT {
+        if !keys.is_empty() && footprint.weight >= 2 * limits::POINTS_PER_ACCOUNT {
             return Err(self.errors().too_many_data_points().into());
         }
         self.store_metric_data(account, data, PUT_LIMIT);
@@ -272,45 +272,46 @@ impl State {
         if !self.is_open(account) {
             return;
         }
-        let mut rooms = [false, true].map(|is_custom| self.monitoring.footprint(account, is_custom));
-        let is_full = rooms[1].weight >= limit.weight;
+        let mut footprints = [false, true].map(|is_custom| self.monitoring.footprint(account, is_custom));
+        let is_full = footprints[1].weight >= limit.weight;
         for datum in data.into_iter().filter(|datum| datum.home.account == account) {
             let is_custom = datum.kind == SeriesKind::Custom;
-            let (room, known) = (&mut rooms[usize::from(is_custom)], self.monitoring.series.get(&datum.key()));
-            if is_custom && (is_full || known.is_none() && room.series >= limit.series) {
+            let (footprint, known) =
+                (&mut footprints[usize::from(is_custom)], self.monitoring.series.get(&datum.key()));
+            if is_custom && (is_full || known.is_none() && footprint.series >= limit.series) {
                 continue;
             }
             let Datum { home, metric, unit, kind, is_fine, point } = datum;
             let mut series = known.map(|known| known.as_ref().clone()).unwrap_or_else(|| {
-                room.series += 1;
+                footprint.series += 1;
                 Series { uid: self.allocate_uid(), home, metric, unit, kind, last: point.at, weight: 0 }
             });
-            room.weight -= series.weight.min(room.weight);
+            footprint.weight -= series.weight.min(footprint.weight);
             series.last = series.last.max(point.at);
             self.add_points(&mut series, TIERS[usize::from(!is_fine)], [point]);
-            if room.weight + series.weight > limits::POINTS_PER_ACCOUNT {
+            if footprint.weight + series.weight > limits::POINTS_PER_ACCOUNT {
                 self.downsample_early(&mut series);
             }
-            room.weight += series.weight;
+            footprint.weight += series.weight;
             self.monitoring.series.put(series);
         }
     }
 
     /// Frees space by downsampling the oldest record of the fullest tier ahead of schedule.
     fn downsample_early(&mut self, series: &mut Series) {
-        let counted = |place: usize| (self.monitoring.records_of(series.uid, TIERS[place].grain).count(), place);
+        let counted = |index: usize| (self.monitoring.records_of(series.uid, TIERS[index].grain).count(), index);
         // Keep the last two records of a tier, because alarms evaluate them.
-        if let Some((3.., place)) = (0..TIERS.len()).map(counted).max() {
-            self.downsample_oldest(series, place);
+        if let Some((3.., index)) = (0..TIERS.len()).map(counted).max() {
+            self.downsample_oldest(series, index);
         }
     }
 
     /// Downsamples the oldest record of a tier into the next tier. In the last tier, the record is dropped.
-    pub(super) fn downsample_oldest(&mut self, series: &mut Series, place: usize) {
-        let oldest = self.monitoring.records_of(series.uid, TIERS[place].grain).next().map(|record| record.key());
+    pub(super) fn downsample_oldest(&mut self, series: &mut Series, index: usize) {
+        let oldest = self.monitoring.records_of(series.uid, TIERS[index].grain).next().map(|record| record.key());
         let Some(record) = oldest.and_then(|key| self.monitoring.points.remove(&key)) else { return };
         series.weight -= weight(&record.points).min(series.weight);
-        if let Some(next) = TIERS.get(place + 1) {
+        if let Some(next) = TIERS.get(index + 1) {
             self.add_points(series, *next, record.points.iter().cloned());
         }
     }
@@ -333,9 +334,9 @@ impl State {
             while let Some(point) = points.next_if(|point| floor(point.at, tier.span) == start) {
                 let point = Point { at: floor(point.at, tier.grain.into()), ..point };
                 match record.points.binary_search_by_key(&point.at, |known| known.at) {
-                    Ok(place) if series.kind == SeriesKind::Gauge => record.points[place] = point,
-                    Ok(place) => record.points[place].add(&point),
-                    Err(place) => record.points.insert(place, point),
+                    Ok(index) if series.kind == SeriesKind::Gauge => record.points[index] = point,
+                    Ok(index) => record.points[index].add(&point),
+                    Err(index) => record.points.insert(index, point),
                 }
             }
             series.weight += weight(&record.points);

@@ -17,14 +17,14 @@ pub struct Topic {
     pub home: Namespace,
     /// Unique within the account and region.
     pub name: Arc<str>,
-    pub terms: TopicTerms,
+    pub terms: TopicSettings,
     /// The log index of the last change.
     pub changed_at: u64,
 }
 
 /// A topic's settings and subscriptions.
 #[derive(Clone, Default, PartialEq, Eq)]
-pub struct TopicTerms {
+pub struct TopicSettings {
     /// The sender name in emails. May be empty.
     pub display_name: Arc<str>,
     pub tags: Vec<Tag>,
@@ -58,7 +58,7 @@ pub struct PutTopic {
     /// The [`Topic::changed_at`] that the proposer saw, or 0 if the topic did not exist.
     pub decided_on: u64,
     /// `None` deletes the topic.
-    pub terms: Option<TopicTerms>,
+    pub terms: Option<TopicSettings>,
 }
 
 impl Topic {
@@ -76,7 +76,7 @@ impl Topic {
     }
 
     /// Returns a command that updates or deletes this topic only if it has not changed in the meantime.
-    pub fn with(&self, terms: Option<TopicTerms>) -> PutTopic {
+    pub fn with(&self, terms: Option<TopicSettings>) -> PutTopic {
         PutTopic { home: self.home.clone(), name: self.name.clone(), decided_on: self.changed_at, terms }
     }
 }
@@ -137,4 +137,4 @@ impl Stored for Topic {
     }
 }
 
-debug_as_name!(Topic, TopicTerms, Subscription, PutTopic);
+debug_as_name!(Topic, TopicSettings, Subscription, PutTopic);

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use types::{AccountId, ApiError, Namespace};
 
-use super::{Alarm, AlarmChange, AlarmEdit, AlarmState, EditAlarms, Monitoring, PutTopic, SINCE, Topic, TopicTerms};
+use super::{Alarm, AlarmChange, AlarmEdit, AlarmState, EditAlarms, Monitoring, PutTopic, SINCE, Topic, TopicSettings};
 use crate::cluster::level::Level;
 use crate::iam::Document;
 use crate::state::State;
@@ -60,7 +60,7 @@ impl Monitoring {
     }
 }
 
-impl TopicTerms {
+impl TopicSettings {
     pub(super) fn level(&self) -> Level {
         let own = if self.policy.is_some() { POLICIES_SINCE } else { SINCE };
         self.subscriptions.iter().map(super::Subscription::level).fold(own, Level::max)
@@ -69,7 +69,7 @@ impl TopicTerms {
 
 impl PutTopic {
     pub(crate) fn level(&self) -> Level {
-        self.terms.as_ref().map_or(SINCE, TopicTerms::level)
+        self.terms.as_ref().map_or(SINCE, TopicSettings::level)
     }
 }
 

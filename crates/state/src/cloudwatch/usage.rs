@@ -213,13 +213,13 @@ impl State {
             }
             None => Usage { uid: self.allocate_uid(), month, account, group, rows: Vec::new() },
         };
-        let place =
+        let find_row =
             |rows: &[UsageRow], name: &str| rows.binary_search_by(|row| (&*row.name, &row.region).cmp(&(name, region)));
-        let has_room = usage.rows.len() < limits::USAGE_ROWS || place(&usage.rows, &name).is_ok();
-        let name = if has_room { name } else { UsageRow::OTHER.into() };
-        match place(&usage.rows, &name) {
-            Ok(place) => usage.rows[place].amounts.add(amounts),
-            Err(place) => usage.rows.insert(place, UsageRow { name, region: region.clone(), amounts }),
+        let has_capacity = usage.rows.len() < limits::USAGE_ROWS || find_row(&usage.rows, &name).is_ok();
+        let name = if has_capacity { name } else { UsageRow::OTHER.into() };
+        match find_row(&usage.rows, &name) {
+            Ok(find_row) => usage.rows[find_row].amounts.add(amounts),
+            Err(find_row) => usage.rows.insert(find_row, UsageRow { name, region: region.clone(), amounts }),
         }
         self.monitoring.usage.put(usage);
     }

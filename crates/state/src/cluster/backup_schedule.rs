@@ -16,11 +16,11 @@ use crate::store::table::Stored;
 /// The level that introduced backup schedules.
 const SINCE: Level = Level(2);
 /// The first level at which all nodes support extended cron expressions and virtual-hosted buckets.
-const EXTENDED_TERMS_SINCE: Level = Level(3);
+const EXTENDED_SETTINGS_SINCE: Level = Level(3);
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BackupSchedule {
-    pub terms: BackupTerms,
+    pub terms: BackupSettings,
     /// The log index at which the schedule was set.
     pub since: u64,
     /// The log time at which the schedule was set.
@@ -29,7 +29,7 @@ pub struct BackupSchedule {
 
 /// The backup destination, frequency and retention, as configured by an operator.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct BackupTerms {
+pub struct BackupSettings {
     /// A directory on the nodes, or `s3://bucket/prefix`.
     pub to: Arc<str>,
     /// The URL of the object store, if it is not AWS S3.
@@ -54,9 +54,9 @@ pub struct BackupTerms {
     pub extended_cron: bool,
 }
 
-impl BackupTerms {
+impl BackupSettings {
     const fn level(&self) -> Level {
-        if self.extended_cron || self.virtual_hosted { EXTENDED_TERMS_SINCE } else { SINCE }
+        if self.extended_cron || self.virtual_hosted { EXTENDED_SETTINGS_SINCE } else { SINCE }
     }
 }
 
@@ -64,17 +64,17 @@ impl BackupTerms {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct BackupProgress {
     /// The latest backup that was read back and verified.
-    pub last: Option<MadeBackup>,
+    pub last: Option<CompletedBackup>,
     /// The latest attempt, if it failed.
     pub failure: Option<BackupFailure>,
     /// The log indexes of the most recent verified full backups, oldest first.
     pub verified: Vec<u64>,
     /// The retained backups, grouped by the providers that can decrypt them, oldest first.
-    pub kept: Vec<KeptBackups>,
+    pub kept: Vec<RetainedBackups>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct MadeBackup {
+pub struct CompletedBackup {
     /// The file name.
     pub name: Arc<str>,
     /// The log index of the state in the backup.
@@ -95,7 +95,7 @@ pub struct BackupFailure {
 
 /// A group of retained backups that the same root key providers can decrypt.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct KeptBackups {
+pub struct RetainedBackups {
     /// The log index of the first backup in the group.
     pub from: u64,
     pub count: u64,
@@ -109,12 +109,12 @@ pub struct KeptBackups {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SetBackupSchedule {
     /// `None` removes the schedule.
-    pub terms: Option<BackupTerms>,
+    pub terms: Option<BackupSettings>,
 }
 
 impl SetBackupSchedule {
     pub(crate) fn level(&self) -> Level {
-        self.terms.as_ref().map_or(SINCE, BackupTerms::level)
+        self.terms.as_ref().map_or(SINCE, BackupSettings::level)
     }
 }
 

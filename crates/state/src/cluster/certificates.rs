@@ -34,7 +34,7 @@ pub struct NodeCertificates {
     /// The client CAs in the member's local file, in PEM.
     pub client_authorities: Vec<Arc<str>>,
     /// Recently seen client certificates that expire soon, by client name.
-    pub clients: Vec<EndingClient>,
+    pub clients: Vec<ExpiringClient>,
     /// The names in the server certificate, which a replacement inherits. Empty below [`Self::HOSTS_SINCE`].
     pub hosts: Vec<Arc<str>>,
 }
@@ -59,7 +59,7 @@ pub struct CertificateNote {
 
 /// A client certificate that expires soon.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct EndingClient {
+pub struct ExpiringClient {
     /// The URI in the certificate.
     pub name: Arc<str>,
     /// The expiry time.

@@ -206,7 +206,7 @@ impl State {
         }
         let now = self.stamped;
         let superseded = self.superseded_replacement(replaces, now)?;
-        self.make_room_for_join(now)?;
+        self.free_join_slot(now)?;
         if let Some(superseded) = superseded {
             self.joins.put(superseded.entering(JoinStage::Revoked, now));
         }
@@ -242,7 +242,7 @@ impl State {
     }
 
     /// Drops obsolete records and, if the table is still full, the record that ended first.
-    fn make_room_for_join(&mut self, now: Timestamp) -> Result<(), ApiError> {
+    fn free_join_slot(&mut self, now: Timestamp) -> Result<(), ApiError> {
         let mut ended: Vec<_> = self.joins.values().filter_map(|join| Some((join.ended(now)?, join.node))).collect();
         if self.joins.len() - ended.len() >= limits::JOIN_TOKENS {
             let message = format!("The cluster already has {} pending join tokens. Revoke some.", limits::JOIN_TOKENS);

@@ -210,8 +210,9 @@ impl State {
             return;
         }
         let mut material = key.material.clone();
-        if let Some(place) = usize::try_from(number).ok().and_then(|number| material.get_mut(number.checked_sub(1)?)) {
-            *place = to;
+        if let Some(position) = usize::try_from(number).ok().and_then(|number| material.get_mut(number.checked_sub(1)?))
+        {
+            *position = to;
         }
         let resealed = EncryptionKey { material, ..key.as_ref().clone() };
         self.keys.by_id.put(resealed);

@@ -292,7 +292,7 @@ impl State {
             self.proposals.evict_all();
             self.downgrade_certificates(to);
             self.downgrade_credentials(to);
-            self.downgrade_founding(to);
+            self.downgrade_last_restore(to);
             self.downgrade_settings(to);
             self.downgrade_sso(to);
         }

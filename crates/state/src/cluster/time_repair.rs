@@ -163,8 +163,8 @@ impl Present {
         if let Some(rotation) = secret.rotation.as_mut().map(Arc::make_mut) {
             self.cap(rotation.last_rotated.iter_mut().chain([&mut rotation.counted_from]));
         }
-        if let Some(Deletion { asked, due }) = secret.deletion.filter(|deletion| deletion.asked > self.0) {
-            let restarted = Deletion { asked: self.0, due: self.0.plus(due.since(asked)) };
+        if let Some(Deletion { requested, due }) = secret.deletion.filter(|deletion| deletion.requested > self.0) {
+            let restarted = Deletion { requested: self.0, due: self.0.plus(due.since(requested)) };
             Arc::make_mut(&mut secret.details).deletion = Some(restarted);
         }
     }

@@ -203,21 +203,21 @@ impl State {
     fn join_group(&mut self, index: u64, id: &UniqueId, group: UniqueId) -> ChangeResult {
         let user = self.user(id).ok_or(Refusal::Conflict)?;
         self.group(&group).ok_or(Refusal::Conflict)?;
-        let Err(place) = user.groups.binary_search(&group) else { return Ok(()) };
+        let Err(position) = user.groups.binary_search(&group) else { return Ok(()) };
         if user.groups.len() >= limits::GROUPS_PER_USER {
             return Err(IdentityRefusal::GroupsPerUserQuota.into());
         }
         let mut next = user.as_ref().clone();
-        next.groups.insert(place, group);
+        next.groups.insert(position, group);
         self.replace_user(index, next);
         Ok(())
     }
 
     fn leave_group(&mut self, index: u64, id: &UniqueId, group: &UniqueId) -> ChangeResult {
         let user = self.user(id).ok_or(Refusal::Conflict)?;
-        let Ok(place) = user.groups.binary_search(group) else { return Ok(()) };
+        let Ok(position) = user.groups.binary_search(group) else { return Ok(()) };
         let mut next = user.as_ref().clone();
-        next.groups.remove(place);
+        next.groups.remove(position);
         self.replace_user(index, next);
         Ok(())
     }
@@ -390,8 +390,8 @@ impl State {
 
     fn detach_policy(&mut self, index: u64, id: &UniqueId, policy: PolicyRef) -> ChangeResult {
         let mut next = self.permissions(id).ok_or(Refusal::Conflict)?.clone();
-        let place = next.attached.iter().position(|attached| *attached == policy);
-        next.attached.remove(place.ok_or(IdentityRefusal::NoSuchAttachment)?);
+        let position = next.attached.iter().position(|attached| *attached == policy);
+        next.attached.remove(position.ok_or(IdentityRefusal::NoSuchAttachment)?);
         self.set_permissions(index, id, next);
         Ok(())
     }
@@ -603,13 +603,13 @@ impl State {
             return Err(Refusal::Conflict);
         }
         self.check_identity_name_available(account, id, folded)?;
-        let (most, rejection) = match kind {
+        let (max, rejection) = match kind {
             IdentityKind::User => (limits::USERS_PER_ACCOUNT, IdentityRefusal::UserQuota),
             IdentityKind::Group => (limits::GROUPS_PER_ACCOUNT, IdentityRefusal::GroupQuota),
             IdentityKind::Role => (limits::ROLES_PER_ACCOUNT, IdentityRefusal::RoleQuota),
             IdentityKind::Policy => (limits::POLICIES_PER_ACCOUNT, IdentityRefusal::PolicyQuota),
         };
-        if self.identity_count(account, kind) >= most { Err(rejection.into()) } else { Ok(()) }
+        if self.identity_count(account, kind) >= max { Err(rejection.into()) } else { Ok(()) }
     }
 
     /// Checks that no other identity of the same kind has the name.
@@ -649,13 +649,13 @@ impl State {
         account: AccountId,
         text: Arc<str>,
         kind: Kind,
-        most: usize,
+        max: usize,
         rejection: IdentityRefusal,
     ) -> Result<Document, Refusal> {
         if text.len() > limits::IAM_POLICY_BYTES {
             return Err(rejection.into());
         }
         let document = self.document(account, text, kind)?;
-        if document.chars() > most { Err(rejection.into()) } else { Ok(document) }
+        if document.chars() > max { Err(rejection.into()) } else { Ok(document) }
     }
 }

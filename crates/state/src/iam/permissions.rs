@@ -37,19 +37,19 @@ debug_as_name!(InlinePolicy, Permissions);
 
 impl Permissions {
     pub fn inline_named(&self, name: &PolicyName) -> Option<&InlinePolicy> {
-        let place = self.inline.binary_search_by(|policy| policy.name.cmp(name)).ok()?;
-        self.inline.get(place)
+        let index = self.inline.binary_search_by(|policy| policy.name.cmp(name)).ok()?;
+        self.inline.get(index)
     }
 
     /// Adds an inline policy, replacing any with the same name.
     pub(super) fn put_inline(&mut self, policy: InlinePolicy) {
         match self.inline.binary_search_by(|known| known.name.cmp(&policy.name)) {
-            Ok(place) => {
-                if let Some(known) = self.inline.get_mut(place) {
+            Ok(index) => {
+                if let Some(known) = self.inline.get_mut(index) {
                     *known = policy;
                 }
             }
-            Err(place) => self.inline.insert(place, policy),
+            Err(index) => self.inline.insert(index, policy),
         }
     }
 

@@ -61,8 +61,8 @@ impl Source {
 
 /// The most recently parsed policies, bounded by the total size of their sources.
 struct Cache {
-    most_bytes: usize,
-    kept: Mutex<CacheEntries>,
+    max_bytes: usize,
+    entries: Mutex<CacheEntries>,
 }
 
 #[derive(Default)]
@@ -74,23 +74,23 @@ struct CacheEntries {
 }
 
 impl Cache {
-    fn new(most_bytes: usize) -> Self {
-        Self { most_bytes, kept: Mutex::default() }
+    fn new(max_bytes: usize) -> Self {
+        Self { max_bytes, entries: Mutex::default() }
     }
 
     fn get(&self, source: Source, parse: impl FnOnce() -> Arc<Policy>) -> Arc<Policy> {
-        let known = || self.kept.lock().unwrap_or_else(PoisonError::into_inner);
+        let known = || self.entries.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(policy) = known().policies.get(&source) {
             return policy.clone();
         }
         // Parse without holding the lock.
         let policy = parse();
-        let mut kept = known();
-        if let Some(policy) = kept.policies.get(&source) {
+        let mut entries = known();
+        if let Some(policy) = entries.policies.get(&source) {
             return policy.clone();
         }
-        let gone = kept.add(source, policy.clone(), self.most_bytes);
-        drop(kept);
+        let gone = entries.add(source, policy.clone(), self.max_bytes);
+        drop(entries);
         // Free evicted policies outside the lock: dropping a large one takes as long as parsing it.
         drop(gone);
         policy
@@ -99,12 +99,12 @@ impl Cache {
 
 impl CacheEntries {
     /// Inserts a policy and returns those that were evicted to make space.
-    fn add(&mut self, source: Source, policy: Arc<Policy>, most_bytes: usize) -> Vec<Arc<Policy>> {
+    fn add(&mut self, source: Source, policy: Arc<Policy>, max_bytes: usize) -> Vec<Arc<Policy>> {
         self.bytes += source.bytes();
         self.order.push_back(source.clone());
         self.policies.insert(source, policy);
         let mut gone = Vec::new();
-        while self.bytes > most_bytes
+        while self.bytes > max_bytes
             && let Some(oldest) = self.order.pop_front()
         {
             self.bytes -= oldest.bytes();
@@ -161,8 +161,10 @@ mod tests {
         assert!(first.upgrade().is_some());
         for name in &names[1..] {
             get(&cache, name, &parsed);
-            let kept = cache.kept.lock().unwrap();
-            assert!(kept.bytes <= BYTES && kept.policies.len() == kept.order.len() && !kept.order.is_empty());
+            let entries = cache.entries.lock().unwrap();
+            assert!(
+                entries.bytes <= BYTES && entries.policies.len() == entries.order.len() && !entries.order.is_empty()
+            );
         }
         assert_eq!((parsed.get(), first.upgrade()), (20, None));
         get(&cache, &names[0], &parsed);
@@ -174,6 +176,6 @@ mod tests {
     fn oversized_policy_is_returned_uncached() {
         let (cache, parsed) = (Cache::new(1), Cell::new(0));
         assert_eq!(get(&cache, &source("Get"), &parsed).statements().len(), 1);
-        assert!(cache.kept.lock().unwrap().policies.is_empty());
+        assert!(cache.entries.lock().unwrap().policies.is_empty());
     }
 }

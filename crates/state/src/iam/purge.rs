@@ -9,35 +9,38 @@ impl State {
     /// Removes up to `at_most` of an account's identities, with their access keys and certificate bindings, and returns
     /// the number removed. Each identity is removed before any identities that it refers to.
     pub(crate) fn purge_identities_of(&mut self, account: AccountId, at_most: usize) -> usize {
-        let mut room = at_most;
-        let devices: Vec<_> = self.mfa_devices(account, None).take(room).map(|device| device.serial.clone()).collect();
+        let mut remaining = at_most;
+        let devices: Vec<_> =
+            self.mfa_devices(account, None).take(remaining).map(|device| device.serial.clone()).collect();
         for serial in &devices {
             self.identities.remove_mfa_device(serial);
         }
-        room -= devices.len();
-        let providers: Vec<_> = self.oidc_providers(account).take(room).map(|known| known.facts.arn.clone()).collect();
+        remaining -= devices.len();
+        let providers: Vec<_> =
+            self.oidc_providers(account).take(remaining).map(|known| known.facts.arn.clone()).collect();
         for arn in &providers {
             self.identities.remove_oidc_provider(arn);
         }
-        room -= providers.len();
-        let users: Vec<UniqueId> = self.users(account, None).take(room).map(|user| user.id).collect();
+        remaining -= providers.len();
+        let users: Vec<UniqueId> = self.users(account, None).take(remaining).map(|user| user.id).collect();
         for id in &users {
             self.purge_credentials_of(id);
             self.identities.remove_user(id);
         }
-        room -= users.len();
-        let groups: Vec<UniqueId> = self.groups(account, None).take(room).map(|group| group.id).collect();
+        remaining -= users.len();
+        let groups: Vec<UniqueId> = self.groups(account, None).take(remaining).map(|group| group.id).collect();
         groups.iter().for_each(|id| drop(self.identities.remove_group(id)));
-        room -= groups.len();
-        let roles: Vec<UniqueId> = self.roles(account, None).take(room).map(|role| role.id).collect();
+        remaining -= groups.len();
+        let roles: Vec<UniqueId> = self.roles(account, None).take(remaining).map(|role| role.id).collect();
         for id in &roles {
             self.purge_credentials_of(id);
             self.identities.remove_role(id);
         }
-        room -= roles.len();
-        let policies: Vec<UniqueId> = self.managed_policies(account, None).take(room).map(|policy| policy.id).collect();
+        remaining -= roles.len();
+        let policies: Vec<UniqueId> =
+            self.managed_policies(account, None).take(remaining).map(|policy| policy.id).collect();
         policies.iter().for_each(|id| drop(self.identities.remove_policy(id)));
-        at_most - (room - policies.len())
+        at_most - (remaining - policies.len())
     }
 
     /// Removes the credentials of an account's root user.

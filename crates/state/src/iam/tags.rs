@@ -29,6 +29,6 @@ pub(super) fn without(tags: &[Tag], keys: &[Arc<str>]) -> Vec<Tag> {
 
 /// Returns `true` if there are no duplicate keys.
 pub(super) fn are_unique(tags: &[Tag]) -> bool {
-    let comes_before = |place: usize, key: &str| tags.iter().take(place).any(|tag| tag.key.eq_ignore_ascii_case(key));
-    !tags.iter().enumerate().any(|(place, tag)| comes_before(place, &tag.key))
+    let comes_before = |index: usize, key: &str| tags.iter().take(index).any(|tag| tag.key.eq_ignore_ascii_case(key));
+    !tags.iter().enumerate().any(|(index, tag)| comes_before(index, &tag.key))
 }

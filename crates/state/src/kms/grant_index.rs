@@ -16,7 +16,7 @@ use std::sync::Arc;
 use imbl::OrdSet;
 use types::{KeyId, Steps};
 
-use super::grant::{Grant, GrantConstraints, GrantOperation, GrantTerms};
+use super::grant::{Grant, GrantConstraints, GrantOperation, GrantSettings};
 use crate::state::State;
 use crate::store::table::Table;
 
@@ -30,19 +30,19 @@ pub struct GrantUse<'a> {
     /// The encryption context. `None` counts as empty.
     pub context: Option<&'a BTreeMap<String, String>>,
     /// For `CreateGrant`, the new grant. It must not permit more than the grant that authorizes it.
-    pub granting: Option<&'a GrantTerms>,
+    pub granting: Option<&'a GrantSettings>,
 }
 
 impl GrantUse<'_> {
-    /// Returns `true` if a grant with `terms` permits this use.
-    pub fn is_permitted_by(&self, terms: &GrantTerms) -> bool {
-        let gives_no_more = |new: &GrantTerms| {
-            let is_free = terms.constraints == GrantConstraints::default();
-            (is_free || new.constraints == terms.constraints)
-                && new.operations.iter().all(|operation| terms.operations.contains(operation))
+    /// Returns `true` if a grant with `settings` permits this use.
+    pub fn is_permitted_by(&self, settings: &GrantSettings) -> bool {
+        let gives_no_more = |new: &GrantSettings| {
+            let is_free = settings.constraints == GrantConstraints::default();
+            (is_free || new.constraints == settings.constraints)
+                && new.operations.iter().all(|operation| settings.operations.contains(operation))
         };
-        terms.operations.contains(&self.operation)
-            && terms.constraints.allow(self.operation, self.context)
+        settings.operations.contains(&self.operation)
+            && settings.constraints.allow(self.operation, self.context)
             && self.granting.is_none_or(gives_no_more)
     }
 
@@ -112,9 +112,9 @@ impl GrantUses {
     }
 }
 
-/// Returns the groups that a grant with `terms` belongs to.
-fn groups(terms: &GrantTerms) -> Vec<u64> {
-    let GrantTerms { grantee, operations, constraints, .. } = terms;
+/// Returns the groups that a grant with `settings` belongs to.
+fn groups(settings: &GrantSettings) -> Vec<u64> {
+    let GrantSettings { grantee, operations, constraints, .. } = settings;
     let mut groups = Vec::new();
     let mut add = |group: Group<'_>| groups.push(group.of(grantee));
     if operations.iter().any(|operation| !has_context(*operation)) {
@@ -197,9 +197,9 @@ impl<'s> Search<'s, '_> {
     /// Searches for a subset constraint that consists of `started` followed by some of `pairs`.
     fn find_subset<'c>(&self, started: &mut Vec<Pair<'c>>, pairs: &[Pair<'c>]) -> Option<&'s Arc<Grant>> {
         self.seek(Group::Prefix(started).of(self.grantee), 0, 0)?;
-        for (place, pair) in pairs.iter().enumerate() {
+        for (index, pair) in pairs.iter().enumerate() {
             started.push(*pair);
-            let rest = pairs.get(place + 1..).unwrap_or_default();
+            let rest = pairs.get(index + 1..).unwrap_or_default();
             let found = self.of(Group::Subset(started)).or_else(|| self.find_subset(started, rest));
             started.pop();
             if found.is_some() {

@@ -44,12 +44,12 @@ impl KeyIndex {
     }
 
     fn remove(&mut self, key: &EncryptionKey) {
-        let place = key.scope();
+        let scope = key.scope();
         for keys in [&mut self.listed, &mut self.of_service] {
-            if let Some(there) = keys.get_mut(&place) {
+            if let Some(there) = keys.get_mut(&scope) {
                 there.remove(&key.id);
                 if there.is_empty() {
-                    keys.remove(&place);
+                    keys.remove(&scope);
                 }
             }
         }
@@ -80,8 +80,8 @@ impl State {
 
     /// Returns an account's keys in all regions.
     pub(super) fn keys_of(&self, account: AccountId) -> impl Iterator<Item = &Arc<EncryptionKey>> {
-        let places = self.keys.index.listed.range((account, None)..).take_while(move |((of, _), _)| *of == account);
-        places.flat_map(|(_, ids)| ids).filter_map(|id| self.keys.by_id.get(id))
+        let scopes = self.keys.index.listed.range((account, None)..).take_while(move |((of, _), _)| *of == account);
+        scopes.flat_map(|(_, ids)| ids).filter_map(|id| self.keys.by_id.get(id))
     }
 
     /// Returns the keys whose deletion windows have expired by `at`, earliest first.
@@ -96,8 +96,8 @@ impl State {
 
     /// Counts the customer managed keys in `namespace`.
     pub(super) fn customer_key_count(&self, namespace: &Namespace) -> usize {
-        let place = (namespace.account, Some(namespace.region.clone()));
-        let count = |keys: &OrdMap<_, OrdSet<KeyId>>| keys.get(&place).map_or(0, OrdSet::len);
+        let scope = (namespace.account, Some(namespace.region.clone()));
+        let count = |keys: &OrdMap<_, OrdSet<KeyId>>| keys.get(&scope).map_or(0, OrdSet::len);
         count(&self.keys.index.listed).saturating_sub(count(&self.keys.index.of_service))
     }
 

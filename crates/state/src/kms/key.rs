@@ -239,8 +239,8 @@ impl Stored for EncryptionKey {
         let has_ended = self.rotations.last().is_none_or(|last| last.at <= state.time);
         let is_dated = is_sorted && has_ended && self.created <= state.time;
         ensure(is_dated, "has inconsistent timestamps")?;
-        let comes_before = |place: usize, tag: &Tag| self.tags.iter().take(place).any(|before| before.key == tag.key);
-        let is_unique = !self.tags.iter().enumerate().any(|(place, tag)| comes_before(place, tag));
+        let comes_before = |index: usize, tag: &Tag| self.tags.iter().take(index).any(|before| before.key == tag.key);
+        let is_unique = !self.tags.iter().enumerate().any(|(index, tag)| comes_before(index, tag));
         ensure(is_unique, "has duplicate tag keys")
     }
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use types::{HmacSpec, KeyId, KeySpec, SigningSpec};
 
-use super::grant::{GrantConstraints, GrantTerms};
+use super::grant::{GrantConstraints, GrantSettings};
 use super::key::EncryptionKey;
 use crate::cluster::level::Level;
 use crate::state::State;
@@ -39,11 +39,11 @@ impl KeyKind {
         if matches!(spec, KeySpec::Symmetric) { Level::FIRST } else { SIGNING_SINCE }
     }
 
-    /// Returns whether a grant with `terms` applies to this kind. Only encryption has a context to constrain.
-    pub fn accepts_grant(&self, terms: &GrantTerms) -> bool {
+    /// Returns whether a grant with `settings` applies to this kind. Only encryption has a context to constrain.
+    pub fn accepts_grant(&self, settings: &GrantSettings) -> bool {
         let usage = self.spec().usage();
-        terms.operations.iter().all(|operation| operation.usage().is_none_or(|needed| needed == usage))
-            && (*self == Self::Symmetric || terms.constraints == GrantConstraints::default())
+        settings.operations.iter().all(|operation| operation.usage().is_none_or(|needed| needed == usage))
+            && (*self == Self::Symmetric || settings.constraints == GrantConstraints::default())
     }
 }
 

@@ -41,7 +41,7 @@ impl State {
         command.policy.as_deref().map_or(Ok(()), |policy| self.check_key_policy_size(policy, 0))?;
         let policy = command.policy.map(|policy| self.resource_document(namespace.account, policy)).transpose()?;
         let counted_from = self.time;
-        let made = EncryptionKey {
+        let created = EncryptionKey {
             uid: self.allocate_uid(),
             id: key,
             account: namespace.account,
@@ -61,7 +61,7 @@ impl State {
             tagged_at: index,
             ended_grants: Vec::new(),
         };
-        self.put_key(made);
+        self.put_key(created);
         if let Some(alias) = alias {
             self.add_alias(index, namespace, alias, key);
         }
@@ -131,8 +131,8 @@ impl State {
 
     /// Rejects a policy that exceeds both the quota and the size of the previous policy.
     fn check_key_policy_size(&self, policy: &str, before: usize) -> Result<(), KeyRefusal> {
-        let most = self.quota(Quota::KeyPolicyBytes).max(before);
-        if policy.len() > most { Err(KeyRefusal::PolicyTooLong) } else { Ok(()) }
+        let max = self.quota(Quota::KeyPolicyBytes).max(before);
+        if policy.len() > max { Err(KeyRefusal::PolicyTooLong) } else { Ok(()) }
     }
 
     /// Adds a new key material version to `key`.
@@ -267,7 +267,7 @@ fn applies_to_kind(change: &KeyChange, kind: &KeyKind) -> bool {
 }
 
 /// Returns `tags` merged with `new`. Existing keys keep their position, and new ones are appended.
-fn merge_tags(tags: &[Tag], new: Vec<Tag>, most: usize) -> Result<Vec<Tag>, KeyRefusal> {
+fn merge_tags(tags: &[Tag], new: Vec<Tag>, max: usize) -> Result<Vec<Tag>, KeyRefusal> {
     let mut next = tags.to_vec();
     for tag in new {
         match next.iter_mut().find(|known| known.key == tag.key) {
@@ -275,5 +275,5 @@ fn merge_tags(tags: &[Tag], new: Vec<Tag>, most: usize) -> Result<Vec<Tag>, KeyR
             None => next.push(tag),
         }
     }
-    if next.len() > tags.len().max(most) { Err(KeyRefusal::TagQuota) } else { Ok(next) }
+    if next.len() > tags.len().max(max) { Err(KeyRefusal::TagQuota) } else { Ok(next) }
 }

@@ -23,7 +23,7 @@ mod store;
 pub use alias::{Alias, CreateAlias, DeleteAlias, UpdateAlias};
 pub use command::{ChangeKey, CreateKey, KeyChange, RotateKey};
 pub use error::KeyRefusal;
-pub use grant::{Grant, GrantConstraints, GrantId, GrantOperation, GrantTerms, NewGrant};
+pub use grant::{Grant, GrantConstraints, GrantId, GrantOperation, GrantSettings, NewGrant};
 pub use grant_index::GrantUse;
 pub use key::{EncryptionKey, EndedGrant, KeyManager, KeyRotation, KeyState, MaterialRotation, RotationKind};
 pub use kind::{KeyKind, SymmetricKey};

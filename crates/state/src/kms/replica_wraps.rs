@@ -64,8 +64,8 @@ impl RegionWraps {
     /// Returns a copy with `wrap` added, replacing any existing wrapped key for its region.
     fn with(&self, wrap: RegionWrap) -> Self {
         let mut wraps: Vec<_> = self.iter().filter(|known| known.region != wrap.region).cloned().collect();
-        let place = wraps.partition_point(|known| known.region < wrap.region);
-        wraps.insert(place, wrap);
+        let index = wraps.partition_point(|known| known.region < wrap.region);
+        wraps.insert(index, wrap);
         Self::of_sorted(wraps)
     }
 

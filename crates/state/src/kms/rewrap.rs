@@ -186,8 +186,8 @@ pub(crate) fn rewrap_labelled(secret: &Secret, next: &mut Secret, wraps: Version
         |entry: &&VersionEntry| entry.version.value.is_some() && secret.is_labelled(&entry.version.id);
     let mut left: Vec<_> = secret.versions.iter().filter(has_label_and_value).collect();
     for VersionWrap { version, from, wrapped_key } in wraps.versions {
-        let place = left.iter().position(|entry| entry.version.id == version && is_wrapped_by(&entry.version, from));
-        let entry = left.swap_remove(place.ok_or(Refusal::Conflict)?);
+        let index = left.iter().position(|entry| entry.version.id == version && is_wrapped_by(&entry.version, from));
+        let entry = left.swap_remove(index.ok_or(Refusal::Conflict)?);
         if let Some(wrapped_key) = wrapped_key {
             next.versions.replace(rewrapped(entry, wraps.by, wrapped_key));
         }

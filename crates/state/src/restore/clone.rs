@@ -29,7 +29,7 @@ impl State {
         self.sign_ins = SignIns::default();
         self.trails = Table::default();
         self.authorities = Table::default();
-        (self.keyring, self.founding) = (None, None);
+        (self.keyring, self.last_restore) = (None, None);
         (self.backup_schedule, self.backup_progress) = (None, None);
         self
     }

@@ -47,23 +47,23 @@ impl From<EffectBlocked> for ApiError {
 impl State {
     /// Returns `true` if the cluster was created by `conclave restore --drill`, or descends from one that was.
     pub fn is_drill(&self) -> bool {
-        self.founding.as_ref().is_some_and(|founding| founding.drill)
+        self.last_restore.as_ref().is_some_and(|restore| restore.drill)
     }
 
     /// Checks that the cluster may cause `effect`. Once allowed, an effect stays allowed for the rest of the epoch.
     pub fn check_effect(&self, effect: Effect) -> Result<(), EffectBlocked> {
-        let Some(founding) = &self.founding else { return Ok(()) };
-        if founding.drill {
+        let Some(restore) = &self.last_restore else { return Ok(()) };
+        if restore.drill {
             return Err(EffectBlocked::Drill);
         }
         let waits_for_resume = match effect {
             Effect::Fencing | Effect::BackupRewrap | Effect::RotationRequest | Effect::RotatorTest => false,
             // A recovered node holds the only copy of writes that no backup has.
-            Effect::ScheduledBackup | Effect::AuditDelivery => !founding.recovered,
+            Effect::ScheduledBackup | Effect::AuditDelivery => !restore.recovered,
             // Databases may have newer passwords, and the original cluster may have sent the messages already.
             Effect::Rotation | Effect::Notification => true,
         };
-        if founding.held && waits_for_resume { Err(EffectBlocked::Paused) } else { Ok(()) }
+        if restore.held && waits_for_resume { Err(EffectBlocked::Paused) } else { Ok(()) }
     }
 
     /// Returns whether [`Self::check_effect`] succeeds.

@@ -29,13 +29,13 @@ use crate::store::table::{Check, Stored, Table, ensure};
 pub const INDEXES_PER_EPOCH: u64 = 1 << 40;
 /// The level that introduced restores.
 const SINCE: Level = Level(2);
-/// The first level that stores [`Founding::ancestors`].
+/// The first level that stores [`LastRestore::ancestors`].
 const ANCESTORS_SINCE: Level = Level(3);
-/// The first level that stores [`Founding::drill`] and [`Founding::recovered`].
+/// The first level that stores [`LastRestore::drill`] and [`LastRestore::recovered`].
 const DRILLS_SINCE: Level = Level(4);
-/// The first level that stores [`Founding::known_backups`].
+/// The first level that stores [`LastRestore::known_backups`].
 const KNOWN_BACKUPS_SINCE: Level = Level(4);
-/// Maximum length of [`Founding::ancestors`] and [`Founding::known_backups`]. The oldest ones are dropped.
+/// Maximum length of [`LastRestore::ancestors`] and [`LastRestore::known_backups`]. The oldest ones are dropped.
 const MAX_ANCESTORS: usize = 1_000;
 
 /// A random ID for one epoch of a cluster, generated during the restore.
@@ -55,7 +55,7 @@ impl Lineage {
 
 /// The record of the most recent restore.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Founding {
+pub struct LastRestore {
     /// The current epoch: 2 after the first restore.
     pub epoch: u64,
     /// The ID of the current epoch.
@@ -84,7 +84,7 @@ pub struct Founding {
     pub known_backups: Vec<Ancestor>,
 }
 
-impl Founding {
+impl LastRestore {
     /// Returns the parent epoch and its ancestors, most recent first.
     pub fn ancestry(&self) -> impl Iterator<Item = Ancestor> {
         let parent = Ancestor { lineage: self.parent, index: self.parent_index };
@@ -143,23 +143,23 @@ pub struct Resume {
 
 impl State {
     /// Returns the record of the most recent restore, or `None` if the cluster was never restored.
-    pub const fn founding(&self) -> Option<&Arc<Founding>> {
-        self.founding.as_ref()
+    pub const fn last_restore(&self) -> Option<&Arc<LastRestore>> {
+        self.last_restore.as_ref()
     }
 
     /// Returns the current epoch, which starts at 1.
     pub fn epoch(&self) -> u64 {
-        self.founding.as_ref().map_or(1, |founding| founding.epoch)
+        self.last_restore.as_ref().map_or(1, |restore| restore.epoch)
     }
 
     /// Returns the ID of the current epoch, or `None` if the cluster was never restored.
     pub fn lineage(&self) -> Option<Lineage> {
-        self.founding.as_ref().map(|founding| founding.lineage)
+        self.last_restore.as_ref().map(|restore| restore.lineage)
     }
 
     /// Returns `true` if rotations and scheduled deletions are paused until an operator resumes them.
     pub fn is_paused_after_restore(&self) -> bool {
-        self.founding.as_ref().is_some_and(|founding| founding.held)
+        self.last_restore.as_ref().is_some_and(|restore| restore.held)
     }
 
     /// Returns whether this state descends from the state at `index` of `lineage`, across any number of restores.
@@ -176,36 +176,36 @@ impl State {
     }
 
     fn ancestry(&self) -> impl Iterator<Item = Ancestor> {
-        self.founding.iter().flat_map(|founding| founding.ancestry())
+        self.last_restore.iter().flat_map(|restore| restore.ancestry())
     }
 
-    /// Sets [`Founding::known_backups`] in the result of [`Self::start_epoch`].
+    /// Sets [`LastRestore::known_backups`] in the result of [`Self::start_epoch`].
     #[must_use]
     pub fn with_known_backups(mut self, newest_first: &[Ancestor]) -> Self {
-        if let Some(founding) = &mut self.founding {
-            Arc::make_mut(founding).known_backups = newest_first.iter().copied().take(MAX_ANCESTORS).collect();
+        if let Some(restore) = &mut self.last_restore {
+            Arc::make_mut(restore).known_backups = newest_first.iter().copied().take(MAX_ANCESTORS).collect();
         }
-        self.downgrade_founding(self.level());
+        self.downgrade_last_restore(self.level());
         self
     }
 
     /// Drops the fields that `level` cannot store.
-    pub(crate) fn downgrade_founding(&mut self, level: Level) {
-        let is_affected = |founding: &Founding| level < ANCESTORS_SINCE && !founding.ancestors.is_empty();
-        if let Some(founding) = self.founding.as_mut().filter(|founding| is_affected(founding)) {
-            Arc::make_mut(founding).ancestors.clear();
+    pub(crate) fn downgrade_last_restore(&mut self, level: Level) {
+        let is_affected = |restore: &LastRestore| level < ANCESTORS_SINCE && !restore.ancestors.is_empty();
+        if let Some(restore) = self.last_restore.as_mut().filter(|restore| is_affected(restore)) {
+            Arc::make_mut(restore).ancestors.clear();
         }
-        if let Some(founding) = self.founding.as_mut().filter(|founding| level < DRILLS_SINCE && founding.recovered) {
-            Arc::make_mut(founding).recovered = false;
+        if let Some(restore) = self.last_restore.as_mut().filter(|restore| level < DRILLS_SINCE && restore.recovered) {
+            Arc::make_mut(restore).recovered = false;
         }
-        let is_affected = |founding: &Founding| level < KNOWN_BACKUPS_SINCE && !founding.known_backups.is_empty();
-        if let Some(founding) = self.founding.as_mut().filter(|founding| is_affected(founding)) {
-            Arc::make_mut(founding).known_backups.clear();
+        let is_affected = |restore: &LastRestore| level < KNOWN_BACKUPS_SINCE && !restore.known_backups.is_empty();
+        if let Some(restore) = self.last_restore.as_mut().filter(|restore| is_affected(restore)) {
+            Arc::make_mut(restore).known_backups.clear();
         }
     }
 
-    /// Returns the initial state of a new epoch, which starts at the log index in its [`Founding`]. Returns `None` if
-    /// the state was never bootstrapped.
+    /// Returns the initial state of a new epoch, which starts at the log index in its [`LastRestore`]. Returns `None`
+    /// if the state was never bootstrapped.
     #[must_use]
     pub fn start_epoch(mut self, found: RestoreParams) -> Option<Self> {
         let RestoreParams { lineage, at, from_index, last_epoch, last_index, level, former, keyring } = found;
@@ -228,7 +228,7 @@ impl State {
         let (parent, parent_index) = (self.lineage(), from_index);
         let ancestors = self.ancestry().take(MAX_ANCESTORS).collect();
         let former = if self.allows(Effect::Fencing) { former } else { Vec::new() };
-        let founding = Founding {
+        let restore = LastRestore {
             epoch,
             lineage,
             index,
@@ -242,8 +242,8 @@ impl State {
             recovered: false,
             known_backups: Vec::new(),
         };
-        self.founding = Some(Arc::new(founding));
-        self.downgrade_founding(self.level());
+        self.last_restore = Some(Arc::new(restore));
+        self.downgrade_last_restore(self.level());
         Some(self)
     }
 
@@ -253,7 +253,7 @@ impl State {
     pub fn start_drill(self, params: RestoreParams) -> Option<Self> {
         let level = params.level.max(DRILLS_SINCE);
         let mut state = self.start_epoch(RestoreParams { level, former: Vec::new(), ..params })?;
-        Arc::make_mut(state.founding.as_mut()?).drill = true;
+        Arc::make_mut(state.last_restore.as_mut()?).drill = true;
         Some(state)
     }
 
@@ -262,25 +262,25 @@ impl State {
     pub fn start_recovered_epoch(self, params: RestoreParams) -> Option<Self> {
         let recovered = self.allows(Effect::ScheduledBackup) && self.level() >= DRILLS_SINCE;
         let mut state = self.start_epoch(params)?;
-        Arc::make_mut(state.founding.as_mut()?).recovered = recovered;
+        Arc::make_mut(state.last_restore.as_mut()?).recovered = recovered;
         Some(state)
     }
 
     /// Returns the highest log index that is recorded in the state itself.
     pub(crate) fn last_index(&self) -> u64 {
         let applied = self.proposals.by_index.get_max().map_or(0, |(index, _)| *index);
-        let founded = self.founding.as_ref().map_or(0, |founding| founding.index);
-        applied.max(founded).max(self.proposals.forgotten_through)
+        let restored_at = self.last_restore.as_ref().map_or(0, |restore| restore.index);
+        applied.max(restored_at).max(self.proposals.forgotten_through)
     }
 
     pub(crate) fn resume_after_restore(&mut self, command: &Resume) -> Outcome {
-        let founding = self.founding.as_mut().filter(|founding| founding.epoch == command.epoch);
-        Arc::make_mut(founding.ok_or(Refusal::Conflict)?).held = false;
+        let restore = self.last_restore.as_mut().filter(|restore| restore.epoch == command.epoch);
+        Arc::make_mut(restore.ok_or(Refusal::Conflict)?).held = false;
         Ok(Applied::BootNoted)
     }
 }
 
-impl Stored for Founding {
+impl Stored for LastRestore {
     type Key = ();
 
     fn key(&self) {}

@@ -15,7 +15,7 @@ impl State {
     /// restored or recovered since.
     pub fn may_reset_password(&self, secret: &Secret) -> bool {
         // A clone has no parent index. Its databases still belong to the original cluster.
-        let Some(founding) = self.founding().filter(|founding| founding.parent_index > 0) else { return false };
+        let Some(restore) = self.last_restore().filter(|restore| restore.parent_index > 0) else { return false };
         let success = |job: &RotationJob| match (job.task, job.ended) {
             (RotationTask::Rotate, Some((at, RotationResult::Succeeded))) => Some((job.token.clone(), at)),
             _ => None,
@@ -25,6 +25,6 @@ impl State {
         let Some((token, ended)) = latest else { return false };
         // A version ID can be reused once its version has been evicted.
         let is_original = secret.version(&token).is_some_and(|entry| entry.version.created <= ended);
-        is_original && ended <= founding.at && secret.version_with_label(&StagingLabel::Current) == Some(&token)
+        is_original && ended <= restore.at && secret.version_with_label(&StagingLabel::Current) == Some(&token)
     }
 }

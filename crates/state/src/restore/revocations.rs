@@ -114,9 +114,9 @@ impl State {
     /// # Errors
     /// [`UnexpectedRecord`] if the two states are inconsistent.
     pub fn with_secrets_of(&self, earlier: &Self) -> Result<Self, UnexpectedRecord> {
-        let way = RestoreMerge::new(self, earlier);
+        let merge = RestoreMerge::new(self, earlier);
         let mut builder = StateBuilder::default();
-        for (key, record) in RecordKind::all().flat_map(|kind| way.records(kind)) {
+        for (key, record) in RecordKind::all().flat_map(|kind| merge.records(kind)) {
             builder.push(key, record)?;
         }
         let mut state = builder.finish()?;
@@ -155,9 +155,9 @@ struct RestoreMerge<'a> {
 
 impl<'a> RestoreMerge<'a> {
     fn new(newest: &'a State, earlier: &'a State) -> Self {
-        let mut way = Self { newest, earlier, policies: BTreeMap::new() };
-        way.policies = way.policies();
-        way
+        let mut merge = Self { newest, earlier, policies: BTreeMap::new() };
+        merge.policies = merge.policies();
+        merge
     }
 
     /// Returns the merged records of one kind, in key order.

@@ -110,7 +110,7 @@ impl State {
             && labels::holder(labels, &StagingLabel::Pending).is_none()
             && self.rotations.jobs.get(&before.uid).is_some_and(is_needed)
         {
-            labels::place(labels, StagingLabel::Pending, pending);
+            labels::set_label(labels, StagingLabel::Pending, pending);
         }
     }
 
@@ -126,8 +126,8 @@ impl State {
                 Err(rotation_token_in_use(&token, &target).into())
             };
         }
-        let asked = |job: &&Arc<RotationJob>| immediately && job.request.as_ref() == Some(&token);
-        if let Some(job) = self.rotations.jobs.get(&secret.uid).filter(asked) {
+        let requested = |job: &&Arc<RotationJob>| immediately && job.request.as_ref() == Some(&token);
+        if let Some(job) = self.rotations.jobs.get(&secret.uid).filter(requested) {
             return Ok(written(secret, Some(job.token.clone())));
         }
         let tests =

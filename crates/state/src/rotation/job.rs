@@ -370,7 +370,7 @@ impl State {
         }
         let mut next = secret.clone();
         self.evict_for_new_version(&mut next)?;
-        labels::place(&mut next.labels, StagingLabel::Pending, token);
+        labels::set_label(&mut next.labels, StagingLabel::Pending, token);
         let placeholder = Version {
             part: next.allocate_part(),
             id: token.clone(),

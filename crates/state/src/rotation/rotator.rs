@@ -19,13 +19,13 @@ pub struct RegisteredRotator {
     pub namespace: Namespace,
     /// Unique within the account and region.
     pub name: Arc<str>,
-    pub terms: RotatorTerms,
+    pub terms: RotatorSettings,
     pub created: Timestamp,
 }
 
 /// A rotator's settings, as given at registration.
 #[derive(Clone, PartialEq, Eq)]
-pub struct RotatorTerms {
+pub struct RotatorSettings {
     pub kind: RotatorKind,
     /// PEM-encoded CA certificates for verifying the server, or `None` for the system trust store.
     pub ca: Option<Arc<str>>,
@@ -79,7 +79,7 @@ pub struct RotatorAllowlist {
 pub struct CreateRotator {
     pub namespace: Namespace,
     pub name: Arc<str>,
-    pub terms: RotatorTerms,
+    pub terms: RotatorSettings,
 }
 
 /// Deletes a rotator. Secrets that refer to it cannot rotate until another is registered under the same name.
@@ -89,7 +89,7 @@ pub struct DeleteRotator {
     pub name: Arc<str>,
 }
 
-debug_as_name!(RegisteredRotator, RotatorTerms, RotatorKind, CreateRotator, DeleteRotator);
+debug_as_name!(RegisteredRotator, RotatorSettings, RotatorKind, CreateRotator, DeleteRotator);
 
 impl RegisteredRotator {
     /// Returns the ARN to pass as RotationLambdaARN.

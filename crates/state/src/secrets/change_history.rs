@@ -68,12 +68,12 @@ impl ChangeHistory {
         self.by_index = self.gone.values().map(|gone| (gone.index, gone.uid)).collect();
     }
 
-    /// Adds a tombstone, then evicts those that exceed the limit `most` or have expired.
-    fn add_tombstone(&mut self, gone: GoneSecret, most: usize) {
+    /// Adds a tombstone, then evicts those that exceed the limit `max` or have expired.
+    fn add_tombstone(&mut self, gone: GoneSecret, max: usize) {
         let now = gone.removed;
         self.by_index.insert((gone.index, gone.uid));
         self.gone.put(gone);
-        while self.by_index.len() > most || self.is_oldest_expired(now) {
+        while self.by_index.len() > max || self.is_oldest_expired(now) {
             self.evict_oldest();
         }
     }

@@ -40,7 +40,7 @@ impl SecretDate {
 pub struct DateOrder {
     namespace: Namespace,
     date: SecretDate,
-    places: OrdSet<DatePosition>,
+    positions: OrdSet<DatePosition>,
     /// The secrets and replicas of all accounts in that state, retained to diff against later states.
     secrets: OrdMap<SecretUid, Arc<Secret>>,
     replicas: OrdMap<SecretUid, Arc<Secret>>,
@@ -51,7 +51,7 @@ type Changed<'a> = (Option<&'a Arc<Secret>>, Option<&'a Arc<Secret>>);
 
 /// Builds a [`DateOrder`] one secret at a time, so that the caller can yield between steps.
 pub struct DateOrdering<'a> {
-    made: DateOrder,
+    order: DateOrder,
     changes: BoxedIter<'a, Changed<'a>>,
 }
 
@@ -59,14 +59,14 @@ impl DateOrder {
     /// Starts building the order for `state`.
     pub fn of<'a>(state: &'a State, namespace: &Namespace, date: SecretDate) -> DateOrdering<'a> {
         let uids = state.namespace(namespace).into_iter().flat_map(|index| &index.by_creation);
-        let made = Self {
+        let order = Self {
             namespace: namespace.clone(),
             date,
-            places: OrdSet::new(),
+            positions: OrdSet::new(),
             secrets: state.secrets.clone(),
             replicas: state.replicas.shown.clone(),
         };
-        DateOrdering { made, changes: Box::new(uids.map(|uid| (None, state.secret(*uid)))) }
+        DateOrdering { order, changes: Box::new(uids.map(|uid| (None, state.secret(*uid)))) }
     }
 
     /// Starts updating the order to `state`. Takes one step for each secret that differs, in any account.
@@ -78,8 +78,8 @@ impl DateOrder {
             // A promoted replica leaves the replica map but still exists as a secret.
             DiffItem::Remove(uid, old) => (Some(old), state.secret(*uid)),
         });
-        let made = Self { secrets: secrets.clone(), replicas: replicas.clone(), ..self.clone() };
-        DateOrdering { made, changes: Box::new(changes) }
+        let order = Self { secrets: secrets.clone(), replicas: replicas.clone(), ..self.clone() };
+        DateOrdering { order, changes: Box::new(changes) }
     }
 
     pub const fn namespace(&self) -> &Namespace {
@@ -91,20 +91,20 @@ impl DateOrder {
     }
 
     pub fn len(&self) -> usize {
-        self.places.len()
+        self.positions.len()
     }
 
     pub fn is_empty(&self) -> bool {
-        self.places.is_empty()
+        self.positions.is_empty()
     }
 
-    /// Returns the secrets after `place`, or those before it in reverse order if `descending` is set.
-    pub fn secrets_from(&self, place: Option<DatePosition>, descending: bool) -> BoxedIter<'_, SecretUid> {
-        let place = place.map_or(Bound::Unbounded, Bound::Excluded);
+    /// Returns the secrets after `position`, or those before it in reverse order if `descending` is set.
+    pub fn secrets_from(&self, position: Option<DatePosition>, descending: bool) -> BoxedIter<'_, SecretUid> {
+        let position = position.map_or(Bound::Unbounded, Bound::Excluded);
         if descending {
-            Box::new(self.places.range((Bound::Unbounded, place)).rev().map(|(_, uid)| *uid))
+            Box::new(self.positions.range((Bound::Unbounded, position)).rev().map(|(_, uid)| *uid))
         } else {
-            Box::new(self.places.range((place, Bound::Unbounded)).map(|(_, uid)| *uid))
+            Box::new(self.positions.range((position, Bound::Unbounded)).map(|(_, uid)| *uid))
         }
     }
 }
@@ -113,21 +113,21 @@ impl DateOrdering<'_> {
     /// Processes one secret. Returns `false` when none are left.
     pub fn step(&mut self) -> bool {
         let Some((before, after)) = self.changes.next() else { return false };
-        let DateOrder { namespace, date, places, .. } = &mut self.made;
-        let place = |secret: Option<&Arc<Secret>>| {
+        let DateOrder { namespace, date, positions, .. } = &mut self.order;
+        let position = |secret: Option<&Arc<Secret>>| {
             secret.filter(|secret| secret.namespace == *namespace).map(|secret| date.position_of(secret))
         };
-        let (before, after) = (place(before), place(after));
+        let (before, after) = (position(before), position(after));
         if before != after {
-            before.iter().for_each(|before| _ = places.remove(before));
-            after.into_iter().for_each(|after| _ = places.insert(after));
+            before.iter().for_each(|before| _ = positions.remove(before));
+            after.into_iter().for_each(|after| _ = positions.insert(after));
         }
         true
     }
 
     /// Returns the order. Call this only after `step` has returned `false`.
     pub fn finish(self) -> DateOrder {
-        self.made
+        self.order
     }
 }
 

@@ -21,7 +21,7 @@ pub(crate) fn holder<'a>(labels: &'a Labels, label: &StagingLabel) -> Option<&'a
 /// are unaffected.
 pub(crate) fn attach(labels: &mut Labels, to: &VersionId, stages: &[StagingLabel], first: bool) {
     for label in stages.iter().filter(|label| **label != StagingLabel::Current) {
-        place(labels, label.clone(), to);
+        set_label(labels, label.clone(), to);
     }
     if !first && !stages.contains(&StagingLabel::Current) {
         return;
@@ -39,14 +39,14 @@ pub(crate) fn move_current(labels: &mut Labels, to: &VersionId) {
         return;
     }
     detach(labels, &StagingLabel::Previous);
-    place(labels, StagingLabel::Current, to);
+    set_label(labels, StagingLabel::Current, to);
     if let Some(from) = from {
-        place(labels, StagingLabel::Previous, &from);
+        set_label(labels, StagingLabel::Previous, &from);
     }
 }
 
 /// Moves `label` to the version `to`, or adds it there.
-pub(crate) fn place(labels: &mut Labels, label: StagingLabel, to: &VersionId) {
+pub(crate) fn set_label(labels: &mut Labels, label: StagingLabel, to: &VersionId) {
     match position(labels, &label) {
         Ok(at) => labels[at].1 = to.clone(),
         Err(at) => {

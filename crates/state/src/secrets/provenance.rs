@@ -50,8 +50,8 @@ impl State {
             return;
         };
         let before = self.past_rotations(next.secret);
-        let kept = &before[before.len().saturating_sub(limits::PAST_ROTATIONS - 1)..];
-        let jobs = kept.iter().chain([last.as_ref()]).cloned().collect();
+        let retained = &before[before.len().saturating_sub(limits::PAST_ROTATIONS - 1)..];
+        let jobs = retained.iter().chain([last.as_ref()]).cloned().collect();
         self.past_rotations.put(PastRotations { secret: next.secret, jobs });
     }
 

@@ -384,9 +384,9 @@ impl State {
         let regions = add.regions.iter().map(|to| &to.region);
         let wanted: BTreeSet<_> = regions.filter(|region| **region != home.region).collect();
         let new = wanted.iter().filter(|region| !known.contains_key(*region)).count();
-        let most = self.quota(Quota::ReplicasPerSecret);
-        if new > 0 && known.len() + new > most {
-            return Err(self.errors().replica_quota(most));
+        let max = self.quota(Quota::ReplicasPerSecret);
+        if new > 0 && known.len() + new > max {
+            return Err(self.errors().replica_quota(max));
         }
         for region in wanted.into_iter().filter(|region| known.get(region) != Some(&ReplicaStatus::InSync)) {
             let there = Namespace { account: home.account, region: region.clone() };
@@ -580,8 +580,8 @@ impl Replica {
         if is_older {
             // Drop the dates of deleted versions, so that there are never more dates than versions.
             next.versions_accessed.retain(|(known, _)| *known != part && versions.find_by_part(*known).is_some());
-            let place = next.versions_accessed.partition_point(|(known, _)| *known < part);
-            next.versions_accessed.insert(place, (part, day));
+            let index = next.versions_accessed.partition_point(|(known, _)| *known < part);
+            next.versions_accessed.insert(index, (part, day));
         }
         Some(next)
     }

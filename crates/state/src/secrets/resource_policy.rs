@@ -144,7 +144,7 @@ impl Stored for ResourcePolicy {
 
     fn check(&self, state: &State) -> Check {
         ensure(state.secrets.contains_key(&self.secret), "refers to a missing secret")?;
-        let says_something = self.document.as_ref().is_none_or(|document| !document.text().is_empty());
-        ensure(says_something, "has an empty policy document")
+        let is_nonempty = self.document.as_ref().is_none_or(|document| !document.text().is_empty());
+        ensure(is_nonempty, "has an empty policy document")
     }
 }

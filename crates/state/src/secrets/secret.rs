@@ -51,7 +51,7 @@ impl From<&str> for KmsKeyId {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Deletion {
     /// When the deletion was requested.
-    pub asked: Timestamp,
+    pub requested: Timestamp,
     /// The end of the recovery window.
     pub due: Timestamp,
 }

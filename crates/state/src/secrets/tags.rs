@@ -11,9 +11,9 @@ impl Secret {
     /// Returns the secret with `new` merged into its tags.
     ///
     /// # Errors
-    /// InvalidRequest if the number of tags would grow beyond `most`.
-    pub fn tagged(&self, new: Vec<Tag>, most: usize) -> Result<Self, ApiError> {
-        let tags = merge_tags(self.tags.as_ref(), new, most)?;
+    /// InvalidRequest if the number of tags would grow beyond `max`.
+    pub fn tagged(&self, new: Vec<Tag>, max: usize) -> Result<Self, ApiError> {
+        let tags = merge_tags(self.tags.as_ref(), new, max)?;
         Ok(self.clone().with_details(|details| details.tags = tags))
     }
 
@@ -27,7 +27,7 @@ impl Secret {
 ///
 /// # Errors
 /// InvalidRequest if the quota is exceeded.
-fn merge_tags(tags: Option<&Vec<Tag>>, new: Vec<Tag>, most: usize) -> Result<Option<Vec<Tag>>, ApiError> {
+fn merge_tags(tags: Option<&Vec<Tag>>, new: Vec<Tag>, max: usize) -> Result<Option<Vec<Tag>>, ApiError> {
     if new.is_empty() {
         return Ok(tags.cloned());
     }
@@ -39,7 +39,7 @@ fn merge_tags(tags: Option<&Vec<Tag>>, new: Vec<Tag>, most: usize) -> Result<Opt
             None => next.push(tag),
         }
     }
-    if next.len() > before.max(most) { Err(tag_quota()) } else { Ok(Some(next)) }
+    if next.len() > before.max(max) { Err(tag_quota()) } else { Ok(Some(next)) }
 }
 
 fn remove_tags(tags: Option<&Vec<Tag>>, keys: &[Arc<str>]) -> Option<Vec<Tag>> {

@@ -33,7 +33,7 @@ pub(crate) fn labels_after_update(secret: &Secret, update: &UpdateSecretVersionS
         (Some(_), Some(_), _) if holder != from => return Err(remove_from_version_mismatch(label)),
         (Some(to), None, Some(holder)) if holder != to => return Err(remove_from_version_required(label, holder)),
         (Some(to), ..) if *label == StagingLabel::Current => labels::move_current(&mut labels, to),
-        (Some(to), ..) => labels::place(&mut labels, label.clone(), to),
+        (Some(to), ..) => labels::set_label(&mut labels, label.clone(), to),
     }
     Ok(labels)
 }

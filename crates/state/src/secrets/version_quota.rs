@@ -10,8 +10,8 @@ use crate::state::State;
 impl State {
     /// Evicts enough versions to make space for a new one, or fails with LimitExceeded.
     pub(crate) fn evict_for_new_version(&self, secret: &mut Secret) -> Result<(), ApiError> {
-        let most = self.quota(Quota::VersionsPerSecret);
-        let mut excess = (secret.versions.len() + 1).saturating_sub(most);
+        let max = self.quota(Quota::VersionsPerSecret);
+        let mut excess = (secret.versions.len() + 1).saturating_sub(max);
         if excess == 0 {
             return Ok(());
         }
@@ -25,18 +25,18 @@ impl State {
             excess -= usize::from(goes);
             !goes
         });
-        if excess > 0 { Err(self.errors().version_quota(most)) } else { Ok(()) }
+        if excess > 0 { Err(self.errors().version_quota(max)) } else { Ok(()) }
     }
 
     /// Returns the earliest time at which a write that failed with `rejected` can be retried. Returns `None` if the
     /// error was not caused by the version quota, or if too many versions are labelled for waiting to help.
     pub fn next_version_allowed_at(&self, secret: &Secret, rejected: &ApiError) -> Option<Timestamp> {
-        let most = self.quota(Quota::VersionsPerSecret);
-        if *rejected != self.errors().version_quota(most) {
+        let max = self.quota(Quota::VersionsPerSecret);
+        if *rejected != self.errors().version_quota(max) {
             return None;
         }
         // This state may be slightly older than the one that rejected the write.
-        let excess = (secret.versions.len() + 1).saturating_sub(most).max(1);
+        let excess = (secret.versions.len() + 1).saturating_sub(max).max(1);
         let mut removable = secret.versions.iter().filter(|entry| !secret.is_labelled(&entry.version.id));
         let last = removable.nth(excess - 1)?.version.created;
         let young_ms = u64::try_from(limits::MIN_VERSION_RETENTION.as_millis()).unwrap_or(u64::MAX);

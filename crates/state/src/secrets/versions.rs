@@ -81,12 +81,12 @@ impl Versions {
     pub(crate) fn replace(&mut self, entry: VersionEntry) {
         let part = entry.version.part;
         let is_it = |entry: &VersionEntry| entry.version.part == part;
-        if let Some(place) = self.newest.iter_mut().find(|entry| is_it(entry)) {
-            *place = entry;
+        if let Some(slot) = self.newest.iter_mut().find(|entry| is_it(entry)) {
+            *slot = entry;
         } else if let Some(block) = self.blocks.iter_mut().flat_map(Arc::make_mut).find(|block| reaches(block, part))
-            && let Some(place) = Arc::make_mut(block).iter_mut().find(|entry| is_it(entry))
+            && let Some(slot) = Arc::make_mut(block).iter_mut().find(|entry| is_it(entry))
         {
-            *place = entry;
+            *slot = entry;
         }
     }
 
@@ -168,12 +168,12 @@ mod tests {
             let versions: Versions = (0..count).map(|part| entry(2 * part)).collect();
             assert_eq!((versions.len() as u64, versions.is_empty()), (count, count == 0));
             assert_eq!(versions.last().map(|last| last.version.part), count.checked_sub(1).map(|last| 2 * last));
-            for place in 0..=count {
-                let expected = (place < count).then(|| entry(2 * place));
-                assert!(versions.get(usize::try_from(place).unwrap()) == expected.as_ref());
-                assert!(versions.find_by_id(&entry(2 * place).version.id) == expected.as_ref());
-                assert!(versions.find_by_part(2 * place) == expected.as_ref());
-                assert!(versions.find_by_part(2 * place + 1).is_none());
+            for index in 0..=count {
+                let expected = (index < count).then(|| entry(2 * index));
+                assert!(versions.get(usize::try_from(index).unwrap()) == expected.as_ref());
+                assert!(versions.find_by_id(&entry(2 * index).version.id) == expected.as_ref());
+                assert!(versions.find_by_part(2 * index) == expected.as_ref());
+                assert!(versions.find_by_part(2 * index + 1).is_none());
             }
         }
     }

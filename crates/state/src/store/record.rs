@@ -26,7 +26,7 @@ use crate::iam::{AccessKey, Binding, Cluster, Group, LastUse, ManagedPolicy, Mfa
 use crate::invariants::BrokenInvariant;
 use crate::kms::{Alias, DestroyedKey, EncryptionKey, Grant, RewrapJob};
 use crate::proposal_results::ProposalResult;
-use crate::restore::epoch::Founding;
+use crate::restore::epoch::LastRestore;
 use crate::rotation::job::RotationJob;
 use crate::rotation::rotator::RegisteredRotator;
 use crate::secrets::change_history::{GoneSecret, History};
@@ -192,7 +192,7 @@ records! {
         /// A join token and the progress of its node.
         Join(Join) = 75 in joins;
         /// The most recent bootstrap from a backup. At most one exists.
-        Founding(Founding) = 60 in founding;
+        Founding(LastRestore) = 60 in last_restore;
         /// The backup schedule. At most one exists.
         BackupSchedule(BackupSchedule) = 80 in backup_schedule;
         /// The progress of scheduled backups. At most one exists.

@@ -254,7 +254,7 @@ struct World {
     now: Timestamp,
     lag: u64,
     sent: Vec<Envelope>,
-    answers: BTreeMap<ProposalId, Outcome>,
+    outcomes: BTreeMap<ProposalId, Outcome>,
     /// The log index of the last change to each policy.
     policies: BTreeMap<SecretArn, u64>,
     checkpoint: State,
@@ -271,7 +271,7 @@ impl World {
             now: START,
             lag: 0,
             sent: Vec::new(),
-            answers: BTreeMap::new(),
+            outcomes: BTreeMap::new(),
             policies: BTreeMap::new(),
             store: records_of(&empty),
             checkpoint: empty,
@@ -337,7 +337,7 @@ impl World {
                 let envelope = self.envelope(Command::SetQuota(SetQuota { quota, value }));
                 let proposal = envelope.proposal.id;
                 self.apply(envelope);
-                let is_done = self.answers.get(&proposal) == Some(&Ok(Applied::QuotaSet));
+                let is_done = self.outcomes.get(&proposal) == Some(&Ok(Applied::QuotaSet));
                 assert!(!is_done || quota.bounds().contains(&value));
                 assert_eq!(self.one.quota(quota), if is_done { value } else { before });
             }
@@ -511,7 +511,7 @@ impl World {
     /// Checks that a proposal always has the same outcome until its result expires, and that only the first attempt
     /// changes a secret.
     fn check_outcome(&mut self, before: &State, proposal: &Proposal, outcome: &Outcome) {
-        let known = self.answers.get(&proposal.id);
+        let known = self.outcomes.get(&proposal.id);
         if *outcome == Err(Refusal::Forgotten) {
             assert!(proposal.decided_at < before.proposals().forgotten_through());
         } else if let Some(known) = known {
@@ -521,7 +521,7 @@ impl World {
             assert_eq!(secrets(before), secrets(&self.one), "a rejected or repeated command changed the state");
         }
         if *outcome != Err(Refusal::Forgotten) {
-            self.answers.entry(proposal.id).or_insert_with(|| outcome.clone());
+            self.outcomes.entry(proposal.id).or_insert_with(|| outcome.clone());
         }
         if known_or_forgotten(known_before(before, proposal), outcome) || *outcome == Err(Refusal::Conflict) {
             return;
@@ -550,10 +550,10 @@ impl World {
         if secret.is_scheduled_for_deletion() || before.is_replica(secret) {
             return assert!(outcome.is_err());
         }
-        let kept = secret.version(token).and_then(|entry| entry.version.value.as_ref());
+        let stored = secret.version(token).and_then(|entry| entry.version.value.as_ref());
         let after = &self.one.secret_by_arn(target).expect("a write removes nothing");
-        match kept {
-            Some(kept) if kept.fingerprint == value.fingerprint => {
+        match stored {
+            Some(stored) if stored.fingerprint == value.fingerprint => {
                 assert_eq!(written_version(outcome), Some(token));
                 assert_eq!(*after, secret);
             }
@@ -645,28 +645,28 @@ impl World {
                 assert!(new.labels.len() <= limits::STAGING_LABELS_PER_SECRET + 3);
                 assert!(new.versions.len() <= limits::VERSIONS_PER_SECRET);
                 for entry in old.versions.iter() {
-                    let Some(kept) = new.version(&entry.version.id) else {
+                    let Some(stored) = new.version(&entry.version.id) else {
                         let rotations = before.rotations();
                         let mut tests = rotations.jobs().filter(|job| job.task == RotationTask::Test);
                         assert!(tests.any(|job| job.token == entry.version.id), "a version is gone");
                         continue;
                     };
-                    let filled = entry.version.value.is_none().then(|| kept.version.value.clone()).flatten();
+                    let filled = entry.version.value.is_none().then(|| stored.version.value.clone()).flatten();
                     // The author is the writer of the first value. Level 1 does not store authors.
                     let may_have_other_author = filled.is_some() || self.one.level() == Level::FIRST;
                     let expected = Version {
-                        author: if may_have_other_author { &kept.version } else { &entry.version }.author.clone(),
+                        author: if may_have_other_author { &stored.version } else { &entry.version }.author.clone(),
                         value: entry.version.value.clone().or(filled),
-                        sealed_under: kept.version.sealed_under.clone(),
+                        sealed_under: stored.version.sealed_under.clone(),
                         ..(*entry.version).clone()
                     };
                     if entry.version.value.is_some() {
                         let (was, is) =
-                            (before.sealed_under(old, &entry.version), self.one.sealed_under(new, &kept.version));
+                            (before.sealed_under(old, &entry.version), self.one.sealed_under(new, &stored.version));
                         assert_eq!(was, is, "a value can no longer be decrypted");
                     }
-                    assert_eq!(*kept.version, expected, "a version has changed");
-                    assert!(entry.last_accessed <= kept.last_accessed && kept.last_accessed <= new.last_accessed);
+                    assert_eq!(*stored.version, expected, "a version has changed");
+                    assert!(entry.last_accessed <= stored.last_accessed && stored.last_accessed <= new.last_accessed);
                 }
             }
         }
@@ -679,7 +679,7 @@ impl World {
         if fresh && let Some(changed_at) = target.and_then(|target| self.policies.get(target)) {
             assert!(outcome.is_err() || *changed_at <= proposal.decided_at, "a stale authorization was applied");
         }
-        let asked = match &proposal.command {
+        let requested = match &proposal.command {
             Command::PutResourcePolicy(put) => Some((&put.target, Some(&put.policy))),
             Command::DeleteResourcePolicy(delete) => Some((&delete.target, None)),
             _ => None,
@@ -691,8 +691,8 @@ impl World {
                     continue;
                 }
                 let (old, new) = (before.resource_policy(secret), self.one.resource_policy(secret));
-                let asked = asked.filter(|(target, _)| **target == secret.arn && fresh && outcome.is_ok());
-                assert_eq!(new, asked.map_or(old, |(_, text)| text));
+                let requested = requested.filter(|(target, _)| **target == secret.arn && fresh && outcome.is_ok());
+                assert_eq!(new, requested.map_or(old, |(_, text)| text));
                 if old != new {
                     self.policies.insert(secret.arn.clone(), self.index);
                 }

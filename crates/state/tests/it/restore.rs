@@ -49,7 +49,7 @@ fn found(lineage: u8) -> RestoreParams {
 fn restored_node(state: State, now: Timestamp) -> Node {
     assert_eq!(state.invariants(), Ok(()));
     assert_eq!(rebuilt(state.records()).as_ref(), Ok(&state));
-    let index = state.founding().unwrap().index;
+    let index = state.last_restore().unwrap().index;
     Node { index, now, checkpoint: state.clone(), records: records_of(&state), state }
 }
 
@@ -71,21 +71,21 @@ fn new_epoch_continues_and_drops_proposal_results() {
     let late = node.proposal(Command::CreateSecret(node.create_command("late", "1", Some("v"))));
     node.create("a", "1", Some("v")).unwrap();
 
-    let mut founded = restored_node(node.state.clone().start_epoch(found(1)).unwrap(), node.now);
-    let founding = founded.state.founding().unwrap().clone();
-    assert_eq!((founding.epoch, founding.lineage, founding.index / EPOCH_SPAN), (2, Lineage([1; 16]), 1));
-    assert_eq!(founded.state.level(), Level(2));
-    assert!(founded.state.proposals().is_empty() && founded.state.history().is_none());
-    assert_eq!(founded.state.node_boot(NodeId(1)), None);
-    let keyring = founded.state.keyring().unwrap();
-    assert_eq!((keyring.revision, keyring.index, &keyring.sealed), (1, founding.index, &bytes("sealed keyring")));
+    let mut restored = restored_node(node.state.clone().start_epoch(found(1)).unwrap(), node.now);
+    let restore = restored.state.last_restore().unwrap().clone();
+    assert_eq!((restore.epoch, restore.lineage, restore.index / EPOCH_SPAN), (2, Lineage([1; 16]), 1));
+    assert_eq!(restored.state.level(), Level(2));
+    assert!(restored.state.proposals().is_empty() && restored.state.history().is_none());
+    assert_eq!(restored.state.node_boot(NodeId(1)), None);
+    let keyring = restored.state.keyring().unwrap();
+    assert_eq!((keyring.revision, keyring.index, &keyring.sealed), (1, restore.index, &bytes("sealed keyring")));
 
-    assert_eq!(founded.apply(late), Err(Refusal::Forgotten));
-    founded.put("a", "2", "v2", "AWSCURRENT").unwrap();
+    assert_eq!(restored.apply(late), Err(Refusal::Forgotten));
+    restored.put("a", "2", "v2", "AWSCURRENT").unwrap();
 
     let last = RestoreParams { last_epoch: 7, last_index: 5 * EPOCH_SPAN, ..found(2) };
-    let again = founded.state.clone().start_epoch(last).unwrap();
-    assert_eq!((again.epoch(), again.founding().unwrap().index / EPOCH_SPAN), (8, 6));
+    let again = restored.state.clone().start_epoch(last).unwrap();
+    assert_eq!((again.epoch(), again.last_restore().unwrap().index / EPOCH_SPAN), (8, 6));
     assert_eq!(again.keyring().unwrap().revision, 2);
     assert_eq!(State::default().start_epoch(found(1)), None);
 }
@@ -283,7 +283,7 @@ fn level_2_knows_only_the_parent_epoch() {
     let mut downgraded = restored_node(restored_three_times(Level(3)), START);
     downgraded.run(Command::SetLevel(SetLevel { from: Level(3), to: Level(2), held: true })).unwrap();
     for state in [restored_three_times(Level(2)), downgraded.state] {
-        assert!(state.founding().unwrap().ancestors.is_empty());
+        assert!(state.last_restore().unwrap().ancestors.is_empty());
         assert_eq!(state.descends_from(Some(Lineage([2; 16])), 2 * EPOCH_SPAN), Some(true));
         assert_eq!(state.descends_from(None, 5), None);
     }
@@ -310,7 +310,7 @@ fn drill_never_becomes_a_real_cluster() {
         let restored = drill.state.clone().start_epoch(found(2)).unwrap();
         let recovered = drill.state.clone().start_recovered_epoch(found(2)).unwrap();
         for state in [drill.state, restored, recovered] {
-            assert!(state.is_drill() && state.founding().unwrap().former.is_empty());
+            assert!(state.is_drill() && state.last_restore().unwrap().former.is_empty());
             assert_eq!(blocked_effects(&state, EffectBlocked::Drill), EFFECTS);
         }
     }
@@ -331,7 +331,7 @@ fn restore_defers_backups_and_deliveries() {
     assert_eq!(paused(&node.state), [Effect::Notification, Effect::Rotation]);
     assert_eq!(paused(&node.state.clone().start_epoch(found(3)).unwrap()), deferred);
     node.run(Command::SetLevel(SetLevel { from: Level(4), to: Level(3), held: true })).unwrap();
-    assert!(!node.state.founding().unwrap().recovered);
+    assert!(!node.state.last_restore().unwrap().recovered);
 }
 
 #[test]
@@ -368,13 +368,13 @@ fn clone_gets_own_keys_without_side_effects() {
     assert!(!copy.state.access_key(&key("AKIAROOT")).unwrap().active);
     assert!(!copy.secret("a").rotation.as_ref().unwrap().enabled);
     assert!(copy.state.rotation_job(copy.secret("a").uid).is_none());
-    assert!(copy.state.keyring().is_none() && copy.state.founding().unwrap().former.is_empty());
+    assert!(copy.state.keyring().is_none() && copy.state.last_restore().unwrap().former.is_empty());
     assert_eq!(copy.state.secret_count(), node.state.secret_count());
 }
 
 #[test]
 fn two_restores_of_one_backup_use_different_indexes() {
-    let start = |lineage| Node::new().state.start_epoch(found(lineage)).unwrap().founding().unwrap().index;
+    let start = |lineage| Node::new().state.start_epoch(found(lineage)).unwrap().last_restore().unwrap().index;
     assert!(start(1).abs_diff(start(2)) > 1_000_000);
     assert!(start(0) >= EPOCH_SPAN && start(u8::MAX) < EPOCH_SPAN * 3 / 2);
 }
@@ -383,9 +383,9 @@ fn two_restores_of_one_backup_use_different_indexes() {
 fn known_backups_are_stored_only_from_level_4() {
     let known = [state::Ancestor { lineage: None, index: 9 }];
     let mut node = restored_node(restored_three_times(Level(4)).with_known_backups(&known), START);
-    assert_eq!(node.state.founding().unwrap().known_backups, known);
+    assert_eq!(node.state.last_restore().unwrap().known_backups, known);
     node.run(Command::SetLevel(SetLevel { from: Level(4), to: Level(3), held: true })).unwrap();
     for state in [node.state, restored_three_times(Level(3)).with_known_backups(&known)] {
-        assert_eq!(state.founding().unwrap().known_backups, []);
+        assert_eq!(state.last_restore().unwrap().known_backups, []);
     }
 }

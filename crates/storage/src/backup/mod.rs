@@ -64,7 +64,7 @@ pub const BACKUP_TRAILER_BYTES: usize = 4 + 8 + 32;
 pub struct BackupHeader {
     pub cluster: ClusterId,
     /// The cluster epoch that the state belongs to.
-    pub founding: ClusterEpoch,
+    pub cluster_epoch: ClusterEpoch,
     pub level: Level,
     /// Log index of the state.
     pub index: u64,
@@ -108,8 +108,8 @@ impl BackupHeader {
             format: FORMAT,
             cluster: self.cluster.0.to_schema(),
             level: self.level.to_schema(),
-            epoch: self.founding.epoch,
-            lineage: self.founding.lineage.to_schema(),
+            epoch: self.cluster_epoch.epoch,
+            lineage: self.cluster_epoch.lineage.to_schema(),
             index: self.index,
             since: self.since,
             at_ms: self.at.to_schema(),
@@ -144,7 +144,7 @@ impl BackupHeader {
         let lineage = InSchema::from_schema(header.lineage, "BackupHeader.lineage").map_err(failed)?;
         Ok(Self {
             cluster: ClusterId(cluster),
-            founding: ClusterEpoch { epoch: header.epoch, lineage },
+            cluster_epoch: ClusterEpoch { epoch: header.epoch, lineage },
             level: InSchema::from_schema(header.level, "BackupHeader.level").map_err(failed)?,
             index: header.index,
             since: header.since,
@@ -174,19 +174,19 @@ struct RunningChecksum {
 }
 
 impl RunningChecksum {
-    fn add(&mut self, piece: &[u8]) {
-        self.bytes += piece.len() as u64;
-        self.hash.update(piece);
+    fn add(&mut self, chunk: &[u8]) {
+        self.bytes += chunk.len() as u64;
+        self.hash.update(chunk);
     }
 
     /// Returns `bytes` with a length prefix, and adds the result to the checksum.
     fn framed(&mut self, bytes: &[u8]) -> Vec<u8> {
         let length = u32::try_from(bytes.len()).expect("headers and chunks are smaller than 4 GiB");
-        let mut piece = Vec::with_capacity(4 + bytes.len());
-        piece.extend_from_slice(&length.to_be_bytes());
-        piece.extend_from_slice(bytes);
-        self.add(&piece);
-        piece
+        let mut chunk = Vec::with_capacity(4 + bytes.len());
+        chunk.extend_from_slice(&length.to_be_bytes());
+        chunk.extend_from_slice(bytes);
+        self.add(&chunk);
+        chunk
     }
 
     /// Returns everything before the first chunk, and adds it to the checksum.

@@ -71,7 +71,7 @@ impl<R: Read> BackupReader<R> {
     pub fn with_full(self, full: Self) -> Result<Self, BackupError> {
         let (own, other) = (&self.header, &full.header);
         let since = own.since.ok_or(BackupError::NotIncremental)?;
-        let is_same_epoch = (own.cluster, own.founding) == (other.cluster, other.founding);
+        let is_same_epoch = (own.cluster, own.cluster_epoch) == (other.cluster, other.cluster_epoch);
         if !is_same_epoch || since != other.index || other.since.is_some() {
             return Err(BackupError::NeedsFull(since));
         }
@@ -100,12 +100,12 @@ impl<R: Read> BackupReader<R> {
     }
 
     fn read_trailer(&mut self) -> Result<(), BackupError> {
-        let (before, mut told) = (self.tally.bytes, [0; 8]);
-        read(&mut self.source, &mut self.tally, &mut told)?;
+        let (before, mut declared) = (self.tally.bytes, [0; 8]);
+        read(&mut self.source, &mut self.tally, &mut declared)?;
         let (expected, mut found) = (self.tally.sum().sha256, [0; 32]);
         // The hash does not cover itself.
         read(&mut self.source, &mut self.tally.clone(), &mut found)?;
-        if u64::from_be_bytes(told) != before || found != expected {
+        if u64::from_be_bytes(declared) != before || found != expected {
             return Err(BackupError::Damaged);
         }
         match read(&mut self.source, &mut self.tally.clone(), &mut [0]) {
@@ -296,12 +296,12 @@ fn read(source: &mut impl Read, tally: &mut RunningChecksum, into: &mut [u8]) ->
     Ok(())
 }
 
-/// Reads a length-prefixed section of at most `most` bytes.
-fn read_framed(source: &mut impl Read, tally: &mut RunningChecksum, most: usize) -> Result<Vec<u8>, BackupError> {
+/// Reads a length-prefixed section of at most `max` bytes.
+fn read_framed(source: &mut impl Read, tally: &mut RunningChecksum, max: usize) -> Result<Vec<u8>, BackupError> {
     let mut length = [0; 4];
     read(source, tally, &mut length)?;
     let length = u32::from_be_bytes(length);
-    let bytes = usize::try_from(length).ok().filter(|bytes| *bytes <= most);
+    let bytes = usize::try_from(length).ok().filter(|bytes| *bytes <= max);
     let mut bytes = vec![0; bytes.ok_or(BackupError::TooLarge(length.into()))?];
     read(source, tally, &mut bytes)?;
     Ok(bytes)

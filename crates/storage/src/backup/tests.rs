@@ -176,7 +176,7 @@ fn forged_header_is_rejected() {
     let (preamble, header) = (reader.preamble(), reader.header().clone());
     assert!(content.starts_with(&preamble));
     let later = BackupHeader { at: AT.next(), ..header.clone() };
-    let other = BackupHeader { founding: ClusterEpoch { epoch: 2, ..header.founding }, ..header };
+    let other = BackupHeader { cluster_epoch: ClusterEpoch { epoch: 2, ..header.cluster_epoch }, ..header };
     for forged in [later, other] {
         let forged = RunningChecksum::default().preamble(&forged, &reader.proof);
         let forged = with_new_trailer(&[&forged, &content[preamble.len()..]].concat());

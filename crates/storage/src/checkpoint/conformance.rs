@@ -35,37 +35,37 @@ pub fn check_all<P: StateStoreFixture>(fresh: impl Fn() -> P) {
     rewrite_preserves_state(&fresh());
 }
 
-fn new_store_has_no_checkpoint(place: &impl StateStoreFixture) {
+fn new_store_has_no_checkpoint(fixture: &impl StateStoreFixture) {
     for _ in 0..2 {
-        let (_store, loaded) = place.open().expect("a new store opens");
+        let (_store, loaded) = fixture.open().expect("a new store opens");
         assert_eq!(loaded, None);
     }
 }
 
-fn checkpoint_survives_reopen(place: &impl StateStoreFixture) {
+fn checkpoint_survives_reopen(fixture: &impl StateStoreFixture) {
     let mut history = History::new(1);
-    let (store, _) = place.open().expect("a new store opens");
+    let (store, _) = fixture.open().expect("a new store opens");
     store.checkpoint(None, &history.run(50), history.head()).expect("the checkpoint is written");
     drop(store);
-    expect_loaded(place, &history);
-    expect_loaded(place, &history);
+    expect_loaded(fixture, &history);
+    expect_loaded(fixture, &history);
 }
 
-fn rewrite_preserves_state(place: &impl StateStoreFixture) {
+fn rewrite_preserves_state(fixture: &impl StateStoreFixture) {
     let mut history = History::new(9);
-    let (store, _) = place.open().expect("a new store opens");
+    let (store, _) = fixture.open().expect("a new store opens");
     store.checkpoint(None, &history.run(50), history.head()).expect("the checkpoint is written");
     store.rewrite(&history.state, history.head()).expect("the checkpoint is rewritten");
     assert_eq!(store.retained_data().from, history.head().last.index);
     let previous = history.state.clone();
     store.checkpoint(Some(&previous), &history.run(5), history.head()).expect("the checkpoint is written");
     drop(store);
-    expect_loaded(place, &history);
+    expect_loaded(fixture, &history);
 }
 
-fn incremental_checkpoints_accumulate(place: &impl StateStoreFixture) {
+fn incremental_checkpoints_accumulate(fixture: &impl StateStoreFixture) {
     let mut history = History::new(2);
-    let (store, _) = place.open().expect("a new store opens");
+    let (store, _) = fixture.open().expect("a new store opens");
     let mut previous = None;
     for commands in [1, 100, 1, 50, 0, 100] {
         history.run(commands);
@@ -73,51 +73,51 @@ fn incremental_checkpoints_accumulate(place: &impl StateStoreFixture) {
         previous = Some(history.state.clone());
     }
     drop(store);
-    expect_loaded(place, &history);
+    expect_loaded(fixture, &history);
 }
 
-fn reopened_store_accepts_checkpoints(place: &impl StateStoreFixture) {
+fn reopened_store_accepts_checkpoints(fixture: &impl StateStoreFixture) {
     let mut history = History::new(3);
     for _ in 0..5 {
-        let (store, loaded) = place.open().expect("the store opens");
+        let (store, loaded) = fixture.open().expect("the store opens");
         history.run(40);
         let previous = loaded.as_ref().map(|loaded| &loaded.state);
         store.checkpoint(previous, &history.state, history.head()).expect("the checkpoint is written");
         drop(store);
-        expect_loaded(place, &history);
+        expect_loaded(fixture, &history);
     }
 }
 
-fn full_checkpoint_replaces_all_records(place: &impl StateStoreFixture) {
+fn full_checkpoint_replaces_all_records(fixture: &impl StateStoreFixture) {
     let (mut old, mut new) = (History::new(4), History::new(5));
-    let (store, _) = place.open().expect("a new store opens");
+    let (store, _) = fixture.open().expect("a new store opens");
     let before = old.run(200);
     store.checkpoint(None, &before, old.head()).expect("the checkpoint is written");
     store.checkpoint(Some(&before), &old.run(30), old.head()).expect("the checkpoint is written");
     let installed = new.run(20);
     store.checkpoint(None, &installed, new.head()).expect("the checkpoint is written");
     drop(store);
-    expect_loaded(place, &new);
+    expect_loaded(fixture, &new);
 
-    let (store, _) = place.open().expect("the store opens");
+    let (store, _) = fixture.open().expect("the store opens");
     store.checkpoint(Some(&installed), &new.run(100), new.head()).expect("the checkpoint is written");
     drop(store);
-    expect_loaded(place, &new);
+    expect_loaded(fixture, &new);
 }
 
-fn empty_checkpoint_advances_head(place: &impl StateStoreFixture) {
+fn empty_checkpoint_advances_head(fixture: &impl StateStoreFixture) {
     let mut history = History::new(6);
-    let (store, _) = place.open().expect("a new store opens");
+    let (store, _) = fixture.open().expect("a new store opens");
     let state = history.run(10);
     store.checkpoint(None, &state, history.head()).expect("the checkpoint is written");
     history.index += 1;
     store.checkpoint(Some(&state), &state, history.head()).expect("the checkpoint is written");
     drop(store);
-    expect_loaded(place, &history);
+    expect_loaded(fixture, &history);
 }
 
-fn expect_loaded(place: &impl StateStoreFixture, history: &History) {
-    let (_store, loaded) = place.open().expect("the store opens");
+fn expect_loaded(fixture: &impl StateStoreFixture, history: &History) {
+    let (_store, loaded) = fixture.open().expect("the store opens");
     let loaded = loaded.expect("the store has a checkpoint");
     assert_eq!(loaded.head, history.head());
     assert!(loaded.state == history.state, "the loaded state differs from the written one");

@@ -112,9 +112,9 @@ mod tests {
         ) {
             let mut packs = Vec::new();
             let mut expected = BTreeMap::new();
-            for (checkpoint, said) in (0..).zip(&checkpoints) {
+            for (checkpoint, records) in (0..).zip(&checkpoints) {
                 let entry = |(id, is_there): (&u64, &bool)| (key(*id), is_there.then(|| record(checkpoint)));
-                let entries: Vec<_> = said.iter().map(entry).collect();
+                let entries: Vec<_> = records.iter().map(entry).collect();
                 expected.extend(entries.iter().cloned());
                 packs.extend(entries.chunks(pack_entries).map(|entries| Pack {
                     key: PackKey { checkpoint, first: entries[0].0 },

@@ -111,8 +111,8 @@ impl PackSetDigest {
 
     pub(super) fn to_bytes(self) -> [u8; 32] {
         let mut bytes = [0; 32];
-        for (place, limb) in bytes.chunks_exact_mut(8).zip(self.0) {
-            place.copy_from_slice(&limb.to_le_bytes());
+        for (target, limb) in bytes.chunks_exact_mut(8).zip(self.0) {
+            target.copy_from_slice(&limb.to_le_bytes());
         }
         bytes
     }
@@ -185,9 +185,9 @@ mod tests {
         assert!(PackKey::decode(&key).is_some());
         assert_eq!(PackKey::decode(&key[..key.len() - 1]), None);
         assert_eq!(PackKey::decode(&[&key[..], &[0]].concat()), None);
-        for (place, byte) in [(0, b'q'), (9, 0), (9, 255)] {
+        for (index, byte) in [(0, b'q'), (9, 0), (9, 255)] {
             let mut other = key;
-            other[place] = byte;
+            other[index] = byte;
             assert_eq!(PackKey::decode(&other), None);
         }
         assert_eq!(PackKey::decode(HEAD), None);

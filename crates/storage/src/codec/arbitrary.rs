@@ -22,7 +22,7 @@ use state::{
     Access, AddReplicas, Alias, Applied, Boot, Boots, Bootstrap, CancelRotateSecret, ChangeKey, Command, Counters,
     CreateAlias, CreateKey, CreateSecret, DataId, DeleteAlias, DeleteMode, DeleteResourcePolicy, DeleteSecret,
     Deletion, DestroyedKey, EncryptionKey, EndedGrant, Envelope, Grant, GrantConstraints, GrantId, GrantOperation,
-    GrantTerms, IdentityApplied, IdentityRefusal, KeyChange, KeyKind, KeyManager, KeyRefusal, KeyRotation, KeyState,
+    GrantSettings, IdentityApplied, IdentityRefusal, KeyChange, KeyKind, KeyManager, KeyRefusal, KeyRotation, KeyState,
     KeyVersion, Keyring, KmsKeyId, MarkReverted, MaterialRotation, NewGrant, NodeBoot, Outcome, Proposal,
     ProposalResult, Purge, PurgeKeys, PutResourcePolicy, PutSecretValue, Record, RecordKey, RecordKind, Refusal,
     RegionStatus, RegionWrap, RegionWraps, RegisterBoot, RemoveRegionsFromReplication, Replica, ReplicaRegion,
@@ -293,13 +293,13 @@ fn some_text() -> impl Strategy<Value = Arc<str>> {
     "\\PC{0,100}".prop_map(Arc::from)
 }
 
-fn grant_terms() -> impl Strategy<Value = Arc<GrantTerms>> {
+fn grant_settings() -> impl Strategy<Value = Arc<GrantSettings>> {
     let pairs = || option::of(btree_map(some_text(), some_text(), 0..3));
     let operations = proptest::sample::subsequence(GrantOperation::ALL, 0..=GrantOperation::ALL.len());
     (text(), some_text(), text(), operations, pairs(), pairs()).prop_map(
         |(name, grantee, retiring, operations, subset, equals)| {
             let constraints = GrantConstraints { subset, equals };
-            Arc::new(GrantTerms { name, grantee, retiring, operations, constraints })
+            Arc::new(GrantSettings { name, grantee, retiring, operations, constraints })
         },
     )
 }
@@ -350,7 +350,7 @@ fn key_change() -> impl Strategy<Value = KeyChange> {
         some_text().prop_map(KeyChange::Policy),
         tags().prop_map(KeyChange::Tag),
         vec(some_text(), 0..4).prop_map(KeyChange::Untag),
-        (grant_id(), grant_terms(), any::<bool>())
+        (grant_id(), grant_settings(), any::<bool>())
             .prop_map(|(id, terms, keeps_principals)| KeyChange::Grant(NewGrant { id, terms, keeps_principals })),
         grant_id().prop_map(KeyChange::Revoke),
         grant_id().prop_map(KeyChange::Retire),
@@ -580,7 +580,7 @@ pub(crate) fn outcome() -> impl Strategy<Value = Outcome> {
 fn secret_record() -> impl Strategy<Value = SecretRecord> {
     let numbers = any::<([u64; 4], [u64; 2])>();
     let names = (namespace(), name(), arn(), version_id(), text(), kms_key_id(), option::of(tags()));
-    let deletion = (timestamp(), timestamp()).prop_map(|(asked, due)| Deletion { asked, due });
+    let deletion = (timestamp(), timestamp()).prop_map(|(requested, due)| Deletion { requested, due });
     let times = (timestamp(), timestamp(), option::of(timestamp()), option::of(deletion), option::of(rotation()));
     let versions = vec((any::<u64>(), option::of(timestamp())), 0..5);
     let labels = vec((label(), version_id()), 0..4);
@@ -673,12 +673,12 @@ fn detailed_key() -> impl Strategy<Value = EncryptionKey> {
     let rotation =
         (any::<u32>(), timestamp()).prop_map(|(period_days, counted_from)| KeyRotation { period_days, counted_from });
     let rotations = vec((timestamp(), rotation_kind()).prop_map(|(at, kind)| MaterialRotation { at, kind }), 0..4);
-    let life = (state, timestamp(), option::of(rotation), rotations);
+    let lifecycle = (state, timestamp(), option::of(rotation), rotations);
     (
         (bare_key(), key_kind()).prop_map(|(bare, kind)| EncryptionKey { kind, ..bare }),
         option::of(region()),
         key_manager(),
-        life,
+        lifecycle,
         some_text(),
         option::of(identity::resource_document()),
         tags(),
@@ -704,7 +704,7 @@ fn alias() -> impl Strategy<Value = Alias> {
 
 fn grant() -> impl Strategy<Value = Grant> {
     let principals = identity::named_principals();
-    (any::<u64>(), grant_id(), key_id(), grant_terms(), identity::principal(), timestamp(), principals).prop_map(
+    (any::<u64>(), grant_id(), key_id(), grant_settings(), identity::principal(), timestamp(), principals).prop_map(
         |(uid, id, key, terms, issuer, created, principals)| Grant { uid, id, key, terms, issuer, created, principals },
     )
 }

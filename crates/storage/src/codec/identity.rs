@@ -56,12 +56,12 @@ impl InSchema<pb::AccessKey> for AccessKey {
 impl InSchema<pb::Binding> for Binding {
     fn to_schema(&self) -> pb::Binding {
         let (mut uri, mut dns, mut subject) = (None, None, None);
-        let place = match &self.name {
+        let slot = match &self.name {
             CertificateName::Uri(_) => &mut uri,
             CertificateName::Dns(_) => &mut dns,
             CertificateName::Subject(_) => &mut subject,
         };
-        *place = Some(self.name.text().to_schema());
+        *slot = Some(self.name.text().to_schema());
         let (mut principal, mut user, mut role) = (None, None, None);
         match &self.holder {
             Holder::Root(account) => principal = Principal::Root(*account).to_schema(),

@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use state::{
-    EncryptionKey, GrantConstraints, GrantOperation, GrantTerms, KeyKind, KeyManager, KeyState, KeyVersion, RewrapJob,
+    EncryptionKey, GrantConstraints, GrantOperation, GrantSettings, KeyKind, KeyManager, KeyState, KeyVersion,
+    RewrapJob,
 };
 use types::{KeySpec, Tag, Timestamp};
 
@@ -112,7 +113,7 @@ impl InSchema<Option<pb::KeyKind>> for KeyKind {
     }
 }
 
-impl InSchema<Option<pb::GrantTerms>> for GrantTerms {
+impl InSchema<Option<pb::GrantTerms>> for GrantSettings {
     fn to_schema(&self) -> Option<pb::GrantTerms> {
         Some(pb::GrantTerms {
             name: self.name.to_schema(),

@@ -17,7 +17,8 @@ impl InSchema<pb::Secret> for SecretRecord {
     fn to_schema(&self) -> pb::Secret {
         let secret = &self.secret;
         let (kms_key_id, given_key) = secret.kms_key_id.to_schema();
-        let asked = secret.deletion.filter(|deletion| deletion.asked != deletion.due).map(|deletion| deletion.asked);
+        let requested =
+            secret.deletion.filter(|deletion| deletion.requested != deletion.due).map(|deletion| deletion.requested);
         pb::Secret {
             uid: secret.uid.to_schema(),
             namespace: secret.namespace.to_schema(),
@@ -32,7 +33,7 @@ impl InSchema<pb::Secret> for SecretRecord {
             last_changed_ms: secret.last_changed.to_schema(),
             last_accessed_ms: secret.last_accessed.to_schema(),
             deletion_date_ms: secret.deletion.map(|deletion| deletion.due.as_millis()),
-            deleted_ms: asked.to_schema(),
+            deleted_ms: requested.to_schema(),
             versions: self.versions.to_schema(),
             labels: secret.labels.to_schema(),
             next_part: secret.next_part,
@@ -46,12 +47,12 @@ impl InSchema<pb::Secret> for SecretRecord {
 
     fn from_schema(form: pb::Secret, _: Field) -> Result<Self, DecodeError> {
         let due = form.deletion_date_ms.map(Timestamp::from_millis);
-        let asked = form.deleted_ms.map(Timestamp::from_millis);
+        let requested = form.deleted_ms.map(Timestamp::from_millis);
         let details = SecretDetails {
             description: InSchema::from_schema(form.description, "Secret.description")?,
             kms_key_id: InSchema::from_schema((form.kms_key_id, form.given_key), "Secret.kms_key_id")?,
             tags: InSchema::from_schema(form.tags, "Secret.tags")?,
-            deletion: due.map(|due| Deletion { asked: asked.unwrap_or(due), due }),
+            deletion: due.map(|due| Deletion { requested: requested.unwrap_or(due), due }),
             key_changed_at: form.key_changed_at,
             facts_changed_at: form.facts_changed_at,
         };

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use state::{
     Authority, AuthorityRole, CertificateNote, ChangeClientAuthority, ClientAuthorities, Command, DropAuthority,
-    EndingClient, FormerAuthority, NewAuthority, NodeCertificates, NoteCertificates, Record, RecordKey, RecordKind,
+    ExpiringClient, FormerAuthority, NewAuthority, NodeCertificates, NoteCertificates, Record, RecordKey, RecordKind,
     Reseal, Resealed, SealedKey, SetAuthorities,
 };
 use types::NodeId;
@@ -21,7 +21,7 @@ fn certificates() -> NodeCertificates {
         node_authority: "nodes".into(),
         server: note(None, 0, "server.pem"),
         client_authorities: vec!["clients".into()],
-        clients: vec![EndingClient { name: "spiffe://corp/billing".into(), ends: at(3) }],
+        clients: vec![ExpiringClient { name: "spiffe://corp/billing".into(), ends: at(3) }],
         hosts: Vec::new(),
     }
 }

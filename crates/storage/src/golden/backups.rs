@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use state::{
-    BackupFailure, BackupProgress, BackupSchedule, BackupTerms, Command, KeptBackups, MadeBackup, NoteBackup, Record,
-    RecordKey, RecordKind, SetBackupSchedule,
+    BackupFailure, BackupProgress, BackupSchedule, BackupSettings, Command, CompletedBackup, NoteBackup, Record,
+    RecordKey, RecordKind, RetainedBackups, SetBackupSchedule,
 };
 
 use super::{Golden, arn, at, envelope_of};
@@ -13,7 +13,7 @@ use crate::codec::{decode_envelope, decode_record, encode_envelope, encode_recor
 #[test]
 fn backup_schedule_matches_golden() {
     let golden = Golden::parse(include_str!("../../../../tests/golden/storage/backup-schedule.txt"));
-    let terms = BackupTerms {
+    let terms = BackupSettings {
         to: "s3://backup/prod".into(),
         endpoint: Some("https://s3.example.com".into()),
         region: Some("eu-central-1".into()),
@@ -26,17 +26,17 @@ fn backup_schedule_matches_golden() {
         extended_cron: false,
     };
     let progress = BackupProgress {
-        last: Some(MadeBackup { name: "golden.backup".into(), index: 300, at: at(1), secrets: 7, bytes: 4_096 }),
+        last: Some(CompletedBackup { name: "golden.backup".into(), index: 300, at: at(1), secrets: 7, bytes: 4_096 }),
         failure: Some(BackupFailure { at: at(2), reason: "the store does not answer".into() }),
         verified: vec![200, 300],
-        kept: vec![KeptBackups {
+        kept: vec![RetainedBackups {
             from: 200,
             count: 2,
             providers: vec!["keyfile 9f3a".into()],
             opens_with: "keyfile 9f3a".into(),
         }],
     };
-    let extended = BackupTerms { full: Some("30 2 * * *".into()), extended_cron: true, ..terms.clone() };
+    let extended = BackupSettings { full: Some("30 2 * * *".into()), extended_cron: true, ..terms.clone() };
     for (name, command) in [
         ("set-extended-cron", Command::SetBackupSchedule(SetBackupSchedule { terms: Some(extended) })),
         ("set-backup-schedule", Command::SetBackupSchedule(SetBackupSchedule { terms: Some(terms.clone()) })),

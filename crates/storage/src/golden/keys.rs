@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use state::{
     Alias, Applied, ChangeKey, Command, CreateAlias, CreateKey, DeleteAlias, DestroyedKey, Document, EncryptionKey,
-    EndedGrant, Grant, GrantConstraints, GrantId, GrantOperation, GrantTerms, KeyChange, KeyKind, KeyManager,
+    EndedGrant, Grant, GrantConstraints, GrantId, GrantOperation, GrantSettings, KeyChange, KeyKind, KeyManager,
     KeyRefusal, KeyRotation, KeyState, KeyVersion, MaterialRotation, NewGrant, Outcome, PurgeKeys, Record, RecordKey,
     RecordKind, Refusal, ReplicaWrap, ReplicateSecretToRegions, Reseal, Resealed, Rewrap, RewrapDataKeys, RewrapJob,
     RotateKey, RotationKind, SealedKey, SecretUid, SetKeyring, UpdateAlias, UpdateSecret, VersionWrap, VersionWraps,
@@ -109,7 +109,7 @@ pub(super) fn key_commands() -> Vec<(&'static str, Command)> {
             "create-grant",
             change(KeyChange::Grant(NewGrant {
                 id: grant_id(),
-                terms: Arc::new(grant_terms()),
+                terms: Arc::new(grant_settings()),
                 keeps_principals: false,
             })),
         ),
@@ -147,9 +147,9 @@ fn grant_id() -> GrantId {
     GrantId(*b"golden-grant-id-of-32-bytes-----")
 }
 
-fn grant_terms() -> GrantTerms {
+fn grant_settings() -> GrantSettings {
     let context = |value: &str| [("stage".into(), value.into()), ("tenant".into(), "ä".into())].into();
-    GrantTerms {
+    GrantSettings {
         name: Some("reader".into()),
         grantee: "arn:aws:iam::000000000042:role/reader".into(),
         retiring: Some("arn:aws:iam::000000000042:root".into()),
@@ -223,24 +223,24 @@ pub(super) fn records_of_keys() -> Vec<(&'static str, RecordKey, Record)> {
         uid: 13,
         id: grant_id(),
         key: key_id(),
-        terms: Arc::new(grant_terms()),
+        terms: Arc::new(grant_settings()),
         issuer: Principal::Root(account()),
         created: at(1),
         principals: Vec::new(),
     };
-    let bare_terms = GrantTerms {
+    let bare_settings = GrantSettings {
         name: None,
         retiring: None,
         operations: Vec::new(),
         constraints: GrantConstraints::default(),
-        ..grant_terms()
+        ..grant_settings()
     };
-    let bare_grant = Grant { terms: Arc::new(bare_terms), ..grant.clone() };
+    let bare_grant = Grant { terms: Arc::new(bare_settings), ..grant.clone() };
     let reader = UniqueId::parse("AROABAHPMEFOAJEFOUJUZ").unwrap();
     let named_grant = Grant { principals: vec![(bare_grant.terms.grantee.clone(), reader)], ..bare_grant.clone() };
     let empty = Some(BTreeMap::new());
     let empty_terms =
-        GrantTerms { constraints: GrantConstraints { subset: empty.clone(), equals: empty }, ..grant_terms() };
+        GrantSettings { constraints: GrantConstraints { subset: empty.clone(), equals: empty }, ..grant_settings() };
     let empty_grant = Grant { terms: Arc::new(empty_terms), ..grant.clone() };
     let destroyed = DestroyedKey {
         uid: 14,

@@ -65,7 +65,7 @@ fn key_kinds_match_golden() {
 
         let record = Record::EncryptionKey(Arc::new(EncryptionKey { kind, ..key.clone() }));
         golden.check(name, &encode_record(&record));
-        let place = RecordKey { kind: RecordKind::EncryptionKey, id: key.uid, part: 0 };
-        assert_eq!(decode_record(place, golden.bytes(name)), Ok(record), "{name}");
+        let record_key = RecordKey { kind: RecordKind::EncryptionKey, id: key.uid, part: 0 };
+        assert_eq!(decode_record(record_key, golden.bytes(name)), Ok(record), "{name}");
     }
 }

@@ -3,11 +3,11 @@
 use std::sync::Arc;
 
 use state::{
-    Alarm, AlarmChange, AlarmEdit, AlarmEvent, AlarmEventKind, AlarmState, AlarmStatus, AlarmTerms, Command,
-    Comparison, CountRecords, CountedCalls, Datum, Delivery, Dimension, Document, EditAlarms, FilterTerms,
+    Alarm, AlarmChange, AlarmEdit, AlarmEvent, AlarmEventKind, AlarmSettings, AlarmState, AlarmStatus, Command,
+    Comparison, CountRecords, CountedCalls, Datum, Delivery, Dimension, Document, EditAlarms, FilterSettings,
     MessageAttribute, Meter, Metric, MetricFilter, MetricWatch, MissingData, NewAlarm, NewAlarmState, NoteDeliveries,
     Notice, NoticeText, Point, Points, Publish, PublishDecision, PutMetricFilter, PutPoints, PutTopic, Record,
-    RecordKey, RecordKind, SecretUid, Series, SeriesKind, Stretch, Subscription, TidyMonitoring, Topic, TopicTerms,
+    RecordKey, RecordKind, SecretUid, Series, SeriesKind, Stretch, Subscription, TidyMonitoring, Topic, TopicSettings,
     Trial, Usage, UsageAmounts, UsageGroup, UsageRow, Watched,
 };
 use types::{Decimal, Month, NodeId, Tag, UniqueId};
@@ -30,8 +30,8 @@ fn tags() -> Vec<Tag> {
     vec![Tag { key: "team".into(), value: "red".into() }]
 }
 
-fn alarm_terms(watched: Watched) -> AlarmTerms {
-    AlarmTerms {
+fn alarm_settings(watched: Watched) -> AlarmSettings {
+    AlarmSettings {
         description: Some("description".into()),
         actions_enabled: true,
         ok_actions: vec!["ok".into()],
@@ -41,8 +41,8 @@ fn alarm_terms(watched: Watched) -> AlarmTerms {
     }
 }
 
-fn on_metric() -> AlarmTerms {
-    alarm_terms(Watched::Metric(Arc::new(MetricWatch {
+fn on_metric() -> AlarmSettings {
+    alarm_settings(Watched::Metric(Arc::new(MetricWatch {
         metric: metric(),
         statistic: "p99".into(),
         unit: Some("Count".into()),
@@ -56,7 +56,7 @@ fn on_metric() -> AlarmTerms {
     })))
 }
 
-fn topic_terms() -> TopicTerms {
+fn topic_settings() -> TopicSettings {
     let subscription = Subscription {
         id: "subscription".into(),
         protocol: "https".into(),
@@ -65,7 +65,7 @@ fn topic_terms() -> TopicTerms {
         filter_policy: Some("{}".into()),
         filters_body: true,
     };
-    TopicTerms { display_name: "Shop".into(), tags: tags(), subscriptions: vec![subscription], policy: None }
+    TopicSettings { display_name: "Shop".into(), tags: tags(), subscriptions: vec![subscription], policy: None }
 }
 
 fn text() -> NoticeText {
@@ -73,9 +73,9 @@ fn text() -> NoticeText {
     NoticeText { id: "id".into(), subject: Some("subject".into()), message: "message".into(), attributes }
 }
 
-fn filter_terms() -> FilterTerms {
+fn filter_settings() -> FilterSettings {
     let (default_value, unit) = (Some("0".into()), Some("Count".into()));
-    FilterTerms { pattern: "pattern".into(), metric: metric(), value: "1".into(), default_value, unit }
+    FilterSettings { pattern: "pattern".into(), metric: metric(), value: "1".into(), default_value, unit }
 }
 
 fn point() -> Point {
@@ -97,7 +97,7 @@ fn monitoring_commands_match_golden() {
     };
     let changes = [
         AlarmChange::Put(NewAlarm { terms: on_metric(), tags: tags() }),
-        AlarmChange::Put(NewAlarm { terms: alarm_terms(Watched::Rule("TRUE".into())), tags: Vec::new() }),
+        AlarmChange::Put(NewAlarm { terms: alarm_settings(Watched::Rule("TRUE".into())), tags: Vec::new() }),
         AlarmChange::EnableActions(false),
         AlarmChange::Retag { tags: tags() },
         AlarmChange::SetState(state),
@@ -121,13 +121,13 @@ fn monitoring_commands_match_golden() {
         ("edit-alarms", Command::EditAlarms(EditAlarms { home: home(), edits })),
         (
             "put-topic",
-            Command::PutTopic(PutTopic { home: home(), name: name(), decided_on: 5, terms: Some(topic_terms()) }),
+            Command::PutTopic(PutTopic { home: home(), name: name(), decided_on: 5, terms: Some(topic_settings()) }),
         ),
         ("publish", Command::Publish(Publish { home: home(), topic: name(), decided_on: 5, text: text() })),
         ("note-deliveries", Command::NoteDeliveries(NoteDeliveries { deliveries })),
         (
             "put-metric-filter",
-            Command::PutMetricFilter(PutMetricFilter { home: home(), name: name(), terms: Some(filter_terms()) }),
+            Command::PutMetricFilter(PutMetricFilter { home: home(), name: name(), terms: Some(filter_settings()) }),
         ),
         ("put-points", Command::PutPoints(PutPoints { account: home().account, data: data.clone() })),
         ("count-records", Command::CountRecords(CountRecords { node: NodeId(2), after: 3, through: 4, data, calls })),
@@ -171,9 +171,9 @@ fn monitoring_records_match_golden() {
         summary,
         data,
     };
-    let topic = Topic { uid, home: home(), name: name(), terms: topic_terms(), changed_at: 5 };
+    let topic = Topic { uid, home: home(), name: name(), terms: topic_settings(), changed_at: 5 };
     let notice = Notice { uid, home: home(), topic: name(), text: text(), at: at(1), waiting: vec![name()] };
-    let filter = MetricFilter { uid, home: home(), name: name(), terms: filter_terms(), created: at(0) };
+    let filter = MetricFilter { uid, home: home(), name: name(), terms: filter_settings(), created: at(0) };
     let series = Series {
         uid,
         home: home(),
@@ -210,7 +210,7 @@ fn topic_policies_keep_their_format() {
     let golden = Golden::parse(include_str!("../../../../tests/golden/storage/topic-policy.txt"));
     let principal =
         (Arc::from("arn:aws:iam::123456789012:user/ann"), UniqueId::parse("AIDAAAAAAAAAAAAAAAAAA").unwrap());
-    let terms = TopicTerms { policy: Some(Document::of_resource("{}".into(), vec![principal])), ..topic_terms() };
+    let terms = TopicSettings { policy: Some(Document::of_resource("{}".into(), vec![principal])), ..topic_settings() };
     let record = Record::Topic(Topic { uid: UID, home: namespace(), name: "name".into(), terms, changed_at: 5 }.into());
     let state = NewAlarmState {
         value: AlarmState::Alarm,

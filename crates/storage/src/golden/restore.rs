@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use state::{Ancestor, Command, FormerMember, Founding, Lineage, Record, RecordKey, RecordKind, Resume};
+use state::{Ancestor, Command, FormerMember, LastRestore, Lineage, Record, RecordKey, RecordKind, Resume};
 use types::NodeId;
 
 use super::{Golden, at, envelope_of};
@@ -20,7 +20,7 @@ fn epoch_records_match_golden() {
     assert_eq!(decode_envelope(golden.bytes("resume")), Ok(envelope));
 
     let former = |node, peer_address: &str| FormerMember { node: NodeId(node), peer_address: peer_address.into() };
-    let held = Founding {
+    let held = LastRestore {
         epoch: 2,
         lineage: FIRST,
         index: INDEXES_PER_EPOCH,
@@ -34,7 +34,7 @@ fn epoch_records_match_golden() {
         recovered: false,
         known_backups: Vec::new(),
     };
-    let again = Founding {
+    let again = LastRestore {
         epoch: 3,
         lineage: SECOND,
         index: 2 * INDEXES_PER_EPOCH,
@@ -49,18 +49,18 @@ fn epoch_records_match_golden() {
         known_backups: Vec::new(),
     };
     let ancestors = vec![Ancestor { lineage: Some(FIRST), index: 7 }, Ancestor { lineage: None, index: 3 }];
-    let with_ancestors = Founding { ancestors, ..again.clone() };
-    let drill = Founding { drill: true, ..again.clone() };
-    let recovered = Founding { recovered: true, ..again.clone() };
+    let with_ancestors = LastRestore { ancestors, ..again.clone() };
+    let drill = LastRestore { drill: true, ..again.clone() };
+    let recovered = LastRestore { recovered: true, ..again.clone() };
     let key = RecordKey { kind: RecordKind::Founding, id: 0, part: 0 };
-    for (name, founding) in [
+    for (name, restore) in [
         ("founding-held", held),
         ("founding-of-a-founded-one", again),
         ("founding-with-ancestors", with_ancestors),
         ("founding-drill", drill),
         ("founding-recovered", recovered),
     ] {
-        let record = Record::Founding(Arc::new(founding));
+        let record = Record::Founding(Arc::new(restore));
         golden.check(name, &encode_record(&record));
         assert_eq!(decode_record(key, golden.bytes(name)), Ok(record), "{name}");
     }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use state::{
     Applied, ChangeRotation, Command, CreateRotator, Database, DeleteRotator, Outcome, Record, RecordKey, RecordKind,
     RegisteredRotator, RotationChange, RotationFailure, RotationJob, RotationResult, RotationStepDone, RotationTask,
-    RotatorAllowlist, RotatorKind, RotatorTerms, SecretUid,
+    RotatorAllowlist, RotatorKind, RotatorSettings, SecretUid,
 };
 use types::{RotationStep, TlsMode};
 
@@ -22,13 +22,13 @@ fn reach() -> RotatorAllowlist {
     }
 }
 
-fn built_in(tls_mode: Option<TlsMode>) -> RotatorTerms {
+fn built_in(tls_mode: Option<TlsMode>) -> RotatorSettings {
     let kind = RotatorKind::BuiltIn { database: Database::Postgres, reach: reach(), tls_mode };
-    RotatorTerms { kind, ca: Some("a certificate".into()), timeout_ms: 30_000, at_once: 8 }
+    RotatorSettings { kind, ca: Some("a certificate".into()), timeout_ms: 30_000, at_once: 8 }
 }
 
-fn external_rotator(kind: RotatorKind) -> RotatorTerms {
-    RotatorTerms { kind, ca: None, timeout_ms: 300_000, at_once: 1 }
+fn external_rotator(kind: RotatorKind) -> RotatorSettings {
+    RotatorSettings { kind, ca: None, timeout_ms: 300_000, at_once: 1 }
 }
 
 pub(super) fn commands() -> Vec<(&'static str, Command)> {

@@ -66,7 +66,7 @@ fn run_housekeeper(
     spares: &Sender<Option<File>>,
 ) {
     // Delete segments strictly in order, because a gap between them would look like corruption.
-    let mut doomed = VecDeque::new();
+    let mut to_delete = VecDeque::new();
     for task in tasks {
         match task {
             Task::MakeSpare => {
@@ -77,15 +77,15 @@ fn run_housekeeper(
                 let spare = spare.ok().filter(|_| !stop.load(Ordering::Relaxed));
                 let _ = spares.send(spare);
             }
-            Task::Remove(number) => doomed.push_back(number),
+            Task::Remove(number) => to_delete.push_back(number),
         }
-        while let Some(number) = doomed.front() {
+        while let Some(number) = to_delete.front() {
             if let Err(error) = directory.remove_segment(*number) {
                 tracing::warn!(error = &error as &dyn std::error::Error, "cannot delete a purged log segment");
                 break;
             }
             shared.set_removed(*number);
-            doomed.pop_front();
+            to_delete.pop_front();
         }
     }
 }

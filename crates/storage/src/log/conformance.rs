@@ -87,16 +87,16 @@ impl Completions {
 
 /// Appends entries and waits until they are durable.
 pub(super) fn append(log: &dyn LogStore, entries: Vec<LogEntry>) -> io::Result<()> {
-    let endings = Completions::new();
-    log.append(entries, endings.done(0));
-    endings.next().1
+    let completions = Completions::new();
+    log.append(entries, completions.done(0));
+    completions.next().1
 }
 
 /// Saves a vote and waits until it is durable.
 pub(super) fn save_vote(log: &dyn LogStore, vote: Vote) -> io::Result<()> {
-    let endings = Completions::new();
-    log.save_vote(vote, endings.done(0));
-    endings.next().1
+    let completions = Completions::new();
+    log.save_vote(vote, completions.done(0));
+    completions.next().1
 }
 
 /// Returns the log's state and all its entries.
@@ -113,15 +113,15 @@ fn new_log_is_empty(log: &dyn LogStore) {
 }
 
 fn entries_are_readable_when_append_returns(log: &dyn LogStore) {
-    let endings = Completions::new();
+    let completions = Completions::new();
     let mut wanted = entries(0..3);
     wanted.push(LogEntry { id: id(2, 3), payload: Payload::Blank });
     wanted.push(LogEntry { id: id(2, 4), payload: Payload::Membership(Bytes::from_static(b"members")) });
     wanted.push(entry(2, 5, b""));
-    log.append(wanted.clone(), endings.done(0));
+    log.append(wanted.clone(), completions.done(0));
     assert_eq!(log.read(0..6, usize::MAX).unwrap(), wanted);
     assert_eq!(log.state().last, Some(id(2, 5)));
-    endings.next().1.unwrap();
+    completions.next().1.unwrap();
     assert_eq!(log.read(0..6, usize::MAX).unwrap(), wanted);
 }
 
@@ -153,16 +153,16 @@ fn vote_is_saved(log: &dyn LogStore) {
 }
 
 fn callbacks_run_in_submission_order(log: &dyn LogStore) {
-    let endings = Completions::new();
+    let completions = Completions::new();
     for round in 0..50 {
         let index = round as u64 * 3;
-        log.append(entries(index..index + 3), endings.done(round * 4));
-        log.save_vote(vote(index + 1), endings.done(round * 4 + 1));
-        log.append(entries(0..1), endings.done(round * 4 + 2));
-        log.append(Vec::new(), endings.done(round * 4 + 3));
+        log.append(entries(index..index + 3), completions.done(round * 4));
+        log.save_vote(vote(index + 1), completions.done(round * 4 + 1));
+        log.append(entries(0..1), completions.done(round * 4 + 2));
+        log.append(Vec::new(), completions.done(round * 4 + 3));
     }
     for number in 0..200 {
-        let (found, result) = endings.next();
+        let (found, result) = completions.next();
         assert_eq!((found, result.is_err()), (number, number % 4 == 2));
     }
     assert!(log.failed().is_none());
@@ -237,12 +237,12 @@ fn commit_id_is_saved(log: &dyn LogStore) {
 }
 
 fn append_works_after_roll(log: &dyn LogStore) {
-    let endings = Completions::new();
+    let completions = Completions::new();
     log.roll().unwrap();
-    log.append(entries(0..3), endings.done(0));
+    log.append(entries(0..3), completions.done(0));
     log.roll().unwrap();
-    log.append(entries(3..5), endings.done(1));
-    assert!(endings.next().1.is_ok() && endings.next().1.is_ok());
+    log.append(entries(3..5), completions.done(1));
+    assert!(completions.next().1.is_ok() && completions.next().1.is_ok());
     assert_eq!(log.on_disk_from(), 0);
     assert_eq!(log.read(0..5, usize::MAX).unwrap(), entries(0..5));
 }

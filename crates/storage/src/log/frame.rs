@@ -298,8 +298,8 @@ mod tests {
         let mut batch = Batch::default();
         record.encode(5, &mut batch);
         let length = batch.len();
-        let place = sector::SectorAddress { segment: 1, sector: 1, batch: 5 };
-        let mut data = sector::frame_data(batch.finalize(place));
+        let address = sector::SectorAddress { segment: 1, sector: 1, batch: 5 };
+        let mut data = sector::frame_data(batch.finalize(address));
         data.truncate(length);
         data
     }
@@ -317,9 +317,9 @@ mod tests {
     #[test]
     fn every_bit_flip_is_detected() {
         for record in records() {
-            let good = encoded(&record);
-            for bit in 0..good.len() * 8 {
-                let mut bad = good.clone();
+            let valid = encoded(&record);
+            for bit in 0..valid.len() * 8 {
+                let mut bad = valid.clone();
                 bad[bit / 8] ^= 1 << (bit % 8);
                 assert!(decode(&bad).is_err(), "{record:?} bit {bit}");
             }
@@ -329,9 +329,9 @@ mod tests {
     #[test]
     fn truncated_frame_is_rejected() {
         for record in records() {
-            let good = encoded(&record);
-            for length in 1..good.len() {
-                assert!(decode(&good[..length]).is_err(), "{record:?} at {length}");
+            let valid = encoded(&record);
+            for length in 1..valid.len() {
+                assert!(decode(&valid[..length]).is_err(), "{record:?} at {length}");
             }
         }
         assert!(decode(&[]).unwrap().is_none());

@@ -24,7 +24,7 @@ pub(super) struct Slot {
     term: u64,
     leader: NodeId,
     pub(super) frame_bytes: u32,
-    pub(super) place: EntryLocation,
+    pub(super) location: EntryLocation,
 }
 
 /// An entry that must be read from disk.
@@ -77,9 +77,9 @@ impl Index {
     }
 
     /// Adds an entry whose index is [`Index::next`].
-    pub(super) fn push(&mut self, entry: &LogEntry, frame_bytes: u32, place: EntryLocation) {
+    pub(super) fn push(&mut self, entry: &LogEntry, frame_bytes: u32, location: EntryLocation) {
         debug_assert_eq!(entry.id.index, self.next());
-        self.slots.push_back(Slot { term: entry.id.term, leader: entry.id.leader, frame_bytes, place });
+        self.slots.push_back(Slot { term: entry.id.term, leader: entry.id.leader, frame_bytes, location });
         self.bytes += u64::from(frame_bytes);
         self.cache.push_back(entry.payload.clone());
         self.cache_bytes += frame_bytes as usize;
@@ -90,9 +90,9 @@ impl Index {
     pub(super) fn set_written(&mut self, index: u64, ticket: u64, segment: u32, offset: u32) {
         let slot = index.checked_sub(self.first).and_then(|at| self.slots.get_mut(usize::try_from(at).ok()?));
         if let Some(slot) = slot
-            && slot.place == (EntryLocation::Queued { ticket })
+            && slot.location == (EntryLocation::Queued { ticket })
         {
-            slot.place = EntryLocation::Written { segment, offset };
+            slot.location = EntryLocation::Written { segment, offset };
         }
     }
 
@@ -100,7 +100,7 @@ impl Index {
     pub(super) fn trim_cache(&mut self) {
         while self.cache_bytes > self.cache_limit {
             let Some(slot) = self.slots.get(self.slots.len() - self.cache.len()) else { break };
-            if matches!(slot.place, EntryLocation::Queued { .. }) {
+            if matches!(slot.location, EntryLocation::Queued { .. }) {
                 break;
             }
             self.cache_bytes -= slot.frame_bytes as usize;
@@ -154,7 +154,7 @@ impl Index {
             let position = from + position;
             let id = LogId { term: slot.term, leader: slot.leader, index: self.first + position as u64 };
             let payload = position.checked_sub(uncached).and_then(|position| self.cache.get(position));
-            match (payload, slot.place) {
+            match (payload, slot.location) {
                 (Some(payload), _) => cached.push(LogEntry { id, payload: payload.clone() }),
                 (None, EntryLocation::Written { segment, offset }) => {
                     wanted.push(UncachedEntry { id, segment, offset, frame_bytes: slot.frame_bytes });
@@ -203,7 +203,7 @@ mod tests {
         index.truncate(0);
         push(&mut index, 2);
         index.set_written(0, 1, 1, 0);
-        assert_eq!(index.slots[0].place, EntryLocation::Queued { ticket: 2 });
+        assert_eq!(index.slots[0].location, EntryLocation::Queued { ticket: 2 });
     }
 
     #[test]

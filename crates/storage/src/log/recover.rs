@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use super::LogError;
 use super::frame::{self, Frame, LogRecord, Preamble};
-use super::index::{EntryLocation as EntryPlace, Index};
+use super::index::{EntryLocation, Index};
 use super::sector::{self, DATA_BYTES, SECTOR_BYTES, Sector, SectorAddress};
 use super::sector_reader::{SectorReader, Sectors};
 use super::segment::{Directory, FIRST_BATCH, Segment, sector_offset};
@@ -51,7 +51,7 @@ pub(super) fn recover(directory: &Directory, cache_bytes: usize) -> Result<Optio
             return Err(corrupt(number, 0, replay.sequence, "its first frame does not follow the previous segment"));
         }
         let segment = Arc::new(loaded.segment);
-        replay.kept.push(RetainedSegment { segment: segment.clone(), highest: None, lowest: None });
+        replay.retained.push(RetainedSegment { segment: segment.clone(), highest: None, lowest: None });
         let mut sectors = SectorReader::new(&segment);
         tail = replay.replay_segment(number, &mut sectors, number == last)?;
         if number == last {
@@ -62,7 +62,7 @@ pub(super) fn recover(directory: &Directory, cache_bytes: usize) -> Result<Optio
     Ok(replay.map(|replay| Recovered {
         index: replay.index,
         state: replay.state,
-        segments: replay.kept,
+        segments: replay.retained,
         next_sector: tail.last_batch.end,
         next_sequence: replay.sequence,
     }))
@@ -154,23 +154,23 @@ struct Replay {
     state: Preamble,
     /// The sequence number expected for the next frame.
     sequence: u64,
-    kept: Vec<RetainedSegment>,
+    retained: Vec<RetainedSegment>,
     cache_bytes: usize,
 }
 
 impl Replay {
     fn new(first_sequence: u64, cache_bytes: usize) -> Self {
         let index = Index::new(0, cache_bytes);
-        Self { index, state: Preamble::default(), sequence: first_sequence, kept: Vec::new(), cache_bytes }
+        Self { index, state: Preamble::default(), sequence: first_sequence, retained: Vec::new(), cache_bytes }
     }
 
-    /// Replays a segment, which must be the last one in [`Replay::kept`].
+    /// Replays a segment, which must be the last one in [`Replay::retained`].
     fn replay_segment(&mut self, number: u32, sectors: &mut impl Sectors, is_last: bool) -> Result<Tail, LogError> {
         let mut tail = Tail { last_batch: 0..FIRST_BATCH, torn: 0..0 };
         loop {
             let start = tail.last_batch.end;
-            let place = SectorAddress { segment: number, sector: start, batch: self.sequence };
-            let extent = find_batch(sectors, place)?;
+            let address = SectorAddress { segment: number, sector: start, batch: self.sequence };
+            let extent = find_batch(sectors, address)?;
             let wrong = |what| Err(corrupt(number, sector_offset(start), self.sequence, what));
             match extent {
                 Extent::Empty | Extent::Torn(_) if start == FIRST_BATCH => {
@@ -200,11 +200,11 @@ impl Replay {
             };
             let Some(frame) = frame::decode(&data[at..]).map_err(|what| wrong(self.sequence, what))? else { break };
             // Cannot overflow: segments are smaller than 4 GiB.
-            let place = u32::try_from(batch.start * DATA_BYTES + at).unwrap_or(u32::MAX);
+            let position = u32::try_from(batch.start * DATA_BYTES + at).unwrap_or(u32::MAX);
             let bytes = frame.bytes;
             let starts_segment = batch.start == FIRST_BATCH && at == 0;
             let taken =
-                self.replay_frame(frame, starts_segment, EntryPlace::Written { segment: number, offset: place });
+                self.replay_frame(frame, starts_segment, EntryLocation::Written { segment: number, offset: position });
             taken.map_err(|what| wrong(self.sequence, what))?;
             self.sequence += 1;
             at += bytes;
@@ -215,14 +215,19 @@ impl Replay {
         Ok(())
     }
 
-    fn replay_frame(&mut self, frame: Frame, starts_segment: bool, place: EntryPlace) -> Result<(), &'static str> {
+    fn replay_frame(
+        &mut self,
+        frame: Frame,
+        starts_segment: bool,
+        location: EntryLocation,
+    ) -> Result<(), &'static str> {
         if frame.sequence != self.sequence {
             return Err("the frame sequence numbers are not consecutive");
         }
         if starts_segment != matches!(frame.record, LogRecord::Preamble(_)) {
             return Err("the preamble is missing or is not at the start of the segment");
         }
-        let is_first_segment = self.kept.len() == 1;
+        let is_first_segment = self.retained.len() == 1;
         match frame.record {
             LogRecord::Preamble(preamble) if is_first_segment => {
                 self.state = preamble;
@@ -242,10 +247,10 @@ impl Replay {
                     return Err("the entry indexes are not consecutive");
                 }
                 let bytes = u32::try_from(frame.bytes).map_err(|_| "a frame is too long")?;
-                self.index.push(&entry, bytes, place);
-                if let Some(kept) = self.kept.last_mut() {
-                    kept.highest = kept.highest.max(Some(entry.id.index));
-                    kept.lowest = Some(kept.lowest.map_or(entry.id.index, |lowest| lowest.min(entry.id.index)));
+                self.index.push(&entry, bytes, location);
+                if let Some(retained) = self.retained.last_mut() {
+                    retained.highest = retained.highest.max(Some(entry.id.index));
+                    retained.lowest = Some(retained.lowest.map_or(entry.id.index, |lowest| lowest.min(entry.id.index)));
                 }
             }
             LogRecord::Truncate(next) => {
@@ -295,16 +300,16 @@ mod tests {
         }
     }
 
-    fn batch(place: SectorAddress, frames: &[u8]) -> Vec<u8> {
+    fn batch(position: SectorAddress, frames: &[u8]) -> Vec<u8> {
         let mut batch = Batch::default();
         batch.push(frames);
-        batch.finalize(place).to_vec()
+        batch.finalize(position).to_vec()
     }
 
     #[test]
     fn every_torn_batch_is_detected() {
-        let place = SectorAddress { segment: 1, sector: 0, batch: 9 };
-        let whole = batch(place, &[5; 4 * DATA_BYTES]);
+        let address = SectorAddress { segment: 1, sector: 0, batch: 9 };
+        let whole = batch(address, &[5; 4 * DATA_BYTES]);
         for lost in 0..16_u32 {
             let mut sectors = whole.clone();
             sectors.resize(6 * SECTOR_BYTES, 0);
@@ -316,20 +321,20 @@ mod tests {
                 15 => Extent::Empty,
                 _ => Extent::Torn(0..4),
             };
-            assert_eq!(find_batch(&mut sectors, place).unwrap(), expected, "{lost:04b}");
+            assert_eq!(find_batch(&mut sectors, address).unwrap(), expected, "{lost:04b}");
         }
     }
 
     #[test]
     fn torn_batch_before_another_is_rejected() {
-        let place = SectorAddress { segment: 1, sector: 0, batch: 9 };
-        let mut sectors = batch(place, &[5; 3 * DATA_BYTES]);
-        sectors.extend(batch(SectorAddress { sector: 3, batch: 10, ..place }, &[6; 10]));
-        assert_eq!(find_batch(&mut sectors, place).unwrap(), Extent::Complete(0..3));
+        let address = SectorAddress { segment: 1, sector: 0, batch: 9 };
+        let mut sectors = batch(address, &[5; 3 * DATA_BYTES]);
+        sectors.extend(batch(SectorAddress { sector: 3, batch: 10, ..address }, &[6; 10]));
+        assert_eq!(find_batch(&mut sectors, address).unwrap(), Extent::Complete(0..3));
         for lost in 0..3 {
             let mut torn = sectors.clone();
             torn[lost * SECTOR_BYTES..(lost + 1) * SECTOR_BYTES].fill(0);
-            assert!(find_batch(&mut torn, place).is_err(), "sector {lost}");
+            assert!(find_batch(&mut torn, address).is_err(), "sector {lost}");
         }
     }
 }

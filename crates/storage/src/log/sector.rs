@@ -37,13 +37,13 @@ pub(super) enum Sector {
 }
 
 /// Classifies one sector.
-pub(super) fn inspect(bytes: &[u8], place: SectorAddress) -> Sector {
+pub(super) fn inspect(bytes: &[u8], address: SectorAddress) -> Sector {
     if bytes == BLANK {
         return Sector::Blank;
     }
     let (crc, rest) = bytes.split_at(4);
     let word = u32::from_le_bytes([rest[0], rest[1], rest[2], rest[3]]);
-    if crc != checksum(rest, place).to_le_bytes() || word & 0xFF != MARKER {
+    if crc != checksum(rest, address).to_le_bytes() || word & 0xFF != MARKER {
         return Sector::Damaged;
     }
     Sector::Written { after: (word >> 8) as usize }
@@ -59,11 +59,11 @@ pub(super) fn resembles_written(bytes: &[u8]) -> bool {
     bytes[..4] != [0; 4] && u32::from(bytes[4]) == MARKER && bytes[7] == 0
 }
 
-fn checksum(covered: &[u8], place: SectorAddress) -> u32 {
+fn checksum(covered: &[u8], address: SectorAddress) -> u32 {
     let mut seed = [0; 20];
-    seed[..4].copy_from_slice(&place.segment.to_le_bytes());
-    seed[4..12].copy_from_slice(&(place.sector as u64).to_le_bytes());
-    seed[12..].copy_from_slice(&place.batch.to_le_bytes());
+    seed[..4].copy_from_slice(&address.segment.to_le_bytes());
+    seed[4..12].copy_from_slice(&(address.sector as u64).to_le_bytes());
+    seed[12..].copy_from_slice(&address.batch.to_le_bytes());
     crc32c::crc32c_append(crc32c::crc32c(&seed), covered)
 }
 
@@ -134,16 +134,16 @@ impl Batch {
 mod tests {
     use super::*;
 
-    const PLACE: SectorAddress = SectorAddress { segment: 3, sector: 7, batch: 42 };
+    const ADDRESS: SectorAddress = SectorAddress { segment: 3, sector: 7, batch: 42 };
 
     #[test]
     fn data_round_trips_through_sectors() {
         for length in [1, 503, 504, 505, 1008, 5000] {
             let data: Vec<u8> = (0..=250).cycle().take(length).collect();
             let mut batch = Batch::default();
-            data.chunks(100).for_each(|piece| batch.push(piece));
+            data.chunks(100).for_each(|chunk| batch.push(chunk));
             assert_eq!(batch.len(), length);
-            let sectors = batch.finalize(PLACE);
+            let sectors = batch.finalize(ADDRESS);
             assert_eq!(sectors.len(), sectors_for(length) * SECTOR_BYTES);
             assert_eq!(frame_data(sectors)[..length], data);
         }
@@ -153,12 +153,12 @@ mod tests {
     fn misplaced_sector_counts_as_damaged() {
         let mut batch = Batch::default();
         batch.push(&[0; 600]);
-        let sectors = batch.finalize(PLACE).to_vec();
-        assert_eq!(inspect(&sectors[..512], PLACE), Sector::Written { after: 1 });
-        assert_eq!(inspect(&sectors[512..], SectorAddress { sector: 8, ..PLACE }), Sector::Written { after: 0 });
-        assert_eq!(inspect(&sectors[512..], PLACE), Sector::Damaged);
-        assert_eq!(inspect(&sectors[..512], SectorAddress { segment: 4, ..PLACE }), Sector::Damaged);
-        assert_eq!(inspect(&sectors[..512], SectorAddress { batch: 43, ..PLACE }), Sector::Damaged);
-        assert_eq!(inspect(&BLANK, PLACE), Sector::Blank);
+        let sectors = batch.finalize(ADDRESS).to_vec();
+        assert_eq!(inspect(&sectors[..512], ADDRESS), Sector::Written { after: 1 });
+        assert_eq!(inspect(&sectors[512..], SectorAddress { sector: 8, ..ADDRESS }), Sector::Written { after: 0 });
+        assert_eq!(inspect(&sectors[512..], ADDRESS), Sector::Damaged);
+        assert_eq!(inspect(&sectors[..512], SectorAddress { segment: 4, ..ADDRESS }), Sector::Damaged);
+        assert_eq!(inspect(&sectors[..512], SectorAddress { batch: 43, ..ADDRESS }), Sector::Damaged);
+        assert_eq!(inspect(&BLANK, ADDRESS), Sector::Blank);
     }
 }

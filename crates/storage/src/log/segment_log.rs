@@ -161,18 +161,19 @@ impl SegmentLog {
         options: LogOptions,
     ) -> Result<Self, LogError> {
         let Recovered { index, state, segments, next_sector, next_sequence } = recovered;
-        let kept = VecDeque::from(segments);
-        let Some(segment) = kept.back().map(|kept| Arc::clone(&kept.segment)) else {
+        let retained = VecDeque::from(segments);
+        let Some(segment) = retained.back().map(|retained| Arc::clone(&retained.segment)) else {
             return Err(LogError::Writer("there is no segment"));
         };
-        let room_bytes = options.capacity_bytes();
+        let capacity_bytes = options.capacity_bytes();
         let bounds = Bounds {
             queue_bytes: options.queue_bytes,
             queue_changes: options.queue_changes,
-            frame_bytes: room_bytes.min(entry_frame_bytes(limits::LOG_PAYLOAD_BYTES)),
+            frame_bytes: capacity_bytes.min(entry_frame_bytes(limits::LOG_PAYLOAD_BYTES)),
         };
-        let files: BTreeMap<_, _> = kept.iter().map(|kept| (kept.segment.number, Arc::clone(&kept.segment))).collect();
-        let lowest = kept.iter().filter_map(|kept| Some((kept.segment.number, kept.lowest?))).collect();
+        let files: BTreeMap<_, _> =
+            retained.iter().map(|retained| (retained.segment.number, Arc::clone(&retained.segment))).collect();
+        let lowest = retained.iter().filter_map(|retained| Some((retained.segment.number, retained.lowest?))).collect();
         tracing::info!(
             segments = files.len(),
             first = index.first(),
@@ -188,14 +189,14 @@ impl SegmentLog {
             directory: Arc::clone(&directory),
             housekeeper,
             segment_bytes: options.segment_bytes,
-            batch_bytes: options.batch_bytes.min(room_bytes),
+            batch_bytes: options.batch_bytes.min(capacity_bytes),
             segment,
-            kept,
+            retained,
             next_sector,
             next_sequence,
             written: state,
             batch: Batch::default(),
-            places: Vec::new(),
+            locations: Vec::new(),
         };
         let failed = LogError::io("start a thread for", directory.path());
         let writer_thread =

@@ -68,7 +68,7 @@ pub(super) struct Shared {
     /// Signals the writer that changes are queued.
     work: Condvar,
     /// Signals callers that the queue has capacity.
-    room: Condvar,
+    has_capacity: Condvar,
     bounds: Bounds,
 }
 
@@ -125,7 +125,7 @@ impl Shared {
             is_closing: false,
             is_abandoned: false,
         };
-        Self { current: Mutex::new(current), work: Condvar::new(), room: Condvar::new(), bounds }
+        Self { current: Mutex::new(current), work: Condvar::new(), has_capacity: Condvar::new(), bounds }
     }
 
     /// Ignores lock poisoning. A panic while holding this lock is a bug, and if the writer panics, [`Shared::abandon`]
@@ -139,7 +139,7 @@ impl Shared {
         let mut current = self.lock();
         while current.is_queue_full(self.bounds) {
             current.waiting += 1;
-            current = self.room.wait(current).unwrap_or_else(PoisonError::into_inner);
+            current = self.has_capacity.wait(current).unwrap_or_else(PoisonError::into_inner);
             current.waiting -= 1;
         }
         let result = change(&mut current);
@@ -319,7 +319,7 @@ impl Shared {
         }
         current.queue_bytes -= bytes;
         if current.waiting > 0 {
-            self.room.notify_all();
+            self.has_capacity.notify_all();
         }
         Some(BatchStatus { committed: current.committed, failed: current.failed.clone() })
     }
@@ -374,7 +374,7 @@ impl Shared {
         let mut current = self.lock();
         current.is_abandoned = true;
         fail_queued(current);
-        self.room.notify_all();
+        self.has_capacity.notify_all();
     }
 }
 

@@ -21,16 +21,16 @@ pub(super) struct Writer {
     pub(super) housekeeper: Housekeeper,
     pub(super) segment_bytes: u64,
     pub(super) batch_bytes: usize,
-    /// The active segment, which is the last one in `kept`.
+    /// The active segment, which is the last one in `retained`.
     pub(super) segment: Arc<Segment>,
-    pub(super) kept: VecDeque<RetainedSegment>,
+    pub(super) retained: VecDeque<RetainedSegment>,
     pub(super) next_sector: usize,
     pub(super) next_sequence: u64,
     /// The log state after all frames written so far. Callers see this state plus the queued changes.
     pub(super) written: Preamble,
     pub(super) batch: Batch,
     /// The `(index, ticket, offset)` of each entry in the batch.
-    pub(super) places: Vec<(u64, u64, u32)>,
+    pub(super) locations: Vec<(u64, u64, u32)>,
 }
 
 impl Writer {
@@ -96,9 +96,10 @@ impl Writer {
         if self.next_sector + sectors_for(bytes) > self.segment.sectors {
             return Err(LogError::Writer("a batch is larger than a segment"));
         }
-        let place = SectorAddress { segment: self.segment.number, sector: self.next_sector, batch: self.next_sequence };
+        let address =
+            SectorAddress { segment: self.segment.number, sector: self.next_sector, batch: self.next_sequence };
         self.batch.clear();
-        self.places.clear();
+        self.locations.clear();
         for change in changes {
             if let Work::Write { record, ticket } = &change.work {
                 self.encode(record, *ticket);
@@ -108,10 +109,10 @@ impl Writer {
             self.encode(&LogRecord::Committed(committed), 0);
         }
         let sectors = sectors_for(self.batch.len());
-        self.segment.write(place.sector, self.batch.finalize(place))?;
+        self.segment.write(address.sector, self.batch.finalize(address))?;
         timed(|| self.segment.sync())?;
         self.next_sector += sectors;
-        self.shared.set_written(self.segment.number, &self.places, self.next_sequence);
+        self.shared.set_written(self.segment.number, &self.locations, self.next_sequence);
         Ok(())
     }
 
@@ -122,10 +123,10 @@ impl Writer {
                 let index = entry.id.index;
                 // Cannot overflow: segments are smaller than 4 GiB.
                 let offset = u32::try_from(self.next_sector * DATA_BYTES + self.batch.len()).unwrap_or(u32::MAX);
-                self.places.push((index, ticket, offset));
+                self.locations.push((index, ticket, offset));
                 written.next = index.saturating_add(1);
-                if let Some(kept) = self.kept.back_mut() {
-                    kept.highest = kept.highest.max(Some(index));
+                if let Some(retained) = self.retained.back_mut() {
+                    retained.highest = retained.highest.max(Some(index));
                 }
             }
             LogRecord::Vote(vote) => written.vote = Some(*vote),
@@ -161,7 +162,7 @@ impl Writer {
         self.segment = Arc::new(segment);
         self.next_sequence += 1;
         self.next_sector = SECOND_BATCH;
-        self.kept.push_back(RetainedSegment { segment: Arc::clone(&self.segment), highest: None, lowest: None });
+        self.retained.push_back(RetainedSegment { segment: Arc::clone(&self.segment), highest: None, lowest: None });
         self.shared.add_segment(Arc::clone(&self.segment), self.next_sequence);
         self.housekeeper.request_spare();
         Ok(())
@@ -169,12 +170,12 @@ impl Writer {
 
     /// Releases the oldest segments whose entries are all covered by the durable purge point.
     fn drop_purged(&mut self) {
-        while self.kept.len() > 1
-            && let Some(oldest) = self.kept.front()
+        while self.retained.len() > 1
+            && let Some(oldest) = self.retained.front()
             && oldest.highest.is_none_or(|highest| self.written.purged.is_some_and(|purged| highest <= purged.index))
         {
             let number = oldest.segment.number;
-            self.kept.pop_front();
+            self.retained.pop_front();
             self.shared.forget_segment(number);
             self.housekeeper.remove(number);
         }

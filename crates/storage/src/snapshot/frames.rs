@@ -54,19 +54,19 @@ impl FrameReader {
         if chunk.len() > limits::SNAPSHOT_CHUNK_BYTES {
             return Err(SnapshotError::TooLarge(chunk.len()));
         }
-        let place = self.expect_next(chunk)?;
+        let chunk_id = self.expect_next(chunk)?;
         let frame = open_frame(&self.barrier, chunk)?;
-        if place.number == 0 {
+        if chunk_id.number == 0 {
             self.ensure_supported_level(&frame)?;
         }
         let mut records = None;
-        match (decode_frame(place.number, frame)?, &self.head, &self.trailer) {
+        match (decode_frame(chunk_id.number, frame)?, &self.head, &self.trailer) {
             (Kind::Header(header), None, None) => self.head = Some(self.read_header(header)?),
             (Kind::Records(part), Some(_), None) => records = Some(part),
             (Kind::Trailer(trailer), Some(_), None) => self.trailer = Some(trailer),
-            _ => return Err(SnapshotError::Misplaced(place.number)),
+            _ => return Err(SnapshotError::Misplaced(chunk_id.number)),
         }
-        self.next = Some(ChunkId { number: place.number + 1, ..place });
+        self.next = Some(ChunkId { number: chunk_id.number + 1, ..chunk_id });
         Ok(records)
     }
 
@@ -84,18 +84,18 @@ impl FrameReader {
     }
 
     fn expect_next(&self, chunk: &[u8]) -> Result<ChunkId, SnapshotError> {
-        let (place, _) = ChunkId::split(chunk)?;
-        let expected = self.next.unwrap_or(ChunkId { number: 0, ..place });
-        if place.id != expected.id {
+        let (chunk_id, _) = ChunkId::split(chunk)?;
+        let expected = self.next.unwrap_or(ChunkId { number: 0, ..chunk_id });
+        if chunk_id.id != expected.id {
             return Err(SnapshotError::WrongSnapshot);
         }
-        if place.number != expected.number {
-            return Err(SnapshotError::OutOfOrder { expected: expected.number, found: place.number });
+        if chunk_id.number != expected.number {
+            return Err(SnapshotError::OutOfOrder { expected: expected.number, found: chunk_id.number });
         }
-        if place.number >= MAX_CHUNKS {
+        if chunk_id.number >= MAX_CHUNKS {
             return Err(SnapshotError::TooManyChunks);
         }
-        Ok(place)
+        Ok(chunk_id)
     }
 
     /// Checks the state's level before the rest of the header, because a newer header may have fields that this release
@@ -123,10 +123,10 @@ impl FrameReader {
 }
 
 pub(super) fn open_frame(barrier: &Barrier, chunk: &[u8]) -> Result<Bytes, SnapshotError> {
-    let (place, sealed) = ChunkId::split(chunk)?;
+    let (chunk_id, sealed) = ChunkId::split(chunk)?;
     let mut opened = barrier
-        .open(SealedKind::SnapshotChunk, &place.prefix(), sealed)
-        .map_err(|source| SnapshotError::Open { chunk: place.number, source })?;
+        .open(SealedKind::SnapshotChunk, &chunk_id.prefix(), sealed)
+        .map_err(|source| SnapshotError::Open { chunk: chunk_id.number, source })?;
     Ok(std::mem::take(&mut *opened).into())
 }
 

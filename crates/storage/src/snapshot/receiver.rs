@@ -69,9 +69,11 @@ impl SnapshotReceiver {
         let mut records = RecordReader::default();
         let mut builder = StateBuilder::default();
         while let Some(chunk) = spool.next_chunk()? {
-            let (place, _) = ChunkId::split(&chunk)?;
+            let (chunk_id, _) = ChunkId::split(&chunk)?;
             let frame = open_frame(&barrier, &chunk)?;
-            let Kind::Records(part) = decode_frame(place.number, frame)? else { return Err(SnapshotError::BadFraming) };
+            let Kind::Records(part) = decode_frame(chunk_id.number, frame)? else {
+                return Err(SnapshotError::BadFraming);
+            };
             records.push(&part);
             while let Some((key, record)) = records.next()? {
                 builder.push(key, record)?;

@@ -37,7 +37,7 @@ impl SnapshotSource for Barrier {
 pub(crate) fn chunks_of(barrier: Arc<Barrier>, id: [u8; ID_BYTES], head: Head, level: Level, left: Entries) -> Chunks {
     Box::new(Sender {
         barrier,
-        place: ChunkId { id, number: 0 },
+        chunk_id: ChunkId { id, number: 0 },
         head: Some(head),
         level,
         records: Records { left, stream: BytesMut::new(), count: 0 },
@@ -51,7 +51,7 @@ pub(crate) fn entries_of(state: &State) -> Entries {
 
 struct Sender {
     barrier: Arc<Barrier>,
-    place: ChunkId,
+    chunk_id: ChunkId,
     /// `None` once the header has been emitted.
     head: Option<Head>,
     level: Level,
@@ -76,7 +76,7 @@ impl Sender {
             return Some(Kind::Records(bytes));
         }
         Some(Kind::Trailer(pb::SnapshotTrailer {
-            chunks: self.place.number + 1,
+            chunks: self.chunk_id.number + 1,
             records: self.records.count,
             digest: Bytes::copy_from_slice(&digest.finish()),
         }))
@@ -88,8 +88,8 @@ impl Iterator for Sender {
 
     fn next(&mut self) -> Option<Vec<u8>> {
         let frame = pb::SnapshotFrame { kind: Some(self.next_frame()?) };
-        let chunk = self.place.seal(&self.barrier, &frame.encode_to_vec());
-        self.place.number += 1;
+        let chunk = self.chunk_id.seal(&self.barrier, &frame.encode_to_vec());
+        self.chunk_id.number += 1;
         Some(chunk)
     }
 }

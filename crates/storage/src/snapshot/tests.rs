@@ -44,8 +44,8 @@ fn seal(barrier: &Barrier, frames: Vec<Kind>) -> Vec<Vec<u8>> {
 
 fn unseal(barrier: &Barrier, chunks: &[Vec<u8>]) -> Vec<Kind> {
     let open = |chunk: &Vec<u8>| {
-        let (place, sealed) = ChunkId::split(chunk).unwrap();
-        let frame = barrier.open(SealedKind::SnapshotChunk, &place.prefix(), sealed).unwrap();
+        let (chunk_id, sealed) = ChunkId::split(chunk).unwrap();
+        let frame = barrier.open(SealedKind::SnapshotChunk, &chunk_id.prefix(), sealed).unwrap();
         pb::SnapshotFrame::decode(frame.as_slice()).unwrap().kind.unwrap()
     };
     chunks.iter().map(open).collect()

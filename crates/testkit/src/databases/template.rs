@@ -19,14 +19,14 @@ const CACHE_DIR: &str = "databases";
 /// Creates `dir/data` by running `install`, or by copying its cached result.
 pub(super) fn initialize(mut install: Command, dir: &Path) -> Result<()> {
     let data = dir.join("data");
-    let kept = cache_path(&install, dir);
-    if let Some(kept) = kept.as_ref().filter(|kept| kept.is_dir()) {
-        return copy(kept, &data);
+    let cached = cache_path(&install, dir);
+    if let Some(cached) = cached.as_ref().filter(|cached| cached.is_dir()) {
+        return copy(cached, &data);
     }
     let installed = install.output()?;
     ensure!(installed.status.success(), "{}", String::from_utf8_lossy(&installed.stderr));
-    if let Some(place) = kept {
-        store_in_cache(&data, &place);
+    if let Some(cache_dir) = cached {
+        store_in_cache(&data, &cache_dir);
     }
     Ok(())
 }
@@ -45,10 +45,10 @@ fn cache_path(install: &Command, dir: &Path) -> Option<PathBuf> {
 }
 
 /// Caches a copy for later servers. Failures, such as a full disk or a race with another process, are ignored.
-fn store_in_cache(data: &Path, place: &Path) {
-    let unfinished = place.with_extension(std::process::id().to_string());
-    let _exists = place.parent().map(fs::create_dir_all);
-    if copy(data, &unfinished).is_err() || fs::rename(&unfinished, place).is_err() {
+fn store_in_cache(data: &Path, cache_dir: &Path) {
+    let unfinished = cache_dir.with_extension(std::process::id().to_string());
+    let _exists = cache_dir.parent().map(fs::create_dir_all);
+    if copy(data, &unfinished).is_err() || fs::rename(&unfinished, cache_dir).is_err() {
         let _gone = fs::remove_dir_all(&unfinished);
     }
 }

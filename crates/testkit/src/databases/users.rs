@@ -99,15 +99,15 @@ impl DatabaseServer {
         match self.software {
             DatabaseKind::Postgres => match self.postgres(user, password).await {
                 Err(error) if error.code() == Some(&SqlState::INVALID_PASSWORD) => Ok(false),
-                answer => Ok(answer.map(|_| true)?),
+                response => Ok(response.map(|_| true)?),
             },
             DatabaseKind::MariaDb | DatabaseKind::MySql => match self.mariadb(user, password).await {
                 Err(mysql_async::Error::Server(error)) if error.code == ACCESS_DENIED => Ok(false),
-                answer => Ok(answer?.disconnect().await.map(|()| true)?),
+                response => Ok(response?.disconnect().await.map(|()| true)?),
             },
             DatabaseKind::MongoDb => match self.mongodb(Some((user, password)), doc! {"ping": 1}).await {
                 Err(error) if matches!(&*error.kind, ErrorKind::Authentication { .. }) => Ok(false),
-                answer => Ok(answer.map(|_| true)?),
+                response => Ok(response.map(|_| true)?),
             },
         }
     }

@@ -113,9 +113,9 @@ impl Model {
 
     /// Returns every field of a structure, including those nested in lists and structures.
     pub(super) fn field_paths<'a>(&'a self, structure: &'a Value) -> Vec<FieldPath<'a>> {
-        let mut places = Vec::new();
-        self.collect(structure, &[], &[], &mut places);
-        places
+        let mut field_paths = Vec::new();
+        self.collect(structure, &[], &[], &mut field_paths);
+        field_paths
     }
 
     fn collect<'a>(
@@ -123,7 +123,7 @@ impl Model {
         structure: &'a Value,
         steps: &[Step<'a>],
         within: &[&'a Value],
-        places: &mut Vec<FieldPath<'a>>,
+        field_paths: &mut Vec<FieldPath<'a>>,
     ) {
         let required: Vec<&str> =
             structure["required"].as_array().into_iter().flatten().filter_map(Value::as_str).collect();
@@ -132,16 +132,16 @@ impl Model {
             let steps = [steps, &[Step::Member(name)]].concat();
             let shape = self.shape(reference);
             let required = required.contains(&name);
-            places.push(FieldPath { steps: steps.clone(), within: within.clone(), shape, required });
+            field_paths.push(FieldPath { steps: steps.clone(), within: within.clone(), shape, required });
             match shape["type"].as_str() {
-                Some("structure") => self.collect(shape, &steps, &within, places),
+                Some("structure") => self.collect(shape, &steps, &within, field_paths),
                 Some("list") => {
                     let entry = self.shape(&shape["member"]);
                     let steps = [steps.as_slice(), &[Step::Entry]].concat();
                     if entry["type"] == "structure" {
-                        self.collect(entry, &steps, &within, places);
+                        self.collect(entry, &steps, &within, field_paths);
                     } else {
-                        places.push(FieldPath { steps, within: within.clone(), shape: entry, required: false });
+                        field_paths.push(FieldPath { steps, within: within.clone(), shape: entry, required: false });
                     }
                 }
                 _ => {}

@@ -75,9 +75,9 @@ impl<'a> Checks<'a> {
             return;
         }
         let model = self.model;
-        for place in model.field_paths(model.request(operation)) {
-            if self.is_read(operation, &place).await {
-                self.bounds(operation, &place).await;
+        for field_path in model.field_paths(model.request(operation)) {
+            if self.is_read(operation, &field_path).await {
+                self.bounds(operation, &field_path).await;
             }
         }
     }
@@ -116,11 +116,11 @@ impl<'a> Checks<'a> {
         if !self.seen.get(operation).is_some_and(|seen| seen.served) {
             return Value::Null;
         }
-        let answered = self.call(operation, &body).await;
+        let result = self.call(operation, &body).await;
         let mut used = BTreeSet::new();
         let model = self.model;
         names(&body, "", &mut used);
-        let response = match answered {
+        let response = match result {
             CallResult::Success(response) => response,
             CallResult::Rejected { code, message } => {
                 self.report_finding(format!("{operation} {body} failed: {code} {message}"));
@@ -189,42 +189,42 @@ impl<'a> Checks<'a> {
     }
 
     /// Returns whether the server reads a field, by checking that it rejects a value of the wrong type.
-    async fn is_read(&mut self, operation: &str, place: &FieldPath<'_>) -> bool {
+    async fn is_read(&mut self, operation: &str, field_path: &FieldPath<'_>) -> bool {
         let mut request = self.request(operation);
-        values::put(self.model, &mut request, place, values::wrong_type(place.shape));
+        values::put(self.model, &mut request, field_path, values::wrong_type(field_path.shape));
         let body = Value::Object(request);
         let read = matches!(
             self.call(operation, &body).await,
             CallResult::Rejected { code, .. } if code == "SerializationException"
         );
-        let name = place.name();
-        if read && !place.is_entries() {
+        let name = field_path.name();
+        if read && !field_path.is_entries() {
             self.seen.entry(operation.to_owned()).or_default().read.insert(name);
-        } else if !read && place.is_entries() && reason(self.tables.ignored, operation, &name).is_none() {
+        } else if !read && field_path.is_entries() && reason(self.tables.ignored, operation, &name).is_none() {
             self.report_finding(format!("{operation}.{name}: an element of the wrong type was accepted"));
         }
         read
     }
 
     /// Tries a value on each side of every bound.
-    async fn bounds(&mut self, operation: &str, place: &FieldPath<'_>) {
-        let at = format!("{operation}.{}", place.name());
-        let path = place.path();
-        if place.required {
+    async fn bounds(&mut self, operation: &str, field_path: &FieldPath<'_>) {
+        let at = format!("{operation}.{}", field_path.name());
+        let path = field_path.path();
+        if field_path.required {
             let mut request = self.request(operation);
-            values::put(self.model, &mut request, place, Value::Null);
+            values::put(self.model, &mut request, field_path, Value::Null);
             let must = "Value null at '%' failed to satisfy constraint: Member must not be null".replace('%', &path);
             self.expect_violations(operation, &at, "nothing", &Value::Object(request), &[must], 1).await;
         }
-        for case in values::cases(self.model, place.shape) {
+        for case in values::cases(self.model, field_path.shape) {
             let mut request = self.request(operation);
-            values::put(self.model, &mut request, place, case.value.clone());
+            values::put(self.model, &mut request, field_path, case.value.clone());
             let body = Value::Object(request);
             let exception =
                 self.tables.exceptions.iter().find(|(listed, bound, _)| *listed == at && *bound == case.bound);
             if case.fails.is_empty() {
-                let answered = self.call(operation, &body).await;
-                let rejected = match answered {
+                let response = self.call(operation, &body).await;
+                let rejected = match response {
                     CallResult::Rejected { code, message } => {
                         let about = code == "ValidationException" && message.contains(&format!("at '{path}'"));
                         (about || code == "SerializationException").then_some(message)
@@ -239,7 +239,7 @@ impl<'a> Checks<'a> {
                     _ => {}
                 }
             } else if exception.is_none() {
-                let (texts, count) = expected(place, &path, &case);
+                let (texts, count) = expected(field_path, &path, &case);
                 self.expect_violations(operation, &at, &case.bound, &body, &texts, count).await;
                 if let Some(Violation::EnumValues(words)) = case.fails.first() {
                     self.expect_enum_values(operation, &at, &body, words).await;
@@ -280,9 +280,9 @@ impl<'a> Checks<'a> {
     /// Expects the error to list all values of an enum, in any order.
     async fn expect_enum_values(&mut self, operation: &str, at: &str, body: &Value, words: &[String]) {
         let CallResult::Rejected { message, .. } = self.call(operation, body).await else { return };
-        let told = message.rsplit_once('[').map(|(_, rest)| rest.trim_end_matches(']')).unwrap_or_default();
-        let told: BTreeSet<&str> = told.split(", ").collect();
-        if told != words.iter().map(String::as_str).collect() {
+        let reported = message.rsplit_once('[').map(|(_, rest)| rest.trim_end_matches(']')).unwrap_or_default();
+        let reported: BTreeSet<&str> = reported.split(", ").collect();
+        if reported != words.iter().map(String::as_str).collect() {
             self.report_finding(format!("{at}: the model's enum values are {words:?}, but the error says {message:?}"));
         }
     }
@@ -335,18 +335,21 @@ impl<'a> Checks<'a> {
 }
 
 /// Returns the expected error fragments for an invalid value, and the number of failed constraints.
-fn expected(place: &FieldPath<'_>, path: &str, case: &Case) -> (Vec<String>, usize) {
-    if place.is_entries() && place.shape["enum"].is_array() {
+fn expected(field_path: &FieldPath<'_>, path: &str, case: &Case) -> (Vec<String>, usize) {
+    if field_path.is_entries() && field_path.shape["enum"].is_array() {
         return (vec![format!("at '{path}"), "Member must satisfy enum value set: [".to_owned()], 1);
     }
-    if place.is_entries() {
+    if field_path.is_entries() {
         return (
-            vec![format!("at '{path}' failed to satisfy constraint: {}", values::element_constraints(place.shape))],
+            vec![format!(
+                "at '{path}' failed to satisfy constraint: {}",
+                values::element_constraints(field_path.shape)
+            )],
             1,
         );
     }
     // Do not expect a blob to be echoed. AWS prints blobs in a format specific to its implementation language.
-    let sensitive = place.shape["sensitive"] == true || place.shape["type"] == "blob";
+    let sensitive = field_path.shape["sensitive"] == true || field_path.shape["type"] == "blob";
     let shown = match &case.value {
         Value::String(_) | Value::Array(_) | Value::Object(_) if sensitive => "Value at '".to_owned(),
         Value::String(text) => format!("Value '{}", text.chars().take(ECHOED_CHARS).collect::<String>()),
@@ -420,7 +423,7 @@ fn validate_shape(model: &Model, shape: &Value, value: &Value, at: &str, wrong: 
 
 fn has_length(shape: &Value, length: usize) -> bool {
     let length = length as u64;
-    shape["min"].as_u64().is_none_or(|least| least <= length) && shape["max"].as_u64().is_none_or(|most| length <= most)
+    shape["min"].as_u64().is_none_or(|min| min <= length) && shape["max"].as_u64().is_none_or(|max| length <= max)
 }
 
 fn with(mut body: Map<String, Value>, more: Map<String, Value>) -> Value {

@@ -118,8 +118,8 @@ fn stale_lines(model: &Model, tables: &Tables) -> Vec<String> {
         stale.push(format!("OPERATIONS: the model's are {operations:?}"));
     }
     let requests = |operation: &&str| {
-        let places = model.field_paths(model.request(operation));
-        places.iter().map(FieldPath::name).collect::<Vec<_>>()
+        let field_paths = model.field_paths(model.request(operation));
+        field_paths.iter().map(FieldPath::name).collect::<Vec<_>>()
     };
     let responses = |operation: &&str| response_field_names(model, operation).into_iter().collect();
     type Reasons = &'static [(&'static str, &'static str)];

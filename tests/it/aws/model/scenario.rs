@@ -81,11 +81,11 @@ async fn tags_and_passwords(checks: &mut Checks<'_>) {
     let tags = json!([{"Key": "team", "Value": "red"}, {"Key": "cost"}]);
     checks.call_ok("TagResource", json!({"SecretId": KEPT, "Tags": tags})).await;
     checks.call_ok("UntagResource", json!({"SecretId": KEPT, "TagKeys": ["cost"]})).await;
-    let drawn = json!({
+    let generated = json!({
         "PasswordLength": 20, "ExcludeCharacters": "x", "ExcludeNumbers": true, "ExcludePunctuation": true,
         "ExcludeUppercase": true, "ExcludeLowercase": false, "IncludeSpace": true, "RequireEachIncludedType": true,
     });
-    checks.call_ok("GetRandomPassword", drawn).await;
+    checks.call_ok("GetRandomPassword", generated).await;
 }
 
 async fn policies(checks: &mut Checks<'_>) {

@@ -48,15 +48,15 @@ fn texts(shape: &Value) -> Vec<Case> {
     let mut at = |value: String, bound: String| {
         cases.push(Case { fails: failures(shape, &value), value: json!(value), bound });
     };
-    if let Some(least) = number(shape, "min") {
-        at(nearest(shape, least, true), format!("min {least}"));
-        if least > 0 {
-            at(near(shape, least - 1), format!("below min {least}"));
+    if let Some(min) = number(shape, "min") {
+        at(nearest(shape, min, true), format!("min {min}"));
+        if min > 0 {
+            at(near(shape, min - 1), format!("below min {min}"));
         }
     }
-    if let Some(most) = number(shape, "max") {
-        at(nearest(shape, most, false), format!("max {most}"));
-        at(near(shape, most + 1), format!("above max {most}"));
+    if let Some(max) = number(shape, "max") {
+        at(nearest(shape, max, false), format!("max {max}"));
+        at(near(shape, max + 1), format!("above max {max}"));
     }
     if let Some(pattern) = shape["pattern"].as_str() {
         let length = number(shape, "min").unwrap_or(1).max(1);
@@ -86,15 +86,15 @@ fn numbers(shape: &Value) -> Vec<Case> {
     let mut at = |value: i64, bound: String, fails: Option<String>| {
         cases.push(Case { value: json!(value), bound, fails: fails.into_iter().map(Violation::Text).collect() });
     };
-    if let Some(least) = shape["min"].as_i64() {
-        at(least, format!("min {least}"), None);
-        let must = format!("Member must have value greater than or equal to {least}");
-        at(least - 1, format!("below min {least}"), Some(must));
+    if let Some(min) = shape["min"].as_i64() {
+        at(min, format!("min {min}"), None);
+        let must = format!("Member must have value greater than or equal to {min}");
+        at(min - 1, format!("below min {min}"), Some(must));
     }
-    if let Some(most) = shape["max"].as_i64() {
-        at(most, format!("max {most}"), None);
-        let must = format!("Member must have value less than or equal to {most}");
-        at(most + 1, format!("above max {most}"), Some(must));
+    if let Some(max) = shape["max"].as_i64() {
+        at(max, format!("max {max}"), None);
+        let must = format!("Member must have value less than or equal to {max}");
+        at(max + 1, format!("above max {max}"), Some(must));
     }
     cases
 }
@@ -105,15 +105,15 @@ fn sizes(shape: &Value, of: &dyn Fn(usize) -> Value) -> Vec<Case> {
         let fails = length_failure(shape, length).into_iter().map(Violation::Text).collect();
         cases.push(Case { value: of(length), bound, fails });
     };
-    if let Some(least) = number(shape, "min") {
-        at(least, format!("min {least}"));
-        if least > 0 {
-            at(least - 1, format!("below min {least}"));
+    if let Some(min) = number(shape, "min") {
+        at(min, format!("min {min}"));
+        if min > 0 {
+            at(min - 1, format!("below min {min}"));
         }
     }
-    if let Some(most) = number(shape, "max") {
-        at(most, format!("max {most}"));
-        at(most + 1, format!("above max {most}"));
+    if let Some(max) = number(shape, "max") {
+        at(max, format!("max {max}"));
+        at(max + 1, format!("above max {max}"));
     }
     cases
 }
@@ -160,15 +160,15 @@ pub(super) fn wrong_type(shape: &Value) -> Value {
 }
 
 /// Sets `value` at a path in the request, filling the enclosing structures with typical values.
-pub(super) fn put(model: &Model, request: &mut Map<String, Value>, place: &FieldPath<'_>, value: Value) {
+pub(super) fn put(model: &Model, request: &mut Map<String, Value>, field_path: &FieldPath<'_>, value: Value) {
     let mut built = value;
-    let mut structures = place.within.iter().rev();
-    for step in place.steps.iter().rev() {
+    let mut structures = field_path.within.iter().rev();
+    for step in field_path.steps.iter().rev() {
         built = match step {
             Step::Entry => json!([built]),
             Step::Member(name) => {
                 let structure = structures.next().expect("a field belongs to a structure");
-                if place.within.len() > 1 && !std::ptr::eq(*structure, place.within[0]) {
+                if field_path.within.len() > 1 && !std::ptr::eq(*structure, field_path.within[0]) {
                     let mut around = typical(model, structure);
                     around[*name] = built;
                     around
@@ -192,8 +192,8 @@ fn failures(shape: &Value, text: &str) -> Vec<Violation> {
 
 fn length_failure(shape: &Value, length: usize) -> Option<String> {
     match (number(shape, "min"), number(shape, "max")) {
-        (Some(least), _) if length < least => Some(format!("Member must have length greater than or equal to {least}")),
-        (_, Some(most)) if length > most => Some(format!("Member must have length less than or equal to {most}")),
+        (Some(min), _) if length < min => Some(format!("Member must have length greater than or equal to {min}")),
+        (_, Some(max)) if length > max => Some(format!("Member must have length less than or equal to {max}")),
         _ => None,
     }
 }

@@ -163,8 +163,8 @@ impl Client for AwsCli {
 }
 
 /// Parses `An error occurred (CODE) when calling the OPERATION operation: MESSAGE`.
-fn parse_cli_error(said: &str) -> Option<ErrorResponse> {
-    let (_, rest) = said.split_once("An error occurred (")?;
+fn parse_cli_error(output: &str) -> Option<ErrorResponse> {
+    let (_, rest) = output.split_once("An error occurred (")?;
     let (code, rest) = rest.split_once(')')?;
     let (_, message) = rest.split_once(" operation: ")?;
     Some(ErrorResponse { code: code.to_owned(), message: message.trim_end().to_owned() })

@@ -199,8 +199,8 @@ impl Scenario<'_> {
         let described = self.call_ok("DescribeSecret", json!({"SecretId": "kept"}));
         assert_eq!(described["Tags"], json!([{"Key": "cost", "Value": "1"}]));
         assert_eq!(described["Description"], "two");
-        let drawn = self.call_ok("GetRandomPassword", json!({"PasswordLength": 20, "ExcludePunctuation": true}));
-        let password = drawn["RandomPassword"].as_str().unwrap();
+        let generated = self.call_ok("GetRandomPassword", json!({"PasswordLength": 20, "ExcludePunctuation": true}));
+        let password = generated["RandomPassword"].as_str().unwrap();
         assert!(password.len() == 20 && password.bytes().all(|byte| byte.is_ascii_alphanumeric()), "{password}");
     }
 

@@ -71,7 +71,7 @@ impl Transport {
         match self {
             Self::Json(client) => send_json(client, operation, body).await,
             // An error is attributed to the service only if it has error details. The gRPC helper checks for them.
-            Self::Grpc(front) => Ok((front.call(operation, serde_json::from_str(body).unwrap()).await, None)),
+            Self::Grpc(frontend) => Ok((frontend.call(operation, serde_json::from_str(body).unwrap()).await, None)),
         }
     }
 }
@@ -134,26 +134,26 @@ impl<'a> Replay<'a> {
     }
 
     async fn step(&mut self, step: &Step) -> Result<(), String> {
-        let (answered, raw) = self.side.send_raw(step.operation, &self.substitute(step.request)).await?;
-        if let (true, "CreateSecret", Ok(created)) = (self.arn.is_empty(), step.operation, &answered) {
+        let (response, raw) = self.side.send_raw(step.operation, &self.substitute(step.request)).await?;
+        if let (true, "CreateSecret", Ok(created)) = (self.arn.is_empty(), step.operation, &response) {
             self.arn = created["ARN"].as_str().unwrap_or_default().to_owned();
         }
-        match (&step.expected, answered) {
-            (Expected::Exact(expected), Ok(answer)) => {
+        match (&step.expected, response) {
+            (Expected::Exact(expected), Ok(reply)) => {
                 let text = self.substitute(expected);
                 let expected: Value = serde_json::from_str(&text).unwrap();
-                match_response("", &expected, &answer, true)?;
+                match_response("", &expected, &reply, true)?;
                 match raw {
                     Some(raw) if is_exact(&expected) && raw != text => Err(format!("{raw} is not {text}")),
                     _ => Ok(()),
                 }
             }
-            (Expected::Subset(expected), Ok(answer)) => {
-                match_response("", &serde_json::from_str(&self.substitute(expected)).unwrap(), &answer, false)
+            (Expected::Subset(expected), Ok(reply)) => {
+                match_response("", &serde_json::from_str(&self.substitute(expected)).unwrap(), &reply, false)
             }
-            (Expected::Empty, Ok(answer)) => {
-                let empty = answer.is_null() || answer.as_object().is_some_and(serde_json::Map::is_empty);
-                if empty { Ok(()) } else { Err(format!("{answer} is not empty")) }
+            (Expected::Empty, Ok(reply)) => {
+                let empty = reply.is_null() || reply.as_object().is_some_and(serde_json::Map::is_empty);
+                if empty { Ok(()) } else { Err(format!("{reply} is not empty")) }
             }
             (Expected::Failure(code, text), Err(refused)) => {
                 let text = self.substitute(text);
@@ -161,7 +161,7 @@ impl<'a> Replay<'a> {
                 if refused == expected { Ok(()) } else { Err(format!("{refused:?} is not {expected:?}")) }
             }
             (Expected::Code(code), Err(refused)) if refused.code == *code => Ok(()),
-            (expected, answered) => Err(format!("{answered:?} is not {expected:?}")),
+            (expected, response) => Err(format!("{response:?} is not {expected:?}")),
         }
     }
 
@@ -188,8 +188,8 @@ fn is_exact(expected: &Value) -> bool {
 
 /// Compares a response with a pattern, ignoring the order of string lists. If `whole` is set, extra fields are not
 /// allowed.
-fn match_response(place: &str, expected: &Value, response: &Value, whole: bool) -> Result<(), String> {
-    let differs = || Err(format!("{place:?} is {response}, not {expected}"));
+fn match_response(location: &str, expected: &Value, response: &Value, whole: bool) -> Result<(), String> {
+    let differs = || Err(format!("{location:?} is {response}, not {expected}"));
     match (expected, response) {
         (Value::String(sign), response) if sign == "*" => {
             if response.is_null() {
@@ -206,10 +206,10 @@ fn match_response(place: &str, expected: &Value, response: &Value, whole: bool) 
         }
         (Value::Object(expected), Value::Object(given)) => {
             if let Some(other) = given.keys().find(|name| whole && !expected.contains_key(*name)) {
-                return Err(format!("{place:?} has {other}: {response}"));
+                return Err(format!("{location:?} has {other}: {response}"));
             }
             for (name, member) in expected {
-                match_response(&format!("{place}.{name}"), member, given.get(name).unwrap_or(&Value::Null), whole)?;
+                match_response(&format!("{location}.{name}"), member, given.get(name).unwrap_or(&Value::Null), whole)?;
             }
             Ok(())
         }
@@ -220,7 +220,7 @@ fn match_response(place: &str, expected: &Value, response: &Value, whole: bool) 
                 given.sort_by_key(Value::to_string);
             }
             for (number, (expected, given)) in expected.iter().zip(&given).enumerate() {
-                match_response(&format!("{place}[{number}]"), expected, given, whole)?;
+                match_response(&format!("{location}[{number}]"), expected, given, whole)?;
             }
             Ok(())
         }

@@ -51,8 +51,8 @@ pub(crate) fn conclave(cluster: &Cluster, arguments: &[&str]) -> Value {
 /// Returns the seal status that each node reports, by node ID. Unreachable nodes are omitted.
 pub(crate) fn seal_statuses(cluster: &Cluster) -> BTreeMap<u64, Value> {
     let finished = cluster.conclave(["operator", "seal-status", "--output", "json"]).run().unwrap();
-    let told: Value = serde_json::from_str(&finished.stdout).unwrap();
-    let nodes = told["nodes"].as_array().unwrap().iter();
+    let output: Value = serde_json::from_str(&finished.stdout).unwrap();
+    let nodes = output["nodes"].as_array().unwrap().iter();
     nodes.filter_map(|node| Some((node["id"].as_u64()?, node.clone()))).collect()
 }
 
@@ -108,9 +108,9 @@ fn in_memory(pid: u32, patterns: &[&[u8]]) -> Option<Vec<bool>> {
     let searched = patterns.iter().map(|pattern| Regex::new(&format!("(?-u){}", escaped(pattern))).unwrap());
     let searched: Vec<Regex> = searched.collect();
     let mut found = vec![false; patterns.len()];
-    for piece in memory(pid)? {
+    for chunk in memory(pid)? {
         for (found, pattern) in found.iter_mut().zip(&searched) {
-            *found = *found || pattern.is_match(&piece);
+            *found = *found || pattern.is_match(&chunk);
         }
     }
     Some(found)
@@ -201,8 +201,8 @@ async fn sealed_cluster_serves_nothing_until_unsealed() {
     let mut nobody = SealClient::new(unbound_channel(&cluster, 1));
     let rejected = nobody.seal_status(SealStatusRequest {}).await.unwrap_err();
     assert_eq!(rejected.code(), tonic::Code::Unauthenticated, "{rejected:?}");
-    let told = nobody.unseal(UnsealRequest { credential: None }).await.unwrap().into_inner();
-    assert_eq!(told, SealStatusResponse::default());
+    let output = nobody.unseal(UnsealRequest { credential: None }).await.unwrap().into_inner();
+    assert_eq!(output, SealStatusResponse::default());
 
     // These nodes are sealed because their keyfiles are missing. Once an operator also seals them, restoring the
     // keyfiles no longer unseals them.

@@ -42,8 +42,8 @@ fn assert_serves(cluster: &ManualCluster) {
 
 fn assert_fails_with(finished: &ProcessOutput, reason: &str) {
     assert_eq!(finished.code, Some(1), "{finished:?}");
-    let said = format!("{}{}", finished.stdout, finished.stderr);
-    assert!(said.contains(reason), "{reason}: {finished:?}");
+    let output = format!("{}{}", finished.stdout, finished.stderr);
+    assert!(output.contains(reason), "{reason}: {finished:?}");
 }
 
 fn provider_ids(list: &Value, kind: &str) -> Vec<String> {
@@ -108,9 +108,9 @@ fn passphrase_unseals_and_can_be_replaced() {
     // Either passphrase works, regardless of the position of its wrapped key.
     for (passphrase, opens) in [(PASSPHRASE, [true, false]), (OTHER_PASSPHRASE, [false, true])] {
         let reports = operator(&["provider", "verify", "--with-passphrase"], &[passphrase]).json().unwrap();
-        let told: Vec<bool> =
+        let output: Vec<bool> =
             reports["providers"].as_array().unwrap().iter().map(|report| report["opens"] == true).collect();
-        assert_eq!(told, opens, "{reports}");
+        assert_eq!(output, opens, "{reports}");
     }
     // Both passphrases are required, in any order.
     let rotate = ["rotate-root", "--with-passphrase", "--with-passphrase"];
@@ -150,7 +150,7 @@ fn forged(share: &str) -> String {
     bytes[body..].copy_from_slice(&checksum[..6]);
     let text = bytes.chunks(5).flat_map(|five| {
         let bits = five.iter().fold(0u64, |bits, byte| bits << 8 | u64::from(*byte));
-        (0..8).map(move |place| char::from(ALPHABET[usize::try_from(bits >> (35 - 5 * place) & 31).unwrap()]))
+        (0..8).map(move |index| char::from(ALPHABET[usize::try_from(bits >> (35 - 5 * index) & 31).unwrap()]))
     });
     format!("CKS{}", text.collect::<String>())
 }

@@ -100,12 +100,12 @@ fn package_installs_and_removal_keeps_data() {
 
     let port = free_ports(2).unwrap();
     // The PID namespace ensures that no process outlives the script.
-    let life = Program::new("/usr/bin/unshare", Path::new("/"))
+    let lifecycle = Program::new("/usr/bin/unshare", Path::new("/"))
         .args(["--pid", "--fork", "--kill-child", "--mount-proc"])
         .args([format!("--root={}", root.display())])
         .args(["/bin/sh", "-eux", "/life.sh", &port.to_string(), &(port + 1).to_string()])
         .envs([("PATH", "/usr/sbin:/usr/bin:/sbin:/bin")]);
-    life.run().unwrap().success().unwrap();
+    lifecycle.run().unwrap().success().unwrap();
 }
 
 #[ignore = "needs `cargo xtask test`"]

@@ -139,13 +139,10 @@ async fn assert_level(cluster: &Cluster, level: u32) {
 async fn kill_leader_during_finalize(cluster: &Cluster, new: Release<'_>, round: u32) {
     let (leader, client) = (cluster.leader(None).await.unwrap(), cluster.client().unwrap());
     let asking = client.clone();
-    let asked = tokio::spawn(async move { asking.finalize_upgrade().await });
+    let call = tokio::spawn(async move { asking.finalize_upgrade().await });
     tokio::time::sleep(KILL_DELAY_STEP * round).await;
     cluster.kill_9(&[leader]).unwrap();
-    println!(
-        "the leader died while raising the cluster version: {:?}",
-        asked.await.unwrap().map(|status| status.level)
-    );
+    println!("the leader died while raising the cluster version: {:?}", call.await.unwrap().map(|status| status.level));
     new.start(cluster, leader);
     cluster.settled().await.unwrap();
     until_async("the cluster version to be raised", WAIT_TIMEOUT, async || Ok(client.finalize_upgrade().await.ok()))

@@ -339,8 +339,8 @@ async fn dropped_server_ca_is_not_trusted() {
 
     // A restored node serves clients that have the new CA file, and uses that file as its client CA to accept their
     // certificates.
-    let place = TempDir::with_prefix("conclave-backups-").unwrap();
-    let file = backup(&cluster, place.path());
+    let directory = TempDir::with_prefix("conclave-backups-").unwrap();
+    let file = backup(&cluster, directory.path());
     cluster.terminate().unwrap();
     let mut restored = Restored::new(&cluster);
     let restore = restored.restore(&file, &restored.keyfile()).args(["--bind", "127.0.0.1", "--client-ca"]);

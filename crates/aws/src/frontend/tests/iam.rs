@@ -237,11 +237,11 @@ async fn authentication_errors_use_query_codes() {
 async fn global_service_accepts_us_east_1_signature() {
     let form = action("DeleteUser", "&UserName=anna");
     let served = |region: &str| Script { regions: vec![Region::parse(region).unwrap()], ..Script::new() };
-    let abroad = Script { asked_in: "eu-central-1", ..served("eu-central-1") };
-    assert_eq!(body(abroad.clone(), draft(&form)).await.0, StatusCode::OK);
+    let other_region = Script { region: "eu-central-1", ..served("eu-central-1") };
+    assert_eq!(body(other_region.clone(), draft(&form)).await.0, StatusCode::OK);
     let local = signed_for(&draft(&form), "eu-central-1", "iam");
-    assert_eq!(response_to(abroad.clone(), local).await.0, StatusCode::OK);
-    let (status, text) = response_to(abroad, signed_for(&draft(&form), "ap-south-1", "iam")).await;
+    assert_eq!(response_to(other_region.clone(), local).await.0, StatusCode::OK);
+    let (status, text) = response_to(other_region, signed_for(&draft(&form), "ap-south-1", "iam")).await;
     assert_eq!(status, StatusCode::FORBIDDEN);
     assert!(text.contains("Credential should be scoped to a valid region."), "{text}");
 }

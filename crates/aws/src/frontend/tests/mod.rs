@@ -60,7 +60,7 @@ struct Script {
     /// The action expected for a request that cannot be decoded.
     refuses: Action,
     /// The expected region of every request.
-    asked_in: &'static str,
+    region: &'static str,
     /// Number of requests for which decoding was attempted.
     decoded: Arc<AtomicUsize>,
     /// Requests that were rejected before decoding.
@@ -77,7 +77,7 @@ impl Script {
             intake: Intake::default(),
             nameless_is_throttled: false,
             refuses: Action::GetSecretValue,
-            asked_in: "us-east-1",
+            region: "us-east-1",
             decoded: Arc::default(),
             turned_away: Arc::default(),
         }
@@ -90,7 +90,7 @@ impl Script {
     fn authenticated(&self, caller: &Caller) -> Result<(), ApiError> {
         let Credential::Signature(check) = &caller.credential else { panic!("{caller:?}") };
         assert_eq!(check.access_key_id().as_str(), ACCESS_KEY);
-        assert_eq!(caller.region.as_str(), self.asked_in);
+        assert_eq!(caller.region.as_str(), self.region);
         check.verify(self.knows_key.then_some((SECRET.as_bytes(), 1)))
     }
 }
@@ -172,11 +172,11 @@ impl UseCases for Script {
     async fn call(
         &self,
         caller: &Caller,
-        mut asked: service::Request,
+        mut request: service::Request,
     ) -> Result<ServiceResponse<Box<dyn Output>>, ApiError> {
         self.decoded.fetch_add(1, Ordering::Relaxed);
         self.authenticated(caller)?;
-        let output = scripted(&*asked.input());
+        let output = scripted(&*request.input());
         self.fails.clone().map_or(Ok(ServiceResponse { output, applied_index: 7, age: requested_max_age(caller) }), Err)
     }
 }
@@ -400,9 +400,9 @@ async fn every_operation_gets_a_response() {
         ("UntagResource", r#"{"SecretId":"prod/db"}"#, String::new()),
         ("GetRandomPassword", r#"{"ExcludeCharacters":"prod/db"}"#, r#"{"RandomPassword":"hunter2"}"#.to_owned()),
     ];
-    for (name, body, answer) in cases {
+    for (name, body, response) in cases {
         let got = send(Script::new(), signed(&operation(name, body))).await;
-        assert_eq!((got.status, got.body), (StatusCode::OK, answer), "{name}");
+        assert_eq!((got.status, got.body), (StatusCode::OK, response), "{name}");
         assert!(!got.headers.contains_key("x-amzn-errortype"));
     }
 }

@@ -66,9 +66,9 @@ async fn replication_fields_round_trip() {
         ),
         ("StopReplicationToReplica", r#"{"SecretId":"prod/db"}"#, format!(r#"{{"ARN":"{ARN}"}}"#)),
     ];
-    for (name, body, answer) in cases {
+    for (name, body, response) in cases {
         let got = send(Script::new(), signed(&operation(name, body))).await;
-        assert_eq!((got.status, got.body), (StatusCode::OK, answer), "{name}");
+        assert_eq!((got.status, got.body), (StatusCode::OK, response), "{name}");
     }
 }
 

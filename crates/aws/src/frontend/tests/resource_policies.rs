@@ -66,9 +66,9 @@ async fn every_policy_operation_gets_a_response() {
             r#"{"ResourcePolicies":[{"PolicyName":"default"}]}"#.to_owned(),
         ),
     ];
-    for (name, body, answer) in cases {
+    for (name, body, response) in cases {
         let got = send(Script::new(), signed(&operation(name, body))).await;
-        assert_eq!((got.status, got.body), (StatusCode::OK, answer), "{name}");
+        assert_eq!((got.status, got.body), (StatusCode::OK, response), "{name}");
     }
 }
 

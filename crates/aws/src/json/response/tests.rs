@@ -111,8 +111,8 @@ fn version_tag_and_password_responses_match_aws() {
     assert_eq!(text(&updated), r#"{"ARN":"<arn>","Name":"prod/db","VersionId":"<version>"}"#);
     updated.version_id = None;
     assert_eq!(text(&updated), r#"{"ARN":"<arn>","Name":"prod/db"}"#);
-    let told = SecretOutput { arn: arn.clone(), name: name.clone() };
-    assert_eq!(text(&told), r#"{"ARN":"<arn>","Name":"prod/db"}"#);
+    let output = SecretOutput { arn: arn.clone(), name: name.clone() };
+    assert_eq!(text(&output), r#"{"ARN":"<arn>","Name":"prod/db"}"#);
     assert_eq!(text(&()), "");
 
     let current = VersionDescription {
@@ -215,8 +215,8 @@ fn policy_responses_match_aws() {
         r#"{"ARN":"<arn>","Name":"prod/db","ResourcePolicy":"{ \"Id\":\"ä\" }","PolicyName":"default"}"#
     );
 
-    let good = ValidateResourcePolicyOutput { validation_errors: Vec::new() };
-    assert_eq!(text(&good), r#"{"PolicyValidationPassed":true,"ValidationErrors":[]}"#);
+    let valid = ValidateResourcePolicyOutput { validation_errors: Vec::new() };
+    assert_eq!(text(&valid), r#"{"PolicyValidationPassed":true,"ValidationErrors":[]}"#);
     let finding = PolicyFinding { check_name: "A", error_message: "b" };
     let bad = ValidateResourcePolicyOutput { validation_errors: vec![finding] };
     assert_eq!(

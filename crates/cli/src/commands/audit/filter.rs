@@ -41,17 +41,17 @@ impl Subject {
 }
 
 impl Filter {
-    pub(super) fn new(asked: &EventArgs, now: SystemTime) -> Self {
+    pub(super) fn new(args: &EventArgs, now: SystemTime) -> Self {
         // Policies and denial messages prefix an operation with its service, so accept that form too.
-        let action = asked.event.as_deref().map(|event| event.split_once(':').unwrap_or(("", event)));
-        let service = asked.service.as_deref().or(action.map(|(service, _)| service).filter(|name| !name.is_empty()));
+        let action = args.event.as_deref().map(|event| event.split_once(':').unwrap_or(("", event)));
+        let service = args.service.as_deref().or(action.map(|(service, _)| service).filter(|name| !name.is_empty()));
         let source = service.map(event_source);
-        let caller = asked.user.clone().filter(|user| user.contains([':', '/']));
+        let caller = args.user.clone().filter(|user| user.contains([':', '/']));
         let attributes = [
             ("EventName", action.map(|(_, name)| name)),
-            ("Username", asked.user.as_deref().and_then(user_name)),
-            ("ResourceName", asked.resource.as_deref()),
-            ("AccessKeyId", asked.access_key.as_deref()),
+            ("Username", args.user.as_deref().and_then(user_name)),
+            ("ResourceName", args.resource.as_deref()),
+            ("AccessKeyId", args.access_key.as_deref()),
             ("EventSource", source.as_deref()),
         ];
         let attribute = |(key, value): (&str, Option<&str>)| {
@@ -59,13 +59,12 @@ impl Filter {
         };
         let request = SearchEventsRequest {
             lookup_attributes: attributes.into_iter().filter_map(attribute).collect(),
-            start_time: asked.since.and_then(|age| now.checked_sub(age)).map(|from| to_wire_time(to_timestamp(from))),
-            error_code: asked.error.clone(),
-            all_accounts: asked.all_accounts,
+            start_time: args.since.and_then(|age| now.checked_sub(age)).map(|from| to_wire_time(to_timestamp(from))),
+            error_code: args.error.clone(),
+            all_accounts: args.all_accounts,
             ..SearchEventsRequest::default()
         };
-        let subject =
-            asked.provider.clone().zip(asked.subject.clone()).map(|(provider, sub)| Subject { provider, sub });
+        let subject = args.provider.clone().zip(args.subject.clone()).map(|(provider, sub)| Subject { provider, sub });
         Self { request, caller, subject }
     }
 
@@ -85,9 +84,9 @@ impl Filter {
 }
 
 /// Returns whether a search by name found the events of a federated subject together with someone else's.
-pub(super) fn mixes_subjects(asked: &EventArgs, events: &[Value]) -> bool {
+pub(super) fn mixes_subjects(args: &EventArgs, events: &[Value]) -> bool {
     let mut subjects = events.iter().map(Subject::of);
-    asked.user.as_deref().and_then(user_name).is_some()
+    args.user.as_deref().and_then(user_name).is_some()
         && subjects.next().is_some_and(|first| subjects.any(|other| other != first))
 }
 
@@ -186,8 +185,8 @@ mod tests {
             session("OTHER", "id:anna"),
             json!({"userIdentity": {"type": "AssumedRole", "arn": "arn:aws:sts::1:assumed-role/developer/anna"}}),
         ];
-        let found = |asked: EventArgs| {
-            let filter = Filter::new(&asked, SystemTime::now());
+        let found = |args: EventArgs| {
+            let filter = Filter::new(&args, SystemTime::now());
             (0..events.len()).filter(|at| filter.matches_fields(&events[*at])).collect::<Vec<_>>()
         };
         let [provider, subject, name] = ["IDP", "id:anna", "anna"].map(|text| Some(text.to_owned()));
@@ -201,8 +200,8 @@ mod tests {
 
     #[test]
     fn operation_may_name_its_service() {
-        let asked = EventArgs { event: Some("cloudwatch:DescribeAlarms".to_owned()), ..EventArgs::default() };
-        let attributes = Filter::new(&asked, SystemTime::now()).request.lookup_attributes;
+        let args = EventArgs { event: Some("cloudwatch:DescribeAlarms".to_owned()), ..EventArgs::default() };
+        let attributes = Filter::new(&args, SystemTime::now()).request.lookup_attributes;
         let values: Vec<&str> = attributes.iter().map(|attribute| attribute.attribute_value.as_str()).collect();
         assert_eq!(values, ["DescribeAlarms", "monitoring.amazonaws.com"]);
         assert_eq!(event_source("conclave.internal"), "conclave.internal");

@@ -69,22 +69,22 @@ pub(crate) fn run(command: AuditCommand, output: Output, open: OpenBarrier) -> a
 }
 
 /// Returns the newest matching events, and whether there may be more.
-async fn lookup(client: &Client, asked: &EventArgs, most: usize) -> anyhow::Result<(Vec<Event>, bool)> {
+async fn lookup(client: &Client, args: &EventArgs, max: usize) -> anyhow::Result<(Vec<Event>, bool)> {
     let (mut found, now) = (Vec::new(), SystemTime::now());
-    let mut truncated = visit_events(client, &Filter::new(asked, now), most, |event| found.push(event)).await?;
+    let mut truncated = visit_events(client, &Filter::new(args, now), max, |event| found.push(event)).await?;
     // Requests and denials may name a secret by its ARN without the random suffix.
-    let partial = asked.resource.as_deref().and_then(|arn| Some((arn, arn.split_once(":secret:")?.1)));
+    let partial = args.resource.as_deref().and_then(|arn| Some((arn, arn.split_once(":secret:")?.1)));
     if let Some((arn, name)) = partial.filter(|_| found.is_empty()) {
-        let by_name = Filter::new(&EventArgs { resource: Some(name.to_owned()), ..asked.clone() }, now);
-        truncated = visit_events(client, &by_name, most, |event| found.push(event)).await?;
+        let by_name = Filter::new(&EventArgs { resource: Some(name.to_owned()), ..args.clone() }, now);
+        truncated = visit_events(client, &by_name, max, |event| found.push(event)).await?;
         found.retain(|event| event.cloud_trail_event.contains(arn));
     }
     Ok((found, truncated))
 }
 
 /// Visits all matching events, newest first, buffering at most one page.
-pub(super) async fn for_each_event(client: &Client, asked: &EventArgs, take: impl FnMut(Event)) -> anyhow::Result<()> {
-    visit_events(client, &Filter::new(asked, SystemTime::now()), usize::MAX, take).await.map(drop)
+pub(super) async fn for_each_event(client: &Client, args: &EventArgs, take: impl FnMut(Event)) -> anyhow::Result<()> {
+    visit_events(client, &Filter::new(args, SystemTime::now()), usize::MAX, take).await.map(drop)
 }
 
 /// Warns if the trail cannot cover the whole period of a report. Returns true if it can.
@@ -94,9 +94,9 @@ pub(super) async fn check_coverage(client: &Client, since: Duration) -> anyhow::
         ("AuditEviction", "the audit trail was full and has evicted records of this account"),
         ("AuditGap", "a restore has left a gap in the audit trail"),
     ] {
-        let asked = EventArgs { event: Some(event.to_owned()), since: Some(since), ..EventArgs::default() };
+        let args = EventArgs { event: Some(event.to_owned()), since: Some(since), ..EventArgs::default() };
         let mut has_happened = false;
-        visit_events(client, &Filter::new(&asked, SystemTime::now()), 1, |_| has_happened = true).await?;
+        visit_events(client, &Filter::new(&args, SystemTime::now()), 1, |_| has_happened = true).await?;
         if has_happened {
             warn(&format!("{cause}, so this result may be incomplete"));
             is_complete = false;
@@ -114,14 +114,14 @@ fn warn_if_too_old(since: Option<Duration>) -> bool {
     is_too_old
 }
 
-/// Visits up to `most` events. Returns true if it stopped before the end of the search.
+/// Visits up to `max` events. Returns true if it stopped before the end of the search.
 async fn visit_events(
     client: &Client,
     filter: &Filter,
-    most: usize,
+    max: usize,
     mut take: impl FnMut(Event),
 ) -> anyhow::Result<bool> {
-    let (mut request, mut left) = (filter.request.clone(), most);
+    let (mut request, mut left) = (filter.request.clone(), max);
     while left > 0 {
         let wanted = if filter.is_exact() { i32::try_from(left).unwrap_or(PAGE_SIZE) } else { PAGE_SIZE };
         request.max_results = Some(wanted.min(PAGE_SIZE));
@@ -148,16 +148,16 @@ fn to_timestamp(at: SystemTime) -> Timestamp {
 /// poll re-reads the last few seconds.
 ///
 /// Uses event timestamps rather than the local clock. If the local clock were ahead, no event would appear new.
-async fn tail(client: &Client, asked: EventArgs, output: Output) -> anyhow::Result<()> {
-    let mut filter = Filter::new(&asked, SystemTime::now());
-    warn_if_too_old(asked.since);
+async fn tail(client: &Client, args: EventArgs, output: Output) -> anyhow::Result<()> {
+    let mut filter = Filter::new(&args, SystemTime::now());
+    warn_if_too_old(args.since);
     let mut printed = BTreeSet::new();
-    let since = asked.since.unwrap_or_default();
-    let mut from = newest(client, asked.all_accounts).await?.map(|newest| before(newest, since));
+    let since = args.since.unwrap_or_default();
+    let mut from = newest(client, args.all_accounts).await?.map(|newest| before(newest, since));
     // Without `--since`, the first poll returns only past events, which are not printed.
-    let mut is_new = asked.since.is_some();
+    let mut is_new = args.since.is_some();
     loop {
-        let newest = newest(client, asked.all_accounts).await?;
+        let newest = newest(client, args.all_accounts).await?;
         filter.request.start_time = from.map(to_wire_time);
         let (mut found, mut seen) = (Vec::new(), BTreeSet::new());
         visit_events(client, &filter, usize::MAX, |event| found.push(event)).await?;
@@ -165,13 +165,13 @@ async fn tail(client: &Client, asked: EventArgs, output: Output) -> anyhow::Resu
         for event in found.iter().rev() {
             seen.insert(event.event_id.clone());
             // Skip the events that polling itself generates.
-            let is_look = asked.event.is_none() && event.event_name == SEARCH_EVENT;
+            let is_look = args.event.is_none() && event.event_name == SEARCH_EVENT;
             if !is_new || printed.contains(&event.event_id) || is_look {
                 continue;
             }
             match output {
                 Output::Json => writeln!(out, "{}", event.cloud_trail_event)?,
-                Output::Text | Output::Table | Output::Csv => write_line(&mut out, event, asked.all_accounts)?,
+                Output::Text | Output::Table | Output::Csv => write_line(&mut out, event, args.all_accounts)?,
             }
         }
         out.flush()?;

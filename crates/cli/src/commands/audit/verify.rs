@@ -266,17 +266,17 @@ mod tests {
             let signature = hex::encode(barrier.sign(1, text.as_bytes()).unwrap());
             format!("{text} 1 {} {signature}", barrier.public_key(1).unwrap())
         };
-        let good = signed(&format!("{ANCHOR} {} 2 300 {hash} 1700000000000", barrier.cluster()));
+        let valid = signed(&format!("{ANCHOR} {} 2 300 {hash} 1700000000000", barrier.cluster()));
         let expected = Anchor {
             node: NodeId(2),
             head: Head { sequence: 300, hash: [0xab; 32] },
             time: Timestamp::from_millis(1_700_000_000_000),
         };
         for saved in [
-            format!("{good}\n\n{good}\n"),
-            format!("{good}\r\n\u{feff}{good}\r\n"),
-            format!("{good}\r{good}"),
-            json!({ "anchors": [good, good] }).to_string(),
+            format!("{valid}\n\n{valid}\n"),
+            format!("{valid}\r\n\u{feff}{valid}\r\n"),
+            format!("{valid}\r{valid}"),
+            json!({ "anchors": [valid, valid] }).to_string(),
         ] {
             assert_eq!(anchors(&saved, &barrier).unwrap(), [expected, expected]);
         }
@@ -284,7 +284,8 @@ mod tests {
             assert!(anchors(empty, &barrier).unwrap_err().to_string().contains("no anchors"), "{empty}");
         }
         let other = signed(&format!("{ANCHOR} {} 2 300 {hash} 1700000000000", ClusterId([8; 16])));
-        for wrong in [good.replace(" 300 ", " 301 ").as_str(), &good[..good.len() - 2], &other, "conclave-anchor-1"] {
+        for wrong in [valid.replace(" 300 ", " 301 ").as_str(), &valid[..valid.len() - 2], &other, "conclave-anchor-1"]
+        {
             assert!(anchors(wrong, &barrier).unwrap_err().to_string().contains("line 1"), "{wrong}");
         }
     }

@@ -51,10 +51,10 @@ pub(crate) fn run(command: BackupCommand, output: Output, read_data_dir: rescue:
         match command {
             BackupCommand::Create { to, rescue, store, connection } => {
                 // Resolve the destination first, so that an invalid one does not waste the cluster's work.
-                let place = if to == STDOUT { None } else { Some(resolve_location(&to, &store)?) };
+                let destination = if to == STDOUT { None } else { Some(resolve_location(&to, &store)?) };
                 match rescue.data_dir()? {
-                    Some(dir) => rescue::create(dir, &rescue, place, read_data_dir, output).await,
-                    None => create(&connect(&connection)?, place, output).await,
+                    Some(dir) => rescue::create(dir, &rescue, destination, read_data_dir, output).await,
+                    None => create(&connect(&connection)?, destination, output).await,
                 }
             }
             BackupCommand::Check { file, opening, store } => check(&file, opening, &store, output).await,
@@ -73,13 +73,13 @@ pub(crate) fn run(command: BackupCommand, output: Output, read_data_dir: rescue:
     }))
 }
 
-async fn create(client: &Client, place: Option<BackupDestination>, output: Output) -> anyhow::Result<()> {
+async fn create(client: &Client, destination: Option<BackupDestination>, output: Output) -> anyhow::Result<()> {
     let began = Instant::now();
     let progress = Progress::start();
     progress.phase("writing the backup");
     let backup = client.create_backup().await?;
     let secrets = backup.secrets();
-    let Some(place) = place else {
+    let Some(destination) = destination else {
         let created = to_stdout(backup, &progress).await?;
         drop(progress);
         let text = created.lines(secrets, began.elapsed(), "fully written").join("\n");
@@ -87,7 +87,8 @@ async fn create(client: &Client, place: Option<BackupDestination>, output: Outpu
         note(&text);
         return Ok(());
     };
-    let StoredBackup { name, header, sum } = place.put(with_progress(chunk_stream(backup), &progress), None).await?;
+    let StoredBackup { name, header, sum } =
+        destination.put(with_progress(chunk_stream(backup), &progress), None).await?;
     drop(progress);
     let (created, took) = (CreatedBackup { name: name.to_string(), header, bytes: sum.bytes }, began.elapsed());
     output.print(&created.json(secrets, took), |out| {
@@ -100,7 +101,7 @@ fn chunk_stream(backup: Backup) -> BackupChunks {
     let next = |backup: Option<Backup>| async move {
         let mut backup = backup?;
         match backup.next().await {
-            Ok(Some(piece)) => Some((Ok(piece), Some(backup))),
+            Ok(Some(chunk)) => Some((Ok(chunk), Some(backup))),
             Ok(None) => None,
             Err(error) => Some((Err(error.to_string()), None)),
         }
@@ -109,13 +110,13 @@ fn chunk_stream(backup: Backup) -> BackupChunks {
 }
 
 /// Wraps a chunk stream to report the bytes written, and to start the verification phase after the last chunk.
-fn with_progress(pieces: BackupChunks, progress: &Progress) -> BackupChunks {
+fn with_progress(chunks: BackupChunks, progress: &Progress) -> BackupChunks {
     let (meter, announce) = (progress.meter().clone(), progress.deferred_phase("verifying the backup"));
     let end = stream::poll_fn(move |_| {
         announce();
         Poll::Ready(None)
     });
-    pieces.inspect_ok(move |piece| meter.add(piece.len())).chain(end).boxed()
+    chunks.inspect_ok(move |chunk| meter.add(chunk.len())).chain(end).boxed()
 }
 
 struct CreatedBackup {
@@ -140,7 +141,7 @@ impl CreatedBackup {
             "secrets": secrets,
             "bytes": self.bytes,
             "log_index": self.header.index,
-            "epoch": self.header.founding.epoch,
+            "epoch": self.header.cluster_epoch.epoch,
             "seconds": took.as_secs_f64(),
             "opens_with": describe_providers(&self.header.keyring),
         })
@@ -151,15 +152,15 @@ impl CreatedBackup {
 async fn to_stdout(mut backup: Backup, progress: &Progress) -> anyhow::Result<CreatedBackup> {
     let mut out = stdio::raw_stdout();
     let (mut hash, mut bytes, mut header, mut last) = (Sha256::new(), 0, None, Bytes::new());
-    while let Some(piece) = backup.next().await? {
+    while let Some(chunk) = backup.next().await? {
         if header.is_none() {
-            header = Some(BackupReader::begin(&piece[..])?.header().clone());
+            header = Some(BackupReader::begin(&chunk[..])?.header().clone());
         }
-        out.write_all(&piece)?;
-        progress.meter().add(piece.len());
-        bytes += u64::try_from(piece.len())?;
+        out.write_all(&chunk)?;
+        progress.meter().add(chunk.len());
+        bytes += u64::try_from(chunk.len())?;
         hash.update(&last);
-        last = piece;
+        last = chunk;
     }
     out.flush()?;
     // The last chunk is the file trailer, which ends with the hash of all preceding bytes.
@@ -187,8 +188,8 @@ fn read(backup: OpenBackup, barrier: Option<Arc<Barrier>>) -> anyhow::Result<(Ba
 }
 
 async fn check(file: &str, opening: BackupUnsealArgs, store: &StoreArgs, output: Output) -> anyhow::Result<()> {
-    let ((place, name), progress) = (locate(file, store)?, Progress::start());
-    let backup = place.open(&name, progress.meter()).await.with_context(|| file.to_owned())?;
+    let ((destination, name), progress) = (locate(file, store)?, Progress::start());
+    let backup = destination.open(&name, progress.meter()).await.with_context(|| file.to_owned())?;
     let header = backup.header().clone();
     let barrier = if opening.has_provider() { Some(Arc::new(opening.open(&header)?)) } else { None };
     let is_open = barrier.is_some();
@@ -205,14 +206,14 @@ async fn check(file: &str, opening: BackupUnsealArgs, store: &StoreArgs, output:
         "bytes": sum.bytes,
         "sha256": hex::encode(sum.sha256),
         "cluster_id": header.cluster.to_string(),
-        "epoch": header.founding.epoch,
+        "epoch": header.cluster_epoch.epoch,
         "log_index": header.index,
         "increment_to": full,
         "at": format_timestamp(header.at),
         "opens_with": opens_with,
     });
     output.print(&json, |out| {
-        let (cluster, epoch, index) = (BackupName::short(header.cluster), header.founding.epoch, header.index);
+        let (cluster, epoch, index) = (BackupName::short(header.cluster), header.cluster_epoch.epoch, header.index);
         let (size, at) = (size(sum.bytes), format_timestamp(header.at));
         writeln!(out, "cluster {cluster}, epoch {epoch}, log index {index}, {at}: {size}, intact")?;
         if let Some(full) = &full {
@@ -312,10 +313,10 @@ async fn rewrap(client: &Client, file: &Path, output: Output) -> anyhow::Result<
     let response = client.backups().rewrap_backup(RewrapBackupRequest { front: backup.preamble() }).await?;
     let keyring = Keyring::decode(&response.keyring).context("cannot decode the cluster's keyring")?;
     let (day, opens_with) = (format_date(backup.header().at), describe_providers(&keyring));
-    let pieces = backup.rewrapped(keyring)?.map(|piece| piece.map(Bytes::from).map_err(|error| error.to_string()));
+    let chunks = backup.rewrapped(keyring)?.map(|chunk| chunk.map(Bytes::from).map_err(|error| error.to_string()));
     let progress = Progress::start();
     progress.phase("rewriting the backup");
-    let sum = replace(file, with_progress(stream::iter(pieces).boxed(), &progress)).await?;
+    let sum = replace(file, with_progress(stream::iter(chunks).boxed(), &progress)).await?;
     drop(progress);
     let json = json!({ "file": file.display().to_string(), "bytes": sum.bytes, "opens_with": opens_with });
     output.print(&json, |out| {

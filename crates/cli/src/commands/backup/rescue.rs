@@ -62,11 +62,11 @@ fn default_keyring(dir: &Path) -> PathBuf {
     if is_aside && !own.exists() { dir.join("..").join(KEYRING_FILE) } else { own }
 }
 
-/// Writes the backup to `place`, or to stdout.
+/// Writes the backup to `destination`, or to stdout.
 pub(super) async fn create(
     dir: &Path,
     args: &RescueArgs,
-    place: Option<BackupDestination>,
+    destination: Option<BackupDestination>,
     read: ReadDataDir,
     output: Output,
 ) -> anyhow::Result<()> {
@@ -89,15 +89,15 @@ pub(super) async fn create(
         None => format!("contains the whole log of node {node}, up to {until}"),
     };
     progress.phase("writing the backup");
-    let Some(place) = place else {
+    let Some(destination) = destination else {
         let bytes = to_stdout(writer)?;
         drop(progress);
         let lines = CreatedBackup { name, header, bytes }.lines(secrets, began.elapsed(), "fully written");
         note(&format!("{}\n{origin}", lines.join("\n")));
         return Ok(());
     };
-    let pieces = with_progress(stream::iter(writer.map(|piece| Ok(Bytes::from(piece)))).boxed(), &progress);
-    let bytes = place.put_as(Some(name.clone()), pieces, Some(barrier)).await?.sum.bytes;
+    let chunks = with_progress(stream::iter(writer.map(|chunk| Ok(Bytes::from(chunk)))).boxed(), &progress);
+    let bytes = destination.put_as(Some(name.clone()), chunks, Some(barrier)).await?.sum.bytes;
     drop(progress);
     let (created, took) = (CreatedBackup { name, header, bytes }, began.elapsed());
     let mut json = created.json(secrets, took);
@@ -111,9 +111,9 @@ pub(super) async fn create(
 /// Returns the number of bytes written.
 fn to_stdout(writer: BackupWriter) -> anyhow::Result<u64> {
     let (mut out, mut bytes) = (stdio::raw_stdout(), 0);
-    for piece in writer {
-        out.write_all(&piece)?;
-        bytes += u64::try_from(piece.len())?;
+    for chunk in writer {
+        out.write_all(&chunk)?;
+        bytes += u64::try_from(chunk.len())?;
     }
     out.flush()?;
     Ok(bytes)

@@ -143,7 +143,10 @@ fn write(out: &mut dyn Write, schedule: &BackupSchedule, described: &DescribeBac
     if overdue {
         writeln!(out, "        overdue: two scheduled backups were missed")?;
     }
-    described.kept.iter().try_for_each(|kept| writeln!(out, "{:>6}  decrypt with: {}", kept.count, kept.opens_with))
+    described
+        .kept
+        .iter()
+        .try_for_each(|retained| writeln!(out, "{:>6}  decrypt with: {}", retained.count, retained.opens_with))
 }
 
 fn json_of(described: &DescribeBackupsResponse) -> Value {
@@ -169,13 +172,16 @@ fn json_of(described: &DescribeBackupsResponse) -> Value {
             "keep_seconds": schedule.keep_seconds,
         })
     });
-    let kept: Vec<Value> =
-        described.kept.iter().map(|kept| json!({ "backups": kept.count, "opens_with": kept.opens_with })).collect();
+    let retained: Vec<Value> = described
+        .kept
+        .iter()
+        .map(|retained| json!({ "backups": retained.count, "opens_with": retained.opens_with }))
+        .collect();
     json!({
         "schedule": schedule,
         "last": last,
         "failure": (!status.failure.is_empty()).then_some(status.failure),
         "overdue": status.overdue,
-        "kept": kept,
+        "kept": retained,
     })
 }

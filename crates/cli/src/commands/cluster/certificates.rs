@@ -97,10 +97,10 @@ pub(crate) struct ClientCaArgs {
 pub(crate) async fn show(client: &Client, output: Output) -> anyhow::Result<()> {
     let (all, now) = (client.certificates().await?, SystemTime::now());
     output.print(&all_json(&all), |out| write_all(out, &all))?;
-    let ending = all.certificates.iter().filter(|certificate| needs_renewal(certificate, now)).count();
+    let expiring = all.certificates.iter().filter(|certificate| needs_renewal(certificate, now)).count();
     anyhow::ensure!(
-        ending == 0,
-        "{ending} of the certificates expire within 14 days and are not being renewed automatically"
+        expiring == 0,
+        "{expiring} of the certificates expire within 14 days and are not being renewed automatically"
     );
     Ok(())
 }
@@ -320,11 +320,11 @@ mod tests {
 
     const DAY_MS: u64 = 24 * 60 * 60 * 1_000;
 
-    fn certificate(ends: u64, renews: Option<u64>) -> NodeCertificate {
+    fn certificate(expires: u64, renews: Option<u64>) -> NodeCertificate {
         NodeCertificate {
             node: 2,
             kind: if renews.is_some() { "node" } else { "server" }.to_owned(),
-            ends_ms: ends * DAY_MS,
+            ends_ms: expires * DAY_MS,
             renews_ms: renews.map(|day| day * DAY_MS),
             path: "/etc/conclave/tls/server.pem".to_owned(),
         }
@@ -362,8 +362,8 @@ mod tests {
 
     #[test]
     fn expiring_unrenewed_certificate_fails_check() {
-        let is_forgotten = |ends, renews| needs_renewal(&certificate(ends, renews), at(100 * DAY_MS));
-        assert_eq!([113, 115].map(|ends| is_forgotten(ends, None)), [true, false]);
+        let is_forgotten = |expires, renews| needs_renewal(&certificate(expires, renews), at(100 * DAY_MS));
+        assert_eq!([113, 115].map(|expires| is_forgotten(expires, None)), [true, false]);
         assert_eq!([98, 100, 110].map(|renews| is_forgotten(113, Some(renews))), [true, false, false]);
         assert!(!is_forgotten(120, Some(90)), "a node that is temporarily down");
     }

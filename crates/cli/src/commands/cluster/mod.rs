@@ -175,20 +175,20 @@ async fn check_client_address(id: u64, address: &str, connection: &Connection) -
     }
 }
 
-/// Returns whether the node is a member. If `asks` is set, prompts for confirmation before retiring an unused ID or
+/// Returns whether the node is a member. If `confirm` is set, prompts for confirmation before retiring an unused ID or
 /// reducing the cluster to a single node.
 ///
 /// Returns `None` if membership is unknown: the caller may be allowed to remove nodes but not to read the cluster
 /// status.
-async fn confirm_removal(id: u64, asks: bool, client: &Client) -> anyhow::Result<Option<bool>> {
+async fn confirm_removal(id: u64, confirm: bool, client: &Client) -> anyhow::Result<Option<bool>> {
     let nodes = match client.cluster_status().await {
         Ok(status) => status.nodes,
-        Err(error) if asks => return Err(error.into()),
+        Err(error) if confirm => return Err(error.into()),
         Err(_) => return Ok(None),
     };
     let is_member = nodes.iter().any(|node| node.id == id);
     match removal_prompt(id, is_member, nodes.len()) {
-        Some(question) if asks => prompt::confirm(&question, "remove")?,
+        Some(question) if confirm => prompt::confirm(&question, "remove")?,
         _ => {}
     }
     Ok(Some(is_member))
@@ -235,7 +235,7 @@ async fn status(client: &Client, output: Output) -> anyhow::Result<()> {
         json
     };
     let nodes: Vec<Value> = status.nodes.iter().map(node).collect();
-    let backups_told = backups.as_ref().map(backups_json);
+    let backups_value = backups.as_ref().map(backups_json);
     let serving = status.nodes.iter().filter(|node| node.facts.as_ref().is_some_and(|facts| !facts.sealed));
     let (members, available) = (status.nodes.len(), serving.clone().count());
     // Rely on each node's own quorum report instead of counting nodes: the list includes learners, and a busy node may
@@ -247,7 +247,7 @@ async fn status(client: &Client, output: Output) -> anyhow::Result<()> {
         "quorum": has_quorum,
         "held": held,
         "drill": drill,
-        "backups": backups_told,
+        "backups": backups_value,
     });
     output.print(&json, |out| {
         status_table(&status.nodes).write(out)?;

@@ -108,15 +108,15 @@ fn node_line(out: &mut dyn Write, NodeRemains { id, result }: &NodeRemains) -> i
     match result {
         Ok(remains) if is_shredded(remains) => writeln!(out, "node {id}: no key material remains"),
         Ok(KeyRemains { log, checkpoints, snapshot, set_aside }) => {
-            let places = [
+            let locations = [
                 (*log, "the log"),
                 (*checkpoints, "checkpoints"),
                 (*snapshot, "an incoming snapshot"),
                 (*set_aside > 0, "directories that were set aside"),
             ];
-            let places: Vec<&str> =
-                places.into_iter().filter_map(|(is_there, place)| is_there.then_some(place)).collect();
-            writeln!(out, "node {id}: key material may remain in {}", places.join(", "))
+            let locations: Vec<&str> =
+                locations.into_iter().filter_map(|(is_there, location)| is_there.then_some(location)).collect();
+            writeln!(out, "node {id}: key material may remain in {}", locations.join(", "))
         }
         Err(why) => writeln!(out, "node {id}: unknown: {why}"),
     }

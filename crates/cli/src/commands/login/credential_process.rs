@@ -40,8 +40,8 @@ pub(crate) fn run(connection: &Connection) -> anyhow::Result<()> {
     let session = Session::of(connection)?.ok_or_else(|| {
         Usage(format!("no active session: run `{}`, with `--sso` for single sign-on", login_command(connection)))
     })?;
-    let is_ending = session.expires_at().is_some_and(|end| end <= SystemTime::now() + SDK_REFRESH_WINDOW);
-    let record = check_path(connection).filter(|_| is_ending);
+    let is_expiring = session.expires_at().is_some_and(|end| end <= SystemTime::now() + SDK_REFRESH_WINDOW);
+    let record = check_path(connection).filter(|_| is_expiring);
     if !record.as_deref().is_some_and(|record| was_checked_recently(record, &session)) {
         check_accepted(&session, connection)?;
         // If this fails, the next run checks again.

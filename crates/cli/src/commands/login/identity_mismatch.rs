@@ -33,8 +33,8 @@ struct Identities {
 
 /// Warns once per process if the identities differ. Stays silent if they cannot be determined.
 pub(crate) fn warn_on_mismatch(connection: &Connection) {
-    static ASKED: AtomicBool = AtomicBool::new(false);
-    if ASKED.swap(true, Ordering::Relaxed) {
+    static CHECKED: AtomicBool = AtomicBool::new(false);
+    if CHECKED.swap(true, Ordering::Relaxed) {
         return;
     }
     let environment = Environment::from_process();
@@ -44,7 +44,7 @@ pub(crate) fn warn_on_mismatch(connection: &Connection) {
         // Cache empty identities on failure, so that the next command does not wait again.
         let identities = fetch_identities(connection, &access_key).unwrap_or_default();
         // If caching fails, the next command repeats the lookup.
-        let _in_vain = file.map(|file| write_cache(&file, &identities));
+        let _best_effort = file.map(|file| write_cache(&file, &identities));
         identities
     });
     match identities {
@@ -95,7 +95,7 @@ fn write_cache(file: &Path, identities: &Identities) -> anyhow::Result<()> {
 
 fn fetch_identities(connection: &Connection, access_key: &AccessKey) -> Option<Identities> {
     let signed = connection.signed_with(access_key.clone());
-    let asked = async {
+    let lookup = async {
         let connect =
             |connection: &Connection| connect_in(None, connection, |builder| builder.deadline(LOOKUP_TIMEOUT));
         let (by_certificate, by_key) = (connect(connection)?, connect(&signed)?);
@@ -103,7 +103,7 @@ fn fetch_identities(connection: &Connection, access_key: &AccessKey) -> Option<I
         Ok(Identities { certificate: certificate?, access_key: access_key? })
     };
     // The command's thread is already inside an async runtime, so use another thread.
-    thread::scope(|scope| scope.spawn(|| block_on(asked)).join().ok()?.ok())
+    thread::scope(|scope| scope.spawn(|| block_on(lookup)).join().ok()?.ok())
 }
 
 async fn arn(client: Client) -> anyhow::Result<String> {

@@ -154,8 +154,8 @@ pub(crate) fn create_cluster_files(staged: &StagedDir, options: InitOptions) -> 
     let FirstProvider { provider, shares } = first_provider(staged, options.provider)?;
     let created = now.duration_since(UNIX_EPOCH).unwrap_or_default().as_millis();
     let created = Timestamp::from_millis(u64::try_from(created).unwrap_or(u64::MAX));
-    let made = Keyring::create(cluster, &[&*provider], created);
-    let (keyring, Unsealed { barrier, .. }) = made.map_err(|error| match error.lacks_key() {
+    let generated = Keyring::create(cluster, &[&*provider], created);
+    let (keyring, Unsealed { barrier, .. }) = generated.map_err(|error| match error.lacks_key() {
         true => anyhow::Error::new(error).context("pass `--pkcs11-create-key` to generate the key on the token"),
         false => error.into(),
     })?;
@@ -313,10 +313,10 @@ mod tests {
 
     #[test]
     fn generated_credentials_match_aws_format() {
-        let drawn = Credentials::generate();
-        assert_eq!(drawn.access_key_id.as_str().len(), 20);
-        assert!(drawn.access_key_id.as_str().starts_with("AKIA"));
-        assert_eq!(drawn.secret_access_key.len(), 40);
+        let generated = Credentials::generate();
+        assert_eq!(generated.access_key_id.as_str().len(), 20);
+        assert!(generated.access_key_id.as_str().starts_with("AKIA"));
+        assert_eq!(generated.secret_access_key.len(), 40);
     }
 
     #[test]

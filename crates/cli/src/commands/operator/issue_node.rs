@@ -145,16 +145,16 @@ pub(crate) fn install_first_node(
 /// Writes a node's files to a configuration directory and a data directory.
 fn issue_into(operator: &OperatorDir, dirs: (&Path, &Path), options: &NodeOptions) -> anyhow::Result<IssuedNode> {
     let (cluster_file, cluster) = operator.read_cluster()?;
-    let beginnings = if options.first { read_bootstrap_files(operator)? } else { Vec::new() };
+    let bootstrap_files = if options.first { read_bootstrap_files(operator)? } else { Vec::new() };
     let certificates = Certificates::issue(operator, cluster, options.id, &options.hosts)?;
     reserve_node_id(operator, options)?;
-    let created = write_node_files(operator, dirs, options, (&cluster_file, &certificates, beginnings.as_slice()))
+    let created = write_node_files(operator, dirs, options, (&cluster_file, &certificates, bootstrap_files.as_slice()))
         .inspect_err(|_| {
             // No machine has received the files, so release the ID. Report the original error, not a cleanup error.
             let _kept = files::remove(&operator.issued().join(options.id.to_string()));
         })?;
     // The bootstrap files must be used only once.
-    beginnings.iter().try_for_each(|(name, _)| files::remove(&operator.0.join(name)))?;
+    bootstrap_files.iter().try_for_each(|(name, _)| files::remove(&operator.0.join(name)))?;
     Ok(created)
 }
 
@@ -162,7 +162,7 @@ fn write_node_files(
     operator: &OperatorDir,
     (out, data): (&Path, &Path),
     options: &NodeOptions,
-    (cluster_file, certificates, beginnings): (&super::ClusterFile, &Certificates, &[BootstrapFile]),
+    (cluster_file, certificates, bootstrap_files): (&super::ClusterFile, &Certificates, &[BootstrapFile]),
 ) -> anyhow::Result<IssuedNode> {
     for dir in [out, data] {
         files::private_dir(dir)?;
@@ -173,7 +173,7 @@ fn write_node_files(
         let keyfile = zeroize::Zeroizing::new(std::fs::read(operator.keyfile())?);
         files::create(&out.join("root.keyfile"), Access::Private, &keyfile)?;
     }
-    for (name, content) in beginnings {
+    for (name, content) in bootstrap_files {
         files::create(&out.join(name), Access::Private, content)?;
     }
 

@@ -278,8 +278,8 @@ pub fn account(text: &str) -> anyhow::Result<AccountId> {
 /// Parses the `--region` arguments. Custom names are accepted unless they look like a misspelled AWS region.
 pub fn regions(names: &[String]) -> anyhow::Result<Vec<types::Region>> {
     let parse = |name: &String| {
-        if let Some(meant) = suggest_region(name) {
-            return Err(Usage(format!("--region {name}: did you mean {meant}?")).into());
+        if let Some(intended) = suggest_region(name) {
+            return Err(Usage(format!("--region {name}: did you mean {intended}?")).into());
         }
         types::Region::parse(name).map_err(|error| Usage(format!("--region {name}: {error}")).into())
     };
@@ -349,13 +349,13 @@ mod tests {
 
     #[test]
     fn region_typos_rejected_and_custom_names_accepted() {
-        for (name, meant) in [
+        for (name, intended) in [
             ("eu-centrl1", "eu-central-1"),
             ("eu-centrl-1", "eu-central-1"),
             ("us-esat-1", "us-east-1"),
             ("eu-west1", "eu-west-1"),
         ] {
-            assert_eq!(suggest_region(name), Some(meant), "{name}");
+            assert_eq!(suggest_region(name), Some(intended), "{name}");
         }
         for name in
             ["eu-central-1", "us-gov-west-1", "eu-west-9", "cn-north-1", "uk-south-1", "dc1", "eu-lab", "berlin"]

@@ -64,7 +64,7 @@ pub(crate) async fn replay(args: ReplayArgs, connection: &Connection, output: Ou
             warn(&format!("audit records do not include {key}: the policy is evaluated as if the key were absent"));
         }
     }
-    let asked = EventArgs { user: args.user, since: Some(args.since), ..EventArgs::default() };
+    let event_args = EventArgs { user: args.user, since: Some(args.since), ..EventArgs::default() };
     let (mut replayed, mut changed) = (0_u64, BTreeMap::<Call, DecisionChange>::new());
     let replay = |event: Event| {
         let Some((was_allowed, is_allowed, call)) = reevaluate(&policy, &event, &record_fields(&event)) else { return };
@@ -74,7 +74,7 @@ pub(crate) async fn replay(args: ReplayArgs, connection: &Connection, output: Ou
         }
     };
     let client = connect(connection)?;
-    for_each_event(&client, &asked, replay).await?;
+    for_each_event(&client, &event_args, replay).await?;
     let complete = check_coverage(&client, args.since).await?;
     let denied: u64 = changed.values().filter(|changed| !changed.is_allowed).map(|changed| changed.calls).sum();
     let json = changed.iter().map(|((principal, action, resource), changed)| {

@@ -31,8 +31,8 @@ pub(super) fn changed(changed: &pb::ChangeKeyringResponse, output: Output) -> an
         "providers": providers,
         "shares": changed.shares,
         "kept_backups": changed.kept_backups,
-        "need_old_providers": changed.need_old_providers.iter().map(kept_json).collect::<Vec<_>>(),
-        "lack_new_providers": changed.lack_new_providers.iter().map(kept_json).collect::<Vec<_>>(),
+        "need_old_providers": changed.need_old_providers.iter().map(retained_json).collect::<Vec<_>>(),
+        "lack_new_providers": changed.lack_new_providers.iter().map(retained_json).collect::<Vec<_>>(),
     });
     output.print(&json, |out| {
         writeln!(out, "keyring {}, barrier key term {}", changed.revision, changed.barrier_term)?;
@@ -42,8 +42,8 @@ pub(super) fn changed(changed: &pb::ChangeKeyringResponse, output: Output) -> an
     })
 }
 
-fn kept_json(kept: &pb::KeptBackups) -> Value {
-    json!({ "backups": kept.count, "opens_with": kept.opens_with })
+fn retained_json(retained: &pb::KeptBackups) -> Value {
+    json!({ "backups": retained.count, "opens_with": retained.opens_with })
 }
 
 /// Lists the retained backups that at least one provider in the new keyring cannot decrypt.
@@ -58,8 +58,8 @@ fn write_retained_backups(out: &mut dyn Write, changed: &pb::ChangeKeyringRespon
             changed.kept_backups
         );
     }
-    for kept in changed.need_old_providers.iter().chain(&changed.lack_new_providers) {
-        writeln!(out, "{} scheduled backups can be decrypted only with {}", kept.count, kept.opens_with)?;
+    for retained in changed.need_old_providers.iter().chain(&changed.lack_new_providers) {
+        writeln!(out, "{} scheduled backups can be decrypted only with {}", retained.count, retained.opens_with)?;
     }
     writeln!(
         out,
@@ -124,8 +124,8 @@ pub(super) fn none_if_empty(text: &str) -> Value {
 
 pub(super) fn provider_json(provider: &pb::Provider) -> Value {
     let mut json = json!({ "kind": kind(provider), "id": provider.id });
-    if let (Some(needed), Some(dealt)) = (provider.shares_needed, provider.shares) {
-        (json["shares_needed"], json["shares"]) = (needed.into(), dealt.into());
+    if let (Some(needed), Some(total)) = (provider.shares_needed, provider.shares) {
+        (json["shares_needed"], json["shares"]) = (needed.into(), total.into());
     }
     if let Some(added) = added(provider) {
         json["added"] = added.to_string().into();
@@ -135,8 +135,8 @@ pub(super) fn provider_json(provider: &pb::Provider) -> Value {
 
 pub(super) fn provider_text(provider: &pb::Provider) -> String {
     let mut text = format!("{} {}", kind(provider), provider.id);
-    if let (Some(needed), Some(dealt)) = (provider.shares_needed, provider.shares) {
-        text += &format!(", {needed} of {dealt} shares");
+    if let (Some(needed), Some(total)) = (provider.shares_needed, provider.shares) {
+        text += &format!(", {needed} of {total} shares");
     }
     if let Some(added) = added(provider) {
         text += &format!(", added {}", added.strftime("%Y-%m-%dT%H:%M:%SZ"));

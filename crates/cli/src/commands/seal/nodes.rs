@@ -267,8 +267,8 @@ fn mark_departed(replies: &mut [NodeSealStatus]) {
     let open = replies.iter().filter_map(|reply| reply.status.as_ref().ok()).filter(|status| !status.sealed);
     let members: BTreeMap<u64, String> =
         open.flat_map(|status| &status.members).map(|member| (member.id, member.address.clone())).collect();
-    let has_answered = |id: &u64| replies.iter().any(|reply| reply.id == Some(*id) && !reply.is_unreachable());
-    if members.is_empty() || !members.keys().all(has_answered) {
+    let has_responded = |id: &u64| replies.iter().any(|reply| reply.id == Some(*id) && !reply.is_unreachable());
+    if members.is_empty() || !members.keys().all(has_responded) {
         return;
     }
     for reply in replies.iter_mut().filter(|reply| reply.is_unreachable()) {

@@ -36,7 +36,7 @@ pub(super) async fn unseal(nodes: &mut Nodes, attended: AttendedArgs, output: Ou
         given: Vec::new(),
         taken: BTreeMap::new(),
         opened: BTreeSet::new(),
-        answers: Vec::new(),
+        responses: Vec::new(),
     };
     let replies = unsealing.nodes.discover().await;
     let has_outdated = replies.iter().any(|reply| reply.outdated.is_some());
@@ -65,7 +65,7 @@ struct Unsealing<'a> {
     /// Addresses of the nodes that this command has unsealed.
     opened: BTreeSet<String>,
     /// Responses to the unseal requests, in order, with each node's address.
-    answers: Vec<(String, Result<pb::SealStatusResponse, String>)>,
+    responses: Vec<(String, Result<pb::SealStatusResponse, String>)>,
 }
 
 impl Unsealing<'_> {
@@ -76,9 +76,9 @@ impl Unsealing<'_> {
         let mut shares = ShareReader::of(providers.map(|provider| provider.id.as_str()));
         while replies.iter().any(|reply| self.is_sealed(reply)) {
             let Some(share) = shares.next()? else { break };
-            let before = self.answers.len();
+            let before = self.responses.len();
             replies = self.submit(Some(credential(Credential::Share(share.to_string())))).await?;
-            if self.answers[before..].iter().all(|(_, result)| result.is_err()) {
+            if self.responses[before..].iter().all(|(_, result)| result.is_err()) {
                 shares.discard_last();
             }
         }
@@ -130,7 +130,7 @@ impl Unsealing<'_> {
         if is_open {
             self.opened.insert(address.to_owned());
         }
-        self.answers.push((address.to_owned(), response));
+        self.responses.push((address.to_owned(), response));
         Ok(is_open)
     }
 
@@ -159,7 +159,7 @@ impl Unsealing<'_> {
     async fn end(self, replies: &[NodeSealStatus]) -> anyhow::Result<()> {
         if self.output == Output::Json {
             let mut last: Vec<&(String, Result<pb::SealStatusResponse, String>)> = Vec::new();
-            for response in &self.answers {
+            for response in &self.responses {
                 last.retain(|(address, _)| *address != response.0);
                 last.push(response);
             }

@@ -554,7 +554,7 @@ mod tests {
 
     #[test]
     fn max_age_requires_stale_and_seconds() {
-        let asked = |arguments: &[&str]| {
+        let parse = |arguments: &[&str]| {
             let line = ["conclave", "secret", "get", "s"].iter().chain(arguments);
             let Command::Secret(SecretCommand::Get { freshness, .. }) = Cli::try_parse_from(line).ok()?.command else {
                 return None;
@@ -562,15 +562,15 @@ mod tests {
             freshness.consistency().ok()
         };
         let stale = |max_age: Option<u64>| Some(Consistency::Stale { max_age: max_age.map(Duration::from_secs) });
-        assert_eq!(asked(&[]), Some(Consistency::Linearizable));
-        assert_eq!(asked(&["--consistency", "lease"]), Some(Consistency::Lease));
-        assert_eq!(asked(&["--consistency", "stale"]), stale(None));
-        assert_eq!(asked(&["--consistency", "stale", "--max-age", "5s"]), stale(Some(5)));
-        assert_eq!(asked(&["--consistency", "stale", "--max-age", "60"]), stale(Some(60)));
+        assert_eq!(parse(&[]), Some(Consistency::Linearizable));
+        assert_eq!(parse(&["--consistency", "lease"]), Some(Consistency::Lease));
+        assert_eq!(parse(&["--consistency", "stale"]), stale(None));
+        assert_eq!(parse(&["--consistency", "stale", "--max-age", "5s"]), stale(Some(5)));
+        assert_eq!(parse(&["--consistency", "stale", "--max-age", "60"]), stale(Some(60)));
         for rejected in ["-1", "5m", "", "s", "1.5s"] {
-            assert_eq!(asked(&["--consistency", "stale", &format!("--max-age={rejected}")]), None, "{rejected}");
+            assert_eq!(parse(&["--consistency", "stale", &format!("--max-age={rejected}")]), None, "{rejected}");
         }
-        assert_eq!(asked(&["--max-age", "5s"]), None);
-        assert_eq!(asked(&["--consistency", "eventual"]), None);
+        assert_eq!(parse(&["--max-age", "5s"]), None);
+        assert_eq!(parse(&["--consistency", "eventual"]), None);
     }
 }

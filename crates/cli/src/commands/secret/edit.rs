@@ -153,7 +153,7 @@ impl Session {
 fn show_changes(before: &str, after: &str) {
     for change in diff::between(before, after) {
         let (sign, word) = change.kind();
-        note(&format!("{sign} {}  {word}", stdio::escape(&change.place)));
+        note(&format!("{sign} {}  {word}", stdio::escape(&change.location)));
     }
 }
 

@@ -108,19 +108,19 @@ async fn similar_names(typed: &str, client: &Client) -> Vec<String> {
 /// Returns prefixes that are likely to be spelled correctly: the first half of the name, followed by its parent path
 /// (or its first letter if it has no path).
 fn prefixes(typed: &str) -> impl Iterator<Item = &str> {
-    let half = typed.char_indices().nth(typed.chars().count() / 2).map_or(0, |(place, _)| place);
-    let dir = typed.rfind('/').map_or(1, |place| place + 1);
+    let half = typed.char_indices().nth(typed.chars().count() / 2).map_or(0, |(index, _)| index);
+    let dir = typed.rfind('/').map_or(1, |index| index + 1);
     [typed.get(..half), typed.get(..dir)].into_iter().flatten().filter(|prefix| !prefix.is_empty())
 }
 
 fn nearest(typed: &str, names: impl Iterator<Item = String>) -> Vec<String> {
-    let most = 1 + typed.chars().count() / 4;
+    let max = 1 + typed.chars().count() / 4;
     let distance = |name: &String| {
         let is_longer = name.starts_with(typed);
         if is_longer { 1 } else { edit_distance::edit_distance(&typed.to_lowercase(), &name.to_lowercase()) }
     };
     let mut near: Vec<(usize, String)> =
-        names.map(|name| (distance(&name), name)).filter(|(distance, _)| *distance <= most).collect();
+        names.map(|name| (distance(&name), name)).filter(|(distance, _)| *distance <= max).collect();
     near.sort_unstable();
     near.into_iter().take(MAX_SUGGESTIONS).map(|(_, name)| name).collect()
 }

@@ -113,13 +113,13 @@ async fn text(client: &Client, source: Source) -> anyhow::Result<Part> {
 pub(crate) fn print_changes(changes: &[Change], reveal: bool, exit_code: bool, output: Output) -> anyhow::Result<()> {
     let shown = |part: &Option<Part>| part.as_ref().filter(|_| reveal).map(|part| part.to_string());
     let json = changes.iter().map(|change| {
-        json!({ "Place": change.place, "Change": change.kind().1, "Before": shown(&change.before), "After": shown(&change.after) })
+        json!({ "Place": change.location, "Change": change.kind().1, "Before": shown(&change.before), "After": shown(&change.after) })
     });
     let row = |change: &Change| {
         let (sign, word) = change.kind();
         let parts: Vec<_> =
             [&change.before, &change.after].into_iter().filter_map(shown).map(|part| json!(part).to_string()).collect();
-        [format!("{sign} {}", change.place), if reveal { parts.join(" -> ") } else { word.to_owned() }]
+        [format!("{sign} {}", change.location), if reveal { parts.join(" -> ") } else { word.to_owned() }]
     };
     let table = Table::new([""; 2]).with(changes.iter().map(row));
     output.print(&json!({ "Changes": json.collect::<Vec<_>>() }), |out| table.write_rows(out))?;

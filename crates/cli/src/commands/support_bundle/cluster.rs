@@ -83,7 +83,7 @@ async fn sample(url: &str, connection: &Connection) -> anyhow::Result<String> {
         trust: Trust::Authorities(&ca),
         bearer: None,
         message: None,
-        most: MAX_PART_BYTES,
+        max_bytes: MAX_PART_BYTES,
         limit: METRICS_TIMEOUT,
     };
     let body = Box::pin(net::fetch(&request, net::Route::default())).await?;

@@ -150,8 +150,8 @@ mod tests {
             ("conclave credential-process --cluster prod", Some("prod")),
             ("conclave credential-process --cluster=prod", Some("prod")),
         ] {
-            for asked in [None, Some("prod"), Some("test")] {
-                assert_eq!(prints_login_session(line, asked), asked == cluster, "{line} {asked:?}");
+            for requested in [None, Some("prod"), Some("test")] {
+                assert_eq!(prints_login_session(line, requested), requested == cluster, "{line} {requested:?}");
             }
         }
         for other in ["other credential-process", "conclave", "'"] {

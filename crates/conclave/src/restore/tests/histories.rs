@@ -42,7 +42,7 @@ async fn copy_never_wins_over_a_cluster_that_lived_on() {
     // In the last case, the copy was made from an old file and is younger than all of production's backups.
     for (known, production) in [(None, 200), (Some(1), 200), (Some(1), 50)] {
         let lost = LostCluster::new();
-        let (directory, original) = (lost.place.path(), BackupName::short(lost.cluster));
+        let (directory, original) = (lost.directory.path(), BackupName::short(lost.cluster));
         let copy = lost.back_up(&lost.restored(2, known), 300);
         let newest = lost.back_up(&lost.state, production);
         for more in [&[][..], &["--revive"], &["--skip-unreadable"], &["--at", "2026-12-24T00:00:08Z"]] {
@@ -65,9 +65,9 @@ async fn two_restores_of_one_backup_are_a_fork() {
     let lost = LostCluster::new();
     lost.back_up(&lost.restored(2, Some(1)), 200);
     lost.back_up(&lost.restored(3, Some(1)), 300);
-    lost.assert_refuses_to_guess(lost.place.path(), &[]).await;
+    lost.assert_refuses_to_guess(lost.directory.path(), &[]).await;
     lost.assert_refuses_to_guess(&lost.backup, &[]).await;
-    assert_eq!(lost.indexes(lost.place.path(), &["--history", "02020202"]).await, (200, 200));
+    assert_eq!(lost.indexes(lost.directory.path(), &["--history", "02020202"]).await, (200, 200));
 }
 
 #[tokio::test]
@@ -76,14 +76,14 @@ async fn deliberate_rollback_is_not_a_fork() {
         let lost = LostCluster::new();
         lost.back_up(&lost.state, 50);
         lost.back_up(&lost.restored(2, known), 200);
-        assert_eq!(lost.indexes(lost.place.path(), &[]).await, (200, 200));
+        assert_eq!(lost.indexes(lost.directory.path(), &[]).await, (200, 200));
     }
 }
 
 #[tokio::test]
 async fn choosing_a_history_settles_the_fork() {
     let lost = LostCluster::new();
-    let (directory, original) = (lost.place.path(), BackupName::short(lost.cluster));
+    let (directory, original) = (lost.directory.path(), BackupName::short(lost.cluster));
     lost.back_up(&lost.restored(2, Some(1)), 150);
     lost.back_up(&lost.state, 200);
     let (restored, _) = lost.restore(directory, &lost.operator.keyfile(), &["--history", &original]).await.unwrap();
@@ -92,8 +92,9 @@ async fn choosing_a_history_settles_the_fork() {
     assert_eq!(lost.indexes(directory, &[]).await, (400, 400));
     assert_eq!(lost.indexes(directory, &["--at", "2026-12-24T00:05:00Z"]).await, (200, 400));
 
-    let (place, history) = (BackupDestination::Directory(lost.path("")), History::of(&restored.state, lost.cluster));
-    let left = place.prune(&history, Duration::ZERO, &[], AT.plus_days(9)).await.unwrap();
+    let (destination, history) =
+        (BackupDestination::Directory(lost.path("")), History::of(&restored.state, lost.cluster));
+    let left = destination.prune(&history, Duration::ZERO, &[], AT.plus_days(9)).await.unwrap();
     assert_eq!(left.backups.iter().map(|found| found.name.index).collect::<Vec<_>>(), [1, 200, 400]);
 }
 
@@ -106,8 +107,8 @@ async fn retention_neither_counts_nor_deletes_the_other_side_of_a_fork() {
         lost.back_up(&copy, 300 + offset);
     }
     let prune = async |state: &State| {
-        let (place, history) = (BackupDestination::Directory(lost.path("")), History::of(state, lost.cluster));
-        let left = place.prune(&history, Duration::ZERO, &[], AT.plus_days(9)).await.unwrap();
+        let (destination, history) = (BackupDestination::Directory(lost.path("")), History::of(state, lost.cluster));
+        let left = destination.prune(&history, Duration::ZERO, &[], AT.plus_days(9)).await.unwrap();
         left.backups.iter().map(|found| found.name.index).collect::<Vec<_>>()
     };
     assert_eq!(prune(&copy).await, [1, 200, 201, 202, 203, 301, 302, 303]);

@@ -34,7 +34,7 @@ struct Line {
 
 /// A lost cluster, of which only a backup and the operator directory remain.
 struct LostCluster {
-    place: TempDir,
+    directory: TempDir,
     operator: OperatorDir,
     cluster: ClusterId,
     backup: PathBuf,
@@ -44,8 +44,8 @@ struct LostCluster {
 
 impl LostCluster {
     fn new() -> Self {
-        let place = tempfile::tempdir().unwrap();
-        let operator = OperatorDir(place.path().join("operator"));
+        let directory = tempfile::tempdir().unwrap();
+        let operator = OperatorDir(directory.path().join("operator"));
         let (account, regions) = ("123456789012".parse().unwrap(), vec![Region::parse("us-east-1").unwrap()]);
         let options =
             InitOptions { account, regions, credentials: Credentials::generate(), provider: InitProvider::Keyfile };
@@ -55,7 +55,7 @@ impl LostCluster {
         let barrier = keyring.unseal(&[&keyfile]).unwrap().barrier;
         let (cluster, state) = (barrier.cluster(), bootstrapped_state(&operator, &barrier));
         let name = BackupName { cluster: BackupName::short(cluster), epoch: 1, index: 1, since: None }.to_string();
-        let lost = Self { cluster, backup: place.path().join(&name), place, operator, barrier, state };
+        let lost = Self { cluster, backup: directory.path().join(&name), directory, operator, barrier, state };
         lost.write(&name, 1, &lost.state);
         lost
     }
@@ -76,7 +76,7 @@ impl LostCluster {
     }
 
     fn path(&self, name: &str) -> PathBuf {
-        self.place.path().join(name)
+        self.directory.path().join(name)
     }
 
     /// Returns the arguments of a restore into `node` and `data`.
@@ -110,8 +110,8 @@ impl LostCluster {
         let sources = selection::choose(&args).await?;
         let states = Box::pin(decrypt::open(&sources, &args, &Progress::start())).await?;
         let state = merged_state(&states)?;
-        let (beginning, created, _) = Box::pin(restore_node(&args, &sources, &states, state)).await?;
-        Ok((beginning, created))
+        let (restored, created, _) = Box::pin(restore_node(&args, &sources, &states, state)).await?;
+        Ok((restored, created))
     }
 }
 
@@ -141,8 +141,8 @@ fn files(directory: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
 #[tokio::test]
 async fn restore_with_keyfile_creates_startable_node() {
     let lost = LostCluster::new();
-    let (beginning, created) = lost.restore(&lost.backup, &lost.operator.keyfile(), &[]).await.unwrap();
-    assert_eq!((beginning.cluster, created.node, beginning.state.epoch()), (lost.cluster, NodeId(101), 2));
+    let (restored, created) = lost.restore(&lost.backup, &lost.operator.keyfile(), &[]).await.unwrap();
+    assert_eq!((restored.cluster, created.node, restored.state.epoch()), (lost.cluster, NodeId(101), 2));
     let config = Config::load(&created.config).unwrap();
     assert_eq!(
         (config.node.id, config.cluster.id, &config.node.data_dir),
@@ -152,12 +152,12 @@ async fn restore_with_keyfile_creates_startable_node() {
     // The operator directory has the client CA's key, so clients need no new CA file.
     let server = fs::read_to_string(lost.path("node/tls/server.pem")).unwrap();
     let clients = fs::read_to_string(lost.operator.client_ca()).unwrap();
-    assert!(!beginning.has_new_authority && net::pki::is_signed_by(&server, &clients));
+    assert!(!restored.has_new_authority && net::pki::is_signed_by(&server, &clients));
 
     // The directories now belong to a node.
-    let before = files(lost.place.path());
+    let before = files(lost.directory.path());
     let rejected = lost.restore(&lost.backup, &lost.operator.keyfile(), &[]).await.err().unwrap().to_string();
-    assert!(rejected.contains("is not empty") && files(lost.place.path()) == before, "{rejected}");
+    assert!(rejected.contains("is not empty") && files(lost.directory.path()) == before, "{rejected}");
 }
 
 #[tokio::test]
@@ -167,7 +167,7 @@ async fn unreadable_backup_changes_nothing() {
     let backup = fs::read(&lost.backup).unwrap();
     fs::write(&cut, &backup[..backup.len() - 1]).unwrap();
     Keyfile::create(&other).unwrap();
-    let before = files(lost.place.path());
+    let before = files(lost.directory.path());
     let right = lost.operator.keyfile();
     for (backup, keyfile, why) in [
         (&cut, &right, "the backup is truncated"),
@@ -176,7 +176,7 @@ async fn unreadable_backup_changes_nothing() {
     ] {
         let rejected = format!("{:#}", lost.restore(backup, keyfile, &[]).await.err().unwrap());
         assert!(rejected.contains(why), "{rejected}");
-        assert!(files(lost.place.path()) == before && !lost.path("data").exists());
+        assert!(files(lost.directory.path()) == before && !lost.path("data").exists());
     }
 }
 
@@ -197,10 +197,10 @@ async fn interrupted_restore_can_be_rerun() {
 async fn new_cluster_has_new_id_and_inactive_keys() {
     let lost = LostCluster::new();
     let keyfile = lost.operator.keyfile();
-    let (beginning, _) = lost.restore(&lost.backup, &keyfile, &["--as-new-cluster"]).await.unwrap();
-    assert_ne!(beginning.cluster, lost.cluster);
-    assert_eq!(beginning.state.active_access_key_count(), 0);
-    assert!(beginning.remains.members().next().is_none() && beginning.state.is_paused_after_restore());
+    let (restored, _) = lost.restore(&lost.backup, &keyfile, &["--as-new-cluster"]).await.unwrap();
+    assert_ne!(restored.cluster, lost.cluster);
+    assert_eq!(restored.state.active_access_key_count(), 0);
+    assert!(restored.remains.members().next().is_none() && restored.state.is_paused_after_restore());
 }
 
 #[tokio::test]
@@ -234,7 +234,7 @@ async fn backups_are_ordered_by_header() {
     let monday = lost.write("monday.backup", 5, &lost.state);
     let misnamed = lost.write(&lost.backup.to_str().unwrap().replace("-i1.", "-i99."), 3, &lost.state);
     lost.write("newest", 9, &lost.state);
-    let directory = lost.place.path();
+    let directory = lost.directory.path();
     for (from, more, chosen) in [
         (directory, &[][..], 9),
         (directory, &["--at", "2026-12-24T00:00:08Z"], 5),
@@ -266,7 +266,7 @@ async fn unusable_newer_backup_fails_unless_skipped() {
             Some(content) => fs::write(&newest, content).unwrap(),
             None => std::os::unix::fs::symlink(lost.path("not-mounted"), &newest).unwrap(),
         }
-        for (from, chosen) in [(lost.place.path(), 5), (&lost.backup, 1)] {
+        for (from, chosen) in [(lost.directory.path(), 5), (&lost.backup, 1)] {
             let rejected = lost.used(from, &[]).await.unwrap_err();
             assert!(rejected.contains("newest.backup: ") && rejected.contains("--skip-unreadable"), "{rejected}");
             let (used, newest, passed_over) = lost.used(from, &["--skip-unreadable"]).await.unwrap();
@@ -278,7 +278,7 @@ async fn unusable_newer_backup_fails_unless_skipped() {
     fs::remove_file(&newest).unwrap();
     fs::write(&newest, damaged).unwrap();
     fs::write(lost.path("copy"), whole).unwrap();
-    assert_eq!(lost.used(lost.place.path(), &[]).await.unwrap().0, 9);
+    assert_eq!(lost.used(lost.directory.path(), &[]).await.unwrap().0, 9);
 }
 
 #[tokio::test]
@@ -287,9 +287,9 @@ async fn skipped_epoch_keeps_its_number_and_node_ids() {
     let name = BackupName { cluster: BackupName::short(lost.cluster), epoch: 2, index: (1 << 40) + 7, since: None };
     fs::write(lost.path(&name.to_string()), "damaged").unwrap();
     let keyfile = lost.operator.keyfile();
-    let (beginning, created) = lost.restore(&lost.backup, &keyfile, &["--skip-unreadable"]).await.unwrap();
-    assert_eq!((created.node, beginning.state.epoch()), (NodeId(201), 3));
-    assert!(beginning.state.founding().unwrap().index > name.index);
+    let (restored, created) = lost.restore(&lost.backup, &keyfile, &["--skip-unreadable"]).await.unwrap();
+    assert_eq!((created.node, restored.state.epoch()), (NodeId(201), 3));
+    assert!(restored.state.last_restore().unwrap().index > name.index);
 }
 
 #[tokio::test]
@@ -328,9 +328,9 @@ async fn check_fails_like_restore() {
     both_fail(&keyfile, &["--region", "not a region"], "--region").await;
     both_fail(&keyfile, &["--client-ca", "/nonexistent.pem"], "nonexistent.pem").await;
 
-    let before = files(lost.place.path());
+    let before = files(lost.directory.path());
     run(&keyfile, &["--check"]).await.unwrap();
-    assert!(files(lost.place.path()) == before && !lost.path("data").exists());
+    assert!(files(lost.directory.path()) == before && !lost.path("data").exists());
     run(&keyfile, &[]).await.unwrap();
     both_fail(&keyfile, &[], "is not empty").await;
 }
@@ -340,11 +340,11 @@ async fn uncommitted_tail_of_a_rescued_backup_is_not_taken_for_the_newest() {
     let lost = LostCluster::new();
     let name = |index| BackupName { cluster: BackupName::short(lost.cluster), epoch: 1, index, since: None };
     lost.write_at(&name(9).rescued_from(NodeId(1)), 9, 10, &lost.state);
-    assert_eq!(lost.used(lost.place.path(), &[]).await.unwrap().0, 9);
+    assert_eq!(lost.used(lost.directory.path(), &[]).await.unwrap().0, 9);
 
     // The next leader overwrote the tail, and took this backup a minute later.
     let later = lost.write_at(&name(5).to_string(), 5, 70, &lost.state);
-    for from in [lost.place.path(), &later] {
+    for from in [lost.directory.path(), &later] {
         let error = lost.used(from, &[]).await.unwrap_err();
         assert!(error.contains("never committed"), "{error}");
     }

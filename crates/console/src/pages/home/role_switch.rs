@@ -59,8 +59,8 @@ pub(super) async fn switch_role(visit: &Visit<'_>) -> Result<Response, ApiError>
     let assumed = call!(visit, AssumeRoleInput { role_arn: arn, role_session_name: name })?;
     let part = |name: &str| Plaintext::copy_from(assumed["Credentials"][name].text().as_bytes());
     let id = assumed["Credentials"]["AccessKeyId"].to_string();
-    let way = SignIn::Role { id, secret: part("SecretAccessKey"), token: part("SessionToken") };
-    let cookie = visit.service.sign_in(visit.caller(), way, visit.settings.times).await?;
+    let method = SignIn::Role { id, secret: part("SecretAccessKey"), token: part("SessionToken") };
+    let cookie = visit.service.sign_in(visit.caller(), method, visit.settings.times).await?;
     let response = SESSION.write(Redirect::to("/").into_response(), Some(&cookie));
     if visit.original.is_some() {
         // No cookie will refer to the previous role's session, so the user could not sign out of it later.

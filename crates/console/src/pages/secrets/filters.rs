@@ -46,10 +46,10 @@ impl Filters {
         let mut parameters = Vec::new();
         for name in FILTERS.map(|(name, _)| name).into_iter().chain(["sort"]) {
             // One tag beyond the limit is kept, so that the search reports the excess.
-            let most = if name == "tag" { MAX_TAGS + 1 } else { 1 };
+            let max = if name == "tag" { MAX_TAGS + 1 } else { 1 };
             // Spaces are significant in tags.
             let values = fields.all(name).map(|value| if name == "tag" { value } else { value.trim() });
-            for value in values.filter(|value| !value.is_empty()).take(most) {
+            for value in values.filter(|value| !value.is_empty()).take(max) {
                 let parameter = (name, value.to_owned());
                 if !parameters.contains(&parameter) {
                     parameters.push(parameter);

@@ -145,7 +145,7 @@ async fn call_until_sent(channel: &Channel) -> String {
     loop {
         match call(channel.clone()).await {
             Err(error) if error.contains("hyper::Error(Canceled") => {}
-            said => return said.unwrap(),
+            response => return response.unwrap(),
         }
     }
 }
@@ -245,10 +245,10 @@ async fn peer_connection_outlives_node_certificates() {
     let dial = || peer_channel(&address, dialer.config_for(NodeId(1)).unwrap(), Arc::new(())).unwrap();
 
     let open = dial();
-    let said = call(open.clone()).await.unwrap();
+    let response = call(open.clone()).await.unwrap();
     while call(dial()).await.is_ok() {
         sleep(Duration::from_millis(100)).await;
     }
     assert!(SystemTime::now() >= end - Duration::from_secs(1), "nothing else closes them");
-    assert_eq!(call(open).await.unwrap(), said);
+    assert_eq!(call(open).await.unwrap(), response);
 }

@@ -52,7 +52,7 @@ const UNSUPPORTED_METHODS: [&str; 6] =
 pub(crate) async fn proxy_login(
     driver: &mut UnixStream,
     mut server: Box<dyn Socket>,
-    way: &Upstream,
+    upstream: &Upstream,
     findings: &SessionInfo,
 ) -> io::Result<Box<dyn Socket>> {
     let mut greeting = Packet::read(&mut server).await?;
@@ -61,27 +61,27 @@ pub(crate) async fn proxy_login(
         return Ok(server);
     }
     let has_tls = greeting.take_tls()?;
-    if !has_tls && way.tls.mode >= TlsMode::Require {
+    if !has_tls && upstream.tls.mode >= TlsMode::Require {
         return Err(io::Error::other(Cause::NoTls));
     }
     greeting.write(driver).await?;
     let mut response = Packet::read(driver).await?;
-    let is_encrypted = has_tls && way.tls.mode != TlsMode::Disable;
+    let is_encrypted = has_tls && upstream.tls.mode != TlsMode::Disable;
     let mut may_see_passwords = false;
     if is_encrypted {
         let request = response.request_tls()?;
         request.write(&mut server).await?;
-        let (encrypted, acquaintance) = way.start_tls(server).await?;
-        findings.record_trust(Some(&acquaintance));
-        may_see_passwords = acquaintance.allows_cleartext_password();
+        let (encrypted, trust) = upstream.start_tls(server).await?;
+        findings.record_trust(Some(&trust));
+        may_see_passwords = trust.allows_cleartext_password();
         server = encrypted;
     }
     let shift = u8::from(is_encrypted);
     response.renumbered(shift).write(&mut server).await?;
     for _ in 0..MAX_PACKETS {
-        let said = Packet::read(&mut server).await?;
-        let next = said.next(may_see_passwords)?;
-        said.renumbered(shift.wrapping_neg()).write(driver).await?;
+        let received = Packet::read(&mut server).await?;
+        let next = received.next(may_see_passwords)?;
+        received.renumbered(shift.wrapping_neg()).write(driver).await?;
         match next {
             Next::Finished => return Ok(server),
             Next::Server => {}
@@ -223,8 +223,8 @@ mod tests {
             assert!(next(b"\xfe", may_see).is_err() && next(b"\x01\x05", may_see).is_err());
         }
         assert_eq!(next(b"\x01\x04", true), Ok(Next::Driver));
-        for asks in [&b"\x01\x04"[..], b"\xfemysql_clear_password\0"] {
-            assert!(next(asks, false).unwrap_err().starts_with(CLEARTEXT_PASSWORD_ERROR));
+        for auth_request in [&b"\x01\x04"[..], b"\xfemysql_clear_password\0"] {
+            assert!(next(auth_request, false).unwrap_err().starts_with(CLEARTEXT_PASSWORD_ERROR));
         }
     }
 

@@ -61,19 +61,19 @@ impl LoginParser {
     ///
     /// # Errors
     /// Fails if the server requests a cleartext password, or declines TLS that is required.
-    fn feed(&mut self, mut said: &[u8]) -> io::Result<bool> {
-        while let Some((byte, rest)) = said.split_first() {
+    fn feed(&mut self, mut received: &[u8]) -> io::Result<bool> {
+        while let Some((byte, rest)) = received.split_first() {
             if std::mem::take(&mut self.requires_tls) && *byte == TLS_DECLINED {
                 return Err(io::Error::other(Cause::NoTls));
             }
             if self.skipped > 0 {
-                let skipped = self.skipped.min(said.len());
+                let skipped = self.skipped.min(received.len());
                 self.skipped -= skipped;
-                said = said.get(skipped..).unwrap_or_default();
+                received = received.get(skipped..).unwrap_or_default();
                 continue;
             }
             self.head.push(*byte);
-            said = rest;
+            received = rest;
             let Some(length) = self.head.get(1..5).and_then(|length| length.try_into().ok()).map(u32::from_be_bytes)
             else {
                 continue;
@@ -136,7 +136,7 @@ type Encrypted = <MakeRustlsConnect as MakeTlsConnect<Metered>>::Stream;
 /// A TLS connector that guards the encrypted stream.
 pub(super) struct Connector {
     pub(super) tls: Rustls,
-    pub(super) acquaintance: ServerTrust,
+    pub(super) trust: ServerTrust,
 }
 
 impl TlsConnect<Guard<Metered>> for Connector {
@@ -148,7 +148,7 @@ impl TlsConnect<Guard<Metered>> for Connector {
         let connecting = self.tls.connect(guard.socket);
         Box::pin(async move {
             let socket = connecting.await?;
-            let login = (!self.acquaintance.allows_cleartext_password()).then(LoginParser::default);
+            let login = (!self.trust.allows_cleartext_password()).then(LoginParser::default);
             Ok(Guard { socket, login })
         })
     }
@@ -164,20 +164,20 @@ mod tests {
     }
 
     /// Feeds the input in every way that the network could fragment it.
-    fn feed(said: &[u8], skipped: usize) -> Vec<Result<bool, String>> {
-        let mut heard = Vec::new();
-        for pieces in 1..=said.len() {
+    fn feed(received: &[u8], skipped: usize) -> Vec<Result<bool, String>> {
+        let mut results = Vec::new();
+        for chunk_size in 1..=received.len() {
             let mut login = LoginParser { skipped, ..LoginParser::default() };
             let mut is_over = Ok(false);
-            for piece in said.chunks(pieces) {
-                is_over = login.feed(piece).map_err(|error| error.to_string());
+            for chunk in received.chunks(chunk_size) {
+                is_over = login.feed(chunk).map_err(|error| error.to_string());
                 if is_over != Ok(false) {
                     break;
                 }
             }
-            heard.push(is_over);
+            results.push(is_over);
         }
-        heard
+        results
     }
 
     #[test]
@@ -186,13 +186,13 @@ mod tests {
         let notice = message(b'N', b"R\0\0\0\x08\0\0\0\x03");
         let cleartext = message(AUTHENTICATION, b"\0\0\0\x03");
         let ok = message(AUTHENTICATION, b"\0\0\0\0");
-        let refused = |said: &[&[u8]], skipped| {
-            feed(&said.concat(), skipped).iter().all(|heard| *heard == Err(CLEARTEXT_PASSWORD_ERROR.to_owned()))
+        let refused = |received: &[&[u8]], skipped| {
+            feed(&received.concat(), skipped).iter().all(|results| *results == Err(CLEARTEXT_PASSWORD_ERROR.to_owned()))
         };
         assert!(refused(&[&cleartext], 0));
         assert!(refused(&[b"N", &cleartext], 1));
         assert!(refused(&[&notice, &sasl, &cleartext], 0));
         let harmless = [&notice[..], &sasl, &ok].concat();
-        assert!(feed(&harmless, 0).iter().all(|heard| *heard == Ok(true)));
+        assert!(feed(&harmless, 0).iter().all(|results| *results == Ok(true)));
     }
 }

@@ -24,8 +24,8 @@ pub(super) struct Event {
 
 impl Event {
     pub(super) fn of(located: &LocatedRecord) -> Self {
-        let (place, id) = (&located.place, located.event_id.clone());
-        Self { sequence: place.sequence, id, time: place.time, json: cloudtrail(located) }
+        let (position, id) = (&located.position, located.event_id.clone());
+        Self { sequence: position.sequence, id, time: position.time, json: cloudtrail(located) }
     }
 
     /// Returns a copy that fits in `max_bytes`, made by dropping the largest fields. Returns `None` if the record

@@ -226,7 +226,7 @@ impl Feed {
         let records = self.trail.own_after(self.read).context("cannot read the audit trail")?;
         self.has_reached_end = records.is_empty();
         for located in records {
-            self.read = located.place.sequence;
+            self.read = located.position.sequence;
             self.report_gap_before(self.read);
             self.queue.push_back(Event::of(&located));
         }

@@ -18,29 +18,29 @@ const MAX_RESPONSES_PER_ROUND: usize = 64;
 
 /// Replicates the other members' audit records for as long as the node runs.
 pub(crate) async fn run(replica: Replica, trail: Arc<NodeTrail>) {
-    let mut asked = BTreeMap::new();
+    let mut requested = BTreeMap::new();
     // Members that served their own records in the last round. Fetching those records through a third node would force
     // that node to unpack and repack them.
-    let mut answering = BTreeSet::new();
+    let mut responsive = BTreeSet::new();
     let (mut has_merged, mut failures) = (false, BTreeMap::new());
     loop {
         tokio::time::sleep(COPY_INTERVAL).await;
         let members: BTreeSet<NodeId> = replica.members().into_keys().collect();
         trail.begin_copy_round(members.clone());
-        answering.retain(|peer| members.contains(peer));
+        responsive.retain(|peer| members.contains(peer));
         let (mut reached, mut is_behind) = (members.len() == 1, false);
         for peer in members.iter().copied().filter(|peer| *peer != replica.id()) {
-            answering.remove(&peer);
+            responsive.remove(&peer);
             let round = async {
-                let has_more = copy_from(&replica, &trail, peer, &answering).await?;
+                let has_more = copy_from(&replica, &trail, peer, &responsive).await?;
                 if !has_more {
-                    fill_from(&replica, &trail, peer, asked.entry(peer).or_default()).await?;
+                    fill_from(&replica, &trail, peer, requested.entry(peer).or_default()).await?;
                 }
                 anyhow::Ok(has_more)
             };
             match round.await {
                 Ok(has_more) => {
-                    answering.insert(peer);
+                    responsive.insert(peer);
                     failures.remove(&peer);
                     (reached, is_behind) = (true, is_behind || has_more);
                 }
@@ -85,19 +85,19 @@ async fn copy_from(
     Ok(true)
 }
 
-/// Asks a peer for the records in one hole. `asked` holds the holes for which that peer has nothing more.
+/// Asks a peer for the records in one hole. `requested` holds the holes for which that peer has nothing more.
 async fn fill_from(
     replica: &Replica,
     trail: &Arc<NodeTrail>,
     peer: NodeId,
-    asked: &mut Vec<Hole>,
+    requested: &mut Vec<Hole>,
 ) -> anyhow::Result<()> {
     let listing = trail.clone();
     let holes = spawn_blocking(move || listing.holes()).await?;
-    asked.retain(|hole| holes.contains(hole));
+    requested.retain(|hole| holes.contains(hole));
     // The holes before the start of each chain are usually empty, so they come last.
-    let unasked = holes.into_iter().filter(|hole| !asked.contains(hole));
-    let Some(hole) = unasked.max_by_key(|hole| *hole.sequences.start()) else { return Ok(()) };
+    let unrequested = holes.into_iter().filter(|hole| !requested.contains(hole));
+    let Some(hole) = unrequested.max_by_key(|hole| *hole.sequences.start()) else { return Ok(()) };
     let mut rest = hole.clone();
     for _ in 0..MAX_RESPONSES_PER_ROUND {
         let nodes = trail.last_sequences().into_keys().chain(replica.members().into_keys());
@@ -110,7 +110,7 @@ async fn fill_from(
         }
     }
     // If the peer supplied anything, what remains is a different hole.
-    asked.push(hole);
+    requested.push(hole);
     Ok(())
 }
 

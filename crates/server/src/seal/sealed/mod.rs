@@ -28,7 +28,7 @@ use net::tls::PeerDialer;
 use net::{ClientIdentity, ConnectionInfo, ListenerLimits, outdated_server};
 use proto::cluster::v1 as pb;
 use proto::cluster::v1::seal_server::{Seal, SealServer};
-use service::{Given, ProviderFacts};
+use service::{ProviderFacts, UnsealCredential};
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -195,18 +195,18 @@ async fn unattended(config: &Arc<Config>) -> Result<Barrier, String> {
     let config = config.clone();
     let opened = tokio::task::spawn_blocking(move || {
         let keyring = keyring(&config).map_err(|error| format!("{error:#}"))?;
-        let at_hand = AvailableProviders::unattended(&config.keys);
-        match keyring.unseal(&at_hand.refs()) {
+        let available = AvailableProviders::unattended(&config.keys);
+        match keyring.unseal(&available.refs()) {
             Ok(unsealed) => {
                 // Unsealing succeeded, but some configured providers may have failed.
                 let failed = unsealed.failures.iter().map(key_service::ProviderFailure::with_causes);
-                for failure in failed.chain(at_hand.failures) {
+                for failure in failed.chain(available.failures) {
                     tracing::warn!(failure, opened_by = %unsealed.opened_by, "a root key provider failed");
                 }
                 Ok(unsealed.barrier)
             }
             Err(error) => {
-                let reason = providers::explain_unseal_failure(&keyring, &error, &at_hand.failures);
+                let reason = providers::explain_unseal_failure(&keyring, &error, &available.failures);
                 let path = &config.keys.keyring;
                 Err(if keyring::is_stale_copy(path, &keyring) {
                     format!("{reason}. {}", stale_keyring_advice(path))
@@ -340,11 +340,11 @@ impl SealedNode {
             Some(Credential::Passphrase(passphrase)) => {
                 let passphrase = Plaintext::new(passphrase);
                 let _turn = attempt.turn().await;
-                self.open(vec![Given::Passphrase(passphrase)]).await.map(Some)
+                self.open(vec![UnsealCredential::Passphrase(passphrase)]).await.map(Some)
             }
             Some(Credential::Share(share)) => match self.add_share(&Zeroizing::new(share))? {
                 Some(enough) => {
-                    let given = enough.iter().map(|share| Given::Share(share.to_text())).collect();
+                    let given = enough.iter().map(|share| UnsealCredential::Share(share.to_text())).collect();
                     self.open(given).await.map(Some)
                 }
                 None => Ok(None),
@@ -376,12 +376,12 @@ impl SealedNode {
         failed(&ApiError::new(ErrorCode::AccessDenied, reason))
     }
 
-    async fn open(&self, given: Vec<Given>) -> Result<Barrier, String> {
+    async fn open(&self, given: Vec<UnsealCredential>) -> Result<Barrier, String> {
         let config = self.config.clone();
         let opened = tokio::task::spawn_blocking(move || {
             let keyring = keyring(&config).map_err(|error| format!("{error:#}"))?;
-            let at_hand = AvailableProviders::from_credentials(&keyring, &given)?;
-            let opened = keyring.unseal(&at_hand.refs()).map_err(|error| with_causes(&error))?;
+            let available = AvailableProviders::from_credentials(&keyring, &given)?;
+            let opened = keyring.unseal(&available.refs()).map_err(|error| with_causes(&error))?;
             Ok(opened.barrier)
         });
         opened.await.map_err(|error| error.to_string())?
@@ -405,7 +405,7 @@ fn provider(ProviderFacts { id, shares, added }: ProviderFacts) -> pb::Provider 
         ProviderKind::Shamir => pb::ProviderKind::Shamir,
         ProviderKind::Pkcs11 => pb::ProviderKind::Pkcs11,
     };
-    let (shares_needed, shares) = shares.map(|(needed, dealt)| (needed.into(), dealt.into())).unzip();
+    let (shares_needed, shares) = shares.map(|(needed, total)| (needed.into(), total.into())).unzip();
     pb::Provider { kind: kind.into(), id: id.id, shares_needed, shares, added_ms: added.map(Timestamp::as_millis) }
 }
 
@@ -579,13 +579,13 @@ mod tests {
             client: &ClientIdentity,
             credential: Option<pb::credential::Credential>,
         ) -> Result<pb::SealStatusResponse, Status> {
-            let request = by(client, asked(credential));
+            let request = by(client, unseal_request(credential));
             self.frontend.unseal(request).await.map(Response::into_inner)
         }
 
         /// Starts an unseal attempt and disconnects.
         async fn unseal_and_leave(&self, client: &ClientIdentity, credential: Option<pb::credential::Credential>) {
-            let (frontend, request) = (SealedService(self.frontend.0.clone()), by(client, asked(credential)));
+            let (frontend, request) = (SealedService(self.frontend.0.clone()), by(client, unseal_request(credential)));
             let left = tokio::spawn(async move { frontend.unseal(request).await });
             tokio::task::yield_now().await;
             left.abort();
@@ -606,7 +606,7 @@ mod tests {
         request
     }
 
-    fn asked(credential: Option<pb::credential::Credential>) -> pb::UnsealRequest {
+    fn unseal_request(credential: Option<pb::credential::Credential>) -> pb::UnsealRequest {
         pb::UnsealRequest { credential: credential.map(|credential| pb::Credential { credential: Some(credential) }) }
     }
 

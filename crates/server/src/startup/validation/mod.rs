@@ -24,7 +24,7 @@ use crate::tls::renewal::CertificateRenewer;
 /// A validated configuration, with the contents of the files that it references.
 pub(crate) struct Prepared {
     pub(crate) config: Arc<Config>,
-    pub(crate) keeper: CertificateRenewer,
+    pub(crate) renewer: CertificateRenewer,
     pub(crate) services: Services,
     pub(crate) defects: Vec<anyhow::Error>,
     pub(crate) warnings: Vec<String>,
@@ -56,10 +56,10 @@ impl Prepared {
             defects.push(anyhow!("[keys] keyfile is empty: set it to a path, or remove it"));
         }
         let config = Arc::new(config);
-        let keeper = CertificateRenewer::read(&config)?;
-        defects.extend(keeper.certificates().ensure_valid(SystemTime::now()).err());
+        let renewer = CertificateRenewer::read(&config)?;
+        defects.extend(renewer.certificates().ensure_valid(SystemTime::now()).err());
         let services = Services::load(&config, &mut defects)?;
-        Ok(Self { config, keeper, services, defects, warnings })
+        Ok(Self { config, renewer, services, defects, warnings })
     }
 }
 

@@ -16,7 +16,7 @@ const MAX_REPORTED_FAULTS: usize = 3;
 
 /// Parameters for one copy of the audit trail.
 pub(super) struct Request<'a> {
-    pub(super) place: &'a BackupDestination,
+    pub(super) destination: &'a BackupDestination,
     pub(super) trail: &'a dyn Trail,
     /// The barrier key terms of the accompanying backup.
     pub(super) barrier: &'a Barrier,
@@ -43,16 +43,16 @@ impl AuditCopier {
     /// # Errors
     /// Returns why records were not copied, or why obsolete files remain.
     pub(super) async fn copy(&mut self, request: Request<'_>) -> Result<(), String> {
-        let Request { place, trail, barrier, position, agreed_time, oldest_backup } = request;
+        let Request { destination, trail, barrier, position, agreed_time, oldest_backup } = request;
         let source = trail.export().await.map_err(|reason| format!("the leader cannot read it: {reason}"))?;
-        let files = place.audit_files().await.map_err(|error| error.with_causes())?;
+        let files = destination.audit_files().await.map_err(|error| error.with_causes())?;
         let manifests = ManifestName::all_in(files.keys(), barrier.cluster());
         let newest = manifests.into_iter().find(|name| name.is_of(position.epoch, position.lineage));
-        let series = self.resume(place, barrier, newest).await.map_err(|error| error.with_causes())?;
+        let series = self.resume(destination, barrier, newest).await.map_err(|error| error.with_causes())?;
         let series = series.filter(|series| can_continue(series, &files, &source));
         let export = Export::new(source, series.unwrap_or_else(|| Series::new(barrier)));
 
-        let (export, stored) = store_segments(place, export).await?;
+        let (export, stored) = store_segments(destination, export).await?;
         let (series, faults) = export.finish();
         self.faults.extend(faults);
         let (base, series) = self.current.insert((newest, series));
@@ -62,10 +62,10 @@ impl AuditCopier {
         }
         let (name, manifest) = series.manifest(barrier, &position);
         if newest != Some(name) {
-            place.put_audit_file(&manifest.name, manifest.bytes).await.map_err(|error| error.with_causes())?;
+            destination.put_audit_file(&manifest.name, manifest.bytes).await.map_err(|error| error.with_causes())?;
         }
         *base = Some(name);
-        delete(place, obsolete(&files, series, name, oldest_backup)).await
+        delete(destination, obsolete(&files, series, name, oldest_backup)).await
     }
 
     /// Describes the damaged records that copies have skipped since the last call, if there are any.
@@ -76,7 +76,7 @@ impl AuditCopier {
 
     async fn resume(
         &mut self,
-        place: &BackupDestination,
+        destination: &BackupDestination,
         barrier: &Barrier,
         newest: Option<ManifestName>,
     ) -> Result<Option<Series>, DestinationError> {
@@ -84,7 +84,7 @@ impl AuditCopier {
             return Ok(Some(series));
         }
         let Some(name) = newest else { return Ok(None) };
-        let file = place.read_audit_file(&name.to_string(), MAX_FILE_BYTES).await?;
+        let file = destination.read_audit_file(&name.to_string(), MAX_FILE_BYTES).await?;
         let series = Series::open(barrier, name, &file).inspect_err(|error| {
             let error = error as &dyn std::error::Error;
             tracing::warn!(%name, error, "the audit manifest is unusable, so the whole trail is copied again");
@@ -105,7 +105,10 @@ fn can_continue(series: &Series, files: &BTreeMap<String, u64>, source: &ExportS
 }
 
 /// Uploads segments until the remaining records fit in the manifest. Returns the export even after a failure.
-async fn store_segments(place: &BackupDestination, mut export: Export) -> Result<(Export, Result<(), String>), String> {
+async fn store_segments(
+    destination: &BackupDestination,
+    mut export: Export,
+) -> Result<(Export, Result<(), String>), String> {
     loop {
         let read = tasks::blocking(move || {
             let next = export.next_segment();
@@ -118,16 +121,16 @@ async fn store_segments(place: &BackupDestination, mut export: Export) -> Result
             Ok(None) => return Ok((export, Ok(()))),
             Err(error) => return Ok((export, Err(format!("the leader cannot read it: {error}")))),
         };
-        if let Err(error) = place.put_audit_file(&segment.name, segment.bytes).await {
+        if let Err(error) = destination.put_audit_file(&segment.name, segment.bytes).await {
             return Ok((export, Err(error.with_causes())));
         }
         export.segment_stored();
     }
 }
 
-async fn delete(place: &BackupDestination, names: Vec<String>) -> Result<(), String> {
+async fn delete(destination: &BackupDestination, names: Vec<String>) -> Result<(), String> {
     for name in names {
-        match place.delete_audit_file(&name).await {
+        match destination.delete_audit_file(&name).await {
             Ok(()) => {}
             // A manifest that could not be deleted still needs its segments, and newer files are locked for even
             // longer.
@@ -161,7 +164,7 @@ mod tests {
     struct Leader {
         trail: NodeTrail,
         barrier: Arc<Barrier>,
-        place: BackupDestination,
+        destination: BackupDestination,
         dir: TempDir,
         copier: AuditCopier,
         index: u64,
@@ -185,8 +188,8 @@ mod tests {
             };
             prepare(&dir.path().join("node"));
             let trail = NodeTrail::open(dir.path().join("node"), NodeId(1), barrier.clone(), options).unwrap();
-            let place = BackupDestination::Directory(dir.path().to_owned());
-            Self { trail, barrier, place, dir, copier: AuditCopier::default(), index: 0 }
+            let destination = BackupDestination::Directory(dir.path().to_owned());
+            Self { trail, barrier, destination, dir, copier: AuditCopier::default(), index: 0 }
         }
 
         async fn copy(&mut self, records: u64, agreed_time: Timestamp) -> Result<(), String> {
@@ -197,19 +200,26 @@ mod tests {
             }
             self.index += 1;
             let position = Position { epoch: 1, lineage: [7; 16], index: self.index, at: NOW };
-            let Self { place, trail, barrier, copier, .. } = self;
+            let Self { destination, trail, barrier, copier, .. } = self;
             let agreed_time = Some(agreed_time);
-            copier.copy(Request { place, trail, barrier, position, agreed_time, oldest_backup: None }).await
+            copier.copy(Request { destination, trail, barrier, position, agreed_time, oldest_backup: None }).await
         }
 
         async fn segments(&self) -> Vec<String> {
-            self.place.audit_files().await.unwrap().into_keys().filter(|name| name.ends_with(".segment")).collect()
+            self.destination
+                .audit_files()
+                .await
+                .unwrap()
+                .into_keys()
+                .filter(|name| name.ends_with(".segment"))
+                .collect()
         }
 
         /// Counts the records that a restore would find.
         async fn records(&self) -> u64 {
-            let read = async |name: &str| self.place.read_audit_file(name, MAX_FILE_BYTES).await.unwrap();
-            let name = ManifestName::all_in(self.place.audit_files().await.unwrap().keys(), self.barrier.cluster())[0];
+            let read = async |name: &str| self.destination.read_audit_file(name, MAX_FILE_BYTES).await.unwrap();
+            let name =
+                ManifestName::all_in(self.destination.audit_files().await.unwrap().keys(), self.barrier.cluster())[0];
             let series = Series::open(&self.barrier, name, &read(&name.to_string()).await).unwrap();
             let mut inventory = Inventory::default();
             for segment in series.segments() {
@@ -238,7 +248,7 @@ mod tests {
         }
         assert_eq!((leader.segments().await, leader.records().await), (first, BATCH + 5));
         assert_eq!(
-            leader.place.audit_files().await.unwrap().len(),
+            leader.destination.audit_files().await.unwrap().len(),
             5,
             "one manifest of the old term, three of the new"
         );
@@ -253,7 +263,7 @@ mod tests {
     async fn recopies_lost_and_deletes_expired_segments() {
         let mut leader = Leader::new();
         leader.copy(BATCH, NOW).await.unwrap();
-        leader.place.delete_audit_file(&leader.segments().await[0]).await.unwrap();
+        leader.destination.delete_audit_file(&leader.segments().await[0]).await.unwrap();
         leader.copy(0, NOW).await.unwrap();
         assert_eq!(leader.records().await, BATCH);
         leader.copy(0, NOW.plus_days(91)).await.unwrap();

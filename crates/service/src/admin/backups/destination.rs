@@ -6,7 +6,7 @@ use std::time::Instant;
 use ::backup_store::{BackupDestination, Bucket, Credentials, DestinationError, S3ClientOptions};
 use consensus::Replica;
 use serde::Deserialize;
-use state::BackupTerms;
+use state::BackupSettings;
 use types::{SecretArn, StagingLabel, limits};
 use zeroize::Zeroizing;
 
@@ -33,26 +33,28 @@ struct AccessKey {
 /// Returns the reason why the destination cannot be used. The message never includes credentials.
 pub(super) async fn open_destination(
     pipeline: &Pipeline<Replica>,
-    terms: &BackupTerms,
+    settings: &BackupSettings,
 ) -> Result<BackupDestination, String> {
-    if !BackupDestination::is_bucket(&terms.to) {
-        return Ok(BackupDestination::Directory(terms.to.as_ref().into()));
+    if !BackupDestination::is_bucket(&settings.to) {
+        return Ok(BackupDestination::Directory(settings.to.as_ref().into()));
     }
-    let credentials = match &terms.credentials {
+    let credentials = match &settings.credentials {
         Some(secret) => Some(credentials(pipeline, secret).await?),
         None => None,
     };
     let reach = pipeline.extension::<BackupState>().reach.get().cloned().ok_or("the node is starting")?;
     let may_reach = reach.filter(true).await;
     // Proxy settings depend on each node's network, so they are not part of the replicated schedule.
-    let store = S3ClientOptions { proxies: net::Proxies::from_env(), ..store(terms) };
-    let bucket = Bucket::new(&terms.to, &store, credentials, may_reach);
+    let store = S3ClientOptions { proxies: net::Proxies::from_env(), ..store(settings) };
+    let bucket = Bucket::new(&settings.to, &store, credentials, may_reach);
     bucket.map(|bucket| BackupDestination::Bucket(Arc::new(bucket))).map_err(|error| error.with_causes())
 }
 
 /// Returns why a listing of the destination may miss backups that survive as old object versions.
-pub(super) async fn unlisted_versions(place: &BackupDestination) -> Result<Option<&'static str>, DestinationError> {
-    match place {
+pub(super) async fn unlisted_versions(
+    destination: &BackupDestination,
+) -> Result<Option<&'static str>, DestinationError> {
+    match destination {
         BackupDestination::Bucket(bucket) => bucket.unlisted_versions().await,
         BackupDestination::Directory(_) => Ok(None),
     }

@@ -21,7 +21,7 @@ const GRACE: Duration = Duration::from_mins(10);
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct LastFull {
     name: BackupName,
-    maker: NodeId,
+    source_node: NodeId,
     at: Timestamp,
     bytes: u64,
     /// The [`BackupSchedule::since`] of the schedule that created it.
@@ -41,13 +41,13 @@ impl LastFull {
     pub(super) fn after(
         before: Option<Self>,
         stored: &StoredBackup,
-        maker: NodeId,
+        source_node: NodeId,
         schedule: &BackupSchedule,
         at: Timestamp,
     ) -> Option<Self> {
         let bytes = stored.sum.bytes;
         match stored.name.since {
-            None => Some(Self { name: stored.name.clone(), maker, at, bytes, schedule: schedule.since }),
+            None => Some(Self { name: stored.name.clone(), source_node, at, bytes, schedule: schedule.since }),
             Some(_) => before.filter(|full| bytes <= full.bytes / 2),
         }
     }
@@ -62,7 +62,7 @@ pub(super) fn series(schedule: &BackupSchedule, full: Option<&LastFull>, now: Ti
             && !is_future_dated(full.at, now)
             && times.next_full(full.at.min(now)).is_none_or(|next| now < next)
     };
-    let since = full.filter(is_current).map(|full| BackupBase { node: full.maker, index: full.name.index });
+    let since = full.filter(is_current).map(|full| BackupBase { node: full.source_node, index: full.name.index });
     Series { since, remember: every.saturating_mul(2).saturating_add(GRACE) }
 }
 
@@ -76,7 +76,7 @@ mod tests {
         // NOW is 22:13 UTC.
         let both = schedule(Some(300), Some("cron(0 22 * * ? *)"));
         let name = BackupName::parse("conclave-7f0c1c9e-e1-i7.backup").unwrap();
-        let full = LastFull { name, maker: NodeId(2), at: before(10), bytes: 1, schedule: both.since };
+        let full = LastFull { name, source_node: NodeId(2), at: before(10), bytes: 1, schedule: both.since };
         let since = |full: &LastFull| series(&both, Some(full), NOW).since;
         assert_eq!(since(&full), Some(BackupBase { node: NodeId(2), index: 7 }));
         assert_eq!(since(&LastFull { at: before(15), ..full.clone() }), None);

@@ -30,8 +30,8 @@ use futures_util::StreamExt;
 use futures_util::future::try_join;
 use futures_util::stream::BoxStream;
 use state::{
-    Applied, BackupProgress, BackupSchedule, BackupTerms, Command, Effect, KeptBackups, MadeBackup, SetBackupSchedule,
-    State,
+    Applied, BackupProgress, BackupSchedule, BackupSettings, Command, CompletedBackup, Effect, RetainedBackups,
+    SetBackupSchedule, State,
 };
 use storage::backup::BackupReader;
 use tasks::{FairPool, PoolLimits};
@@ -66,7 +66,7 @@ pub struct BackupDownload {
     /// Number of secrets in the backup.
     pub secrets: u64,
     /// The backup is complete if the stream ends without an error.
-    pub pieces: BoxStream<'static, Result<Bytes, ApiError>>,
+    pub chunks: BoxStream<'static, Result<Bytes, ApiError>>,
 }
 
 impl std::fmt::Debug for BackupDownload {
@@ -121,7 +121,7 @@ impl Service {
         let backup = Box::pin(replica.backup(consensus::Series::default(), deadline(caller))).await.map_err(failed)?;
         administration(Action::CreateBackup, &ctx, "encrypted backup of all data");
         let secrets = backup.secrets();
-        Ok(BackupDownload { secrets, pieces: backup.into_chunks().map(move |piece| piece.map_err(failed)).boxed() })
+        Ok(BackupDownload { secrets, chunks: backup.into_chunks().map(move |chunk| chunk.map_err(failed)).boxed() })
     }
 
     /// Spawns the task that runs scheduled backups whenever this node is the leader, until the service is dropped.
@@ -144,7 +144,7 @@ impl Service {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BackupStatus {
     /// The last backup that was stored and verified.
-    pub last: Option<MadeBackup>,
+    pub last: Option<CompletedBackup>,
     /// Why the last attempt failed, if it did.
     pub failure: Option<Arc<str>>,
     /// True if two consecutive scheduled backups were missed.
@@ -166,7 +166,7 @@ pub(crate) fn status(state: &State, now: Timestamp) -> Option<BackupStatus> {
 
 /// Returns the number of retained backups.
 pub(crate) fn kept_backups(progress: Option<&BackupProgress>) -> u64 {
-    progress.map_or(0, |progress| progress.kept.iter().map(|kept| kept.count).sum())
+    progress.map_or(0, |progress| progress.kept.iter().map(|retained| retained.count).sum())
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -174,7 +174,7 @@ pub struct DescribeBackupsOutput {
     pub schedule: Option<Arc<BackupSchedule>>,
     pub status: Option<BackupStatus>,
     /// The retained backups, grouped by the unseal providers that decrypt them.
-    pub kept: Vec<KeptBackups>,
+    pub kept: Vec<RetainedBackups>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -195,43 +195,43 @@ pub struct RewrapBackupOutput {
 }
 
 /// Wire representations of the schedule and its backups.
-struct ScheduleFields<'a>(&'a BackupTerms);
-struct LastBackupFields<'a>(&'a MadeBackup);
+struct ScheduleFields<'a>(&'a BackupSettings);
+struct LastBackupFields<'a>(&'a CompletedBackup);
 struct BackupListEntry<'a>(Result<&'a BackupInfo, &'a Problem>, &'a History);
-pub(crate) struct RetainedBackupFields<'a>(pub(crate) &'a KeptBackups);
+pub(crate) struct RetainedBackupFields<'a>(pub(crate) &'a RetainedBackups);
 
 responses! {
-    DescribeBackupsOutput: |told| {
-        "Schedule": told.schedule.as_ref().map(|schedule| ScheduleFields(&schedule.terms)),
-        "Status": told.status,
-        "Kept": Entries(&told.kept, |kept, to| to(Value::Object(&RetainedBackupFields(kept)))),
+    DescribeBackupsOutput: |output| {
+        "Schedule": output.schedule.as_ref().map(|schedule| ScheduleFields(&schedule.terms)),
+        "Status": output.status,
+        "Kept": Entries(&output.kept, |retained, to| to(Value::Object(&RetainedBackupFields(retained)))),
     }
-    ScheduleFields<'_>: |terms| {
-        "Place": terms.0.to,
-        "EndpointUrl": terms.0.endpoint,
-        "Region": terms.0.region,
-        "CertificateAuthorities": terms.0.authorities,
-        "CredentialsSecret": terms.0.credentials,
-        "Full": terms.0.full,
-        "EverySeconds": terms.0.every_seconds,
-        "KeepSeconds": terms.0.keep_seconds,
-        "VirtualHosted": terms.0.virtual_hosted,
+    ScheduleFields<'_>: |settings| {
+        "Place": settings.0.to,
+        "EndpointUrl": settings.0.endpoint,
+        "Region": settings.0.region,
+        "CertificateAuthorities": settings.0.authorities,
+        "CredentialsSecret": settings.0.credentials,
+        "Full": settings.0.full,
+        "EverySeconds": settings.0.every_seconds,
+        "KeepSeconds": settings.0.keep_seconds,
+        "VirtualHosted": settings.0.virtual_hosted,
     }
     BackupStatus: |status| {
         "Last": status.last.as_ref().map(LastBackupFields),
         "Failure": status.failure,
         "Overdue": status.overdue,
     }
-    LastBackupFields<'_>: |made| {
-        "Name": made.0.name,
-        "Index": made.0.index,
-        "AtMs": made.0.at.as_millis(),
-        "Secrets": made.0.secrets,
-        "Bytes": made.0.bytes,
+    LastBackupFields<'_>: |created| {
+        "Name": created.0.name,
+        "Index": created.0.index,
+        "AtMs": created.0.at.as_millis(),
+        "Secrets": created.0.secrets,
+        "Bytes": created.0.bytes,
     }
-    RetainedBackupFields<'_>: |kept| {
-        "Count": kept.0.count,
-        "OpensWith": kept.0.opens_with,
+    RetainedBackupFields<'_>: |retained| {
+        "Count": retained.0.count,
+        "OpensWith": retained.0.opens_with,
     }
     ListBackupsOutput: |listed| {
         "Backups": listed.backups.iter().map(Ok).chain(listed.problems.iter().map(Err))
@@ -284,8 +284,9 @@ impl Administration for ListBackups {
         let schedule = schedule.ok_or_else(|| {
             failed("No backup schedule is configured. Set one with `conclave backup schedule set`.".to_owned())
         })?;
-        let place = destination::open_destination(&service.pipeline, &schedule.terms).await.map_err(failed)?;
-        let listed = try_join(place.list_of(service.replica().cluster()), destination::unlisted_versions(&place));
+        let destination = destination::open_destination(&service.pipeline, &schedule.terms).await.map_err(failed)?;
+        let listed =
+            try_join(destination.list_of(service.replica().cluster()), destination::unlisted_versions(&destination));
         let listed = tokio::time::timeout(limits::REQUEST_DEADLINE, Box::pin(listed)).await;
         let slow = format!(
             "Listing the backups in {} timed out. Check that the node can reach the destination.",
@@ -346,7 +347,7 @@ impl Administration for RewrapBackup {
 #[derive(Debug)]
 pub(crate) struct SetBackupScheduleRequest {
     /// The schedule's settings, excluding the credentials.
-    terms: BackupTerms,
+    terms: BackupSettings,
     credentials: Option<SecretTarget>,
 }
 
@@ -370,16 +371,16 @@ fn parse_put_backup_schedule(
 
 impl Write for PutBackupSchedule {
     fn plan(request: &Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Plan<Self::Output>, ApiError> {
-        let mut terms = request.terms.clone();
-        if terms.extended_cron && Times::of(&terms).is_ok_and(|times| times.next_full(ctx.now).is_none()) {
+        let mut settings = request.terms.clone();
+        if settings.extended_cron && Times::of(&settings).is_ok_and(|times| times.next_full(ctx.now).is_none()) {
             return Err(ApiError::validation("full: the expression matches no time in the future"));
         }
         if let Some(secret) = &request.credentials {
             // The cluster will use the secret on the caller's behalf, so the caller must be allowed to read it.
             may_read(secret, ctx)?;
-            terms.credentials = Some(ctx.live_secret(secret)?.arn.clone());
+            settings.credentials = Some(ctx.live_secret(secret)?.arn.clone());
         }
-        Ok(Plan::Propose(Command::SetBackupSchedule(SetBackupSchedule { terms: Some(terms) })))
+        Ok(Plan::Propose(Command::SetBackupSchedule(SetBackupSchedule { terms: Some(settings) })))
     }
 
     fn output(applied: Applied, request: &Self::Request, ctx: &RequestContext<'_>) -> Option<Self::Output> {
@@ -408,10 +409,10 @@ impl Write for RemoveBackupSchedule {
 }
 
 /// Validates a schedule's settings, excluding its credentials.
-fn parse_schedule(input: BackupScheduleInput) -> Result<BackupTerms, ApiError> {
+fn parse_schedule(input: BackupScheduleInput) -> Result<BackupSettings, ApiError> {
     let given = |text: Option<String>| text.filter(|text| !text.is_empty()).map(Arc::<str>::from);
     let number = |number: Option<i64>| number.and_then(|number| u64::try_from(number).ok()).unwrap_or_default();
-    let mut terms = BackupTerms {
+    let mut settings = BackupSettings {
         to: input.place.unwrap_or_default().into(),
         endpoint: given(input.endpoint_url),
         region: given(input.region),
@@ -424,70 +425,70 @@ fn parse_schedule(input: BackupScheduleInput) -> Result<BackupTerms, ApiError> {
         extended_cron: false,
     };
     let refused = |reason: &str| Err(ApiError::validation(reason));
-    let texts = [Some(&terms.to), terms.endpoint.as_ref(), terms.region.as_ref(), terms.full.as_ref()];
+    let texts = [Some(&settings.to), settings.endpoint.as_ref(), settings.region.as_ref(), settings.full.as_ref()];
     if texts.into_iter().flatten().any(|text| text.chars().count() > MAX_DESTINATION_CHARS) {
         return refused(
             "schedule: the destination, endpoint URL, region or cron expression is longer than 1,024 characters",
         );
     }
-    let times = Times::of(&terms).map_err(|invalid| ApiError::validation(format!("full: {invalid}")))?;
-    terms.extended_cron = times.has_extended_cron();
+    let times = Times::of(&settings).map_err(|invalid| ApiError::validation(format!("full: {invalid}")))?;
+    settings.extended_cron = times.has_extended_cron();
     if times.is_never() {
         return refused("schedule: specify full, every_seconds or both");
     }
-    if terms.every_seconds.is_some_and(|every| !EVERY_SECONDS.contains(&every)) {
+    if settings.every_seconds.is_some_and(|every| !EVERY_SECONDS.contains(&every)) {
         return refused("every_seconds: the backup interval must be between 1 minute and 30 days");
     }
-    if !KEEP_SECONDS.contains(&terms.keep_seconds) {
+    if !KEEP_SECONDS.contains(&settings.keep_seconds) {
         return refused("keep_seconds: the retention period must be between 1 hour and 10 years");
     }
-    check_destination(&terms)?;
-    Ok(terms)
+    check_destination(&settings)?;
+    Ok(settings)
 }
 
-fn check_destination(terms: &BackupTerms) -> Result<(), ApiError> {
-    if !BackupDestination::is_bucket(&terms.to) {
-        if terms.virtual_hosted {
+fn check_destination(settings: &BackupSettings) -> Result<(), ApiError> {
+    if !BackupDestination::is_bucket(&settings.to) {
+        if settings.virtual_hosted {
             return Err(ApiError::validation("virtual_hosted: applies only to s3://bucket/prefix"));
         }
-        let is_whole = terms.to.starts_with('/') && terms.endpoint.is_none() && terms.authorities.is_none();
+        let is_whole = settings.to.starts_with('/') && settings.endpoint.is_none() && settings.authorities.is_none();
         let reason = "place: must be an absolute directory path on the nodes, or s3://bucket/prefix";
         return if is_whole { Ok(()) } else { Err(ApiError::validation(reason)) };
     }
-    if let Some(authorities) = &terms.authorities {
+    if let Some(authorities) = &settings.authorities {
         let is_usable = authorities.len() <= AUTHORITIES_BYTES && net::tls::client_config(authorities, None).is_ok();
         if !is_usable {
             return Err(ApiError::validation("certificate_authorities: must be PEM-encoded certificates"));
         }
     }
-    let place = Bucket::new(&terms.to, &store(terms), None, Arc::new(|_, _| false));
-    place.map(drop).map_err(|error| ApiError::validation(format!("place: {error}")))
+    let destination = Bucket::new(&settings.to, &store(settings), None, Arc::new(|_, _| false));
+    destination.map(drop).map_err(|error| ApiError::validation(format!("place: {error}")))
 }
 
 /// Returns the connection settings for a schedule's object store.
-fn store(terms: &BackupTerms) -> S3ClientOptions {
+fn store(settings: &BackupSettings) -> S3ClientOptions {
     let text = |text: &Option<Arc<str>>| text.as_ref().map(|text| text.as_ref().to_owned());
     S3ClientOptions {
-        endpoint: text(&terms.endpoint),
-        region: text(&terms.region),
-        authorities: text(&terms.authorities),
-        addressing_style: if terms.virtual_hosted { AddressingStyle::Virtual } else { AddressingStyle::Path },
+        endpoint: text(&settings.endpoint),
+        region: text(&settings.region),
+        authorities: text(&settings.authorities),
+        addressing_style: if settings.virtual_hosted { AddressingStyle::Virtual } else { AddressingStyle::Path },
         ..S3ClientOptions::default()
     }
 }
 
 /// Returns a schedule's retention period.
-const fn retention_period(terms: &BackupTerms) -> Duration {
-    Duration::from_secs(terms.keep_seconds)
+const fn retention_period(settings: &BackupSettings) -> Duration {
+    Duration::from_secs(settings.keep_seconds)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn input(place: &str) -> BackupScheduleInput {
+    fn input(destination: &str) -> BackupScheduleInput {
         BackupScheduleInput {
-            place: Some(place.to_owned()),
+            place: Some(destination.to_owned()),
             every_seconds: Some(300),
             keep_seconds: Some(86_400),
             ..BackupScheduleInput::default()

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use ::backup_store::{BackupDestination, BackupInfo, Relation};
 use ::health::DestinationFault;
 use consensus::Replica;
-use state::{BackupSchedule, MadeBackup, State};
+use state::{BackupSchedule, CompletedBackup, State};
 
 use super::{BackupState, destination};
 use crate::pipeline::Pipeline;
@@ -83,13 +83,19 @@ pub(super) async fn run(pipeline: Weak<Pipeline<Replica>>) {
     }
 }
 
-fn latest_backup(state: &State) -> Option<(Arc<BackupSchedule>, MadeBackup)> {
+fn latest_backup(state: &State) -> Option<(Arc<BackupSchedule>, CompletedBackup)> {
     Some((state.backup_schedule()?.clone(), state.backup_progress()?.last.clone()?))
 }
 
-async fn probe(pipeline: &Pipeline<Replica>, schedule: &BackupSchedule, last: &MadeBackup) -> Option<DestinationFault> {
+async fn probe(
+    pipeline: &Pipeline<Replica>,
+    schedule: &BackupSchedule,
+    last: &CompletedBackup,
+) -> Option<DestinationFault> {
     let listing = match destination::open_destination(pipeline, &schedule.terms).await {
-        Ok(place) => place.list_of(pipeline.replicated.cluster()).await.map_err(|error| error.with_causes()),
+        Ok(destination) => {
+            destination.list_of(pipeline.replicated.cluster()).await.map_err(|error| error.with_causes())
+        }
         Err(reason) => Err(reason),
     };
     let listing = match listing {

@@ -8,7 +8,7 @@ use std::time::Duration;
 use ::backup_store::provider_id;
 use key_service::Keyring;
 use rotation::{InvalidTimetable, Schedule, Timetable};
-use state::{BackupProgress, BackupSchedule, BackupTerms, State};
+use state::{BackupProgress, BackupSchedule, BackupSettings, State};
 use types::Timestamp;
 
 /// How far ahead a former leader's clock may be and still be trusted.
@@ -37,16 +37,16 @@ impl Full {
 
 impl Times {
     /// Parses a schedule's interval and cron expression.
-    pub(super) fn of(terms: &BackupTerms) -> Result<Self, InvalidTimetable> {
-        let full = terms.full.as_deref().map(Full::parse).transpose()?;
-        Ok(Self { every: terms.every_seconds.map(Duration::from_secs), full })
+    pub(super) fn of(settings: &BackupSettings) -> Result<Self, InvalidTimetable> {
+        let full = settings.full.as_deref().map(Full::parse).transpose()?;
+        Ok(Self { every: settings.every_seconds.map(Duration::from_secs), full })
     }
 
     pub(super) const fn is_never(&self) -> bool {
         self.every.is_none() && self.full.is_none()
     }
 
-    /// See [`BackupTerms::extended_cron`].
+    /// See [`BackupSettings::extended_cron`].
     pub(super) const fn has_extended_cron(&self) -> bool {
         matches!(self.full, Some(Full::Extended(_)))
     }
@@ -87,7 +87,7 @@ pub(super) fn is_due(schedule: &BackupSchedule, progress: Option<&BackupProgress
 /// Returns whether a backup is due early, because the last one predates a restore or a recovery. Until it is taken,
 /// the new epoch's only node holds the only copy of its data, and another restore would reuse the epoch's number.
 pub(super) fn is_due_for_new_epoch(state: &State, now: Timestamp) -> bool {
-    let (Some(epoch), Some(progress)) = (state.founding(), state.backup_progress()) else { return false };
+    let (Some(epoch), Some(progress)) = (state.last_restore(), state.backup_progress()) else { return false };
     progress.last.as_ref().is_some_and(|last| last.index < epoch.index) && !has_just_failed(Some(progress), now)
 }
 
@@ -99,7 +99,8 @@ pub(super) fn is_due_for_new_provider(state: &State, now: Timestamp) -> bool {
     }
     // If the keyring cannot be decoded, let the backup fail and report the error.
     let Ok(keyring) = Keyring::decode(&keyring.sealed) else { return true };
-    let opens_last = |id: &str| progress.kept.last().is_some_and(|kept| kept.providers.iter().any(|own| &**own == id));
+    let opens_last =
+        |id: &str| progress.kept.last().is_some_and(|retained| retained.providers.iter().any(|own| &**own == id));
     !keyring.providers().all(|name| opens_last(&provider_id(name)))
 }
 
@@ -129,7 +130,7 @@ pub(super) fn is_overdue(schedule: &BackupSchedule, progress: Option<&BackupProg
 
 #[cfg(test)]
 pub(crate) mod tests {
-    use state::{BackupFailure, MadeBackup};
+    use state::{BackupFailure, CompletedBackup};
 
     use super::*;
 
@@ -140,7 +141,7 @@ pub(crate) mod tests {
     }
 
     pub(in crate::admin::backups) fn schedule(every_seconds: Option<u64>, full: Option<&str>) -> BackupSchedule {
-        let terms = BackupTerms {
+        let terms = BackupSettings {
             to: "/backup".into(),
             endpoint: None,
             region: None,
@@ -157,7 +158,7 @@ pub(crate) mod tests {
 
     fn progress(last: Option<Timestamp>, failed: Option<Timestamp>) -> BackupProgress {
         BackupProgress {
-            last: last.map(|at| MadeBackup { name: "a".into(), index: 1, at, secrets: 1, bytes: 1 }),
+            last: last.map(|at| CompletedBackup { name: "a".into(), index: 1, at, secrets: 1, bytes: 1 }),
             failure: failed.map(|at| BackupFailure { at, reason: "no".into() }),
             ..BackupProgress::default()
         }

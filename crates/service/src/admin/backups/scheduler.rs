@@ -16,7 +16,9 @@ use ::backup_store::{BackupDestination, MIN_FULL_BACKUPS, StoredBackup, describe
 use consensus::{Proposal, Replica};
 use futures_util::StreamExt;
 use key_service::Keyring;
-use state::{BackupFailure, BackupProgress, BackupSchedule, Command, Effect, KeptBackups, MadeBackup, NoteBackup};
+use state::{
+    BackupFailure, BackupProgress, BackupSchedule, Command, CompletedBackup, Effect, NoteBackup, RetainedBackups,
+};
 use storage::backup::ClusterEpoch;
 use types::reason::AUDIT_COPY_FAILED;
 use types::{Principal, ProposalId, Reason, Timestamp, limits};
@@ -109,11 +111,11 @@ async fn create_and_verify(
     copier: &mut AuditCopier,
     now: Timestamp,
 ) -> Result<BackupProgress, String> {
-    let place = destination::open_destination(pipeline, &schedule.terms).await?;
+    let destination = destination::open_destination(pipeline, &schedule.terms).await?;
     // If the failure persists, the second copy reports it.
-    let _failed = Box::pin(copy_audit(pipeline, &place, copier, u32::MAX, None)).await;
+    let _failed = Box::pin(copy_audit(pipeline, &destination, copier, u32::MAX, None)).await;
     if let Some(last) = full
-        && !place.list().await.is_ok_and(|listed| listed.backups.iter().any(|found| last.is(found)))
+        && !destination.list().await.is_ok_and(|listed| listed.backups.iter().any(|found| last.is(found)))
     {
         // An incremental backup is useless if its base is missing or truncated.
         *full = None;
@@ -121,25 +123,26 @@ async fn create_and_verify(
     let series = series(schedule, full.as_ref(), now);
     let backup = pipeline.replicated.backup(series, Instant::now() + limits::REQUEST_DEADLINE).await;
     let backup = backup.map_err(|error| error.to_string())?;
-    let (maker, secrets) = (backup.source_node(), backup.secrets());
-    let pieces = backup.into_chunks().map(|piece| piece.map_err(|error| error.to_string())).boxed();
-    let stored = place.put(pieces, Some(pipeline.shared_barrier())).await.map_err(|error| error.with_causes())?;
-    *full = LastFull::after(full.take(), &stored, maker, schedule, now);
+    let (source_node, secrets) = (backup.source_node(), backup.secrets());
+    let chunks = backup.into_chunks().map(|chunk| chunk.map_err(|error| error.to_string())).boxed();
+    let stored = destination.put(chunks, Some(pipeline.shared_barrier())).await.map_err(|error| error.with_causes())?;
+    *full = LastFull::after(full.take(), &stored, source_node, schedule, now);
     let StoredBackup { name, header, sum } = stored;
 
     let mut verified = before.verified.clone();
     verified.extend(name.since.is_none().then_some(name.index));
     let verified = verified.split_off(verified.len().saturating_sub(MIN_FULL_BACKUPS));
-    let left = apply_retention(&place, pipeline, schedule, &verified).await;
+    let left = apply_retention(&destination, pipeline, schedule, &verified).await;
     let retention_failure = left.as_ref().err().map(|error| {
         tracing::warn!(error, "backup retention failed");
         failure(&format!("the backup succeeded, but retention failed: {error}"), now)
     });
     let left = left.ok();
-    let created = MadeBackup { name: name.to_string().into(), index: name.index, at: now, secrets, bytes: sum.bytes };
+    let created =
+        CompletedBackup { name: name.to_string().into(), index: name.index, at: now, secrets, bytes: sum.bytes };
     let kept = retained_groups(&before.kept, left.as_deref(), name.index, &header.keyring);
     let (term, oldest) = (header.keyring.terms().max(), left.and_then(|left| left.into_iter().min()));
-    let copied = Box::pin(copy_audit(pipeline, &place, copier, term.unwrap_or(u32::MAX), oldest)).await;
+    let copied = Box::pin(copy_audit(pipeline, &destination, copier, term.unwrap_or(u32::MAX), oldest)).await;
     Ok(BackupProgress {
         last: Some(created),
         failure: audit_failure(copied, copier, now).or(retention_failure),
@@ -155,7 +158,7 @@ fn failure(reason: &str, at: Timestamp) -> BackupFailure {
 /// Copies the audit trail, encrypted under a barrier key term no newer than `newest_term`.
 async fn copy_audit(
     pipeline: &Pipeline<Replica>,
-    place: &BackupDestination,
+    destination: &BackupDestination,
     copier: &mut AuditCopier,
     newest_term: u32,
     oldest_backup: Option<u64>,
@@ -168,7 +171,7 @@ async fn copy_audit(
         Position { epoch, lineage, index: published.applied_index, at: pipeline.clock.now() }
     };
     let (trail, agreed_time) = (&*pipeline.recording.trail, pipeline.replicated.agreed_time().await);
-    copier.copy(Request { place, trail, barrier: &barrier, position, agreed_time, oldest_backup }).await
+    copier.copy(Request { destination, trail, barrier: &barrier, position, agreed_time, oldest_backup }).await
 }
 
 fn audit_failure(copied: Result<(), String>, copier: &mut AuditCopier, now: Timestamp) -> Option<BackupFailure> {
@@ -198,7 +201,7 @@ async fn retry_audit(
     now: Timestamp,
 ) {
     let copied = match destination::open_destination(pipeline, &schedule.terms).await {
-        Ok(place) => Box::pin(copy_audit(pipeline, &place, copier, u32::MAX, None)).await,
+        Ok(destination) => Box::pin(copy_audit(pipeline, &destination, copier, u32::MAX, None)).await,
         Err(reason) => Err(reason),
     };
     let progress = BackupProgress { failure: audit_failure(copied, copier, now), ..before };
@@ -207,7 +210,7 @@ async fn retry_audit(
 
 /// Deletes expired backups and returns the log indexes of the remaining ones.
 async fn apply_retention(
-    place: &BackupDestination,
+    destination: &BackupDestination,
     pipeline: &Pipeline<Replica>,
     schedule: &BackupSchedule,
     verified: &[u64],
@@ -215,10 +218,10 @@ async fn apply_retention(
     let cluster = pipeline.replicated.cluster();
     // Deletion is permanent, so do not trust a single node's clock.
     let left = match pipeline.replicated.agreed_time().await {
-        Some(now) => place.prune(&history(pipeline), retention_period(&schedule.terms), verified, now).await,
+        Some(now) => destination.prune(&history(pipeline), retention_period(&schedule.terms), verified, now).await,
         None => {
             tracing::warn!("skipping backup retention: too few nodes' clocks agree with the leader's");
-            place.list_of(cluster).await
+            destination.list_of(cluster).await
         }
     };
     let left = left.map_err(|error| error.with_causes())?;
@@ -228,11 +231,21 @@ async fn apply_retention(
 /// Updates the groups of retained backups after a new backup was encrypted with `keyring`. There is one group per set
 /// of unseal providers. Backups that predate the schedule are not counted. `left` is `None` if the destination could
 /// not be listed.
-fn retained_groups(before: &[KeptBackups], left: Option<&[u64]>, created: u64, keyring: &Keyring) -> Vec<KeptBackups> {
+fn retained_groups(
+    before: &[RetainedBackups],
+    left: Option<&[u64]>,
+    created: u64,
+    keyring: &Keyring,
+) -> Vec<RetainedBackups> {
     let mut groups = before.to_vec();
     let providers: Vec<Arc<str>> = keyring.providers().map(|name| provider_id(name).into()).collect();
     if groups.last().is_none_or(|last| last.providers != providers) {
-        groups.push(KeptBackups { from: created, count: 0, providers, opens_with: describe_providers(keyring).into() });
+        groups.push(RetainedBackups {
+            from: created,
+            count: 0,
+            providers,
+            opens_with: describe_providers(keyring).into(),
+        });
     }
     if let Some(left) = left {
         let ends: Vec<u64> = groups.iter().skip(1).map(|group| group.from).chain([u64::MAX]).collect();

@@ -134,7 +134,7 @@ impl Grant {
         let origin = Origin::new(self.index, vec![Parent::Sso(federation.provider.clone()), Parent::Role(role.id)]);
         let tag = |(key, value): &(String, String)| Tag { key: key.as_str().into(), value: value.as_str().into() };
         let claims = Claims {
-            ends: own.now.plus(lifetime.min(Duration::from_secs(role.max_session_secs.into()))),
+            expires: own.now.plus(lifetime.min(Duration::from_secs(role.max_session_secs.into()))),
             source_identity: self.source_identity.as_deref().map(Arc::from),
             tags: self.tags.iter().map(tag).collect(),
             transitive: self.transitive.iter().map(|key| key.as_str().into()).collect(),
@@ -178,8 +178,8 @@ impl<R: Replicated> Pipeline<R> {
         let role = grant.role(own.state(), role_arn)?;
         let (claims, origin) = grant.session(&own, role, times.whole)?;
         let claims = Claims { secret: origin.encode(own.state())?, ..claims };
-        let terms = ConsoleAttributes { idle_ends: own.now.plus(times.idle), person: None };
-        let cookie = claims.ticket(self.barrier(), own.state(), Purpose::Cookie, terms)?;
+        let attributes = ConsoleAttributes { idle_expires: own.now.plus(times.idle), person: None };
+        let cookie = claims.ticket(self.barrier(), own.state(), Purpose::Cookie, attributes)?;
         self.spend(&own, &grant, role).await?;
         let session = Session::of_ticket(self.barrier(), own.state(), Purpose::Cookie, &cookie);
         admit_in_role(&own, role, &grant, session, record)?;

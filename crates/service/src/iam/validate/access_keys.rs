@@ -113,8 +113,8 @@ fn take_id(constraints: &mut Constraints, given: Option<String>) -> String {
 impl NewAccessKey {
     pub(crate) fn generate() -> Result<Self, ApiError> {
         const BASE32: &[u8; 32] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZ234567";
-        let drawn = key_service::random::<RANDOM_ID_CHARS>();
-        let digits = drawn.into_iter().map(|byte| char::from(BASE32[usize::from(byte % 32)]));
+        let random = key_service::random::<RANDOM_ID_CHARS>();
+        let digits = random.into_iter().map(|byte| char::from(BASE32[usize::from(byte % 32)]));
         let id = AccessKeyId::parse(&PREFIX.chars().chain(digits).collect::<String>());
         Ok(Self { id: id.ok_or(types::ErrorCode::InternalService)?, secret: generate_secret_access_key() })
     }
@@ -128,9 +128,9 @@ impl NewAccessKey {
 /// Generates a secret access key, uniformly distributed over a 64-character alphabet.
 pub(crate) fn generate_secret_access_key() -> Plaintext {
     const ALPHABET: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
-    let drawn = Zeroizing::new(key_service::random::<SECRET_CHARS>());
+    let random = Zeroizing::new(key_service::random::<SECRET_CHARS>());
     let secret: Zeroizing<Vec<u8>> =
-        Zeroizing::new(drawn.iter().map(|byte| ALPHABET[usize::from(byte % 64)]).collect());
+        Zeroizing::new(random.iter().map(|byte| ALPHABET[usize::from(byte % 64)]).collect());
     Plaintext::copy_from(&secret)
 }
 

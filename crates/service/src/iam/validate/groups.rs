@@ -62,9 +62,9 @@ pub(crate) fn list_groups(
     _: &Namespace,
 ) -> Result<IdentityRequest<ListByPathParams>, ApiError> {
     let mut constraints = Constraints::default();
-    let asked = take_list_by_path(&mut constraints, input.path_prefix, input.max_items, input.marker);
+    let params = take_list_by_path(&mut constraints, input.path_prefix, input.max_items, input.marker);
     constraints.finish()?;
-    Ok(IdentityRequest::new(Entity::Account, asked))
+    Ok(IdentityRequest::new(Entity::Account, params))
 }
 
 pub(crate) fn update_group(input: UpdateGroupInput, _: &Namespace) -> Result<IdentityRequest<RenamedGroup>, ApiError> {
@@ -73,11 +73,11 @@ pub(crate) fn update_group(input: UpdateGroupInput, _: &Namespace) -> Result<Ide
     take_path(&mut constraints, "newPath", input.new_path.as_ref());
     let new = input.new_group_name.map(|new| take_name(&mut constraints, "newGroupName", Some(new), 1..=128));
     constraints.finish()?;
-    let asked = RenamedGroup {
+    let params = RenamedGroup {
         name: new.map(|new| new_name(&new, GroupName::parse)).transpose()?,
         path: input.new_path.as_ref().map(|given| path(Some(given))).transpose()?,
     };
-    Ok(IdentityRequest::new(group(&name)?, asked))
+    Ok(IdentityRequest::new(group(&name)?, params))
 }
 
 pub(crate) fn delete_group(input: DeleteGroupInput, _: &Namespace) -> Result<IdentityRequest<()>, ApiError> {

@@ -43,8 +43,8 @@ macro_rules! parse_inline_policy_requests {
                 let name = take_policy_name(&mut constraints, input.policy_name);
                 let text = take_document(&mut constraints, "policyDocument", input.policy_document);
                 constraints.finish()?;
-                let asked = PutInlinePolicyParams { name: policy_name(&name)?, document: document(text, Kind::Identity)? };
-                Ok(IdentityRequest::new($entity(&owner)?, asked))
+                let params = PutInlinePolicyParams { name: policy_name(&name)?, document: document(text, Kind::Identity)? };
+                Ok(IdentityRequest::new($entity(&owner)?, params))
             }
 
             #[doc = concat!("Parses ", stringify!($get), ".")]

@@ -7,12 +7,12 @@ use super::target::{Entity, IdentityRequest};
 use super::users::{take_user_or_caller, user_or_caller};
 
 /// Parses a request for a user's login profile. The user defaults to the caller.
-pub(crate) fn on_login_profile<T>(user_name: Option<String>, asked: T) -> Result<IdentityRequest<T>, ApiError> {
+pub(crate) fn on_login_profile<T>(user_name: Option<String>, params: T) -> Result<IdentityRequest<T>, ApiError> {
     let mut constraints = Constraints::default();
     let name = take_user_or_caller(&mut constraints, user_name);
     constraints.finish()?;
     let entity: Entity = user_or_caller(name)?;
-    Ok(IdentityRequest::new(entity, asked))
+    Ok(IdentityRequest::new(entity, params))
 }
 
 /// The fields of a request that sets a password.

@@ -132,7 +132,7 @@ pub(crate) fn create_policy(
     tags::check(&tags)?;
     let (name, path) = (policy_name(&name)?, path(input.path.as_ref())?);
     let entity = Entity::NewPolicy(path.clone(), name.clone());
-    let asked = NewPolicyParams {
+    let params = NewPolicyParams {
         id: UniqueId::new(IdentityKind::Policy, random_id_bytes()),
         document: managed_document(text)?,
         description: input.description.filter(|text| !text.is_empty()).map(Arc::from),
@@ -140,7 +140,7 @@ pub(crate) fn create_policy(
         path,
         tags,
     };
-    Ok(IdentityRequest::new(entity, asked))
+    Ok(IdentityRequest::new(entity, params))
 }
 
 /// Validates a managed policy. AWS requires policy language version 2012-10-17, which supports policy variables.
@@ -206,8 +206,8 @@ pub(crate) fn list_policies(
     constraints.finish()?;
     let (built_in, customer) = scope.unwrap_or((true, true));
     let only_attached = input.only_attached.unwrap_or(false);
-    let asked = ListPoliciesParams { page, path_prefix, built_in, customer, only_attached, usage };
-    Ok(IdentityRequest::new(Entity::Account, asked))
+    let params = ListPoliciesParams { page, path_prefix, built_in, customer, only_attached, usage };
+    Ok(IdentityRequest::new(Entity::Account, params))
 }
 
 fn take_policy_path_prefix(constraints: &mut Constraints, given: Option<String>) -> String {

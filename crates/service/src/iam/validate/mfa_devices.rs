@@ -78,8 +78,8 @@ pub(crate) fn create_virtual_mfa_device(
             "The combined path and name of the device are too long. The device's ARN can have at most 256 characters.",
         ));
     }
-    let asked = NewMfaDeviceParams { name, serial: serial.as_str().into(), seed: generate_seed(), tags };
-    Ok(IdentityRequest::new(Entity::MfaDevice(serial), asked))
+    let params = NewMfaDeviceParams { name, serial: serial.as_str().into(), seed: generate_seed(), tags };
+    Ok(IdentityRequest::new(Entity::MfaDevice(serial), params))
 }
 
 pub(crate) fn delete_virtual_mfa_device(
@@ -179,9 +179,9 @@ fn device_request<T>(
 ) -> Result<IdentityRequest<T>, ApiError> {
     let mut constraints = Constraints::default();
     let serial = take_serial(&mut constraints, serial);
-    let asked = take(&mut constraints);
+    let params = take(&mut constraints);
     constraints.finish()?;
-    Ok(IdentityRequest::new(Entity::MfaDevice(serial), asked))
+    Ok(IdentityRequest::new(Entity::MfaDevice(serial), params))
 }
 
 fn take_serial(constraints: &mut Constraints, given: Option<String>) -> String {

@@ -263,10 +263,10 @@ fn document(text: String, kind: Kind) -> Result<Arc<str>, ApiError> {
 /// Parses a policy document and returns both the text and the policy.
 fn read_document(text: String, kind: Kind) -> Result<(Arc<str>, Policy), ApiError> {
     if text.len() > limits::IAM_POLICY_BYTES {
-        let most = limits::IAM_POLICY_BYTES;
+        let max = limits::IAM_POLICY_BYTES;
         return Err(ApiError::new(
             ErrorCode::LimitExceeded,
-            format!("The policy exceeds the maximum size of {most} bytes."),
+            format!("The policy exceeds the maximum size of {max} bytes."),
         ));
     }
     match Policy::parse(&text, kind) {

@@ -112,7 +112,7 @@ pub(crate) fn create_open_id_connect_provider(
             unique.push(id.into());
         }
     }
-    let asked = NewProviderParams {
+    let params = NewProviderParams {
         arn: arn.as_str().into(),
         source: key_source(input.keys, input.keys_url, input.authorities)?,
         // An issuer equal to the URL is normalized to `None`.
@@ -122,7 +122,7 @@ pub(crate) fn create_open_id_connect_provider(
         thumbprints,
         tags,
     };
-    Ok(IdentityRequest::new(Entity::OidcProvider(arn), asked))
+    Ok(IdentityRequest::new(Entity::OidcProvider(arn), params))
 }
 
 pub(crate) fn get_open_id_connect_provider(
@@ -204,12 +204,12 @@ pub(crate) fn update_open_id_connect_provider_token_review(
     let credential = credential.filter(is_token).ok_or_else(|| {
         invalid("The API server credential must be a service account token of 4 to 20,000 characters.")
     })?;
-    let asked = ApiServerParams {
+    let params = ApiServerParams {
         server: server.trim_end_matches('/').into(),
         credential,
         authorities: authorities(input.authorities)?,
     };
-    Ok(IdentityRequest::new(request.entity, Some(asked)))
+    Ok(IdentityRequest::new(request.entity, Some(params)))
 }
 
 pub(crate) fn update_open_id_connect_provider_sign_in(
@@ -303,9 +303,9 @@ fn provider_request<T>(
 ) -> Result<IdentityRequest<T>, ApiError> {
     let mut constraints = Constraints::default();
     let arn = take_arn(&mut constraints, "openIDConnectProviderArn", arn);
-    let asked = take(&mut constraints);
+    let params = take(&mut constraints);
     constraints.finish()?;
-    Ok(IdentityRequest::new(Entity::OidcProvider(arn), asked))
+    Ok(IdentityRequest::new(Entity::OidcProvider(arn), params))
 }
 
 fn take_client_id(constraints: &mut Constraints, given: Option<String>) -> ClientId {

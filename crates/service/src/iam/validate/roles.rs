@@ -47,7 +47,7 @@ pub(crate) fn create_role(input: CreateRoleInput, _: &Namespace) -> Result<Ident
     constraints.finish()?;
     tags::check(&tags)?;
     let (name, path) = (new_name(&name, RoleName::parse)?, path(input.path.as_ref())?);
-    let asked = NewRoleParams {
+    let params = NewRoleParams {
         id: UniqueId::new(IdentityKind::Role, random_id_bytes()),
         trust: document(trust, Kind::Trust)?,
         description: input.description.filter(|text| !text.is_empty()).map(Arc::from),
@@ -57,7 +57,7 @@ pub(crate) fn create_role(input: CreateRoleInput, _: &Namespace) -> Result<Ident
         boundary,
         tags,
     };
-    Ok(IdentityRequest::new(Entity::NewRole(path, name), asked))
+    Ok(IdentityRequest::new(Entity::NewRole(path, name), params))
 }
 
 pub(crate) fn get_role(input: GetRoleInput, _: &Namespace) -> Result<IdentityRequest<()>, ApiError> {
@@ -77,9 +77,9 @@ fn named(name: Option<String>) -> Result<IdentityRequest<()>, ApiError> {
 
 pub(crate) fn list_roles(input: ListRolesInput, _: &Namespace) -> Result<IdentityRequest<ListByPathParams>, ApiError> {
     let mut constraints = Constraints::default();
-    let asked = take_list_by_path(&mut constraints, input.path_prefix, input.max_items, input.marker);
+    let params = take_list_by_path(&mut constraints, input.path_prefix, input.max_items, input.marker);
     constraints.finish()?;
-    Ok(IdentityRequest::new(Entity::Account, asked))
+    Ok(IdentityRequest::new(Entity::Account, params))
 }
 
 pub(crate) fn update_role(
@@ -91,8 +91,8 @@ pub(crate) fn update_role(
     take_description(&mut constraints, input.description.as_ref());
     let max_session_secs = take_session_secs(&mut constraints, input.max_session_duration);
     constraints.finish()?;
-    let asked = UpdateRoleParams { description: input.description.map(Arc::from), max_session_secs };
-    Ok(IdentityRequest::new(role(&name)?, asked))
+    let params = UpdateRoleParams { description: input.description.map(Arc::from), max_session_secs };
+    Ok(IdentityRequest::new(role(&name)?, params))
 }
 
 pub(crate) fn update_role_description(
@@ -106,8 +106,8 @@ pub(crate) fn update_role_description(
         None => constraints.null("description"),
     }
     constraints.finish()?;
-    let asked = UpdateRoleParams { description: input.description.map(Arc::from), max_session_secs: None };
-    Ok(IdentityRequest::new(role(&name)?, asked))
+    let params = UpdateRoleParams { description: input.description.map(Arc::from), max_session_secs: None };
+    Ok(IdentityRequest::new(role(&name)?, params))
 }
 
 pub(crate) fn update_assume_role_policy(

@@ -25,7 +25,7 @@ pub(crate) fn absent_resource(
     namespace: &Namespace,
 ) -> Result<IdentityRequest<AbsentResourceParams>, ApiError> {
     let mut constraints = Constraints::default();
-    let name = match absent.answer {
+    let name = match absent.response {
         StubResponse::NoSuchEntity { member: Some(member), .. } => {
             let given = input.take(member);
             Some(constraints.required(&in_camel_case(member), given, NAME_CHARS))

@@ -69,7 +69,7 @@ impl Entity {
 pub(crate) struct IdentityRequest<T> {
     pub(crate) entity: Entity,
     shown: Option<String>,
-    asked: T,
+    params: T,
 }
 
 impl<T> IdentityRequest<T> {
@@ -78,8 +78,8 @@ impl<T> IdentityRequest<T> {
         self.shown.as_deref()
     }
 
-    pub(super) fn new(entity: Entity, asked: T) -> Self {
-        Self { shown: entity.display_name(), entity, asked }
+    pub(super) fn new(entity: Entity, params: T) -> Self {
+        Self { shown: entity.display_name(), entity, params }
     }
 }
 
@@ -87,6 +87,6 @@ impl<T> Deref for IdentityRequest<T> {
     type Target = T;
 
     fn deref(&self) -> &T {
-        &self.asked
+        &self.params
     }
 }

@@ -49,9 +49,9 @@ pub(crate) fn get_user(input: GetUserInput, _: &Namespace) -> Result<IdentityReq
 
 pub(crate) fn list_users(input: ListUsersInput, _: &Namespace) -> Result<IdentityRequest<ListByPathParams>, ApiError> {
     let mut constraints = Constraints::default();
-    let asked = super::take_list_by_path(&mut constraints, input.path_prefix, input.max_items, input.marker);
+    let params = super::take_list_by_path(&mut constraints, input.path_prefix, input.max_items, input.marker);
     constraints.finish()?;
-    Ok(IdentityRequest::new(Entity::Account, asked))
+    Ok(IdentityRequest::new(Entity::Account, params))
 }
 
 pub(crate) fn update_user(input: UpdateUserInput, _: &Namespace) -> Result<IdentityRequest<RenamedUser>, ApiError> {
@@ -60,11 +60,11 @@ pub(crate) fn update_user(input: UpdateUserInput, _: &Namespace) -> Result<Ident
     take_path(&mut constraints, "newPath", input.new_path.as_ref());
     let new = input.new_user_name.map(|new| take_name(&mut constraints, "newUserName", Some(new), 1..=64));
     constraints.finish()?;
-    let asked = RenamedUser {
+    let params = RenamedUser {
         name: new.map(|new| new_name(&new, UserName::parse)).transpose()?,
         path: input.new_path.as_ref().map(|given| path(Some(given))).transpose()?,
     };
-    Ok(IdentityRequest::new(user(&name)?, asked))
+    Ok(IdentityRequest::new(user(&name)?, params))
 }
 
 pub(crate) fn delete_user(input: DeleteUserInput, _: &Namespace) -> Result<IdentityRequest<()>, ApiError> {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
-use state::{GrantConstraints, GrantId, GrantOperation, GrantTerms};
+use state::{GrantConstraints, GrantId, GrantOperation, GrantSettings};
 use types::{ApiError, ErrorCode, Namespace, limits};
 
 use super::{AcceptedKeyIds, Page, take_context, take_grant_tokens, take_key_id, take_page, unsupported};
@@ -61,7 +61,7 @@ const OPERATIONS: &[(&str, Option<GrantOperation>)] = &[
 #[derive(Debug)]
 pub(crate) struct CreateGrantRequest {
     pub(crate) key: KeyTarget,
-    pub(crate) terms: Arc<GrantTerms>,
+    pub(crate) terms: Arc<GrantSettings>,
     pub(crate) dry_run: bool,
 }
 
@@ -145,14 +145,14 @@ pub(crate) fn create_grant(input: CreateGrantInput, namespace: &Namespace) -> Re
     let operations = operations.into_iter().collect::<Option<Vec<_>>>().ok_or_else(|| {
         ApiError::new(ErrorCode::Validation, "Grants for key agreement and key encapsulation are not supported.")
     })?;
-    let terms = GrantTerms {
+    let settings = GrantSettings {
         name: name.map(Into::into),
         grantee,
         retiring,
         operations: sorted(operations),
         constraints: conditions,
     };
-    Ok(CreateGrantRequest { key, terms: Arc::new(terms), dry_run: input.dry_run.unwrap_or(false) })
+    Ok(CreateGrantRequest { key, terms: Arc::new(settings), dry_run: input.dry_run.unwrap_or(false) })
 }
 
 pub(crate) fn list_grants(input: ListGrantsInput, namespace: &Namespace) -> Result<ListGrantsRequest, ApiError> {
@@ -269,14 +269,14 @@ fn take_constraints(constraints: &mut Constraints, given: Option<GrantConstraint
 /// Enforces the size limits on a grant constraint. AWS documents these limits but does not include them in its API
 /// model.
 fn check_constraint_size(constraints: &mut Constraints, path: &str, pairs: &BTreeMap<String, String>) {
-    let most = limits::GRANT_CONSTRAINT_PAIRS;
-    if pairs.len() > most {
-        constraints.sensitive_violation(path, &format!("Member must have length less than or equal to {most}"));
+    let max = limits::GRANT_CONSTRAINT_PAIRS;
+    if pairs.len() > max {
+        constraints.sensitive_violation(path, &format!("Member must have length less than or equal to {max}"));
     }
-    let most = limits::GRANT_CONSTRAINT_CHARS;
-    if pairs.iter().any(|(key, value)| key.chars().count() > most || value.chars().count() > most) {
+    let max = limits::GRANT_CONSTRAINT_CHARS;
+    if pairs.iter().any(|(key, value)| key.chars().count() > max || value.chars().count() > max) {
         constraints
-            .sensitive_violation(path, &format!("Map keys and values must have length less than or equal to {most}"));
+            .sensitive_violation(path, &format!("Map keys and values must have length less than or equal to {max}"));
     }
 }
 

@@ -207,11 +207,11 @@ fn take_grant_tokens(constraints: &mut Constraints, given: Option<&[String]>) {
     constraints.list_length("grantTokens", Some(given.len()), 0..=limits::GRANT_TOKENS_PER_REQUEST);
     let fits = |token: &String| (1..=limits::GRANT_TOKEN_CHARS).contains(&token.chars().count());
     if !given.iter().all(fits) {
-        let most = limits::GRANT_TOKEN_CHARS;
+        let max = limits::GRANT_TOKEN_CHARS;
         constraints.sensitive_violation(
             "grantTokens",
             &format!(
-                "Member must satisfy constraint: [Member must have length less than or equal to {most}, Member must \
+                "Member must satisfy constraint: [Member must have length less than or equal to {max}, Member must \
                  have length greater than or equal to 1]"
             ),
         );

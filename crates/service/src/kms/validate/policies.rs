@@ -108,10 +108,10 @@ fn take_policy_name(constraints: &mut Constraints, given: Option<&str>) -> bool 
 /// LimitExceeded if it is too large to store, or MalformedPolicyDocument if its syntax is invalid.
 pub(super) fn parse_key_policy(text: String) -> Result<ParsedPolicy, ApiError> {
     if text.len() > limits::KEY_POLICY_BYTES {
-        let most = limits::KEY_POLICY_BYTES;
+        let max = limits::KEY_POLICY_BYTES;
         return Err(ApiError::new(
             ErrorCode::LimitExceeded,
-            format!("The key policy exceeds the maximum size of {most} bytes."),
+            format!("The key policy exceeds the maximum size of {max} bytes."),
         ));
     }
     let policy = Policy::parse(&text, Kind::Resource).map_err(|error| malformed(&error))?;

@@ -157,10 +157,10 @@ fn parse_mac(
     Ok(GenerateMacRequest { key, algorithm, message, dry_run: input.dry_run.unwrap_or(false) })
 }
 
-fn take_bytes(constraints: &mut Constraints, path: &str, given: Option<Vec<u8>>, most: usize) -> Plaintext {
+fn take_bytes(constraints: &mut Constraints, path: &str, given: Option<Vec<u8>>, max: usize) -> Plaintext {
     if given.is_none() {
         constraints.null(path);
     }
-    constraints.sensitive(path, given.as_ref().map(Vec::len), 1..=most);
+    constraints.sensitive(path, given.as_ref().map(Vec::len), 1..=max);
     Plaintext::new(given.unwrap_or_default())
 }

@@ -54,8 +54,8 @@ struct Texts(Vec<(&'static str, String)>);
 
 impl Texts {
     fn take(&mut self, name: &str) -> Option<String> {
-        let place = self.0.iter().position(|(known, _)| *known == name)?;
-        Some(self.0.swap_remove(place).1)
+        let index = self.0.iter().position(|(known, _)| *known == name)?;
+        Some(self.0.swap_remove(index).1)
     }
 }
 

@@ -80,8 +80,8 @@ impl RequestMetrics {
         }
     }
 
-    fn count(&self, (service, operation): (&str, &str), ending: RequestOutcome) {
-        let code = match ending {
+    fn count(&self, (service, operation): (&str, &str), outcome: RequestOutcome) {
+        let code = match outcome {
             RequestOutcome::Succeeded => "OK",
             RequestOutcome::Abandoned => "RequestAbandoned",
             // AWS has no distinct name for this error.
@@ -89,7 +89,7 @@ impl RequestMetrics {
             RequestOutcome::Failed(code) => code.aws_name(),
         };
         self.requests.with_label_values(&[service, operation, code]).inc();
-        match ending {
+        match outcome {
             RequestOutcome::Failed(ErrorCode::AccessDenied) => self.denied.inc(),
             RequestOutcome::Failed(code) if code.http_status() >= 500 => self.failed.inc(),
             RequestOutcome::Failed(code) if code.grpc_status() == GrpcStatus::Unauthenticated => {
@@ -103,7 +103,7 @@ impl RequestMetrics {
 impl Recorder for RequestMetrics {
     fn record(&self, record: &Record<'_>) {
         let (service, operation) = record.event;
-        self.count(record.event, record.ending);
+        self.count(record.event, record.outcome);
         self.durations.with_label_values(&[service, operation]).observe(record.duration.as_secs_f64());
         TracingRecorder.record(record);
     }

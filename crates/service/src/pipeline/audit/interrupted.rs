@@ -50,10 +50,10 @@ fn principal_of(actor: &Actor, state: &State) -> Option<Principal> {
 fn secrets_of(record: &Record, state: &State) -> Vec<Resource> {
     let (Some(account), Ok(region)) = (record.account, Region::parse(&record.region)) else { return Vec::new() };
     let namespace = Namespace { account, region };
-    let makes_secret = record.action == Action::CreateSecret.name();
+    let creates_secret = record.action == Action::CreateSecret.name();
     let ids = record.parameters.iter().flat_map(|(name, value)| match (name.as_str(), value) {
         ("secretId", id) => std::slice::from_ref(id),
-        ("name", name) if makes_secret => std::slice::from_ref(name),
+        ("name", name) if creates_secret => std::slice::from_ref(name),
         ("secretIdList", Value::List(ids)) => ids.as_slice(),
         _ => &[],
     });

@@ -117,7 +117,7 @@ pub struct Record<'a> {
     pub decision: Option<&'a Decision>,
     /// The cluster members or keys affected by a cluster change. `None` for all other requests.
     pub subject: Option<&'a str>,
-    pub ending: RequestOutcome,
+    pub outcome: RequestOutcome,
     /// Time from arrival to completion.
     pub duration: Duration,
 }
@@ -146,7 +146,7 @@ impl TracingRecorder {
     fn is_administration_in_doubt(record: &Record<'_>) -> bool {
         let is_allowed = record.decision.is_some_and(|decision| decision.effect == Effect::Allow);
         let is_unknown =
-            matches!(record.ending, RequestOutcome::Abandoned | RequestOutcome::Failed(ErrorCode::OutcomeUnknown));
+            matches!(record.outcome, RequestOutcome::Abandoned | RequestOutcome::Failed(ErrorCode::OutcomeUnknown));
         let changes_administrators = record.action.name().split_once(':').is_some_and(|(service, operation)| {
             ["iam", "conclave"].contains(&service)
                 && !["Get", "List", "Describe", "Simulate"].iter().any(|read| operation.starts_with(read))
@@ -164,7 +164,7 @@ impl Recorder for TracingRecorder {
                 principal = record.principal.map(Principal::arn),
                 subject = record.subject,
                 request_id = record.request_id,
-                ending = %record.ending,
+                ending = %record.outcome,
                 "administration"
             );
         }
@@ -174,7 +174,7 @@ impl Recorder for TracingRecorder {
             principal = record.principal.map(Principal::arn),
             region = record.region.as_str(),
             request_id = record.request_id,
-            ending = %record.ending,
+            ending = %record.outcome,
             duration_us = u64::try_from(record.duration.as_micros()).unwrap_or(u64::MAX),
             "request"
         );
@@ -239,14 +239,14 @@ pub(crate) struct OpenRecord<'a> {
     /// The request's work budget.
     pub(crate) work: Arc<RequestBudget>,
     parameters: Parameters,
-    answered: RecordedResponse,
+    response: RecordedResponse,
     /// The secrets in a batch read.
     batch: Vec<batch::BatchItem>,
     applied_index: Option<u64>,
     /// The intent record, which is later turned into the final record. Boxed to keep futures small.
     begun: Option<Box<audit::Record>>,
     /// Durability ticket for the intent record, if the trail accepted it.
-    beginning: Option<Ticket>,
+    intent: Option<Ticket>,
     /// True for commands that must work even when auditing fails. These commands are also logged.
     may_go_without: bool,
     is_written: bool,
@@ -272,11 +272,11 @@ impl<'a> OpenRecord<'a> {
             details: Vec::new(),
             work: RequestBudget::until(deadline(caller)),
             parameters: Parameters::default(),
-            answered: RecordedResponse::default(),
+            response: RecordedResponse::default(),
             batch: Vec::new(),
             applied_index: None,
             begun: None,
-            beginning: None,
+            intent: None,
             may_go_without: false,
             is_written: false,
         }
@@ -326,7 +326,7 @@ impl<'a> OpenRecord<'a> {
         let (principal, session) = claimed.map(|claimed| (claimed.principal, claimed.session)).unzip();
         record.actor = actor::actor(self.caller, principal.as_ref(), session.flatten().as_deref(), record.time);
         self.parameters.show(&mut record, true);
-        self.beginning = self.recording.trail.begin(&record);
+        self.intent = self.recording.trail.begin(&record);
         self.begun = Some(record);
     }
 
@@ -353,7 +353,7 @@ impl<'a> OpenRecord<'a> {
         }
         let (service, name) = self.event();
         self.applied_index = Some(applied_index);
-        self.answered = RecordedResponse::of(service, output, !is_read_only(name) || name.starts_with("AssumeRole"));
+        self.response = RecordedResponse::of(service, output, !is_read_only(name) || name.starts_with("AssumeRole"));
         if self.action == Action::BatchGetSecretValue {
             self.batch = batch::secrets(output);
         }
@@ -380,17 +380,17 @@ impl<'a> OpenRecord<'a> {
 
     /// The part of [`Self::end`] that does not depend on the output.
     async fn end_with(mut self, error: Option<ApiError>) -> Result<(), ApiError> {
-        let ending = error.as_ref().map_or(RequestOutcome::Succeeded, |error| RequestOutcome::Failed(error.code));
+        let outcome = error.as_ref().map_or(RequestOutcome::Succeeded, |error| RequestOutcome::Failed(error.code));
         let has_changed = !is_read_only(self.event().1);
-        let must_wait = error.is_none() && (has_changed || self.answered.has_secret);
+        let must_wait = error.is_none() && (has_changed || self.response.has_secret);
         let may_go_without = self.may_go_without;
         let until = deadline(self.caller).max(Instant::now() + MIN_SYNC_TIMEOUT);
-        let is_in_time = self.beginning.is_some() && self.caller.arrived.elapsed() < MIN_INTENT_LIFETIME;
+        let is_in_time = self.intent.is_some() && self.caller.arrived.elapsed() < MIN_INTENT_LIFETIME;
         let mut of_end = Vec::new();
-        self.write(ending, error.as_ref(), &mut |ticket| of_end.extend((!is_in_time).then_some(ticket)));
-        let beginning = self.beginning.take().filter(|_| is_in_time);
+        self.write(outcome, error.as_ref(), &mut |ticket| of_end.extend((!is_in_time).then_some(ticket)));
+        let intent = self.intent.take().filter(|_| is_in_time);
         drop(self);
-        for ticket in beginning.into_iter().chain(of_end).filter(|_| must_wait) {
+        for ticket in intent.into_iter().chain(of_end).filter(|_| must_wait) {
             let ticket = if has_changed { ticket.without_witness() } else { ticket };
             match durable_by(ticket, until).await {
                 Ok(()) => {}
@@ -411,7 +411,7 @@ impl<'a> OpenRecord<'a> {
     }
 
     /// Writes the log line and the audit records, passing each record's ticket to `take`.
-    fn write(&mut self, ending: RequestOutcome, error: Option<&ApiError>, take: &mut dyn FnMut(Ticket)) {
+    fn write(&mut self, outcome: RequestOutcome, error: Option<&ApiError>, take: &mut dyn FnMut(Ticket)) {
         self.is_written = true;
         self.recording.log(&Record {
             action: self.action,
@@ -421,13 +421,13 @@ impl<'a> OpenRecord<'a> {
             request_id: &self.caller.request_id,
             decision: self.decision.as_ref(),
             subject: self.subject.as_deref(),
-            ending,
+            outcome,
             duration: self.caller.arrived.elapsed(),
         });
         if !IS_AUDITED {
             return;
         }
-        let failure = match ending {
+        let failure = match outcome {
             RequestOutcome::Abandoned => {
                 Some(Failure { code: ABANDONED.to_owned(), message: ABANDONED_TEXT.to_owned(), reason: None })
             }
@@ -441,15 +441,15 @@ impl<'a> OpenRecord<'a> {
             resources::add(&mut record, self.action.name());
         }
         if record.is_unauthenticated() {
-            if let Some(beginning) = &self.beginning {
-                trail.withdraw(&record.request_id, beginning);
+            if let Some(intent) = &self.intent {
+                trail.withdraw(&record.request_id, intent);
             }
             return self.recording.add_unauthenticated(*record).into_iter().for_each(take);
         }
         let batch = self.batch_records(&record);
         let copy = copy_for_owner(&mut record);
-        take(match &self.beginning {
-            Some(beginning) => trail.end(&record, beginning),
+        take(match &self.intent {
+            Some(intent) => trail.end(&record, intent),
             None => trail.add(*record),
         });
         copy.into_iter().for_each(|copy| take(trail.add(copy)));
@@ -473,7 +473,7 @@ impl<'a> OpenRecord<'a> {
                 self.details.push(("sub".to_owned(), Value::Text(federation.subject.as_ref().to_owned())));
             }
         }
-        let RecordedResponse { members, arn, version_id, source_key, .. } = std::mem::take(&mut self.answered);
+        let RecordedResponse { members, arn, version_id, source_key, .. } = std::mem::take(&mut self.response);
         let mut decision = self.decision.take();
         // The full ARN of a newly created resource appears only in the response.
         let created = arn.filter(|_| name.starts_with("Create")).map(issued_resource);
@@ -498,22 +498,22 @@ impl<'a> OpenRecord<'a> {
     /// Builds one record for each secret in a batch.
     fn batch_records(&mut self, batch: &audit::Record) -> Vec<audit::Record> {
         let (secrets, work) = (std::mem::take(&mut self.batch), &self.work);
-        let of = |asked: batch::BatchItem| {
-            let mut decision = work.take_decision(&asked.secret);
+        let of = |item: batch::BatchItem| {
+            let mut decision = work.take_decision(&item.secret);
             let found = decision.as_mut().and_then(|decision| decision.resource.take());
-            let mut resource = found.unwrap_or_else(|| Resource::from_arn(asked.secret.clone()));
+            let mut resource = found.unwrap_or_else(|| Resource::from_arn(item.secret.clone()));
             resource.kind = SECRET.to_owned();
-            resource.name = asked.name.or(resource.name);
+            resource.name = item.name.or(resource.name);
             // If access was denied, the owning account gets no copy of the record.
-            let is_read = asked.failure.is_none();
+            let is_read = item.failure.is_none();
             resource.account = resource.account.filter(|owner| is_read || Some(*owner) == batch.account);
             audit::Record {
                 action: Action::GetSecretValue.name().to_owned(),
-                parameters: vec![("secretId".to_owned(), Value::Text(asked.secret))],
-                failure: asked.failure,
+                parameters: vec![("secretId".to_owned(), Value::Text(item.secret))],
+                failure: item.failure,
                 resources: vec![resource],
                 decision: decision.map(decided),
-                version_id: asked.version_id,
+                version_id: item.version_id,
                 details: vec![(audit::IN_BATCH.to_owned(), Value::Bool(true))],
                 ..batch.clone()
             }
@@ -657,7 +657,7 @@ mod tests {
         let region = Region::parse("us-east-1").unwrap();
         let decision = |effect| Decision::without_policy(effect, policy::Layer::Root);
         let (allowed, denied) = (decision(Effect::Allow), decision(Effect::Deny));
-        let is_told = |action, ending, decision| {
+        let is_reported = |action, outcome, decision| {
             TracingRecorder::is_administration_in_doubt(&Record {
                 action,
                 event: ("", ""),
@@ -666,12 +666,12 @@ mod tests {
                 request_id: "request",
                 decision,
                 subject: None,
-                ending,
+                outcome,
                 duration: Duration::ZERO,
             })
         };
         let unknown = RequestOutcome::Failed(ErrorCode::OutcomeUnknown);
-        for (action, ending, decision, expected) in [
+        for (action, outcome, decision, expected) in [
             (Action::AddNode, RequestOutcome::Abandoned, Some(&allowed), true),
             (Action::SealCluster, unknown, Some(&allowed), true),
             (Action::AddNode, RequestOutcome::Failed(ErrorCode::AccessDenied), Some(&denied), false),
@@ -684,7 +684,7 @@ mod tests {
             (Action::ListUsers, RequestOutcome::Abandoned, Some(&allowed), false),
             (Action::PutSecretValue, unknown, Some(&allowed), false),
         ] {
-            assert_eq!(is_told(action, ending, decision), expected, "{} {ending}", action.name());
+            assert_eq!(is_reported(action, outcome, decision), expected, "{} {outcome}", action.name());
         }
     }
 }

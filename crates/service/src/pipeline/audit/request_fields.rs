@@ -40,8 +40,8 @@ impl Parameters {
     /// Moves the fields into `record`, unless it already has them. Oversized fields are truncated and marked as such. A
     /// failed request has a smaller limit, because callers can send anything.
     pub(super) fn show(&mut self, record: &mut Record, is_refused: bool) {
-        let most = if is_refused { limits::REFUSED_PARAMETERS_BYTES } else { limits::PARAMETERS_BYTES };
-        if self.bytes <= most {
+        let max = if is_refused { limits::REFUSED_PARAMETERS_BYTES } else { limits::PARAMETERS_BYTES };
+        if self.bytes <= max {
             if !self.members.is_empty() {
                 record.parameters = std::mem::take(&mut self.members);
             }
@@ -49,7 +49,7 @@ impl Parameters {
         }
         record.parameters.clone_from(&self.members);
         if is_refused {
-            fit(&mut record.parameters, most);
+            fit(&mut record.parameters, max);
         }
         record.parameters.extend([
             ("truncated".to_owned(), Value::Bool(true)),
@@ -60,8 +60,8 @@ impl Parameters {
 
 fn members(message: &Message, input: &mut dyn Input) -> Members {
     let mut members = Vec::new();
-    for (place, field) in message.fields.iter().enumerate() {
-        let member = match (field.recorded, input.slot(place)) {
+    for (index, field) in message.fields.iter().enumerate() {
+        let member = match (field.recorded, input.slot(index)) {
             (Some(name), Some(slot)) => value(field.message, slot).map(|value| (name, value)),
             // The allowlist matches by name alone, and the subject of an SNS message must not be recorded.
             (None, Some(slot)) if (message.name, field.name) == REVOKED_SUBJECT => {
@@ -184,8 +184,8 @@ mod tests {
 
     /// Fills every field of an input, using canaries for secrets, binary data and tokens.
     fn fill(message: &Message, input: &mut dyn Input, canaries: &mut usize) {
-        for (place, field) in message.fields.iter().enumerate() {
-            let mut slot = input.slot(place).unwrap();
+        for (index, field) in message.fields.iter().enumerate() {
+            let mut slot = input.slot(index).unwrap();
             slot.fill();
             let is_token = field.name.contains("Token") && !["ClientRequestToken"].contains(&field.name);
             let text = if is_token { CANARY } else { "shown" };

@@ -1,6 +1,6 @@
 //! Extracts the response fields to include in an audit record. Secret values are skipped.
 
-use api::{Output, Value as Told, Writer, recorded};
+use api::{Output, Value as OutputValue, Writer, recorded};
 use audit::Value;
 use jiff::Timestamp as Date;
 use types::Timestamp;
@@ -32,22 +32,22 @@ impl RecordedResponse {
     /// include them.
     pub(super) fn of(service: &str, output: &dyn Output, is_kept: bool) -> Self {
         let date_form = if service == "iam" { IAM_DATE } else { DATE };
-        let mut reader = Reader { answered: Self::default(), members: Vec::new(), is_kept, date_form, depth: 0 };
+        let mut reader = Reader { response: Self::default(), members: Vec::new(), is_kept, date_form, depth: 0 };
         output.members(&mut reader);
-        let Reader { mut answered, members, .. } = reader;
-        answered.members = match (service, &answered.arn) {
+        let Reader { mut response, members, .. } = reader;
+        response.members = match (service, &response.arn) {
             // AWS records only the ARN.
             ("secretsmanager", Some(arn)) => vec![("arn".to_owned(), Value::Text(arn.clone()))],
             ("secretsmanager", _) => Vec::new(),
             _ => members,
         };
-        answered
+        response
     }
 }
 
 /// Visits a response the way a frontend serializes it.
 struct Reader {
-    answered: RecordedResponse,
+    response: RecordedResponse,
     /// Fields of the structure being visited.
     members: Members,
     is_kept: bool,
@@ -60,13 +60,13 @@ impl Writer for Reader {
         true
     }
 
-    fn member(&mut self, name: &'static str, value: Told<'_>) {
-        if let Told::Text(text) = value {
+    fn member(&mut self, name: &'static str, value: OutputValue<'_>) {
+        if let OutputValue::Text(text) = value {
             match name {
-                "VersionId" if self.depth == 0 => self.answered.version_id = Some(text.to_owned()),
-                "SourceKeyId" => self.answered.source_key = Some(text.to_owned()),
-                "ARN" | "Arn" if self.is_kept && self.answered.arn.is_none() => {
-                    self.answered.arn = Some(text.to_owned());
+                "VersionId" if self.depth == 0 => self.response.version_id = Some(text.to_owned()),
+                "SourceKeyId" => self.response.source_key = Some(text.to_owned()),
+                "ARN" | "Arn" if self.is_kept && self.response.arn.is_none() => {
+                    self.response.arn = Some(text.to_owned());
                 }
                 _ => {}
             }
@@ -79,26 +79,30 @@ impl Writer for Reader {
 
 impl Reader {
     /// Converts the value if it is retained. Structures are always scanned, because they may contain secrets.
-    fn value(&mut self, value: Told<'_>, is_kept: bool) -> Option<Value> {
+    fn value(&mut self, value: OutputValue<'_>, is_kept: bool) -> Option<Value> {
         match value {
-            Told::SecretText(_) | Told::SecretBlob(_) => self.answered.has_secret = true,
-            Told::Object(object) => {
+            OutputValue::SecretText(_) | OutputValue::SecretBlob(_) => self.response.has_secret = true,
+            OutputValue::Object(object) => {
                 let members = self.structure(object);
                 return is_kept.then_some(Value::Map(members));
             }
-            Told::List(list) => {
+            OutputValue::List(list) => {
                 let mut entries = Vec::new();
                 list.each(&mut |entry| entries.extend(self.value(entry, is_kept)));
                 return is_kept.then_some(Value::List(entries));
             }
             _ if !is_kept => {}
-            Told::Text(text) => return Some(Value::Text(text.to_owned())),
-            Told::Formatted(text) => return Some(Value::Text(text.to_string())),
-            Told::Bool(flag) => return Some(Value::Bool(flag)),
-            Told::Integer(number) => return i64::try_from(number).ok().map(Value::Integer),
-            Told::Timestamp(moment) => return format_date(moment, self.date_form).map(Value::Text),
+            OutputValue::Text(text) => return Some(Value::Text(text.to_owned())),
+            OutputValue::Formatted(text) => return Some(Value::Text(text.to_string())),
+            OutputValue::Bool(flag) => return Some(Value::Bool(flag)),
+            OutputValue::Integer(number) => return i64::try_from(number).ok().map(Value::Integer),
+            OutputValue::Timestamp(moment) => return format_date(moment, self.date_form).map(Value::Text),
             // Policy documents are recorded with the request that created them.
-            Told::Absent | Told::Number(_) | Told::Document(_) | Told::Blob(_) | Told::Map(_) => {}
+            OutputValue::Absent
+            | OutputValue::Number(_)
+            | OutputValue::Document(_)
+            | OutputValue::Blob(_)
+            | OutputValue::Map(_) => {}
         }
         None
     }
@@ -137,12 +141,12 @@ mod tests {
             packed_policy_size: None,
             source_identity: None,
         };
-        let answered = RecordedResponse::of("sts", &output, true);
+        let response = RecordedResponse::of("sts", &output, true);
         let text = |name: &str, text: &str| (name.to_owned(), Value::Text(text.to_owned()));
         let credentials = vec![text("accessKeyId", "ASIAEXAMPLE"), text("expiration", "Aug 1, 2024, 11:45:22 AM")];
-        assert!(answered.has_secret);
-        assert!(answered.members.contains(&("credentials".to_owned(), Value::Map(credentials))));
-        assert!(!format!("{:?}", answered.members).contains("hunter2"));
+        assert!(response.has_secret);
+        assert!(response.members.contains(&("credentials".to_owned(), Value::Map(credentials))));
+        assert!(!format!("{:?}", response.members).contains("hunter2"));
 
         let passed_over = RecordedResponse::of("sts", &output, false);
         assert!(passed_over.has_secret && passed_over.members.is_empty());

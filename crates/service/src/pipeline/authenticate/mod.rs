@@ -36,13 +36,18 @@ pub(crate) struct Authenticator {
     secrets: KeyCache<AccessKeyId, Zeroizing<Vec<u8>>>,
     sessions: Sessions,
     /// Unbound certificates that were logged recently.
-    told: LogThrottle,
+    log_throttle: LogThrottle,
 }
 
 impl Authenticator {
     pub(crate) fn new(barrier: Arc<Barrier>) -> Self {
         let sessions = Sessions::new(barrier.clone());
-        Self { barrier, secrets: KeyCache::new(limits::CACHED_ACCESS_KEYS), sessions, told: LogThrottle::default() }
+        Self {
+            barrier,
+            secrets: KeyCache::new(limits::CACHED_ACCESS_KEYS),
+            sessions,
+            log_throttle: LogThrottle::default(),
+        }
     }
 
     /// Logs a rate-limited warning if the caller's certificate is not bound to a principal.
@@ -50,7 +55,7 @@ impl Authenticator {
         // No certificate can be bound before the cluster has a root user.
         let is_unbound = |uri: &&str| state.cluster().is_some() && binding(uri, state).is_none();
         let unbound = caller.credential.certificate().filter(is_unbound);
-        if let Some(certificate) = unbound.filter(|uri| self.told.should_log(uri)) {
+        if let Some(certificate) = unbound.filter(|uri| self.log_throttle.should_log(uri)) {
             let peer = caller.peer.map(tracing::field::display);
             tracing::warn!(
                 certificate,

@@ -29,28 +29,28 @@ pub(crate) struct AccessConditions {
     pub(crate) reason: String,
 }
 
-/// Returns the access conditions for the principal of `ctx`, or `None` if access is never allowed. `asker` is the
+/// Returns the access conditions for the principal of `ctx`, or `None` if access is never allowed. `caller` is the
 /// context of the caller who requested the analysis.
 pub(crate) fn access_conditions(
-    asker: &RequestContext<'_>,
+    caller: &RequestContext<'_>,
     ctx: &RequestContext<'_>,
     action: Action,
     object: &Object<'_>,
 ) -> Option<AccessConditions> {
-    let mut terms = access_conditions_on(ctx, action, object)?;
+    let mut access_conditions = access_conditions_on(ctx, action, object)?;
     for used in required_key_uses(ctx, action, object).iter().filter(|used| used.key.manager == KeyManager::Customer) {
         let of_key = access_conditions_on(ctx, used.action, &key_via_secrets(used.key, &used.context, ctx))?;
-        terms.add_key(asker, used, of_key.conditions);
+        access_conditions.add_key(caller, used, of_key.conditions);
     }
-    Some(terms)
+    Some(access_conditions)
 }
 
 impl AccessConditions {
     /// Adds the conditions for using a key. They quote the key policy, so they are redacted unless the caller may read
     /// it.
-    fn add_key(&mut self, asker: &RequestContext<'_>, used: &KeyUse<'_>, mut conditions: Vec<String>) {
+    fn add_key(&mut self, caller: &RequestContext<'_>, used: &KeyUse<'_>, mut conditions: Vec<String>) {
         let (id, action) = (used.key.id, used.action.name());
-        if !conditions.is_empty() && !may_quote_policy(asker, used) {
+        if !conditions.is_empty() && !may_quote_policy(caller, used) {
             conditions = vec![format!("the request meets the conditions for {action} on KMS key {id}")];
         }
         conditions.extend((!used.key.is_enabled()).then(|| format!("KMS key {id} is enabled again")));
@@ -96,11 +96,12 @@ pub(crate) fn cross_account_conditions(
     let layers = Layers { identity: &everything, resource, ..Layers::default() };
     let subject = Subject { account: Some(account), arn, kind };
     let access = analyze(ctx, &subject, (action.name(), object.arn()), (&context, |_| true), &layers)?;
-    let mut terms = AccessConditions { conditions: access.conditions, reason: "resource policy".to_owned() };
+    let mut access_conditions =
+        AccessConditions { conditions: access.conditions, reason: "resource policy".to_owned() };
     for used in required_key_uses(ctx, action, object) {
-        terms.add_key(ctx, &used, cross_account_key_conditions(ctx, &used, &subject)?);
+        access_conditions.add_key(ctx, &used, cross_account_key_conditions(ctx, &used, &subject)?);
     }
-    Some(terms)
+    Some(access_conditions)
 }
 
 /// Returns the conditions under which a principal in another account may use a key, or `None` if access is never

@@ -20,12 +20,12 @@ use crate::pipeline::RequestContext;
 use crate::secrets::{KeyUse, key_uses};
 
 /// Explains the decision that the principal of `ctx` would get. `given` holds the request's condition keys, which
-/// override the defaults. `asker` is the context of the caller who requested the explanation.
+/// override the defaults. `caller` is the context of the caller who requested the explanation.
 ///
 /// # Errors
 /// InternalService for a principal that cannot make requests, and Validation if the policies exceed the work limit.
 pub(crate) fn explain(
-    asker: &RequestContext<'_>,
+    caller: &RequestContext<'_>,
     ctx: &RequestContext<'_>,
     action: Action,
     object: &Object<'_>,
@@ -42,7 +42,7 @@ pub(crate) fn explain(
         if !is_allowed(&of_key) {
             let needed = format!("{} on the secret's KMS key {arn}", used.action.name());
             let reason = format!("because it needs {needed}, which is denied {}", of_key.reason);
-            return Ok(match may_quote_policy(asker, used) {
+            return Ok(match may_quote_policy(caller, used) {
                 true => ExplainDecisionOutput { reason, ..of_key },
                 false => ExplainDecisionOutput {
                     decision: of_key.decision,
@@ -73,9 +73,9 @@ pub(super) fn required_key_uses<'v>(
 }
 
 /// Returns whether the caller may read a key's policy.
-pub(super) fn may_quote_policy(asker: &RequestContext<'_>, used: &KeyUse<'_>) -> bool {
-    let key = Object::Key(super::KeyObject::found(used.key, asker));
-    must_be_allowed(asker, Action::GetKeyPolicy, &key, None).is_ok()
+pub(super) fn may_quote_policy(caller: &RequestContext<'_>, used: &KeyUse<'_>) -> bool {
+    let key = Object::Key(super::KeyObject::found(used.key, caller));
+    must_be_allowed(caller, Action::GetKeyPolicy, &key, None).is_ok()
 }
 
 /// Returns the action scope that the given condition keys specify.

@@ -188,9 +188,9 @@ pub(crate) fn authorize_any(
         }
         Err(denied) => {
             // Only a role's owner may learn whether it exists and why it rejects a caller.
-            let is_role_abroad = matches!(object, Object::Role(_))
+            let is_cross_account_role = matches!(object, Object::Role(_))
                 && resource.as_ref().is_some_and(|role| role.account != Some(ctx.namespace.account));
-            let decision = match is_role_abroad {
+            let decision = match is_cross_account_role {
                 true => Decision::without_policy(Effect::Deny, policy::Layer::Resource),
                 false => denied.decision,
             };

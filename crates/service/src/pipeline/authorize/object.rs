@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use audit::Resource;
 use policy::Policy;
-use state::{EncryptionKey, Grant, GrantTerms, Secret, Topic};
+use state::{EncryptionKey, Grant, GrantSettings, Secret, Topic};
 use types::{AliasName, Namespace, Tag};
 
 use super::sessions::RoleObject;
@@ -102,7 +102,7 @@ pub(crate) struct KeyObject<'v> {
     /// The encryption context.
     pub(crate) context: Option<&'v BTreeMap<String, String>>,
     /// The grant being created.
-    pub(crate) granting: Option<&'v GrantTerms>,
+    pub(crate) granting: Option<&'v GrantSettings>,
     /// The grant being retired.
     pub(crate) retired: Option<&'v Arc<Grant>>,
     /// True if Secrets Manager uses the key on the caller's behalf.

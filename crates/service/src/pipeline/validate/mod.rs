@@ -113,12 +113,12 @@ impl Constraints {
         if let Some(number) = &number {
             let shown = ReportedValue::Value(number);
             if number < allowed.start() {
-                let least = allowed.start();
-                self.fail(&shown, path, format_args!("Member must have value greater than or equal to {least}"));
+                let min = allowed.start();
+                self.fail(&shown, path, format_args!("Member must have value greater than or equal to {min}"));
             }
             if number > allowed.end() {
-                let most = allowed.end();
-                self.fail(&shown, path, format_args!("Member must have value less than or equal to {most}"));
+                let max = allowed.end();
+                self.fail(&shown, path, format_args!("Member must have value less than or equal to {max}"));
             }
         }
         number
@@ -200,11 +200,11 @@ impl Constraints {
         length: usize,
         allowed: &RangeInclusive<usize>,
     ) -> bool {
-        let (least, most) = (allowed.start(), allowed.end());
-        if length < *least {
-            self.fail(shown, path, format_args!("Member must have length greater than or equal to {least}"));
-        } else if length > *most {
-            self.fail(shown, path, format_args!("Member must have length less than or equal to {most}"));
+        let (min, max) = (allowed.start(), allowed.end());
+        if length < *min {
+            self.fail(shown, path, format_args!("Member must have length greater than or equal to {min}"));
+        } else if length > *max {
+            self.fail(shown, path, format_args!("Member must have length less than or equal to {max}"));
         }
         allowed.contains(&length)
     }

@@ -229,8 +229,8 @@ responses! {
         "VersionId": version.version_id,
         "VersionStages": omit_if_empty(&version.version_stages),
     }
-    GetRandomPasswordOutput: |made| {
-        "RandomPassword": Value::SecretText(&made.random_password),
+    GetRandomPasswordOutput: |generated| {
+        "RandomPassword": Value::SecretText(&generated.random_password),
     }
 }
 
@@ -273,9 +273,9 @@ impl<'a> SecretFields<'a> {
         self.secret.rotation.as_ref()
     }
 
-    fn versions(&self, are_told: bool) -> Value<'a> {
+    fn versions(&self, are_included: bool) -> Value<'a> {
         let versions = &self.secret.version_ids_to_stages;
-        if versions.is_empty() || !are_told { Value::Absent } else { versions.to_value() }
+        if versions.is_empty() || !are_included { Value::Absent } else { versions.to_value() }
     }
 }
 

@@ -91,8 +91,8 @@ pub(crate) fn batch_get_secret_value(
     if ids.len() > limits::BATCH_SECRETS {
         return invalid(TOO_MANY_IDS);
     }
-    let most = i64::try_from(limits::BATCH_SECRETS).unwrap_or(i64::MAX);
-    if input.max_results.is_some_and(|results| results > most) {
+    let max = i64::try_from(limits::BATCH_SECRETS).unwrap_or(i64::MAX);
+    if input.max_results.is_some_and(|results| results > max) {
         return Err(ApiError::new(ErrorCode::InvalidRequest, TOO_MANY_RESULTS));
     }
     if filters.len() > limits::FILTERS || filters.iter().any(has_too_many_values) {
@@ -144,8 +144,8 @@ pub(crate) fn batch_get_secret_value(
 
 /// Returns the requested page size, which defaults to the maximum.
 pub(super) fn take_max_results(constraints: &mut Constraints, given: Option<i64>, largest: usize) -> usize {
-    let most = i64::try_from(largest).unwrap_or(i64::MAX);
-    let taken = constraints.number("maxResults", given, 1..=most);
+    let max = i64::try_from(largest).unwrap_or(i64::MAX);
+    let taken = constraints.number("maxResults", given, 1..=max);
     taken.and_then(|number| usize::try_from(number).ok()).unwrap_or(largest)
 }
 

@@ -146,13 +146,13 @@ pub(super) fn take_replicas(
 ) -> RequestedReplicas {
     constraints.list_length("addReplicaRegions", given.as_ref().map(Vec::len), 1..=usize::MAX);
     let (mut regions, mut seen) = (Vec::new(), HashSet::new());
-    for (position, asked) in given.unwrap_or_default().into_iter().enumerate() {
+    for (position, requested) in given.unwrap_or_default().into_iter().enumerate() {
         let member = format!("addReplicaRegions.{}.member", position + 1);
         let path = format!("{member}.region");
-        let region = constraints.text(&path, asked.region, 1..=limits::REGION_CHARS);
+        let region = constraints.text(&path, requested.region, 1..=limits::REGION_CHARS);
         region.iter().for_each(|text| constraints.pattern(&path, text, &REGION));
         let kms_key_id =
-            constraints.text(&format!("{member}.kmsKeyId"), asked.kms_key_id, 0..=limits::KMS_KEY_ID_CHARS);
+            constraints.text(&format!("{member}.kmsKeyId"), requested.kms_key_id, 0..=limits::KMS_KEY_ID_CHARS);
         let region = region.and_then(|text| Region::parse(&text).ok());
         if seen.insert(region.clone()) {
             regions.push(RequestedReplica { region, kms_key_id: kms_key_id.filter(|text| !text.is_empty()) });

@@ -85,7 +85,7 @@ pub(crate) struct Watch<R: Replicated + 'static> {
     pipeline: Arc<Pipeline<R>>,
     caller: Caller,
     request: WatchRequest,
-    place: WatcherRegistration,
+    registration: WatcherRegistration,
     /// Log index of the initial read barrier.
     begun_at: u64,
     /// ID of the history that the indexes belong to. It is sent with the first message.
@@ -96,7 +96,7 @@ pub(crate) struct Watch<R: Replicated + 'static> {
     /// Log index of the state used the last time all secrets were authorized.
     decided_at: u64,
     /// Secrets that the watcher knows of, and whether it may read their values.
-    told: BTreeMap<SecretUid, bool>,
+    reported: BTreeMap<SecretUid, bool>,
     /// Secrets to report, in index order.
     due: VecDeque<PendingEvent>,
     /// Names and ARNs that a resuming watcher may no longer describe.
@@ -135,7 +135,7 @@ struct PendingEvent {
 /// The parts of a watch that are derived from its request.
 struct PreparedWatch {
     request: WatchRequest,
-    place: WatcherRegistration,
+    registration: WatcherRegistration,
     begun_at: u64,
     history: Vec<u8>,
     stage: Stage,
@@ -155,18 +155,19 @@ impl<R: Replicated + 'static> Watch<R> {
         let action = if input.name_prefixes.is_empty() { Action::DescribeSecret } else { Action::ListSecrets };
         let mut record = pipeline.open_record(action, &caller);
         let started = prepare(&pipeline, &caller, input, &mut record).await;
-        let PreparedWatch { request, place, begun_at, history, stage, known_through } = record.end(started).await?;
+        let PreparedWatch { request, registration, begun_at, history, stage, known_through } =
+            record.end(started).await?;
         Ok(Self {
             pipeline,
             caller,
             request,
-            place,
+            registration,
             begun_at,
             history: Some(history),
             stage,
             known_through,
             decided_at: 0,
-            told: BTreeMap::new(),
+            reported: BTreeMap::new(),
             due: VecDeque::new(),
             denied: Vec::new(),
             has_progress: false,
@@ -210,7 +211,7 @@ impl<R: Replicated + 'static> Watch<R> {
                     return Ok(self.message(0, WatchEvent::Reset));
                 }
                 Stage::Starting => {
-                    while self.place.followed().applied_index < self.begun_at {
+                    while self.registration.followed().applied_index < self.begun_at {
                         sleep(CATCH_UP_INTERVAL).await;
                     }
                     self.scan_marks().await?;
@@ -224,7 +225,7 @@ impl<R: Replicated + 'static> Watch<R> {
                     return Ok(self.message(now, WatchEvent::Progress));
                 }
                 Stage::Waiting => {
-                    self.place.notified().await;
+                    self.registration.notified().await;
                     sleep_until(self.last_look + SCAN_INTERVAL).await;
                     self.scan_marks().await?;
                 }
@@ -239,7 +240,7 @@ impl<R: Replicated + 'static> Watch<R> {
 
     /// Takes the marks and queues the secrets to report, up to the followed state.
     async fn scan_marks(&mut self) -> Result<(), ApiError> {
-        let MarkedState { state, marks, is_confirmed } = self.place.take();
+        let MarkedState { state, marks, is_confirmed } = self.registration.take();
         self.caller.arrived = std::time::Instant::now();
         let ctx = view_of(&self.pipeline, &self.caller, state)?;
         require_list_permission(&self.request, &ctx)?;
@@ -248,12 +249,12 @@ impl<R: Replicated + 'static> Watch<R> {
         let is_all = is_first || marks.all;
         let secrets: BTreeSet<SecretUid> = match is_all {
             true => {
-                let found = self.request.find(&ctx, &mut self.place.reservation).await?;
-                found.into_iter().chain(self.told.keys().copied()).collect()
+                let found = self.request.find(&ctx, &mut self.registration.reservation).await?;
+                found.into_iter().chain(self.reported.keys().copied()).collect()
             }
             false => marks.secrets,
         };
-        self.place.reservation.track_at_least(secrets.len())?;
+        self.registration.reservation.track_at_least(secrets.len())?;
         let since = if is_first { earlier.unwrap_or_default() } else { self.decided_at };
         let mut due = Vec::new();
         for (count, uid) in secrets.into_iter().enumerate() {
@@ -261,7 +262,7 @@ impl<R: Replicated + 'static> Watch<R> {
                 tokio::task::yield_now().await;
             }
             let Some(secret) = ctx.state().secret(uid) else {
-                if self.told.contains_key(&uid) {
+                if self.reported.contains_key(&uid) {
                     let index = ctx.state().gone(uid).map_or(now, |gone| gone.index);
                     due.push(PendingEvent { index, uid, is_there: false, is_news: true, may_be_known: true });
                 }
@@ -269,7 +270,7 @@ impl<R: Replicated + 'static> Watch<R> {
             };
             let changed = changed_at(secret, &self.request, ctx.state().history());
             let is_new = earlier.is_none_or(|earlier| changed > earlier);
-            let may_gain = self.told.get(&uid) == Some(&false) && may_have_grant(secret, &ctx);
+            let may_gain = self.reported.get(&uid) == Some(&false) && may_have_grant(secret, &ctx);
             let is_same = !is_new && earlier.is_some() && !may_gain && has_same_access(secret, &ctx, since);
             if is_same && !is_first {
                 continue;
@@ -290,7 +291,7 @@ impl<R: Replicated + 'static> Watch<R> {
         self.due = in_order(due);
         self.has_progress |= is_confirmed;
         self.last_look = Instant::now();
-        self.place.reservation.track(self.told.len() + self.due.len())
+        self.registration.reservation.track(self.reported.len() + self.due.len())
     }
 
     /// Builds a secret's event from the latest state, or returns `None` if the watcher is already up to date.
@@ -300,16 +301,16 @@ impl<R: Replicated + 'static> Watch<R> {
             tokio::task::yield_now().await;
         }
         self.caller.arrived = std::time::Instant::now();
-        let state = self.place.followed();
+        let state = self.registration.followed();
         let ctx = view_of(&self.pipeline, &self.caller, state.clone())?;
         require_list_permission(&self.request, &ctx)?;
-        let sight = visibility_of(&self.request, due.uid, &ctx);
+        let visibility = visibility_of(&self.request, due.uid, &ctx);
         // With large policies, a few authorizations can use up a whole time slice.
         ctx.work.yield_if_needed().await?;
-        let (secret, is_readable) = match sight {
+        let (secret, is_readable) = match visibility {
             SecretVisibility::Shown { secret, is_readable } => (secret, is_readable),
             SecretVisibility::Missing => {
-                let was_known = self.told.remove(&due.uid).is_some() || due.may_be_known;
+                let was_known = self.reported.remove(&due.uid).is_some() || due.may_be_known;
                 let gone = ctx.state().gone(due.uid).map(|gone| gone_event(&gone.arn, gone.name.as_str()));
                 if was_known && gone.is_none() {
                     // The tombstone for this secret has been evicted from the state by later deletions.
@@ -318,22 +319,22 @@ impl<R: Replicated + 'static> Watch<R> {
                 return Ok(gone.filter(|_| was_known));
             }
             SecretVisibility::Scheduled(secret) => {
-                let was_known = self.told.remove(&due.uid).is_some() || due.may_be_known && due.is_news;
+                let was_known = self.reported.remove(&due.uid).is_some() || due.may_be_known && due.is_news;
                 return Ok(was_known.then(|| gone_event(&secret.arn, secret.name.as_str())));
             }
             SecretVisibility::Denied(secret) => {
                 // A caller that may list secrets is allowed to know all their names.
                 let may_know = due.may_be_known && due.is_news && self.request.has_prefix_of(&secret.name);
-                let was_told = self.told.remove(&due.uid).is_some();
+                let was_reported = self.reported.remove(&due.uid).is_some();
                 // Only the start of the watch and the loss of access are recorded, not each later change.
                 let is_requested = self.stage == Stage::Syncing && self.request.names(&secret);
-                if self.request.with_values && secret.namespace == ctx.namespace && (was_told || is_requested) {
+                if self.request.with_values && secret.namespace == ctx.namespace && (was_reported || is_requested) {
                     audit::record_denial(&self.pipeline, &secret, &ctx).await;
                 }
-                return Ok((was_told || may_know).then(|| gone_event(&secret.arn, secret.name.as_str())));
+                return Ok((was_reported || may_know).then(|| gone_event(&secret.arn, secret.name.as_str())));
             }
         };
-        let had = self.told.insert(due.uid, is_readable);
+        let had = self.reported.insert(due.uid, is_readable);
         let is_other = had.map_or(!due.may_be_known, |had| had != is_readable);
         if !due.is_news && !is_other {
             return Ok(None);
@@ -358,7 +359,7 @@ impl<R: Replicated + 'static> Watch<R> {
         self.stage = Stage::Resetting;
         self.known_through = None;
         self.last_index = 0;
-        self.told.clear();
+        self.reported.clear();
         self.due.clear();
         self.denied.clear();
     }
@@ -384,21 +385,21 @@ async fn prepare<R: Replicated + 'static>(
     let history = *ctx.state().history().ok_or(ErrorCode::ServiceUnavailable)?;
     let name = history_name(&history, &ctx.principal);
     let earliest = history.since.max(history.forgotten_through);
-    let is_good = |(index, of): &&(u64, Vec<u8>)| *of == name && (earliest..=ctx.index()).contains(index);
+    let is_valid = |(index, of): &&(u64, Vec<u8>)| *of == name && (earliest..=ctx.index()).contains(index);
     // The caller controls the length of the history ID, so the watch does not retain it.
     let after = request.after.take();
-    let known_through = after.as_ref().filter(is_good).map(|(index, _)| *index);
+    let known_through = after.as_ref().filter(is_valid).map(|(index, _)| *index);
     let is_lost = after.is_some() && known_through.is_none();
     let topics = request.topics(&ctx.namespace);
     let headers = [&caller.user_agent, &caller.host, &caller.consistency].into_iter().flatten().map(String::len);
     let bytes = request.bytes() + headers.sum::<usize>();
-    let (place, is_first) =
+    let (registration, is_first) =
         pipeline.extension::<Arc<Watchers>>().join(pipeline.replicated.local_state(), &ctx.principal, topics, bytes)?;
     if is_first {
         tasks::spawn(change_feed::follow(pipeline.clone()));
     }
     let stage = if is_lost { Stage::Resetting } else { Stage::Starting };
-    Ok(PreparedWatch { request, place, begun_at: ctx.index(), history: name, stage, known_through })
+    Ok(PreparedWatch { request, registration, begun_at: ctx.index(), history: name, stage, known_through })
 }
 
 /// Makes the cluster start tracking changes.
@@ -504,14 +505,14 @@ async fn read_value<R: Replicated>(
     arn: &SecretArn,
 ) -> Result<Option<GetSecretValueOutput>, ApiError> {
     let input = GetSecretValueInput { secret_id: Some(arn.as_str().to_owned()), ..GetSecretValueInput::default() };
-    let mut asked = Call::<GetSecretValue>::new(input);
+    let mut request = Call::<GetSecretValue>::new(input);
     let mut record = pipeline.open_record(Action::GetSecretValue, caller);
-    let read = read_recorded(pipeline, caller, state, &mut asked, &mut record).await;
-    if let (Ok(applied_index), Some(output)) = (&read, asked.output()) {
+    let read = read_recorded(pipeline, caller, state, &mut request, &mut record).await;
+    if let (Ok(applied_index), Some(output)) = (&read, request.output()) {
         record.capture_response(output, *applied_index);
     }
     match record.end(read).await {
-        Ok(_) => Ok(asked.output),
+        Ok(_) => Ok(request.output),
         Err(error) if error.code == ErrorCode::ServiceUnavailable => Err(error),
         Err(_) => Ok(None),
     }
@@ -522,12 +523,12 @@ async fn read_recorded<R: Replicated>(
     pipeline: &Pipeline<R>,
     caller: &Caller,
     state: Arc<Published>,
-    asked: &mut Call<GetSecretValue>,
+    request: &mut Call<GetSecretValue>,
     record: &mut OpenRecord<'_>,
 ) -> Result<u64, ApiError> {
     let ctx = pipeline.context(caller, state, record)?;
-    asked.parse(&ctx.namespace, record)?;
-    let ctx = ctx.cross_account(Action::GetSecretValue, asked.target()?).unwrap_or(ctx);
-    asked.act(&ctx, &mut record.decision).await?;
+    request.parse(&ctx.namespace, record)?;
+    let ctx = ctx.cross_account(Action::GetSecretValue, request.target()?).unwrap_or(ctx);
+    request.act(&ctx, &mut record.decision).await?;
     Ok(ctx.index())
 }

@@ -288,8 +288,8 @@ impl Topics {
     /// Returns the watchers that match a name, possibly with duplicates.
     fn watchers_of(&self, name: &SecretName) -> impl Iterator<Item = &u64> {
         let text = name.as_str();
-        let beginnings = self.lengths.keys().map_while(|length| text.get(..*length));
-        let by_prefix = beginnings.filter_map(|prefix| self.prefixes.get(prefix));
+        let prefixes = self.lengths.keys().map_while(|length| text.get(..*length));
+        let by_prefix = prefixes.filter_map(|prefix| self.prefixes.get(prefix));
         self.names.get(name).into_iter().chain(by_prefix).flatten()
     }
 }

@@ -43,7 +43,7 @@ impl WatchRequest {
         let mut constraints = Constraints::default();
         constraints.list_length("secretIds", Some(input.secret_ids.len()), 0..=limits::WATCHED_IDS);
         constraints.list_length("namePrefixes", Some(input.name_prefixes.len()), 0..=limits::WATCHED_PREFIXES);
-        let mut member = |path, text, least, most| constraints.text(path, Some(text), least..=most);
+        let mut member = |path, text, min, max| constraints.text(path, Some(text), min..=max);
         let ids = input.secret_ids.into_iter();
         let ids: Vec<_> = ids.filter_map(|id| member("secretIds.member", id, 1, limits::SECRET_ID_CHARS)).collect();
         let prefixes = input.name_prefixes.into_iter();

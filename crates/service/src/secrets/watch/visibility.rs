@@ -43,12 +43,13 @@ pub(super) fn view_of<'a, R: Replicated>(
     if (pipeline.is_sealed)() {
         return Err(ApiError::SEALED);
     }
-    let proved = pipeline.authenticator.authenticate(&caller.credential, &published.state, pipeline.clock.latest())?;
+    let authenticated =
+        pipeline.authenticator.authenticate(&caller.credential, &published.state, pipeline.clock.latest())?;
     let first = || published.state.cluster().map(|cluster| cluster.account);
-    let account = proved.principal.account().or_else(first).ok_or(ErrorCode::ServiceUnavailable)?;
+    let account = authenticated.principal.account().or_else(first).ok_or(ErrorCode::ServiceUnavailable)?;
     let namespace = Namespace { account, region: caller.region.clone() };
     let mut ctx = pipeline.system_view(caller, published, namespace);
-    (ctx.principal, ctx.session) = (proved.principal, proved.session);
+    (ctx.principal, ctx.session) = (authenticated.principal, authenticated.session);
     Ok(ctx)
 }
 
@@ -63,8 +64,8 @@ pub(super) fn require_list_permission(request: &WatchRequest, ctx: &RequestConte
 /// Returns whether the caller may describe a secret that it specified. This is decided before checking whether the
 /// secret exists.
 pub(super) fn may_describe(target: &DescribeSecretRequest, ctx: &RequestContext<'_>) -> bool {
-    let abroad = ctx.cross_account(Action::DescribeSecret, target);
-    authorize(abroad.as_ref().unwrap_or(ctx), Action::DescribeSecret, target, &mut None).is_ok()
+    let cross_account = ctx.cross_account(Action::DescribeSecret, target);
+    authorize(cross_account.as_ref().unwrap_or(ctx), Action::DescribeSecret, target, &mut None).is_ok()
 }
 
 /// Determines what the watcher may see of a secret.
@@ -74,8 +75,8 @@ pub(super) fn visibility_of(request: &WatchRequest, uid: SecretUid, ctx: &Reques
         return SecretVisibility::Missing;
     };
     let target = DescribeSecretRequest { secret: target(&secret.arn) };
-    let abroad = ctx.cross_account(Action::DescribeSecret, &target);
-    let here = abroad.as_ref().unwrap_or(ctx);
+    let cross_account = ctx.cross_account(Action::DescribeSecret, &target);
+    let here = cross_account.as_ref().unwrap_or(ctx);
     // If the caller is denied access to another account's secret, the lookup runs in the caller's own account and finds
     // nothing.
     let is_allowed = authorize(here, Action::DescribeSecret, &target, &mut None).is_ok();
@@ -94,8 +95,8 @@ fn may_read(secret: &Arc<Secret>, ctx: &RequestContext<'_>) -> bool {
         return false;
     }
     let request = GetSecretValueRequest { secret: target(&secret.arn), version_id: None, version_stage: None };
-    let abroad = ctx.cross_account(Action::GetSecretValue, &request);
-    let here = abroad.as_ref().unwrap_or(ctx);
+    let cross_account = ctx.cross_account(Action::GetSecretValue, &request);
+    let here = cross_account.as_ref().unwrap_or(ctx);
     authorize_delegated_use(Action::GetSecretValue, &request, Some(secret.as_ref()), here).is_ok()
 }
 

@@ -145,7 +145,7 @@ impl CodeFlow<'_> {
         let (entry, egress) = (providers.provider_entry(self.provider), providers.egress_policy());
         let _permit = providers.wait(&entry, self.provider.account, slot).await.ok_or_else(unreachable)?;
         let request = get_request(url, trust(&self.provider.facts));
-        let request = FetchRequest { bearer: access_token, most: limits::SSO_TOKEN_RESPONSE_BYTES, ..request };
+        let request = FetchRequest { bearer: access_token, max_bytes: limits::SSO_TOKEN_RESPONSE_BYTES, ..request };
         let error = match ProviderClient::new(&egress, self.allow_loopback).await.send(request).await {
             Ok(body) => match parse_payload(&body) {
                 Ok(claims) => return Ok(UserInfo::Claims(claims)),

@@ -73,7 +73,7 @@ pub(super) struct Provider {
     uid: u64,
     known: Mutex<CachedKeys>,
     /// Wakes waiters when a fetch completes.
-    answered: Notify,
+    fetch_finished: Notify,
     waiting: FairPool<Option<Source>>,
     /// When a failed call was last logged for this provider.
     complained: Mutex<Option<Instant>>,
@@ -87,8 +87,8 @@ struct CachedKeys {
     keys: Option<Arc<Keys>>,
     fetched: Option<Instant>,
     failed: Option<Instant>,
-    asked: Option<Instant>,
-    is_answered: bool,
+    fetch_started: Option<Instant>,
+    is_fetch_finished: bool,
 }
 
 impl CachedKeys {
@@ -99,7 +99,7 @@ impl CachedKeys {
     }
 
     fn is_fetch_in_flight(&self) -> bool {
-        !self.is_answered && self.asked.is_some_and(|at| at.elapsed() < MAX_FETCH_TIME)
+        !self.is_fetch_finished && self.fetch_started.is_some_and(|at| at.elapsed() < MAX_FETCH_TIME)
     }
 }
 
@@ -129,11 +129,11 @@ impl IdentityProviders {
         seat: &WaiterSlot,
     ) -> Result<Arc<Keys>, ApiError> {
         let unavailable = || self.check_url(key_source(provider), allow_loopback).err().unwrap_or_else(unreachable);
-        let place = self.provider_entry(provider);
+        let entry = self.provider_entry(provider);
         // Subscribe first, so that no completed fetch is missed.
-        let answered = place.answered.notified();
-        let asks = {
-            let mut known = place.known();
+        let fetch_finished = entry.fetch_finished.notified();
+        let should_fetch = {
+            let mut known = entry.known();
             if known.changed_at != provider.changed_at {
                 *known = CachedKeys { changed_at: provider.changed_at, ..CachedKeys::default() };
             }
@@ -145,31 +145,31 @@ impl IdentityProviders {
             }
             let has_key = known.usable().is_some_and(|keys| keys.has(key));
             let is_fresh = known.fetched.is_some_and(|at| at.elapsed() < limits::IDENTITY_KEYS_AGE);
-            let rests = known.asked.is_some_and(|at| at.elapsed() < limits::IDENTITY_KEYS_MIN_INTERVAL);
-            let asks = !(is_fresh && has_key || rests);
-            if asks {
-                (known.asked, known.is_answered) = (Some(Instant::now()), false);
+            let rests = known.fetch_started.is_some_and(|at| at.elapsed() < limits::IDENTITY_KEYS_MIN_INTERVAL);
+            let should_fetch = !(is_fresh && has_key || rests);
+            if should_fetch {
+                (known.fetch_started, known.is_fetch_finished) = (Some(Instant::now()), false);
             }
-            if !asks && (has_key || !known.is_fetch_in_flight()) {
+            if !should_fetch && (has_key || !known.is_fetch_in_flight()) {
                 return known.usable().ok_or_else(unavailable);
             }
-            asks
+            should_fetch
         };
-        if asks {
-            let (place, provider, barrier) = (place.clone(), provider.clone(), self.barrier.clone());
+        if should_fetch {
+            let (entry, provider, barrier) = (entry.clone(), provider.clone(), self.barrier.clone());
             let reach = self.egress_policy();
             tasks::spawn(async move {
                 let calls = ProviderClient::new(&reach, allow_loopback).await;
-                place.refresh_keys(&provider, &barrier, &calls).await;
+                entry.refresh_keys(&provider, &barrier, &calls).await;
             });
         }
-        if let Some(keys) = place.known().usable().filter(|keys| keys.has(key)) {
+        if let Some(keys) = entry.known().usable().filter(|keys| keys.has(key)) {
             return Ok(keys);
         }
         // Fetches complete for all waiters at once, so these need no slot at the provider.
         self.admit(provider.account, seat).await.ok_or_else(unavailable)?;
-        _ = timeout(MAX_FETCH_TIME, answered).await;
-        place.known().usable().ok_or_else(unavailable)
+        _ = timeout(MAX_FETCH_TIME, fetch_finished).await;
+        entry.known().usable().ok_or_else(unavailable)
     }
 
     /// Rejects a provider's URL if the egress policy evidently blocks it, in which case retrying cannot help.
@@ -233,7 +233,7 @@ impl Provider {
         Self {
             uid,
             known: Mutex::default(),
-            answered: Notify::new(),
+            fetch_finished: Notify::new(),
             waiting: FairPool::new(limits),
             complained: Mutex::default(),
             discovery: DiscoveryCache::default(),
@@ -259,7 +259,7 @@ impl Provider {
         let keys = fetch(provider, barrier, calls).await;
         let mut known = self.known();
         if known.changed_at == provider.changed_at {
-            (known.is_answered, known.failed) = (true, keys.is_err().then(Instant::now));
+            (known.is_fetch_finished, known.failed) = (true, keys.is_err().then(Instant::now));
             match keys {
                 Ok(keys) => (known.keys, known.fetched) = (Some(Arc::new(keys)), Some(Instant::now())),
                 // Keep the cached keys, so that a provider outage does not lock out its users.
@@ -270,7 +270,7 @@ impl Provider {
             }
         }
         drop(known);
-        self.answered.notify_waiters();
+        self.fetch_finished.notify_waiters();
     }
 }
 
@@ -304,8 +304,8 @@ impl ProviderClient {
     }
 
     /// Sends a request, subject to the egress policy.
-    pub(super) async fn send(&self, asked: FetchRequest<'_>) -> Result<Vec<u8>, FetchError> {
-        net::fetch(&asked, self.route.clone()).await
+    pub(super) async fn send(&self, request: FetchRequest<'_>) -> Result<Vec<u8>, FetchError> {
+        net::fetch(&request, self.route.clone()).await
     }
 
     /// Sends a token request, subject to the egress policy. Returns the status and the body.
@@ -344,8 +344,8 @@ pub(super) fn trust(facts: &ProviderFacts) -> Trust<'_> {
 
 /// Builds an unauthenticated GET request.
 pub(super) fn get_request<'a>(address: &'a str, trust: Trust<'a>) -> FetchRequest<'a> {
-    let (most, limit) = (limits::IDENTITY_DOCUMENT_BYTES, limits::IDENTITY_PROVIDER_TIMEOUT);
-    FetchRequest { address, trust, bearer: None, message: None, most, limit }
+    let (max_bytes, limit) = (limits::IDENTITY_DOCUMENT_BYTES, limits::IDENTITY_PROVIDER_TIMEOUT);
+    FetchRequest { address, trust, bearer: None, message: None, max_bytes, limit }
 }
 
 /// Formats a fetch error and its cause for the log.

@@ -164,10 +164,11 @@ impl<'t> Token<'t> {
 
         let now = seconds(now);
         // A token that never expires would be a password that cannot be changed.
-        let ends = body.exp.ok_or_else(|| missing("exp"))?;
-        if now >= ends + LEEWAY_SECS {
-            let text =
-                format!("Token expired: current date/time {now:.0} must be before the expiration date/time {ends:.0}");
+        let expires = body.exp.ok_or_else(|| missing("exp"))?;
+        if now >= expires + LEEWAY_SECS {
+            let text = format!(
+                "Token expired: current date/time {now:.0} must be before the expiration date/time {expires:.0}"
+            );
             return Err(ApiError::new(ErrorCode::ExpiredIdentityToken, text));
         }
         if body.nbf.is_some_and(|from| from > now + NOT_BEFORE_LEEWAY_SECS)

@@ -201,7 +201,7 @@ impl<R: Replicated> Pipeline<R> {
         may_assume_with_web_identity(caller, now, state, role, &identity, &record.work.steps, &mut record.decision)
             .map_err(not_authorized)?;
 
-        let beginning = IssueContext {
+        let issue = IssueContext {
             barrier: self.barrier(),
             inherited: Inherited::for_web_identity(caller.credential.certificate()),
             index: published.applied_index,
@@ -209,7 +209,7 @@ impl<R: Replicated> Pipeline<R> {
             now,
             clock: &*self.clock,
         };
-        let asked = SessionParams {
+        let params = SessionParams {
             account: role.account,
             holder: Holder::Role { role: role.id, session: session.clone() },
             seconds: seconds(&request.limits, role)?,
@@ -221,7 +221,7 @@ impl<R: Replicated> Pipeline<R> {
             policies: policies(&request.limits, role, state)?,
             federation: Some(federation),
         };
-        let IssuedSession { credentials, packed_percent } = issue_session(beginning, asked)?;
+        let IssuedSession { credentials, packed_percent } = issue_session(issue, params)?;
         let principal: Principal = role.session(session.clone());
         record.principal = Some(principal);
         record.token_parameters = claims.session.audit_parameters();

@@ -219,28 +219,28 @@ fn corrupted_tokens_are_rejected() {
     for length in 0..token.len() {
         assert!(!taken(&token.as_bytes()[..length]), "cut at {length}");
     }
-    const PIECES: [&[u8]; 8] = [b".", b"..", b"{}", b"eyJ", b"\"", b"\xff", b"=", b"AAAA"];
+    const FRAGMENTS: [&[u8]; 8] = [b".", b"..", b"{}", b"eyJ", b"\"", b"\xff", b"=", b"AAAA"];
     for _ in 0..3_000 {
-        let drawn: [u8; 8] = key_service::random();
-        let at = usize::from(u16::from_le_bytes([drawn[0], drawn[1]])) % token.len();
-        let piece = PIECES[usize::from(drawn[2]) % PIECES.len()];
+        let random: [u8; 8] = key_service::random();
+        let at = usize::from(u16::from_le_bytes([random[0], random[1]])) % token.len();
+        let fragment = FRAGMENTS[usize::from(random[2]) % FRAGMENTS.len()];
         let mut damaged = token.clone().into_bytes();
-        damaged.splice(at..(at + usize::from(drawn[3] % 8)).min(token.len()), piece.iter().copied());
-        assert!(damaged == token.as_bytes() || !taken(&damaged), "{drawn:?}");
+        damaged.splice(at..(at + usize::from(random[3] % 8)).min(token.len()), fragment.iter().copied());
+        assert!(damaged == token.as_bytes() || !taken(&damaged), "{random:?}");
     }
     // Corrupt the token's parts before encoding them.
     let parts: Vec<Vec<u8>> = token.split('.').map(|part| URL_SAFE_NO_PAD.decode(part).unwrap()).collect();
     for _ in 0..3_000 {
-        let drawn: [u8; 4] = key_service::random();
+        let random: [u8; 4] = key_service::random();
         let mut parts = parts.clone();
-        let part = &mut parts[usize::from(drawn[0]) % 3];
-        let at = usize::from(drawn[1]) % part.len();
-        if part[at] == drawn[2] {
+        let part = &mut parts[usize::from(random[0]) % 3];
+        let at = usize::from(random[1]) % part.len();
+        if part[at] == random[2] {
             continue;
         }
-        part[at] = drawn[2];
+        part[at] = random[2];
         let damaged = parts.iter().map(encoded).collect::<Vec<_>>().join(".");
-        assert!(!taken(damaged.as_bytes()), "{drawn:?}");
+        assert!(!taken(damaged.as_bytes()), "{random:?}");
     }
 }
 

@@ -40,7 +40,7 @@ impl Reviews {
 
     fn cached_result(&self, name: &[u8; 32]) -> Option<bool> {
         let responses = self.lock_results();
-        responses.get(name).filter(|(at, _)| at.elapsed() < limits::IDENTITY_REVIEW_AGE).map(|(_, answer)| *answer)
+        responses.get(name).filter(|(at, _)| at.elapsed() < limits::IDENTITY_REVIEW_AGE).map(|(_, response)| *response)
     }
 
     fn store_result(&self, name: [u8; 32], response: bool) {
@@ -91,20 +91,20 @@ impl IdentityProviders {
         allow_loopback: bool,
         seat: &WaiterSlot,
     ) -> Result<bool, ApiError> {
-        let no_answer = || ApiError::new(ErrorCode::IdentityProviderUnreachable, API_SERVER_UNAVAILABLE);
-        let place = self.provider_entry(provider);
-        let _waits = self.wait(&place, provider.account, seat).await.ok_or_else(no_answer)?;
+        let unreachable_error = || ApiError::new(ErrorCode::IdentityProviderUnreachable, API_SERVER_UNAVAILABLE);
+        let entry = self.provider_entry(provider);
+        let _waits = self.wait(&entry, provider.account, seat).await.ok_or_else(unreachable_error)?;
         let reach = self.egress_policy();
         let response = match ApiServer::open(provider, &self.barrier) {
             Ok(server) => server.accepts(token, vouched, &ProviderClient::new(&reach, allow_loopback).await).await,
             Err(error) => Err(error),
         };
         response.map_err(|error| {
-            if place.should_log_failure(FAILURE_LOG_INTERVAL) {
+            if entry.should_log_failure(FAILURE_LOG_INTERVAL) {
                 let url = &*provider.facts.url;
                 tracing::warn!(provider = url, error, "token review failed for identity provider");
             }
-            no_answer()
+            unreachable_error()
         })
     }
 }
@@ -193,8 +193,8 @@ impl<'a> ApiServer<'a> {
             spec: Spec { token, audiences: [&vouched.audience] },
         };
         // Reserve enough capacity that no reallocation leaves a copy of the token behind.
-        let room = token.len() + vouched.audience.len() + MESSAGE_BYTES;
-        let mut text = Zeroizing::new(Vec::with_capacity(room));
+        let capacity = token.len() + vouched.audience.len() + MESSAGE_BYTES;
+        let mut text = Zeroizing::new(Vec::with_capacity(capacity));
         serde_json::to_writer(&mut *text, &message).map_err(|error| error.to_string())?;
         let message = Plaintext::copy_from(&text);
         // The response echoes the token.
@@ -212,8 +212,8 @@ impl<'a> ApiServer<'a> {
             None => Trust::System { thumbprints: &[] },
         };
         let address = format!("{}{path}", self.review.server);
-        let asked = FetchRequest { bearer: Some(&self.credential), message, ..get_request(&address, trust) };
-        calls.send(asked).await.map_err(|error| match &error {
+        let request = FetchRequest { bearer: Some(&self.credential), message, ..get_request(&address, trust) };
+        calls.send(request).await.map_err(|error| match &error {
             FetchError::Status(status) if [401, 403].contains(&status.as_u16()) => format!(
                 "the API server rejected Conclave's credential ({status}): set a new one with `conclave iam \
                  oidc-provider review-tokens`"

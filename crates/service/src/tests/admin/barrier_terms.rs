@@ -41,7 +41,7 @@ const CLUSTER: ClusterId = ClusterId([1; 16]);
 struct Nodes {
     cluster: Arc<Cluster>,
     barrier: Arc<Barrier>,
-    told: Arc<Mutex<BTreeMap<NodeId, Result<Holdings, String>>>>,
+    holdings: Arc<Mutex<BTreeMap<NodeId, Result<Holdings, String>>>>,
     /// The members that were compacted, in order.
     compacted: Arc<Mutex<Vec<NodeId>>>,
     /// 0 while another node is leader.
@@ -50,7 +50,7 @@ struct Nodes {
 
 impl Nodes {
     fn change(&self, id: u64, change: impl FnOnce(&mut Holdings)) {
-        change(self.told.lock().unwrap().get_mut(&NodeId(id)).unwrap().as_mut().unwrap());
+        change(self.holdings.lock().unwrap().get_mut(&NodeId(id)).unwrap().as_mut().unwrap());
     }
 }
 
@@ -86,13 +86,13 @@ impl Members for Nodes {
     }
 
     async fn holdings(&self) -> BTreeMap<NodeId, Result<Holdings, String>> {
-        self.told.lock().unwrap().clone()
+        self.holdings.lock().unwrap().clone()
     }
 
     async fn compact(&self, member: NodeId) -> Result<(), String> {
         self.compacted.lock().unwrap().push(member);
         let (active, purged) = (self.barrier.active_term(), self.cluster.local_state().applied_index);
-        self.change(member.0, |said| (said.oldest_term, said.purged) = (active, purged));
+        self.change(member.0, |holdings| (holdings.oldest_term, holdings.purged) = (active, purged));
         Ok(())
     }
 }
@@ -142,7 +142,7 @@ struct Leader {
     world: World,
     nodes: Nodes,
     pipeline: Pipeline<Nodes>,
-    keeper: Arc<KeyfileKeyring>,
+    keyring_editor: Arc<KeyfileKeyring>,
     health: Arc<TermsHealth>,
     turns: TermMaintenance,
 }
@@ -153,8 +153,9 @@ impl Leader {
         let keyfile = Keyfile::create(dir.path().join("keyfile")).unwrap();
         let (first, unsealed) = Keyring::create(CLUSTER, &[&keyfile], START).unwrap();
         let world = World::with_barrier(ServiceLimits::default(), Arc::new(unsealed.barrier));
-        let keeper = Arc::new(KeyfileKeyring { _dir: dir, keyfile, first, is_attended: AtomicBool::new(false) });
-        let said = Holdings {
+        let keyring_editor =
+            Arc::new(KeyfileKeyring { _dir: dir, keyfile, first, is_attended: AtomicBool::new(false) });
+        let holdings = Holdings {
             applied: 1,
             log_from: 1,
             purged: 0,
@@ -168,7 +169,7 @@ impl Leader {
         let nodes = Nodes {
             cluster: world.cluster.clone(),
             barrier: world.barrier.clone(),
-            told: Arc::new(Mutex::new((1..=3).map(|id| (NodeId(id), Ok(said))).collect())),
+            holdings: Arc::new(Mutex::new((1..=3).map(|id| (NodeId(id), Ok(holdings))).collect())),
             compacted: Arc::default(),
             raft_term: Arc::new(AtomicU64::new(3)),
         };
@@ -182,8 +183,8 @@ impl Leader {
             RelaxedReads::default(),
         );
         let health = Arc::<TermsHealth>::default();
-        let turns = TermMaintenance::new(keeper.clone(), bounds, Some(Duration::ZERO), health.clone());
-        Self { world, nodes, pipeline, keeper, health, turns }
+        let turns = TermMaintenance::new(keyring_editor.clone(), bounds, Some(Duration::ZERO), health.clone());
+        Self { world, nodes, pipeline, keyring_editor, health, turns }
     }
 
     /// Runs one iteration, after which every responsive node has loaded the applied keyring.
@@ -196,17 +197,17 @@ impl Leader {
     fn settle(&self) {
         if let Some(current) = self.world.state().keyring() {
             self.world.barrier.admit_chain(&current.terms).unwrap();
-            self.world.barrier.retire_before(self.keeper.keyring(Some(current)).oldest_term());
+            self.world.barrier.retire_before(self.keyring_editor.keyring(Some(current)).oldest_term());
         }
         let active = self.world.barrier.active_term();
-        for said in self.nodes.told.lock().unwrap().values_mut().flatten() {
-            said.sealed_records = if said.active_term == active { said.sealed_records } else { 0 };
-            said.active_term = active;
+        for holdings in self.nodes.holdings.lock().unwrap().values_mut().flatten() {
+            holdings.sealed_records = if holdings.active_term == active { holdings.sealed_records } else { 0 };
+            holdings.active_term = active;
         }
     }
 
     fn terms(&self) -> Terms {
-        self.keeper.terms(self.world.state().keyring().map(Arc::as_ref)).unwrap()
+        self.keyring_editor.terms(self.world.state().keyring().map(Arc::as_ref)).unwrap()
     }
 
     fn oldest_and_newest(&self) -> (u32, u32) {
@@ -267,7 +268,7 @@ async fn old_term_is_rotated_and_retired_without_data_loss() {
 
     // The test keyring sets the creation time of every new term to `START`, so disable the age limit from here on.
     leader.turns = TermMaintenance::new(
-        leader.keeper.clone(),
+        leader.keyring_editor.clone(),
         TermBounds { age: Duration::MAX, ..TermBounds::default() },
         Some(Duration::ZERO),
         leader.health.clone(),
@@ -304,11 +305,11 @@ async fn old_term_is_rotated_and_retired_without_data_loss() {
 async fn term_rotates_at_record_limit() {
     let mut leader = Leader::new(TermBounds { records: 1_000, ..TermBounds::default() });
     for (id, records) in [(1, 600), (2, 200), (3, 199)] {
-        leader.nodes.change(id, |said| said.sealed_records = records);
+        leader.nodes.change(id, |holdings| holdings.sealed_records = records);
     }
     leader.turn().await;
     assert_eq!(leader.oldest_and_newest(), (1, 1));
-    leader.nodes.change(3, |said| said.sealed_records = 200);
+    leader.nodes.change(3, |holdings| holdings.sealed_records = 200);
     leader.turn().await;
     assert_eq!(leader.oldest_and_newest(), (1, 2));
     leader.turn().await;
@@ -318,12 +319,12 @@ async fn term_rotates_at_record_limit() {
 #[tokio::test]
 async fn unresponsive_member_counts_as_busiest() {
     let mut leader = Leader::new(TermBounds { records: 1_000, ..TermBounds::default() });
-    leader.nodes.change(1, |said| said.sealed_records = 495);
-    leader.nodes.change(2, |said| said.sealed_records = 9);
-    leader.nodes.told.lock().unwrap().insert(NodeId(3), Err("no answer".to_owned()));
+    leader.nodes.change(1, |holdings| holdings.sealed_records = 495);
+    leader.nodes.change(2, |holdings| holdings.sealed_records = 9);
+    leader.nodes.holdings.lock().unwrap().insert(NodeId(3), Err("no answer".to_owned()));
     leader.turn().await;
     assert_eq!(leader.oldest_and_newest(), (1, 1));
-    leader.nodes.change(1, |said| said.sealed_records = 496);
+    leader.nodes.change(1, |holdings| holdings.sealed_records = 496);
     leader.turn().await;
     assert_eq!(leader.oldest_and_newest(), (1, 2));
 }
@@ -331,7 +332,7 @@ async fn unresponsive_member_counts_as_busiest() {
 #[tokio::test]
 async fn blocked_rotation_is_reported_until_done() {
     let mut leader = Leader::new(TermBounds::default());
-    leader.keeper.is_attended.store(true, Ordering::Relaxed);
+    leader.keyring_editor.is_attended.store(true, Ordering::Relaxed);
     leader.turn().await;
     assert!(!leader.health.is_overdue());
     leader.world.pass_days(90);
@@ -346,7 +347,7 @@ async fn blocked_rotation_is_reported_until_done() {
     leader.nodes.raft_term.store(5, Ordering::Relaxed);
     leader.turn().await;
     assert!(leader.health.is_overdue());
-    leader.keeper.is_attended.store(false, Ordering::Relaxed);
+    leader.keyring_editor.is_attended.store(false, Ordering::Relaxed);
     leader.turn().await;
     assert_eq!((leader.health.is_overdue(), leader.terms().newest), (false, 2));
 }
@@ -367,14 +368,14 @@ type ReportOverride = dyn Fn(&Holdings) -> Result<Holdings, String>;
 #[tokio::test]
 async fn term_is_kept_while_member_may_need_it() {
     let silent = |_: &Holdings| Err("no answer".to_owned());
-    let behind = |said: &Holdings| Ok(Holdings { active_term: 1, ..*said });
+    let behind = |holdings: &Holdings| Ok(Holdings { active_term: 1, ..*holdings });
     let cases: [&ReportOverride; 2] = [&silent, &behind];
     for case in cases {
         let mut leader = with_two_terms().await;
         for _ in 0..8 {
-            let told = leader.nodes.told.lock().unwrap()[&NodeId(2)].clone();
-            if let Ok(said) = told {
-                leader.nodes.told.lock().unwrap().insert(NodeId(2), case(&said));
+            let reports = leader.nodes.holdings.lock().unwrap()[&NodeId(2)].clone();
+            if let Ok(holdings) = reports {
+                leader.nodes.holdings.lock().unwrap().insert(NodeId(2), case(&holdings));
             }
             // Calling `turn` here would make the member load the new term.
             assert!(!leader.turns.tick(&leader.pipeline).await);
@@ -387,10 +388,14 @@ async fn term_is_kept_while_member_may_need_it() {
 #[tokio::test]
 async fn term_is_kept_until_its_sessions_expire() {
     let mut leader = with_two_terms().await;
-    let (keeper, health) = (leader.keeper.clone(), leader.health.clone());
+    let (keyring_editor, health) = (leader.keyring_editor.clone(), leader.health.clone());
     let longest = Duration::from_secs(129_600);
-    leader.turns =
-        TermMaintenance::new(keeper, TermBounds { age: Duration::MAX, ..TermBounds::default() }, Some(longest), health);
+    leader.turns = TermMaintenance::new(
+        keyring_editor,
+        TermBounds { age: Duration::MAX, ..TermBounds::default() },
+        Some(longest),
+        health,
+    );
     leader.world.pass_days(1);
     assert!(!leader.turn().await);
     assert!(leader.nodes.compacted.lock().unwrap().is_empty());
@@ -403,7 +408,7 @@ async fn term_is_kept_until_its_sessions_expire() {
 async fn retirement_ignores_reports_predating_term_switch() {
     let mut leader = with_two_terms().await;
     for id in 1..=3 {
-        leader.nodes.change(id, |said| said.oldest_term = 2);
+        leader.nodes.change(id, |holdings| holdings.oldest_term = 2);
     }
     assert!(leader.turn().await, "an index is taken");
     assert_eq!(leader.oldest_and_newest(), (1, 2));
@@ -413,10 +418,10 @@ async fn retirement_ignores_reports_predating_term_switch() {
         assert_eq!(leader.nodes.compacted.lock().unwrap().last(), Some(&NodeId(id)));
     }
     // A snapshot in flight may be older still.
-    leader.nodes.change(3, |said| said.is_receiving = true);
+    leader.nodes.change(3, |holdings| holdings.is_receiving = true);
     assert!(leader.turn().await);
     assert_eq!((leader.oldest_and_newest(), leader.nodes.compacted.lock().unwrap().len()), ((1, 2), 4));
-    leader.nodes.change(3, |said| said.is_receiving = false);
+    leader.nodes.change(3, |holdings| holdings.is_receiving = false);
     leader.turn().await;
     assert_eq!(leader.oldest_and_newest(), (2, 2));
 }
@@ -447,9 +452,9 @@ async fn deposed_leader_restarts_retirement() {
 #[tokio::test]
 async fn concurrent_keyring_change_is_not_overwritten() {
     let mut leader = Leader::new(TermBounds { records: 15, ..TermBounds::default() });
-    let keeper = leader.keeper.clone();
+    let keyring_editor = leader.keyring_editor.clone();
     leader.world.before_next_proposal(move |replication| {
-        let ChangedTerms { sealed, terms } = keeper.rotate(None).unwrap();
+        let ChangedTerms { sealed, terms } = keyring_editor.rotate(None).unwrap();
         let set = state::SetKeyring { revision: 1, sealed: sealed.into(), terms: terms.into(), retires: false };
         replication.commit(state::Command::SetKeyring(set)).unwrap();
     });

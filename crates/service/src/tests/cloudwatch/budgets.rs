@@ -6,8 +6,8 @@ use api::monitoring::{
     DeleteAlarmsInput, MetricDatumInput, PutCompositeAlarmInput, PutMetricDataInput, SetAlarmStateInput,
 };
 use state::{
-    AlarmChange, AlarmState, AlarmTerms, Command, EditAlarms, NewAlarm, NoticeText, Publish, PutTopic, Subscription,
-    Topic, TopicTerms, Watched,
+    AlarmChange, AlarmSettings, AlarmState, Command, EditAlarms, NewAlarm, NoticeText, Publish, PutTopic, Subscription,
+    Topic, TopicSettings, Watched,
 };
 use types::{ApiError, ErrorCode, Steps, Timestamp, limits};
 
@@ -106,7 +106,7 @@ async fn stored_cycle_is_not_evaluated() {
     chain(&world, 2).await;
     // Two concurrent requests can store a cycle that a single request could not.
     let base = world.state().monitoring().alarm(&home(), "base").unwrap().clone();
-    let terms = AlarmTerms { watched: Watched::Rule("NOT ALARM(link-01)".into()), ..base.terms.clone() };
+    let terms = AlarmSettings { watched: Watched::Rule("NOT ALARM(link-01)".into()), ..base.terms.clone() };
     let edits = vec![base.edit(AlarmChange::Put(NewAlarm { terms, tags: Vec::new() }))];
     world.cluster.lock().commit(Command::EditAlarms(EditAlarms { home: home(), edits })).unwrap();
     put_rule(&world, "outside", "NOT ALARM(base)").await.unwrap();
@@ -123,7 +123,7 @@ async fn alarm_evicts_only_as_many_messages_as_it_needs() {
     let world = World::new();
     let (id, protocol, endpoint) = ("id".into(), "email".into(), "ann@example.com".into());
     let subscription = Subscription { id, protocol, endpoint, is_raw: false, filter_policy: None, filters_body: false };
-    let terms = Some(TopicTerms { subscriptions: vec![subscription], ..TopicTerms::default() });
+    let terms = Some(TopicSettings { subscriptions: vec![subscription], ..TopicSettings::default() });
     let decided_on = world.cluster.lock().next_index();
     let topic = PutTopic { home: home(), name: "topic".into(), decided_on: 0, terms };
     world.cluster.lock().commit(Command::PutTopic(topic)).unwrap();

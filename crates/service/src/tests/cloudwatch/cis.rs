@@ -63,14 +63,14 @@ async fn sign_in_filters_find_failures_and_missing_mfa() {
     let people = people();
     set_password(&people, "ann", PASSWORD).await.unwrap();
     let counts = || [FAILED_SIGN_IN, WITHOUT_MFA].map(|filter| found(&people, filter).len());
-    for (way, expected) in [
+    for (method, expected) in [
         (password("ann", "a guess"), [1, 0]),
         (password("nobody", "a guess"), [2, 0]),
         (access_key(b"a guess"), [3, 0]),
         (password("ann", PASSWORD), [3, 1]),
         (access_key(USER_SECRET), [3, 2]),
     ] {
-        let _either = sign_in(&people, way, TIMES).await;
+        let _either = sign_in(&people, method, TIMES).await;
         assert_eq!(counts(), expected);
     }
     let code = enable_mfa(&people).await;
@@ -98,8 +98,8 @@ async fn role_switch_and_sign_out_are_console_events() {
     let input = AssumeRoleInput { role_arn, role_session_name, ..Default::default() };
     let role = pipeline.write::<AssumeRole>(&user, input).await.unwrap().output.credentials;
     let id = role.access_key_id.as_str().to_owned();
-    let way = SignIn::Role { id, secret: role.secret_access_key, token: role.session_token };
-    Box::pin(pipeline.sign_in(user, way, TIMES)).await.unwrap();
+    let method = SignIn::Role { id, secret: role.secret_access_key, token: role.session_token };
+    Box::pin(pipeline.sign_in(user, method, TIMES)).await.unwrap();
 
     let names = found_names(&people, "{ $.eventType = AwsConsoleSignIn && $.responseElements.* = Success }");
     assert_eq!(names, "ConsoleLogin ConsoleLogout ConsoleLogin SwitchRole");

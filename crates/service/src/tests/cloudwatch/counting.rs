@@ -63,7 +63,7 @@ fn located(seconds: u64, request_id: String) -> LocatedRecord {
     let time = Timestamp::from_millis(START.plus_days(10).start_of_day().as_millis() + seconds * 1_000);
     let mut record = Record::new(time, Kind::Call, "secretsmanager:DescribeSecret".to_owned());
     (record.account, record.region, record.request_id) = (Some(account()), home().region.to_string(), request_id);
-    LocatedRecord { place: RecordPosition { time, node: 1, sequence: 1 }, event_id: String::new(), record }
+    LocatedRecord { position: RecordPosition { time, node: 1, sequence: 1 }, event_id: String::new(), record }
 }
 
 #[tokio::test]

@@ -3,7 +3,7 @@
 use api::monitoring::{PutCompositeAlarmInput, SetAlarmStateInput};
 use state::{
     AlarmEventKind, Command, Delivery, Level, NoteDeliveries, NoticeText, Publish, PutTopic, Subscription, Topic,
-    TopicTerms,
+    TopicSettings,
 };
 use types::limits;
 
@@ -21,7 +21,8 @@ pub(crate) fn put_topic(world: &World, endpoints: &[&str]) {
         filter_policy: None,
         filters_body: false,
     };
-    let terms = Some(TopicTerms { subscriptions: endpoints.iter().map(subscription).collect(), ..Default::default() });
+    let terms =
+        Some(TopicSettings { subscriptions: endpoints.iter().map(subscription).collect(), ..Default::default() });
     let topic = PutTopic { home: home(), name: "topic".into(), decided_on: 0, terms };
     world.cluster.lock().commit(Command::PutTopic(topic)).unwrap();
 }

@@ -6,7 +6,7 @@ use api::monitoring::{PutCompositeAlarmInput, SetAlarmStateInput};
 use api::topics::{CreateTopicInput, GetTopicAttributesInput, PublishInput, SetTopicAttributesInput};
 use api::{Output, Value, Writer};
 use serde_json::{Value as Json, json};
-use state::{AlarmEventKind, Command, Level, Subscription, TopicTerms};
+use state::{AlarmEventKind, Command, Level, Subscription, TopicSettings};
 use types::{ApiError, ErrorCode};
 
 use crate::cloudwatch::{
@@ -30,8 +30,8 @@ async fn people_with_topic() -> People {
         filter_policy: None,
         filters_body: false,
     };
-    let terms = TopicTerms { subscriptions: vec![subscription], ..TopicTerms::default() };
-    let subscribe = people.world.state().monitoring().topic(&home(), "alerts").unwrap().with(Some(terms));
+    let settings = TopicSettings { subscriptions: vec![subscription], ..TopicSettings::default() };
+    let subscribe = people.world.state().monitoring().topic(&home(), "alerts").unwrap().with(Some(settings));
     people.world.cluster.lock().commit(Command::PutTopic(subscribe)).unwrap();
     people
 }
@@ -199,7 +199,7 @@ async fn alarm_is_authorized_again_when_the_policy_changes_concurrently() {
         let (state, deny) = (cluster.committed_state(), document(&[statement("Deny", json!("*"), "sns:Publish")]));
         let policy = Some(state.topic_policy_document(home().account, deny.into()).unwrap());
         let topic = state.monitoring().topic(&home(), "alerts").unwrap();
-        let change = topic.with(Some(TopicTerms { policy, ..topic.terms.clone() }));
+        let change = topic.with(Some(TopicSettings { policy, ..topic.terms.clone() }));
         cluster.commit(Command::PutTopic(change)).unwrap();
     });
     world.write::<SetAlarmState>(set_state("ALARM")).await.unwrap();

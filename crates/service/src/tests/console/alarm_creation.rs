@@ -1,7 +1,7 @@
 //! The console never replaces an alarm, even one that is created after the name was checked.
 
 use api::monitoring::PutCompositeAlarmInput;
-use state::{AlarmChange, AlarmEdit, AlarmTerms, Command, EditAlarms, NewAlarm, Watched};
+use state::{AlarmChange, AlarmEdit, AlarmSettings, Command, EditAlarms, NewAlarm, Watched};
 use types::ErrorCode;
 
 use crate::cloudwatch::PutCompositeAlarm;
@@ -21,7 +21,7 @@ async fn alarm_creation_is_atomic() {
     create("first").await.unwrap();
     assert_eq!(create("first").await.unwrap_err().code, ErrorCode::PreconditionNotMet);
 
-    let terms = AlarmTerms {
+    let terms = AlarmSettings {
         description: None,
         actions_enabled: true,
         ok_actions: Vec::new(),

@@ -64,8 +64,9 @@ pub(crate) async fn set_password(people: &People, user: &str, password: &str) ->
 }
 
 /// Signs in and returns a caller that presents the session cookie.
-pub(crate) async fn sign_in(people: &People, way: SignIn, times: SessionTimeouts) -> Result<Caller, ApiError> {
-    let cookie = Box::pin(people.world.pipeline.sign_in(caller(Credential::Nothing, "us-east-1"), way, times)).await?;
+pub(crate) async fn sign_in(people: &People, method: SignIn, times: SessionTimeouts) -> Result<Caller, ApiError> {
+    let cookie =
+        Box::pin(people.world.pipeline.sign_in(caller(Credential::Nothing, "us-east-1"), method, times)).await?;
     Ok(caller(Credential::Console(cookie), "us-east-1"))
 }
 
@@ -73,9 +74,9 @@ pub(crate) async fn is_served(people: &People, browser: &Caller) -> bool {
     people.world.pipeline.read::<SearchSecrets>(browser, SearchSecretsInput::default()).await.is_ok()
 }
 
-pub(crate) async fn link(people: &People, maker: &Caller) -> impl Fn() -> SignIn + use<> {
+pub(crate) async fn link(people: &People, creator: &Caller) -> impl Fn() -> SignIn + use<> {
     let link =
-        people.world.pipeline.write::<CreateConsoleLink>(maker, CreateConsoleLinkInput::default()).await.unwrap();
+        people.world.pipeline.write::<CreateConsoleLink>(creator, CreateConsoleLinkInput::default()).await.unwrap();
     move || SignIn::Link(Plaintext::copy_from(link.output.token.expose_secret()))
 }
 
@@ -87,8 +88,8 @@ async fn login_profile_errors_match_iam() {
         found.err().map(|error| error.message.into_owned())
     };
     assert_eq!(get("nobody").await.unwrap(), "The user with name nobody cannot be found.");
-    for unfit in ["1234567".to_owned(), "x".repeat(129)] {
-        assert_eq!(code(set_password(&people, "ann", &unfit).await), Some(ErrorCode::PasswordPolicyViolation));
+    for invalid_value in ["1234567".to_owned(), "x".repeat(129)] {
+        assert_eq!(code(set_password(&people, "ann", &invalid_value).await), Some(ErrorCode::PasswordPolicyViolation));
     }
     assert_eq!(get("ann").await.unwrap(), "Login Profile for User ann cannot be found.");
 
@@ -176,13 +177,13 @@ async fn switched_role_expires_with_password_or_session() {
         let (role_arn, role_session_name) = (text("arn:aws:iam::123456789012:role/app"), text("ann"));
         let input = AssumeRoleInput { role_arn, role_session_name, ..Default::default() };
         let got = pipeline.write::<AssumeRole>(&user, input).await.unwrap().output.credentials;
-        let way = SignIn::Role {
+        let method = SignIn::Role {
             id: got.access_key_id.as_str().to_owned(),
             secret: got.secret_access_key,
             token: got.session_token,
         };
         let role =
-            caller(Credential::Console(Box::pin(pipeline.sign_in(user, way, TIMES)).await.unwrap()), "us-east-1");
+            caller(Credential::Console(Box::pin(pipeline.sign_in(user, method, TIMES)).await.unwrap()), "us-east-1");
         assert!(is_served(&people, &role).await);
         role
     };
@@ -201,7 +202,7 @@ async fn switched_role_expires_with_password_or_session() {
 #[tokio::test]
 async fn link_quota_is_per_user() {
     let people = people();
-    let by_link = async |maker| sign_in(&people, (link(&people, maker).await)(), TIMES).await;
+    let by_link = async |creator| sign_in(&people, (link(&people, creator).await)(), TIMES).await;
     for _ in 0..limits::REVOKED_SESSIONS_PER_PRINCIPAL {
         by_link(&people.ann).await.unwrap();
     }

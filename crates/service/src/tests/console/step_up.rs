@@ -70,7 +70,7 @@ async fn step_up_does_not_extend_the_session() {
     let expiry = |browser: &Caller| {
         let authenticated =
             people.world.pipeline.authenticator.authenticate(&browser.credential, &people.world.state(), START);
-        authenticated.unwrap().session.unwrap().ends
+        authenticated.unwrap().session.unwrap().expires
     };
     let before = expiry(&first);
     assert_eq!(expiry(&step_up(&people, &first, Proof::Code(&next)).await.unwrap()), before);

@@ -41,16 +41,16 @@ async fn explicit_deny_blocks_every_sign_in_method() {
     let (open, earlier_link) = (sign_in_by_key(&people).await, link(&people, &people.ann).await);
 
     people.allow_all(&format!(r#"{ALLOW_ALL},{{"Effect":"Deny","Action":"signin:*","Resource":"*"}}"#));
-    for way in [access_key(USER_SECRET), password("ann", PASSWORD), earlier_link()] {
-        assert_eq!(code(sign_in(&people, way, TIMES).await), Some(ErrorCode::AccessDenied));
+    for method in [access_key(USER_SECRET), password("ann", PASSWORD), earlier_link()] {
+        assert_eq!(code(sign_in(&people, method, TIMES).await), Some(ErrorCode::AccessDenied));
     }
     let new_link = people.write::<CreateConsoleLink>(CreateConsoleLinkInput::default()).await;
     assert_eq!(code(new_link), Some(ErrorCode::AccessDenied));
     assert!(!is_served(&people, &open).await);
 
     people.allow("kms:ListKeys", "*");
-    for way in [access_key(USER_SECRET), password("ann", PASSWORD), (link(&people, &people.ann).await)()] {
-        sign_in(&people, way, TIMES).await.unwrap();
+    for method in [access_key(USER_SECRET), password("ann", PASSWORD), (link(&people, &people.ann).await)()] {
+        sign_in(&people, method, TIMES).await.unwrap();
     }
 }
 
@@ -119,8 +119,8 @@ async fn legacy_ticket_is_revoked_with_any_user_key() {
     let (state, begun_on) = (people.world.state(), people.world.cluster.lock().next_index() - 1);
     let principal = state.user(&people.user).unwrap().principal();
     let claims = Claims::new(&principal, begun_on, START).unwrap();
-    let terms = ConsoleAttributes { idle_ends: START.plus_days(1), person: SignedInUser::of(&claims, false) };
-    let cookie = claims.ticket(&people.world.barrier, &state, Purpose::Cookie, terms).unwrap();
+    let attributes = ConsoleAttributes { idle_expires: START.plus_days(1), person: SignedInUser::of(&claims, false) };
+    let cookie = claims.ticket(&people.world.barrier, &state, Purpose::Cookie, attributes).unwrap();
     let session = caller(Credential::Console(cookie), "us-east-1");
     assert!(is_served(&people, &session).await);
     people.change(IdentityChange::DeleteAccessKey(user_key())).unwrap();

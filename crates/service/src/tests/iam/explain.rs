@@ -16,7 +16,7 @@ use crate::tests::support::world::{text, token};
 const ANN: &str = "arn:aws:iam::123456789012:user/ann";
 const GET: &str = "secretsmanager:GetSecretValue";
 
-fn ask(principal: &str, action: &str, resource: Option<&str>) -> ExplainDecisionInput {
+fn explain_input(principal: &str, action: &str, resource: Option<&str>) -> ExplainDecisionInput {
     ExplainDecisionInput {
         principal_arn: text(principal),
         action_name: text(action),
@@ -52,10 +52,10 @@ async fn explanation_matches_real_decision() {
         ] {
             people.allow_all(statements);
             for name in ["prod/db", "dev/db", "prod/none"] {
-                let told = explained(&people, ask(ANN, GET, Some(name))).await;
+                let output = explained(&people, explain_input(ANN, GET, Some(name))).await;
                 let is_denied = denied(people.get(name).await).is_some();
-                assert_eq!(told.decision != "allowed", is_denied, "{statements} {name} {told:?}");
-                assert_eq!(told.needed.is_empty(), !is_denied);
+                assert_eq!(output.decision != "allowed", is_denied, "{statements} {name} {output:?}");
+                assert_eq!(output.needed.is_empty(), !is_denied);
                 if is_denied { rejected += 1 } else { served += 1 }
             }
         }
@@ -67,27 +67,27 @@ async fn explanation_matches_real_decision() {
 async fn explanation_names_statement_and_missing_permission() {
     let people = People::new();
     people.world.create("db", Some("v")).await.unwrap();
-    let told = explained(&people, ask(ANN, GET, Some("db"))).await;
-    assert_eq!((told.decision, told.layer), ("implicitDeny", "identity-based policy"));
-    assert!(told.decided_by.is_none() && told.needed[0].contains(ANN), "{told:?}");
+    let output = explained(&people, explain_input(ANN, GET, Some("db"))).await;
+    assert_eq!((output.decision, output.layer), ("implicitDeny", "identity-based policy"));
+    assert!(output.decided_by.is_none() && output.needed[0].contains(ANN), "{output:?}");
 
     let office = r#"{"Sid":"Office","Effect":"Allow","Action":"*","Resource":"*","Condition":{"IpAddress":{"aws:SourceIp":"10.0.0.0/8"}}}"#;
     people.allow_all(office);
-    let told = explained(&people, ask(ANN, "SecretsManager:getsecretvalue", Some("db"))).await;
-    assert_eq!(told.missing_context_values, ["aws:SourceIp"], "the caller's address is not used");
-    assert_eq!((told.near_misses[0].sid.as_deref(), told.near_misses[0].number), (Some("Office"), 1));
+    let output = explained(&people, explain_input(ANN, "SecretsManager:getsecretvalue", Some("db"))).await;
+    assert_eq!(output.missing_context_values, ["aws:SourceIp"], "the caller's address is not used");
+    assert_eq!((output.near_misses[0].sid.as_deref(), output.near_misses[0].number), (Some("Office"), 1));
     let key = ContextEntryInput {
         context_key_name: text("AWS:sourceip"),
         context_key_values: Some(vec!["10.1.2.3".to_owned()]),
         context_key_type: None,
     };
-    let inside = ExplainDecisionInput { context_entries: Some(vec![key]), ..ask(ANN, GET, Some("db")) };
-    let told = explained(&people, inside).await;
-    assert_eq!((told.decision, told.decided_by.unwrap().policy.as_str()), ("allowed", "own"));
+    let inside = ExplainDecisionInput { context_entries: Some(vec![key]), ..explain_input(ANN, GET, Some("db")) };
+    let output = explained(&people, inside).await;
+    assert_eq!((output.decision, output.decided_by.unwrap().policy.as_str()), ("allowed", "own"));
 
-    let root = explained(&people, ask("arn:aws:iam::123456789012:root", GET, Some("db"))).await;
+    let root = explained(&people, explain_input("arn:aws:iam::123456789012:root", GET, Some("db"))).await;
     assert_eq!((root.decision, root.layer), ("allowed", "account root"));
-    let role = explained(&people, ask("arn:aws:iam::123456789012:role/app", GET, Some("db"))).await;
+    let role = explained(&people, explain_input("arn:aws:iam::123456789012:role/app", GET, Some("db"))).await;
     assert_eq!(role.decision, "implicitDeny");
 }
 
@@ -95,8 +95,8 @@ async fn explanation_names_statement_and_missing_permission() {
 async fn new_secret_is_explained_with_arn_suffix() {
     let people = People::new();
     people.allow("secretsmanager:CreateSecret", "arn:aws:secretsmanager:*:*:secret:app/new-??????");
-    let told = explained(&people, ask(ANN, "secretsmanager:CreateSecret", Some("app/new"))).await;
-    assert_eq!(told.decision, "allowed");
+    let output = explained(&people, explain_input(ANN, "secretsmanager:CreateSecret", Some("app/new"))).await;
+    assert_eq!(output.decision, "allowed");
     let input =
         CreateSecretInput { name: text("app/new"), client_request_token: text(&token("new")), ..Default::default() };
     people.write::<CreateSecret>(input).await.unwrap();
@@ -106,7 +106,7 @@ async fn new_secret_is_explained_with_arn_suffix() {
 async fn explanation_requires_access_to_policies() {
     let people = People::new();
     people.world.create("db", Some("v")).await.unwrap();
-    let question = || ask(ANN, GET, Some("db"));
+    let question = || explain_input(ANN, GET, Some("db"));
     assert!(denied(people.read::<ExplainDecision>(question()).await).is_some());
     people.allow("iam:SimulatePrincipalPolicy", ANN);
     let rejected = denied(people.read::<ExplainDecision>(question()).await).unwrap();
@@ -126,7 +126,8 @@ async fn cross_account_resources_are_not_explained() {
         ("iam:GetUser", "arn:aws:iam::210987654321:user/ann"),
         ("sts:AssumeRole", "arn:aws:iam::210987654321:role/app"),
     ] {
-        let rejected = people.world.read::<ExplainDecision>(ask(ANN, action, Some(resource))).await.unwrap_err();
+        let rejected =
+            people.world.read::<ExplainDecision>(explain_input(ANN, action, Some(resource))).await.unwrap_err();
         assert!(rejected.message.contains("another account"), "{rejected:?}");
     }
 }
@@ -135,7 +136,7 @@ async fn cross_account_resources_are_not_explained() {
 async fn assume_role_explanation_includes_trust_policy() {
     let people = People::new();
     let role = "arn:aws:iam::123456789012:role/app";
-    let explained = async || explained(&people, ask(ANN, "sts:AssumeRole", Some(role))).await.decision;
+    let explained = async || explained(&people, explain_input(ANN, "sts:AssumeRole", Some(role))).await.decision;
     assert_eq!(explained().await, "implicitDeny", "the account is trusted, the user has no policy");
     people.allow("sts:AssumeRole", role);
     assert_eq!(explained().await, "allowed");
@@ -148,12 +149,12 @@ async fn assume_role_explanation_includes_trust_policy() {
 async fn invalid_questions_are_rejected() {
     let people = People::new();
     for (input, code) in [
-        (ask(ANN, "secretsmanager:Frobnicate", None), ErrorCode::InvalidInput),
-        (ask(ANN, "secretsmanager:ListSecrets", Some("db")), ErrorCode::InvalidInput),
-        (ask(ANN, "conclave:RemoveNode", Some("7")), ErrorCode::InvalidInput),
-        (ask("arn:aws:iam::123456789012:user/bert", GET, None), ErrorCode::NoSuchEntity),
-        (ask("arn:aws:iam::123456789012:group/readers", GET, None), ErrorCode::NoSuchEntity),
-        (ask("ann", GET, None), ErrorCode::Validation),
+        (explain_input(ANN, "secretsmanager:Frobnicate", None), ErrorCode::InvalidInput),
+        (explain_input(ANN, "secretsmanager:ListSecrets", Some("db")), ErrorCode::InvalidInput),
+        (explain_input(ANN, "conclave:RemoveNode", Some("7")), ErrorCode::InvalidInput),
+        (explain_input("arn:aws:iam::123456789012:user/bert", GET, None), ErrorCode::NoSuchEntity),
+        (explain_input("arn:aws:iam::123456789012:group/readers", GET, None), ErrorCode::NoSuchEntity),
+        (explain_input("ann", GET, None), ErrorCode::Validation),
     ] {
         let shown = format!("{input:?}");
         assert_eq!(people.world.read::<ExplainDecision>(input).await.unwrap_err().code, code, "{shown}");

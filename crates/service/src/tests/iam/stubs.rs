@@ -42,15 +42,15 @@ async fn call_absent_operation(
     named: &[(&str, &str)],
 ) -> Result<Vec<&'static str>, ApiError> {
     let operation = Operation::of_aws("iam", operation).unwrap();
-    let mut asked = OnAbsent::new(operation.absent.unwrap());
+    let mut request = OnAbsent::new(operation.absent.unwrap());
     for (member, name) in named {
-        let place = operation.request.fields.iter().position(|field| field.name == *member).unwrap();
-        let Some(Slot::Text(given)) = ::api::Input::slot(&mut asked.input, place) else { panic!("no text") };
+        let index = operation.request.fields.iter().position(|field| field.name == *member).unwrap();
+        let Some(Slot::Text(given)) = ::api::Input::slot(&mut request.input, index) else { panic!("no text") };
         *given = text(name);
     }
-    world.pipeline.run_read(caller, &mut asked).await?;
+    world.pipeline.run_read(caller, &mut request).await?;
     let mut names = Names::default();
-    asked.members(&mut names);
+    request.members(&mut names);
     Ok(names.0)
 }
 

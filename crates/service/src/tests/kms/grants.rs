@@ -87,8 +87,8 @@ async fn retirable_grants_are_listed_per_region() {
     let key = new_key(&world).await.key_id;
     let created = grant(&world, &key, None, false).await.unwrap().1;
     world.caller.region = region("eu-central-1");
-    let abroad = new_key(&world).await.key_id;
-    let other = grant(&world, &abroad, None, false).await.unwrap().1;
+    let other_region = new_key(&world).await.key_id;
+    let other = grant(&world, &other_region, None, false).await.unwrap().1;
     let list = async |world: &World| {
         let retiring_principal = text("arn:aws:iam::210987654321:role/boss");
         let input = ListRetirableGrantsInput { retiring_principal, ..Default::default() };

@@ -3,7 +3,7 @@
 use super::*;
 
 const HOME: &str = "us-east-1";
-const ABROAD: &str = "eu-central-1";
+const OTHER_REGION: &str = "eu-central-1";
 const FAR: &str = "us-west-2";
 
 /// Returns a cluster that also serves a third region.
@@ -47,12 +47,12 @@ async fn promote(world: &World, name: &str) -> Result<(), ApiError> {
 /// Creates a secret with three versions under a key in the home region, and a replica under a key in another region.
 async fn replicated() -> (World, KeyMetadata, KeyMetadata) {
     let mut world = world();
-    let (here, there) = (new_key(&world).await, key_in(&mut world, ABROAD).await);
+    let (here, there) = (new_key(&world).await, key_in(&mut world, OTHER_REGION).await);
     create_secret_with_key(&world, "s", &here.key_id).await.unwrap();
     for version in ["v2", "v3"] {
         world.put("s", &token(version), version, &[]).await.unwrap();
     }
-    replicate(&world, "s", ABROAD, Some(&there.arn)).await.unwrap();
+    replicate(&world, "s", OTHER_REGION, Some(&there.arn)).await.unwrap();
     (world, here, there)
 }
 
@@ -76,15 +76,15 @@ const SHUT: Option<ErrorCode> = Some(ErrorCode::DecryptionFailure);
 async fn disabled_key_blocks_only_its_region() {
     let (mut world, here, there) = replicated().await;
     world.put("s", &token("v4"), "v4", &[]).await.unwrap();
-    for at in [HOME, ABROAD] {
+    for at in [HOME, OTHER_REGION] {
         assert_eq!(reads(&mut world, at).await, [None; 4], "{at}");
     }
     disable(&world, &here.key_id).await.unwrap();
-    assert_eq!((reads(&mut world, HOME).await, reads(&mut world, ABROAD).await), (vec![SHUT; 4], vec![None; 4]));
+    assert_eq!((reads(&mut world, HOME).await, reads(&mut world, OTHER_REGION).await), (vec![SHUT; 4], vec![None; 4]));
     enable(&world, &here.key_id).await.unwrap();
-    switch_region(&mut world, ABROAD);
+    switch_region(&mut world, OTHER_REGION);
     disable(&world, &there.key_id).await.unwrap();
-    assert_eq!((reads(&mut world, HOME).await, reads(&mut world, ABROAD).await), (vec![None; 4], vec![SHUT; 4]));
+    assert_eq!((reads(&mut world, HOME).await, reads(&mut world, OTHER_REGION).await), (vec![None; 4], vec![SHUT; 4]));
     // Listings show the key that decrypts a version in the request's region.
     assert_eq!(keys_of_versions(&world, "s").await, vec![vec![there.arn.clone()]; 4]);
     assert_eq!(world.describe("s").await.unwrap().kms_key_id, Some(there.arn));
@@ -95,14 +95,15 @@ async fn disabled_key_blocks_only_its_region() {
 #[tokio::test]
 async fn create_wraps_data_key_for_every_replica() {
     let mut world = world();
-    let (here, there, far) = (new_key(&world).await, key_in(&mut world, ABROAD).await, key_in(&mut world, FAR).await);
+    let (here, there, far) =
+        (new_key(&world).await, key_in(&mut world, OTHER_REGION).await, key_in(&mut world, FAR).await);
     let to = |at: &str, key: &KeyMetadata| ReplicaRegionInput { region: text(at), kms_key_id: text(&key.arn) };
     let input = CreateSecretInput {
         name: text("s"),
         client_request_token: text(&token("first")),
         secret_string: crate::tests::support::world::bytes("one"),
         kms_key_id: text(&here.key_id),
-        add_replica_regions: Some(vec![to(ABROAD, &there), to(FAR, &far)]),
+        add_replica_regions: Some(vec![to(OTHER_REGION, &there), to(FAR, &far)]),
         ..Default::default()
     };
     world.write::<CreateSecret>(input).await.unwrap();
@@ -110,22 +111,22 @@ async fn create_wraps_data_key_for_every_replica() {
     switch_region(&mut world, FAR);
     disable(&world, &far.key_id).await.unwrap();
     assert_eq!(code(value(&world, "s").await), SHUT);
-    switch_region(&mut world, ABROAD);
+    switch_region(&mut world, OTHER_REGION);
     assert_eq!(value(&world, "s").await.unwrap(), "one");
 }
 
 #[tokio::test]
 async fn promoted_replica_uses_only_its_own_key() {
     let (mut world, here, there) = replicated().await;
-    switch_region(&mut world, ABROAD);
+    switch_region(&mut world, OTHER_REGION);
     promote(&world, "s").await.unwrap();
     assert_eq!(keys_of_versions(&world, "s").await, vec![vec![there.arn]; 3]);
     switch_region(&mut world, HOME);
     disable(&world, &here.key_id).await.unwrap();
-    assert_eq!((reads(&mut world, HOME).await, reads(&mut world, ABROAD).await), (vec![SHUT; 3], vec![None; 3]));
-    switch_region(&mut world, ABROAD);
+    assert_eq!((reads(&mut world, HOME).await, reads(&mut world, OTHER_REGION).await), (vec![SHUT; 3], vec![None; 3]));
+    switch_region(&mut world, OTHER_REGION);
     disable(&world, &there.key_id).await.unwrap();
-    assert_eq!(reads(&mut world, ABROAD).await, [SHUT; 3]);
+    assert_eq!(reads(&mut world, OTHER_REGION).await, [SHUT; 3]);
     enable(&world, &there.key_id).await.unwrap();
     world.put("s", &token("v4"), "own", &[]).await.unwrap();
     assert_eq!(value(&world, "s").await.unwrap(), "own");
@@ -139,66 +140,66 @@ async fn primary_key_change_keeps_replica_wraps() {
     disable(&world, &here.key_id).await.unwrap();
     // The oldest version has no label, so it stays under the old key in the home region.
     assert_eq!(reads(&mut world, HOME).await, [SHUT, None, None]);
-    assert_eq!(reads(&mut world, ABROAD).await, [None; 3]);
+    assert_eq!(reads(&mut world, OTHER_REGION).await, [None; 3]);
     disable(&world, &other.key_id).await.unwrap();
-    assert_eq!(reads(&mut world, ABROAD).await, [None; 3]);
-    switch_region(&mut world, ABROAD);
+    assert_eq!(reads(&mut world, OTHER_REGION).await, [None; 3]);
+    switch_region(&mut world, OTHER_REGION);
     disable(&world, &there.key_id).await.unwrap();
-    assert_eq!(reads(&mut world, ABROAD).await, [SHUT; 3]);
+    assert_eq!(reads(&mut world, OTHER_REGION).await, [SHUT; 3]);
 }
 
 #[tokio::test]
 async fn unusable_replica_key_defers_wraps_not_writes() {
     let (mut world, here, there) = replicated().await;
-    switch_region(&mut world, ABROAD);
+    switch_region(&mut world, OTHER_REGION);
     disable(&world, &there.key_id).await.unwrap();
     switch_region(&mut world, HOME);
     world.put("s", &token("v4"), "v4", &[]).await.unwrap();
     assert_eq!(reads(&mut world, HOME).await, [None; 4]);
-    assert_eq!(reads(&mut world, ABROAD).await, [SHUT; 4]);
+    assert_eq!(reads(&mut world, OTHER_REGION).await, [SHUT; 4]);
     assert_eq!(run_key_maintenance(&world).await, Turn::Nothing, "its key is still disabled");
-    switch_region(&mut world, ABROAD);
+    switch_region(&mut world, OTHER_REGION);
     enable(&world, &there.key_id).await.unwrap();
     // A version with no wrapped key for the replica is decrypted with the primary's wrapped key, as long as both KMS
     // keys are usable.
-    assert_eq!(reads(&mut world, ABROAD).await, [None; 4]);
+    assert_eq!(reads(&mut world, OTHER_REGION).await, [None; 4]);
     switch_region(&mut world, HOME);
     disable(&world, &here.key_id).await.unwrap();
-    assert_eq!(reads(&mut world, ABROAD).await, [None, None, None, SHUT]);
+    assert_eq!(reads(&mut world, OTHER_REGION).await, [None, None, None, SHUT]);
     assert_eq!(run_key_maintenance(&world).await, Turn::Nothing, "the data key is unavailable");
     enable(&world, &here.key_id).await.unwrap();
     assert_eq!((run_key_maintenance(&world).await, run_key_maintenance(&world).await), (Turn::Step, Turn::Nothing));
     disable(&world, &here.key_id).await.unwrap();
-    assert_eq!(reads(&mut world, ABROAD).await, [None; 4]);
+    assert_eq!(reads(&mut world, OTHER_REGION).await, [None; 4]);
 }
 
 #[tokio::test]
 async fn promotion_adds_missing_wraps() {
     let (mut world, here, there) = replicated().await;
-    switch_region(&mut world, ABROAD);
+    switch_region(&mut world, OTHER_REGION);
     disable(&world, &there.key_id).await.unwrap();
     switch_region(&mut world, HOME);
     world.put("s", &token("v4"), "v4", &[]).await.unwrap();
-    switch_region(&mut world, ABROAD);
+    switch_region(&mut world, OTHER_REGION);
     enable(&world, &there.key_id).await.unwrap();
     promote(&world, "s").await.unwrap();
     switch_region(&mut world, HOME);
     disable(&world, &here.key_id).await.unwrap();
-    assert_eq!(reads(&mut world, ABROAD).await, [None; 4]);
+    assert_eq!(reads(&mut world, OTHER_REGION).await, [None; 4]);
 
     // A version that cannot be wrapped now would stay under the primary's key permanently.
     let (mut world, here, there) = replicated().await;
-    switch_region(&mut world, ABROAD);
+    switch_region(&mut world, OTHER_REGION);
     disable(&world, &there.key_id).await.unwrap();
     switch_region(&mut world, HOME);
     world.put("s", &token("v4"), "v4", &[]).await.unwrap();
-    switch_region(&mut world, ABROAD);
+    switch_region(&mut world, OTHER_REGION);
     assert_eq!(code(promote(&world, "s").await), Some(ErrorCode::InvalidRequest));
     enable(&world, &there.key_id).await.unwrap();
     promote(&world, "s").await.unwrap();
     switch_region(&mut world, HOME);
     disable(&world, &here.key_id).await.unwrap();
-    assert_eq!(reads(&mut world, ABROAD).await, [None; 4]);
+    assert_eq!(reads(&mut world, OTHER_REGION).await, [None; 4]);
 }
 
 /// Without this guarantee, the value would stay readable through a further replica after the promoted secret's key was
@@ -206,17 +207,17 @@ async fn promotion_adds_missing_wraps() {
 #[tokio::test]
 async fn promoted_replica_never_depends_on_primary_key() {
     let (mut world, here, there) = replicated().await;
-    switch_region(&mut world, ABROAD);
+    switch_region(&mut world, OTHER_REGION);
     disable(&world, &there.key_id).await.unwrap();
     switch_region(&mut world, HOME);
     world.put("s", &token("v4"), "v4", &[]).await.unwrap();
     disable(&world, &here.key_id).await.unwrap();
-    switch_region(&mut world, ABROAD);
+    switch_region(&mut world, OTHER_REGION);
     enable(&world, &there.key_id).await.unwrap();
     let rejected = promote(&world, "s").await.unwrap_err();
     assert_eq!(rejected.code, ErrorCode::InvalidRequest);
     assert!(rejected.message.contains("primary secret's KMS key"), "{}", rejected.message);
-    assert_eq!(reads(&mut world, ABROAD).await, [None, None, None, SHUT]);
+    assert_eq!(reads(&mut world, OTHER_REGION).await, [None, None, None, SHUT]);
 
     // Once the version has lost its labels, promotion leaves it behind.
     switch_region(&mut world, HOME);
@@ -231,37 +232,37 @@ async fn promoted_replica_never_depends_on_primary_key() {
         };
         world.write::<UpdateSecret>(update).await.unwrap();
     }
-    switch_region(&mut world, ABROAD);
+    switch_region(&mut world, OTHER_REGION);
     promote(&world, "s").await.unwrap();
     assert_eq!(keys_of_versions(&world, "s").await, vec![vec![there.arn]; 5]);
-    assert_eq!(reads(&mut world, ABROAD).await, [None; 3]);
+    assert_eq!(reads(&mut world, OTHER_REGION).await, [None; 3]);
     assert_eq!(value(&world, "s").await.unwrap(), "v6");
 }
 
 #[tokio::test]
 async fn replica_with_unusable_key_reports_failure() {
     let mut world = world();
-    let there = key_in(&mut world, ABROAD).await;
+    let there = key_in(&mut world, OTHER_REGION).await;
     create_secret_with_key(&world, "s", "").await.unwrap();
-    switch_region(&mut world, ABROAD);
+    switch_region(&mut world, OTHER_REGION);
     disable(&world, &there.key_id).await.unwrap();
     switch_region(&mut world, HOME);
-    let other = format!("arn:aws:kms:{ABROAD}:123456789012:key/00000000-0000-4000-8000-000000000000");
+    let other = format!("arn:aws:kms:{OTHER_REGION}:123456789012:key/00000000-0000-4000-8000-000000000000");
     for key in [&there.arn, &other, &there.arn] {
         let status = status_of_replica(&world, key).await;
         assert_eq!((status.status, &status.kms_key_id), ("Failed", key));
-        switch_region(&mut world, ABROAD);
+        switch_region(&mut world, OTHER_REGION);
         assert_eq!(code(value(&world, "s").await), Some(ErrorCode::ResourceNotFound));
         switch_region(&mut world, HOME);
     }
-    switch_region(&mut world, ABROAD);
+    switch_region(&mut world, OTHER_REGION);
     enable(&world, &there.key_id).await.unwrap();
     switch_region(&mut world, HOME);
     assert_eq!(status_of_replica(&world, &there.arn).await.status, "InSync");
 }
 
 async fn status_of_replica(world: &World, key: &str) -> crate::secrets::messages::ReplicationStatusDescription {
-    let to = ReplicaRegionInput { region: text(ABROAD), kms_key_id: text(key) };
+    let to = ReplicaRegionInput { region: text(OTHER_REGION), kms_key_id: text(key) };
     let input = ReplicateSecretToRegionsInput {
         secret_id: text("s"),
         add_replica_regions: Some(vec![to]),
@@ -276,8 +277,8 @@ async fn status_of_replica(world: &World, key: &str) -> crate::secrets::messages
 #[tokio::test]
 async fn replica_key_can_change_in_its_region() {
     let (mut world, _, there) = replicated().await;
-    let other = key_in(&mut world, ABROAD).await;
-    switch_region(&mut world, ABROAD);
+    let other = key_in(&mut world, OTHER_REGION).await;
+    switch_region(&mut world, OTHER_REGION);
     let arn = world.describe("s").await.unwrap().arn;
     let update = UpdateSecretInput { secret_id: text("s"), ..Default::default() };
     let described = UpdateSecretInput {
@@ -291,58 +292,58 @@ async fn replica_key_can_change_in_its_region() {
     let shown = world.describe("s").await.unwrap();
     assert_eq!((shown.arn, shown.kms_key_id), (arn, Some(other.key_id.clone())));
     disable(&world, &there.key_id).await.unwrap();
-    assert_eq!(reads(&mut world, ABROAD).await[..3], [None; 3]);
+    assert_eq!(reads(&mut world, OTHER_REGION).await[..3], [None; 3]);
     disable(&world, &other.key_id).await.unwrap();
-    assert_eq!(reads(&mut world, ABROAD).await[..3], [SHUT; 3]);
+    assert_eq!(reads(&mut world, OTHER_REGION).await[..3], [SHUT; 3]);
     assert_eq!(reads(&mut world, HOME).await[..3], [None; 3]);
 
     // The key can also be set from the primary's region.
     switch_region(&mut world, HOME);
     assert_eq!(status_of_replica(&world, &there.arn).await.kms_key_id, other.key_id, "it cannot be used");
-    switch_region(&mut world, ABROAD);
+    switch_region(&mut world, OTHER_REGION);
     enable(&world, &there.key_id).await.unwrap();
     switch_region(&mut world, HOME);
-    let shut = replicate(&world, "s", ABROAD, Some(&there.arn)).await;
+    let shut = replicate(&world, "s", OTHER_REGION, Some(&there.arn)).await;
     assert_eq!(code(shut), Some(ErrorCode::DecryptionFailure), "nobody may read values encrypted with its own key");
-    switch_region(&mut world, ABROAD);
+    switch_region(&mut world, OTHER_REGION);
     enable(&world, &other.key_id).await.unwrap();
     switch_region(&mut world, HOME);
     assert_eq!(status_of_replica(&world, &there.arn).await.kms_key_id, there.arn);
-    assert_eq!(reads(&mut world, ABROAD).await[..3], [None; 3]);
+    assert_eq!(reads(&mut world, OTHER_REGION).await[..3], [None; 3]);
 }
 
 #[tokio::test]
 async fn replica_key_change_never_loses_readable_versions() {
     let (mut world, here, there) = replicated().await;
-    let other = key_in(&mut world, ABROAD).await;
+    let other = key_in(&mut world, OTHER_REGION).await;
     disable(&world, &here.key_id).await.unwrap();
-    let rejected = replicate(&world, "s", ABROAD, Some(&other.arn)).await;
+    let rejected = replicate(&world, "s", OTHER_REGION, Some(&other.arn)).await;
     assert_eq!(code(rejected), Some(ErrorCode::DecryptionFailure));
-    switch_region(&mut world, ABROAD);
+    switch_region(&mut world, OTHER_REGION);
     assert_eq!(code(change_secret_key(&world, "s", &other.key_id).await), Some(ErrorCode::DecryptionFailure));
-    assert_eq!(reads(&mut world, ABROAD).await[..3], [None; 3]);
-    switch_region(&mut world, ABROAD);
+    assert_eq!(reads(&mut world, OTHER_REGION).await[..3], [None; 3]);
+    switch_region(&mut world, OTHER_REGION);
     disable(&world, &there.key_id).await.unwrap();
-    assert_eq!(reads(&mut world, ABROAD).await[..3], [SHUT; 3]);
+    assert_eq!(reads(&mut world, OTHER_REGION).await[..3], [SHUT; 3]);
 }
 
 #[tokio::test]
 async fn replica_recovers_from_deleted_key() {
     let (mut world, _, there) = replicated().await;
-    let other = key_in(&mut world, ABROAD).await;
-    switch_region(&mut world, ABROAD);
+    let other = key_in(&mut world, OTHER_REGION).await;
+    switch_region(&mut world, OTHER_REGION);
     destroy(&world, &there).await;
-    assert_eq!(reads(&mut world, ABROAD).await, [SHUT; 3]);
+    assert_eq!(reads(&mut world, OTHER_REGION).await, [SHUT; 3]);
     change_secret_key(&world, "s", &other.key_id).await.unwrap();
-    assert_eq!(reads(&mut world, ABROAD).await, [None; 3]);
+    assert_eq!(reads(&mut world, OTHER_REGION).await, [None; 3]);
     disable(&world, &other.key_id).await.unwrap();
-    assert_eq!(reads(&mut world, ABROAD).await, [SHUT; 3]);
+    assert_eq!(reads(&mut world, OTHER_REGION).await, [SHUT; 3]);
 }
 
 #[tokio::test]
 async fn undecryptable_versions_do_not_block_replica_key_change() {
     let (mut world, here, _) = replicated().await;
-    let (home, other) = (new_key(&world).await, key_in(&mut world, ABROAD).await);
+    let (home, other) = (new_key(&world).await, key_in(&mut world, OTHER_REGION).await);
     disable(&world, &here.key_id).await.unwrap();
     let update = UpdateSecretInput {
         secret_id: text("s"),
@@ -360,35 +361,35 @@ async fn undecryptable_versions_do_not_block_replica_key_change() {
     change_secret_key(&world, "s", &next.key_id).await.unwrap();
     assert_eq!(reads(&mut world, FAR).await, [SHUT, SHUT, SHUT, None]);
     // The first replica can still read every version, and must not lose that access.
-    switch_region(&mut world, ABROAD);
+    switch_region(&mut world, OTHER_REGION);
     assert_eq!(code(change_secret_key(&world, "s", &other.key_id).await), SHUT);
-    assert_eq!(reads(&mut world, ABROAD).await, [None; 4]);
+    assert_eq!(reads(&mut world, OTHER_REGION).await, [None; 4]);
 }
 
 #[tokio::test]
 async fn new_replica_key_covers_versions_wrapped_later() {
     let (mut world, here, there) = replicated().await;
-    let (home, other) = (new_key(&world).await, key_in(&mut world, ABROAD).await);
+    let (home, other) = (new_key(&world).await, key_in(&mut world, OTHER_REGION).await);
     change_secret_key(&world, "s", &home.key_id).await.unwrap();
     // The unlabelled version is still under this key.
     disable(&world, &here.key_id).await.unwrap();
-    switch_region(&mut world, ABROAD);
+    switch_region(&mut world, OTHER_REGION);
     change_secret_key(&world, "s", &other.key_id).await.unwrap();
-    assert_eq!(reads(&mut world, ABROAD).await, [SHUT, None, None]);
+    assert_eq!(reads(&mut world, OTHER_REGION).await, [SHUT, None, None]);
     switch_region(&mut world, HOME);
     enable(&world, &here.key_id).await.unwrap();
     assert_eq!((run_key_maintenance(&world).await, run_key_maintenance(&world).await), (Turn::Step, Turn::Nothing));
-    switch_region(&mut world, ABROAD);
+    switch_region(&mut world, OTHER_REGION);
     disable(&world, &there.key_id).await.unwrap();
-    assert_eq!(reads(&mut world, ABROAD).await, [None; 3]);
+    assert_eq!(reads(&mut world, OTHER_REGION).await, [None; 3]);
     disable(&world, &other.key_id).await.unwrap();
-    assert_eq!(reads(&mut world, ABROAD).await, [SHUT; 3]);
+    assert_eq!(reads(&mut world, OTHER_REGION).await, [SHUT; 3]);
 }
 
 #[tokio::test]
 async fn replica_keeps_key_if_primary_is_corrupt() {
     let (mut world, ..) = replicated().await;
-    let other = key_in(&mut world, ABROAD).await;
+    let other = key_in(&mut world, OTHER_REGION).await;
     let damaged = |value: state::SealedValue| state::SealedValue {
         ciphertexts: value.ciphertexts.with_wrapped_key(b"damaged"),
         ..value
@@ -400,11 +401,11 @@ async fn replica_keeps_key_if_primary_is_corrupt() {
         })),
         other => other,
     });
-    assert_eq!((reads(&mut world, HOME).await, reads(&mut world, ABROAD).await), (vec![SHUT; 3], vec![None; 3]));
-    assert_eq!(code(replicate(&world, "s", ABROAD, Some(&other.arn)).await), SHUT);
-    switch_region(&mut world, ABROAD);
+    assert_eq!((reads(&mut world, HOME).await, reads(&mut world, OTHER_REGION).await), (vec![SHUT; 3], vec![None; 3]));
+    assert_eq!(code(replicate(&world, "s", OTHER_REGION, Some(&other.arn)).await), SHUT);
+    switch_region(&mut world, OTHER_REGION);
     assert_eq!(code(change_secret_key(&world, "s", &other.key_id).await), SHUT);
-    assert_eq!(reads(&mut world, ABROAD).await, [None; 3]);
+    assert_eq!(reads(&mut world, OTHER_REGION).await, [None; 3]);
 }
 
 #[tokio::test]
@@ -412,7 +413,7 @@ async fn concurrent_write_is_wrapped_for_new_replica() {
     let (mut world, here, _) = replicated().await;
     let target = world.state().secrets_from(state::SecretUid(0)).last().unwrap().arn.clone();
     world.before_next_proposal(move |replication| {
-        let regions = vec![region(ABROAD)];
+        let regions = vec![region(OTHER_REGION)];
         let command = state::RemoveRegionsFromReplication { target: target.clone(), regions };
         replication.commit(state::Command::RemoveRegionsFromReplication(command)).unwrap();
         let to = state::ReplicaRegion {
@@ -441,14 +442,14 @@ async fn key_rotation_rewraps_replica_data_keys() {
         let material = |entry: &state::VersionEntry| state.used_wrap(replica, &entry.version).unwrap().by.material;
         replica.versions.iter().map(material).collect::<Vec<_>>()
     };
-    switch_region(&mut world, ABROAD);
+    switch_region(&mut world, OTHER_REGION);
     rotate(&world, &there.key_id).await.unwrap();
     assert_eq!(materials(&world), [1, 1, 1]);
     while run_key_maintenance(&world).await == Turn::Step {}
     assert_eq!(materials(&world), [2, 2, 2]);
     switch_region(&mut world, HOME);
     disable(&world, &here.key_id).await.unwrap();
-    assert_eq!(reads(&mut world, ABROAD).await, [None; 3]);
+    assert_eq!(reads(&mut world, OTHER_REGION).await, [None; 3]);
 }
 
 #[tokio::test]
@@ -462,8 +463,8 @@ async fn first_replica_creates_default_key() {
         other => other,
     });
     create_secret_with_key(&world, "s", "").await.unwrap();
-    replicate(&world, "s", ABROAD, None).await.unwrap();
-    switch_region(&mut world, ABROAD);
+    replicate(&world, "s", OTHER_REGION, None).await.unwrap();
+    switch_region(&mut world, OTHER_REGION);
     assert_eq!(metadata(&world, "alias/aws/secretsmanager").await.unwrap().key_manager, "AWS");
     assert_eq!(value(&world, "s").await.unwrap(), "one");
 }

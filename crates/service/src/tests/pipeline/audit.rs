@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use api::audit::{LookupAttributeInput, LookupEventsInput, SearchEventsInput};
-use api::{Output, Value as Told, Writer};
+use api::{Output, Value as OutputValue, Writer};
 use audit::{
     ActorKind, Attribute, Kind, LocatedRecord, NodeTrail, Page, Record, Search, Ticket, Trail, TrailFuture,
     TrailOptions, Unavailable, Value,
@@ -75,25 +75,25 @@ async fn failed_audit_blocks_reads_and_writes() {
     world.create("db", Some("one")).await.unwrap();
     let full = Arc::new(FullTrail { is_known: AtomicBool::new(true) });
     world.pipeline.recording.trail = full.clone();
-    let is_told = |error: ApiError, code| {
+    let is_reported = |error: ApiError, code| {
         assert_eq!(error.code, code, "{error}");
         assert!(error.message.contains(REASON), "{error}");
     };
-    is_told(world.get("db").await.unwrap_err(), ErrorCode::ServiceUnavailable);
+    is_reported(world.get("db").await.unwrap_err(), ErrorCode::ServiceUnavailable);
     let batch = BatchGetSecretValueInput { secret_id_list: Some(vec!["db".to_owned()]), ..Default::default() };
-    is_told(world.read::<BatchGetSecretValue>(batch).await.unwrap_err(), ErrorCode::ServiceUnavailable);
+    is_reported(world.read::<BatchGetSecretValue>(batch).await.unwrap_err(), ErrorCode::ServiceUnavailable);
     let password = world.read::<GetRandomPassword>(GetRandomPasswordInput::default()).await;
-    is_told(password.unwrap_err(), ErrorCode::ServiceUnavailable);
+    is_reported(password.unwrap_err(), ErrorCode::ServiceUnavailable);
     let random = GenerateRandomInput { number_of_bytes: Some(8), ..Default::default() };
-    is_told(world.read::<GenerateRandom>(random).await.unwrap_err(), ErrorCode::ServiceUnavailable);
+    is_reported(world.read::<GenerateRandom>(random).await.unwrap_err(), ErrorCode::ServiceUnavailable);
     assert!(world.describe("db").await.is_ok());
 
     let before = world.cluster.lock().proposals;
-    is_told(world.put("db", &token("v2"), "two", &[]).await.unwrap_err(), ErrorCode::ServiceUnavailable);
+    is_reported(world.put("db", &token("v2"), "two", &[]).await.unwrap_err(), ErrorCode::ServiceUnavailable);
     assert_eq!(world.cluster.lock().proposals, before);
     // A change that committed before the trail reported a full disk must not be reported as failed.
     full.is_known.store(false, Ordering::Relaxed);
-    is_told(world.put("db", &token("v3"), "three", &[]).await.unwrap_err(), ErrorCode::OutcomeUnknown);
+    is_reported(world.put("db", &token("v3"), "three", &[]).await.unwrap_err(), ErrorCode::OutcomeUnknown);
     assert_eq!(world.cluster.lock().proposals, before + 1);
 }
 
@@ -145,8 +145,8 @@ impl Trail for CrashingTrail {
         self.0.intents_enabled()
     }
 
-    fn begin(&self, beginning: &Record) -> Option<Ticket> {
-        self.0.begin(beginning)
+    fn begin(&self, intent: &Record) -> Option<Ticket> {
+        self.0.begin(intent)
     }
 
     fn last_sequences(&self) -> BTreeMap<NodeId, u64> {
@@ -404,12 +404,12 @@ fn event_id_page(events: &dyn Output) -> EventIdPage {
             true
         }
 
-        fn member(&mut self, name: &'static str, value: Told<'_>) {
+        fn member(&mut self, name: &'static str, value: OutputValue<'_>) {
             match (name, value) {
-                ("EventId", Told::Text(id)) => self.0.0.push(id.to_owned()),
-                ("NextToken", Told::Text(token)) => self.0.1 = Some(token.to_owned()),
-                ("Events", Told::List(events)) => events.each(&mut |event| match event {
-                    Told::Object(event) => event.members(self),
+                ("EventId", OutputValue::Text(id)) => self.0.0.push(id.to_owned()),
+                ("NextToken", OutputValue::Text(token)) => self.0.1 = Some(token.to_owned()),
+                ("Events", OutputValue::List(events)) => events.each(&mut |event| match event {
+                    OutputValue::Object(event) => event.members(self),
                     _ => panic!("an event is a structure"),
                 }),
                 _ => {}

@@ -35,8 +35,8 @@ fn names(record: &Record) -> Vec<&str> {
 
 /// Sets every string field of an input to `value`.
 fn fill(message: &Message, input: &mut dyn Input, value: &str) {
-    for (place, field) in message.fields.iter().enumerate() {
-        match input.slot(place).unwrap() {
+    for (index, field) in message.fields.iter().enumerate() {
+        match input.slot(index).unwrap() {
             Slot::Text(given) => *given = text(value),
             Slot::Texts(texts) => *texts = Some(vec![value.to_owned(); 3]),
             Slot::Integer(number) => *number = Some(7),

@@ -80,8 +80,8 @@ async fn denial_does_not_reveal_existence() {
     let people = People::new();
     people.world.create("there", Some("v")).await.unwrap();
     let arn = |name: &str| format!("arn:aws:secretsmanager:us-east-1:123456789012:secret:{name}");
-    let answers = async |people: &People| (denied(people.get("there").await), denied(people.get("gone!").await));
-    let (there, gone) = answers(&people).await;
+    let responses = async |people: &People| (denied(people.get("there").await), denied(people.get("gone!").await));
+    let (there, gone) = responses(&people).await;
     assert_eq!(there.unwrap().replace("there", "gone!"), gone.unwrap());
 
     // A pattern for the random suffix matches only existing secrets, whereas `*` matches any name.

@@ -36,7 +36,7 @@ async fn certificate_and_signature_reach_same_account() {
     assert!(world.get("s").await.is_ok());
     world.put("s", &token("v2"), "two", &[]).await.unwrap();
     let root = Some(Principal::Root(account()));
-    assert!(world.seen().iter().all(|seen| seen.principal == root && seen.ending == RequestOutcome::Succeeded));
+    assert!(world.seen().iter().all(|seen| seen.principal == root && seen.outcome == RequestOutcome::Succeeded));
 }
 
 #[tokio::test]
@@ -103,7 +103,7 @@ async fn denial_does_not_reveal_existence() {
     assert!(
         world.seen()[1..]
             .iter()
-            .all(|seen| seen.decided && seen.ending == RequestOutcome::Failed(ErrorCode::AccessDenied))
+            .all(|seen| seen.decided && seen.outcome == RequestOutcome::Failed(ErrorCode::AccessDenied))
     );
 }
 
@@ -250,10 +250,10 @@ async fn quorum_loss_and_lost_responses_are_reported() {
     assert_eq!(world.get("s").await.unwrap_err().code, ErrorCode::ServiceUnavailable);
     assert_eq!(world.put("s", &token("v2"), "two", &[]).await.unwrap_err().code, ErrorCode::ServiceUnavailable);
     assert_eq!(world.get("missing").await.unwrap_err().code, ErrorCode::ServiceUnavailable);
-    let endings: Vec<RequestOutcome> = world.seen().iter().map(|seen| seen.ending).collect();
+    let outcomes: Vec<RequestOutcome> = world.seen().iter().map(|seen| seen.outcome).collect();
     let unavailable = RequestOutcome::Failed(ErrorCode::ServiceUnavailable);
     assert_eq!(
-        endings[1..],
+        outcomes[1..],
         [RequestOutcome::Failed(ErrorCode::OutcomeUnknown), unavailable, unavailable, unavailable]
     );
 }
@@ -285,7 +285,7 @@ async fn abandoned_requests_are_still_audited() {
     assert!(read.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_pending());
     drop(read);
 
-    let seen: Vec<_> = world.seen().iter().map(|seen| (seen.operation, seen.ending)).collect();
+    let seen: Vec<_> = world.seen().iter().map(|seen| (seen.operation, seen.outcome)).collect();
     assert_eq!(
         seen,
         [
@@ -442,9 +442,9 @@ async fn request_errors_require_authentication() {
         .refuse::<()>(operation::<GetSecretValueInput>(), Action::GetSecretValue, &world.caller, wrong())
         .await;
     assert_eq!(rejected.unwrap_err().code, ErrorCode::InvalidSignature);
-    let endings: Vec<RequestOutcome> = world.seen().iter().map(|seen| seen.ending).collect();
+    let outcomes: Vec<RequestOutcome> = world.seen().iter().map(|seen| seen.outcome).collect();
     assert_eq!(
-        endings,
+        outcomes,
         [RequestOutcome::Failed(ErrorCode::Serialization), RequestOutcome::Failed(ErrorCode::InvalidSignature)]
     );
 }

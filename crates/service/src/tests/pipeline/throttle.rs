@@ -54,7 +54,7 @@ async fn throttled_request_is_audited_and_has_no_effect() {
     assert_eq!(rejected.unwrap_err().code, ErrorCode::Throttling);
     assert_eq!(world.cluster.lock().proposals, proposals);
     let throttled =
-        world.seen().into_iter().filter(|seen| seen.ending == RequestOutcome::Failed(ErrorCode::Throttling));
+        world.seen().into_iter().filter(|seen| seen.outcome == RequestOutcome::Failed(ErrorCode::Throttling));
     assert!(throttled.clone().all(|seen| seen.principal.is_some() && !seen.decided));
     assert_eq!(throttled.count(), 3);
 }

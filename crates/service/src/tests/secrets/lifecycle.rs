@@ -227,8 +227,8 @@ async fn secret_pending_deletion_is_describable_but_unreadable() {
     let deleted = world.delete("s", Some(7)).await.unwrap();
     assert_eq!((deleted.arn.as_str(), deleted.name.as_str()), (arn.as_str(), "s"));
     let described = world.describe("s").await.unwrap();
-    let asked = described.deleted_date.unwrap();
-    assert_eq!(deleted.deletion_date, asked.plus_days(7));
+    let requested = described.deleted_date.unwrap();
+    assert_eq!(deleted.deletion_date, requested.plus_days(7));
 
     assert_eq!(refused(world.get("s").await), expected_error(ErrorCode::InvalidRequest, MARKED));
     assert_eq!(
@@ -293,14 +293,14 @@ async fn default_key_is_accepted_in_every_form() {
         kms_key_id: text(key),
         ..CreateSecretInput::default()
     };
-    let good = [
+    let valid = [
         String::new(),
         "alias/aws/secretsmanager".to_owned(),
         "arn:aws:kms:us-east-1:123456789012:alias/aws/secretsmanager".to_owned(),
         key.to_owned(),
         format!("arn:aws:kms:us-east-1:123456789012:key/{key}"),
     ];
-    for (position, key) in good.iter().enumerate() {
+    for (position, key) in valid.iter().enumerate() {
         let created = world.write::<CreateSecret>(input(position, key)).await.unwrap();
         assert_eq!(world.describe(created.name.as_str()).await.unwrap().kms_key_id, None, "{key}");
     }

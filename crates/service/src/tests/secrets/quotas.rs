@@ -130,17 +130,17 @@ async fn labels_are_limited_per_request_and_secret() {
 #[tokio::test]
 async fn tag_quota_applies_to_every_operation() {
     let tags = |from: usize, to: usize| Some((from..to).map(|number| tag(&format!("k{number}"), "v")).collect());
-    let most = limits::TAGS_PER_SECRET;
+    let max = limits::TAGS_PER_SECRET;
     let world = world().await;
     let tagged = |tags| world.write::<TagResource>(TagResourceInput { secret_id: text("s"), tags });
-    assert_rejected(tagged(tags(0, most + 1)).await, ErrorCode::InvalidRequest);
-    tagged(tags(0, most - 1)).await.unwrap();
-    assert_rejected(tagged(tags(most - 1, most + 1)).await, ErrorCode::InvalidRequest);
-    tagged(tags(most - 1, most)).await.unwrap();
-    assert_rejected(tagged(tags(most, most + 1)).await, ErrorCode::InvalidRequest);
+    assert_rejected(tagged(tags(0, max + 1)).await, ErrorCode::InvalidRequest);
+    tagged(tags(0, max - 1)).await.unwrap();
+    assert_rejected(tagged(tags(max - 1, max + 1)).await, ErrorCode::InvalidRequest);
+    tagged(tags(max - 1, max)).await.unwrap();
+    assert_rejected(tagged(tags(max, max + 1)).await, ErrorCode::InvalidRequest);
     // Overwriting existing keys does not increase the number of tags.
-    tagged(tags(0, most)).await.unwrap();
-    assert_eq!(world.describe("s").await.unwrap().tags.map(|tags| tags.len()), Some(most));
+    tagged(tags(0, max)).await.unwrap();
+    assert_eq!(world.describe("s").await.unwrap().tags.map(|tags| tags.len()), Some(max));
 
     let create = |name: &str, tags| CreateSecretInput {
         name: text(name),
@@ -148,8 +148,8 @@ async fn tag_quota_applies_to_every_operation() {
         tags,
         ..CreateSecretInput::default()
     };
-    world.write::<CreateSecret>(create("at", tags(0, most))).await.unwrap();
-    assert!(world.write::<CreateSecret>(create("past", tags(0, most + 1))).await.is_err());
+    world.write::<CreateSecret>(create("at", tags(0, max))).await.unwrap();
+    assert!(world.write::<CreateSecret>(create("past", tags(0, max + 1))).await.is_err());
     assert!(world.describe("past").await.is_err());
 
     let (key, value) = ("k".repeat(limits::TAG_KEY_CHARS), "v".repeat(limits::TAG_VALUE_CHARS));
@@ -224,11 +224,11 @@ async fn policy_length_is_limited() {
 #[tokio::test]
 async fn recovery_window_is_bounded() {
     let world = world().await;
-    let (fewest, most) = limits::RECOVERY_WINDOW_DAYS.into_inner();
-    for outside in [fewest - 1, most + 1] {
+    let (min, max) = limits::RECOVERY_WINDOW_DAYS.into_inner();
+    for outside in [min - 1, max + 1] {
         assert_rejected(world.delete("s", Some(outside)).await, ErrorCode::InvalidParameter);
     }
-    for inside in [Some(fewest), Some(most), None] {
+    for inside in [Some(min), Some(max), None] {
         let deleted = world.delete("s", inside).await.unwrap();
         let days = inside.unwrap_or(i64::from(limits::DEFAULT_RECOVERY_WINDOW_DAYS));
         let today = crate::tests::support::world::START.start_of_day().as_millis();
@@ -268,15 +268,15 @@ async fn regions_removed_per_request_are_bounded() {
         secret_id: text("s"),
         remove_replica_regions: Some((0..count).map(|number| format!("a-{number}")).collect()),
     };
-    let most = limits::REGIONS_PER_REQUEST;
+    let max = limits::REGIONS_PER_REQUEST;
     let often = RemoveRegionsFromReplicationInput {
         secret_id: text("s"),
-        remove_replica_regions: Some(vec!["eu-central-1".to_owned(); 100 * most]),
+        remove_replica_regions: Some(vec!["eu-central-1".to_owned(); 100 * max]),
     };
     world.write::<RemoveRegionsFromReplication>(often).await.unwrap();
     let proposals = world.cluster.lock().proposals;
     // Regions that the cluster does not serve are rejected, no matter how few there are.
-    for past in [1, most + 1, limits::REQUEST_BODY_BYTES / 10] {
+    for past in [1, max + 1, limits::REQUEST_BODY_BYTES / 10] {
         let rejected = world.write::<RemoveRegionsFromReplication>(remove(past)).await;
         assert_rejected(rejected, ErrorCode::InvalidParameter);
     }

@@ -65,14 +65,14 @@ proptest! {
             let world = World::new();
             world.create("s", Some("one")).await.unwrap();
             let get = GetSecretValueInput { secret_id: id.clone(), version_id: token_of.clone(), version_stage: label.clone() };
-            let _answered = world.read::<GetSecretValue>(get).await;
-            let _answered = world.read::<ListSecrets>(listing).await;
+            let _response = world.read::<GetSecretValue>(get).await;
+            let _response = world.read::<ListSecrets>(listing).await;
             let (id, token_of) = (id.unwrap_or_default(), token_of.unwrap_or_default());
             let label = label.unwrap_or_default();
-            let _answered = world.create_with(&id, &token_of, value.as_deref()).await;
-            let _answered = world.put(&id, &token_of, &value.unwrap_or_default(), &[&label]).await;
-            let _answered = world.describe(&id).await;
-            let _answered = world.delete(&id, Some(7)).await;
+            let _response = world.create_with(&id, &token_of, value.as_deref()).await;
+            let _response = world.put(&id, &token_of, &value.unwrap_or_default(), &[&label]).await;
+            let _response = world.describe(&id).await;
+            let _response = world.delete(&id, Some(7)).await;
             assert!(world.get("s").await.is_ok() || id.contains('s'));
         });
     }

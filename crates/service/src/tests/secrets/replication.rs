@@ -24,7 +24,7 @@ use crate::secrets::{
 use crate::tests::support::world::{World, bytes, day, home, region, text, token};
 
 const HERE: &str = "us-east-1";
-const ABROAD: &str = "eu-central-1";
+const OTHER_REGION: &str = "eu-central-1";
 const OTHER_ACCOUNT: &str = "arn:aws:secretsmanager:us-east-1:210987654321:secret:s-a1b2c3";
 const NOT_ON_A_REPLICA: &str =
     "Operation not permitted on a replica secret. Call must be made in primary secret's region.";
@@ -79,15 +79,15 @@ async fn replicated() -> World {
     world.create("s", Some("one")).await.unwrap();
     world.put("s", &token("second"), "two", &[]).await.unwrap();
     world.put("s", &token("third"), "three", &["AWSPENDING"]).await.unwrap();
-    assert_eq!(replicate(&world, ABROAD).await.unwrap().replication_status[0].status, "InSync");
-    switch_region(&mut world, ABROAD);
+    assert_eq!(replicate(&world, OTHER_REGION).await.unwrap().replication_status[0].status, "InSync");
+    switch_region(&mut world, OTHER_REGION);
     world
 }
 
 #[tokio::test]
 async fn replica_serves_every_version() {
     let mut world = replicated().await;
-    let arn = stored_in(&world, ABROAD).unwrap().arn.clone();
+    let arn = stored_in(&world, OTHER_REGION).unwrap().arn.clone();
     for (version, label, expected) in [
         (None, None, "two"),
         (None, Some("AWSPREVIOUS"), "one"),
@@ -118,7 +118,7 @@ async fn replica_serves_every_version() {
     };
     world.write::<UpdateSecret>(binary).await.unwrap();
     assert_eq!(world.describe("s").await.unwrap().last_accessed_date, None);
-    switch_region(&mut world, ABROAD);
+    switch_region(&mut world, OTHER_REGION);
     let got = world.get("s").await.unwrap();
     assert!(matches!(got.value, SecretValue::Binary(_)) && value(&got) == b"four");
     assert_eq!(world.describe("s").await.unwrap().last_accessed_date, Some(day(0)));
@@ -128,7 +128,7 @@ async fn replica_serves_every_version() {
 async fn replica_rejects_every_write() {
     let world = replicated().await;
     let id = || text("s");
-    let before = (stored_in(&world, HERE), stored_in(&world, ABROAD), world.cluster.lock().proposals);
+    let before = (stored_in(&world, HERE), stored_in(&world, OTHER_REGION), world.cluster.lock().proposals);
     let own_policy = r#"{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Principal":{"AWS":"123456789012"},"Action":"*","Resource":"*"}]}"#;
     let update = UpdateSecretInput { secret_id: id(), client_request_token: text(&token("new")), ..Default::default() };
     let stage = UpdateSecretVersionStageInput {
@@ -169,7 +169,7 @@ async fn replica_rejects_every_write() {
         let error = rejected.unwrap_err();
         assert_eq!((error.code, error.message.as_ref()), (ErrorCode::InvalidParameter, NOT_ON_A_REPLICA), "{number}");
     }
-    assert_eq!((stored_in(&world, HERE), stored_in(&world, ABROAD), world.cluster.lock().proposals), before);
+    assert_eq!((stored_in(&world, HERE), stored_in(&world, OTHER_REGION), world.cluster.lock().proposals), before);
     // The policy can be read in both regions.
     world.read::<GetResourcePolicy>(GetResourcePolicyInput { secret_id: id(), policy_name: None }).await.unwrap();
     let list = ListResourcePoliciesInput { secret_id: id(), ..Default::default() };
@@ -183,19 +183,19 @@ async fn replica_rejects_every_write() {
         let error = rejected.unwrap_err();
         assert_eq!((error.code, error.message.as_ref()), (ErrorCode::InvalidParameter, NOT_ON_A_REPLICA));
     }
-    assert_eq!((stored_in(&world, HERE), stored_in(&world, ABROAD)), (before.0, before.1));
+    assert_eq!((stored_in(&world, HERE), stored_in(&world, OTHER_REGION)), (before.0, before.1));
 }
 
 #[tokio::test]
 async fn promoted_replica_keeps_versions_and_accepts_writes() {
     let mut world = replicated().await;
     let arn = stop(&world, "s").await.unwrap().arn;
-    assert_eq!(stored_in(&world, ABROAD).unwrap().arn, arn);
+    assert_eq!(stored_in(&world, OTHER_REGION).unwrap().arn, arn);
     // The promoted secret no longer depends on the primary.
     switch_region(&mut world, HERE);
     world.put("s", &token("fourth"), "elsewhere", &[]).await.unwrap();
     world.force_delete("s").await.unwrap();
-    switch_region(&mut world, ABROAD);
+    switch_region(&mut world, OTHER_REGION);
     for (version, expected) in [("first", "one"), ("second", "two"), ("third", "three")] {
         let got = world.get_version(arn.as_str(), Some(&token(version)), None).await.unwrap();
         assert_eq!(value(&got), expected.as_bytes(), "{version}");
@@ -235,7 +235,7 @@ async fn promoted_replica_keeps_versions_and_accepts_writes() {
     }
     // The same holds after one of those replicas is promoted.
     stop(&world, "s").await.unwrap();
-    switch_region(&mut world, ABROAD);
+    switch_region(&mut world, OTHER_REGION);
     world.force_delete("s").await.unwrap();
     switch_region(&mut world, HERE);
     assert_eq!(value(&world.get_version("s", Some(&token("first")), None).await.unwrap()), b"one");
@@ -246,38 +246,38 @@ async fn promoted_replica_keeps_versions_and_accepts_writes() {
 async fn replicas_and_pending_deletion_are_mutually_exclusive() {
     let mut world = World::new();
     world.create("s", Some("one")).await.unwrap();
-    replicate(&world, ABROAD).await.unwrap();
+    replicate(&world, OTHER_REGION).await.unwrap();
     let error = world.delete("s", None).await.unwrap_err();
-    let message = format!("You can't delete secret s that still has replica regions [{ABROAD}]");
+    let message = format!("You can't delete secret s that still has replica regions [{OTHER_REGION}]");
     assert_eq!((error.code, error.message.as_ref()), (ErrorCode::InvalidParameter, message.as_str()));
-    assert!(remove(&world, "s", ABROAD).await.unwrap().replication_status.is_empty());
+    assert!(remove(&world, "s", OTHER_REGION).await.unwrap().replication_status.is_empty());
     world.delete("s", None).await.unwrap();
     for rejected in [
-        replicate(&world, ABROAD).await.map(drop),
-        remove(&world, "s", ABROAD).await.map(drop),
+        replicate(&world, OTHER_REGION).await.map(drop),
+        remove(&world, "s", OTHER_REGION).await.map(drop),
         stop(&world, "s").await.map(drop),
     ] {
         assert_eq!(rejected.unwrap_err().code, ErrorCode::InvalidRequest);
     }
-    switch_region(&mut world, ABROAD);
+    switch_region(&mut world, OTHER_REGION);
     assert_eq!(world.get("s").await.unwrap_err().code, ErrorCode::ResourceNotFound);
 }
 
 #[tokio::test]
 async fn replacing_secret_pending_deletion_requires_force() {
     let mut world = World::new();
-    switch_region(&mut world, ABROAD);
+    switch_region(&mut world, OTHER_REGION);
     world.create("s", Some("theirs")).await.unwrap();
     world.delete("s", None).await.unwrap();
     switch_region(&mut world, HERE);
     world.create("s", Some("ours")).await.unwrap();
-    let status = replicate(&world, ABROAD).await.unwrap().replication_status;
+    let status = replicate(&world, OTHER_REGION).await.unwrap().replication_status;
     assert_eq!((status[0].status, status.len()), ("Failed", 1));
-    switch_region(&mut world, ABROAD);
+    switch_region(&mut world, OTHER_REGION);
     assert_eq!(world.get("s").await.unwrap_err().code, ErrorCode::InvalidRequest);
 
     switch_region(&mut world, HERE);
-    let to = ReplicaRegionInput { region: text(ABROAD), kms_key_id: None };
+    let to = ReplicaRegionInput { region: text(OTHER_REGION), kms_key_id: None };
     let forced = ReplicateSecretToRegionsInput {
         secret_id: text("s"),
         add_replica_regions: Some(vec![to]),
@@ -285,7 +285,7 @@ async fn replacing_secret_pending_deletion_requires_force() {
     };
     let status = world.write::<ReplicateSecretToRegions>(forced).await.unwrap().replication_status;
     assert_eq!((status[0].status, status.len()), ("InSync", 1));
-    switch_region(&mut world, ABROAD);
+    switch_region(&mut world, OTHER_REGION);
     assert_eq!(value(&world.get("s").await.unwrap()), b"ours");
 }
 
@@ -314,17 +314,17 @@ async fn deny_on_the_primary_arn_covers_its_replicas() {
     let mut people = crate::tests::support::principals::People::new();
     people.allow("secretsmanager:GetSecretValue", "*");
     let arn = people.world.create("s", Some("one")).await.unwrap().arn.to_string();
-    replicate(&people.world, ABROAD).await.unwrap();
+    replicate(&people.world, OTHER_REGION).await.unwrap();
     for (resource, denies_primary, denies_replica) in [
         (arn.clone(), true, true),
         (arn.replace(HERE, "us-*"), true, true),
-        (arn.replace(HERE, ABROAD), false, true),
+        (arn.replace(HERE, OTHER_REGION), false, true),
         (arn.replace(":secret:s", ":secret:other"), false, false),
     ] {
         let action = "secretsmanager:GetSecretValue";
         let deny = format!(r#"{{"Effect":"Deny","Principal":"*","Action":"{action}","Resource":"{resource}"}}"#);
         people.secret_policy("s", &deny).await.unwrap();
-        for (at, is_denied) in [(HERE, denies_primary), (ABROAD, denies_replica)] {
+        for (at, is_denied) in [(HERE, denies_primary), (OTHER_REGION, denies_replica)] {
             people.ann.region = region(at);
             let code = people.get("s").await.err().map(|error| error.code);
             assert_eq!(code, is_denied.then_some(ErrorCode::AccessDenied), "{resource} in {at}");
@@ -335,14 +335,14 @@ async fn deny_on_the_primary_arn_covers_its_replicas() {
 #[tokio::test]
 async fn forced_replica_audits_overwritten_secret() {
     let mut world = World::new();
-    switch_region(&mut world, ABROAD);
+    switch_region(&mut world, OTHER_REGION);
     let overwritten = world.create("s", Some("old")).await.unwrap().arn;
     switch_region(&mut world, HERE);
     world.create("s", Some("new")).await.unwrap();
     for _ in 0..2 {
         let input = ReplicateSecretToRegionsInput {
             secret_id: text("s"),
-            add_replica_regions: Some(vec![ReplicaRegionInput { region: text(ABROAD), kms_key_id: None }]),
+            add_replica_regions: Some(vec![ReplicaRegionInput { region: text(OTHER_REGION), kms_key_id: None }]),
             force_overwrite_replica_secret: Some(true),
         };
         world.write::<ReplicateSecretToRegions>(input).await.unwrap();

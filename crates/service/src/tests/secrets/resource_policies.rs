@@ -312,9 +312,9 @@ proptest! {
         runtime.block_on(async {
             let world = world().await;
             let damaged: String = NARROW.chars().take(start).chain(text_of.chars()).collect();
-            let _answered = put(&world, "s", &damaged).await;
-            let _answered = validate(&world, id.as_deref(), &damaged).await;
-            let _answered = put(&world, id.as_deref().unwrap_or_default(), NARROW).await;
+            let _response = put(&world, "s", &damaged).await;
+            let _response = validate(&world, id.as_deref(), &damaged).await;
+            let _response = put(&world, id.as_deref().unwrap_or_default(), NARROW).await;
             let kept = policy(&world).await;
             assert!(kept.is_none_or(|kept| kept == damaged || kept == NARROW));
         });

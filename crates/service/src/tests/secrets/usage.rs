@@ -7,7 +7,7 @@ use api::console::SearchSecretsInput;
 use audit::{LocatedRecord, Page, Record, Search, Ticket, Trail, TrailFuture, Unavailable};
 use rotation::{SecretStage, Store};
 use state::{
-    BackupTerms, Command, CreateRotator, Database, DeleteRotator, RotatorAllowlist, RotatorKind, RotatorTerms,
+    BackupSettings, Command, CreateRotator, Database, DeleteRotator, RotatorAllowlist, RotatorKind, RotatorSettings,
     SetBackupSchedule,
 };
 use types::{Namespace, NodeId, SecretArn, VersionId};
@@ -43,7 +43,7 @@ fn register(world: &World, namespace: Namespace, master: &str) {
         master_secrets: vec![master.into()],
     };
     let kind = RotatorKind::BuiltIn { database: Database::Postgres, reach, tls_mode: None };
-    let terms = RotatorTerms { kind, ca: None, timeout_ms: 30_000, at_once: 1 };
+    let terms = RotatorSettings { kind, ca: None, timeout_ms: 30_000, at_once: 1 };
     world.cluster.lock().commit(Command::CreateRotator(CreateRotator { namespace, name: "pg".into(), terms })).unwrap();
 }
 
@@ -136,7 +136,7 @@ async fn deletion_names_only_dependents_that_the_caller_may_list() {
     let people = People::new();
     let [_, master] = app_and_master(&people.world).await;
     register(&people.world, Namespace { region: region(OTHER), ..home() }, master.as_str());
-    let terms = BackupTerms {
+    let settings = BackupSettings {
         to: "s3://bucket/prefix".into(),
         endpoint: None,
         region: None,
@@ -148,7 +148,12 @@ async fn deletion_names_only_dependents_that_the_caller_may_list() {
         keep_seconds: 86_400,
         extended_cron: false,
     };
-    people.world.cluster.lock().commit(Command::SetBackupSchedule(SetBackupSchedule { terms: Some(terms) })).unwrap();
+    people
+        .world
+        .cluster
+        .lock()
+        .commit(Command::SetBackupSchedule(SetBackupSchedule { terms: Some(settings) }))
+        .unwrap();
     for (action, expected) in [
         ("secretsmanager:*", &[HIDDEN][..]),
         ("conclave:ListRotators", &[REMOTE, "the rotator pg", HIDDEN]),

@@ -74,16 +74,16 @@ async fn next(watch: &mut Watched) -> String {
 
 /// Returns all messages of the initial sync, and the input that resumes the watch from there.
 async fn synced(watch: &mut Watched) -> (Vec<String>, WatchSecretsInput) {
-    let (mut told, mut history, mut last) = (Vec::new(), Vec::new(), 0);
+    let (mut events, mut history, mut last) = (Vec::new(), Vec::new(), 0);
     loop {
         let message = watch.next().await.unwrap();
         history.extend(message.history.iter().flatten());
         assert!(message.index >= last, "{} after {last}", message.index);
         last = message.index;
-        told.push(short(&message));
+        events.push(short(&message));
         if matches!(message.event, WatchEvent::Synced) {
             let after = WatchSecretsInput { after_index: Some(last), history, ..WatchSecretsInput::default() };
-            return (told, after);
+            return (events, after);
         }
     }
 }
@@ -99,9 +99,9 @@ async fn watch_sends_existing_secrets_then_changes() {
     world.create("b", Some("v")).await.unwrap();
     world.create("a", None).await.unwrap();
     let mut watch = watch(&world, root(), everything()).await;
-    let (mut told, _) = synced(&mut watch).await;
-    told.sort_unstable();
-    assert_eq!(told, ["a", "b", "synced"]);
+    let (mut events, _) = synced(&mut watch).await;
+    events.sort_unstable();
+    assert_eq!(events, ["a", "b", "synced"]);
     world.put("a", &token("second"), "w", &[]).await.unwrap();
     let message = watch.next().await.unwrap();
     let WatchEvent::Changed(changed) = &message.event else { panic!("{message:?}") };
@@ -156,18 +156,18 @@ async fn watch_resumes_or_resets() {
         history: after.history.clone(),
         ..everything()
     };
-    let (told, later) = synced(&mut watch(&world, root(), resume(&after)).await).await;
-    assert_eq!(told, ["b", "-c", "c", "-d", "synced"]);
+    let (events, later) = synced(&mut watch(&world, root(), resume(&after)).await).await;
+    assert_eq!(events, ["b", "-c", "c", "-d", "synced"]);
     assert_eq!(synced(&mut watch(&world, root(), resume(&later)).await).await.0, ["synced"]);
 
     let of_another = WatchSecretsInput { history: vec![7; 24], ..after.clone() };
     let of_the_future = WatchSecretsInput { after_index: Some(u64::MAX), ..after.clone() };
     let too_early = WatchSecretsInput { after_index: Some(0), ..after };
     for lost in [of_another, of_the_future, too_early] {
-        let (mut told, _) = synced(&mut watch(&world, root(), resume(&lost)).await).await;
-        assert_eq!((told.remove(0), told.pop()), ("reset".to_owned(), Some("synced".to_owned())));
-        told.sort_unstable();
-        assert_eq!(told, ["a", "b", "c"]);
+        let (mut events, _) = synced(&mut watch(&world, root(), resume(&lost)).await).await;
+        assert_eq!((events.remove(0), events.pop()), ("reset".to_owned(), Some("synced".to_owned())));
+        events.sort_unstable();
+        assert_eq!(events, ["a", "b", "c"]);
     }
 }
 
@@ -197,8 +197,8 @@ async fn revoked_access_looks_like_deletion() {
     }
     people.allow_all(DESCRIBE);
     let mut watch = watch(&people.world, ann(), named(&["a", "b", "never"])).await;
-    let (told, after) = synced(&mut watch).await;
-    assert_eq!(told, ["a", "b", "synced"]);
+    let (events, after) = synced(&mut watch).await;
+    assert_eq!(events, ["a", "b", "synced"]);
     people.allow_all(GET);
     people.world.put("a", &token("second"), "w", &[]).await.unwrap();
     let mut gone = [next(&mut watch).await, next(&mut watch).await];
@@ -212,9 +212,9 @@ async fn revoked_access_looks_like_deletion() {
     // A watcher that resumes without the permission cannot distinguish existing secrets from missing ones.
     people.allow_all(GET);
     let again = WatchSecretsInput { secret_ids: named(&["a", "never"]).secret_ids, ..after };
-    let (mut told, _) = synced(&mut self::watch(&people.world, ann(), again).await).await;
-    told.sort_unstable();
-    assert_eq!(told, ["-a", "-never", "synced"]);
+    let (mut events, _) = synced(&mut self::watch(&people.world, ann(), again).await).await;
+    events.sort_unstable();
+    assert_eq!(events, ["-a", "-never", "synced"]);
 }
 
 #[tokio::test(start_paused = true)]
@@ -319,8 +319,8 @@ async fn watcher_behind_pruned_deletions_is_reset() {
         world.create(name, Some("v")).await.unwrap();
     }
     let mut watch = watch(&world, root(), named(&["a", "c"])).await;
-    let (told, after) = synced(&mut watch).await;
-    assert_eq!(told, ["a", "c", "synced"]);
+    let (events, after) = synced(&mut watch).await;
+    assert_eq!(events, ["a", "c", "synced"]);
     // The next deletion prunes the record of any deletion that is more than 30 days old.
     world.force_delete("a").await.unwrap();
     world.pass_days(31);

@@ -275,14 +275,14 @@ async fn tampered_or_foreign_session_token_is_rejected() {
     };
     assert_eq!(call(&people, &access_key_id, secret, token).await, None);
 
-    for place in 0..token.len() {
+    for index in 0..token.len() {
         let mut damaged = token.to_vec();
         // Flip one bit, keeping the token valid text.
-        damaged[place] ^= 1;
+        damaged[index] ^= 1;
         let rejected = call(&people, &access_key_id, secret, &damaged).await;
-        assert_eq!(rejected, Some(ErrorCode::UnrecognizedClient), "character {place}");
-        let rejected = call(&people, &access_key_id, secret, &token[..place]).await;
-        assert_eq!(rejected, Some(ErrorCode::UnrecognizedClient), "cut at {place}");
+        assert_eq!(rejected, Some(ErrorCode::UnrecognizedClient), "character {index}");
+        let rejected = call(&people, &access_key_id, secret, &token[..index]).await;
+        assert_eq!(rejected, Some(ErrorCode::UnrecognizedClient), "cut at {index}");
     }
     let other = AccessKeyId::parse(USER_KEY).unwrap();
     assert_eq!(call(&people, &other, secret, token).await, Some(ErrorCode::UnrecognizedClient));

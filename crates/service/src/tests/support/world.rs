@@ -91,7 +91,7 @@ pub(crate) struct Replication {
     local: Arc<Published>,
     lags: bool,
     quorum: bool,
-    fate_unknown: bool,
+    outcome_unknown: bool,
     /// Time elapsed on the cluster's clocks since `START`.
     elapsed_ms: u64,
     /// How far the leader's clock is ahead.
@@ -108,7 +108,7 @@ impl Default for Replication {
             local: empty,
             lags: false,
             quorum: true,
-            fate_unknown: false,
+            outcome_unknown: false,
             elapsed_ms: 0,
             ahead_ms: 0,
             before_proposals: VecDeque::new(),
@@ -168,7 +168,7 @@ impl Replication {
             keyring: None,
         };
         let state = self.committed_state().start_epoch(found).unwrap();
-        let index = state.founding().unwrap().index;
+        let index = state.last_restore().unwrap().index;
         self.publish(state, index);
     }
 
@@ -245,7 +245,7 @@ impl Replicated for Arc<Cluster> {
         if let Some(change) = replication.before_proposals.pop_front() {
             change(&mut replication);
         }
-        match (replication.quorum, replication.fate_unknown) {
+        match (replication.quorum, replication.outcome_unknown) {
             (false, _) => Err(ProposeError::Unavailable),
             (true, true) => Err(ProposeError::Unknown),
             (true, false) => Ok(replication.apply(proposal)),
@@ -266,7 +266,7 @@ impl Clock for FixedClock {
 pub(crate) struct CapturedRecord {
     pub(crate) operation: &'static str,
     pub(crate) principal: Option<Principal>,
-    pub(crate) ending: RequestOutcome,
+    pub(crate) outcome: RequestOutcome,
     pub(crate) decided: bool,
 }
 
@@ -279,7 +279,7 @@ impl Recorder for Records {
         self.0.lock().unwrap().push(CapturedRecord {
             operation: record.action.name(),
             principal: record.principal.cloned(),
-            ending: record.ending,
+            outcome: record.outcome,
             decided: record.decision.is_some(),
         });
     }
@@ -420,7 +420,7 @@ impl World {
     }
 
     pub(crate) fn lose_responses(&self) {
-        self.cluster.lock().fate_unknown = true;
+        self.cluster.lock().outcome_unknown = true;
     }
 
     /// Lets another node make a change after the next proposal is planned but before it is applied.

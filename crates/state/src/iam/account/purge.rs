@@ -39,13 +39,13 @@ impl State {
         if !has_ended || self.is_paused_after_restore() {
             return Applied::Purged;
         }
-        let mut room = limits::PURGED_PER_COMMAND;
-        room -= self.purge_secrets_of(account.id, room);
-        room -= self.destroy_keys_of(index, account.id, room);
-        room -= self.purge_identities_of(account.id, room);
-        room -= self.purge_monitoring_of(account.id, room);
-        room -= self.purge_passwords_of(account.id, room);
-        let state = if room > 0 { AccountState::Purged } else { AccountState::Purging };
+        let mut remaining = limits::PURGED_PER_COMMAND;
+        remaining -= self.purge_secrets_of(account.id, remaining);
+        remaining -= self.destroy_keys_of(index, account.id, remaining);
+        remaining -= self.purge_identities_of(account.id, remaining);
+        remaining -= self.purge_monitoring_of(account.id, remaining);
+        remaining -= self.purge_passwords_of(account.id, remaining);
+        let state = if remaining > 0 { AccountState::Purged } else { AccountState::Purging };
         if state == AccountState::Purged {
             self.purge_root_of(account.id);
             self.purge_rotators_of(account.id);

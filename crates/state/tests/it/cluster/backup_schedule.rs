@@ -1,8 +1,8 @@
 //! The backup schedule.
 
 use state::{
-    Applied, BackupProgress, BackupTerms, Command, Level, MadeBackup, NoteBackup, Outcome, Refusal, SetBackupSchedule,
-    SetLevel,
+    Applied, BackupProgress, BackupSettings, Command, CompletedBackup, Level, NoteBackup, Outcome, Refusal,
+    SetBackupSchedule, SetLevel,
 };
 
 use crate::support::node::Node;
@@ -14,8 +14,8 @@ fn node() -> Node {
     node
 }
 
-fn terms(to: &str) -> BackupTerms {
-    BackupTerms {
+fn terms(to: &str) -> BackupSettings {
+    BackupSettings {
         to: to.into(),
         endpoint: None,
         region: None,
@@ -29,19 +29,19 @@ fn terms(to: &str) -> BackupTerms {
     }
 }
 
-fn set(node: &mut Node, terms: Option<BackupTerms>) {
+fn set(node: &mut Node, terms: Option<BackupSettings>) {
     assert_eq!(node.run(Command::SetBackupSchedule(SetBackupSchedule { terms })), Ok(Applied::BootNoted));
 }
 
 fn note(node: &mut Node, since: u64) -> Outcome {
-    let created = MadeBackup { name: "a".into(), index: node.index, at: node.now, secrets: 0, bytes: 1 };
+    let created = CompletedBackup { name: "a".into(), index: node.index, at: node.now, secrets: 0, bytes: 1 };
     let progress = BackupProgress { last: Some(created), ..BackupProgress::default() };
     node.run(Command::NoteBackup(NoteBackup { since, progress }))
 }
 
 #[test]
 fn virtual_hosted_bucket_needs_level_3() {
-    let terms = || Some(BackupTerms { virtual_hosted: true, ..terms("s3://backup") });
+    let terms = || Some(BackupSettings { virtual_hosted: true, ..terms("s3://backup") });
     let mut node = node();
     let rejected = node.run(Command::SetBackupSchedule(SetBackupSchedule { terms: terms() })).unwrap_err();
     assert!(matches!(rejected, Refusal::Api(error) if error.message.contains("needs level 3")));
@@ -62,7 +62,7 @@ fn progress_belongs_to_current_schedule() {
     assert!(node.state.backup_progress().is_some());
 
     // A different interval with the same destination.
-    set(&mut node, Some(BackupTerms { every_seconds: Some(60), ..terms("/backup") }));
+    set(&mut node, Some(BackupSettings { every_seconds: Some(60), ..terms("/backup") }));
     assert!(node.state.backup_progress().is_some());
     assert_eq!(note(&mut node, since), Err(Refusal::Conflict));
 
@@ -89,7 +89,7 @@ fn schedule_needs_level_2_and_blocks_downgrade() {
 
 #[test]
 fn extended_cron_expression_needs_level_3() {
-    let extended = || Some(BackupTerms { full: Some("30 2 * * *".into()), extended_cron: true, ..terms("/backup") });
+    let extended = || Some(BackupSettings { full: Some("30 2 * * *".into()), extended_cron: true, ..terms("/backup") });
     let mut node = node();
     let rejected = node.run(Command::SetBackupSchedule(SetBackupSchedule { terms: extended() })).unwrap_err();
     assert!(matches!(rejected, Refusal::Api(error) if error.message.contains("needs level 3")));

@@ -6,7 +6,7 @@ use state::{
     AccountChange, AccountState, AddReplicas, Applied, CertificateName, ChangeAccount, ChangeIdentity, Command,
     Counters, CreateAlias, CreateKey, CreateRotator, CreateSecret, DeleteMode, DeleteSecret, IdentityChange, KeyChange,
     KeyManager, Level, NewAccount, NewMfaDevice, Outcome, Owner, Proposal, PurgeAccount, PutResourcePolicy, Quota,
-    Record, RecordKind, Refusal, ReplicaRegion, RotateSecret, RotatorKind, RotatorTerms, SetKeyring, SetLevel,
+    Record, RecordKind, Refusal, ReplicaRegion, RotateSecret, RotatorKind, RotatorSettings, SetKeyring, SetLevel,
     SetQuota,
 };
 use types::{AccountId, ErrorCode, IdentityKind, Namespace, Principal, Region, SecretArn, Timestamp, limits};
@@ -392,7 +392,7 @@ fn records_are_sorted_by_key() {
     node.change_identity(IdentityChange::CreateMfaDevice(device)).unwrap();
     node.run(Command::SetQuota(SetQuota { quota: Quota::TagsPerSecret, value: 7 })).unwrap();
     let kind = RotatorKind::Lambda { url: "http://a".into() };
-    let terms = RotatorTerms { kind, ca: None, timeout_ms: 1_000, at_once: 1 };
+    let terms = RotatorSettings { kind, ca: None, timeout_ms: 1_000, at_once: 1 };
     node.run(Command::CreateRotator(CreateRotator { namespace: namespace(), name: "mine".into(), terms })).unwrap();
     let (target, function) = (node.secret("a").arn.clone(), Some("arn:aws:lambda:::function:mine".into()));
     let rotate = RotateSecret { target, token: token("2"), function, rules: None, immediately: true };

@@ -329,17 +329,17 @@ fn quotas_match_aws() {
     assert_eq!(refusal(&node.change_identity(version())), R::VersionQuota);
 
     let sized = |chars: usize| document(&format!("s:{}", "a".repeat(chars - document("s:").len())));
-    for (of, most) in
+    for (of, max) in
         [(anna, limits::USER_INLINE_CHARS), (group, limits::GROUP_INLINE_CHARS), (role, limits::ROLE_INLINE_CHARS)]
     {
         node.put_inline(of, "one", sized(1_000)).unwrap();
-        assert_eq!(refusal(&node.put_inline(of, "two", sized(most - 999))), R::InlineQuota);
-        let padded = spaced_outside_strings(&sized(most - 1_000));
-        assert!(padded.len() > most - 1_000);
+        assert_eq!(refusal(&node.put_inline(of, "two", sized(max - 999))), R::InlineQuota);
+        let padded = spaced_outside_strings(&sized(max - 1_000));
+        assert!(padded.len() > max - 1_000);
         node.put_inline(of, "two", padded).unwrap();
         // A replacement policy may use the whole aggregate size limit.
         node.change_identity(I::DeleteInlinePolicy { of, name: policy_name("two") }).unwrap();
-        node.put_inline(of, "one", sized(most)).unwrap();
+        node.put_inline(of, "one", sized(max)).unwrap();
     }
     let managed = |chars: usize| I::CreatePolicyVersion { policy, document: sized(chars), set_default: false };
     node.change_identity(I::DeletePolicyVersion { policy, version: 2 }).unwrap();
@@ -363,7 +363,7 @@ fn per_account_identity_quotas_are_enforced() {
         (IdentityKind::Role, limits::ROLES_PER_ACCOUNT, R::RoleQuota),
         (IdentityKind::Policy, limits::POLICIES_PER_ACCOUNT, R::PolicyQuota),
     ];
-    for (kind, most, expected) in
+    for (kind, max, expected) in
         quotas.into_iter().chain([(IdentityKind::User, limits::USERS_PER_ACCOUNT, R::UserQuota)])
     {
         let mut node = Node::new();
@@ -376,14 +376,14 @@ fn per_account_identity_quotas_are_enforced() {
                 IdentityKind::Policy => I::CreatePolicy(new_policy(id, &name, "s:A")),
             }
         };
-        for number in 0..most {
+        for number in 0..max {
             // Bypass the fixture, which checks the whole state after each command.
             let proposal = node.proposal(command(create(number)));
             node.index += 1;
             node.state.apply(node.index, node.appended(proposal)).unwrap();
         }
-        assert_eq!(refusal(&node.change_identity(create(most))), expected);
-        assert_eq!(node.state.identity_count(account(), kind), most);
+        assert_eq!(refusal(&node.change_identity(create(max))), expected);
+        assert_eq!(node.state.identity_count(account(), kind), max);
     }
 }
 
@@ -516,7 +516,7 @@ impl DecisionFixture {
 #[test]
 fn relevant_changes_invalidate_user_decisions() {
     let basis = DecisionFixture::new();
-    let DecisionFixture { anna, group, free_group, policies: [own, of_group, _, most, _], .. } = basis;
+    let DecisionFixture { anna, group, free_group, policies: [own, of_group, _, max, _], .. } = basis;
     let principal = user_of(&basis.node, anna);
     let force = |policy| I::SetDefaultPolicyVersion { policy, version: 2 };
     let inline = policy_name("inline");
@@ -534,7 +534,7 @@ fn relevant_changes_invalidate_user_decisions() {
         force(of_group),
         I::AddUserToGroup { user: anna, group: free_group },
         I::RemoveUserFromGroup { user: anna, group },
-        force(most),
+        force(max),
         I::SetBoundary { of: anna, policy: BUILT_IN },
         I::DeleteBoundary(anna),
         I::Tag { of: anna, tags: vec![tag("a", "b")] },
@@ -552,7 +552,7 @@ fn relevant_changes_invalidate_user_decisions() {
 #[test]
 fn relevant_changes_invalidate_session_decisions() {
     let basis = DecisionFixture::new();
-    let DecisionFixture { role, policies: [_, _, of_role, _, most], .. } = basis;
+    let DecisionFixture { role, policies: [_, _, of_role, _, max], .. } = basis;
     let principal = role_of(&basis.node, role);
     let inline = policy_name("inline");
     for change in [
@@ -561,7 +561,7 @@ fn relevant_changes_invalidate_session_decisions() {
         I::AttachPolicy { to: role, policy: BUILT_IN },
         I::DetachPolicy { from: role, policy: PolicyRef::Customer(of_role) },
         I::SetDefaultPolicyVersion { policy: of_role, version: 2 },
-        I::SetDefaultPolicyVersion { policy: most, version: 2 },
+        I::SetDefaultPolicyVersion { policy: max, version: 2 },
         I::SetBoundary { of: role, policy: BUILT_IN },
         I::DeleteBoundary(role),
         I::Tag { of: role, tags: vec![tag("a", "b")] },

@@ -77,9 +77,9 @@ fn aliases_are_regional_and_sorted() {
     assert_eq!(listed(Some("a/2")), ["alias/b", "alias/c"]);
     assert_eq!(listed(Some("a/3")), ["alias/b", "alias/c"], "listing continues after a deleted alias");
     assert_eq!(listed(Some("c")).len(), 0);
-    let place = (&namespace(), &alias("b"));
+    let alias_key = (&namespace(), &alias("b"));
     assert_eq!(
-        node.state.aliases_of(&one, Some(place)).map(|alias| alias.name.to_string()).collect::<Vec<_>>(),
+        node.state.aliases_of(&one, Some(alias_key)).map(|alias| alias.name.to_string()).collect::<Vec<_>>(),
         ["alias/c"]
     );
     assert_eq!(node.state.aliases(&elsewhere, None).count(), 1);

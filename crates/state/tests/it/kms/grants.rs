@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use state::{
-    Applied, Command, GrantConstraints, GrantOperation, GrantTerms, GrantUse, KeyChange, KeyRefusal, Quota, Refusal,
+    Applied, Command, GrantConstraints, GrantOperation, GrantSettings, GrantUse, KeyChange, KeyRefusal, Quota, Refusal,
     SetQuota,
 };
 use types::{KeyId, Principal, Steps, limits};
@@ -108,8 +108,8 @@ fn pairs<T: From<&'static str> + Ord>(text: &'static str) -> BTreeMap<T, T> {
     text.split(' ').filter_map(pair).collect()
 }
 
-fn constrained(grantee: &str, operations: &[GrantOperation], constraints: GrantConstraints) -> Arc<GrantTerms> {
-    Arc::new(GrantTerms { operations: operations.to_vec(), constraints, ..(*terms(None, grantee, None)).clone() })
+fn constrained(grantee: &str, operations: &[GrantOperation], constraints: GrantConstraints) -> Arc<GrantSettings> {
+    Arc::new(GrantSettings { operations: operations.to_vec(), constraints, ..(*terms(None, grantee, None)).clone() })
 }
 
 fn finds(node: &Node, key: KeyId, grantee: &str, wanted: &GrantUse<'_>, after: Option<u64>) -> bool {
@@ -186,7 +186,7 @@ fn steps_among(count: u32) -> u64 {
         node.index += 1;
         node.state.apply(node.index, node.appended(proposal)).unwrap();
     }
-    let mut most = 0;
+    let mut max = 0;
     for (tenant, is_there) in [(count - 2, true), (count - 1, true), (count, false)] {
         let context = pairs::<String>("application=web colour=blue zone=1");
         let context: BTreeMap<_, _> = match tenant % 2 == 0 {
@@ -196,9 +196,9 @@ fn steps_among(count: u32) -> u64 {
         let steps = Steps::new(limits::DECISION_STEPS);
         let wanted = GrantUse { operation: GrantOperation::Decrypt, context: Some(&context), granting: None };
         assert_eq!(node.state.permitting_grant(&key, "anna", &wanted, None, &steps).is_some(), is_there);
-        most = most.max(limits::DECISION_STEPS - steps.left());
+        max = max.max(limits::DECISION_STEPS - steps.left());
     }
-    most
+    max
 }
 
 #[test]

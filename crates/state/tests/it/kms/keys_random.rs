@@ -106,7 +106,7 @@ enum ModelKeyState {
 
 #[derive(Clone, Debug)]
 struct ModelKey {
-    life: ModelKeyState,
+    state: ModelKeyState,
     materials: u32,
     on_demand: usize,
     /// The rotation period and its start time.
@@ -166,7 +166,7 @@ impl World {
 
     /// Returns the expected result of a change, given the key's state.
     fn allowed(&self, key: u8, while_disabled: bool, while_going: bool) -> Expected {
-        match self.keys.get(&key).map(|key| key.life) {
+        match self.keys.get(&key).map(|key| key.state) {
             _ if self.is_stale(key) => Expected::Conflict,
             Some(ModelKeyState::Disabled) if !while_disabled => Expected::Refused(KeyRefusal::Disabled),
             Some(ModelKeyState::Going(_)) if !while_going => Expected::Refused(KeyRefusal::PendingDeletion),
@@ -179,8 +179,8 @@ impl World {
     fn allowed_to_use(&self, key: u8) -> Expected {
         match self.keys.get(&key) {
             Some(model) if model.narrowed_at > self.decided_at() => Expected::Conflict,
-            Some(ModelKey { life: ModelKeyState::Disabled, .. }) => Expected::Refused(KeyRefusal::Disabled),
-            Some(ModelKey { life: ModelKeyState::Going(_), .. }) => Expected::Refused(KeyRefusal::PendingDeletion),
+            Some(ModelKey { state: ModelKeyState::Disabled, .. }) => Expected::Refused(KeyRefusal::Disabled),
+            Some(ModelKey { state: ModelKeyState::Going(_), .. }) => Expected::Refused(KeyRefusal::PendingDeletion),
             Some(_) => Expected::Done,
             None => Expected::Conflict,
         }
@@ -207,25 +207,25 @@ impl World {
             Step::Create { key: number, alias: name } => self.create(number, name),
             Step::Enable(key) => {
                 let expected = self.allowed(key, true, false);
-                self.change(key, KeyChange::Enable, &expected, |model| model.life = ModelKeyState::Enabled);
+                self.change(key, KeyChange::Enable, &expected, |model| model.state = ModelKeyState::Enabled);
             }
             Step::Disable(key) => {
                 let expected = self.allowed(key, true, false);
-                self.change(key, KeyChange::Disable, &expected, |model| model.life = ModelKeyState::Disabled);
+                self.change(key, KeyChange::Disable, &expected, |model| model.state = ModelKeyState::Disabled);
             }
             Step::Schedule(key, window_days) => {
                 let expected = self.allowed(key, true, false);
                 let end = self.node.now.plus_days(window_days);
                 let change = KeyChange::ScheduleDeletion { window_days };
-                self.change(key, change, &expected, |model| model.life = ModelKeyState::Going(end));
+                self.change(key, change, &expected, |model| model.state = ModelKeyState::Going(end));
             }
             Step::Cancel(key) => {
-                let is_going = self.keys.get(&key).is_some_and(|key| matches!(key.life, ModelKeyState::Going(_)));
+                let is_going = self.keys.get(&key).is_some_and(|key| matches!(key.state, ModelKeyState::Going(_)));
                 let expected = match self.allowed(key, true, true) {
                     Expected::Done if !is_going => Expected::Refused(KeyRefusal::NotPendingDeletion),
                     expected => expected,
                 };
-                self.change(key, KeyChange::CancelDeletion, &expected, |model| model.life = ModelKeyState::Disabled);
+                self.change(key, KeyChange::CancelDeletion, &expected, |model| model.state = ModelKeyState::Disabled);
             }
             Step::Rotation(key, days) => {
                 let (expected, now) = (self.allowed(key, false, false), self.node.now);
@@ -287,9 +287,9 @@ impl World {
         if expected == Expected::Done {
             let changed_at = self.node.index;
             let grants = BTreeMap::new();
-            let life = ModelKeyState::Enabled;
+            let state = ModelKeyState::Enabled;
             let (materials, on_demand, rotation, narrowed_at) = (1, 0, None, changed_at);
-            let model = ModelKey { life, materials, on_demand, rotation, grants, changed_at, narrowed_at };
+            let model = ModelKey { state, materials, on_demand, rotation, grants, changed_at, narrowed_at };
             self.keys.insert(number, model);
             self.aliases.extend(name.map(|name| (name, (number, changed_at))));
         }
@@ -418,7 +418,7 @@ impl World {
         let keys = (1..5).map(key).collect();
         self.run(Command::PurgeKeys(PurgeKeys { keys, not_after })).unwrap();
         let gone: Vec<_> =
-            self.keys.iter().filter(|(_, key)| matches!(key.life, ModelKeyState::Going(end) if end <= now)).collect();
+            self.keys.iter().filter(|(_, key)| matches!(key.state, ModelKeyState::Going(end) if end <= now)).collect();
         for number in gone.into_iter().map(|(number, _)| *number).collect::<Vec<_>>() {
             self.keys.remove(&number);
             self.aliases.retain(|_, (key, _)| *key != number);
@@ -444,19 +444,19 @@ impl World {
             assert_eq!(found.is_some(), model.is_some(), "key {number}");
             assert_eq!(state.destroyed_key(&key(number)).is_some(), self.destroyed.contains(&number));
             let (Some(found), Some(model)) = (found, model) else { continue };
-            let life = match found.state {
+            let key_state = match found.state {
                 KeyState::Enabled => ModelKeyState::Enabled,
                 KeyState::Disabled => ModelKeyState::Disabled,
                 KeyState::PendingDeletion { ends, .. } => ModelKeyState::Going(ends),
             };
-            assert_eq!((life, found.newest_material()), (model.life, model.materials), "key {number}");
+            assert_eq!((key_state, found.newest_material()), (model.state, model.materials), "key {number}");
             let rotation = found.rotation.map(|rotation| (rotation.period_days, rotation.counted_from));
             assert_eq!(rotation, model.rotation, "key {number}");
             assert_eq!((found.changed_at, found.narrowed_at), (model.changed_at, model.narrowed_at), "key {number}");
             let grants: BTreeSet<_> = state.grants_of(&key(number), None).map(|grant| grant.id).collect();
             assert_eq!(grants, model.grants.keys().map(|id| grant_id(*id)).collect());
             let due = state.rotations_due(self.node.now).any(|due| due == key(number));
-            let expected = model.life == ModelKeyState::Enabled
+            let expected = model.state == ModelKeyState::Enabled
                 && model.rotation.is_some_and(|(days, from)| from.plus_days(days) <= self.node.now);
             assert_eq!(due, expected, "key {number}");
         }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use state::{
-    AddReplicas, Command, CreateKey, CreateSecret, GrantConstraints, GrantOperation, GrantTerms, KeyChange, KeyKind,
+    AddReplicas, Command, CreateKey, CreateSecret, GrantConstraints, GrantOperation, GrantSettings, KeyChange, KeyKind,
     KeyManager, KeyRefusal, KeyVersion, KmsKeyId, Level, Outcome, PurgeKeys, PutSecretValue, Quota, ReplicaRegion,
     RotationKind, SetLevel, SetQuota, UpdateSecret,
 };
@@ -31,9 +31,9 @@ fn node_with_keys() -> (Node, [KeyId; 3]) {
     (node, [1, 2, 3].map(key))
 }
 
-fn allowing(operation: GrantOperation) -> Arc<GrantTerms> {
+fn allowing(operation: GrantOperation) -> Arc<GrantSettings> {
     let terms = terms(None, "arn:aws:iam::123456789012:user/ann", None);
-    Arc::new(GrantTerms { operations: vec![operation], ..terms.as_ref().clone() })
+    Arc::new(GrantSettings { operations: vec![operation], ..terms.as_ref().clone() })
 }
 
 #[test]
@@ -119,7 +119,7 @@ fn grant_must_fit_the_kind() {
         assert_eq!(accepted, expected, "{operation:?}");
     }
     let constraints = GrantConstraints { subset: Some([("a".into(), "b".into())].into()), equals: None };
-    let constrained = Arc::new(GrantTerms { constraints, ..allowing(GrantOperation::Sign).as_ref().clone() });
+    let constrained = Arc::new(GrantSettings { constraints, ..allowing(GrantOperation::Sign).as_ref().clone() });
     assert_eq!(refused_by_key(&node.change_key(keys[1], grant(9, &constrained))), KeyRefusal::WrongUsage);
 }
 

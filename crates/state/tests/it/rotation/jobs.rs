@@ -202,12 +202,12 @@ fn version_quota_failure_is_recorded() {
 
 #[test]
 fn rotator_lookup_is_regional() {
-    use state::{CreateRotator, DeleteRotator, RotatorKind, RotatorTerms};
+    use state::{CreateRotator, DeleteRotator, RotatorKind, RotatorSettings};
 
     use crate::support::node::{namespace, namespace_of};
 
     let mut node = node();
-    let terms = |url: &str| RotatorTerms {
+    let terms = |url: &str| RotatorSettings {
         kind: RotatorKind::Lambda { url: url.into() },
         ca: None,
         timeout_ms: 1_000,

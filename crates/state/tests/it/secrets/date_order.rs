@@ -52,8 +52,8 @@ fn order_updates_incrementally_per_region() {
     }
     let [by_change, _] = &orders;
     assert_eq!(names(by_change, &node.state, true).concat(), "ebda");
-    let place = SecretDate::Changed.position_of(node.secret("d"));
-    let from = |descending| by_change.secrets_from(Some(place), descending).count();
+    let position = SecretDate::Changed.position_of(node.secret("d"));
+    let from = |descending| by_change.secrets_from(Some(position), descending).count();
     assert_eq!((from(false), from(true), by_change.len()), (2, 1, 4));
     assert!(finished(DateOrder::of(&node.state, &namespace_of("us-west-2"), SecretDate::Changed)).0.is_empty());
 }

@@ -18,7 +18,7 @@ fn secret_remains_until_recovery_window_ends() {
     let date = deletion_date(&node.delete("a", DeleteMode::Window { days: 30 }));
     let secret = node.secret("a");
     assert_eq!(date, node.now.plus_days(30));
-    assert_eq!(secret.deletion, Some(Deletion { asked: node.now, due: date }));
+    assert_eq!(secret.deletion, Some(Deletion { requested: node.now, due: date }));
     assert_eq!(secret.last_changed, node.now);
     assert_eq!(node.stages("a", "1"), "AWSCURRENT");
     node.pass(31 * 24 * HOUR_MS);
@@ -34,7 +34,7 @@ fn second_delete_replaces_recovery_window() {
     node.pass(HOUR_MS);
     let date = deletion_date(&node.delete("a", DeleteMode::Window { days: 12 }));
     assert_eq!(date, node.now.plus_days(12));
-    assert_eq!(node.secret("a").deletion, Some(Deletion { asked: node.now, due: date }));
+    assert_eq!(node.secret("a").deletion, Some(Deletion { requested: node.now, due: date }));
 }
 
 #[test]

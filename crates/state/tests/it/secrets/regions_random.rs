@@ -22,7 +22,7 @@ use crate::support::kms::{bytes, key, rotate, sealed_under};
 use crate::support::node::{Node, name, namespace_of, token};
 
 const HOME: &str = "us-east-1";
-const ABROAD: [&str; 2] = ["eu-west-1", "us-west-2"];
+const OTHER_REGIONS: [&str; 2] = ["eu-west-1", "us-west-2"];
 const SECRETS: [&str; 2] = ["a", "b"];
 const KEYS: u8 = 4;
 
@@ -69,7 +69,7 @@ enum Step {
 
 fn step() -> impl Strategy<Value = Step> {
     let secret = || select(&SECRETS[..]);
-    let region = || select(&ABROAD[..]);
+    let region = || select(&OTHER_REGIONS[..]);
     let a_key = || 1..=KEYS;
     prop_oneof![
         5 => (secret(), a_key(), prop::option::of((region(), a_key())))
@@ -94,7 +94,7 @@ type ModelKeyVersion = (u8, u32);
 #[derive(Clone, Debug)]
 struct ModelVersion {
     own: ModelKeyVersion,
-    abroad: BTreeMap<&'static str, ModelKeyVersion>,
+    replicas: BTreeMap<&'static str, ModelKeyVersion>,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -259,20 +259,23 @@ impl World {
     fn value(&self, number: u8, replicas: &BTreeMap<&'static str, u8>) -> (SealedValue, ModelVersion) {
         let own = self.newest(number);
         let usable = replicas.iter().filter(|(_, key)| self.is_enabled(**key));
-        let abroad: BTreeMap<_, _> = usable.map(|(region, key)| (*region, self.newest(*key))).collect();
+        let replica_keys: BTreeMap<_, _> = usable.map(|(region, key)| (*region, self.newest(*key))).collect();
         let wrap = |(to, by): (&&str, &ModelKeyVersion)| RegionWrap {
             region: region(to),
             by: version_of(*by),
             wrapped_key: bytes(&format!("for {to}")),
         };
-        let replica_wraps = RegionWraps::new(abroad.iter().map(wrap).collect()).unwrap();
-        (SealedValue { replica_wraps, ..sealed_under("v", version_of(own)) }, ModelVersion { own, abroad })
+        let replica_wraps = RegionWraps::new(replica_keys.iter().map(wrap).collect()).unwrap();
+        (
+            SealedValue { replica_wraps, ..sealed_under("v", version_of(own)) },
+            ModelVersion { own, replicas: replica_keys },
+        )
     }
 
     fn create(&mut self, secret: &'static str, number: u8, replica: Option<(&'static str, u8)>) {
         let replicas: BTreeMap<_, _> = replica.into_iter().filter(|(_, key)| self.is_enabled(*key)).collect();
         let (value, version) = self.value(number, &replicas);
-        let expected = self.using([number].into_iter().chain(version.abroad.values().map(|by| by.0)));
+        let expected = self.using([number].into_iter().chain(version.replicas.values().map(|by| by.0)));
         let to = |(to, key): (&&str, &u8)| ReplicaRegion {
             region: region(to),
             kms_key_id: self.named(*key),
@@ -292,7 +295,7 @@ impl World {
     fn put(&mut self, secret: &'static str, number: u8) {
         let model = &self.secrets[secret];
         let (value, version) = self.value(number, &model.replicas);
-        let expected = match self.using([number].into_iter().chain(version.abroad.values().map(|by| by.0))) {
+        let expected = match self.using([number].into_iter().chain(version.replicas.values().map(|by| by.0))) {
             _ if model.key_changed_at > self.decided_at() => Expected::Conflict,
             expected => expected,
         };
@@ -387,7 +390,7 @@ impl World {
         model.replicas.insert(to, number);
         model.key_changed_at = index;
         for version in model.versions.iter_mut().filter(|version| enabled.contains(&version.own.0)) {
-            version.abroad.insert(to, by);
+            version.replicas.insert(to, by);
         }
     }
 
@@ -405,7 +408,7 @@ impl World {
             model.key_changed_at = index;
         }
         for version in &mut model.versions {
-            version.abroad.remove(from);
+            version.replicas.remove(from);
         }
     }
 
@@ -417,7 +420,7 @@ impl World {
         let outcome = self.run(Command::StopReplicationToReplica(StopReplicationToReplica { target }));
         // The last two versions are labelled and must not depend on the primary's key.
         let mut labelled = self.secrets[secret].versions.iter().rev().take(2);
-        if labelled.any(|version| !version.abroad.contains_key(at)) {
+        if labelled.any(|version| !version.replicas.contains_key(at)) {
             return check(&outcome, &Expected::Conflict);
         }
         check(&outcome, &Expected::Done);
@@ -425,7 +428,7 @@ impl World {
         let model = self.secrets.get_mut(secret).unwrap();
         model.replicas.remove(at);
         model.key_changed_at = index;
-        let wraps = model.versions.iter_mut().filter_map(|version| version.abroad.remove(at));
+        let wraps = model.versions.iter_mut().filter_map(|version| version.replicas.remove(at));
         self.promoted.insert((secret, at), wraps.collect());
     }
 
@@ -433,7 +436,7 @@ impl World {
         let Some(model) = self.secrets.get(secret).cloned() else { return };
         let Some(number) = model.replicas.get(at).copied().filter(|number| self.is_enabled(*number)) else { return };
         let by = self.newest(number);
-        let is_missing = |version: &ModelVersion| !version.abroad.contains_key(at) && self.is_enabled(version.own.0);
+        let is_missing = |version: &ModelVersion| !version.replicas.contains_key(at) && self.is_enabled(version.own.0);
         let missing: Vec<usize> = (0..model.versions.len()).filter(|at| is_missing(&model.versions[*at])).collect();
         let wrap = |part: &usize| ReplicaWrap {
             part: *part as u64,
@@ -447,7 +450,7 @@ impl World {
         if expected == Expected::Done {
             let model = self.secrets.get_mut(secret).unwrap();
             for part in missing {
-                model.versions[part].abroad.insert(at, by);
+                model.versions[part].replicas.insert(at, by);
             }
         }
     }
@@ -487,7 +490,7 @@ impl World {
             };
             for version in self.secrets.values_mut().flat_map(|secret| &mut secret.versions) {
                 renew(&mut version.own);
-                version.abroad.values_mut().for_each(renew);
+                version.replicas.values_mut().for_each(renew);
             }
             self.promoted.values_mut().flatten().for_each(renew);
         }
@@ -522,13 +525,13 @@ impl World {
             let replicas: BTreeSet<_> = model.replicas.keys().map(|at| region(at)).collect();
             assert_eq!(in_sync.collect::<BTreeSet<_>>(), replicas, "{secret}");
             for at in model.replicas.keys() {
-                let expected = model.versions.iter().map(|version| match version.abroad.get(at) {
+                let expected = model.versions.iter().map(|version| match version.replicas.get(at) {
                     Some(by) => (version_of(*by), false),
                     None => (version_of(version.own), true),
                 });
                 assert_eq!(self.seen(at, secret), expected.collect::<Vec<_>>(), "{secret} in {at}");
                 let replica = state.secret_named(&namespace_of(at), &name(secret)).unwrap();
-                let lacks = model.versions.iter().any(|version| !version.abroad.contains_key(at));
+                let lacks = model.versions.iter().any(|version| !version.replicas.contains_key(at));
                 assert_eq!(state.lacks_wraps(replica), lacks, "{secret} in {at}");
             }
             if let Some(current) = self.node.secret(secret).version_with_label(&StagingLabel::Current) {

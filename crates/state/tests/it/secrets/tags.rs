@@ -74,8 +74,8 @@ fn no_op_is_not_a_change() {
 fn tag_quota_is_enforced() {
     let mut node = Node::new();
     node.create("a", "1", None).unwrap();
-    let most: Vec<String> = (0..limits::TAGS_PER_SECRET).map(|n| format!("k{n}=v")).collect();
-    tag(&mut node, &most.join(" ")).unwrap();
+    let max: Vec<String> = (0..limits::TAGS_PER_SECRET).map(|n| format!("k{n}=v")).collect();
+    tag(&mut node, &max.join(" ")).unwrap();
     let before = node.secret("a").clone();
     assert_eq!(refused(&tag(&mut node, "k0=other more=v")).0, ErrorCode::InvalidRequest);
     assert_eq!(*node.secret("a"), before);

@@ -15,11 +15,11 @@ use crate::support::node::{Node, account};
 
 /// Derives an ID deterministically from `number`.
 pub(crate) fn id(kind: IdentityKind, number: u64) -> UniqueId {
-    let mut drawn = [0; 17];
-    for (place, slot) in drawn.iter_mut().enumerate().take(12) {
-        *slot = u8::try_from((number >> (5 * place)) & 31).unwrap();
+    let mut random = [0; 17];
+    for (index, slot) in random.iter_mut().enumerate().take(12) {
+        *slot = u8::try_from((number >> (5 * index)) & 31).unwrap();
     }
-    UniqueId::new(kind, drawn)
+    UniqueId::new(kind, random)
 }
 
 pub(crate) fn user_name(text: &str) -> UserName {

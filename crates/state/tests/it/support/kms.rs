@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use state::{
     ChangeKey, Command, CreateAlias, CreateKey, DeleteAlias, EncryptionKey, GrantConstraints, GrantId, GrantOperation,
-    GrantTerms, KeyChange, KeyKind, KeyManager, KeyRefusal, KeyVersion, NewGrant, Outcome, Refusal, RotateKey,
+    GrantSettings, KeyChange, KeyKind, KeyManager, KeyRefusal, KeyVersion, NewGrant, Outcome, Refusal, RotateKey,
     RotationKind, SealedValue, UpdateAlias,
 };
 use types::{AliasName, KeyId, ValueKind};
@@ -42,8 +42,8 @@ pub(crate) fn rotate(number: u32, kind: RotationKind) -> KeyChange {
     KeyChange::Rotate(RotateKey { number, material: bytes(&format!("material {number}")), kind })
 }
 
-pub(crate) fn terms(name: Option<&str>, grantee: &str, retiring: Option<&str>) -> Arc<GrantTerms> {
-    Arc::new(GrantTerms {
+pub(crate) fn terms(name: Option<&str>, grantee: &str, retiring: Option<&str>) -> Arc<GrantSettings> {
+    Arc::new(GrantSettings {
         name: name.map(Into::into),
         grantee: grantee.into(),
         retiring: retiring.map(Into::into),
@@ -58,7 +58,7 @@ pub(crate) fn grant_id(number: u32) -> GrantId {
     GrantId(id)
 }
 
-pub(crate) fn grant(number: u32, terms: &Arc<GrantTerms>) -> KeyChange {
+pub(crate) fn grant(number: u32, terms: &Arc<GrantSettings>) -> KeyChange {
     KeyChange::Grant(NewGrant { id: grant_id(number), terms: terms.clone(), keeps_principals: true })
 }
 

@@ -17,7 +17,7 @@ enum SecondCheckpoint {
 
 /// Two checkpoints, of which the second is interrupted.
 struct Crash {
-    place: SledFixture,
+    fixture: SledFixture,
     old: History,
     new: History,
     second: SecondCheckpoint,
@@ -27,14 +27,14 @@ impl Crash {
     fn new(second: SecondCheckpoint, commands: usize) -> Self {
         let mut old = History::new(7);
         old.run(commands);
-        let place = SledFixture::with_checkpoint(&old);
+        let fixture = SledFixture::with_checkpoint(&old);
         if second == SecondCheckpoint::Due {
-            let (store, _) = place.open().unwrap();
+            let (store, _) = fixture.open().unwrap();
             make_full_checkpoint_due(&store, &mut old);
         }
         let mut new = if second == SecondCheckpoint::Installed { History::new(8) } else { old.clone() };
         new.run(commands);
-        Self { place, old, new, second }
+        Self { fixture, old, new, second }
     }
 
     fn checkpoint(&self, store: &SledStateStore) -> Result<(), StateStoreError> {
@@ -45,7 +45,7 @@ impl Crash {
     /// Asserts that the files left at `path` by a crash hold either the old or the new state, and that the store
     /// accepts further checkpoints.
     fn expect_recovered(&self, step: Step, path: &Path) {
-        let barrier = self.place.barrier.clone();
+        let barrier = self.fixture.barrier.clone();
         let (store, loaded) = SledStateStore::open(path, barrier.clone()).unwrap();
         let loaded = loaded.unwrap();
         let is_new = loaded.head == self.new.head();
@@ -76,14 +76,14 @@ impl Crash {
 /// Copies the store at each step of `write`, to simulate a crash at that step. For the batch steps, a copy is made only
 /// after the first and last batch.
 fn copied_at_each_step(
-    place: &SledFixture,
+    fixture: &SledFixture,
     store: &SledStateStore,
     copies: &Path,
     write: impl FnOnce(),
 ) -> Vec<(Step, PathBuf)> {
     let taken = Arc::new(Mutex::new(Vec::new()));
     let probe = {
-        let (taken, from, to) = (taken.clone(), place.path(), copies.to_owned());
+        let (taken, from, to) = (taken.clone(), fixture.path(), copies.to_owned());
         move |step| {
             let mut taken = taken.lock().unwrap();
             let to = to.join(taken.len().to_string());
@@ -105,8 +105,8 @@ fn copied_at_each_step(
 fn assert_crash_atomic(second: SecondCheckpoint, commands: usize) {
     let crash = Crash::new(second, commands);
     let copies = directory();
-    let (store, _) = crash.place.open().unwrap();
-    let taken = copied_at_each_step(&crash.place, &store, copies.path(), || crash.checkpoint(&store).unwrap());
+    let (store, _) = crash.fixture.open().unwrap();
+    let taken = copied_at_each_step(&crash.fixture, &store, copies.path(), || crash.checkpoint(&store).unwrap());
     assert_eq!(
         store.current().base == store.current().checkpoint,
         second != SecondCheckpoint::Incremental,
@@ -116,7 +116,7 @@ fn assert_crash_atomic(second: SecondCheckpoint, commands: usize) {
     for (step, path) in &taken {
         crash.expect_recovered(*step, path);
     }
-    crash.expect_recovered(Step::Swept, &crash.place.path());
+    crash.expect_recovered(Step::Swept, &crash.fixture.path());
 }
 
 #[test]
@@ -138,15 +138,15 @@ fn periodic_full_checkpoint_is_crash_atomic() {
 fn rewrite_is_crash_atomic() {
     let mut history = History::new(5);
     history.run(800);
-    let place = SledFixture::with_checkpoint(&history);
+    let fixture = SledFixture::with_checkpoint(&history);
     let copies = directory();
-    let (store, _) = place.open().unwrap();
+    let (store, _) = fixture.open().unwrap();
     let rewrite = || store.rewrite(&history.state, history.head()).unwrap();
-    let taken = copied_at_each_step(&place, &store, copies.path(), rewrite);
+    let taken = copied_at_each_step(&fixture, &store, copies.path(), rewrite);
     drop(store);
     for (step, path) in taken {
         let is_marked = matches!(step, Step::Marked | Step::Swept);
-        let (store, loaded) = SledStateStore::open(&path, place.barrier.clone()).unwrap();
+        let (store, loaded) = SledStateStore::open(&path, fixture.barrier.clone()).unwrap();
         assert!(loaded.unwrap().state == history.state, "{step:?}");
         assert_eq!(engines(&path), [if is_marked { "sled-1" } else { "sled" }], "{step:?}");
         // The rewrite can be retried.
@@ -154,7 +154,7 @@ fn rewrite_is_crash_atomic() {
         let mut later = history.clone();
         store.checkpoint(Some(&history.state), &later.run(20), later.head()).unwrap();
         drop(store);
-        let (_, loaded) = SledStateStore::open(&path, place.barrier.clone()).unwrap();
+        let (_, loaded) = SledStateStore::open(&path, fixture.barrier.clone()).unwrap();
         assert!(loaded.unwrap().state == later.state, "{step:?}");
     }
 }
@@ -166,12 +166,12 @@ fn failed_store_rejects_checkpoints_until_reopened() {
         let last = (second != SecondCheckpoint::Incremental).then_some(Step::Swept);
         for failing in [Step::Batch, Step::Packs, Step::Head, Step::Committed, Step::Marked].into_iter().chain(last) {
             let crash = Crash::new(second, 100);
-            let (store, _) = crash.place.open().unwrap();
+            let (store, _) = crash.fixture.open().unwrap();
             store.set_probe(Box::new(move |step| if step == failing { Err(StateStoreError::Failed) } else { Ok(()) }));
             crash.checkpoint(&store).unwrap_err();
             assert!(matches!(crash.checkpoint(&store), Err(StateStoreError::Failed)));
             drop(store);
-            crash.expect_recovered(failing, &crash.place.path());
+            crash.expect_recovered(failing, &crash.fixture.path());
         }
     }
 }
@@ -180,24 +180,24 @@ fn failed_store_rejects_checkpoints_until_reopened() {
 fn failed_rewrite_leaves_store_usable() {
     let mut history = History::new(6);
     history.run(200);
-    let place = SledFixture::with_checkpoint(&history);
+    let fixture = SledFixture::with_checkpoint(&history);
     for failing in [Step::Batch, Step::Packs, Step::Head] {
-        let (store, _) = place.open().unwrap();
+        let (store, _) = fixture.open().unwrap();
         store.set_probe(Box::new(move |step| if step == failing { Err(StateStoreError::Failed) } else { Ok(()) }));
         store.rewrite(&history.state, history.head()).unwrap_err();
-        assert_eq!(engines(&place.path()), ["sled"], "{failing:?}");
+        assert_eq!(engines(&fixture.path()), ["sled"], "{failing:?}");
         store.set_probe(Box::new(|_| Ok(())));
         let previous = history.state.clone();
         store.checkpoint(Some(&previous), &history.run(20), history.head()).unwrap();
         drop(store);
-        assert!(place.open().unwrap().1.unwrap().state == history.state, "{failing:?}");
+        assert!(fixture.open().unwrap().1.unwrap().state == history.state, "{failing:?}");
     }
 }
 
 #[test]
 fn crash_before_first_checkpoint_leaves_empty_store() {
-    let place = SledFixture::new();
-    drop(place.open().unwrap());
-    fs::remove_file(marker::path(&place.path())).unwrap();
-    assert_eq!(place.open().unwrap().1, None);
+    let fixture = SledFixture::new();
+    drop(fixture.open().unwrap());
+    fs::remove_file(marker::path(&fixture.path())).unwrap();
+    assert_eq!(fixture.open().unwrap().1, None);
 }

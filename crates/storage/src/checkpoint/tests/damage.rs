@@ -41,74 +41,74 @@ impl Tampering {
 /// Returns a store whose newest checkpoint is a small incremental one, so that sled has an earlier one to fall back to.
 fn store_with_two_checkpoints() -> (SledFixture, State) {
     let mut history = history();
-    let place = SledFixture::with_checkpoint(&history);
-    let (store, _) = place.open().unwrap();
+    let fixture = SledFixture::with_checkpoint(&history);
+    let (store, _) = fixture.open().unwrap();
     let previous = history.state.clone();
     store.checkpoint(Some(&previous), &history.run(5), history.head()).unwrap();
-    (place, history.state)
+    (fixture, history.state)
 }
 
 #[test]
 fn missing_head_is_detected() {
-    let place = SledFixture::with_checkpoint(&history());
-    place.tamper(|_, batch| batch.remove(HEAD));
-    assert_eq!(place.damage(), Damage::NoHead);
+    let fixture = SledFixture::with_checkpoint(&history());
+    fixture.tamper(|_, batch| batch.remove(HEAD));
+    assert_eq!(fixture.damage(), Damage::NoHead);
 }
 
 #[test]
 fn missing_engine_directory_is_detected() {
-    let place = SledFixture::with_checkpoint(&history());
-    fs::remove_dir_all(place.path().join("sled")).unwrap();
-    assert_eq!(place.damage(), Damage::NoHead);
+    let fixture = SledFixture::with_checkpoint(&history());
+    fs::remove_dir_all(fixture.path().join("sled")).unwrap();
+    assert_eq!(fixture.damage(), Damage::NoHead);
 }
 
 #[test]
 fn missing_marker_is_detected() {
-    let place = SledFixture::with_checkpoint(&history());
-    fs::remove_file(marker::path(&place.path())).unwrap();
-    assert_eq!(place.damage(), Damage::NoMarker);
+    let fixture = SledFixture::with_checkpoint(&history());
+    fs::remove_file(marker::path(&fixture.path())).unwrap();
+    assert_eq!(fixture.damage(), Damage::NoMarker);
 }
 
 #[test]
 fn missing_pack_is_detected() {
-    let place = SledFixture::with_checkpoint(&history());
+    let fixture = SledFixture::with_checkpoint(&history());
     // The last pack holds proposal results, so the state would still load without it.
-    place.tamper(|entries, tampering| tampering.remove(entries.keys().next_back().unwrap()));
-    let damage = place.damage();
+    fixture.tamper(|entries, tampering| tampering.remove(entries.keys().next_back().unwrap()));
+    let damage = fixture.damage();
     assert!(matches!(damage, Damage::Count { what: "entries", expected, found } if expected > found), "{damage:?}");
 }
 
 #[test]
 fn missing_incremental_checkpoint_is_detected() {
-    let (place, _) = store_with_two_checkpoints();
-    place.tamper(|entries, tampering| {
+    let (fixture, _) = store_with_two_checkpoints();
+    fixture.tamper(|entries, tampering| {
         for key in entries.keys().filter(|key| PackKey::decode(key).is_some_and(|pack| pack.checkpoint == 2)) {
             tampering.remove(key);
         }
     });
-    assert!(matches!(place.damage(), Damage::Count { what: "entries", .. }));
+    assert!(matches!(fixture.damage(), Damage::Count { what: "entries", .. }));
 }
 
 #[test]
 fn packs_cannot_be_swapped() {
-    let place = SledFixture::with_checkpoint(&history());
-    place.tamper(|entries, tampering| {
+    let fixture = SledFixture::with_checkpoint(&history());
+    fixture.tamper(|entries, tampering| {
         let mut last = entries.iter().rev();
         let (one, other) = (last.next().unwrap(), last.next().unwrap());
         tampering.insert(one.0, other.1.clone());
         tampering.insert(other.0, one.1.clone());
     });
-    assert!(matches!(place.damage(), Damage::OpenPack { source: OpenError::NotAuthentic, .. }));
+    assert!(matches!(fixture.damage(), Damage::OpenPack { source: OpenError::NotAuthentic, .. }));
 }
 
 #[test]
 fn pack_under_another_key_is_rejected() {
-    let (place, _) = store_with_two_checkpoints();
+    let (fixture, _) = store_with_two_checkpoints();
     for change in [
         |pack: PackKey| PackKey { checkpoint: 2, ..pack },
         |pack: PackKey| PackKey { first: RecordKey { id: 1, ..pack.first }, ..pack },
     ] {
-        let copy = place.copy();
+        let copy = fixture.copy();
         copy.tamper(|entries, tampering| {
             let is_first = |pack: &PackKey| pack.checkpoint == 1 && pack.first.kind == RecordKind::Proposal;
             let (pack, value) =
@@ -125,34 +125,34 @@ fn pack_under_another_key_is_rejected() {
 #[test]
 fn pack_from_aborted_checkpoint_is_rejected() {
     let mut history = history();
-    let place = SledFixture::with_checkpoint(&history);
-    let other = place.copy();
+    let fixture = SledFixture::with_checkpoint(&history);
+    let other = fixture.copy();
     let previous = history.state.clone();
     history.run(1);
-    for place in [&place, &other] {
-        let (store, _) = place.open().unwrap();
+    for fixture in [&fixture, &other] {
+        let (store, _) = fixture.open().unwrap();
         store.checkpoint(Some(&previous), &history.state, history.head()).unwrap();
     }
     let counters = PackKey { checkpoint: 2, first: RecordKey { kind: RecordKind::Counters, id: 0, part: 0 } }.encode();
     let raw: BTreeMap<_, _> = other.open().unwrap().0.raw().into_iter().collect();
-    place.tamper(|entries, tampering| {
+    fixture.tamper(|entries, tampering| {
         assert_ne!(entries[counters.as_slice()], raw[counters.as_slice()]);
         tampering.insert(&counters, raw[counters.as_slice()].clone());
     });
-    assert_eq!(place.damage(), Damage::PackDigestMismatch);
+    assert_eq!(fixture.damage(), Damage::PackDigestMismatch);
 }
 
 #[test]
 fn older_head_is_rejected() {
     let mut history = history();
-    let place = SledFixture::with_checkpoint(&history);
-    let (store, _) = place.open().unwrap();
+    let fixture = SledFixture::with_checkpoint(&history);
+    let (store, _) = fixture.open().unwrap();
     let (_, old) = store.raw().into_iter().find(|(key, _)| key == HEAD).unwrap();
     let previous = history.state.clone();
     store.checkpoint(Some(&previous), &history.run(3), history.head()).unwrap();
     drop(store);
-    place.tamper(|_, tampering| tampering.insert(HEAD, old));
-    assert_eq!(place.damage(), Damage::RolledBack { taken: 2, found: 1 });
+    fixture.tamper(|_, tampering| tampering.insert(HEAD, old));
+    assert_eq!(fixture.damage(), Damage::RolledBack { taken: 2, found: 1 });
 }
 
 #[test]
@@ -160,20 +160,20 @@ fn count_mismatch_is_detected() {
     for (what, change) in
         [("records", (|head| head.records -= 1) as fn(&mut CheckpointHead)), ("entries", |head| head.packed += 1)]
     {
-        let place = SledFixture::with_checkpoint(&history());
-        let (store, _) = place.open().unwrap();
+        let fixture = SledFixture::with_checkpoint(&history());
+        let (store, _) = fixture.open().unwrap();
         store.rewrite_head(change);
         drop(store);
-        assert!(matches!(place.damage(), Damage::Count { what: found, .. } if found == what), "{what}");
+        assert!(matches!(fixture.damage(), Damage::Count { what: found, .. } if found == what), "{what}");
     }
 }
 
 #[test]
 fn stray_key_is_detected() {
     for stray in [&b"stray"[..], b"a", b"i", b"p", b"p\0\0\0\0\0\0\0\x01", b"p\xff"] {
-        let place = SledFixture::with_checkpoint(&history());
-        place.tamper(|_, tampering| tampering.insert(stray, b"value".to_vec()));
-        assert_eq!(place.damage(), Damage::StrayKey(stray.len()), "{stray:?}");
+        let fixture = SledFixture::with_checkpoint(&history());
+        fixture.tamper(|_, tampering| tampering.insert(stray, b"value".to_vec()));
+        assert_eq!(fixture.damage(), Damage::StrayKey(stray.len()), "{stray:?}");
     }
 }
 
@@ -181,43 +181,43 @@ fn stray_key_is_detected() {
 fn multi_chunk_load_reports_first_bad_pack() {
     let mut history = History::new(21);
     history.run(5_000);
-    let place = SledFixture::with_checkpoint(&history);
-    let (store, _) = place.open().unwrap();
+    let fixture = SledFixture::with_checkpoint(&history);
+    let (store, _) = fixture.open().unwrap();
     let bytes: usize = store.raw().iter().map(|(_, value)| value.len()).sum();
     assert!(bytes > 12 * load::CHUNK_BYTES, "{bytes}");
     drop(store);
-    assert_eq!(place.open().unwrap().1.unwrap().state, history.state);
+    assert_eq!(fixture.open().unwrap().1.unwrap().state, history.state);
 
-    let mut spoilt = Vec::new();
-    place.tamper(|entries, tampering| {
+    let mut damaged = Vec::new();
+    fixture.tamper(|entries, tampering| {
         for (key, value) in entries.iter().filter(|(key, _)| *key != HEAD).step_by(40).skip(1) {
             let mut value = value.clone();
             *value.last_mut().unwrap() ^= 1;
             tampering.insert(key, value);
-            spoilt.push(PackKey::decode(key).unwrap().first);
+            damaged.push(PackKey::decode(key).unwrap().first);
         }
     });
-    assert!(spoilt.len() > 1);
-    let (checkpoint, first, source) = (1, spoilt[0], OpenError::NotAuthentic);
-    assert_eq!(place.damage(), Damage::OpenPack { checkpoint, first, source });
+    assert!(damaged.len() > 1);
+    let (checkpoint, first, source) = (1, damaged[0], OpenError::NotAuthentic);
+    assert_eq!(fixture.damage(), Damage::OpenPack { checkpoint, first, source });
 }
 
-/// Opens a copy of `place` with one engine file modified, and asserts that it either fails or loads the same state.
+/// Opens a copy of `fixture` with one engine file modified, and asserts that it either fails or loads the same state.
 ///
 /// The engine must not turn corruption into a different state or roll back silently.
 fn expect_rejected_or_intact(
-    place: &SledFixture,
+    fixture: &SledFixture,
     state: &State,
     file: &str,
     change: impl FnOnce(&mut Vec<u8>),
 ) -> bool {
     let copy = directory();
-    copy_tree(&place.path(), copy.path());
+    copy_tree(&fixture.path(), copy.path());
     let path = copy.path().join("sled").join(file);
     let mut bytes = fs::read(&path).unwrap();
     change(&mut bytes);
     fs::write(path, bytes).unwrap();
-    match SledStateStore::open(copy.path(), place.barrier.clone()) {
+    match SledStateStore::open(copy.path(), fixture.barrier.clone()) {
         Ok((_, loaded)) => {
             assert!(loaded.expect("the checkpoint is gone").state == *state, "another state");
             false
@@ -226,9 +226,9 @@ fn expect_rejected_or_intact(
     }
 }
 
-fn engine_files(place: &SledFixture) -> Vec<(String, usize)> {
+fn engine_files(fixture: &SledFixture) -> Vec<(String, usize)> {
     let mut files = Vec::new();
-    for entry in fs::read_dir(place.path().join("sled")).unwrap().map(Result::unwrap) {
+    for entry in fs::read_dir(fixture.path().join("sled")).unwrap().map(Result::unwrap) {
         if entry.file_type().unwrap().is_file() {
             let bytes = fs::read(entry.path()).unwrap();
             let used = bytes.iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 1);
@@ -240,21 +240,22 @@ fn engine_files(place: &SledFixture) -> Vec<(String, usize)> {
 
 #[test]
 fn bit_flips_never_load_wrong_state() {
-    let (place, state) = store_with_two_checkpoints();
-    for (file, used) in engine_files(&place) {
+    let (fixture, state) = store_with_two_checkpoints();
+    for (file, used) in engine_files(&fixture) {
         let flips = 24;
         let flip = |step: usize| move |bytes: &mut Vec<u8>| bytes[used * step / flips] ^= 1 << (step % 8);
-        let rejected = (0..flips).filter(|step| expect_rejected_or_intact(&place, &state, &file, flip(*step))).count();
+        let rejected =
+            (0..flips).filter(|step| expect_rejected_or_intact(&fixture, &state, &file, flip(*step))).count();
         assert!(rejected > 0 || file != "db", "no bit flip had any effect");
     }
 }
 
 #[test]
 fn truncated_files_never_load_wrong_state() {
-    let (place, state) = store_with_two_checkpoints();
-    for (file, used) in engine_files(&place) {
+    let (fixture, state) = store_with_two_checkpoints();
+    for (file, used) in engine_files(&fixture) {
         for step in 0..12 {
-            expect_rejected_or_intact(&place, &state, &file, |bytes| bytes.truncate(used * step / 12));
+            expect_rejected_or_intact(&fixture, &state, &file, |bytes| bytes.truncate(used * step / 12));
         }
     }
 }

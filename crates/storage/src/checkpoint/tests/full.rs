@@ -18,8 +18,8 @@ fn holds(path: &Path, part: &[u8]) -> bool {
 fn superseded_entries_trigger_full_checkpoint() {
     let mut history = History::new(16);
     history.run(100);
-    let place = SledFixture::with_checkpoint(&history);
-    let (store, _) = place.open().unwrap();
+    let fixture = SledFixture::with_checkpoint(&history);
+    let (store, _) = fixture.open().unwrap();
     store.set_spare_entries(500);
     store.set_spare_bytes(u64::MAX);
     let mut wholes = 0;
@@ -40,15 +40,15 @@ fn superseded_entries_trigger_full_checkpoint() {
     }
     assert!((2..20).contains(&wholes), "{wholes} whole ones");
     drop(store);
-    assert!(place.open().unwrap().1.unwrap().state == history.state);
+    assert!(fixture.open().unwrap().1.unwrap().state == history.state);
 }
 
 #[test]
 fn checkpoint_count_triggers_full_checkpoint() {
     let mut history = History::new(17);
     history.run(10);
-    let place = SledFixture::with_checkpoint(&history);
-    let (store, _) = place.open().unwrap();
+    let fixture = SledFixture::with_checkpoint(&history);
+    let (store, _) = fixture.open().unwrap();
     make_full_checkpoint_due(&store, &mut history);
     let due = store.current();
     assert_eq!((due.base, due.checkpoint), (1, 1 + limits::INCREMENTAL_CHECKPOINTS));
@@ -57,36 +57,36 @@ fn checkpoint_count_triggers_full_checkpoint() {
     assert_eq!(store.current().base, due.checkpoint + 1);
     assert_no_stale_packs(&store);
     drop(store);
-    assert!(place.open().unwrap().1.unwrap().state == history.state);
+    assert!(fixture.open().unwrap().1.unwrap().state == history.state);
 }
 
 #[test]
 fn rewrite_erases_old_data() {
     let mut history = History::new(3);
     history.run(400);
-    let place = SledFixture::with_checkpoint(&history);
-    let (store, _) = place.open().unwrap();
+    let fixture = SledFixture::with_checkpoint(&history);
+    let (store, _) = fixture.open().unwrap();
     assert_eq!(store.retained_data(), RetainedData { oldest_term: 1, from: 0 });
     let (_, old) = store.raw().into_iter().find(|(key, _)| key != HEAD).unwrap();
     let old = &old[old.len() - 64..];
     drop(store);
-    assert!(holds(&place.path(), old));
+    assert!(holds(&fixture.path(), old));
 
     for rewrites in 1..=2 {
-        let (store, _) = place.open().unwrap();
+        let (store, _) = fixture.open().unwrap();
         store.rewrite(&history.state, history.head()).unwrap();
-        assert_eq!(engines(&place.path()), [format!("sled-{rewrites}")]);
+        assert_eq!(engines(&fixture.path()), [format!("sled-{rewrites}")]);
         assert_eq!(store.retained_data().from, history.head().last.index);
         assert_no_stale_packs(&store);
         drop(store);
-        assert!(!holds(&place.path(), old), "the old ciphertext is still present");
-        let (store, loaded) = place.open().unwrap();
+        assert!(!holds(&fixture.path(), old), "the old ciphertext is still present");
+        let (store, loaded) = fixture.open().unwrap();
         assert!(loaded.unwrap().state == history.state);
         assert_eq!(store.retained_data().from, history.head().last.index);
         let previous = history.state.clone();
         store.checkpoint(Some(&previous), &history.run(50), history.head()).unwrap();
         drop(store);
-        assert!(place.open().unwrap().1.unwrap().state == history.state);
+        assert!(fixture.open().unwrap().1.unwrap().state == history.state);
     }
 }
 
@@ -95,17 +95,17 @@ fn full_checkpoint_deletes_old_files() {
     let (mut large, mut small) = (History::new(21), History::new(22));
     large.run(400);
     small.run(5);
-    let place = SledFixture::with_checkpoint(&large);
-    let (store, _) = place.open().unwrap();
-    let before = fsync::disk_usage(&place.path()).unwrap();
+    let fixture = SledFixture::with_checkpoint(&large);
+    let (store, _) = fixture.open().unwrap();
+    let before = fsync::disk_usage(&fixture.path()).unwrap();
     store.checkpoint(None, &small.state, small.head()).unwrap();
-    assert_eq!(engines(&place.path()), ["sled-1"]);
-    let after = fsync::disk_usage(&place.path()).unwrap();
+    assert_eq!(engines(&fixture.path()), ["sled-1"]);
+    let after = fsync::disk_usage(&fixture.path()).unwrap();
     assert!(after < before, "{after} bytes after {before}");
     let previous = small.state.clone();
     store.checkpoint(Some(&previous), &small.run(20), small.head()).unwrap();
     drop(store);
-    assert!(place.open().unwrap().1.unwrap().state == small.state);
+    assert!(fixture.open().unwrap().1.unwrap().state == small.state);
 }
 
 /// An idle cluster may never take another checkpoint after the one that deleted its records.
@@ -114,11 +114,11 @@ fn mostly_dead_files_are_compacted_immediately() {
     let (mut large, mut small) = (History::new(21), History::new(22));
     large.run(400);
     small.run(5);
-    let place = SledFixture::with_checkpoint(&large);
-    let (store, _) = place.open().unwrap();
+    let fixture = SledFixture::with_checkpoint(&large);
+    let (store, _) = fixture.open().unwrap();
     store.set_spare_bytes(u64::MAX);
     store.checkpoint(Some(&large.state), &small.state, small.head()).unwrap();
-    assert_eq!(engines(&place.path()), ["sled"], "small files are not compacted");
+    assert_eq!(engines(&fixture.path()), ["sled"], "small files are not compacted");
 
     store.set_spare_bytes(0);
     let mut packs = 0;
@@ -128,14 +128,14 @@ fn mostly_dead_files_are_compacted_immediately() {
     }));
     let previous = small.state.clone();
     store.checkpoint(Some(&previous), &small.run(1), small.head()).unwrap();
-    assert_eq!(engines(&place.path()), ["sled"], "new files that fail leave the old ones in use");
+    assert_eq!(engines(&fixture.path()), ["sled"], "new files that fail leave the old ones in use");
     store.set_probe(Box::new(|_| Ok(())));
     let previous = small.state.clone();
     store.checkpoint(Some(&previous), &small.run(1), small.head()).unwrap();
-    assert_eq!(engines(&place.path()), ["sled-1"]);
+    assert_eq!(engines(&fixture.path()), ["sled-1"]);
     assert_eq!(store.current().packed, store.current().records);
     drop(store);
-    assert!(place.open().unwrap().1.unwrap().state == small.state);
+    assert!(fixture.open().unwrap().1.unwrap().state == small.state);
 }
 
 #[test]
@@ -144,29 +144,29 @@ fn oldest_term_is_tracked_across_all_writes() {
     let keyfile = key_service::Keyfile::create(directory.path().join("keyfile")).unwrap();
     let now = types::Timestamp::from_millis(1);
     let (mut keyring, unsealed) = key_service::Keyring::create(ClusterId([1; 16]), &[&keyfile], now).unwrap();
-    let place = SledFixture { directory, barrier: Arc::new(unsealed.barrier) };
+    let fixture = SledFixture { directory, barrier: Arc::new(unsealed.barrier) };
     let mut history = History::new(4);
-    let (store, _) = place.open().unwrap();
+    let (store, _) = fixture.open().unwrap();
     assert_eq!(store.retained_data().oldest_term, 1, "its head is sealed");
     store.checkpoint(None, &history.run(100), history.head()).unwrap();
 
-    place.barrier.adopt(&keyring.add_term(&unsealed.root, now).unwrap());
+    fixture.barrier.adopt(&keyring.add_term(&unsealed.root, now).unwrap());
     let previous = history.state.clone();
     store.checkpoint(Some(&previous), &history.run(10), history.head()).unwrap();
     assert_eq!(store.retained_data().oldest_term, 1, "the base is under the first term");
     drop(store);
-    let (store, _) = place.open().unwrap();
+    let (store, _) = fixture.open().unwrap();
     assert_eq!(store.retained_data().oldest_term, 1);
     store.rewrite(&history.state, history.head()).unwrap();
     assert_eq!(store.retained_data().oldest_term, 2);
 
-    place.barrier.adopt(&keyring.add_term(&unsealed.root, now).unwrap());
+    fixture.barrier.adopt(&keyring.add_term(&unsealed.root, now).unwrap());
     store.checkpoint(None, &history.run(10), history.head()).unwrap();
     assert_eq!(store.retained_data().oldest_term, 3, "a full checkpoint does not depend on earlier ones");
     drop(store);
     // The store must open without the terms that it reported as unused.
-    place.barrier.retire_before(3);
-    let (store, loaded) = place.open().unwrap();
+    fixture.barrier.retire_before(3);
+    let (store, loaded) = fixture.open().unwrap();
     assert!(loaded.unwrap().state == history.state);
     assert_eq!(store.retained_data().oldest_term, 3);
 }

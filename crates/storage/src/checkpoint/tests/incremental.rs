@@ -11,14 +11,14 @@ use super::*;
 fn wrong_base_state_is_rejected() {
     let mut history = History::new(10);
     let first = history.run(50);
-    let place = SledFixture::with_checkpoint(&history);
-    let (store, _) = place.open().unwrap();
+    let fixture = SledFixture::with_checkpoint(&history);
+    let (store, _) = fixture.open().unwrap();
     let mut other = History::new(11);
     other.run(100);
     let rejected = store.checkpoint(Some(&other.state), &first, history.head()).unwrap_err();
     assert!(matches!(rejected, StateStoreError::BaseMismatch(_)), "{rejected}");
     drop(store);
-    let (store, loaded) = place.open().unwrap();
+    let (store, loaded) = fixture.open().unwrap();
     assert!(loaded.unwrap().state == first);
     // The base also cannot be a state that was never checkpointed, or the base of an earlier checkpoint.
     let (second, third) = (history.run(1), history.run(1));
@@ -32,8 +32,8 @@ fn wrong_base_state_is_rejected() {
 fn newest_of_many_checkpoints_wins() {
     let mut history = History::new(13);
     history.run(200);
-    let place = SledFixture::with_checkpoint(&history);
-    let (store, _) = place.open().unwrap();
+    let fixture = SledFixture::with_checkpoint(&history);
+    let (store, _) = fixture.open().unwrap();
     for commands in [150, 1, 0, 80, 300, 20] {
         let previous = history.state.clone();
         store.checkpoint(Some(&previous), &history.run(commands), history.head()).unwrap();
@@ -46,7 +46,7 @@ fn newest_of_many_checkpoints_wins() {
     assert_eq!(packs.iter().filter(|pack| pack.first == counters).count(), 6);
     assert!(current.packed > current.records, "nothing was replaced");
     drop(store);
-    assert!(place.open().unwrap().1.unwrap().state == history.state);
+    assert!(fixture.open().unwrap().1.unwrap().state == history.state);
 }
 
 #[test]
@@ -54,24 +54,24 @@ fn deleted_record_can_reappear() {
     let mut history = History::new(14);
     let empty = history.run(1);
     let full = history.run(60);
-    let place = SledFixture::new();
-    let (store, _) = place.open().unwrap();
+    let fixture = SledFixture::new();
+    let (store, _) = fixture.open().unwrap();
     store.checkpoint(None, &full, history.head()).unwrap();
     // An incremental checkpoint works between any two states.
     for (previous, next) in [(&full, &empty), (&empty, &full), (&full, &empty)] {
         store.checkpoint(Some(previous), next, history.head()).unwrap();
-        assert!(place.state_after_restart(&store) == *next);
+        assert!(fixture.state_after_restart(&store) == *next);
     }
     store.checkpoint(Some(&empty), &full, history.head()).unwrap();
     drop(store);
-    assert!(place.open().unwrap().1.unwrap().state == full);
+    assert!(fixture.open().unwrap().1.unwrap().state == full);
 }
 
 #[test]
 fn incremental_checkpoint_keeps_existing_packs() {
     let mut history = history();
-    let place = SledFixture::with_checkpoint(&history);
-    let (store, _) = place.open().unwrap();
+    let fixture = SledFixture::with_checkpoint(&history);
+    let (store, _) = fixture.open().unwrap();
     let is_pack = |(key, _): &(Vec<u8>, Vec<u8>)| key != HEAD;
     let before: BTreeMap<_, _> = store.raw().into_iter().filter(is_pack).collect();
     let previous = history.state.clone();
@@ -88,8 +88,8 @@ fn incremental_checkpoint_keeps_existing_packs() {
 fn pack_size_is_bounded() {
     let mut history = History::new(15);
     history.run(2_000);
-    let place = SledFixture::with_checkpoint(&history);
-    let (store, _) = place.open().unwrap();
+    let fixture = SledFixture::with_checkpoint(&history);
+    let (store, _) = fixture.open().unwrap();
     let largest_record = limits::SECRET_VALUE_BYTES + 1_024;
     let sizes: Vec<_> = store.raw().into_iter().map(|(_, value)| value.len()).collect();
     // Allow for the overhead of encryption and keys.
@@ -112,8 +112,8 @@ proptest! {
         seed: u64, steps in proptest::collection::vec((0..100_u32, 0..8_u32), 1..40), spare_entries in 0..4_000_u64,
     ) {
         let mut history = History::new(seed);
-        let place = SledFixture::new();
-        let (mut store, mut loaded) = place.open().unwrap();
+        let fixture = SledFixture::new();
+        let (mut store, mut loaded) = fixture.open().unwrap();
         let all: u32 = steps.iter().map(|(share, _)| share + 1).sum();
         for (share, turn) in steps {
             store.set_spare_entries(spare_entries);
@@ -124,11 +124,11 @@ proptest! {
             loaded = Some(LoadedCheckpoint { head: history.head(), state: history.state.clone() });
             if turn == 1 {
                 drop(store);
-                (store, loaded) = place.open().unwrap();
+                (store, loaded) = fixture.open().unwrap();
                 prop_assert!(loaded.as_ref().unwrap().state == history.state);
             }
         }
         drop(store);
-        prop_assert_eq!(place.open().unwrap().1, Some(LoadedCheckpoint { head: history.head(), state: history.state }));
+        prop_assert_eq!(fixture.open().unwrap().1, Some(LoadedCheckpoint { head: history.head(), state: history.state }));
     }
 }

@@ -26,21 +26,21 @@ fn eagerly_closed_store_conforms() {
 fn engine_does_not_retain_a_large_checkpoint() {
     let mut history = History::new(21);
     history.run(5_000);
-    let place = SledFixture::new();
-    let (store, _) = place.open().unwrap();
+    let fixture = SledFixture::new();
+    let (store, _) = fixture.open().unwrap();
     store.checkpoint(None, &history.state, history.head()).unwrap();
     assert!(!store.is_engine_open(), "after a checkpoint");
     store.rewrite(&history.state, history.head()).unwrap();
     assert!(!store.is_engine_open(), "after a rewrite");
     drop(store);
 
-    let (store, loaded) = place.open().unwrap();
+    let (store, loaded) = fixture.open().unwrap();
     assert!(!store.is_engine_open(), "after loading");
     store.checkpoint(Some(&loaded.unwrap().state), &history.run(5), history.head()).unwrap();
     assert!(store.current().base < store.current().checkpoint, "the checkpoint is incremental");
     assert_eq!(store.record_count(), history.state.records().count() as u64);
     drop(store);
-    assert!(place.open().unwrap().1.unwrap().state == history.state);
+    assert!(fixture.open().unwrap().1.unwrap().state == history.state);
 }
 
 /// The file that sled leaves behind if it is interrupted while opening. It sorts after every finished snapshot.
@@ -52,10 +52,10 @@ const UNFINISHED_CONTENTS: [&[u8]; 2] = [&[], &[1; 40]];
 fn unfinished_snapshot_is_discarded_at_open() {
     let history = history();
     for contents in UNFINISHED_CONTENTS {
-        let place = SledFixture::with_checkpoint(&history);
-        let unfinished = place.path().join(UNFINISHED_SNAPSHOT);
+        let fixture = SledFixture::with_checkpoint(&history);
+        let unfinished = fixture.path().join(UNFINISHED_SNAPSHOT);
         fs::write(&unfinished, contents).unwrap();
-        assert!(place.open().unwrap().1.unwrap().state == history.state);
+        assert!(fixture.open().unwrap().1.unwrap().state == history.state);
         assert!(!unfinished.exists());
     }
 }
@@ -63,17 +63,17 @@ fn unfinished_snapshot_is_discarded_at_open() {
 #[test]
 fn unfinished_snapshot_is_discarded_at_reopen() {
     for contents in UNFINISHED_CONTENTS {
-        let (place, mut history) = (EagerlyClosed(SledFixture::new()), history());
-        let (store, _) = place.open().unwrap();
+        let (fixture, mut history) = (EagerlyClosed(SledFixture::new()), history());
+        let (store, _) = fixture.open().unwrap();
         store.set_spare_bytes(u64::MAX);
         store.checkpoint(None, &history.state, history.head()).unwrap();
         assert!(!store.is_engine_open());
-        fs::write(place.0.path().join(UNFINISHED_SNAPSHOT), contents).unwrap();
+        fs::write(fixture.0.path().join(UNFINISHED_SNAPSHOT), contents).unwrap();
         let previous = history.state.clone();
         store.checkpoint(Some(&previous), &history.run(5), history.head()).unwrap();
-        assert_eq!(engines(&place.0.path()), ["sled"], "the files were replaced as if they were damaged");
+        assert_eq!(engines(&fixture.0.path()), ["sled"], "the files were replaced as if they were damaged");
         drop(store);
-        assert!(place.open().unwrap().1.unwrap().state == history.state);
+        assert!(fixture.open().unwrap().1.unwrap().state == history.state);
     }
 }
 
@@ -85,14 +85,14 @@ fn files_damaged_while_closed_are_replaced() {
         |engine| fs::remove_dir_all(engine).unwrap(),
     ];
     for damage in damages {
-        let (place, mut history) = (EagerlyClosed(SledFixture::new()), history());
-        let (store, _) = place.open().unwrap();
+        let (fixture, mut history) = (EagerlyClosed(SledFixture::new()), history());
+        let (store, _) = fixture.open().unwrap();
         store.checkpoint(None, &history.state, history.head()).unwrap();
-        damage(&place.0.path().join("sled"));
+        damage(&fixture.0.path().join("sled"));
         let previous = history.state.clone();
         store.checkpoint(Some(&previous), &history.run(20), history.head()).unwrap();
-        assert_eq!(engines(&place.0.path()), ["sled-1"]);
+        assert_eq!(engines(&fixture.0.path()), ["sled-1"]);
         drop(store);
-        assert!(place.open().unwrap().1.unwrap().state == history.state);
+        assert!(fixture.open().unwrap().1.unwrap().state == history.state);
     }
 }

@@ -37,10 +37,10 @@ impl SledFixture {
 
     /// Returns a fixture that contains a checkpoint of `history`.
     fn with_checkpoint(history: &History) -> Self {
-        let place = Self::new();
-        let (store, _) = place.open().unwrap();
+        let fixture = Self::new();
+        let (store, _) = fixture.open().unwrap();
         store.checkpoint(None, &history.state, history.head()).unwrap();
-        place
+        fixture
     }
 
     /// Copies the directory. No store may have it open.
@@ -138,38 +138,38 @@ fn memory_store_conforms() {
 
 #[test]
 fn open_directory_is_locked() {
-    let place = SledFixture::new();
-    let (store, _) = place.open().unwrap();
-    assert!(matches!(place.open(), Err(StateStoreError::Locked(_))));
+    let fixture = SledFixture::new();
+    let (store, _) = fixture.open().unwrap();
+    assert!(matches!(fixture.open(), Err(StateStoreError::Locked(_))));
     drop(store);
-    place.open().unwrap();
+    fixture.open().unwrap();
 }
 
 #[test]
 fn directory_of_another_cluster_is_rejected() {
-    let mut place = SledFixture::new();
-    drop(place.open().unwrap());
-    place.barrier = Arc::new(Barrier::ephemeral(ClusterId([2; 16])));
-    assert!(matches!(place.open(), Err(StateStoreError::WrongCluster(_))));
+    let mut fixture = SledFixture::new();
+    drop(fixture.open().unwrap());
+    fixture.barrier = Arc::new(Barrier::ephemeral(ClusterId([2; 16])));
+    assert!(matches!(fixture.open(), Err(StateStoreError::WrongCluster(_))));
 }
 
 #[test]
 fn unknown_format_is_rejected() {
-    let place = SledFixture::new();
-    drop(place.open().unwrap());
-    let marker = marker::path(&place.path());
+    let fixture = SledFixture::new();
+    drop(fixture.open().unwrap());
+    let marker = marker::path(&fixture.path());
     let text = fs::read_to_string(&marker).unwrap().replace("format 2", "format 1");
     fs::write(marker, text).unwrap();
-    let rejected = place.open().unwrap_err();
+    let rejected = fixture.open().unwrap_err();
     assert!(matches!(rejected, StateStoreError::UnknownFormat(_)));
     assert!(rejected.to_string().ends_with("has an unknown format"), "{rejected}");
 }
 
 #[test]
 fn no_plaintext_names_on_disk() {
-    let place = SledFixture::with_checkpoint(&history());
+    let fixture = SledFixture::with_checkpoint(&history());
     let mut searched = 0;
-    let mut directories = vec![place.path()];
+    let mut directories = vec![fixture.path()];
     while let Some(directory) = directories.pop() {
         for entry in fs::read_dir(directory).unwrap() {
             let path = entry.unwrap().path();

@@ -7,7 +7,7 @@ use proptest::option;
 use proptest::prelude::*;
 use state::{
     Authority, AuthorityRole, CertificateNote, ChangeClientAuthority, ClientAuthorities, Command, DropAuthority,
-    EndingClient, FormerAuthority, NewAuthority, NodeCertificates, NoteCertificates, Record, RecordKey, RecordKind,
+    ExpiringClient, FormerAuthority, NewAuthority, NodeCertificates, NoteCertificates, Record, RecordKey, RecordKind,
     SetAuthorities,
 };
 use types::NodeId;
@@ -38,7 +38,7 @@ fn note() -> impl Strategy<Value = CertificateNote> {
 }
 
 fn certificates() -> impl Strategy<Value = NodeCertificates> {
-    let client = (some_text(), timestamp()).prop_map(|(name, ends)| EndingClient { name, ends });
+    let client = (some_text(), timestamp()).prop_map(|(name, ends)| ExpiringClient { name, ends });
     let others = (some_text(), vec(some_text(), 0..3), vec(client, 0..3), vec(some_text(), 0..3));
     (any::<u64>(), vec(any::<[u8; 32]>(), 0..3), note(), note(), others).prop_map(
         |(node, keys, peer, server, (node_authority, client_authorities, clients, hosts))| NodeCertificates {

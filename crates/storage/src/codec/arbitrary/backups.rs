@@ -6,8 +6,8 @@ use proptest::collection::vec;
 use proptest::option;
 use proptest::prelude::*;
 use state::{
-    BackupFailure, BackupProgress, BackupSchedule, BackupTerms, Command, KeptBackups, MadeBackup, NoteBackup, Record,
-    RecordKey, RecordKind, SetBackupSchedule,
+    BackupFailure, BackupProgress, BackupSchedule, BackupSettings, Command, CompletedBackup, NoteBackup, Record,
+    RecordKey, RecordKind, RetainedBackups, SetBackupSchedule,
 };
 
 use super::{arn, text, timestamp};
@@ -16,11 +16,11 @@ fn some_text() -> impl Strategy<Value = Arc<str>> {
     "\\PC{0,100}".prop_map(Arc::from)
 }
 
-fn terms() -> impl Strategy<Value = BackupTerms> {
+fn terms() -> impl Strategy<Value = BackupSettings> {
     let texts = (some_text(), text(), text(), text(), text());
     (texts, option::of(arn()), any::<(Option<u64>, u64, bool)>()).prop_map(
         |((to, endpoint, region, authorities, full), credentials, (every_seconds, keep_seconds, extended_cron))| {
-            BackupTerms {
+            BackupSettings {
                 to,
                 virtual_hosted: endpoint.is_some() && region.is_some(),
                 endpoint,
@@ -38,10 +38,10 @@ fn terms() -> impl Strategy<Value = BackupTerms> {
 
 fn progress() -> impl Strategy<Value = BackupProgress> {
     let last = (some_text(), timestamp(), any::<(u64, u64, u64)>())
-        .prop_map(|(name, at, (index, secrets, bytes))| MadeBackup { name, index, at, secrets, bytes });
+        .prop_map(|(name, at, (index, secrets, bytes))| CompletedBackup { name, index, at, secrets, bytes });
     let failure = (timestamp(), some_text()).prop_map(|(at, reason)| BackupFailure { at, reason });
     let kept = (any::<(u64, u64)>(), vec(some_text(), 0..3), some_text())
-        .prop_map(|((from, count), providers, opens_with)| KeptBackups { from, count, providers, opens_with });
+        .prop_map(|((from, count), providers, opens_with)| RetainedBackups { from, count, providers, opens_with });
     (option::of(last), option::of(failure), vec(any::<u64>(), 0..4), vec(kept, 0..3))
         .prop_map(|(last, failure, verified, kept)| BackupProgress { last, failure, verified, kept })
 }

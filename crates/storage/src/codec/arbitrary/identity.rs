@@ -20,7 +20,7 @@ use types::{
 use super::{access_key_id, account, bytes, key_id, policy, region, some_text, tags, text, timestamp};
 
 pub(super) fn unique_id(kind: IdentityKind) -> impl Strategy<Value = UniqueId> {
-    any::<[u8; 17]>().prop_map(move |drawn| UniqueId::new(kind, drawn))
+    any::<[u8; 17]>().prop_map(move |random| UniqueId::new(kind, random))
 }
 
 fn any_id() -> impl Strategy<Value = UniqueId> {

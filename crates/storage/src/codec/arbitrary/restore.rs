@@ -5,7 +5,7 @@ use std::sync::Arc;
 use proptest::collection::vec;
 use proptest::option;
 use proptest::prelude::*;
-use state::{Ancestor, Command, FormerMember, Founding, Lineage, Record, RecordKey, RecordKind, Resume};
+use state::{Ancestor, Command, FormerMember, LastRestore, Lineage, Record, RecordKey, RecordKind, Resume};
 use types::NodeId;
 
 use super::timestamp;
@@ -20,12 +20,12 @@ pub(super) fn record() -> impl Strategy<Value = (RecordKey, Record)> {
     let former = (any::<u64>(), "\\PC{0,30}")
         .prop_map(|(node, address)| FormerMember { node: NodeId(node), peer_address: address.into() });
     let ancestor = (option::of(lineage()), any::<u64>()).prop_map(|(lineage, index)| Ancestor { lineage, index });
-    let lives = (lineage(), option::of(lineage()), vec(ancestor, 0..3), any::<(u64, u64, u64)>());
-    (lives, timestamp(), any::<[bool; 3]>(), vec(former, 0..3)).prop_map(move |(lives, at, flags, former)| {
+    let lineages = (lineage(), option::of(lineage()), vec(ancestor, 0..3), any::<(u64, u64, u64)>());
+    (lineages, timestamp(), any::<[bool; 3]>(), vec(former, 0..3)).prop_map(move |(lineages, at, flags, former)| {
         let [held, drill, recovered] = flags;
-        let (lineage, parent, ancestors, (epoch, index, parent_index)) = lives;
+        let (lineage, parent, ancestors, (epoch, index, parent_index)) = lineages;
         let known_backups = ancestors.iter().rev().copied().collect();
-        let founding = Founding {
+        let restore = LastRestore {
             epoch,
             lineage,
             index,
@@ -39,6 +39,6 @@ pub(super) fn record() -> impl Strategy<Value = (RecordKey, Record)> {
             recovered,
             known_backups,
         };
-        (key, Record::Founding(Arc::new(founding)))
+        (key, Record::Founding(Arc::new(restore)))
     })
 }

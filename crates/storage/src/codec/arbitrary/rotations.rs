@@ -9,7 +9,7 @@ use proptest::sample::select;
 use state::{
     ChangeRotation, Command, CreateRotator, Database, DeleteRotator, Record, RecordKey, RecordKind, RegisteredRotator,
     RotationChange, RotationFailure, RotationJob, RotationResult, RotationStepDone, RotationTask, RotatorAllowlist,
-    RotatorKind, RotatorTerms, SecretUid,
+    RotatorKind, RotatorSettings, SecretUid,
 };
 use types::{RotationStep, Timestamp, TlsMode};
 
@@ -38,7 +38,7 @@ fn change() -> impl Strategy<Value = RotationChange> {
     ]
 }
 
-fn terms() -> impl Strategy<Value = RotatorTerms> {
+fn terms() -> impl Strategy<Value = RotatorSettings> {
     let texts = || vec(some_text(), 0..3);
     let reach = (texts(), texts(), texts(), texts())
         .prop_map(|(hosts, cidrs, users, master_secrets)| RotatorAllowlist { hosts, cidrs, users, master_secrets });
@@ -49,7 +49,7 @@ fn terms() -> impl Strategy<Value = RotatorTerms> {
         some_text().prop_map(|url| RotatorKind::Lambda { url }),
         some_text().prop_map(|url| RotatorKind::Grpc { url }),
     ];
-    (kind, text(), any::<u64>(), any::<u32>()).prop_map(|(kind, ca, timeout_ms, at_once)| RotatorTerms {
+    (kind, text(), any::<u64>(), any::<u32>()).prop_map(|(kind, ca, timeout_ms, at_once)| RotatorSettings {
         kind,
         ca,
         timeout_ms,

@@ -17,7 +17,7 @@ fn survives_power_loss(seed: u64, crash_at: u64, calls: u64) -> bool {
     disk.fail_at(crash_at, Fault::PowerLoss(Random(seed ^ crash_at << 32)));
     let (mut changes, mut acknowledged) = (Vec::new(), 0);
     if let Ok(log) = SegmentLog::open_on(Arc::clone(&disk) as _, directory.path(), CLUSTER, NODE, options) {
-        let endings = Completions::new();
+        let completions = Completions::new();
         for _ in 0..calls {
             let call = next_call(&mut random, &model);
             call.iter().for_each(|change| change.apply(&model));
@@ -25,17 +25,17 @@ fn survives_power_loss(seed: u64, crash_at: u64, calls: u64) -> bool {
                 break;
             }
             changes.extend(call.iter().cloned());
-            submit(&log, call, endings.done(changes.len()));
+            submit(&log, call, completions.done(changes.len()));
             // Usually wait for each change, but sometimes let several share a batch.
             if random.below(3) > 0 {
                 while acknowledged < changes.len() && log.failed().is_none() {
-                    let (number, result) = endings.next();
+                    let (number, result) = completions.next();
                     acknowledged = if result.is_ok() { number } else { acknowledged };
                 }
             }
         }
         drop(log);
-        for (number, result) in endings.ready() {
+        for (number, result) in completions.ready() {
             acknowledged = if result.is_ok() { number } else { acknowledged };
         }
     }

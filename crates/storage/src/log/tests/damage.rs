@@ -160,9 +160,9 @@ fn torn_last_batch_is_discarded() {
     for lost in 0..16 {
         let directory = copy(&without_sectors(&files, lost));
         let log = open(&directory, sectors(16)).unwrap();
-        let kept = if lost == 0 { 2 } else { 1 };
-        assert_eq!(log.state().last, Some(id(1, kept - 1)), "without {lost:04b}");
-        append(&log, vec![entry(2, kept, b"next")]).unwrap();
+        let retained = if lost == 0 { 2 } else { 1 };
+        assert_eq!(log.state().last, Some(id(1, retained - 1)), "without {lost:04b}");
+        append(&log, vec![entry(2, retained, b"next")]).unwrap();
         let expected = content(&log);
         drop(log);
         assert_eq!(content(&open(&directory, sectors(16)).unwrap()), expected, "without {lost:04b}");

@@ -25,15 +25,15 @@ fn wait_until_dequeued(log: &SegmentLog) {
 fn nothing_is_acknowledged_before_its_sync() {
     let (disk, directory) = (Arc::new(FaultyDisk::default()), directory());
     let log = open_on(&disk, &directory, sectors(16)).unwrap();
-    let endings = Completions::new();
+    let completions = Completions::new();
     disk.close_gate();
-    log.append(entries(0..1), endings.done(0));
+    log.append(entries(0..1), completions.done(0));
     wait_until_dequeued(&log);
-    assert!(endings.ready().is_empty());
+    assert!(completions.ready().is_empty());
     assert_eq!(log.read(0..9, usize::MAX).unwrap(), entries(0..1));
     let syncs = disk.syncs();
     disk.open_gate();
-    endings.next().1.unwrap();
+    completions.next().1.unwrap();
     assert_eq!(disk.syncs(), syncs + 1);
 }
 
@@ -41,17 +41,17 @@ fn nothing_is_acknowledged_before_its_sync() {
 fn queued_changes_share_one_sync() {
     let (disk, directory) = (Arc::new(FaultyDisk::default()), directory());
     let log = open_on(&disk, &directory, sectors(256)).unwrap();
-    let endings = Completions::new();
+    let completions = Completions::new();
     disk.close_gate();
-    log.append(entries(0..1), endings.done(0));
+    log.append(entries(0..1), completions.done(0));
     wait_until_dequeued(&log);
     let (writes, syncs) = (disk.writes().len(), disk.syncs());
     for index in 1..100 {
-        log.append(entries(index..index + 1), endings.done(usize::try_from(index).unwrap()));
+        log.append(entries(index..index + 1), completions.done(usize::try_from(index).unwrap()));
     }
     disk.open_gate();
     for number in 0..100 {
-        assert_eq!(endings.next().0, number);
+        assert_eq!(completions.next().0, number);
     }
     assert_eq!((disk.writes().len(), disk.syncs()), (writes + 2, syncs + 2));
 }
@@ -65,10 +65,10 @@ fn full_queue_blocks_callers() {
     {
         let (disk, directory) = (Arc::new(FaultyDisk::default()), directory());
         let log = open_on(&disk, &directory, bound).unwrap();
-        let (endings, accepted) = (Completions::new(), AtomicUsize::new(0));
-        let dones: Vec<_> = (1..10).map(|number| endings.done(number)).collect();
+        let (completions, accepted) = (Completions::new(), AtomicUsize::new(0));
+        let dones: Vec<_> = (1..10).map(|number| completions.done(number)).collect();
         disk.close_gate();
-        log.append(entries(0..1), endings.done(0));
+        log.append(entries(0..1), completions.done(0));
         wait_until_dequeued(&log);
         thread::scope(|scope| {
             scope.spawn(|| {
@@ -86,7 +86,7 @@ fn full_queue_blocks_callers() {
             assert_eq!(found, (4, 4), "{bound:?}");
         });
         for number in 0..10 {
-            assert_eq!(endings.next().0, number);
+            assert_eq!(completions.next().0, number);
         }
     }
 }
@@ -97,16 +97,16 @@ fn failed_sync_permanently_fails_later_changes() {
         let (disk, directory) = (Arc::new(FaultyDisk::default()), directory());
         let log = open_on(&disk, &directory, sectors(64)).unwrap();
         append(&log, entries(0..2)).unwrap();
-        let endings = Completions::new();
+        let completions = Completions::new();
         disk.close_gate();
-        log.append(entries(2..3), endings.done(0));
+        log.append(entries(2..3), completions.done(0));
         wait_until_dequeued(&log);
         disk.fail_at(disk.calls() + 1 + call_after_write, Fault::Error);
-        log.save_vote(vote(1), endings.done(1));
-        log.append(entries(3..5), endings.done(2));
+        log.save_vote(vote(1), completions.done(1));
+        log.append(entries(3..5), completions.done(2));
         disk.open_gate();
         for number in 0..3 {
-            let (found, result) = endings.next();
+            let (found, result) = completions.next();
             assert_eq!((found, result.is_err()), (number, true));
         }
         let failed = log.failed().unwrap();
@@ -140,12 +140,12 @@ fn recovered_batch_is_synced_on_open() {
 fn close_flushes_queue() {
     let directory = directory();
     let log = open(&directory, sectors(64)).unwrap();
-    let endings = Completions::new();
+    let completions = Completions::new();
     for index in 0..50 {
-        log.append(entries(index..index + 1), endings.done(usize::try_from(index).unwrap()));
+        log.append(entries(index..index + 1), completions.done(usize::try_from(index).unwrap()));
     }
     drop(log);
-    assert!(endings.ready().into_iter().enumerate().all(|(at, (number, result))| at == number && result.is_ok()));
+    assert!(completions.ready().into_iter().enumerate().all(|(at, (number, result))| at == number && result.is_ok()));
     assert_eq!(content(&open(&directory, sectors(64)).unwrap()).1, entries(0..50));
 }
 

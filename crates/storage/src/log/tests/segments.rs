@@ -102,7 +102,7 @@ fn open_finishes_interrupted_purge() {
     log.purge(id(1, 5)).unwrap();
     drop(log);
     let after = files(directory.path());
-    let gone = before.iter().filter(|(name, _)| after.iter().all(|(kept, _)| kept != name)).cloned();
+    let gone = before.iter().filter(|(name, _)| after.iter().all(|(retained, _)| retained != name)).cloned();
     let gone: Vec<_> = gone.collect();
     assert!(gone.len() >= 3);
     for deleted in 0..=gone.len() {

@@ -121,8 +121,8 @@ pub(super) async fn mfa(command: MfaCommand) -> anyhow::Result<Value> {
                 Some(name) => {
                     // Fail early, before the user scans the QR code and enters codes. Ignore other errors: the caller
                     // may not be allowed to look up users.
-                    let asked = client.identity().get_user(GetUserRequest { user_name: Some(name.clone()) }).await;
-                    match asked {
+                    let result = client.identity().get_user(GetUserRequest { user_name: Some(name.clone()) }).await;
+                    match result {
                         Err(error) if error.code() == Some(ErrorCode::NoSuchEntity) => return Err(error.into()),
                         _ => name,
                     }

@@ -79,14 +79,14 @@ async fn batches_shrink_to_the_collectors_limit() {
 #[tokio::test]
 async fn rejected_records_are_skipped_and_counted() {
     let mut fixture = Fixture::new(|_, body| if body.contains("poison") { 400 } else { 200 }).await;
-    let mut good = Vec::new();
+    let mut valid = Vec::new();
     for prefix in ["a", "b"] {
         fixture.trail.add_many("poison", 2).await;
-        good.extend(fixture.trail.add_many(prefix, 5).await);
+        valid.extend(fixture.trail.add_many(prefix, 5).await);
     }
     fixture.trail.add("poison", 0).await;
     fixture.deliver().await.unwrap();
-    assert_eq!(fixture.distinct_ids(), good);
+    assert_eq!(fixture.distinct_ids(), valid);
     assert_eq!(fixture.counters(), [0, 5, 0]);
 }
 

@@ -20,7 +20,7 @@ use ::backup_store::{BackupInfo, DestinationError, History, Listing, Meter, Open
 use api::backups::RecoverSecretInput;
 use api::responses;
 use key_service::Barrier;
-use state::{BackupTerms, Document, Record, RecordKind, Secret, Version};
+use state::{BackupSettings, Document, Record, RecordKind, Secret, Version};
 use storage::backup::{BackupError, BackupReader};
 use types::{
     ApiError, ErrorCode, KeyId, Namespace, SecretArn, SecretId, SecretName, StagingLabel, Timestamp, VersionId,
@@ -71,7 +71,7 @@ struct Search {
     request: RecoverRequest,
     namespace: Namespace,
     at: Timestamp,
-    terms: BackupTerms,
+    terms: BackupSettings,
 }
 
 /// The result of searching a backup for a secret.
@@ -158,12 +158,12 @@ impl Service {
             .searches
             .try_acquire(principal.map(crate::secrets::watch::quota_key), 1);
         let turn = turn.map_err(|_| ApiError::new(ErrorCode::ServiceUnavailable, BUSY))?;
-        let place = destination::open_destination(&self.pipeline, &search.terms).await.map_err(refused)?;
-        let listing = place.list_of(self.replica().cluster()).await.map_err(failed)?;
+        let destination = destination::open_destination(&self.pipeline, &search.terms).await.map_err(refused)?;
+        let listing = destination.list_of(self.replica().cluster()).await.map_err(failed)?;
         let found = choose(&listing, &super::history(&self.pipeline), search.at)?;
         let backup = found.file.display().to_string();
         let failed = |error: DestinationError| refused(format!("Cannot read {backup}: {}.", error.with_causes()));
-        let file = place.open(&found.file, &Meter::default()).await.map_err(failed)?;
+        let file = destination.open(&found.file, &Meter::default()).await.map_err(failed)?;
 
         let (barrier, caller_waits) = (self.pipeline.shared_barrier(), Arc::new(()));
         let (waits, namespace, id) =
@@ -284,12 +284,12 @@ mod tests {
             file: format!("file-{index}").into(),
             name: BackupName { cluster: "00000000".to_owned(), epoch: 1, index, since: None },
             cluster: ClusterId([0; 16]),
-            founding: ClusterEpoch { epoch: 1, lineage: [0; 16] },
+            cluster_epoch: ClusterEpoch { epoch: 1, lineage: [0; 16] },
             bytes: 1,
             at: Timestamp::from_millis(index),
             is_whole,
         };
-        let fork = BackupInfo { founding: ClusterEpoch { epoch: 2, lineage: [2; 16] }, ..found(1, true) };
+        let fork = BackupInfo { cluster_epoch: ClusterEpoch { epoch: 2, lineage: [2; 16] }, ..found(1, true) };
         let backups = vec![found(3, true), found(5, false), found(9, true), fork];
         let history = History::of(&state::State::default(), ClusterId([0; 16]));
         let mut listing = Listing { backups, problems: Vec::new() };

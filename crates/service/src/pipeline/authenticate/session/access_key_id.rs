@@ -11,10 +11,10 @@ const BASE32: &[u8; 32] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZ234567";
 /// can therefore be recovered from the ID.
 pub(crate) fn generate_session_key_id(account: AccountId) -> Result<AccessKeyId, ApiError> {
     let [_, _, _, number @ ..] = account.number().to_be_bytes();
-    let drawn = key_service::random::<5>();
-    let bits = number.into_iter().chain(drawn).fold(0_u128, |bits, byte| bits << 8 | u128::from(byte));
-    let digit = |place: u32| usize::try_from(bits >> (5 * place) & 31).unwrap_or_default();
-    let id: String = ID_PREFIX.chars().chain((0..16).rev().map(|place| char::from(BASE32[digit(place)]))).collect();
+    let random = key_service::random::<5>();
+    let bits = number.into_iter().chain(random).fold(0_u128, |bits, byte| bits << 8 | u128::from(byte));
+    let digit = |index: u32| usize::try_from(bits >> (5 * index) & 31).unwrap_or_default();
+    let id: String = ID_PREFIX.chars().chain((0..16).rev().map(|index| char::from(BASE32[digit(index)]))).collect();
     AccessKeyId::parse(&id).ok_or(ErrorCode::InternalService.into())
 }
 

@@ -52,7 +52,7 @@ pub(crate) struct Claims {
     /// The log index of the state when the session was issued.
     pub(crate) begun_on: u64,
     pub(crate) begun: Timestamp,
-    pub(crate) ends: Timestamp,
+    pub(crate) expires: Timestamp,
     /// When the caller last presented an MFA code.
     pub(crate) mfa: Option<Timestamp>,
     /// The URI in the client certificate that was used to obtain the session. Over gRPC, the token is accepted without
@@ -123,7 +123,7 @@ impl Claims {
         }
         out.number(self.begun_on);
         out.number(self.begun.as_millis());
-        out.number(self.ends.as_millis());
+        out.number(self.expires.as_millis());
         out.option(self.mfa.as_ref(), |out, at| out.number(at.as_millis()));
         out.option(self.certificate.as_ref(), |out, uri| out.text(uri));
         out.option(self.source_identity.as_ref(), |out, identity| out.text(identity));
@@ -165,7 +165,7 @@ impl Claims {
             },
             begun_on: read.number()?,
             begun: Timestamp::from_millis(read.number()?),
-            ends: Timestamp::from_millis(read.number()?),
+            expires: Timestamp::from_millis(read.number()?),
             mfa: read.option(|read| read.number().map(Timestamp::from_millis))?,
             certificate: read.option(Reader::shared)?,
             source_identity: read.option(Reader::shared)?,
@@ -307,7 +307,7 @@ mod tests {
             },
             begun_on: 300,
             begun: Timestamp::from_millis(1_700_000_000_000),
-            ends: Timestamp::from_millis(1_700_003_600_000),
+            expires: Timestamp::from_millis(1_700_003_600_000),
             mfa: Some(Timestamp::from_millis(1_700_000_000_000)),
             certificate: Some("spiffe://example/web".into()),
             source_identity: Some("anna".into()),
@@ -352,7 +352,7 @@ mod tests {
             assert_eq!(decoded.secret.expose_secret(), claims.secret.expose_secret());
             assert!(decoded.holder == claims.holder && decoded.federation == claims.federation);
             assert!(decoded.source == claims.source && decoded.identities().eq(claims.identities()));
-            assert_eq!((decoded.mfa, decoded.ends, &decoded.tags), (claims.mfa, claims.ends, &claims.tags));
+            assert_eq!((decoded.mfa, decoded.expires, &decoded.tags), (claims.mfa, claims.expires, &claims.tags));
             assert_eq!(decoded.encode(), encoded);
         }
     }
@@ -375,9 +375,9 @@ mod tests {
         for _ in 0..20_000 {
             let mut damaged = encoded.to_vec();
             for _ in 0..3 {
-                let drawn: [u8; 4] = key_service::random();
-                let at = usize::from(u16::from_le_bytes([drawn[0], drawn[1]])) % damaged.len();
-                damaged[at] = drawn[2];
+                let random: [u8; 4] = key_service::random();
+                let at = usize::from(u16::from_le_bytes([random[0], random[1]])) % damaged.len();
+                damaged[at] = random[2];
             }
             if let Some(read) = Claims::decode(&damaged) {
                 assert_eq!(*read.encode(), damaged);

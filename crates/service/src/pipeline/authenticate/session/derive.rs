@@ -27,7 +27,7 @@ impl Derived {
             Some(parent) => Claims {
                 // Policies that deny sessions by age must also apply to this one.
                 begun: parent.begun,
-                ends: parent.ends,
+                expires: parent.expires,
                 mfa: parent.mfa,
                 certificate: parent.certificate.clone(),
                 source_identity: parent.source_identity.clone(),
@@ -76,7 +76,7 @@ impl Claims {
             holder,
             begun_on: index,
             begun: now,
-            ends: Timestamp::from_millis(u64::MAX),
+            expires: Timestamp::from_millis(u64::MAX),
             mfa: None,
             certificate: None,
             source_identity: None,

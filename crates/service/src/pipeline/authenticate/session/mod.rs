@@ -158,7 +158,7 @@ impl Session {
     }
 
     pub(crate) fn is_expired(&self, now: Timestamp) -> bool {
-        now >= self.claims.ends || self.console.is_some_and(|terms| now >= terms.idle_ends)
+        now >= self.claims.expires || self.console.is_some_and(|attributes| now >= attributes.idle_expires)
     }
 }
 

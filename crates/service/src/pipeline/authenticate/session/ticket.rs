@@ -40,7 +40,7 @@ pub(crate) enum Purpose {
 #[derive(Clone, Copy)]
 pub(crate) struct ConsoleAttributes {
     /// When this ticket expires. User activity renews the ticket with a later deadline.
-    pub(crate) idle_ends: Timestamp,
+    pub(crate) idle_expires: Timestamp,
     /// The signed-in user. Revoking that user's sessions also revokes this one, even after a role switch.
     pub(crate) person: Option<SignedInUser>,
 }
@@ -78,7 +78,7 @@ impl ConsoleAttributes {
     /// Encodes the idle deadline and the length of the user ID (0 if there is no user), followed by the user's ID, log
     /// index and password flag.
     fn encode(&self) -> Vec<u8> {
-        let mut bytes = self.idle_ends.as_millis().to_le_bytes().to_vec();
+        let mut bytes = self.idle_expires.as_millis().to_le_bytes().to_vec();
         let id = self.person.as_ref().map_or("", |person| person.user.as_str());
         bytes.push(u8::try_from(id.len()).unwrap_or(u8::MAX));
         bytes.extend(id.as_bytes());
@@ -91,18 +91,18 @@ impl ConsoleAttributes {
 
     /// Decodes the attributes and returns them with the remaining bytes.
     fn decode(bytes: &[u8]) -> Option<(Self, &[u8])> {
-        let (idle_ends, rest) = bytes.split_first_chunk()?;
+        let (idle_expires, rest) = bytes.split_first_chunk()?;
         let (length, rest) = rest.split_first()?;
-        let (idle_ends, (id, rest)) =
-            (Timestamp::from_millis(u64::from_le_bytes(*idle_ends)), rest.split_at_checked((*length).into())?);
+        let (idle_expires, (id, rest)) =
+            (Timestamp::from_millis(u64::from_le_bytes(*idle_expires)), rest.split_at_checked((*length).into())?);
         if id.is_empty() {
-            return Some((Self { idle_ends, person: None }, rest));
+            return Some((Self { idle_expires, person: None }, rest));
         }
         let (index, rest) = rest.split_first_chunk()?;
         let (by_password, rest) = rest.split_first()?;
         let user = UniqueId::parse(str::from_utf8(id).ok()?)?;
         let person = SignedInUser { user, signed_in_on: u64::from_le_bytes(*index), by_password: *by_password == 1 };
-        Some((Self { idle_ends, person: Some(person) }, rest))
+        Some((Self { idle_expires, person: Some(person) }, rest))
     }
 }
 
@@ -114,14 +114,14 @@ impl Session {
             URL_SAFE_NO_PAD.decode(Some(ticket.expose_secret()).filter(|text| text.len() <= TICKET_BYTES)?).ok()?;
         let open = |level| barrier.open(SealedKind::ConsoleTicket, &name(lineage, purpose, level), &sealed).ok();
         let opened = open(CHECKS_ORIGIN).or_else(|| open(Level::FIRST))?;
-        let (terms, claims) = ConsoleAttributes::decode(&opened)?;
+        let (attributes, claims) = ConsoleAttributes::decode(&opened)?;
         let claims = Claims::decode(claims)?;
-        let origin = match terms.person.or_else(|| SignedInUser::of(&claims, false)) {
+        let origin = match attributes.person.or_else(|| SignedInUser::of(&claims, false)) {
             _ if !claims.secret.is_empty() => Origin::decode(claims.secret.expose_secret())?,
             Some(person) => person.origin(claims.certificate.is_some()),
             None => Origin::new(claims.begun_on, Vec::new()),
         };
-        Some(Self { origin: Some(origin), ..Self::of(claims, Some(terms))? })
+        Some(Self { origin: Some(origin), ..Self::of(claims, Some(attributes))? })
     }
 }
 
@@ -135,9 +135,9 @@ impl Claims {
         barrier: &Barrier,
         state: &State,
         purpose: Purpose,
-        terms: ConsoleAttributes,
+        attributes: ConsoleAttributes,
     ) -> Result<Plaintext, ApiError> {
-        let bytes = Zeroizing::new([&terms.encode()[..], &self.encode()].concat());
+        let bytes = Zeroizing::new([&attributes.encode()[..], &self.encode()].concat());
         let sealed = barrier.seal(SealedKind::ConsoleTicket, &name(state.lineage(), purpose, state.level()), &bytes);
         let ticket = Plaintext::new(URL_SAFE_NO_PAD.encode(sealed).into_bytes());
         if ticket.len() <= TICKET_BYTES {

@@ -68,9 +68,9 @@ const INVALID_NAME: &str =
 
 #[test]
 fn invalid_creates_get_aws_messages() {
-    let too_long = |at: &str, most: usize| {
+    let too_long = |at: &str, max: usize| {
         one(&format!(
-            "Value '{} ...' at '{at}' failed to satisfy constraint: Member must have length less than or equal to {most}",
+            "Value '{} ...' at '{at}' failed to satisfy constraint: Member must have length less than or equal to {max}",
             long(64)
         ))
     };

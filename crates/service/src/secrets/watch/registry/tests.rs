@@ -47,8 +47,8 @@ fn join(watchers: &Arc<Watchers>, topics: Vec<Topic>) -> WatcherRegistration {
 }
 
 /// Returns the UIDs of the marked secrets, and whether everything is marked.
-fn marked(place: &WatcherRegistration) -> (Vec<u64>, bool) {
-    let marks = place.take().marks;
+fn marked(registration: &WatcherRegistration) -> (Vec<u64>, bool) {
+    let marks = registration.take().marks;
     (marks.secrets.iter().map(|uid| uid.0).collect(), marks.all)
 }
 
@@ -58,8 +58,8 @@ fn only_matching_names_and_prefixes_are_marked() {
     let by_name = join(&watchers, vec![Topic::Name(name("prod/db")), Topic::Name(name("new"))]);
     let by_prefix = join(&watchers, vec![Topic::Prefix("prod/".to_owned()), Topic::Prefix("prod/d".to_owned())]);
     let by_all = join(&watchers, vec![Topic::Prefix(String::new())]);
-    for place in [&by_name, &by_prefix, &by_all] {
-        assert_eq!(marked(place), (vec![], true), "a new watcher must check every secret");
+    for registration in [&by_name, &by_prefix, &by_all] {
+        assert_eq!(marked(registration), (vec![], true), "a new watcher must check every secret");
     }
     let changed = [secret(1, "prod/db"), secret(2, "prod/web"), secret(3, "prod"), secret(4, "new")];
     watchers.mark(at(2), Some(&changed));
@@ -76,15 +76,15 @@ fn only_matching_names_and_prefixes_are_marked() {
 #[test]
 fn mark_overflow_marks_everything() {
     let watchers = Arc::<Watchers>::default();
-    let place = join(&watchers, vec![Topic::Prefix(String::new())]);
-    place.take();
+    let registration = join(&watchers, vec![Topic::Prefix(String::new())]);
+    registration.take();
     let changed: Vec<_> = (0..=limits::WATCH_PENDING_CHANGES as u64).map(|uid| secret(uid, "a")).collect();
     watchers.mark(at(2), Some(&changed[1..]));
-    assert_eq!(marked(&place).0.len(), limits::WATCH_PENDING_CHANGES);
+    assert_eq!(marked(&registration).0.len(), limits::WATCH_PENDING_CHANGES);
     watchers.mark(at(3), Some(&changed));
-    assert_eq!(marked(&place), (vec![], true));
+    assert_eq!(marked(&registration), (vec![], true));
     watchers.mark(at(4), None);
-    assert_eq!(marked(&place), (vec![], true));
+    assert_eq!(marked(&registration), (vec![], true));
 }
 
 #[test]
@@ -92,8 +92,8 @@ fn repeated_writes_coalesce_into_one_mark() {
     const WRITES: u64 = 2_000;
     const WRITES_A_LOOK: u64 = 200;
     let watchers = Arc::<Watchers>::default();
-    let place = join(&watchers, vec![Topic::Name(name("prod/db")), Topic::Prefix("prod/".to_owned())]);
-    place.take();
+    let registration = join(&watchers, vec![Topic::Name(name("prod/db")), Topic::Prefix("prod/".to_owned())]);
+    registration.take();
     let changed = [secret(1, "prod/db")];
     let mut earlier = Vec::new();
     for write in 1..=WRITES {
@@ -101,11 +101,11 @@ fn repeated_writes_coalesce_into_one_mark() {
         earlier.push(Arc::downgrade(&state));
         watchers.mark(state, Some(&changed));
         if write % WRITES_A_LOOK == 0 {
-            assert_eq!(marked(&place), (vec![1], false));
-            assert_eq!(place.followed().applied_index, 1 + write);
+            assert_eq!(marked(&registration), (vec![1], false));
+            assert_eq!(registration.followed().applied_index, 1 + write);
         }
     }
-    assert_eq!(marked(&place), (vec![], false));
+    assert_eq!(marked(&registration), (vec![], false));
     let kept = earlier.iter().filter(|state| state.strong_count() > 0).count();
     assert_eq!(kept, 1, "only the newest state is kept");
 }
@@ -113,14 +113,14 @@ fn repeated_writes_coalesce_into_one_mark() {
 #[test]
 fn barrier_confirms_only_once_state_catches_up() {
     let watchers = Arc::<Watchers>::default();
-    let place = join(&watchers, vec![Topic::Prefix(String::new())]);
+    let registration = join(&watchers, vec![Topic::Prefix(String::new())]);
     watchers.confirm(5);
-    assert!(!place.take().is_confirmed);
+    assert!(!registration.take().is_confirmed);
     watchers.mark(at(4), Some(&[]));
-    assert!(!place.take().is_confirmed);
+    assert!(!registration.take().is_confirmed);
     watchers.mark(at(5), Some(&[]));
-    assert!(place.take().is_confirmed);
-    assert!(!place.take().is_confirmed);
+    assert!(registration.take().is_confirmed);
+    assert!(!registration.take().is_confirmed);
 }
 
 fn user(account: u64, letter: u8) -> Principal {
@@ -134,7 +134,7 @@ fn user(account: u64, letter: u8) -> Principal {
 
 fn open(watchers: &Arc<Watchers>, principal: &Principal, bytes: usize) -> Result<WatcherRegistration, ErrorCode> {
     let joined = watchers.join(at(1), principal, vec![(home(), Topic::Name(name("a")))], bytes);
-    joined.map(|(place, _)| place).map_err(|error| error.code)
+    joined.map(|(registration, _)| registration).map_err(|error| error.code)
 }
 
 fn fill(watchers: &Arc<Watchers>, principal: &Principal, bytes: usize) -> Vec<WatcherRegistration> {
@@ -144,13 +144,13 @@ fn fill(watchers: &Arc<Watchers>, principal: &Principal, bytes: usize) -> Vec<Wa
 #[test]
 fn one_account_cannot_take_all_slots() {
     let watchers = Arc::<Watchers>::default();
-    let places = [b'A', b'B'].map(|letter| fill(&watchers, &user(1, letter), 0));
-    assert_eq!(places[0].len(), limits::WATCHES_PER_PRINCIPAL);
+    let registrations = [b'A', b'B'].map(|letter| fill(&watchers, &user(1, letter), 0));
+    assert_eq!(registrations[0].len(), limits::WATCHES_PER_PRINCIPAL);
     assert_eq!(open(&watchers, &user(1, b'A'), 0).err(), Some(ErrorCode::Throttling));
     assert_eq!(open(&watchers, &user(1, b'C'), 0).err(), Some(ErrorCode::ServiceUnavailable));
     assert!(open(&watchers, &principal(2), 0).is_ok());
     assert!(watchers.keep_following());
-    drop(places);
+    drop(registrations);
     assert!(!watchers.keep_following());
     let inner = watchers.lock();
     assert!(inner.capacity.is_unused() && inner.topics.is_empty() && inner.shares.is_empty());
@@ -160,8 +160,8 @@ fn one_account_cannot_take_all_slots() {
 fn one_principal_or_account_cannot_take_all_memory() {
     const BYTES: usize = 1 << 20;
     let watchers = Arc::<Watchers>::default();
-    let places = [b'A', b'B', b'C'].map(|letter| fill(&watchers, &user(1, letter), BYTES));
-    assert!(!places[1].is_empty() && places.iter().flatten().count() * BYTES < WATCH_BYTES);
+    let registrations = [b'A', b'B', b'C'].map(|letter| fill(&watchers, &user(1, letter), BYTES));
+    assert!(!registrations[1].is_empty() && registrations.iter().flatten().count() * BYTES < WATCH_BYTES);
     assert_eq!(open(&watchers, &user(1, b'D'), BYTES).err(), Some(ErrorCode::Throttling));
     assert!(open(&watchers, &principal(2), BYTES).is_ok());
 }
@@ -181,10 +181,10 @@ fn one_account_cannot_track_all_secrets() {
 #[test]
 fn memory_exhaustion_marks_everything() {
     let watchers = Arc::<Watchers>::default();
-    let place = join(&watchers, vec![Topic::Prefix(String::new())]);
-    place.take();
+    let registration = join(&watchers, vec![Topic::Prefix(String::new())]);
+    registration.take();
     let _flood = [1 << 20, 1 << 10].map(|bytes| [b'A', b'B'].map(|letter| fill(&watchers, &user(1, letter), bytes)));
     let changed: Vec<_> = (0..MARKS_PER_CHARGE as u64).map(|uid| secret(uid, "b")).collect();
     watchers.mark(at(2), Some(&changed));
-    assert_eq!(marked(&place), (vec![], true));
+    assert_eq!(marked(&registration), (vec![], true));
 }

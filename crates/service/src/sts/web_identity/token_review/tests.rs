@@ -23,15 +23,15 @@ const AUDIENCE: &str = "sts.amazonaws.com";
 
 type MockResponse = Arc<Mutex<(u16, Value)>>;
 
-/// Accepts only a well-formed TokenReview and responds with the contents of `said`.
-async fn review(State(said): State<MockResponse>, headers: HeaderMap, message: String) -> (StatusCode, String) {
+/// Accepts only a well-formed TokenReview and responds with the contents of `reported`.
+async fn review(State(reported): State<MockResponse>, headers: HeaderMap, message: String) -> (StatusCode, String) {
     let message: Value = serde_json::from_str(&message).unwrap();
     let expected = json!({
         "apiVersion": "authentication.k8s.io/v1", "kind": "TokenReview",
         "spec": {"token": "a.b.c", "audiences": [AUDIENCE]},
     });
     assert_eq!((&message, headers["authorization"].to_str().unwrap()), (&expected, CREDENTIAL));
-    let (status, response) = said.lock().unwrap().clone();
+    let (status, response) = reported.lock().unwrap().clone();
     (StatusCode::from_u16(status).unwrap(), response.to_string())
 }
 
@@ -43,14 +43,14 @@ async fn keys(headers: HeaderMap) -> (StatusCode, &'static str) {
 }
 
 /// Starts the mock server and returns a provider that uses it for token reviews.
-async fn server(said: MockResponse, barrier: &Barrier) -> OidcProvider {
+async fn server(response: MockResponse, barrier: &Barrier) -> OidcProvider {
     let authority = CertificateAuthority::create("kubernetes", SystemTime::now()).unwrap();
     let own = authority.issue_server(&["localhost".to_owned()], SystemTime::now()).unwrap();
     let tls = net::tls::client_port_server_config(authority.to_pem().0, &own.certificate, &own.key).unwrap();
     let app = Router::new()
         .route("/apis/authentication.k8s.io/v1/tokenreviews", post(review))
         .route("/openid/v1/jwks", get(keys))
-        .with_state(said);
+        .with_state(response);
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let server = format!("https://localhost:{}", listener.local_addr().unwrap().port());
     let _serving = net::serve(listener, Arc::new(tls), app, ListenerLimits::client(), CancellationToken::new());
@@ -83,8 +83,8 @@ fn accepting(user: &str, audience: &str) -> Value {
 #[tokio::test]
 async fn review_must_confirm_subject_and_audience() {
     let barrier = Arc::new(Barrier::ephemeral(ClusterId([1; 16])));
-    let said = MockResponse::default();
-    let provider = server(said.clone(), &barrier).await;
+    let response = MockResponse::default();
+    let provider = server(response.clone(), &barrier).await;
     let providers = IdentityProviders::new(barrier);
     let token = Plaintext::new(b"a.b.c\n".to_vec());
     let vouched = || VerifiedIdentity { subject: SUBJECT.to_owned(), audience: AUDIENCE.to_owned() };
@@ -99,7 +99,7 @@ async fn review_must_confirm_subject_and_audience() {
 
     let (rejected, unreachable) = (ErrorCode::InvalidIdentityToken, ErrorCode::IdentityProviderUnreachable);
     // Every change to the provider triggers a new review.
-    for (changed_at, (status, answer, expected)) in (1..).zip([
+    for (changed_at, (status, reply, expected)) in (1..).zip([
         (201, accepting(SUBJECT, AUDIENCE), None),
         (201, json!({"status": {"user": {}, "error": "invalid bearer token"}}), Some(rejected)),
         (201, accepting("system:serviceaccount:shop:other", AUDIENCE), Some(rejected)),
@@ -109,8 +109,8 @@ async fn review_must_confirm_subject_and_audience() {
         (401, json!({}), Some(unreachable)),
         (500, json!({}), Some(unreachable)),
     ]) {
-        *said.lock().unwrap() = (status, answer.clone());
-        assert_eq!(review(changed_at, true).await, expected, "{status} {answer}");
+        *response.lock().unwrap() = (status, reply.clone());
+        assert_eq!(review(changed_at, true).await, expected, "{status} {reply}");
     }
     // The first result stays cached for a few seconds.
     assert_eq!(review(1, true).await, None);

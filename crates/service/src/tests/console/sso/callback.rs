@@ -181,7 +181,7 @@ async fn every_step_and_the_session_expire() {
     assert_eq!(code(sso.browser(&grant, DEVELOPERS).await), Some(ErrorCode::UnrecognizedClient));
     let state = sso.world.state();
     let session = sso.world.pipeline.authenticator.authenticate(&browser.credential, &state, START).unwrap().session;
-    assert_eq!(session.unwrap().ends.since(START).as_secs(), 3_600, "the role's maximum applies");
+    assert_eq!(session.unwrap().expires.since(START).as_secs(), 3_600, "the role's maximum applies");
 }
 
 #[tokio::test]

@@ -101,7 +101,7 @@ impl Shape {
 
     /// Fills an input. Returns `false` if the request would exceed the APIs' limits on bytes or entries.
     pub(crate) fn fill(&self, message: &Message, input: &mut dyn Input) -> bool {
-        let mut filler = Filler { shape: self, bytes: 0, entries: 0, most_entries: message.max_entries() };
+        let mut filler = Filler { shape: self, bytes: 0, entries: 0, max_entries: message.max_entries() };
         filler.structure(message, "", 0, input).is_some()
     }
 }
@@ -110,15 +110,15 @@ struct Filler<'a> {
     shape: &'a Shape,
     bytes: usize,
     entries: usize,
-    most_entries: usize,
+    max_entries: usize,
 }
 
 impl Filler<'_> {
     fn structure(&mut self, message: &Message, prefix: &str, index: usize, input: &mut dyn Input) -> Option<()> {
-        for (place, field) in message.fields.iter().enumerate() {
+        for (field_index, field) in message.fields.iter().enumerate() {
             let path = format!("{prefix}{}", field.name);
             if self.shape.0[&path].is_present {
-                self.field(field, &path, index, input.slot(place).unwrap())?;
+                self.field(field, &path, index, input.slot(field_index).unwrap())?;
             }
         }
         Some(())
@@ -128,7 +128,7 @@ impl Filler<'_> {
         let shape = self.shape;
         let (part, prefix) = (&shape.0[path], format!("{path}."));
         self.entries += if part.is_list { part.entries } else { 0 };
-        if self.entries > self.most_entries {
+        if self.entries > self.max_entries {
             return None;
         }
         let entries = 0..part.entries;

@@ -174,7 +174,7 @@ impl Bench {
     }
 
     fn prepare(&self, operation: &Operation, shape: &Shape) -> Option<Prepared> {
-        let case = &self.cases.0[&operation.place];
+        let case = &self.cases.0[&operation.index];
         let mut input = (case.input)();
         shape.fill(operation.request, input.as_mut()).then(|| (case.prepare)(input))
     }
@@ -273,7 +273,7 @@ impl Bench {
 fn every_operation_is_budgeted_or_limited() {
     let mut cases = Cases::default();
     visit_use_cases(&mut cases);
-    for operation in OPERATIONS.iter().filter(|operation| !cases.0.contains_key(&operation.place)) {
+    for operation in OPERATIONS.iter().filter(|operation| !cases.0.contains_key(&operation.index)) {
         let has_limit = OUTSIDE_THE_TABLE.iter().any(|(name, _)| *name == operation.name);
         assert!(has_limit, "name the limit on the work of {} in OUTSIDE_THE_TABLE", operation.path);
     }
@@ -317,7 +317,7 @@ async fn worst_case_operations_are_bounded() {
     let mut bench = Bench::new().await;
     let (mut largest, mut unreached, mut unserved) = (BTreeMap::new(), Vec::new(), Vec::new());
     let mut meter = Meter::default();
-    for operation in bench.cases.0.keys().map(|place| &OPERATIONS[*place]).collect::<Vec<_>>() {
+    for operation in bench.cases.0.keys().map(|index| &OPERATIONS[*index]).collect::<Vec<_>>() {
         // Drops the records of the previous operation.
         bench.world.pipeline.recording.trail = Arc::new(MemoryTrail::default());
         let shape = Shape::smallest(operation.request, &bench.samples.of(operation), &bench.samples);
@@ -336,14 +336,14 @@ async fn worst_case_operations_are_bounded() {
             let attempt = Box::pin(bench.attempt(operation, &shape, caller, limits::REQUEST_STEPS));
             let (stage, result) = meter.measure(format!("{}, largest", operation.path), attempt).await;
             assert!(stage > Stage::Rejected, "{} at its largest: {result:?}", operation.path);
-            largest.insert(operation.place, shape);
+            largest.insert(operation.index, shape);
         }
     }
     assert!(unreached.is_empty(), "add valid samples to samples.txt for these operations: {unreached:#?}");
     assert!(unserved.len() <= bench.cases.0.len() / 10, "too many operations fail with their samples: {unserved:#?}");
 
     bench.store_largest_policies().await;
-    for (operation, shape) in largest.iter().map(|(place, shape)| (&OPERATIONS[*place], shape)) {
+    for (operation, shape) in largest.iter().map(|(index, shape)| (&OPERATIONS[*index], shape)) {
         bench.world.pipeline.recording.trail = Arc::new(MemoryTrail::default());
         let smallest = Shape::smallest(operation.request, &bench.samples.of(operation), &bench.samples);
         for (size, shape) in [("smallest", &smallest), ("largest", shape)] {
@@ -356,8 +356,8 @@ async fn worst_case_operations_are_bounded() {
 
     // Check that the search actually found the limits.
     let mut size = |operation: &str, path: &str, dimension| {
-        let place = Operation::of_aws("secretsmanager", operation).unwrap().place;
-        *largest.get_mut(&place).unwrap().0.get_mut(path).unwrap().size(dimension).unwrap()
+        let index = Operation::of_aws("secretsmanager", operation).unwrap().index;
+        *largest.get_mut(&index).unwrap().0.get_mut(path).unwrap().size(dimension).unwrap()
     };
     assert_eq!(size("ListSecrets", "Filters", Dimension::Entries), limits::FILTERS);
     assert_eq!(size("ListSecrets", "Filters.Values", Dimension::Entries), limits::FILTER_VALUES);

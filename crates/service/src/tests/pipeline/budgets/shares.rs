@@ -30,10 +30,10 @@ fn login_profile() -> CreateLoginProfileInput {
 
 async fn sign_in(world: &World, host: u8, user: &str) -> Result<(), ErrorCode> {
     let [password, code, new_password] = [PASSWORD, "", ""].map(|text| Plaintext::copy_from(text.as_bytes()));
-    let way = SignIn::Password { account: String::new(), user: user.to_owned(), password, code, new_password };
+    let method = SignIn::Password { account: String::new(), user: user.to_owned(), password, code, new_password };
     let caller = Caller { peer: Some([192, 0, 2, host].into()), ..caller(Credential::Nothing, "us-east-1") };
     let times = SessionTimeouts { whole: Duration::from_hours(1), idle: Duration::from_hours(1) };
-    Box::pin(world.pipeline.sign_in(caller, way, times)).await.map(drop).map_err(|error| error.code)
+    Box::pin(world.pipeline.sign_in(caller, method, times)).await.map(drop).map_err(|error| error.code)
 }
 
 #[tokio::test]
@@ -102,8 +102,8 @@ async fn search_is_charged_for_its_comparisons() {
     let search = async |words: String| {
         let mut record = world.pipeline.open_record(Action::ListSecrets, &world.caller);
         record.work = Arc::new(RequestBudget::new(Steps::new(100_000), Instant::now() + Duration::from_hours(1)));
-        let mut asked = Call::<SearchSecrets>::new(SearchSecretsInput { words: Some(words), ..Default::default() });
-        world.pipeline.read_recorded(&world.caller, &mut asked, &mut record).await.err().map(|error| error.message)
+        let mut request = Call::<SearchSecrets>::new(SearchSecretsInput { words: Some(words), ..Default::default() });
+        world.pipeline.read_recorded(&world.caller, &mut request, &mut record).await.err().map(|error| error.message)
     };
     assert_eq!(search("b".repeat(500)).await, None);
     assert_eq!(search("a".repeat(499) + "b").await, Some(budget_exceeded().message));

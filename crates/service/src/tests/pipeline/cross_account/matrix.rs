@@ -119,15 +119,15 @@ macro_rules! matrix {
     ($($way:ident $use_case:path: $input:ident { $($member:ident: $value:expr),+ } $($only:ident)?;)+) => {
         /// Runs every operation against these resources.
         #[expect(clippy::needless_update, reason = "some inputs have no other members")]
-        pub(crate) async fn ask_all(world: &World, caller: &Caller, things: &TenantResources) -> Vec<OperationResult> {
-            let mut said = Vec::new();
+        pub(crate) async fn call_all(world: &World, caller: &Caller, things: &TenantResources) -> Vec<OperationResult> {
+            let mut responses = Vec::new();
             $({
                 let input = $input { $($member: Some(($value)(things)),)+ ..Default::default() };
-                let answer = Box::pin(world.pipeline.$way::<$use_case>(caller, input)).await;
-                let answer = answer.map(|answer| matrix!(@ (answer.output) $($only)?));
-                said.push((<$use_case as UseCase>::ACTION.name(), format_result(answer)));
+                let response = Box::pin(world.pipeline.$way::<$use_case>(caller, input)).await;
+                let response = response.map(|response| matrix!(@ (response.output) $($only)?));
+                responses.push((<$use_case as UseCase>::ACTION.name(), format_result(response)));
             })+
-            said
+            responses
         }
     };
     (@ ($output:expr)) => { format!("{:?}", $output) };

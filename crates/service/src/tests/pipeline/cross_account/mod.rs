@@ -34,7 +34,7 @@ use crate::tests::support::world::{World, caller, certificate, signed, text, tok
 use crate::{cloudwatch, iam, kms, secrets};
 
 const TENANT: &str = "210987654321";
-const DEFAULT_KEY_ABROAD: &str = "You can't access a secret from a different AWS account if you encrypt the secret \
+const CROSS_ACCOUNT_DEFAULT_KEY: &str = "You can't access a secret from a different AWS account if you encrypt the secret \
                                   with the default KMS service key.";
 const ADMINISTRATOR: &str = "arn:aws:iam::aws:policy/AdministratorAccess";
 
@@ -66,7 +66,7 @@ struct TenantResources {
 
 impl TenantResources {
     /// Removes the caller-supplied names from a response, leaving only new information.
-    fn without_names(&self, said: &str) -> String {
+    fn without_names(&self, response: &str) -> String {
         let mut names: Vec<(&String, &str)> = vec![
             (&self.secret, "SECRET"),
             (&self.key, "KEY"),
@@ -87,7 +87,9 @@ impl TenantResources {
             (&self.alarm, "ALARM"),
         ];
         names.sort_by_key(|(name, _)| std::cmp::Reverse(name.len()));
-        names.into_iter().fold(said.to_owned(), |said, (name, stands_for)| said.replace(name.as_str(), stands_for))
+        names
+            .into_iter()
+            .fold(response.to_owned(), |response, (name, stands_for)| response.replace(name.as_str(), stands_for))
     }
 
     /// Returns well-formed names of nonexistent resources.
@@ -328,20 +330,20 @@ async fn foreign_resources_are_indistinguishable_from_missing() {
         let of_the_blue = format!(r#"{all},"Condition":{{"StringEquals":{{"aws:ResourceTag/team":"blue"}}}}"#);
         let mallory = tenants.user(outsider, "mallory", all).await;
         let tom = tenants.user(outsider, "tom", &of_the_blue).await;
-        let mut asked = BTreeSet::new();
+        let mut called = BTreeSet::new();
         for (who, caller) in [("root", outsider), ("mallory", &mallory), ("tom", &tom)] {
-            let of_there = matrix::ask_all(&tenants.world, caller, &there).await;
-            let of_nowhere = matrix::ask_all(&tenants.world, caller, &nowhere).await;
+            let of_there = matrix::call_all(&tenants.world, caller, &there).await;
+            let of_nowhere = matrix::call_all(&tenants.world, caller, &nowhere).await;
             assert_eq!(of_there.len(), of_nowhere.len());
-            for ((operation, there_said), (_, nowhere_said)) in of_there.iter().zip(&of_nowhere) {
-                let (one, other) = (there.without_names(there_said), nowhere.without_names(nowhere_said));
+            for ((operation, there_response), (_, nowhere_response)) in of_there.iter().zip(&of_nowhere) {
+                let (one, other) = (there.without_names(there_response), nowhere.without_names(nowhere_response));
                 assert_eq!(one, other, "{operation} by {who}, tenant asks: {tenant_asks}");
-                asked.insert(*operation);
+                called.insert(*operation);
             }
         }
-        asked.extend(matrix::NAMELESS);
+        called.extend(matrix::NAMELESS);
         let all: BTreeSet<_> = crate::operations::OPERATIONS.iter().copied().collect();
-        assert_eq!(asked, all, "the table must list the resources of every operation");
+        assert_eq!(called, all, "the table must list the resources of every operation");
         // The resources are unchanged.
         assert_eq!(tenants.get(owner, &there.secret).await.unwrap(), "value");
         assert_eq!(
@@ -437,7 +439,7 @@ async fn default_key_denies_cross_account_use() {
     let put = tenants.write::<secrets::PutSecretValue>(outsider, put).await.map(drop);
     for rejected in [tenants.get(outsider, &secret).await.map(drop), put] {
         let rejected = rejected.unwrap_err();
-        assert_eq!((rejected.code, &*rejected.message), (ErrorCode::InvalidRequest, DEFAULT_KEY_ABROAD));
+        assert_eq!((rejected.code, &*rejected.message), (ErrorCode::InvalidRequest, CROSS_ACCOUNT_DEFAULT_KEY));
     }
     let described = DescribeSecretInput { secret_id: text(&secret) };
     tenants.read::<secrets::DescribeSecret>(outsider, described).await.unwrap();

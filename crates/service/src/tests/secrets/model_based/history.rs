@@ -383,7 +383,7 @@ impl HistoryRunner {
             let date = |time: &Option<Timestamp>| time.map(|time| time.as_millis());
             assert_eq!(
                 (seen.created_date.as_millis(), date(&seen.deleted_date), date(&seen.last_accessed_date)),
-                (model.created, model.deletion.map(|(asked, _)| asked), model.accessed)
+                (model.created, model.deletion.map(|(requested, _)| requested), model.accessed)
             );
             let described: BTreeMap<String, BTreeSet<String>> =
                 seen.version_ids_to_stages.iter().map(|(id, labels)| (id.to_string(), labels_of(labels))).collect();

@@ -217,7 +217,7 @@ impl Model {
             (Some(to), _) if label == CURRENT => next.move_current(to),
             (Some(to), _) => {
                 next.take(label);
-                next.give(label, to);
+                next.attach_label(label, to);
             }
         }
         if next.labels() > LABELS_OF_A_SECRET {
@@ -409,7 +409,7 @@ impl Secret {
         let first = self.versions.iter().all(|version| version.labels.is_empty());
         for label in labels.iter().filter(|label| **label != CURRENT) {
             next.take(label);
-            next.give(label, token);
+            next.attach_label(label, token);
         }
         if first || labels.contains(&CURRENT) {
             if next.holder(PENDING).as_deref() != Some(token) {
@@ -442,9 +442,9 @@ impl Secret {
         self.take(PREVIOUS);
         if let Some(from) = from {
             self.take(CURRENT);
-            self.give(PREVIOUS, &from);
+            self.attach_label(PREVIOUS, &from);
         }
-        self.give(CURRENT, to);
+        self.attach_label(CURRENT, to);
     }
 
     pub(crate) fn holder(&self, label: &str) -> Option<String> {
@@ -463,7 +463,7 @@ impl Secret {
         }
     }
 
-    fn give(&mut self, label: &str, to: &str) {
+    fn attach_label(&mut self, label: &str, to: &str) {
         for version in self.versions.iter_mut().filter(|version| version.id == to) {
             version.labels.insert(label.to_owned());
         }
