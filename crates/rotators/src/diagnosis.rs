@@ -16,6 +16,8 @@ pub(crate) enum Cause {
     Refused,
     #[error("the connection timed out")]
     TimedOut,
+    #[error("the server accepted the connection, but did not complete the login")]
+    Silent,
     #[error("there is no route to the host")]
     Unreachable,
     #[error("the address is not allowed")]
@@ -70,7 +72,12 @@ impl Cause {
     pub(crate) fn for_database(self) -> Failure {
         let advice = match self {
             Self::Refused => r#"check "port" and "host" in the secret, and that the database is running"#,
-            Self::TimedOut | Self::Unreachable | Self::Forbidden => {
+            // The MySQL driver's timeout includes the wait for the server's greeting.
+            Self::TimedOut => {
+                "check that \"host\" and \"port\" in the secret belong to a database of this \"engine\", and that the \
+                 firewall lets every node connect"
+            }
+            Self::Unreachable | Self::Forbidden => {
                 r#"check "host" and "port" in the secret, and that the firewall lets every node connect"#
             }
             Self::NoTls => {
@@ -80,11 +87,13 @@ impl Cause {
             Self::UntrustedCertificate => "re-create the rotator with the database's CA certificate in --rotator-ca",
             Self::WrongHostName => {
                 "set \"host\" in the secret to a name in the certificate, or re-create the rotator with --tls-mode \
-                 verify-ca"
+                 verify-ca and remove any stricter \"sslmode\" from the secret"
             }
             Self::ExpiredCertificate => "renew the certificate, or correct the node's clock",
             Self::Handshake => r#"check "port" in the secret, and that the database supports TLS 1.2 or 1.3"#,
-            Self::Unexpected => r#"check that "host" and "port" in the secret belong to a database of this "engine""#,
+            Self::Silent | Self::Unexpected => {
+                r#"check that "host" and "port" in the secret belong to a database of this "engine""#
+            }
         };
         Failure::new(format_args!("cannot connect to the database: {self}; {advice}"))
     }
@@ -103,7 +112,7 @@ impl Cause {
             Self::WrongHostName => (&self, "re-create the rotator with a URL that matches the certificate"),
             Self::ExpiredCertificate => (&self, "renew the certificate, or correct the node's clock"),
             Self::NoTls | Self::Handshake => (&self, "check that the server uses TLS on that port"),
-            Self::Refused | Self::TimedOut | Self::Unreachable => {
+            Self::Refused | Self::TimedOut | Self::Silent | Self::Unreachable => {
                 (&self, "check that it is running and that every node can reach it")
             }
             // A failed name lookup has no error kind.

@@ -76,7 +76,8 @@ impl Server for Postgres {
         let (client, trust) = tls.client().map_err(|error| LoginError::Failed(Failure::internal(error)))?;
         let Ok(tls) = MakeTlsConnect::<Metered>::make_tls_connect(&mut MakeRustlsConnect::new(client), login.host());
         let connected = timeout(CONNECT_TIMEOUT, config.connect_raw(socket, Connector { tls, trust })).await;
-        let (client, connection) = connected.map_err(timed_out)?.map_err(|error| login_error(&error))?;
+        let silent = |_| LoginError::Failed(Cause::Silent.for_database());
+        let (client, connection) = connected.map_err(silent)?.map_err(|error| login_error(&error))?;
         // The task ends when the client is dropped, but needs a timeout because the server may never read the final
         // message.
         tokio::spawn(timeout(SESSION_LIMIT, connection));

@@ -12,7 +12,7 @@ use types::shell::quoted;
 use self::wait::{Job, WaitArgs};
 use crate::error::with_hint;
 use crate::output::Output;
-use crate::output::format::date;
+use crate::output::format::{counted, date};
 
 /// Rotator and schedule options.
 #[derive(Debug, Args)]
@@ -147,7 +147,10 @@ async fn rejection_hint(
         ),
         (ErrorCode::InvalidRequest, Some(_)) => report.pending_version_id.map(|_| {
             let name = quoted(secret_id);
-            format!("`conclave secret rotation {name} --wait` waits for that rotation or its rollback; then try again")
+            format!(
+                "`conclave secret rotation {name}` shows its status. Add --wait to wait for it, or --cancel to give it \
+                 up, as you must before you change the rotator; then try again"
+            )
         }),
         (_, rotator) => {
             let (arn, rotators) = (rotator?, client.rotators(None).await.ok()?);
@@ -271,9 +274,9 @@ fn write_state(out: &mut dyn Write, report: &RotationReport, progress: &Rotation
     match (&progress.ended, progress.retry_at) {
         (None, Some(at)) => writeln!(
             out,
-            "{} has failed {} times; next attempt at {}, or use --retry to retry now",
+            "{} has failed {}; next attempt at {}, or use --retry to retry now",
             progress.step,
-            progress.failures,
+            counted(progress.failures, "time"),
             date(at)
         ),
         (None, None) => writeln!(out, "{} is in progress", progress.step),
