@@ -22,7 +22,7 @@ pub enum StateStoreError {
         .0.display()
     )]
     WrongCluster(PathBuf),
-    #[error("the state store in {} has an unknown format: run the newer release that wrote it", .0.display())]
+    #[error("the state store in {} has an unknown format: if a newer release wrote it, run that one", .0.display())]
     UnknownFormat(PathBuf),
     #[error("the storage engine cannot {action} in {}", path.display())]
     Engine { action: &'static str, path: PathBuf, source: Box<dyn std::error::Error + Send + Sync> },

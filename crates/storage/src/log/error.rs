@@ -36,7 +36,9 @@ pub enum LogError {
          Put this node's own files back, or replace it with `conclave cluster replace-node`"
     )]
     WrongOwner { segment: u32 },
-    #[error("log segment {segment} has unsupported format version {version}: run the newer release that wrote it")]
+    #[error(
+        "log segment {segment} has unsupported format version {version}: if a newer release wrote it, run that one"
+    )]
     Version {
         segment: u32,
         /// The version in the segment's header.

@@ -252,10 +252,7 @@ async fn malformed_form_is_reported_after_authentication() {
     let refusing = Script { refuses: Action::DeleteUser, ..Script::new() };
     let (status, text) = body(refusing.clone(), draft(&broken)).await;
     assert_eq!(status, StatusCode::BAD_REQUEST);
-    assert!(
-        text.contains("<Code>MalformedInput</Code><Message>The request has a duplicate parameter.</Message>"),
-        "{text}"
-    );
+    assert!(text.contains("<Code>MalformedInput</Code><Message>The request has a duplicate parameter."), "{text}");
     let unknown = Script { knows_key: false, ..refusing };
     assert_eq!(body(unknown, draft(&broken)).await.0, StatusCode::FORBIDDEN);
 

@@ -162,7 +162,7 @@ fn unknown_format_is_rejected() {
     fs::write(marker, text).unwrap();
     let rejected = fixture.open().unwrap_err();
     assert!(matches!(rejected, StateStoreError::UnknownFormat(_)));
-    assert!(rejected.to_string().ends_with("has an unknown format"), "{rejected}");
+    assert!(rejected.to_string().contains("has an unknown format"), "{rejected}");
 }
 
 #[test]

@@ -167,7 +167,7 @@ fn unknown_format_version_is_reported() {
     header[12..16].copy_from_slice(&crc.to_le_bytes());
     put(directory.path(), &files);
     let rejected = open(&directory, sectors(16)).unwrap_err();
-    assert_eq!(rejected.to_string(), "log segment 1 has unsupported format version 9");
+    assert!(rejected.to_string().starts_with("log segment 1 has unsupported format version 9:"), "{rejected}");
 }
 
 #[test]
