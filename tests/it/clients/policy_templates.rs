@@ -50,6 +50,7 @@ fn read_prefix(cluster: &Cluster, template: &str) {
 
     write(cluster, "secret create other", "x");
     assert!(ann.command("secret list").run().unwrap().stderr.contains("--accessible"));
+    assert!(ann.command("secret get my-app/typo").run().unwrap().stderr.contains("secret list --accessible"));
     assert_eq!(ann.command("secret list --accessible").run().unwrap().stdout, "my-app/db\n");
     let listed = ann.command("secret list --accessible -o json").run().unwrap().json().unwrap();
     assert_eq!(listed, conclave(cluster, "secret list my-app/ -o json").run().unwrap().json().unwrap());

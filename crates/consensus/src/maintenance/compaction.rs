@@ -170,7 +170,7 @@ impl LocalStore {
 pub(crate) enum CompactionError {
     #[error("a compaction is already in progress")]
     InProgress,
-    #[error("timed out rewriting and deleting the files")]
+    #[error("timed out rewriting the log and the checkpoint, so old data may still be on disk: try again")]
     Timeout,
     #[error(transparent)]
     Checkpoint(#[from] CheckpointError),

@@ -49,8 +49,9 @@ where
         if is_proven || request.uri().path() == GIVE_TERMS {
             return Either::Left(self.0.call(request));
         }
-        Either::Right(ready(Ok(
-            Status::unauthenticated("the caller has not proven that it holds a barrier key term").into_http()
-        )))
+        Either::Right(ready(Ok(Status::unauthenticated(
+            "the calling node has not proven that it holds the cluster's encryption keys",
+        )
+        .into_http())))
     }
 }

@@ -49,10 +49,16 @@ pub(crate) enum PeerHandshakeError {
     #[error("the two nodes have no barrier key term in common: one of their keyrings is too old")]
     Caller,
     /// The server's proof is invalid. The server may have a node certificate but no key term.
-    #[error("the node has not proven that it holds a barrier key term")]
+    #[error(
+        "the node has not proven that it holds the cluster's encryption keys: check that it is unsealed, and that its \
+         keyring is current"
+    )]
     Serving,
     /// The caller did not present a valid proof.
-    #[error("the caller has not proven that it holds a barrier key term")]
+    #[error(
+        "the calling node has not proven that it holds the cluster's encryption keys: check that it is unsealed, and \
+         that its keyring is current"
+    )]
     Unproven,
 }
 

@@ -33,7 +33,11 @@ pub enum StoredNodeError {
     DataDir(#[from] DataDirError),
     #[error("{} does not contain a node's data", .0.display())]
     NoData(PathBuf),
-    #[error("the keyring and the data in {} belong to different clusters", .0.display())]
+    #[error(
+        "the keyring and the data in {} belong to different clusters: keep a copy of `keyring`, and replace it with that \
+         of another node of the data's cluster",
+        .0.display()
+    )]
     OtherCluster(PathBuf),
     #[error("cannot open a copy of the node's data")]
     Open(#[from] StartError),

@@ -32,6 +32,6 @@ pub enum FetchError {
     /// The status does not indicate success. [`crate::fetch`] accepts only 200 and 201.
     #[error("the server responded with status {0}")]
     Status(StatusCode),
-    #[error("the response is too large or was truncated")]
+    #[error("the response is too large or was truncated: check that the URL names the right endpoint, and retry")]
     Body,
 }

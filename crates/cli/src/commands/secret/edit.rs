@@ -92,7 +92,7 @@ impl Session {
             warn(&stdio::escape(&format!("{problem:#}")));
             match ask("[e]dit again, [k]eep the file and exit, or [d]iscard the edit? ", "ekd").await {
                 Ok('e') => self.confirms = true,
-                Ok('d') => bail!("the edit was discarded"),
+                Ok('d') => bail!("you discarded the edit; nothing was saved"),
                 _ => return Err(self.keep_draft(problem)),
             }
         }
@@ -116,7 +116,7 @@ impl Session {
     async fn confirm(&self, text: &str) -> anyhow::Result<bool> {
         show_changes(self.base_text(), text);
         match ask("Save? [y]es, [e]dit again, [n]o: ", "yen").await? {
-            'n' => bail!("the edit was discarded"),
+            'n' => bail!("you discarded the edit; nothing was saved"),
             choice => Ok(choice == 'y'),
         }
     }

@@ -83,26 +83,27 @@ async fn not_found(secret_id: &str, connection: &Connection) -> String {
     let region = connection.region.as_deref().unwrap_or("the cluster's default region");
     let near = match connect(connection) {
         Ok(client) => similar_names(secret_id, &client).await,
-        Err(_) => Vec::new(),
+        Err(_) => Ok(Vec::new()),
     };
-    match near.is_empty() {
-        true => format!("there is no secret {secret_id} in {region}; see `conclave secret list`"),
-        false => format!("there is no secret {secret_id} in {region}; similar names: {}", near.join(", ")),
-    }
+    let advice = match near {
+        Ok(near) if !near.is_empty() => format!("similar names: {}", near.join(", ")),
+        Err(error) if error.code() == Some(ErrorCode::AccessDenied) => "see `conclave secret list --accessible`".into(),
+        _ => "see `conclave secret list`".into(),
+    };
+    format!("there is no secret {secret_id} in {region}; {advice}")
 }
 
 /// Returns secret names similar to `typed`, closest first.
-async fn similar_names(typed: &str, client: &Client) -> Vec<String> {
+async fn similar_names(typed: &str, client: &Client) -> Result<Vec<String>, client::Error> {
     for prefix in prefixes(typed) {
         let request = ListSecrets::default().sort_by("name").max_results(MAX_CANDIDATES).filter("name", [prefix]);
-        // The caller may not be allowed to list secrets.
-        let Ok(page) = client.list_secrets(request).await else { break };
+        let page = client.list_secrets(request).await?;
         let near = nearest(typed, page.secrets.into_iter().map(|secret| secret.name));
         if !near.is_empty() {
-            return near;
+            return Ok(near);
         }
     }
-    Vec::new()
+    Ok(Vec::new())
 }
 
 /// Returns prefixes that are likely to be spelled correctly: the first half of the name, followed by its parent path

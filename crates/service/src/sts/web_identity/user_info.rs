@@ -32,7 +32,10 @@ impl UserInfo {
         let (session, has_failed) = (SessionClaims::new(&claims)?, matches!(self, Self::Failed));
         if let Self::Claims(more) = self {
             if more.get("sub") != claims.get("sub") {
-                return Err(invalid("The UserInfo response has a different subject than the ID token."));
+                return Err(invalid(
+                    "The UserInfo response has a different subject than the ID token. Ask the identity provider's \
+                     administrator to send the same sub claim in both.",
+                ));
             }
             for (name, value) in more {
                 let is_token_only = TOKEN_ONLY.iter().any(|reserved| reserved.eq_ignore_ascii_case(&name));
