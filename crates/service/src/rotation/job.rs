@@ -124,20 +124,38 @@ impl<R: Replicated + 'static> Run<R> {
                 continue;
             }
             let (function, secret, job) = (function_of(&self.pipeline, state, secret), secret.clone(), job.clone());
-            let fence = Fence::before(&job, state);
+            let (fence, protects_older_release) = (Fence::before(&job, state), Fence::protects_older_release(state));
             // A step may take an hour, and holding this state would keep all its secrets in memory.
             drop(published);
             fence.wait(&self.pipeline.replicated, self.leading_since).await;
-            let change = match self.step(index, function, &secret, &job).await {
-                Ok(()) => RotationChange::Done(job.step),
+            published = match self.step(index, function, &secret, &job).await {
+                Ok(()) => self.change(index, &secret, &job.token, RotationChange::Done(job.step)).await?,
                 Err(failure) => {
-                    // The step may have failed only because this node lost leadership.
-                    self.current().await?;
-                    self.failed(&job, &failure)
+                    let may_be_in_flight = matches!(job.step, Step::SetSecret | Step::FinishSecret);
+                    if may_be_in_flight && protects_older_release {
+                        tokio::time::sleep(rotators::FENCE).await;
+                    }
+                    let recorded = self.record_failure(index, &secret, &job, &failure).await;
+                    if may_be_in_flight && recorded.is_err() {
+                        // The next job's fence will not know about this statement.
+                        tokio::time::sleep(rotators::FENCE).await;
+                    }
+                    recorded?
                 }
             };
-            published = self.change(index, &secret, &job.token, change).await?;
         }
+    }
+
+    async fn record_failure(
+        &self,
+        index: u64,
+        secret: &Secret,
+        job: &RotationJob,
+        failure: &Failure,
+    ) -> Result<Arc<Published>, Interrupted> {
+        // The step may have failed only because this node lost leadership.
+        self.current().await?;
+        self.change(index, secret, &job.token, self.failed(job, failure)).await
     }
 
     fn failed(&self, job: &RotationJob, failure: &Failure) -> RotationChange {

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use rotation::Step;
-use state::{RotationResult, RotationTask};
+use state::{Level, RotationResult, RotationTask};
 use tokio::time::Instant;
 use types::StagingLabel;
 
@@ -11,7 +11,7 @@ use crate::rotation::RotationSettings;
 use crate::rotation::rotate_secret::RotateSecret;
 use crate::secrets::messages::RotateSecretInput;
 use crate::tests::support::rotation::{RotationFixture, StepBehaviour};
-use crate::tests::support::world::{text, token};
+use crate::tests::support::world::{Replication, text, token};
 
 const STEPS: [Step; 4] = [Step::CreateSecret, Step::SetSecret, Step::TestSecret, Step::FinishSecret];
 
@@ -201,6 +201,35 @@ async fn rollback_waits_out_failed_statement() {
     let since = Instant::now();
     stage.roll_back().await;
     stage.until(|_| stage.password() == b"v1").await;
+    assert!(since.elapsed() >= rotators::FENCE, "{:?}", since.elapsed());
+}
+
+#[tokio::test(start_paused = true)]
+async fn unrecorded_failure_is_waited_out() {
+    let stage = RotationFixture::new().await;
+    stage.rotator.then(Step::SetSecret, StepBehaviour::HangBefore);
+    stage.rotate("one").await;
+    stage.until(|_| stage.rotator.steps().contains(&Step::SetSecret)).await;
+    let proposals = stage.world.cluster.lock().proposals;
+    stage.world.before_next_proposal(Replication::lose_quorum);
+    stage.until(|_| stage.world.cluster.lock().proposals > proposals).await;
+    stage.world.cluster.lock().regain_quorum();
+    // The failure was noticed up to one polling interval ago.
+    let earliest = Instant::now() + rotators::FENCE.saturating_sub(Duration::from_millis(100));
+    assert_eq!(stage.until(|job| !job.is_in_progress()).await.failures, 0);
+    assert!(Instant::now() >= earliest);
+}
+
+#[tokio::test(start_paused = true)]
+async fn new_leader_waits_while_an_older_release_may_succeed_it() {
+    let stage = RotationFixture::new().await;
+    stage.world.set_level(Level(3)).unwrap();
+    stage.rotator.then(Step::SetSecret, StepBehaviour::HangBefore);
+    stage.rotate("one").await;
+    stage.until(|_| stage.rotator.steps().contains(&Step::SetSecret)).await;
+    *stage.leader.lock().unwrap() = (2, 2);
+    let since = Instant::now();
+    assert_eq!(stage.wait_for_result().await, RotationResult::Succeeded);
     assert!(since.elapsed() >= rotators::FENCE, "{:?}", since.elapsed());
 }
 

@@ -145,6 +145,10 @@ impl Replication {
         self.quorum = false;
     }
 
+    pub(crate) const fn regain_quorum(&mut self) {
+        self.quorum = true;
+    }
+
     /// Applies `change` to each record of the committed state.
     pub(crate) fn rewrite(&mut self, change: impl Fn(Record) -> Record) {
         let mut builder = StateBuilder::default();
