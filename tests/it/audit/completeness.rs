@@ -292,7 +292,7 @@ fn verify_offline(cluster: &Cluster, node: &Node, other: &Node) -> Result<()> {
     };
     copy_files(&node.data_dir.join("audit"), &dir.path().join("copy"))?;
     let verified = verify("copy", "runs")?;
-    assert!(verified.starts_with(&format!("node {}: records ", node.id)), "{verified}");
+    assert!(verified.starts_with(&format!("node {}: the records of ", node.id)), "{verified}");
 
     let manual =
         fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("../deploy/docs/reference/audit-format.md"))?;

@@ -203,7 +203,7 @@ fn disallowed_receiver_is_never_contacted() {
             &format!("aws sns subscribe --topic-arn {TOPIC} --protocol https --notification-endpoint {endpoint}"),
         );
         assert!(
-            rejected.stderr.contains("(InvalidParameter)") && rejected.stderr.contains("[notify]"),
+            rejected.stderr.contains("(InvalidParameter)") && rejected.stderr.contains("notify.allow_hosts"),
             "{}",
             rejected.stderr
         );
