@@ -217,6 +217,7 @@ def check_scaling(release: Release) -> None:
         raise AssertionError("a rollback stopped two voters")
     except RuntimeError:
         assert release.voters(5) == five
+    release.shell(release.commands("Restart and upgrade"))
     for pod in ["conclave-3", "conclave-4"]:
         release.as_root(f"conclave cluster remove-node {five[pod]} --yes")
     release.deploy("--wait", "--set", "config.log.format=json")
