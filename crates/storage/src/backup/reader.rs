@@ -1,7 +1,7 @@
 //! Streaming reader for backup files.
 
 use std::fmt;
-use std::io::{self, ErrorKind, Read};
+use std::io::{ErrorKind, Read};
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
@@ -291,7 +291,16 @@ impl<R> fmt::Debug for Rewrapped<R> {
 }
 
 fn read(source: &mut impl Read, tally: &mut RunningChecksum, into: &mut [u8]) -> Result<(), BackupError> {
-    source.read_exact(into).map_err(|error| map_read_error(error, tally))?;
+    // Unlike `read_exact`, this loop knows where a truncated file ends.
+    let mut filled = 0;
+    while filled < into.len() {
+        match source.read(&mut into[filled..]) {
+            Ok(count) if count > 0 => filled += count,
+            Err(error) if error.kind() == ErrorKind::Interrupted => {}
+            Err(error) if error.kind() != ErrorKind::UnexpectedEof => return Err(BackupError::Read(error)),
+            Ok(_) | Err(_) => return Err(BackupError::Truncated(tally.bytes + filled as u64)),
+        }
+    }
     tally.add(into);
     Ok(())
 }
@@ -305,11 +314,4 @@ fn read_framed(source: &mut impl Read, tally: &mut RunningChecksum, max: usize) 
     let mut bytes = vec![0; bytes.ok_or(BackupError::TooLarge(length.into()))?];
     read(source, tally, &mut bytes)?;
     Ok(bytes)
-}
-
-fn map_read_error(error: io::Error, tally: &RunningChecksum) -> BackupError {
-    match error.kind() {
-        ErrorKind::UnexpectedEof => BackupError::Truncated(tally.bytes),
-        _ => BackupError::Read(error),
-    }
 }

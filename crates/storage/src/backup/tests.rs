@@ -147,7 +147,10 @@ fn corruption_is_detected_without_key() {
     let backup = Cluster::new(1).backup();
     finish(&backup).unwrap();
     for length in 0..backup.len() {
-        finish(&backup[..length]).unwrap_err();
+        match finish(&backup[..length]).unwrap_err() {
+            BackupError::Truncated(reported) => assert_eq!(reported, length as u64),
+            error => assert!(matches!(error, BackupError::NotABackup) && length < MAGIC.len(), "{length}: {error}"),
+        }
     }
     finish(&[&backup[..], b"\0"].concat()).unwrap_err();
     for bit in 0..backup.len() * 8 {
