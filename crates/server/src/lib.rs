@@ -30,7 +30,7 @@ pub use crate::config::inherit::InheritedConfig;
 pub use crate::listeners::probes::probe_paths;
 pub use crate::node::{Outcome, run};
 pub use crate::options::Options;
-pub use crate::seal::keyring::store_first_keyring;
+pub use crate::seal::keyring::{is_sealed_by_operator, store_first_keyring};
 pub use crate::seal::known_peers::record_epoch;
 pub use crate::seal::providers::{AvailableProviders, barrier};
 pub use crate::seal::root_certificates::uris as root_certificate_uris;

@@ -396,6 +396,25 @@ fn dev_accepts_new_options_after_failed_start() {
 
 #[ignore = "needs `cargo xtask test`"]
 #[test]
+fn dev_explains_how_to_resume_a_sealed_cluster() {
+    let dir = TempDir::new().unwrap();
+    let mut cluster = Cluster::start_in(dir.path(), &["--nodes", "1"]).unwrap();
+    cluster.conclave(["operator", "seal"]).run().unwrap().success().unwrap();
+    assert_eq!(cluster.terminate().unwrap(), OK);
+
+    std::thread::scope(|scope| {
+        let resumed = scope.spawn(|| Cluster::start_in(dir.path(), &[]));
+        until("dev to ask for an unseal", WAIT_TIMEOUT, || {
+            Ok(fs::read_to_string(dir.path().join("dev.log"))?.contains("conclave operator unseal").then_some(()))
+        })
+        .unwrap();
+        cluster.conclave(["operator", "unseal"]).run().unwrap().success().unwrap();
+        resumed.join().unwrap().unwrap();
+    });
+}
+
+#[ignore = "needs `cargo xtask test`"]
+#[test]
 fn closed_stdout_is_not_an_error() {
     let cluster = Cluster::start(1).unwrap();
     for line in [

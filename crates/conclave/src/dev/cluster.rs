@@ -76,6 +76,10 @@ impl DevCluster {
     /// Starts every node that is not running, waits until all are ready, and writes `env`.
     pub(crate) async fn start(&mut self) -> anyhow::Result<()> {
         self.start_processes().await?;
+        if self.layout.read_nodes()?.iter().any(|entry| server::is_sealed_by_operator(&entry.data_dir)) {
+            let env = quoted(&path_text(&self.layout.env_file()));
+            report(&format!("the cluster is sealed. In another terminal, run: . {env} && conclave operator unseal"));
+        }
         let entries = self.remembered.nodes().map(|(id, ports)| entry(&self.layout, id, ports));
         let servers = entries.map(|entry| self.layout.server(&entry)).collect::<anyhow::Result<Vec<_>>>()?;
         form_cluster(&servers, &env::client_settings(&self.layout, &self.remembered)).await?;

@@ -48,6 +48,11 @@ pub(crate) fn marker(data_dir: &Path) -> PathBuf {
     data_dir.join(MARKER)
 }
 
+/// Returns whether an operator has sealed the node with this data directory.
+pub fn is_sealed_by_operator(data_dir: &Path) -> bool {
+    marker(data_dir).exists()
+}
+
 /// Durably marks the node as sealed by an operator. A marked node does not unseal automatically.
 pub(crate) fn mark(data_dir: &Path) -> io::Result<()> {
     files::replace(&marker(data_dir), Access::Private, b"sealed by an operator\n").map_err(io::Error::other)

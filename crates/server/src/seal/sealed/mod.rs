@@ -73,7 +73,7 @@ pub(crate) async fn first_attempt(config: &Arc<Config>) -> anyhow::Result<Result
         keyring(config)?;
     }
     providers::must_be_private(&config.keys)?;
-    if keyring::marker(&config.node.data_dir).exists() {
+    if keyring::is_sealed_by_operator(&config.node.data_dir) {
         return Ok(Err(SEALED_BY_OPERATOR.to_owned()));
     }
     if let Some(reason) = replaces {
@@ -94,7 +94,8 @@ pub(crate) fn ensure_keyring_is_current(config: &Config) -> anyhow::Result<()> {
 /// Returns whether only an operator can unseal the keyring. Such a node is expected to start sealed.
 pub(crate) fn needs_an_operator(config: &Config) -> anyhow::Result<bool> {
     let keyring = keyring(config)?;
-    Ok(keyring.providers().all(|name| name.kind.is_attended()) && !keyring::marker(&config.node.data_dir).exists())
+    Ok(keyring.providers().all(|name| name.kind.is_attended())
+        && !keyring::is_sealed_by_operator(&config.node.data_dir))
 }
 
 /// Loads the keyring file and checks that it belongs to this cluster.
@@ -161,7 +162,7 @@ async fn auto_unseal(node: &SealedNode, dialer: &PeerDialer) -> Barrier {
     let config = &node.config;
     loop {
         tokio::time::sleep(AUTO_UNSEAL_INTERVAL).await;
-        if keyring::marker(&config.node.data_dir).exists() {
+        if keyring::is_sealed_by_operator(&config.node.data_dir) {
             node.set_reason(SEALED_BY_OPERATOR.to_owned());
             continue;
         }
@@ -184,7 +185,7 @@ async fn auto_unseal(node: &SealedNode, dialer: &PeerDialer) -> Barrier {
         };
         match attempt {
             // An operator may have sealed the node in the meantime.
-            Ok(_) if keyring::marker(&config.node.data_dir).exists() => {}
+            Ok(_) if keyring::is_sealed_by_operator(&config.node.data_dir) => {}
             Ok(barrier) => return barrier,
             Err(reason) => node.set_reason(reason),
         }
