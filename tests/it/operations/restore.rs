@@ -294,7 +294,8 @@ async fn clone_and_recover_leave_the_cluster_intact() {
     assert!(checked.contains("blocked") && checked.contains("is still serving"), "{checked}");
     let rehearsed = clone.restore(&file, &clone.keyfile()).args(["--rehearse"]).run().unwrap().success().unwrap();
     assert!(rehearsed.contains("one was read") && !clone.directories()[0].exists(), "{rehearsed}");
-    clone.restore(&file, &clone.keyfile()).args(["--as-new-cluster"]).run().unwrap().success().unwrap();
+    let cloned = clone.restore(&file, &clone.keyfile()).args(["--as-new-cluster"]).run().unwrap().success().unwrap();
+    assert!(cloned.contains("inactive      all access keys"), "{cloned}");
     clone.start();
     assert_eq!(get(&clone, NAME), "one");
     let own = cluster.conclave(["cluster", "status", "--output", "json"]).run().unwrap().json().unwrap();

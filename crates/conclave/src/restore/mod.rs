@@ -176,6 +176,7 @@ fn print_result(
         }
         if let Some(file) = &new_keyfile {
             writeln!(out, "new keyfile   only {} unseals the clone and its backups: keep a copy", file.display())?;
+            writeln!(out, "inactive      all access keys: use a client certificate to create new ones")?;
         }
         if restored.keyfile.is_none() && restored.token.is_none() {
             writeln!(out, "sealed        the node starts sealed: run `conclave operator unseal`")?;
