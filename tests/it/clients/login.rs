@@ -108,6 +108,18 @@ fn password_is_managed_and_used_without_being_stored() {
 }
 
 #[ignore = "needs `cargo xtask test`"]
+#[test]
+fn login_warns_when_a_certificate_overrides_the_access_key() {
+    let cluster = Cluster::start(1).unwrap();
+    write(&cluster, "iam create-user anna", "");
+    let created = conclave(&cluster, "iam create-access-key anna -o json").run().unwrap().json().unwrap();
+    let key = [("AWS_ACCESS_KEY_ID", "AccessKeyId"), ("AWS_SECRET_ACCESS_KEY", "SecretAccessKey")]
+        .map(|(name, field)| (name, created["AccessKey"][field].as_str().unwrap()));
+    let login = conclave(&cluster, "login --duration-seconds 900").envs(key).run().unwrap();
+    assert!(login.stderr.contains("unset CONCLAVE_CERT CONCLAVE_KEY"), "{login:?}");
+}
+
+#[ignore = "needs `cargo xtask test`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn mfa_code_is_required_works_once_and_carries_over_to_a_role() {
     let cluster = Cluster::start(1).unwrap();

@@ -272,7 +272,10 @@ fn start_session(wanted: SessionOptions, connection: &Connection, output: Output
     let base = match (&user, &role_arn) {
         (Some(user), None) => return password::sign_in(user, duration_seconds, connection),
         (Some(user), Some(_)) => Some(password::sign_in(user, None, connection)?),
-        (None, _) => None,
+        (None, _) => {
+            identity_mismatch::warn_on_mismatch(connection);
+            None
+        }
     };
     // A password login has already asked for the code.
     let serial_number = mfa_serial.filter(|_| base.is_none());
