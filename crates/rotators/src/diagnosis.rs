@@ -86,8 +86,9 @@ impl Cause {
             }
             Self::UntrustedCertificate => "re-create the rotator with the database's CA certificate in --rotator-ca",
             Self::WrongHostName => {
-                "set \"host\" in the secret to a name in the certificate, or re-create the rotator with --tls-mode \
-                 verify-ca and remove any stricter \"sslmode\" from the secret"
+                "set \"host\" in the secret to a name in the certificate, or reissue the certificate for that host. To \
+                 skip this check, re-create the rotator with --tls-mode verify-ca and remove any stricter \
+                 \"sslmode\" from the secret"
             }
             Self::ExpiredCertificate => "renew the certificate, or correct the node's clock",
             Self::Handshake => r#"check "port" in the secret, and that the database supports TLS 1.2 or 1.3"#,

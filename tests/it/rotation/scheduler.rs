@@ -248,7 +248,8 @@ async fn cli_registers_rotators_and_shows_rotations() {
     assert_eq!(run(&["secret", "rotation", "a", "--dry-run"]).1["progress"]["task"], "test");
     // A dry run does not re-enable a canceled rotation.
     assert_eq!(run(&["secret", "rotation", "a", "--cancel"]).0, Some(0));
-    assert_eq!(run(&["secret", "rotation", "a", "--dry-run"]).0, Some(1));
+    let (status, _, errors) = run(&["secret", "rotation", "a", "--dry-run"]);
+    assert!(status == Some(1) && errors.contains("conclave rotator test own a"), "{errors}");
     assert_eq!(run(&["secret", "rotation", "a"]).1["enabled"], false);
     assert_eq!(run(&["secret", "rotation", "a", "--cancel", "--wait"]).0, Some(2));
     assert_eq!(run(&["secret", "rotation", "a", "--retry", "--dry-run"]).0, Some(2));

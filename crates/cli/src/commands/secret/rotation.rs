@@ -191,7 +191,9 @@ async fn start_test(client: &Client, secret_id: &str) -> anyhow::Result<()> {
         client.rotate_secret(RotateSecret::new(secret_id).not_immediately()).await?;
         return Ok(());
     };
-    let hint = format!("{remedy}, or test without updating the status: `conclave rotator test ROTATOR {name}`");
+    let rotator = report.lambda_arn.as_deref().and_then(|arn| arn.split_once(":function:"));
+    let rotator = quoted(rotator.map_or("ROTATOR", |(_, rotator)| rotator));
+    let hint = format!("{remedy}, or test without updating the status: `conclave rotator test {rotator} {name}`");
     Err(with_hint(anyhow::anyhow!("cannot start a dry run for {secret_id}: {cause}"), hint))
 }
 
