@@ -90,8 +90,6 @@ pub enum InvalidConfig {
     Url(&'static str),
     #[error("the CA is not valid PEM or contains no usable certificate")]
     Ca,
-    #[error("the system trust store is empty, so the rotator needs its own CA")]
-    NoSystemRoots,
     #[error(
         "the step timeout must be {} to {} seconds",
         limits::ROTATION_STEP_SECONDS.start(),
