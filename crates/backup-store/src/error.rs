@@ -35,7 +35,7 @@ pub enum DestinationError {
         source: FetchError,
     },
     /// The store at this URL neither accepted nor sent data in time.
-    #[error("the store at {0} stopped responding")]
+    #[error("the store at {0} stopped responding: check the store and the network, then retry")]
     Stalled(String),
     /// The store at this URL accepts data more slowly than the minimum rate that a node requires.
     #[error("the store at {0} is too slow: a backup needs a link of about 250 kbit/s")]

@@ -148,7 +148,7 @@ pub enum ProviderError {
         why: String,
     },
     /// The key has changed since the provider was opened.
-    #[error("the key in {} has changed since the file was opened", path.display())]
+    #[error("the key in {} was replaced while it was in use: restore the original keyfile and retry", path.display())]
     Changed { path: PathBuf },
     /// A file with unusable content.
     #[error("{} {why}", path.display())]
@@ -169,7 +169,10 @@ pub enum ProviderError {
     #[error(transparent)]
     Shares(#[from] crate::shamir::ShareError),
     /// The wrapped root key has an unknown format or out-of-range parameters.
-    #[error("the wrapped root key has {0}")]
+    #[error(
+        "the wrapped root key has {0}, so the keyring is damaged or from a newer release: use that release, another \
+         provider or another copy"
+    )]
     Form(&'static str),
     /// The wrapped root key was modified, or was created with a different key or for a different keyring.
     #[error(

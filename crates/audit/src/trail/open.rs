@@ -53,7 +53,12 @@ impl TrailCore {
                 // If only a barrier term is missing, the files are intact and need no extra space.
                 self.needs_space.fetch_or(term.is_none(), Ordering::Relaxed);
                 if self.committer.unavailable().as_ref() != Some(&reason) {
-                    tracing::error!(error = line, "cannot open the audit trail");
+                    let advice = if term.is_some() { "check that it can reach its peers" } else { "check its disk" };
+                    tracing::error!(
+                        error = line,
+                        dir = %self.dir.display(),
+                        "cannot open the audit trail; this node rejects requests until a retry succeeds: {advice}"
+                    );
                 }
                 self.committer.set_unavailable_reason(reason);
             }

@@ -162,7 +162,7 @@ impl LoggedDamage {
 }
 
 pub(super) fn unreadable(error: &(dyn std::error::Error + 'static)) -> Unavailable {
-    tracing::error!(error = error_line(error), "cannot read the audit trail");
+    tracing::error!(error = error_line(error), "cannot read the audit trail; check this node's disk");
     Unavailable("its audit trail cannot be read".to_owned())
 }
 

@@ -649,7 +649,10 @@ impl Committer {
 
     /// Fails all waiters and rejects records until the log is reopened.
     fn fail(&self, error: &io::Error, completer: Completer) {
-        tracing::error!(error = error as &dyn std::error::Error, "cannot write the audit trail");
+        tracing::error!(
+            error = error as &dyn std::error::Error,
+            "cannot write the audit trail; this node rejects requests until a retry succeeds: check its disk"
+        );
         let reason = unavailable_reason(error);
         let mut state = self.lock();
         let open = state.stop(reason.clone());

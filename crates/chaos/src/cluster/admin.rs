@@ -114,7 +114,9 @@ impl LocalCluster {
         let digests = response.nodes.into_iter().map(node_digest).collect::<Result<Vec<_>>>()?;
         let applied: Vec<u64> = digests.iter().map(|digest| digest.applied).collect();
         if applied.len() != self.channels.len() || applied.iter().min() != applied.iter().max() {
-            bail!("the nodes have applied {applied:?}");
+            let nodes: Vec<_> =
+                digests.iter().map(|digest| format!("node {} at {}", digest.node, digest.applied)).collect();
+            bail!("a node is missing or behind; see its log. Applied log indexes: {}", nodes.join(", "));
         }
         Ok(digests)
     }

@@ -19,7 +19,7 @@ use crate::replica::Replica;
 pub enum AuthorityError {
     #[error("the cluster has no {} certificate authority", .0.name())]
     None(AuthorityRole),
-    #[error("cannot decrypt the certificate authority's key")]
+    #[error("cannot decrypt the certificate authority's key, because the member's keyring is outdated or damaged")]
     Sealed(#[from] OpenError),
     /// The CA key or certificate is unusable, or signing failed.
     #[error(transparent)]

@@ -130,7 +130,11 @@ impl Writes {
             // The follower has applied a keyring change that this node has not applied yet. It will retry.
             Err(DecryptError::Open(OpenError::UnknownTerm(_))) => Attempt::NotLeader,
             Err(error) => {
-                tracing::error!(%follower, %error, "cannot read a forwarded proposal");
+                tracing::error!(
+                    %follower,
+                    %error,
+                    "rejected an unreadable write from a follower without applying it; report this as a bug"
+                );
                 Attempt::Busy
             }
         };
@@ -157,7 +161,10 @@ impl From<pb::ProposeResult> for Attempt {
             Some(WireResult::Applied(applied)) => match codec::decode_outcome(&applied.outcome) {
                 Ok(outcome) => Self::Applied(Receipt { index: applied.index, outcome }),
                 Err(error) => {
-                    tracing::error!(%error, "cannot decode the leader's response");
+                    tracing::error!(
+                        %error,
+                        "cannot decode the leader's response, so a write's outcome is unknown; report this as a bug"
+                    );
                     Self::Unknown
                 }
             },

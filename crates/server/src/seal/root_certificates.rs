@@ -57,7 +57,7 @@ impl RootCertificateFile {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
             Err(error) => return Err(error).with_context(|| format!("cannot read {}", path.display())),
         };
-        anyhow::ensure!(length <= MAX_BYTES, "{} is too large", path.display());
+        anyhow::ensure!(length <= MAX_BYTES, "{} is corrupt: it exceeds {MAX_BYTES} bytes", path.display());
         let text = files::read_text(path)?;
         serde_json::from_str(&text).map(Some).with_context(|| format!("{} is corrupt", path.display()))
     }

@@ -19,7 +19,7 @@ const SALVAGE_ADVICE: &str = "Acknowledged writes may be lost, and the node cann
 const OS_ERROR_ADVICE: [(&str, &str); 3] = [
     ("Permission denied", "this process's user cannot access all files in it; run `chown -R USER: DIRECTORY`"),
     ("No space left on device", "its disk is full. Free some space and start the node again"),
-    ("Read-only file system", "its disk is read-only"),
+    ("Read-only file system", "its disk is read-only. Check the disk, remount it and start the node again"),
 ];
 
 /// Returns the message for a keyring that lacks a barrier key term needed to decrypt the data.

@@ -174,7 +174,7 @@ fn end_of_second(end: Timestamp) -> Timestamp {
 }
 
 fn unreadable(reason: &Unavailable) -> ApiError {
-    ApiError::new(ErrorCode::ServiceUnavailable, format!("The audit trail cannot be read: {reason}."))
+    ApiError::new(ErrorCode::ServiceUnavailable, format!("The audit trail cannot be read: {reason}. Try another node."))
 }
 
 /// Returns the search parameters that pagination tokens are bound to. The page size is excluded, so it may change

@@ -250,7 +250,10 @@ async fn find(
         limit: WINDOW_RECORDS,
     };
     let unreadable = |reason: &str| {
-        ApiError::new(ErrorCode::ServiceUnavailable, format!("The audit trail cannot be read: {reason}."))
+        ApiError::new(
+            ErrorCode::ServiceUnavailable,
+            format!("The audit trail cannot be read: {reason}. Try another node."),
+        )
     };
     let found = tokio::time::timeout_at(ctx.deadline.into(), ctx.recording.trail.find(&search)).await;
     found.map_err(|_| unreadable("the search took too long"))?.map_err(|reason| unreadable(&reason.0))

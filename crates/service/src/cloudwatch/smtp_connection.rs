@@ -72,7 +72,9 @@ async fn request_tls(socket: &mut TcpStream, ehlo_name: &ClientId) -> Result<(),
     read_reply(&mut replies).await?;
     commands.write_all(format!("EHLO {ehlo_name}\r\n").as_bytes()).await?;
     if !read_reply(&mut replies).await?.iter().any(|line| line.eq_ignore_ascii_case("STARTTLS")) {
-        return Err(io::Error::other("the server does not offer STARTTLS").into());
+        return Err(
+            io::Error::other("the server does not offer STARTTLS: check `address` and `tls` in [notify.smtp]").into()
+        );
     }
     commands.write_all(b"STARTTLS\r\n").await?;
     read_reply(&mut replies).await.map(drop)
@@ -85,7 +87,9 @@ async fn read_reply(replies: &mut (impl AsyncBufRead + Unpin)) -> Result<Vec<Str
         let mut line = String::new();
         replies.read_line(&mut line).await?;
         let code = line.get(..3).filter(|_| line.ends_with('\n')).and_then(|code| code.parse().ok());
-        let code = code.ok_or_else(|| io::Error::other("the server did not send an SMTP reply"))?;
+        let code = code.ok_or_else(|| {
+            io::Error::other("the server did not send an SMTP reply: check `address` and `tls` in [notify.smtp]")
+        })?;
         if code / 100 != 2 {
             return Err(ConnectError::Reply(code));
         }

@@ -8,12 +8,14 @@ use state::UnknownLevel;
 use crate::codec::DecodeError;
 use crate::snapshot::SnapshotError;
 
+const USE_ANOTHER: &str = "Use another copy or another backup";
+
 /// An error reading or validating a backup.
 #[derive(Debug, thiserror::Error)]
 pub enum BackupError {
     #[error("cannot read the backup")]
     Read(#[source] io::Error),
-    #[error("the backup is truncated after {0} bytes")]
+    #[error("the backup is truncated after {0} bytes. {USE_ANOTHER}")]
     Truncated(u64),
     #[error("the file is not a backup")]
     NotABackup,
@@ -23,7 +25,7 @@ pub enum BackupError {
     #[error("{0}")]
     Level(UnknownLevel),
     /// A length prefix exceeds the limit for its section.
-    #[error("the backup is damaged: a section length of {0} bytes exceeds the limit")]
+    #[error("the backup is damaged: a section length of {0} bytes exceeds the limit. {USE_ANOTHER}")]
     TooLarge(u64),
     #[error("cannot decode the backup header")]
     Header(#[source] DecodeError),
@@ -39,13 +41,13 @@ pub enum BackupError {
     )]
     Retired(u32),
     /// The hash or length in the trailer does not match the file.
-    #[error("the backup is damaged: its contents do not match the length and checksum in its trailer")]
+    #[error("the backup is damaged: its contents do not match the length and checksum in its trailer. {USE_ANOTHER}")]
     Damaged,
-    #[error("the backup is damaged: unexpected data follows its trailer")]
+    #[error("the backup is damaged: unexpected data follows its trailer. {USE_ANOTHER}")]
     TrailingData,
     /// The header was modified, or the backup was created with a different keyring.
-    #[error("the backup header failed authentication: it was modified, or the backup was created with another keyring")]
-    Proof(#[source] OpenError),
+    #[error("cannot verify the backup header: {0}. {USE_ANOTHER}")]
+    Proof(OpenError),
     /// An incremental backup was read without its full backup, or with the wrong one.
     #[error("the backup is incremental and requires the same cluster's full backup at log index {0}")]
     NeedsFull(u64),

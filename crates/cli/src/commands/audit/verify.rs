@@ -142,7 +142,10 @@ fn anchor(line: &str, barrier: &Barrier) -> anyhow::Result<Anchor> {
     let key = barrier.public_key(term);
     let key = key.with_context(|| format!("it is signed with barrier key term {term}, which is not in the keyring"))?;
     let signed = words[..ANCHOR_WORDS - 3].join(" ");
-    anyhow::ensure!(key.verify_signature(signed.as_bytes(), &signature), "the signature of the anchor is invalid");
+    anyhow::ensure!(
+        key.verify_signature(signed.as_bytes(), &signature),
+        "the signature of the anchor is invalid: the line was modified, so use another copy of the anchors"
+    );
     Ok(anchor)
 }
 

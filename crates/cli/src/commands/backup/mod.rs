@@ -165,7 +165,8 @@ async fn to_stdout(mut backup: Backup, progress: &Progress) -> anyhow::Result<Cr
     out.flush()?;
     // The last chunk is the file trailer, which ends with the hash of all preceding bytes.
     let end = last.len().checked_sub(32).filter(|_| last.len() == BACKUP_TRAILER_BYTES);
-    let (before, expected_digest) = last.split_at(end.context("the backup is truncated")?);
+    let (before, expected_digest) =
+        last.split_at(end.context("the backup was truncated in transit: discard it and retry")?);
     hash.update(before);
     anyhow::ensure!(
         hash.finalize()[..] == *expected_digest,

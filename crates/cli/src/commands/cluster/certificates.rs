@@ -100,7 +100,8 @@ pub(crate) async fn show(client: &Client, output: Output) -> anyhow::Result<()> 
     let expiring = all.certificates.iter().filter(|certificate| needs_renewal(certificate, now)).count();
     anyhow::ensure!(
         expiring == 0,
-        "{expiring} of the certificates expire within 14 days and are not being renewed automatically"
+        "{expiring} of the certificates expire within 14 days and are not being renewed automatically: see \
+         \"Certificates\" in the manual"
     );
     Ok(())
 }

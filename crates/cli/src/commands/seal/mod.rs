@@ -140,9 +140,9 @@ async fn seal_status(nodes: &mut Nodes, exit_code: bool, output: Output) -> anyh
     // Existing scripts list only some of the nodes and expect a failure only if a listed node does not respond.
     let silent = |reply: &&NodeSealStatus| reply.status.is_err() && !reply.was_found && !reply.is_departed;
     let silent = replies.iter().filter(silent).count();
-    anyhow::ensure!(silent == 0, "{silent} of the nodes did not respond");
+    anyhow::ensure!(silent == 0, "{silent} of the nodes did not respond: check that they are running and reachable");
     let sealed = replies.iter().filter(|reply| reply.is_sealed()).count();
-    anyhow::ensure!(sealed == 0 || !exit_code, "{sealed} of the nodes are sealed");
+    anyhow::ensure!(sealed == 0 || !exit_code, "{sealed} of the nodes are sealed: run `conclave operator unseal`");
     Ok(())
 }
 
@@ -178,7 +178,7 @@ async fn seal(nodes: &mut Nodes, yes: bool, output: Output) -> anyhow::Result<()
     let json: Vec<Value> = sealed.iter().map(SealOutcome::json).collect();
     output.print(&json!({ "nodes": json }), |out| sealed.iter().try_for_each(|one| writeln!(out, "{}", one.text())))?;
     let failed = sealed.iter().filter(|one| !one.error.is_empty()).count();
-    anyhow::ensure!(failed == 0, "{failed} of the nodes could not be sealed");
+    anyhow::ensure!(failed == 0, "{failed} of the nodes could not be sealed: retry, or stop their processes");
     Ok(())
 }
 

@@ -72,7 +72,7 @@ impl<'a> Machine<'a> {
         let machine = Self { node, configured, data_owner, secrets };
         if data_owner.is_none() && !machine.data_files()?.iter().all(|path| has_prefix(path, KEYRING)) {
             anyhow::bail!(
-                "{} is not empty and is not a node's data directory. Nothing was changed",
+                "{} is not empty and is not a node's data directory: move its contents elsewhere. Nothing was changed",
                 node.data_dir.display()
             );
         }

@@ -302,7 +302,7 @@ impl SealedNode {
     fn is_root(&self, client: &ClientIdentity) -> bool {
         let config = &self.config;
         root_certificates::is_root(&config.keys.keyring, config.cluster.id, client).unwrap_or_else(|error| {
-            self.set_reason(format!("no client can be recognized as root: {error:#}"));
+            self.set_reason(format!("no client can be recognized as root: {error:#}. Copy the file from another node"));
             false
         })
     }

@@ -347,11 +347,15 @@ fn format_time(at: Timestamp) -> String {
 #[expect(clippy::needless_pass_by_value, reason = "passed to `map_err`")]
 fn cannot_issue(error: AuthorityError) -> ApiError {
     tracing::error!(error = &error as &dyn std::error::Error, "cannot issue a certificate for a joining node");
-    ApiError::new(ErrorCode::InternalService, format!("The cluster cannot issue certificates: {error}."))
+    let message = format!(
+        "The cluster cannot issue certificates: {error}. Check `conclave cluster health` and the members' logs, then \
+         join again."
+    );
+    ApiError::new(ErrorCode::InternalService, message)
 }
 
 fn malformed() -> ApiError {
-    ApiError::validation("The join request is malformed.")
+    ApiError::validation("The join request is malformed. Install the release that the other nodes run.")
 }
 
 fn denied(message: impl Into<String>) -> ApiError {
