@@ -36,7 +36,10 @@ impl LocalCluster {
     pub(crate) async fn replace(&self, old: Node) -> Result<()> {
         let new = self.successor(old);
         ensure!(self.pending_replacement().is_none(), "an earlier replacement has not completed");
-        ensure!(new.id <= MAX_GENERATIONS * self.size(), "the limit of {MAX_GENERATIONS} replacements is reached");
+        ensure!(
+            new.id <= MAX_GENERATIONS * self.size(),
+            "the node was not replaced: a run allows {MAX_GENERATIONS} replacements per node; use a shorter --duration"
+        );
         self.issue_node(new).await?;
         self.kill(&[old]).await?;
         self.hand_over_slot(old, new)?;

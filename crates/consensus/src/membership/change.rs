@@ -68,7 +68,7 @@ pub enum MembershipError {
     #[error("{0}")]
     NotAllowed(String),
     /// The leader temporarily rejected the change, or lost leadership.
-    #[error("the membership was not changed: {0}")]
+    #[error("the membership was not changed: {0}. Check `conclave cluster status`, then retry")]
     Refused(String),
 }
 

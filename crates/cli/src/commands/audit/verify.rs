@@ -173,7 +173,12 @@ fn verdict(nodes: &[NodeTrail], has_anchors_file: bool, allow_known_gaps: bool) 
     };
     let failed = nodes.iter().filter(has_failed).count();
     anyhow::ensure!(!nodes.is_empty(), "no node reported a verification result for its audit trail");
-    anyhow::ensure!(failed == 0, "audit trail verification failed on {failed} of {}", counted(nodes.len(), "node"));
+    anyhow::ensure!(
+        failed == 0,
+        "audit trail verification failed on {failed} of {}. To distinguish an outage or disk damage from tampering, \
+         run `conclave cluster health` and see \"Verify the trail\" in the manual",
+        counted(nodes.len(), "node")
+    );
     let chains = || nodes.iter().filter_map(|node| node.result.as_ref().ok()).flatten();
     let has_matched = chains().any(|chain| chain.anchors > 0);
     anyhow::ensure!(

@@ -38,7 +38,11 @@ pub(crate) async fn run(replica: Replica, trail: Arc<NodeTrail>) {
             Err(error) => {
                 failures += 1;
                 if failures == WARN_AFTER_FAILURES {
-                    tracing::warn!(%error, "cannot anchor new audit records; tampering with them would go undetected");
+                    tracing::warn!(
+                        %error,
+                        "cannot anchor new audit records; tampering with them would go undetected until a retry \
+                         succeeds. If this persists, run `conclave cluster health`"
+                    );
                 }
             }
         }

@@ -145,7 +145,7 @@ pub(super) async fn mfa(command: MfaCommand) -> anyhow::Result<Value> {
                 // Convert the error to a plain message. Otherwise a broken pipe would exit with status 0 even though
                 // MFA was not enabled.
                 print_seed(&name, &created.base32_string_seed)
-                    .map_err(|error| anyhow::anyhow!("cannot show the seed: {error:#}"))?;
+                    .map_err(|error| anyhow::anyhow!("cannot show the seed, so MFA was not enabled: {error:#}"))?;
                 // A signal exits the process without running the cleanup.
                 prompt::set_interrupt_message(Some(format!(
                     "MFA was not enabled. Delete the unused device with `aws iam delete-virtual-mfa-device \
