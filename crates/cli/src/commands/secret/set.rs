@@ -163,8 +163,8 @@ pub(super) async fn check_rotation(client: &Client, secret_id: &str, force: bool
 pub(super) fn ensure_not_rotated(secret: &SecretDescription) -> anyhow::Result<()> {
     ensure!(
         !secret.rotation.as_ref().is_some_and(|rotation| rotation.enabled),
-        "{} has rotation enabled, and the database uses its current password: run `conclave secret rotate {}` to \
-         change both, or pass `--force` to change only the secret",
+        "{} has rotation enabled, and this command does not change the database. To correct the stored value, pass \
+         `--force`. To change the password in both places, run `conclave secret rotate {}`",
         secret.name,
         quoted(&secret.name)
     );
