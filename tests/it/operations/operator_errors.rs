@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::fs;
+use std::io::{BufRead, BufReader};
 use std::net::TcpListener;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
@@ -236,6 +237,23 @@ fn unseal_shares_are_never_echoed() {
     interrupted.interrupt();
     assert_eq!(interrupted.wait_for_exit().0, Some(130));
     assert!(interrupted.echoes(), "terminal echo was not restored");
+}
+
+#[ignore = "needs `cargo xtask test`"]
+#[test]
+fn rekey_handles_an_interrupt_before_any_prompt() {
+    let cluster = Cluster::start(1).unwrap();
+    let sizes = ["--shares", "3", "--threshold", "2"];
+    cluster.conclave(["operator", "provider", "add", "shamir"]).args(sizes).run().unwrap().success().unwrap();
+
+    // With a pipe as its input, the command waits for the shares without prompting.
+    let mut command = cluster.conclave(["operator", "rekey"]).args(sizes).command();
+    let mut rekey = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap();
+    let _open_input = rekey.stdin.take();
+    let mut output = BufReader::new(rekey.stdout.take().unwrap()).lines();
+    let has_shares = output.any(|line| line.unwrap().contains("Share 3"));
+    signal(rekey.id(), Signal::INT);
+    assert_eq!((has_shares, rekey.wait().unwrap().code()), (true, Some(130)));
 }
 
 #[ignore = "needs `cargo xtask test`"]

@@ -35,9 +35,14 @@ pub(crate) fn read_hidden_line(prompt: &str, max: usize) -> anyhow::Result<Optio
     terminal::read_hidden(prompt, max).context("cannot read terminal input")
 }
 
-/// Sets or clears the message to print if a signal interrupts the command during hidden input.
-pub(crate) fn set_interrupt_message(words: Option<String>) {
-    terminal::set_interrupt_message(words);
+/// Sets the message to print if a signal interrupts the command from now on.
+pub(crate) fn set_interrupt_message(message: String) -> anyhow::Result<()> {
+    terminal::set_interrupt_message(Some(message));
+    Ok(crate::interrupt::watch_signals()?)
+}
+
+pub(crate) fn clear_interrupt_message() {
+    terminal::set_interrupt_message(None);
 }
 
 /// Restores terminal echo when the command finishes.

@@ -284,7 +284,7 @@ async fn rekey(
         provider_text(&old),
         provider_text(&new)
     );
-    prompt::set_interrupt_message(Some(both_count.clone()));
+    prompt::set_interrupt_message(both_count.clone())?;
     display::changed(&changed, output)?;
     drop(changed);
 
@@ -306,9 +306,9 @@ async fn rekey(
         None => anyhow::bail!("provider {} no longer exists", new.id),
     }
     let in_flight = "the old shares may have been removed: check with `conclave operator provider list`";
-    prompt::set_interrupt_message(Some(in_flight.to_owned()));
+    prompt::set_interrupt_message(in_flight.to_owned())?;
     let changed = nodes.change(Change::RemoveProvider(old), given()).await?;
-    prompt::set_interrupt_message(None);
+    prompt::clear_interrupt_message();
     display::changed(&changed, output)
 }
 

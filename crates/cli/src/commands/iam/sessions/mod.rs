@@ -142,17 +142,17 @@ pub(super) async fn mfa(command: MfaCommand) -> anyhow::Result<Value> {
             let created = devices.create_virtual_mfa_device(request).await?;
             let serial_number = created.serial_number.clone();
             let read_codes = || {
+                // A signal exits the process without running the cleanup.
+                prompt::set_interrupt_message(format!(
+                    "MFA was not enabled. Delete the unused device with `aws iam delete-virtual-mfa-device \
+                     --serial-number {serial_number}`"
+                ))?;
                 // Convert the error to a plain message. Otherwise a broken pipe would exit with status 0 even though
                 // MFA was not enabled.
                 print_seed(&name, &created.base32_string_seed)
                     .map_err(|error| anyhow::anyhow!("cannot show the seed, so MFA was not enabled: {error:#}"))?;
-                // A signal exits the process without running the cleanup.
-                prompt::set_interrupt_message(Some(format!(
-                    "MFA was not enabled. Delete the unused device with `aws iam delete-virtual-mfa-device \
-                     --serial-number {serial_number}`"
-                )));
                 let codes = prompt_two_codes();
-                prompt::set_interrupt_message(None);
+                prompt::clear_interrupt_message();
                 codes
             };
             let enable = async |authentication_code1: String, authentication_code2: String| {
