@@ -300,14 +300,26 @@ fn verify_offline(cluster: &Cluster, node: &Node, other: &Node) -> Result<()> {
     let program = program.split("```").next().unwrap_or_default();
     assert!(program.lines().count() <= 30, "the manual promises a short program");
     let seen = cluster.python(&["-c", program, &path("runs"), &path("anchors")])?.run()?.success()?;
-    assert!(seen.contains("are the last good records"), "{seen}");
+    assert!(seen.contains(&format!("node {}: verified up to record", node.id)), "{seen}");
     let mut runs = fs::read(path("runs"))?;
-    let last = runs.len() - 1;
-    runs[last / 2] ^= 1;
+    // Only a change before an anchor is detectable.
+    let first_record = first_record_offset(&runs, node.id);
+    runs[first_record] ^= 1;
     fs::write(path("changed"), runs)?;
     let changed = cluster.python(&["-c", program, &path("changed"), &path("anchors")])?.run()?;
     assert!(changed.success().is_err());
     Ok(())
+}
+
+/// Returns where a node's first record starts in the output of `--extract`.
+fn first_record_offset(runs: &[u8], node: u64) -> usize {
+    const RUN_HEADER_BYTES: usize = 56;
+    let field = |at: usize| u64::from_le_bytes(runs[at..at + 8].try_into().unwrap());
+    let mut run = 0;
+    while field(run) != node {
+        run += RUN_HEADER_BYTES + usize::try_from(field(run + 16)).unwrap();
+    }
+    run + RUN_HEADER_BYTES + size_of::<u32>()
 }
 
 fn copy_files(from: &Path, to: &Path) -> Result<()> {
