@@ -67,9 +67,12 @@ pub enum MembershipError {
     /// The change is invalid or currently unsafe. The message says why.
     #[error("{0}")]
     NotAllowed(String),
-    /// The leader temporarily rejected the change, or lost leadership.
-    #[error("the membership was not changed: {0}. Check `conclave cluster status`, then retry")]
-    Refused(String),
+    /// Raft or the connection to the leader failed. Some or all steps of the change may have been committed.
+    #[error(
+        "the leader did not confirm the membership change: {0}. It may have taken effect. Check `conclave cluster \
+         status`; it is safe to run the command again"
+    )]
+    Unconfirmed(String),
 }
 
 /// What a node reported about itself before being added.
@@ -122,7 +125,7 @@ impl MembershipChanges {
         match self.raft.initialize(BTreeMap::from([(self.id, node)])).await {
             Ok(()) => self.wait_for_membership().await,
             Err(RaftError::APIError(InitializeError::NotAllowed(_))) => Ok(()),
-            Err(error) => Err(MembershipError::Refused(error.to_string())),
+            Err(error) => Err(MembershipError::Unconfirmed(error.to_string())),
         }
     }
 
@@ -204,7 +207,7 @@ impl MembershipChanges {
                 tonic::Code::AlreadyExists => MembershipError::IdTaken(id),
                 tonic::Code::FailedPrecondition => MembershipError::NotAllowed(reason),
                 tonic::Code::DeadlineExceeded => MembershipError::Unfinished(reason),
-                _ => MembershipError::Refused(reason),
+                _ => MembershipError::Unconfirmed(reason),
             }
         })?;
         match response.into_inner().result {
@@ -545,14 +548,14 @@ pub(super) async fn change_with_retry<F: Future<Output = ChangeResult>>(
         let error = match Box::pin(attempt()).await {
             Ok(changed) => return Ok(changed.log_id.index),
             Err(RaftError::APIError(error)) => error,
-            Err(error) => return Err(MembershipError::Refused(error.to_string())),
+            Err(error) => return Err(MembershipError::Unconfirmed(error.to_string())),
         };
         match error {
             ClientWriteError::ForwardToLeader(_) => return Err(MembershipError::NoLeader),
             ClientWriteError::ChangeMembershipError(
                 ChangeMembershipError::InProgress(_) | ChangeMembershipError::UncommittedLeaderLog(_),
             ) => tokio::time::sleep(limits::LEADER_RETRY_DELAY).await,
-            error => return Err(MembershipError::Refused(error.to_string())),
+            error => return Err(MembershipError::Unconfirmed(error.to_string())),
         }
     }
 }

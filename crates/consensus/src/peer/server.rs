@@ -463,7 +463,7 @@ impl Raft for PeerService {
             }
             Err(error @ MembershipError::IdTaken(_)) => return Err(Status::already_exists(error.to_string())),
             Err(MembershipError::NotAllowed(why)) => return Err(Status::failed_precondition(why)),
-            Err(MembershipError::Refused(why)) => return Err(Status::aborted(why)),
+            Err(MembershipError::Unconfirmed(why)) => return Err(Status::aborted(why)),
             Err(MembershipError::Unfinished(why)) => return Err(Status::deadline_exceeded(why)),
         };
         Ok(self.respond(pb::ChangeMembershipResponse { result: Some(response) }))

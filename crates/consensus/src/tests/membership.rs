@@ -475,3 +475,22 @@ async fn repeated_change_does_not_succeed_before_it_is_committed() {
         assert!(matches!(added, Err(MembershipError::Unfinished(_))), "{added:?}");
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn lost_response_reports_that_the_change_may_have_taken_effect() {
+    let mut cluster = Cluster::start().await;
+    let (leader, followers) = cluster.leader_and_followers().await;
+    cluster.start_node(4).await;
+    // The request can only reach the leader over a connection that is already open.
+    let follower = cluster.node(followers[0]);
+    follower.add_node(NodeId(4), member(4)).await.unwrap();
+    cluster.hold_responses(followers[0], leader, true);
+    let (removed, ()) = tokio::join!(follower.remove_node(NodeId(4)), async {
+        until("the node is removed", || follower.inner.handles.view.is_removed(NodeId(4))).await;
+        cluster.cut(followers[0], leader, true);
+    });
+    let message = removed.unwrap_err().to_string();
+    assert!(message.contains("may have taken effect"), "{message}");
+
+    assert_eq!(ids(cluster.node(leader).remove_node(NodeId(4)).await.unwrap()), [1, 2, 3]);
+}

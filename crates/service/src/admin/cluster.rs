@@ -391,7 +391,7 @@ fn membership_error(error: MembershipError) -> ApiError {
         MembershipError::IdTaken(_) | MembershipError::NotAllowed(_) | MembershipError::Unfinished(_) => {
             ErrorCode::InvalidRequest
         }
-        MembershipError::NoLeader | MembershipError::Refused(_) => ErrorCode::ServiceUnavailable,
+        MembershipError::NoLeader | MembershipError::Unconfirmed(_) => ErrorCode::ServiceUnavailable,
     };
     ApiError::new(code, error.to_string())
 }
