@@ -283,6 +283,7 @@ fn render_and_export_write_everything_or_nothing() {
     for format in ["dotenv", "docker"] {
         let refused = conclave(&cluster, &format!("export app/ --out out --format {format}")).run().unwrap();
         assert!(refused.code == Some(1) && refused.stderr.contains("DB_PASSWORD"), "{refused:?}");
+        assert!(refused.stderr.contains("--format json"), "{refused:?}");
     }
     assert_eq!(identity(), before);
 
@@ -315,6 +316,7 @@ fn keys_cannot_run_code_or_silently_redirect_traffic() {
             let output = conclave(&cluster, &line).run().unwrap();
             assert_eq!(output.stderr.split(':').next(), Some(expected), "{line}: {}", output.stderr);
             assert_eq!(output.stdout.contains("touch ran"), expected != "error", "{line}");
+            assert!(!output.stderr.contains("--format json"), "{line}: {}", output.stderr);
         }
         write(&cluster, &format!("export {key} --format shell --allow-variable {key}"), "");
     }

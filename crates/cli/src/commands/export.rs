@@ -142,24 +142,22 @@ fn to_variables(args: &ExportArgs, secrets: &[Secret]) -> anyhow::Result<Vec<Var
 }
 
 fn as_variables(args: &ExportArgs, secrets: &[Secret], format: Format) -> anyhow::Result<Zeroizing<String>> {
-    let write = || -> anyhow::Result<_> {
-        let variables = to_variables(args, secrets)?;
-        let allowed = Naming::from(&args.naming).allowed;
-        let is_special = |name: &String| name::is_shell_parameter(name) && !allowed.contains(name);
-        let special = variables.iter().find(|it| matches!(format, Format::Shell) && is_special(&it.name));
-        if let Some(Variable { name, origin, .. }) = special {
-            anyhow::bail!(
-                "refusing to set {name} (from {origin}): assigning it can run code in zsh. Pass --allow-variable \
-                 {name}, or rename all variables with --env-prefix"
-            );
-        }
-        Ok(format.write(variables.iter().map(|variable| (variable.name.as_str(), variable.value.as_str())))?)
-    };
+    let variables = to_variables(args, secrets)?;
+    let allowed = Naming::from(&args.naming).allowed;
+    let is_special = |name: &String| name::is_shell_parameter(name) && !allowed.contains(name);
+    let special = variables.iter().find(|it| matches!(format, Format::Shell) && is_special(&it.name));
+    if let Some(Variable { name, origin, .. }) = special {
+        anyhow::bail!(
+            "refusing to set {name} (from {origin}): assigning it can run code in zsh. Pass --allow-variable {name}, \
+             or rename all variables with --env-prefix"
+        );
+    }
     let hint = match format {
         Format::Dotenv => {
             "`--reader compose`, `node` or `python` can represent more values, and `--format json` any text"
         }
         _ => "`--format json` can represent any text value",
     };
-    write().map_err(|error| with_hint(error, hint.to_owned()))
+    let text = format.write(variables.iter().map(|variable| (variable.name.as_str(), variable.value.as_str())));
+    text.map_err(|error| with_hint(error.into(), hint.to_owned()))
 }
