@@ -51,7 +51,11 @@ fn read_prefix(cluster: &Cluster, template: &str) {
     write(cluster, "secret create other", "x");
     assert!(ann.command("secret list").run().unwrap().stderr.contains("--accessible"));
     assert!(ann.command("secret get my-app/typo").run().unwrap().stderr.contains("secret list --accessible"));
-    assert_eq!(ann.command("secret list --accessible").run().unwrap().stdout, "my-app/db\n");
+    let found = ann.command("secret list --accessible").run().unwrap();
+    assert!(found.stdout == "my-app/db\n" && found.stderr.is_empty(), "{found:?}");
+    let hidden = ann.command("secret list other --accessible").run().unwrap();
+    assert!(hidden.stderr.contains("DescribeSecret"), "{hidden:?}");
+    assert_eq!(hidden.success().unwrap(), "");
     let listed = ann.command("secret list --accessible -o json").run().unwrap().json().unwrap();
     assert_eq!(listed, conclave(cluster, "secret list my-app/ -o json").run().unwrap().json().unwrap());
 }

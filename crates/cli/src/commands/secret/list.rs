@@ -10,12 +10,14 @@ use serde_json::{Value, json};
 use super::json::description_json;
 use crate::error::with_hint;
 use crate::output::format::{day, format_seconds};
-use crate::output::{Output, Table, stdio};
+use crate::output::{Output, Table, note, stdio};
 
 /// The largest page that a search returns.
 const SEARCH_PAGE: i32 = 100;
 const DENIAL_HINT: &str = "add --accessible to list only the secrets that you may describe. That works unless a policy \
                            explicitly denies secretsmanager:ListSecrets";
+const NONE_ACCESSIBLE: &str = "No secrets found. --accessible lists only those on which you have \
+                               secretsmanager:DescribeSecret; with GetSecretValue alone, read a secret by name.";
 
 pub(super) struct Filters {
     pub(super) name: Option<String>,
@@ -85,9 +87,11 @@ async fn list_accessible(client: &Client, filters: Filters, listing: &mut Listin
         accessible_only: Some(true),
         ..Default::default()
     };
+    let mut is_empty = true;
     loop {
         let page = client.console().search_secrets(request.clone()).await?;
         let is_listed = |secret: &FoundSecret| filters.include_planned_deletion || secret.deletion_date.is_none();
+        is_empty &= !page.secrets.iter().any(is_listed);
         let secrets = page.secrets.into_iter().filter(is_listed);
         match listing.output {
             // A search result lacks most of the fields in the JSON output.
@@ -100,9 +104,13 @@ async fn list_accessible(client: &Client, filters: Filters, listing: &mut Listin
         }
         request.next_token = page.next_token;
         if request.next_token.is_none() {
-            return Ok(());
+            break;
         }
     }
+    if is_empty && listing.output != Output::Json {
+        note(NONE_ACCESSIBLE);
+    }
+    Ok(())
 }
 
 /// A secret in text output.
