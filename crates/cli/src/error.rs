@@ -141,6 +141,17 @@ fn hint(reason: Reason, credential: &Credential) -> Option<String> {
             "authenticating with an access key instead of a certificate requires upgrading the nodes to a newer release"
         }
         Reason::UserHasPassword => "delete the user's password with `conclave iam delete-login-profile USER`",
+        Reason::TooManyTags => {
+            "existing tags count towards `tags-per-secret` in `conclave cluster quotas`: remove some with `conclave \
+             secret untag`"
+        }
+        Reason::TooManyStagingLabels => {
+            "the labels of all versions count towards `labels-per-secret` in `conclave cluster quotas`: remove one \
+             with `conclave secret stage SECRET LABEL --from VERSION`"
+        }
+        Reason::NotAReplica => {
+            "to promote a replica, pass its region with --region; to delete it, run `conclave secret remove-regions`"
+        }
         _ => return None,
     };
     Some(hint.to_owned())
@@ -281,6 +292,18 @@ mod tests {
         assert!(hint(revoked, &session).unwrap().contains("conclave login"));
         let of_key = hint(revoked, &Credential::AccessKey).unwrap();
         assert!(of_key.contains("was deleted") && !of_key.contains("login"), "{of_key}");
+    }
+
+    #[test]
+    fn terse_aws_messages_get_hints() {
+        for (message, advice) in [
+            ("The request included too many tags.", "tags-per-secret"),
+            ("You exceeded the maximum number of staging labels allowed on a secret.", "labels-per-secret"),
+            ("Operation not permitted on a primary/standalone secret.", "--region"),
+        ] {
+            let error = not_found(ErrorCode::InvalidRequest, message.to_owned());
+            assert!(ErrorReport::of(&error.into()).hint.unwrap().contains(advice), "{message}");
+        }
     }
 
     #[test]

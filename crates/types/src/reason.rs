@@ -68,6 +68,12 @@ reasons! {
     OtherDataDirectory,
     /// A backup was stored, but its copy of the audit trail was not.
     AuditCopyFailed,
+    /// The secret would have more tags than its quota allows.
+    TooManyTags,
+    /// The secret would have more staging labels than its quota allows.
+    TooManyStagingLabels,
+    /// The operation applies only to a replica of a secret.
+    NotAReplica,
 }
 
 /// The start of the stored failure for [`Reason::AuditCopyFailed`].
@@ -119,6 +125,9 @@ const PATTERNS: &[(Reason, &str)] = &[
     (Reason::KeyDisabled, "The operation failed because the specified KMS key is disabled."),
     (Reason::TooManyPolicyVersions, "A managed policy can have up to {} versions."),
     (Reason::AuditCopyFailed, AUDIT_COPY_FAILED),
+    (Reason::TooManyTags, "The request included too many tags."),
+    (Reason::TooManyStagingLabels, "You exceeded the maximum number of staging labels allowed on a secret."),
+    (Reason::NotAReplica, "Operation not permitted on a primary/standalone secret."),
     // Only releases before 0.3.0 send these.
     (Reason::NoQuorum, "This node finds no leader that a quorum follows."),
     (Reason::UnknownQuota, "1 validation error detected: There is no quota of that name."),
