@@ -57,7 +57,11 @@ type ChangeResult = Result<ClientWriteResponse<Config>, RaftError<Config, Client
 /// Why a membership change did not complete.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum MembershipError {
-    #[error("no leader is known")]
+    /// No leader is known, or it lost its role or its quorum partway through the change.
+    #[error(
+        "no leader confirmed the membership change: an election is in progress, or the cluster has no quorum. The \
+         change may have taken effect. Check `conclave cluster status`; it is safe to run the command again"
+    )]
     NoLeader,
     #[error("node {0} is already a member with a different address")]
     IdTaken(NodeId),

@@ -46,7 +46,10 @@ const FORWARDED_TIMEOUT: Duration = Duration::from_secs(6);
 /// Why leadership was not transferred as requested.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum TransferError {
-    #[error("no leader is known")]
+    #[error(
+        "no leader is known: an election is in progress, or the cluster has no quorum. Check `conclave cluster \
+         status`, then retry"
+    )]
     NoLeader,
     #[error("node {0} is not a voter, so it cannot become leader. `conclave cluster status` lists the voters")]
     NotAVoter(NodeId),
