@@ -244,7 +244,7 @@ fn parse_resume_cluster(input: ResumeInput, _: &Namespace) -> Result<ResumeReque
 
 impl Administration for ResumeCluster {
     fn subject(request: &ResumeRequest) -> Option<String> {
-        Some(format!("epoch {}, {} secrets rotated anew", request.epoch, request.rotate.len()))
+        Some(format!("epoch {}, {} secrets to rotate", request.epoch, request.rotate.len()))
     }
 
     async fn perform(
