@@ -184,7 +184,7 @@ pub enum ProviderError {
     #[error("wrong passphrase")]
     WrongPassphrase,
     /// The provider is currently unreachable or unusable.
-    #[error("the provider is not available: {0}")]
+    #[error("the provider cannot be used: {0}")]
     Unavailable(String),
 }
 

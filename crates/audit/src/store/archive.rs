@@ -89,7 +89,8 @@ impl Archive {
                 Err(error) => {
                     tracing::error!(
                         error = &error as &dyn std::error::Error,
-                        "cannot open an audit archive file; its records will not be searched"
+                        "cannot open an audit archive file; its records are missing until a peer supplies copies. \
+                         Check the disk, then run `conclave audit verify`"
                     );
                     unreadable.push(name_of(number));
                 }

@@ -31,7 +31,9 @@ impl PortReservations {
     /// is down.
     pub fn allocate(&mut self) -> anyhow::Result<u16> {
         let port = random_ports().find(|port| self.try_allocate(*port));
-        port.ok_or_else(|| anyhow::anyhow!("no free port found in {:?}", listening_ports()))
+        port.ok_or_else(|| {
+            anyhow::anyhow!("no free port found in {:?}: stop other local clusters, then retry", listening_ports())
+        })
     }
 
     /// Returns a console address for a node: its previous one if that is still free, or a newly allocated one.

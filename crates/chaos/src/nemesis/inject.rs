@@ -160,7 +160,11 @@ async fn wait_for_catch_up(cluster: &LocalCluster, node: Node, leader: Node) -> 
         if facts(node.id).zip(facts(leader.id)).is_some_and(|(node, leader)| node.applied >= leader.checkpoint) {
             return Ok(());
         }
-        ensure!(began.elapsed() < CATCH_UP_TIMEOUT, "node {} did not catch up", node.id);
+        ensure!(
+            began.elapsed() < CATCH_UP_TIMEOUT,
+            "node {} did not catch up within {CATCH_UP_TIMEOUT:?}: see its log",
+            node.id
+        );
         tokio::time::sleep(POLL_INTERVAL).await;
     }
 }

@@ -109,6 +109,9 @@ impl Search<'_> {
                 return Ok(());
             }
         }
-        Err(Failure::Unknown(format!("the search did not finish within {MAX_PAGES} pages")))
+        Err(Failure::Unknown(format!(
+            "the cluster recorded more than {MAX_PAGES} pages of reads during the run. Repeat it with a shorter \
+             --duration, or when the cluster is less busy"
+        )))
     }
 }

@@ -95,7 +95,12 @@ impl Cluster {
         node::signal(&self.layout, entry, Signal::STOP);
         while !node::is_paused(&self.layout, entry) {
             self.ensure_alive(entry)?;
-            ensure!(began.elapsed() < PAUSE_TIMEOUT, "node {} did not pause", entry.id);
+            ensure!(
+                began.elapsed() < PAUSE_TIMEOUT,
+                "node {} did not stop within {PAUSE_TIMEOUT:?} of SIGSTOP, and may be blocked on its disk. It can \
+                 still stop later: check `conclave dev fault status`",
+                entry.id
+            );
             tokio::time::sleep(POLL_INTERVAL).await;
         }
         Ok(signalled("pause", entry, changed, if changed { "paused" } else { "is already paused" }))

@@ -61,7 +61,11 @@ pub(crate) fn is_paused(layout: &Layout, entry: &NodeEntry) -> bool {
 /// Kills a node if it is running, and waits until it has released its ports and locks.
 pub(crate) async fn kill(layout: &Layout, entry: &NodeEntry) -> anyhow::Result<()> {
     signal(layout, entry, Signal::KILL);
-    anyhow::ensure!(wait_for_exit(layout, entry, EXIT_TIMEOUT).await, "node {} did not exit", entry.id);
+    anyhow::ensure!(
+        wait_for_exit(layout, entry, EXIT_TIMEOUT).await,
+        "node {} is still running after SIGKILL, and may be blocked on its disk: check the disk, then retry",
+        entry.id
+    );
     wait_for_thread_exit(entry.pid).await
 }
 
@@ -96,7 +100,7 @@ pub(crate) async fn start_if_dead(
     let mut reserved = PortReservations::default();
     nodes.iter().flat_map(NodeEntry::ports).for_each(|port| reserved.hold(port));
     let Some(entry) = nodes.iter_mut().find(|entry| entry.id == id.0) else {
-        return Err(Usage(format!("the cluster has no node {id}")).into());
+        return Err(Usage(format!("the cluster has no node {id}; nodes.json in its data directory lists them")).into());
     };
     if is_alive(layout, entry) {
         return Ok((entry.clone(), false));
@@ -116,7 +120,10 @@ pub(crate) async fn start_if_dead(
 pub(crate) async fn wait_for_thread_exit(pid: u32) -> anyhow::Result<()> {
     let deadline = Instant::now() + EXIT_TIMEOUT;
     while is_zombie(format!("/proc/{pid}/stat")) && has_live_threads(pid) {
-        anyhow::ensure!(Instant::now() < deadline, "process {pid} was killed but has not exited");
+        anyhow::ensure!(
+            Instant::now() < deadline,
+            "process {pid} is still running after SIGKILL, and may be blocked on its disk: check the disk, then retry"
+        );
         tokio::time::sleep(POLL_INTERVAL).await;
     }
     Ok(())

@@ -152,7 +152,10 @@ fn encrypt(
     };
     match decrypt(session, key, &iv, aad, &ciphertext) {
         Ok(decrypted) if decrypted.as_slice() == plaintext => Ok((iv, ciphertext)),
-        Ok(_) | Err(Failure::Refused) => Err(Failure::message("the token cannot decrypt its own ciphertext")),
+        Ok(_) | Err(Failure::Refused) => Err(Failure::message(
+            "the token cannot decrypt its own ciphertext; check that the key permits decryption, and that the token \
+             and its library support AES-GCM with additional data",
+        )),
         Err(failure) => Err(failure),
     }
 }

@@ -69,7 +69,7 @@ pub enum ShareFormatError {
     },
     #[error("is mistyped: its checksum does not match")]
     Checksum,
-    #[error("has unknown format version {0}")]
+    #[error("has unknown format version {0}: it is not mistyped, but needs the newer release that created it")]
     Version(u8),
     /// The checksum matches, but the threshold, count or index is out of range.
     #[error("has an invalid threshold, count or index")]

@@ -64,7 +64,9 @@ fn missing_term(text: &str) -> Option<u32> {
 /// Returns the path of the corrupt store, if the error indicates corruption.
 fn damaged(error: &StartError, data_dir: &Path) -> Option<PathBuf> {
     match error {
-        StartError::Log(LogError::Corrupt { .. } | LogError::Entry { .. }) => Some(data_dir.join("log")),
+        StartError::Log(LogError::Corrupt { .. } | LogError::Entry { .. } | LogError::TooLargeToRepair(_)) => {
+            Some(data_dir.join("log"))
+        }
         StartError::State(
             StateStoreError::Engine { .. } | StateStoreError::EnginePanicked { .. } | StateStoreError::Damaged(_),
         ) => Some(data_dir.join("state")),
@@ -91,6 +93,7 @@ mod tests {
         let panicked = StateStoreError::EnginePanicked { action: "open", message: "x".to_owned() };
         for (error, store, found) in [
             (StartError::Log(corrupt), "/d/log is damaged", "log segment 3 is corrupt at byte 4096"),
+            (StartError::Log(LogError::TooLargeToRepair(1 << 31)), "/d/log is damaged", "too large to repair"),
             (StartError::State(panicked), "/d/state is damaged", "panicked while trying to open"),
             (StartError::Raft("a gap after entry 9".to_owned()), "/d is damaged", "after entry 9"),
         ] {

@@ -49,10 +49,10 @@ pub enum DecodeError {
     Protobuf(#[source] prost::DecodeError),
     #[error("the format version is missing")]
     NoFormat,
-    #[error("unknown format version {0}")]
+    #[error("unknown format version {0}; if a newer release wrote the data, run that release")]
     UnknownFormat(u64),
     /// The message has unknown fields or is not canonically encoded.
-    #[error("the message has fields that this release does not know")]
+    #[error("the message has fields that this release does not know; if a newer release wrote it, run that release")]
     UnknownFields,
     #[error("{0} is missing")]
     Missing(&'static str),

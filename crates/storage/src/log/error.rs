@@ -63,6 +63,9 @@ pub enum LogError {
         /// The last index that the truncation would have kept.
         index: u64,
     },
+    /// A damaged log cannot be rebuilt, because its usable entries do not fit in one segment.
+    #[error("the log is too large to repair: the entries after the last checkpoint take {0} bytes")]
+    TooLargeToRepair(u64),
     #[error("invalid log options: {0}")]
     Options(&'static str),
     /// The writer violated an internal invariant. This is a bug.
@@ -81,9 +84,10 @@ impl From<LogError> for io::Error {
     fn from(error: LogError) -> Self {
         let kind = match &error {
             LogError::Io { source, .. } | LogError::Entry { source, .. } => source.kind(),
-            LogError::Corrupt { .. } | LogError::WrongOwner { .. } | LogError::Version { .. } => {
-                io::ErrorKind::InvalidData
-            }
+            LogError::Corrupt { .. }
+            | LogError::TooLargeToRepair(_)
+            | LogError::WrongOwner { .. }
+            | LogError::Version { .. } => io::ErrorKind::InvalidData,
             LogError::Gap { .. } | LogError::TooLarge { .. } | LogError::Purged { .. } | LogError::Options(_) => {
                 io::ErrorKind::InvalidInput
             }

@@ -139,7 +139,7 @@ impl SalvagedLog {
         }
         let bytes = sector_offset(SECOND_BATCH + sectors_for(batch.len())).max(options.segment_bytes);
         if bytes > SEGMENT_BYTES_LIMIT {
-            return Err(LogError::Options("the entries after the last checkpoint do not fit in one segment"));
+            return Err(LogError::TooLargeToRepair(bytes));
         }
         let spare = self.directory.preallocate_spare(bytes, &AtomicBool::new(false))?;
         let sectors = batch.finalize(SectorAddress { segment: number, sector: SECOND_BATCH, batch: first + 1 });

@@ -18,7 +18,7 @@ pub enum SnapshotError {
     /// A chunk is shorter than its prefix.
     #[error("a snapshot chunk is truncated")]
     TooShort,
-    #[error("a snapshot chunk has unknown format version {0}")]
+    #[error("a snapshot chunk has unknown format version {0}; if a newer release wrote it, run that release")]
     UnknownVersion(u8),
     /// A chunk's snapshot ID differs from that of the first chunk.
     #[error("a chunk belongs to another snapshot")]

@@ -172,7 +172,10 @@ fn verdict(nodes: &[NodeTrail], has_anchors_file: bool, allow_known_gaps: bool) 
         Err(_) => true,
     };
     let failed = nodes.iter().filter(has_failed).count();
-    anyhow::ensure!(!nodes.is_empty(), "no node reported a verification result for its audit trail");
+    anyhow::ensure!(
+        !nodes.is_empty(),
+        "no node reported a verification result for its audit trail. Check `conclave cluster status`, then retry"
+    );
     anyhow::ensure!(
         failed == 0,
         "audit trail verification failed on {failed} of {}. To distinguish an outage or disk damage from tampering, \

@@ -235,7 +235,7 @@ pub fn write_adjusted(
     let token = created.token.map(IssuedToken::of);
     let text = render_config(&cluster, options, created.keyfile.is_some(), token.as_ref())?;
     let config = out.join("conclave.toml");
-    anyhow::ensure!(!config.exists(), "{} already exists", config.display());
+    anyhow::ensure!(!config.exists(), "{} already exists: choose an empty directory", config.display());
     // A partial configuration would hide which node the directory belongs to.
     files::replace(&config, Access::Private, adjust(text)?.as_bytes())
 }

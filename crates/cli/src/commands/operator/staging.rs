@@ -46,7 +46,7 @@ impl StagedDir {
         let lock = File::open(&dir.0).with_context(|| format!("cannot open {}", dir.0.display()))?;
         // Some network file systems cannot lock a directory.
         let is_locked = matches!(lock.try_lock(), Err(fs::TryLockError::WouldBlock));
-        anyhow::ensure!(!is_locked, "another command is writing to {}", dir.0.display());
+        anyhow::ensure!(!is_locked, "another command is writing to {}: wait for it to finish", dir.0.display());
         Self::check(dir)?;
         let is_retry = dir.is_incomplete();
         if is_retry {

@@ -303,7 +303,10 @@ async fn rekey(
     match report.map(|report| report.error.as_str()) {
         Some("") => {}
         Some(error) => anyhow::bail!("the new shares cannot unwrap the root key ({error}); {} was kept", old.id),
-        None => anyhow::bail!("provider {} no longer exists", new.id),
+        None => anyhow::bail!(
+            "provider {} was removed while the shares were being confirmed: check `conclave operator provider list`",
+            new.id
+        ),
     }
     let in_flight = "the old shares may have been removed: check with `conclave operator provider list`";
     prompt::set_interrupt_message(in_flight.to_owned())?;

@@ -47,7 +47,10 @@ pub(crate) fn run(args: &SupportBundleArgs, output: Output) -> anyhow::Result<()
     if is_stdout && stdio::stdout_is_terminal() {
         return Err(Usage("cannot write an archive to a terminal: redirect stdout".to_owned()).into());
     }
-    anyhow::ensure!(is_stdout || !args.out.exists(), "{path} already exists");
+    anyhow::ensure!(
+        is_stdout || !args.out.exists(),
+        "{path} already exists: remove it, or choose another file with --out"
+    );
     let (mut redactor, now) = (Redactor::default(), Timestamp::now());
     let parts = block_on(Box::pin(collect(args, &mut redactor)))?;
     let index = index(&parts, now);
