@@ -146,11 +146,12 @@ fn hint(reason: Reason, credential: &Credential) -> Option<String> {
              secret untag`"
         }
         Reason::TooManyStagingLabels => {
-            "the labels of all versions count towards `labels-per-secret` in `conclave cluster quotas`: remove one \
-             with `conclave secret stage SECRET LABEL --from VERSION`"
+            "the custom labels of all versions count towards `labels-per-secret` in `conclave cluster quotas`: remove \
+             one with `conclave secret stage SECRET LABEL --from VERSION`"
         }
         Reason::NotAReplica => {
-            "to promote a replica, pass its region with --region; to delete it, run `conclave secret remove-regions`"
+            "the secret in this region is not a replica. `conclave secret describe` lists its replicas, if any: to \
+             promote one, pass its region with --region"
         }
         _ => return None,
     };

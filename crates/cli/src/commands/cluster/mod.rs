@@ -131,7 +131,10 @@ fn no_quorum(nodes: &[NodeStatus], without_quorum: &[u64]) -> Option<String> {
     let away: Vec<String> = away.collect();
     if 2 * (nodes.len() - away.len()) <= nodes.len() {
         let away = away.join(", ");
-        return Some(format!("the cluster has no quorum: {away}. Start or unseal enough nodes to form a majority"));
+        return Some(format!(
+            "the cluster has no quorum: {away}. Start or unseal enough nodes to form a majority; if they are \
+             permanently lost, see `conclave cluster recover --help`"
+        ));
     }
     (!without_quorum.is_empty()).then(|| {
         "the cluster has no quorum: no leader has a majority. An election takes a few seconds; if this persists, \

@@ -148,8 +148,8 @@ async fn rejection_hint(
         (ErrorCode::InvalidRequest, Some(_)) => report.pending_version_id.map(|_| {
             let name = quoted(secret_id);
             format!(
-                "`conclave secret rotation {name}` shows its status. Add --wait to wait for it, or --cancel to give it \
-                 up, as you must before you change the rotator; then try again"
+                "`conclave secret rotation {name}` shows the unfinished rotation. Run that command with --wait to wait \
+                 for it, --retry to retry it now, or --cancel to give it up, as you must before you change the rotator"
             )
         }),
         (_, rotator) => {

@@ -111,9 +111,9 @@ fn result(report: &RotationReport, progress: &RotationProgress, job: &Job) -> Op
                 _ => format!("{command} --retry"),
             };
             let hint = format!(
-                "fix the cause, then run `{resume} --wait`; if you correct the secret's value, run `conclave secret \
-                 rotate {} --wait` instead",
-                quoted(name)
+                "fix the cause, then run `{resume} --wait`; if the secret's value is wrong, correct it with \
+                 `conclave secret set {name} KEY --force`, then run `conclave secret rotate {name} --wait` instead",
+                name = quoted(name)
             );
             failed(format!("{what} failed at {}: {reason}", progress.step), hint)
         }
