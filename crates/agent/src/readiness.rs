@@ -1,6 +1,8 @@
 //! Readiness: whether the cluster accepts the agent, and the agent has loaded its secrets and rendered its files once.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
+
+use parking_lot::{Mutex, MutexGuard};
 
 use crate::cache::{Access, Cache};
 use crate::status::{State, Status};
@@ -74,7 +76,7 @@ impl Step {
     }
 
     fn lock(&self) -> MutexGuard<'_, Progress> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

@@ -12,9 +12,9 @@
 use std::fmt;
 use std::io;
 use std::process::ExitCode;
-use std::sync::{Mutex, PoisonError};
 
 use client::{ErrorCode, Reason, Refusal};
+use parking_lot::Mutex;
 use serde_json::{Value, json};
 use types::report::Usage;
 
@@ -70,7 +70,7 @@ impl Credential {
 
 /// Records the credential in use, so that authentication errors get the right hint.
 pub(crate) fn set_credential(credential: Credential) {
-    *CREDENTIAL.lock().unwrap_or_else(PoisonError::into_inner) = credential;
+    *CREDENTIAL.lock() = credential;
 }
 
 /// Advice attached to an error, printed on its own line.
@@ -102,7 +102,7 @@ pub(crate) fn not_found(code: ErrorCode, message: String) -> client::Error {
 /// Converts the failure of a call that does not go through the client library.
 pub(crate) fn from_status(status: &tonic::Status) -> anyhow::Error {
     let error = anyhow::anyhow!("{}", status.message());
-    let credential = CREDENTIAL.lock().unwrap_or_else(PoisonError::into_inner);
+    let credential = CREDENTIAL.lock();
     match proto::status_reason(status).and_then(|reason| hint(reason, &credential)) {
         Some(hint) => with_hint(error, hint),
         None => error,
@@ -192,7 +192,7 @@ impl ErrorReport {
         };
         let reason = client.and_then(client::Error::reason);
         let hint = own.or_else(|| match reason {
-            Some(reason) => hint(reason, &CREDENTIAL.lock().unwrap_or_else(PoisonError::into_inner)),
+            Some(reason) => hint(reason, &CREDENTIAL.lock()),
             None if refusal.is_some() => None,
             None => TlsFailure::from_description(&text)?.hint().map(str::to_owned),
         });

@@ -8,9 +8,9 @@ use std::io;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use anyhow::Context;
+use parking_lot::{Mutex, MutexGuard};
 use rustix::process::{Pid, Signal, WaitOptions, kill_process, waitpid};
 use tokio::signal::unix::{SignalKind, signal};
 
@@ -128,5 +128,5 @@ fn remove(path: &Path) {
 /// Locks the existing scratch directories, each with the child process that uses it.
 fn scratch_dirs() -> MutexGuard<'static, BTreeMap<PathBuf, Option<Pid>>> {
     static DIRECTORIES: Mutex<BTreeMap<PathBuf, Option<Pid>>> = Mutex::new(BTreeMap::new());
-    DIRECTORIES.lock().unwrap_or_else(PoisonError::into_inner)
+    DIRECTORIES.lock()
 }

@@ -1,9 +1,10 @@
 //! The background task that refreshes a client's cached values through a single watch.
 
 use std::collections::{HashMap, HashSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::{Mutex, MutexGuard};
 use proto::secrets::v1 as pb;
 use tokio::sync::Notify;
 use tokio::task::{JoinHandle, JoinSet};
@@ -78,7 +79,7 @@ impl SecretCache {
 
     /// Spawns the refresh task unless it is running. It stops when the cache is dropped or its runtime shuts down.
     pub(crate) fn ensure_task_running(&self) {
-        let mut task = self.task.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut task = self.task.lock();
         if task.as_ref().is_none_or(JoinHandle::is_finished) {
             *task = Some(tokio::spawn(RefreshTask::new(self.shared.clone()).run()));
         }
@@ -87,7 +88,7 @@ impl SecretCache {
 
 impl Drop for SecretCache {
     fn drop(&mut self) {
-        if let Some(task) = self.task.get_mut().unwrap_or_else(PoisonError::into_inner) {
+        if let Some(task) = self.task.get_mut() {
             task.abort();
         }
     }
@@ -95,7 +96,7 @@ impl Drop for SecretCache {
 
 impl CacheShared {
     fn lock_entries(&self) -> MutexGuard<'_, HashMap<CacheKey, Arc<CacheEntry>>> {
-        self.entries.lock().unwrap_or_else(PoisonError::into_inner)
+        self.entries.lock()
     }
 
     fn all(&self) -> Vec<Arc<CacheEntry>> {

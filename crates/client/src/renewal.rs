@@ -3,9 +3,10 @@
 //! A credential is renewed in the background shortly before it expires, provided that a call or a watch is using the
 //! client. An idle client renews on its next call. A rejected credential is replaced at once.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::OwnedMutexGuard;
 use tokio::time::{Instant, sleep_until};
 
@@ -177,7 +178,7 @@ impl Renewer {
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 }
 
@@ -215,13 +216,13 @@ mod tests {
             let shared = script.clone();
             let provider = CredentialProvider::new(move || {
                 shared.calls.fetch_add(1, Ordering::Relaxed);
-                ready(shared.response.lock().unwrap().clone())
+                ready(shared.response.lock().clone())
             });
             (script, Renewer::with_provider(provider.starting_with(initial.clone()), true).unwrap())
         }
 
         fn respond(&self, response: Result<ProvidedCredentials, &'static str>) {
-            *self.response.lock().unwrap() = response;
+            *self.response.lock() = response;
         }
 
         fn calls(&self) -> usize {

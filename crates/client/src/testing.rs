@@ -18,10 +18,11 @@
 
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use futures_util::stream::unfold;
+use parking_lot::{Mutex, MutexGuard};
 use proto::identity::v1::{AssumeRoleRequest, AssumeRoleResponse, Credentials};
 use proto::prost::Message;
 use proto::prost::bytes::Bytes;
@@ -133,7 +134,7 @@ impl TestCluster {
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 
     fn change(&self, change: impl FnOnce(&mut State)) -> u64 {

@@ -9,10 +9,11 @@
 //! previous ones stay in use.
 
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::{fs, io};
 
 use jiff::Timestamp;
+use parking_lot::Mutex;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::sign::CertifiedKey;
@@ -252,8 +253,8 @@ impl Tls {
         self.lock().clone()
     }
 
-    fn lock(&self) -> std::sync::MutexGuard<'_, LoadedTls> {
-        self.identity.lock().unwrap_or_else(PoisonError::into_inner)
+    fn lock(&self) -> parking_lot::MutexGuard<'_, LoadedTls> {
+        self.identity.lock()
     }
 }
 

@@ -5,8 +5,9 @@
 
 use std::cell::OnceCell;
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 
+use parking_lot::Mutex;
 use serde_json::json;
 use state::{Alarm, AlarmState, AlarmStatus, Monitoring, Watched};
 use types::{Namespace, Steps, Timestamp};
@@ -44,22 +45,18 @@ impl RuleCache {
         let Watched::Rule(text) = &alarm.terms.watched else { return Ok(None) };
         charge(steps, LOOKUP_STEPS)?;
         let address = text.as_ptr().addr();
-        if let Some((_, rule)) = self.lock().by_address.get(&address) {
+        if let Some((_, rule)) = self.0.lock().by_address.get(&address) {
             return Ok(rule.clone());
         }
         charge(steps, PARSE_STEPS_PER_BYTE * text.len())?;
         let rule = Rule::parse(text, &alarm.home).ok().map(Arc::new);
-        let mut entries = self.lock();
+        let mut entries = self.0.lock();
         if entries.by_address.len() >= entries.evict_at {
             entries.by_address.retain(|_, (text, _)| text.strong_count() > 0);
             entries.evict_at = 2 * entries.by_address.len();
         }
         entries.by_address.insert(address, (Arc::downgrade(text), rule.clone()));
         Ok(rule)
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Entries> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -1,10 +1,11 @@
 //! The settings and resources that several parts of a replica share.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use net::tls::PeerDialer;
+use parking_lot::Mutex;
 use storage::Barrier;
 use storage::log::LogStore;
 use types::{ClusterId, NodeId};

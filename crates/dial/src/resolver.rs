@@ -6,10 +6,11 @@
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr, ToSocketAddrs};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 use std::{io, thread};
 
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
 
@@ -99,7 +100,7 @@ impl Resolver {
     }
 
     fn hosts(&self) -> MutexGuard<'_, BTreeMap<String, Host>> {
-        self.hosts.lock().unwrap_or_else(PoisonError::into_inner)
+        self.hosts.lock()
     }
 }
 
@@ -151,7 +152,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn late_answer_is_used_until_the_name_changes_or_disappears() {
-        let resolver = Resolver::new(|_| LOOKUP_RESULTS.1.lock().unwrap().recv().unwrap());
+        let resolver = Resolver::new(|_| LOOKUP_RESULTS.1.lock().recv().unwrap());
         let resolve = async || resolver.resolve_address("node:7401").await.ok().map(|found| found[0].to_string());
         assert_eq!(resolve().await, None);
         for (response, expected) in [

@@ -4,10 +4,10 @@ use std::fs::{self, DirBuilder};
 use std::io::{self, Write};
 use std::os::unix::fs::{DirBuilderExt, MetadataExt};
 use std::path::Path;
-use std::sync::{Mutex, PoisonError};
 
 use anyhow::Context;
 use atomic_file::{Replacement, sync_parent};
+use parking_lot::Mutex;
 
 /// File permissions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -45,7 +45,7 @@ pub fn create(path: &Path, access: Access, bytes: &[u8]) -> anyhow::Result<()> {
 pub fn replace(path: &Path, access: Access, bytes: &[u8]) -> anyhow::Result<()> {
     // The threads of a process share the name of the temporary file.
     static REPLACING: Mutex<()> = Mutex::new(());
-    let _replacing = REPLACING.lock().unwrap_or_else(PoisonError::into_inner);
+    let _replacing = REPLACING.lock();
     let temporary = path.with_added_extension(format!("{}.tmp", std::process::id()));
     Replacement::write(path, temporary, access.mode(), |file| file.write_all(bytes))
         .and_then(Replacement::commit)

@@ -11,9 +11,9 @@ use std::cell::RefCell;
 use std::fmt;
 use std::io;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use memmap2::{Advice, MmapMut};
+use parking_lot::{Mutex, MutexGuard};
 use subtle::ConstantTimeEq;
 use zeroize::Zeroize;
 
@@ -159,7 +159,7 @@ enum LockFailure {
 }
 
 fn pool() -> MutexGuard<'static, Pool> {
-    POOL.lock().unwrap_or_else(PoisonError::into_inner)
+    POOL.lock()
 }
 
 impl Pool {

@@ -10,10 +10,11 @@
 
 use std::fmt;
 use std::ops::RangeInclusive;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 
 use argon2::{Algorithm, Argon2, Params, Version};
+use parking_lot::Mutex;
 use zeroize::Zeroizing;
 
 use crate::committing_aead::{self, KeyKind, SealingKey};
@@ -164,7 +165,7 @@ impl Passphrase {
 }
 
 fn derive(passphrase: &[u8], cost: PassphraseCost, salt: &[u8; SALT_BYTES]) -> Result<LockedKey, ProviderError> {
-    let _one = DERIVING.lock().unwrap_or_else(PoisonError::into_inner);
+    let _one = DERIVING.lock();
     let failed = |error: argon2::Error| ProviderError::Unavailable(format!("Argon2id: {error}"));
     let params = Params::new(cost.memory_kib, cost.passes, cost.lanes, Some(KEY_BYTES)).map_err(failed)?;
     let argon2 = Argon2::new(Algorithm::Argon2id, Version::V0x13, params);

@@ -10,10 +10,11 @@ use std::io;
 use std::net::SocketAddr;
 use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
+use parking_lot::Mutex;
 use rotation::Failure;
 use rustls::pki_types::ServerName;
 use socket2::SockRef;
@@ -116,11 +117,11 @@ pub(crate) struct Gate(Arc<Mutex<Option<Instant>>>);
 impl Gate {
     /// Stops forwarding at `from + limit`. A process that is paused until then finds the gate closed.
     pub(crate) fn close_after(&self, from: Instant, limit: Duration) {
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = Some(from + limit);
+        *self.0.lock() = Some(from + limit);
     }
 
     fn is_open(&self) -> bool {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).is_none_or(|end| Instant::now() < end)
+        self.0.lock().is_none_or(|end| Instant::now() < end)
     }
 }
 
@@ -185,7 +186,7 @@ impl Relay {
 
     /// Returns why the relay aborted a connection before the login completed, if it did.
     pub(crate) fn refusal(&self) -> Option<(io::ErrorKind, Failure)> {
-        self.session.refusal.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.session.refusal.lock().clone()
     }
 }
 
@@ -230,7 +231,7 @@ async fn serve(listener: UnixListener, first: Box<dyn Socket>, upstream: Upstrea
             Ok(server) => _ = tasks.spawn(forward(driver, server, gate.clone())),
             // Dropping the driver's socket signals that the server is unavailable.
             Err(error) => {
-                let mut rejection = session.refusal.lock().unwrap_or_else(PoisonError::into_inner);
+                let mut rejection = session.refusal.lock();
                 rejection.get_or_insert_with(|| (error.kind(), connection_failure(&error)));
             }
         }

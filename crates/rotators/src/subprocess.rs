@@ -201,8 +201,7 @@ async fn serve_request(request: StoreRequest, step: Step, store: &dyn Store) -> 
 
 #[cfg(test)]
 mod tests {
-    use std::sync::Mutex;
-
+    use parking_lot::Mutex;
     use rotation::SecretStage;
     use types::Plaintext;
 
@@ -217,7 +216,7 @@ mod tests {
         where
             T: Send + 'static,
         {
-            self.0.lock().unwrap().push(what);
+            self.0.lock().push(what);
             Box::pin(async { Ok(response) })
         }
     }
@@ -265,7 +264,7 @@ mod tests {
             ] {
                 serve_request(request, step, &store).await;
             }
-            assert_eq!(*store.0.lock().unwrap(), needed, "{step:?}");
+            assert_eq!(*store.0.lock(), needed, "{step:?}");
         }
     }
 }

@@ -6,8 +6,8 @@
 use std::fs;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, PoisonError};
 
+use parking_lot::Mutex;
 use rustix::mm::MlockAllFlags;
 use rustix::process::{DumpableBehavior, Resource, Rlimit, getrlimit, set_dumpable_behavior, setrlimit};
 use types::limits;
@@ -19,12 +19,12 @@ static PENDING_WARNINGS: Mutex<Vec<String>> = Mutex::new(Vec::new());
 static RELIES_ON_CONTROL_GROUP: AtomicBool = AtomicBool::new(false);
 
 fn defer_warning(what: String) {
-    PENDING_WARNINGS.lock().unwrap_or_else(PoisonError::into_inner).push(what);
+    PENDING_WARNINGS.lock().push(what);
 }
 
 /// Logs the buffered hardening warnings.
 pub(crate) fn log_pending_warnings() {
-    for rejection in PENDING_WARNINGS.lock().unwrap_or_else(PoisonError::into_inner).drain(..) {
+    for rejection in PENDING_WARNINGS.lock().drain(..) {
         tracing::warn!("{rejection}");
     }
 }

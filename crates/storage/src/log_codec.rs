@@ -6,10 +6,11 @@
 
 use std::collections::HashMap;
 use std::fmt;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use key_service::{Barrier, OpenError, SealedKind, record_term};
+use parking_lot::{Mutex, MutexGuard};
 use state::Envelope;
 use types::ProposalId;
 
@@ -76,7 +77,7 @@ impl LogCodec {
     }
 
     fn lock_cache(&self) -> MutexGuard<'_, HashMap<ProposalId, (Bytes, Envelope)>> {
-        self.cached.lock().unwrap_or_else(PoisonError::into_inner)
+        self.cached.lock()
     }
 
     /// Removes and returns the cached envelope of `payload`.

@@ -2,8 +2,9 @@
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
-use std::sync::{Mutex, PoisonError};
 use std::time::Instant;
+
+use parking_lot::Mutex;
 
 static REPAIRS: Mutex<BTreeMap<Component, Repairs>> = Mutex::new(BTreeMap::new());
 
@@ -46,12 +47,12 @@ pub struct Repairs {
 pub fn record(component: Component, description: impl Display) {
     let latest = description.to_string();
     tracing::warn!(component = component.name(), "repaired damaged data: {latest}");
-    let mut repairs = REPAIRS.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut repairs = REPAIRS.lock();
     let count = repairs.get(&component).map_or(0, |earlier| earlier.count) + 1;
     repairs.insert(component, Repairs { count, latest, latest_at: Instant::now() });
 }
 
 /// Returns the repairs of each component that has had any.
 pub fn recorded() -> BTreeMap<Component, Repairs> {
-    REPAIRS.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    REPAIRS.lock().clone()
 }

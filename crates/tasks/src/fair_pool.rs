@@ -12,9 +12,10 @@
 use std::collections::{HashMap, VecDeque};
 use std::hash::Hash;
 use std::net::{IpAddr, Ipv6Addr};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::{error, fmt};
 
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::oneshot;
 
 /// The size of a [`FairPool`].
@@ -98,7 +99,7 @@ impl<K: PoolKey> FairPool<K> {
     }
 
     fn lock(&self) -> MutexGuard<'_, Ledger<K>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     fn release(&self, key: &K, units: usize) {

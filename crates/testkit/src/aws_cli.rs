@@ -1,9 +1,9 @@
 //! A preloaded AWS CLI, for tests that run many commands.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, PoisonError};
 
 use anyhow::Result;
+use parking_lot::Mutex;
 use serde_json::json;
 
 use crate::cluster::Cluster;
@@ -30,7 +30,7 @@ impl AwsCli {
     pub fn run(&self, arguments: &[&str], variables: &[(&str, &str)]) -> Result<ProcessOutput> {
         let variables: BTreeMap<&str, &str> = variables.iter().copied().collect();
         let question = json!({"arguments": arguments, "variables": variables});
-        let response = self.0.lock().unwrap_or_else(PoisonError::into_inner).call(&question)?;
+        let response = self.0.lock().call(&question)?;
         let text = |member: &str| response[member].as_str().unwrap_or_default().to_owned();
         Ok(ProcessOutput {
             command: format!("aws {}", arguments.join(" ")),

@@ -6,7 +6,7 @@ use std::fs;
 use std::io::{BufRead, BufReader, Write};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Stdio};
-use std::sync::{Mutex, PoisonError, mpsc};
+use std::sync::mpsc;
 use std::thread;
 use std::time::{Duration, Instant, SystemTime};
 
@@ -16,6 +16,7 @@ use client::Client;
 use http::StatusCode;
 use http_body_util::BodyExt;
 use net::pki::{CertificateAuthority, PrivateKeyPem};
+use parking_lot::Mutex;
 use proto::cluster::v1::cluster_client::ClusterClient;
 use proto::cluster::v1::{
     DigestRequest, NodeDigest, NodeFacts, NodeStatus, Role, StateDigest, StatusRequest, node_digest,
@@ -366,12 +367,12 @@ impl Cluster {
 
     /// Closes the cached channels, so that later calls use the current content of the CA file.
     pub fn reload_ca(&self) {
-        self.channels.lock().unwrap_or_else(PoisonError::into_inner).clear();
+        self.channels.lock().clear();
     }
 
     /// Returns the cached admin channel to a node.
     fn cached_channel(&self, id: u64) -> Result<Channel> {
-        let mut channels = self.channels.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut channels = self.channels.lock();
         Ok(match channels.entry(id) {
             Entry::Occupied(cached) => cached.get().clone(),
             Entry::Vacant(slot) => slot.insert(self.channel(id)?).clone(),

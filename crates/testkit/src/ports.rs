@@ -5,9 +5,9 @@
 
 use std::net::{Ipv4Addr, TcpListener, UdpSocket};
 use std::ops::Range;
-use std::sync::{Mutex, PoisonError};
 
 use anyhow::{Result, bail};
+use parking_lot::Mutex;
 
 /// The range to allocate from. It is above the ports that `conclave dev` picks, and above the ephemeral range, in which
 /// an outgoing connection could take the port of a stopped server.
@@ -27,7 +27,7 @@ pub fn free_port() -> Result<u16> {
 pub fn free_ports(count: u16) -> Result<u16> {
     for first in std::iter::repeat_with(|| fastrand::u16(PORTS)).take(ATTEMPTS) {
         if let Some(row) = (first..first.saturating_add(count)).map(reserve).collect::<Option<Vec<_>>>() {
-            RESERVATIONS.lock().unwrap_or_else(PoisonError::into_inner).extend(row);
+            RESERVATIONS.lock().extend(row);
             return Ok(first);
         }
     }

@@ -5,7 +5,7 @@ use std::fs::{self, OpenOptions};
 use std::io::Write;
 use std::net::Ipv4Addr;
 use std::os::unix::fs::OpenOptionsExt;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Instant;
 
 use anyhow::Result;
@@ -16,6 +16,7 @@ use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
+use parking_lot::Mutex;
 use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair};
 use tempfile::TempDir;
 use tokio::net::TcpListener;
@@ -88,7 +89,7 @@ impl Webhook {
 
     /// Returns the requests received so far whose path starts with `prefix`, in order of arrival.
     pub fn received(&self, prefix: &str) -> Vec<Received> {
-        let all = self.received.lock().unwrap_or_else(PoisonError::into_inner);
+        let all = self.received.lock();
         all.iter().filter(|request| request.path.starts_with(prefix)).cloned().collect()
     }
 }
@@ -135,7 +136,7 @@ async fn respond(
     let body = String::from_utf8_lossy(&body.collect().await?.to_bytes()).into_owned();
     let status = if body.contains(REJECTED) { StatusCode::BAD_REQUEST } else { StatusCode::OK };
     let request = Received { at: Instant::now(), path: head.uri.path().to_owned(), headers: head.headers, body };
-    received.lock().unwrap_or_else(PoisonError::into_inner).push(request);
+    received.lock().push(request);
     if head.uri.path().starts_with(UNRESPONSIVE) {
         match std::future::pending::<Infallible>().await {}
     }

@@ -1,9 +1,9 @@
 //! Measures each case's peak allocation, which is bounded, and its longest stretches of CPU time, which are only reported.
 
 use std::cmp::Reverse;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use parking_lot::{Mutex, MutexGuard};
 use peak_alloc::PeakAlloc;
 use rustix::time::{ClockId, clock_gettime};
 
@@ -103,7 +103,7 @@ impl Meter {
 /// Returns the longest stretch on each [`Thread`] during the current case.
 fn longest_stretches() -> MutexGuard<'static, [Duration; 2]> {
     static LONGEST: Mutex<[Duration; 2]> = Mutex::new([Duration::ZERO; 2]);
-    LONGEST.lock().unwrap_or_else(PoisonError::into_inner)
+    LONGEST.lock()
 }
 
 fn cpu_time() -> Duration {

@@ -14,12 +14,13 @@ mod tests;
 mod watch;
 
 use std::collections::HashMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use client::Client;
 use futures_util::{StreamExt, stream};
+use parking_lot::Mutex;
 use tokio::sync::{Notify, Semaphore, watch as channel};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
@@ -133,7 +134,7 @@ impl Cache {
     pub(crate) async fn read(self: &Arc<Self>, key: Key) -> Result<Reading, Failure> {
         let flight = {
             // Holding this lock keeps a fetch from completing between the miss and the join.
-            let mut flights = lock(&self.flights);
+            let mut flights = self.flights.lock();
             if let Some(reading) = self.update(|store, now| store.lookup(&key, now)) {
                 return Ok(reading);
             }
@@ -160,11 +161,11 @@ impl Cache {
     pub(crate) async fn refresh(self: &Arc<Self>, key: Key) -> Result<Reading, Failure> {
         // The lookup counts as a use of the entry.
         self.update(|store, now| store.lookup(&key, now));
-        let earlier = lock(&self.flights).get(&key).cloned();
+        let earlier = self.flights.lock().get(&key).cloned();
         if let Some(earlier) = earlier {
             let _too_old = earlier.wait().await;
         }
-        let flight = self.join(&mut lock(&self.flights), &key)?;
+        let flight = self.join(&mut self.flights.lock(), &key)?;
         flight.wait().await
     }
 
@@ -179,7 +180,7 @@ impl Cache {
     /// Returns recent statistics. Computing them blocks reads while it visits every entry, and unauthenticated clients
     /// can request them, so they are reused for a time proportional to the size of the cache.
     pub(crate) fn stats(&self) -> Stats {
-        let mut cached = self.stats.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut cached = self.stats.lock();
         if let Some((stats, _)) = cached.filter(|(_, expires)| Instant::now() < *expires) {
             return stats;
         }
@@ -217,7 +218,7 @@ impl Cache {
                 }
             }
             cache.log_health(result.as_ref().err());
-            lock(&cache.flights).remove(&key);
+            cache.flights.lock().remove(&key);
             sender.send_replace(Some(result));
         });
         Ok(flight)
@@ -248,7 +249,7 @@ impl Cache {
 
     async fn refresh_if_due(self: Arc<Self>, key: Key) {
         if self.update(|store, now| store.is_due(&key, now)) {
-            let flight = self.join(&mut lock(&self.flights), &key);
+            let flight = self.join(&mut self.flights.lock(), &key);
             if let Ok(flight) = flight {
                 let _stored = flight.wait().await;
             }
@@ -257,7 +258,7 @@ impl Cache {
 
     /// Accesses the store, then wakes the watch tasks that have secrets to add.
     fn update<T>(&self, change: impl FnOnce(&mut Store, Instant) -> T) -> T {
-        let mut store = lock(&self.store);
+        let mut store = self.store.lock();
         let result = change(&mut store, Instant::now());
         for shard in store.take_queued_shards() {
             self.queued[shard].notify_one();
@@ -270,7 +271,7 @@ impl Cache {
         // A refusal concerns one secret, and its message names that secret.
         let failure = failure.filter(|failure| failure.kind != FailureKind::Refused);
         let problem = failure.map(|failure| failure.kind);
-        if std::mem::replace(&mut *lock(&self.problem), problem) == problem {
+        if std::mem::replace(&mut *self.problem.lock(), problem) == problem {
             return;
         }
         match failure {
@@ -291,8 +292,4 @@ impl Flight {
         let result = self.result.wait_for(Option::is_some).await.ok().and_then(|result| result.clone());
         result.unwrap_or_else(|| Err(Failure::unavailable("the agent is shutting down")))
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

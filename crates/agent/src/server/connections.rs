@@ -1,10 +1,11 @@
 //! Limits the number of connections, without letting callers that lack the token use them up.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
 use tokio::task::yield_now;
 use tokio::time::{Instant, sleep_until};
@@ -43,19 +44,19 @@ impl Connections {
         let permit = self.permits.clone().acquire_owned().await.expect("the semaphore is never closed");
         let (id, candidates, eviction) = (self.next_id, self.candidates.clone(), Arc::new(Notify::new()));
         self.next_id += 1;
-        lock(&candidates).insert(id, (Instant::now(), eviction.clone()));
+        candidates.lock().insert(id, (Instant::now(), eviction.clone()));
         Slot { id, candidates, eviction, is_authenticated: AtomicBool::new(false), _permit: permit }
     }
 
     /// Closes the oldest unauthenticated connection. Returns false if there is none.
     pub(super) async fn evict(&self) -> bool {
         loop {
-            let oldest = lock(&self.candidates).first_key_value().map(|(id, (started, _))| (*id, *started));
+            let oldest = self.candidates.lock().first_key_value().map(|(id, (started, _))| (*id, *started));
             let Some((id, started)) = oldest else { return false };
             if started.elapsed() < GRACE_PERIOD {
                 sleep_until(started + GRACE_PERIOD).await;
             }
-            let candidate = lock(&self.candidates).remove(&id);
+            let candidate = self.candidates.lock().remove(&id);
             if let Some((_, eviction)) = candidate {
                 eviction.notify_one();
                 yield_now().await;
@@ -69,7 +70,7 @@ impl Slot {
     /// Exempts the connection from eviction.
     pub(super) fn authenticate(&self) {
         if !self.is_authenticated.swap(true, Ordering::Relaxed) {
-            lock(&self.candidates).remove(&self.id);
+            self.candidates.lock().remove(&self.id);
         }
     }
 
@@ -85,10 +86,6 @@ impl Slot {
 
 impl Drop for Slot {
     fn drop(&mut self) {
-        lock(&self.candidates).remove(&self.id);
+        self.candidates.lock().remove(&self.id);
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

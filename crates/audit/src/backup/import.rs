@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::Path;
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 
 use key_service::Barrier;
 use types::{NodeId, Timestamp};
@@ -113,7 +113,7 @@ impl RestoredTrail {
         }
         self.append(runs.into_iter().map(CopiedRun::Packed))?;
         for records in retained(chunk).map_err(io::Error::other)? {
-            let mut files = self.store.retained.write().unwrap_or_else(PoisonError::into_inner);
+            let mut files = self.store.retained.write();
             files.write(&self.store.terms.barrier, &records)?;
         }
         if self.unarchived >= ARCHIVE_RECORDS { self.archive() } else { Ok(()) }

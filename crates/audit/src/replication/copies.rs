@@ -6,10 +6,10 @@
 //! keys for its files.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
 use key_service::{Barrier, record_term};
+use parking_lot::Mutex;
 use storage::log::LogEntry;
 use types::{NodeId, Timestamp};
 
@@ -68,10 +68,6 @@ struct CachedParcel {
 pub(crate) struct RecentParcels(Mutex<VecDeque<CachedParcel>>);
 
 impl RecentParcels {
-    fn lock(&self) -> MutexGuard<'_, VecDeque<CachedParcel>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Returns the cached parcel that follows `sequence`. Parcels under an older barrier term are ignored, because the
     /// peer may no longer be able to decrypt them.
     fn after(&self, node: NodeId, sequence: u64, term: u32, packed: bool) -> Option<CachedParcel> {
@@ -79,7 +75,7 @@ impl RecentParcels {
             let is_next = parcel.node == node && parcel.first == sequence + 1;
             is_next && *is_packed == packed && record_term(&parcel.sealed) == Some(term)
         };
-        self.lock().iter().find(is_next).cloned()
+        self.0.lock().iter().find(is_next).cloned()
     }
 
     /// Returns the run from the cached parcel that contains the record after `sequence`. A packed parcel is a tenth of
@@ -88,12 +84,12 @@ impl RecentParcels {
         let has_next = |created: &&CachedParcel| {
             created.parcel.node == node && (created.parcel.first - 1..created.last).contains(&sequence)
         };
-        let Parcel { first, sealed, .. } = self.lock().iter().find(has_next)?.parcel.clone();
+        let Parcel { first, sealed, .. } = self.0.lock().iter().find(has_next)?.parcel.clone();
         Run::open(cluster, node, first, &sealed).ok()
     }
 
     fn insert(&self, created: Option<&CachedParcel>) {
-        let mut recent = self.lock();
+        let mut recent = self.0.lock();
         recent.extend(created.cloned());
         let mut bytes: usize = recent.iter().map(|created| created.parcel.sealed.len()).sum();
         while bytes > RECENT_BYTES

@@ -1,7 +1,8 @@
 //! A plaintext cache of a node's newest runs. Peers request them a few hundred milliseconds after they are written.
 
 use std::collections::VecDeque;
-use std::sync::{Mutex, PoisonError};
+
+use parking_lot::Mutex;
 
 use crate::store::run::{Head, Run};
 
@@ -21,7 +22,7 @@ struct Recent {
 impl RecentRuns {
     /// Adds durable runs.
     pub(crate) fn add(&self, runs: Vec<(Run, Head)>) {
-        let mut recent = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut recent = self.0.lock();
         for (run, after) in runs {
             if recent.runs.back().is_some_and(|(_, end)| *end != run.before()) {
                 *recent = Recent::default();
@@ -43,7 +44,7 @@ impl RecentRuns {
         sequence: u64,
         look: impl FnOnce(&mut dyn Iterator<Item = &(Run, Head)>) -> T,
     ) -> Option<T> {
-        let recent = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let recent = self.0.lock();
         let from = recent.runs.partition_point(|(run, _)| run.facts.first <= sequence);
         let is_next = recent.runs.get(from).is_some_and(|(run, _)| run.facts.first == sequence + 1);
         is_next.then(|| look(&mut recent.runs.range(from..)))

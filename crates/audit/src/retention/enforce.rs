@@ -9,9 +9,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
-use std::sync::{PoisonError, RwLockWriteGuard};
 use std::time::{Duration, Instant};
 
+use parking_lot::RwLockWriteGuard;
 use types::{NodeId, Timestamp};
 
 use crate::retention::eviction_log::{Evicted, EvictionList};
@@ -147,7 +147,7 @@ impl Round<'_> {
 
     /// Blocks searches, which could otherwise miss records that move between files.
     fn lock_retained(&self) -> RwLockWriteGuard<'_, Retained> {
-        self.store.retained.write().unwrap_or_else(PoisonError::into_inner)
+        self.store.retained.write()
     }
 
     /// Deletes at most one expired file of each kind. Returns false if there is none.

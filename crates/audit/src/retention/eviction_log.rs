@@ -6,9 +6,9 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use key_service::{Barrier, SealedKind};
+use parking_lot::Mutex;
 use prost::Message;
 use types::{NodeId, Timestamp};
 
@@ -77,15 +77,15 @@ impl Evictions {
     }
 
     pub(crate) fn of(&self, node: NodeId) -> Option<Evicted> {
-        self.lock().nodes.get(&node.0).copied()
+        self.list.lock().nodes.get(&node.0).copied()
     }
 
     pub(crate) fn nodes(&self) -> Vec<NodeId> {
-        self.lock().nodes.keys().copied().map(NodeId).collect()
+        self.list.lock().nodes.keys().copied().map(NodeId).collect()
     }
 
     pub(crate) fn records(&self) -> u64 {
-        self.lock().nodes.values().map(|evicted| evicted.records).sum()
+        self.list.lock().nodes.values().map(|evicted| evicted.records).sum()
     }
 
     /// Durably records evictions. The caller deletes the evicted records only afterwards.
@@ -101,18 +101,14 @@ impl Evictions {
 
     /// Only the maintenance thread changes the list, so the lock need not be held during the write.
     fn update(&self, barrier: &Barrier, change: impl FnOnce(&mut EvictionList)) -> io::Result<()> {
-        let mut list = self.lock().clone();
+        let mut list = self.list.lock().clone();
         change(&mut list);
-        if list == *self.lock() {
+        if list == *self.list.lock() {
             return Ok(());
         }
         let sealed = barrier.seal(SealedKind::AuditTable, MAGIC, &list.encode_to_vec());
         atomic_file::replace(&self.dir.join(Self::FILE), &[MAGIC.as_slice(), &sealed].concat())?;
-        *self.lock() = list;
+        *self.list.lock() = list;
         Ok(())
-    }
-
-    fn lock(&self) -> MutexGuard<'_, EvictionList> {
-        self.list.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -10,11 +10,12 @@ use std::fs::{self, DirBuilder, File};
 use std::io::{self, BufWriter, Write};
 use std::os::unix::fs::{DirBuilderExt, FileExt};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::sync::{Arc, Mutex, PoisonError, RwLock};
 
 use atomic_file::{PRIVATE, Replacement};
 use key_service::{Barrier, SealedKind};
+use parking_lot::{Mutex, RwLock};
 use prost::Message;
 use types::{NodeId, Timestamp};
 
@@ -102,12 +103,12 @@ impl Archive {
 
     /// Returns the names of the files that were skipped because they could not be opened.
     pub(crate) fn unreadable(&self) -> Vec<String> {
-        self.unreadable.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.unreadable.lock().clone()
     }
 
     /// Moves the files that could not be opened to `aside`.
     pub(super) fn quarantine_unreadable(&self, aside: &Path) -> io::Result<()> {
-        let names = std::mem::take(&mut *self.unreadable.lock().unwrap_or_else(PoisonError::into_inner));
+        let names = std::mem::take(&mut *self.unreadable.lock());
         names.iter().try_for_each(|name| ignore_missing(fs::rename(self.dir.join(name), aside.join(name))))?;
         File::open(&self.dir)?.sync_all()
     }
@@ -138,11 +139,11 @@ impl Archive {
     }
 
     fn files(&self) -> BTreeMap<u32, Arc<ArchiveFile>> {
-        self.files.read().unwrap_or_else(PoisonError::into_inner).clone()
+        self.files.read().clone()
     }
 
     fn file(&self, number: u32) -> Option<Arc<ArchiveFile>> {
-        self.files.read().unwrap_or_else(PoisonError::into_inner).get(&number).cloned()
+        self.files.read().get(&number).cloned()
     }
 
     fn path(&self, number: u32) -> PathBuf {
@@ -157,7 +158,7 @@ impl Archive {
     }
 
     pub(crate) fn bytes(&self) -> u64 {
-        self.files.read().unwrap_or_else(PoisonError::into_inner).values().map(|file| file.bytes).sum()
+        self.files.read().values().map(|file| file.bytes).sum()
     }
 
     pub(crate) fn sizes(&self) -> BTreeMap<u32, u64> {
@@ -171,7 +172,7 @@ impl Archive {
 
     /// Returns the number of the oldest file and the time of its latest record.
     pub(crate) fn oldest(&self) -> Option<(u32, Timestamp)> {
-        let files = self.files.read().unwrap_or_else(PoisonError::into_inner);
+        let files = self.files.read();
         let (number, file) = files.first_key_value()?;
         Some((*number, file.facts.iter().map(|facts| facts.latest).max().unwrap_or_default()))
     }
@@ -184,7 +185,7 @@ impl Archive {
 
     pub(crate) fn delete(&self, number: u32, catalog: &Catalog) -> io::Result<()> {
         ignore_missing(fs::remove_file(self.path(number)))?;
-        self.files.write().unwrap_or_else(PoisonError::into_inner).remove(&number);
+        self.files.write().remove(&number);
         catalog.remove_file(number);
         File::open(&self.dir)?.sync_all()
     }
@@ -237,7 +238,7 @@ impl Archive {
         let Some(file) = written.map(Arc::new) else { return Ok(None) };
         self.newest.store(number, Ordering::Relaxed);
         // Register the file first, because a block can be read as soon as it is in the catalog.
-        self.files.write().unwrap_or_else(PoisonError::into_inner).insert(number, Arc::clone(&file));
+        self.files.write().insert(number, Arc::clone(&file));
         catalog.archive(number, &file.facts, &file.ends, file.end);
         Ok(Some(file.end))
     }

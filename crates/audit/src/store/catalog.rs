@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound::{Excluded, Included};
 use std::ops::RangeInclusive;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
+use parking_lot::Mutex;
 use types::{NodeId, Timestamp};
 
 use crate::store::run::{Head, RunSummary};
@@ -73,13 +73,9 @@ impl Content {
 }
 
 impl Catalog {
-    fn lock(&self) -> MutexGuard<'_, Content> {
-        self.content.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Adds a durable run. `after` is the chain head that follows it.
     pub(crate) fn add(&self, slot: Slot, facts: RunSummary, after: Head) {
-        let mut content = self.lock();
+        let mut content = self.content.lock();
         content.insert(slot, facts);
         let previous = content.heads.insert(facts.node, after);
         if previous.is_none_or(|head| head.sequence + 1 != facts.first) {
@@ -90,7 +86,7 @@ impl Catalog {
     /// Replaces the log entries before `end` with the blocks of the archive file that now holds them. `ends` lists the
     /// chain heads in that file. If a newer head is already known, it is kept.
     pub(crate) fn archive(&self, file: u32, blocks: &[RunSummary], ends: &[(NodeId, Head)], end: Index) {
-        let mut content = self.lock();
+        let mut content = self.content.lock();
         content.remove(Slot::Entry(0), Slot::Entry(end));
         if end == 0 {
             // These records do not come from the log, so they may fill a hole.
@@ -109,7 +105,7 @@ impl Catalog {
 
     /// Removes a log entry and returns its record count.
     pub(crate) fn remove_entry(&self, index: Index) -> u64 {
-        let mut content = self.lock();
+        let mut content = self.content.lock();
         let records = content.runs.get(&Slot::Entry(index)).map_or(0, |facts| facts.count);
         content.remove(Slot::Entry(index), Slot::Entry(index + 1));
         content.holes = None;
@@ -117,14 +113,14 @@ impl Catalog {
     }
 
     pub(crate) fn remove_file(&self, file: u32) {
-        let mut content = self.lock();
+        let mut content = self.content.lock();
         content.remove(Slot::Block { file, block: 0 }, Slot::Block { file: file + 1, block: 0 });
         content.holes = None;
     }
 
     /// Returns the ranges of sequence numbers up to each chain's head that no run contains.
     pub(crate) fn holes(&self) -> Vec<(NodeId, RangeInclusive<u64>)> {
-        let content = &mut *self.lock();
+        let content = &mut *self.content.lock();
         let find = || {
             let mut holes = Vec::new();
             for (&node, head) in &content.heads {
@@ -143,35 +139,35 @@ impl Catalog {
 
     /// Returns the number of archived records.
     pub(crate) fn archived(&self) -> u64 {
-        self.lock().runs.range(..Slot::Entry(0)).map(|(_, facts)| facts.count).sum()
+        self.content.lock().runs.range(..Slot::Entry(0)).map(|(_, facts)| facts.count).sum()
     }
 
     pub(crate) fn clear(&self) {
-        *self.lock() = Content::default();
+        *self.content.lock() = Content::default();
     }
 
     pub(crate) fn head(&self, node: NodeId) -> Option<Head> {
-        self.lock().heads.get(&node).copied()
+        self.content.lock().heads.get(&node).copied()
     }
 
     /// Returns the head of every node's chain.
     pub(crate) fn heads(&self) -> BTreeMap<NodeId, Head> {
-        self.lock().heads.clone()
+        self.content.lock().heads.clone()
     }
 
     /// Returns the run in a log entry.
     pub(crate) fn entry(&self, index: Index) -> Option<RunSummary> {
-        self.lock().runs.get(&Slot::Entry(index)).copied()
+        self.content.lock().runs.get(&Slot::Entry(index)).copied()
     }
 
     /// Counts the records in the log entries from `index` on.
     pub(crate) fn count_from_entry(&self, index: Index) -> u64 {
-        self.lock().runs.range(Slot::Entry(index)..).map(|(_, facts)| facts.count).sum()
+        self.content.lock().runs.range(Slot::Entry(index)..).map(|(_, facts)| facts.count).sum()
     }
 
     /// Returns the runs in the log, oldest first, and the chain heads that follow them.
     pub(crate) fn log_snapshot(&self) -> (Vec<(Index, RunSummary)>, BTreeMap<NodeId, Head>) {
-        let content = self.lock();
+        let content = self.content.lock();
         let runs = content.runs.range(Slot::Entry(0)..).filter_map(|(slot, facts)| match slot {
             Slot::Entry(index) => Some((*index, *facts)),
             Slot::Block { .. } => None,
@@ -181,19 +177,19 @@ impl Catalog {
 
     /// Returns the time of the newest record.
     pub(crate) fn latest(&self) -> Timestamp {
-        self.lock().by_time.last().map_or(Timestamp::ZERO, |(latest, _)| *latest)
+        self.content.lock().by_time.last().map_or(Timestamp::ZERO, |(latest, _)| *latest)
     }
 
     /// Returns the next batch of runs that precede `key` in time order, newest first.
     pub(crate) fn before(&self, key: (Timestamp, Slot)) -> Vec<(Slot, RunSummary)> {
-        let content = self.lock();
+        let content = self.content.lock();
         let older = content.by_time.range(..key).rev().take(SCAN_BATCH_RUNS);
         older.filter_map(|(_, slot)| Some((*slot, *content.runs.get(slot)?))).collect()
     }
 
     /// Counts a node's records after `sequence`.
     pub(crate) fn count_after(&self, node: NodeId, sequence: u64) -> u64 {
-        let content = self.lock();
+        let content = self.content.lock();
         let facts = |(_, slot): (&(NodeId, u64), &Slot)| content.runs.get(slot).copied();
         let started = content.by_position.range((node, 0)..=(node, sequence)).next_back().and_then(facts);
         let later = content.by_position.range((Excluded((node, sequence)), Included((node, u64::MAX))));
@@ -203,7 +199,7 @@ impl Catalog {
 
     /// Returns a node's first run that contains a record after `sequence`.
     pub(crate) fn after(&self, node: NodeId, sequence: u64) -> Option<(Slot, RunSummary)> {
-        let content = self.lock();
+        let content = self.content.lock();
         let with_facts = |slot: &Slot| Some((*slot, *content.runs.get(slot)?));
         let before = content.by_position.range((node, 0)..=(node, sequence)).next_back();
         let started = before.and_then(|(_, slot)| with_facts(slot)).filter(|(_, facts)| facts.last() > sequence);

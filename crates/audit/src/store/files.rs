@@ -16,9 +16,10 @@ use std::io;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::AtomicU64;
-use std::sync::{Arc, Mutex, PoisonError, RwLock, RwLockReadGuard, mpsc};
+use std::sync::{Arc, mpsc};
 
 use key_service::Barrier;
+use parking_lot::{Mutex, RwLock, RwLockReadGuard};
 use storage::log::{LogEntry, LogError, LogId, LogOptions, LogStore, SegmentLog};
 use types::{NodeId, limits};
 
@@ -215,7 +216,7 @@ impl Store {
 
     /// Returns the retained files. No eviction runs while the guard is held.
     pub(crate) fn retained(&self) -> RwLockReadGuard<'_, Retained> {
-        self.retained.read().unwrap_or_else(PoisonError::into_inner)
+        self.retained.read()
     }
 
     /// Returns the index of the first log entry, or the next index if the log is empty.
@@ -243,7 +244,7 @@ impl Store {
     /// Moves the oldest entries before `end` into one new archive file. Archiving stops at a damaged entry; the next
     /// call finds that entry at the start of the log and quarantines it.
     pub(crate) fn archive(&self, node: NodeId, catalog: &Catalog, end: Index) -> io::Result<Archived> {
-        let _alone = self.archiving.lock().unwrap_or_else(PoisonError::into_inner);
+        let _alone = self.archiving.lock();
         let (mut reader, mut index) = (Reader::new(self), self.first());
         let mut failed = None;
         let next = || {
@@ -290,7 +291,7 @@ impl Store {
 
     /// Writes runs that are not in the log to new archive files.
     pub(crate) fn archive_runs(&self, catalog: &Catalog, runs: impl IntoIterator<Item = Run>) -> io::Result<()> {
-        let _alone = self.archiving.lock().unwrap_or_else(PoisonError::into_inner);
+        let _alone = self.archiving.lock();
         let mut runs = runs.into_iter().fuse();
         while self.archive.add(&self.terms.barrier, catalog, || Some((runs.next()?, 0)))?.is_some() {}
         Ok(())
@@ -305,7 +306,7 @@ impl Store {
 
     /// Returns the directory for files that are found damaged while the store is open, creating it if necessary.
     pub(crate) fn quarantine_dir(&self) -> io::Result<PathBuf> {
-        let mut aside = self.aside.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut aside = self.aside.lock();
         let kept = match aside.take().filter(|kept| kept.exists()) {
             Some(kept) => kept,
             None => create_quarantine_dir(&self.dir)?,

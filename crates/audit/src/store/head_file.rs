@@ -13,8 +13,9 @@ use std::fs::{File, OpenOptions};
 use std::io;
 use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
+use parking_lot::Mutex;
 use sha2::{Digest, Sha256};
 use types::NodeId;
 
@@ -45,19 +46,19 @@ impl HeadFile {
 
     /// Returns the latest head, or `None` if this process has set none and the file is missing or damaged.
     pub(crate) fn head(&self) -> Option<Head> {
-        self.lock().head.or_else(|| self.read())
+        self.state.lock().head.or_else(|| self.read())
     }
 
     /// Stores the head that follows a durable batch. If that fails, [`Self::sync`] tries again.
     pub(crate) fn set(&self, head: Head) {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         state.head = Some(head);
         let _retried_later = self.write(&mut state);
     }
 
     /// Makes the head durable. Rewrites the file if it was damaged or deleted.
     pub(crate) fn sync(&self) -> io::Result<()> {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         if self.read() != state.head {
             state.file = None;
             self.write(&mut state)?;
@@ -89,9 +90,5 @@ impl HeadFile {
         let mut bytes = [&MAGIC[..], &self.node.0.to_le_bytes(), &head.sequence.to_le_bytes(), &head.hash].concat();
         bytes.extend(Sha256::digest(&bytes));
         bytes
-    }
-
-    fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

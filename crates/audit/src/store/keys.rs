@@ -7,9 +7,10 @@
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use key_service::{Barrier, OpenError, record_term};
+use parking_lot::Mutex;
 use types::NodeId;
 
 /// Maximum file size accepted on read, enough for a few thousand terms.
@@ -79,7 +80,7 @@ impl TrailKeys {
     /// Rewraps the key file under the cluster's active barrier term and adds a new trail key, unless the file is up to
     /// date. Returns the barrier term that wraps the file.
     pub(crate) fn renew(&self) -> Result<u32, TrailKeysError> {
-        let mut sealed_under = self.sealed_under.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut sealed_under = self.sealed_under.lock();
         if *sealed_under < self.cluster.active_term() {
             let next = self.barrier.with_new_term();
             let sealed = self.cluster.seal_local(&name(self.node), &next);
@@ -95,7 +96,7 @@ impl TrailKeys {
 
     /// Rewrites the key file from memory if it is missing or cannot be decrypted. Returns whether it did.
     pub(crate) fn restore_file(&self) -> io::Result<bool> {
-        let _not_renewing = self.sealed_under.lock().unwrap_or_else(PoisonError::into_inner);
+        let _not_renewing = self.sealed_under.lock();
         if let Ok(Some((node, sealed))) = read(&self.dir.join(Self::FILE))
             && node == self.node
             && self.cluster.open_local(&name(node), &sealed).is_ok()

@@ -6,7 +6,6 @@
 
 use std::collections::BTreeMap;
 use std::ops::Range;
-use std::sync::PoisonError;
 
 use storage::log::LogStore;
 use types::{NodeId, limits};
@@ -71,10 +70,10 @@ impl Store {
     /// # Errors
     /// Fails if an entry cannot be read or does not match the catalog. The next call reads the same entries again.
     pub(crate) fn check_skipped(&self, catalog: &Catalog) -> Result<(), OpenError> {
-        let mut skipped = self.skipped.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut skipped = self.skipped.lock();
         let Some(SkippedEntries(replay)) = skipped.as_mut() else { return Ok(()) };
         // Archiving removes entries from the catalog. It also checks them, so purged entries can be ignored.
-        let _no_archiving = self.archiving.lock().unwrap_or_else(PoisonError::into_inner);
+        let _no_archiving = self.archiving.lock();
         for (index, run) in replay.read_some(self)? {
             if run.map(|(facts, _)| facts) != catalog.entry(index) {
                 replay.remaining.start = index;

@@ -2,7 +2,6 @@
 //! applies retention, and scrubs.
 
 use std::io;
-use std::sync::PoisonError;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
@@ -32,14 +31,13 @@ impl TrailCore {
             tracing::debug!(%error, "cannot lower the priority of the audit maintenance thread");
         }
         let mut scrub = Scrub::new(Instant::now());
-        let mut is_closing = self.is_closing.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut is_closing = self.is_closing.lock();
         while !*is_closing {
-            (is_closing, _) =
-                self.closing.wait_timeout(is_closing, MAINTENANCE_INTERVAL).unwrap_or_else(PoisonError::into_inner);
+            self.closing.wait_for(&mut is_closing, MAINTENANCE_INTERVAL);
             if !*is_closing {
                 drop(is_closing);
                 self.maintain(&mut scrub);
-                is_closing = self.is_closing.lock().unwrap_or_else(PoisonError::into_inner);
+                is_closing = self.is_closing.lock();
             }
         }
     }
@@ -131,13 +129,13 @@ impl TrailCore {
 
     /// Deletes expired records and, if the trail is full, evicts others. Evictions are themselves recorded.
     pub(super) fn apply_retention(&self, store: &Store) -> io::Result<()> {
-        if self.enforced_retention.read().unwrap_or_else(PoisonError::into_inner).is_none() {
+        if self.enforced_retention.read().is_none() {
             return Ok(());
         }
         let (capacity, is_expired) = (self.retention().archive_bytes, self.expiry());
         let round = Round { store, catalog: &self.catalog, node: self.node, capacity, is_expired: &is_expired };
         let mut report = Report::default();
-        let mut retention = store.retention.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut retention = store.retention.lock();
         let result = retention.run(&round, &mut report);
         if report.needs_record && report.evicted.is_empty() {
             drop(self.committer.add(&self.event("conclave:AuditTrailFull")));

@@ -1,8 +1,8 @@
 //! An in-memory audit trail for tests.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::{Mutex, PoisonError};
 
+use parking_lot::Mutex;
 use types::NodeId;
 
 use crate::record::Record;
@@ -21,13 +21,13 @@ pub struct MemoryTrail {
 impl MemoryTrail {
     /// Returns all records, oldest first.
     pub fn records(&self) -> Vec<LocatedRecord> {
-        self.records.lock().unwrap_or_else(PoisonError::into_inner).iter().cloned().collect()
+        self.records.lock().iter().cloned().collect()
     }
 }
 
 impl Trail for MemoryTrail {
     fn add(&self, record: Record) -> Ticket {
-        let mut records = self.records.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut records = self.records.lock();
         let sequence = records.back().map_or(0, |last| last.position.sequence) + 1;
         let event_id = format!("00000000-0000-4000-8000-{sequence:012x}");
         if records.len() == MAX_RECORDS {

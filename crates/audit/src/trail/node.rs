@@ -5,8 +5,8 @@ use std::fs::{self, DirEntry};
 use std::io::{self, Write};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
-use std::sync::{Arc, PoisonError};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
@@ -113,7 +113,7 @@ impl NodeTrail {
 
     /// Deletes records according to `limits` from now on.
     pub fn enforce_retention(&self, limits: RetentionLimits) {
-        *self.inner.enforced_retention.write().unwrap_or_else(PoisonError::into_inner) = Some(limits);
+        *self.inner.enforced_retention.write() = Some(limits);
     }
 
     /// Sets the gauge of in-flight requests, so that records that are about to arrive can share a batch.
@@ -334,19 +334,19 @@ impl NodeTrail {
         let inner = &self.inner;
         let runs = open_parcels(&inner.cluster, inner.node, inner.catalog.heads(), parcels, |node, first| {
             tracing::error!(%node, first, "a node's audit records contradict earlier copies; its trail was modified");
-            inner.contradicted.lock().unwrap_or_else(PoisonError::into_inner).insert(node);
+            inner.contradicted.lock().insert(node);
         })?;
         Ok(if runs.is_empty() { Ticket::completed(Ok(())) } else { inner.committer.add_copies(runs) })
     }
 
     /// Returns the nodes whose records have contradicted this node's copies since it started.
     pub fn contradicted_chains(&self) -> BTreeSet<NodeId> {
-        self.inner.contradicted.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.inner.contradicted.lock().clone()
     }
 
     /// Makes [`Trail::ready`] fail with `reason` until it is cleared. Records are still accepted.
     pub fn set_stalled(&self, reason: Option<Unavailable>) {
-        *self.inner.stalled.write().unwrap_or_else(PoisonError::into_inner) = reason;
+        *self.inner.stalled.write() = reason;
     }
 
     /// Starts a sync of the log without adding a record.
@@ -445,7 +445,7 @@ const COPY_LAG: Duration = Duration::from_mins(1);
 impl Trail for NodeTrail {
     fn ready(&self) -> Result<(), Unavailable> {
         self.inner.committer.ready()?;
-        self.inner.stalled.read().unwrap_or_else(PoisonError::into_inner).clone().map_or(Ok(()), Err)
+        self.inner.stalled.read().clone().map_or(Ok(()), Err)
     }
 
     fn add(&self, record: Record) -> Ticket {
@@ -533,14 +533,14 @@ impl Trail for NodeTrail {
 
 impl Drop for NodeTrail {
     fn drop(&mut self) {
-        *self.inner.is_closing.lock().unwrap_or_else(PoisonError::into_inner) = true;
+        *self.inner.is_closing.lock() = true;
         self.inner.closing.notify_all();
         if let Some(maintenance) = self.maintenance.take() {
             // A panic in that thread has already been reported.
             let _ended = maintenance.join();
         }
         self.inner.committer.close();
-        self.inner.store.write().unwrap_or_else(PoisonError::into_inner).take();
+        self.inner.store.write().take();
     }
 }
 

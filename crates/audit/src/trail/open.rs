@@ -9,8 +9,8 @@
 //! too, a new chain starts with higher numbers than any used before.
 
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, PoisonError};
 
 use storage::repairs::{self, Component};
 
@@ -80,7 +80,7 @@ impl TrailCore {
     /// whether the log was lost.
     fn open_store(&self) -> Result<(u64, bool), OpenError> {
         // Drop a failed log first, because it holds the directory lock.
-        if self.store.write().unwrap_or_else(PoisonError::into_inner).take().is_some() {
+        if self.store.write().take().is_some() {
             self.needs_space.store(true, Ordering::Relaxed);
         }
         let segment_bytes = self.options.segment_bytes;
@@ -103,7 +103,7 @@ impl TrailCore {
         }
         let (appender, terms) = (store.log.appender(), Arc::clone(&store.terms));
         let rejected = self.committer.resume(appender, terms, head, next, unfinished);
-        *self.store.write().unwrap_or_else(PoisonError::into_inner) = Some(Arc::new(store));
+        *self.store.write() = Some(Arc::new(store));
         Ok((rejected + lost, has_lost_log))
     }
 

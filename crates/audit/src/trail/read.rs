@@ -1,8 +1,8 @@
 //! Reads from a node's trail: searches, and sequential reads for sinks and metrics.
 
 use std::collections::{BTreeSet, HashMap, VecDeque};
-use std::sync::{Mutex, PoisonError};
 
+use parking_lot::Mutex;
 use prost::Message;
 use types::{NodeId, Timestamp};
 
@@ -157,7 +157,7 @@ pub(super) struct LoggedDamage(Mutex<BTreeSet<(NodeId, u64)>>);
 impl LoggedDamage {
     /// Returns whether the run has not been logged before.
     fn insert(&self, run: &RunSummary) -> bool {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).insert((run.node, run.first))
+        self.0.lock().insert((run.node, run.first))
     }
 }
 

@@ -2,10 +2,11 @@
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64};
-use std::sync::{Arc, Condvar, Mutex, PoisonError, RwLock};
 
 use key_service::Barrier;
+use parking_lot::{Condvar, Mutex, RwLock};
 use tasks::{FairPool, PoolLimits};
 use tokio::sync::watch;
 use types::{AccountId, NodeId};
@@ -93,12 +94,12 @@ impl TrailCore {
 
     pub(super) fn retention(&self) -> RetentionLimits {
         let TrailOptions { days, archive_bytes, .. } = self.options;
-        let enforced = *self.enforced_retention.read().unwrap_or_else(PoisonError::into_inner);
+        let enforced = *self.enforced_retention.read();
         enforced.unwrap_or(RetentionLimits { days, archive_bytes })
     }
 
     pub(super) fn store(&self) -> Option<Arc<Store>> {
-        self.store.read().unwrap_or_else(PoisonError::into_inner).clone()
+        self.store.read().clone()
     }
 
     pub(super) fn require_store(&self) -> Result<Arc<Store>, Unavailable> {

@@ -2,7 +2,8 @@
 //! a summary.
 
 use std::io;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use parking_lot::{Mutex, MutexGuard};
 
 use crate::store::files::{OpenError, Store};
 use crate::store::summary;
@@ -24,7 +25,7 @@ impl SummaryGate {
     }
 
     fn lock(&self) -> MutexGuard<'_, Option<IsAllowed>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     /// Returns a guard if a summary may be written.

@@ -24,11 +24,12 @@
 
 use std::io;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use key_service::Barrier;
+use parking_lot::{Condvar, Mutex, MutexGuard};
 use storage::log::Appender;
 use types::{NodeId, limits};
 
@@ -239,11 +240,7 @@ impl Committer {
 
     /// Returns whether any request has an intent but no final record.
     pub(crate) fn has_open_intents(&self) -> bool {
-        self.lock().begun > 0
-    }
-
-    fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock().begun > 0
     }
 
     /// Resumes writing to a newly opened log. Returns the number of records rejected while it was unavailable.
@@ -255,7 +252,7 @@ impl Committer {
         next: Index,
         unfinished: PendingIntents,
     ) -> u64 {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         state.log = Ok(Tail { appender, terms, head, next });
         state.unfinished.extend(unfinished);
         std::mem::take(&mut state.refused)
@@ -263,19 +260,19 @@ impl Committer {
 
     /// Checks that the log is currently accepting records.
     pub(crate) fn ready(&self) -> Result<(), Unavailable> {
-        self.lock().rejection().map_or(Ok(()), Err)
+        self.state.lock().rejection().map_or(Ok(()), Err)
     }
 
     /// Returns and resets the count of records rejected because of a slow disk. Returns 0 until a gap record can be
     /// written.
     pub(crate) fn take_rejected(&self) -> u64 {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         if state.rejection().is_some() { 0 } else { std::mem::take(&mut state.refused) }
     }
 
     /// Removes and returns the intents that never got a final record, once none of their requests can still complete.
     pub(crate) fn take_unfinished(&self) -> Vec<Record> {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         // A reopened log may contain the intents of requests that are still in flight on this node.
         let may_end = state.failed.is_some_and(|at| at.elapsed() < MAX_REQUEST_TIME);
         if may_end || state.rejection().is_some() {
@@ -288,14 +285,14 @@ impl Committer {
 
     /// Returns whether any interrupted request still lacks a record.
     pub(crate) fn has_unfinished(&self) -> bool {
-        let state = self.lock();
+        let state = self.state.lock();
         !state.unfinished.is_empty() || !state.taken.is_empty()
     }
 
     /// Returns a log index at or before the intents of all in-flight requests. Ignores the log entries before `first`,
     /// which have been purged. Returns `None` if the log is unavailable.
     pub(crate) fn oldest_open_intent(&self, first: Index) -> Option<Index> {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         let next = state.log.as_ref().ok()?.next;
         state.open_intents.expire(first);
         Some(state.open_intents.oldest().map_or(next, |index| index.max(first).min(next)))
@@ -313,18 +310,18 @@ impl Committer {
 
     /// Returns the number of this node's records that are not yet durable.
     pub(crate) fn waiting(&self) -> u64 {
-        let state = self.lock();
+        let state = self.state.lock();
         state.in_flight_records + state.open.count as u64
     }
 
     /// Returns the reason why the log is unavailable, if it is.
     pub(crate) fn unavailable(&self) -> Option<Unavailable> {
-        self.lock().log.as_ref().err().cloned()
+        self.state.lock().log.as_ref().err().cloned()
     }
 
     /// Records why the log could not be reopened.
     pub(crate) fn set_unavailable_reason(&self, reason: Unavailable) {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         if state.log.is_err() {
             state.log = Err(reason);
         }
@@ -332,16 +329,16 @@ impl Committer {
 
     /// Rejects records until the log is reopened, as after a write failure. Blocks until no batch is in flight.
     pub(crate) fn suspend(&self, reason: Unavailable) {
-        let open = self.lock().stop(reason.clone());
+        let open = self.state.lock().stop(reason.clone());
         open.complete(Err(reason));
-        while self.lock().in_flight_batch.is_some() {
+        while self.state.lock().in_flight_batch.is_some() {
             std::thread::sleep(SUSPEND_POLL_INTERVAL);
         }
     }
 
     /// Submits any pending records and stops the log thread from waiting for more.
     pub(crate) fn close(self: &Arc<Self>) {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         state.is_closing = true;
         if state.in_flight_batch.is_none() && !state.open.is_empty() {
             self.send(state);
@@ -354,7 +351,7 @@ impl Committer {
     /// Adds an intent to the open batch without triggering a flush. Returns `None` if intents are disabled.
     pub(crate) fn begin(self: &Arc<Self>, intent: &Record) -> Option<Ticket> {
         let frame = to_frame(intent);
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         // Check under the lock, so that a flush issued after intents are disabled covers the last intent.
         if !self.intents_enabled() {
             return None;
@@ -374,12 +371,12 @@ impl Committer {
 
     /// Returns the position of the open batch.
     pub(crate) fn mark(&self) -> BatchMark {
-        self.lock().mark
+        self.state.lock().mark
     }
 
     /// Builds a witness note from the intents in the open batch that no witness holds yet.
     pub(crate) fn note(&self, cluster: &Barrier) -> Option<(Bytes, Receipt)> {
-        let state = self.lock();
+        let state = self.state.lock();
         let (completion, intents) = (state.open.completer.completion(), &state.open.intents);
         let frames = intents.get(completion.witnessed()..).filter(|frames| frames.len() <= MAX_NOTE_BYTES)?;
         let (mark, frames, end) = (state.mark, frames.to_vec(), intents.len());
@@ -389,7 +386,7 @@ impl Committer {
 
     /// Adds frames with witnessed intents or their withdrawals. Returns whether they were accepted.
     pub(crate) fn add_witnessed(self: &Arc<Self>, frames: &[u8]) -> bool {
-        let state = self.lock();
+        let state = self.state.lock();
         let is_taken = !frames.is_empty() && self.intents_enabled() && state.rejection().is_none();
         if is_taken {
             drop(self.submit(state, 0, |open| open.witnessed.extend_from_slice(frames)));
@@ -400,7 +397,7 @@ impl Committer {
     /// Logs the intents of a former node and treats them as unfinished. Returns whether they were accepted.
     pub(crate) fn adopt(self: &Arc<Self>, requests: &PendingIntents) -> bool {
         let frames = requests.frames();
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         if !self.intents_enabled() || state.rejection().is_some() {
             return false;
         }
@@ -412,14 +409,14 @@ impl Committer {
 
     /// Adds witnessed intents whose final records will never arrive.
     pub(crate) fn add_unfinished(&self, requests: PendingIntents) {
-        self.lock().unfinished.extend(requests);
+        self.state.lock().unfinished.extend(requests);
     }
 
     /// Withdraws the intent of a request that will not get its own record.
     pub(crate) fn withdraw(&self, request_id: &str, intent: &Ticket) {
         let mut frame = Vec::new();
         push_frame(&mut frame, |bytes| encode::withdrawal(bytes, request_id));
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         if state.end_intent(request_id, intent) {
             state.open.intents.extend_from_slice(&frame);
         }
@@ -427,7 +424,7 @@ impl Committer {
 
     pub(crate) fn add(self: &Arc<Self>, record: &Record) -> Ticket {
         let frame = to_frame(record);
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         if let Some(intent) = state.taken.split_off(&record.request_id) {
             if let Some(reason) = state.rejection() {
                 // The service takes the intent again later, so this record does not count towards a gap.
@@ -443,7 +440,7 @@ impl Committer {
     /// Adds the final record of a request whose intent was logged on this node.
     pub(crate) fn end_request(self: &Arc<Self>, record: &Record, intent: &Ticket) -> Ticket {
         let frame = to_frame(record);
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         if state.end_intent(&record.request_id, intent) {
             let end = intent.intent_end_in(&state.open.completer);
             state.open.ended.extend(end);
@@ -461,7 +458,7 @@ impl Committer {
     /// Continues this node's chain at `head`, and adds the record that reports the gap.
     pub(crate) fn restart_chain(self: &Arc<Self>, head: Head, gap: &Record) -> Ticket {
         let frame = to_frame(gap);
-        self.submit(self.lock(), 1, |open| {
+        self.submit(self.state.lock(), 1, |open| {
             open.restart = Some(head);
             open.frames.extend_from_slice(&frame);
             open.count += 1;
@@ -472,19 +469,19 @@ impl Committer {
     pub(crate) fn probe_disk(self: &Arc<Self>) {
         let mut frame = Vec::new();
         push_frame(&mut frame, |bytes| encode::withdrawal(bytes, "probe"));
-        if self.lock().open.is_empty() {
+        if self.state.lock().open.is_empty() {
             self.add_witnessed(&frame);
         }
     }
 
     /// Adds runs that continue other nodes' chains.
     pub(crate) fn add_copies(self: &Arc<Self>, copies: Vec<CopiedRun>) -> Ticket {
-        self.submit(self.lock(), 0, |open| open.copies.extend(copies))
+        self.submit(self.state.lock(), 0, |open| open.copies.extend(copies))
     }
 
     /// Returns a ticket that completes when all previously added records are durable.
     pub(crate) fn flush(self: &Arc<Self>) -> Ticket {
-        let state = self.lock();
+        let state = self.state.lock();
         match &state.in_flight_batch {
             _ if !state.open.is_empty() => self.ticket(&state.open.completer),
             Some(in_flight_batch) => Ticket::waiting(Arc::clone(in_flight_batch), Arc::clone(self)),
@@ -494,7 +491,7 @@ impl Committer {
 
     /// Submits pending intents as soon as the previous batch is durable.
     pub(crate) fn flush_soon(self: &Arc<Self>) {
-        let state = self.lock();
+        let state = self.state.lock();
         if state.open.awaited > 0 {
             self.expedite(state);
         }
@@ -507,7 +504,7 @@ impl Committer {
         if outcome.is_submitted() {
             return;
         }
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         if state.open.completer.completes(outcome) {
             state.open.awaited += 1;
             self.expedite(state);
@@ -615,7 +612,7 @@ impl Committer {
             self.head_file.set(batch.head);
         }
         self.recent.add(batch.own);
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         state.in_flight_records = 0;
         state.mark.durable_before = state.mark.open;
         if let Ok(tail) = &mut state.log {
@@ -641,7 +638,7 @@ impl Committer {
                 break;
             }
             state.gathers_for = Some(time);
-            (state, _) = self.enough.wait_timeout(state, time - passed).unwrap_or_else(PoisonError::into_inner);
+            self.enough.wait_for(&mut state, time - passed);
             state.gathers_for = None;
         }
         state
@@ -654,7 +651,7 @@ impl Committer {
             "cannot write the audit trail; this node rejects requests until a retry succeeds: check its disk"
         );
         let reason = unavailable_reason(error);
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         let open = state.stop(reason.clone());
         state.in_flight_batch = None;
         state.refused += std::mem::take(&mut state.in_flight_records);

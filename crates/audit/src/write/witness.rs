@@ -14,12 +14,13 @@
 //! cluster's barrier key.
 
 use std::collections::VecDeque;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use key_service::{Barrier, SealedKind, record_term};
+use parking_lot::{Mutex, MutexGuard};
 use types::{NodeId, Timestamp};
 
 use crate::record::encode;
@@ -127,11 +128,11 @@ struct UnresolvedIntents {
 
 impl Witness {
     fn notes(&self) -> MutexGuard<'_, VecDeque<Note>> {
-        self.notes.lock().unwrap_or_else(PoisonError::into_inner)
+        self.notes.lock()
     }
 
     fn missing(&self) -> MutexGuard<'_, Vec<UnresolvedIntents>> {
-        self.missing.lock().unwrap_or_else(PoisonError::into_inner)
+        self.missing.lock()
     }
 
     pub(crate) fn has_notes(&self) -> bool {

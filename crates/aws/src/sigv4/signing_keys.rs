@@ -2,8 +2,9 @@
 
 use std::collections::HashMap;
 use std::fmt;
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::Arc;
 
+use parking_lot::RwLock;
 use types::sigv4::signing_key;
 use types::{AccessKeyId, Region, SecretBytes, limits};
 
@@ -38,11 +39,11 @@ impl SigningKeys {
     /// Returns the signing key for `name`, deriving it on a cache miss. The service calls this only for access keys
     /// that exist, so the cache size is bounded by the number of access keys as well as by [`limits::SIGNING_KEYS`].
     pub(super) fn key(&self, name: SigningKeyId, secret: &[u8]) -> Arc<SecretBytes> {
-        if let Some(key) = self.cached.read().unwrap_or_else(PoisonError::into_inner).keys.get(&name) {
+        if let Some(key) = self.cached.read().keys.get(&name) {
             return key.clone();
         }
         let key = Arc::new(SecretBytes::copy_from(&signing_key(secret, &name.day, name.region.as_str(), name.service)));
-        self.cached.write().unwrap_or_else(PoisonError::into_inner).insert(name, key.clone());
+        self.cached.write().insert(name, key.clone());
         key
     }
 
@@ -85,7 +86,7 @@ mod tests {
     }
 
     fn cached_count(keys: &SigningKeys) -> usize {
-        keys.cached.read().unwrap().keys.len()
+        keys.cached.read().keys.len()
     }
 
     #[test]
@@ -114,7 +115,7 @@ mod tests {
         let keys = SigningKeys::new();
         let count = u64::try_from(limits::SIGNING_KEYS).unwrap() + 10;
         for changed_at in 0..count {
-            keys.cached.write().unwrap().insert(name("AKID", changed_at, b"20150830"), keys.decoy());
+            keys.cached.write().insert(name("AKID", changed_at, b"20150830"), keys.decoy());
         }
         assert!(cached_count(&keys) <= limits::SIGNING_KEYS);
     }

@@ -4,7 +4,9 @@
 //! backup. A node has a single schedule, so one cache per process is enough, and it never holds more than one listing.
 
 use std::collections::{HashMap, HashSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
+
+use parking_lot::Mutex;
 
 use super::{BackupInfo, Entry};
 use crate::s3::Bucket;
@@ -19,24 +21,20 @@ pub(super) struct Headers(Arc<Mutex<HashMap<Entry, BackupInfo>>>);
 /// Returns the cache of `bucket`, after evicting the objects that are no longer listed.
 pub(super) fn of(bucket: &Bucket, listed: &[Entry]) -> Headers {
     let address = format!("{bucket:?}");
-    let mut last = lock(&LAST);
+    let mut last = LAST.lock();
     last.take_if(|(cached, _)| *cached != address);
     let (_, headers) = last.get_or_insert_with(|| (address, Headers::default()));
     let listed: HashSet<&Entry> = listed.iter().collect();
-    lock(&headers.0).retain(|entry, _| listed.contains(entry));
+    headers.0.lock().retain(|entry, _| listed.contains(entry));
     headers.clone()
 }
 
 impl Headers {
     pub(super) fn get(&self, entry: &Entry) -> Option<BackupInfo> {
-        lock(&self.0).get(entry).cloned()
+        self.0.lock().get(entry).cloned()
     }
 
     pub(super) fn insert(&self, entry: Entry, found: BackupInfo) {
-        lock(&self.0).insert(entry, found);
+        self.0.lock().insert(entry, found);
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

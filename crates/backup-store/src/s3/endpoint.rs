@@ -1,9 +1,10 @@
 //! The URLs of a bucket: endpoint, region and addressing style.
 
 use std::net::IpAddr;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use http::Uri;
+use parking_lot::Mutex;
 
 use super::S3ClientOptions;
 use crate::error::DestinationError;
@@ -78,7 +79,7 @@ impl Address {
 
     /// Returns the destination of a request for an object, or for the bucket itself.
     pub(super) fn target(&self, key: Option<&str>) -> Target {
-        let region = self.region.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let region = self.region.lock().clone();
         let domain = if region.starts_with("cn-") { "amazonaws.com.cn" } else { "amazonaws.com" };
         let authority = self.authority.clone().unwrap_or_else(|| format!("s3.{region}.{domain}"));
         let bucket = &self.bucket;
@@ -102,7 +103,7 @@ impl Address {
     pub(super) fn redirect(&self, region: &str) -> bool {
         let is_valid = is_label(region);
         if is_valid {
-            region.clone_into(&mut self.region.lock().unwrap_or_else(PoisonError::into_inner));
+            region.clone_into(&mut self.region.lock());
         }
         is_valid
     }

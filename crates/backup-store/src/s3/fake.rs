@@ -1,8 +1,9 @@
 //! An in-memory S3 store for tests, with versioning, Object Lock and fault injection.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::Arc;
 
+use parking_lot::{Mutex, MutexGuard};
 use percent_encoding::percent_decode_str;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{TcpListener, TcpStream};
@@ -226,7 +227,7 @@ impl Fake {
                 let mut stream = BufReader::new(listener.accept().await.unwrap().0);
                 let request = receive(&mut stream).await;
                 let response = {
-                    let mut state = state.lock().unwrap();
+                    let mut state = state.lock();
                     state.requests.push(request.clone());
                     fault(&request, &mut state).unwrap_or_else(|| state.serve(&request))
                 };
@@ -245,7 +246,7 @@ impl Fake {
     }
 
     pub(super) fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap()
+        self.state.lock()
     }
 
     /// Returns the requests for one operation.

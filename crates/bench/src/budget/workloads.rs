@@ -1,7 +1,6 @@
 //! The most expensive workloads that a tenant can run within the documented limits.
 
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Mutex, PoisonError};
 use std::time::SystemTime;
 
 use anyhow::{Context, Result, ensure};
@@ -11,6 +10,7 @@ use http::{HeaderValue, Request, Response};
 use http_body_util::{BodyExt, Full};
 use hyper::client::conn::http1;
 use hyper_util::rt::TokioIo;
+use parking_lot::Mutex;
 use proto::secrets::v1::secrets_client::SecretsClient;
 use proto::secrets::v1::{WatchSecretsRequest, WatchSecretsResponse};
 use serde_json::json;
@@ -135,7 +135,7 @@ impl Prepared {
                 let request = WatchSecretsRequest { secret_ids, ..Default::default() };
                 let mut stream = SecretsClient::new(channel.clone()).watch_secrets(request).await?.into_inner();
                 stream.message().await?;
-                let mut open = open.lock().unwrap_or_else(PoisonError::into_inner);
+                let mut open = open.lock();
                 open.truncate(WATCHES - 1);
                 open.push(stream);
                 Ok(())

@@ -23,10 +23,10 @@ use std::fmt;
 use std::fs;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
 use anyhow::{Context, Result};
+use parking_lot::{Mutex, MutexGuard};
 use tempfile::TempDir;
 use tonic::transport::Channel;
 
@@ -176,7 +176,7 @@ impl LocalCluster {
     }
 
     fn members(&self) -> MutexGuard<'_, Members> {
-        self.members.lock().unwrap_or_else(PoisonError::into_inner)
+        self.members.lock()
     }
 
     fn server(&self, Node { id, client_addr, peer_addr, .. }: Node) -> Server {

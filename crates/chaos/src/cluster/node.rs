@@ -9,6 +9,7 @@ use std::process::{Child, ExitStatus};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
+use parking_lot::MutexGuard;
 use rustix::process::{Pid, Signal, kill_process};
 
 use super::replace::Replacement;
@@ -222,7 +223,7 @@ impl LocalCluster {
     }
 
     /// Locks the members, after reaping the processes that have exited and recording unexpected exits.
-    fn reaped(&self) -> std::sync::MutexGuard<'_, Members> {
+    fn reaped(&self) -> MutexGuard<'_, Members> {
         let mut members = self.members();
         let Members { slots, exits, .. } = &mut *members;
         for slot in slots {

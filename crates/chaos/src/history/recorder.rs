@@ -4,8 +4,10 @@
 //! Timestamps are taken under one lock and strictly increase, so they preserve the real-time order.
 
 use std::collections::HashSet;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
+
+use parking_lot::{Mutex, MutexGuard};
 
 use super::{EventTime, History, Operation, Outcome, Request, Value};
 
@@ -74,7 +76,7 @@ impl Recorder {
     }
 
     fn lock(&self) -> MutexGuard<'_, Log> {
-        self.log.lock().unwrap_or_else(PoisonError::into_inner)
+        self.log.lock()
     }
 
     fn now(&self, log: &mut Log) -> EventTime {

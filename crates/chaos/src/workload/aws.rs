@@ -1,7 +1,6 @@
 //! A minimal client for the AWS Secrets Manager API. Unlike an SDK, it never retries.
 
 use std::collections::HashMap;
-use std::sync::Mutex;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
@@ -11,10 +10,10 @@ use client::{Client, ErrorCode};
 use http::header::{CONTENT_TYPE, HOST};
 use http::{Request, StatusCode};
 use net::{FetchError, HttpClient, Route, Trust};
+use parking_lot::Mutex;
 use serde_json::Value;
 use tokio::time::{Instant, timeout_at};
 
-use super::lock;
 use super::target::Failure;
 
 const SERVICE: &str = "secretsmanager";
@@ -65,7 +64,7 @@ impl AwsClient {
     }
 
     fn client(&self, address: &str) -> Result<HttpClient> {
-        let mut clients = lock(&self.by_address);
+        let mut clients = self.by_address.lock();
         if let Some(client) = clients.get(address) {
             return Ok(client.clone());
         }

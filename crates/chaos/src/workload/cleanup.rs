@@ -9,7 +9,6 @@ use proto::keys::v1::ScheduleKeyDeletionRequest;
 use tokio::time::{Instant, sleep_until};
 
 use super::context::Context;
-use super::lock;
 use super::secret_call::delete_request;
 use super::setup::{REGISTER_POLICY, REVOKED_POLICY, ignore_missing};
 use super::target::Failure;
@@ -86,7 +85,7 @@ impl Inventory {
 /// Removes everything in the inventory, and returns the first error. The clients must have stopped.
 pub(super) async fn run(context: &Context) -> Result<(), Failure> {
     let settles_at = {
-        let inventory = lock(&context.inventory);
+        let inventory = context.inventory.lock();
         inventory.settles_at.filter(|_| !inventory.secrets.is_empty())
     };
     sleep_until(settles_at.unwrap_or_else(Instant::now)).await;
@@ -95,7 +94,7 @@ pub(super) async fn run(context: &Context) -> Result<(), Failure> {
 }
 
 async fn delete_user(context: &Context) -> Result<(), Failure> {
-    if !lock(&context.inventory).has_user {
+    if !context.inventory.lock().has_user {
         return Ok(());
     }
     let name = || context.prefix.clone();
@@ -110,22 +109,22 @@ async fn delete_user(context: &Context) -> Result<(), Failure> {
         ignore_missing(context.call_any(request).await)?;
     }
     ignore_missing(context.call_any(iam::DeleteUserRequest { user_name: name() }).await)?;
-    lock(&context.inventory).has_user = false;
+    context.inventory.lock().has_user = false;
     Ok(())
 }
 
 async fn delete_secrets(context: &Context) -> Result<(), Failure> {
-    let secrets = lock(&context.inventory).secrets.clone();
+    let secrets = context.inventory.lock().secrets.clone();
     for secret in secrets {
         // A forced deletion also succeeds if the secret does not exist.
         context.call_any(delete_request(&secret)).await?;
-        lock(&context.inventory).secrets.remove(&secret);
+        context.inventory.lock().secrets.remove(&secret);
     }
     Ok(())
 }
 
 async fn delete_keys(context: &Context) -> Result<(), Failure> {
-    let keys = lock(&context.inventory).keys.clone();
+    let keys = context.inventory.lock().keys.clone();
     for key in keys {
         let request =
             ScheduleKeyDeletionRequest { key_id: key.clone(), pending_window_in_days: Some(KEY_DELETION_DAYS) };
@@ -134,7 +133,7 @@ async fn delete_keys(context: &Context) -> Result<(), Failure> {
             Err(failure) if failure.code() == Some(ErrorCode::KmsInvalidState) => {}
             scheduled => drop(scheduled?),
         }
-        lock(&context.inventory).keys.retain(|other| *other != key);
+        context.inventory.lock().keys.retain(|other| *other != key);
         context.progress.note(format!("the KMS key {key} is unusable and will be deleted in {KEY_DELETION_DAYS} days"));
     }
     Ok(())

@@ -2,15 +2,17 @@
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use client::raw::{self, Reply};
 use client::{Client, ErrorCode};
+use parking_lot::{Mutex, MutexGuard};
 use proto::Method;
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
+use super::Options;
 use super::availability::Availability;
 use super::cleanup::Inventory;
 use super::pacer::Pacer;
@@ -18,7 +20,6 @@ use super::registers::Registers;
 use super::secret_call::{Api, Returned, SecretCall, Version};
 use super::setup::{Account, User};
 use super::target::{Failure, Node, Target, call};
-use super::{Options, lock};
 use crate::guarantees::{Observations, audit};
 use crate::history::Recorder;
 use crate::progress::Progress;
@@ -88,7 +89,7 @@ impl Context {
     }
 
     pub(super) fn observations(&self) -> MutexGuard<'_, Observations> {
-        lock(&self.observations)
+        self.observations.lock()
     }
 
     pub(super) fn new_version(&self) -> Version {
@@ -134,7 +135,7 @@ impl Context {
         };
         let creates = matches!(request, SecretCall::Create(_));
         if creates {
-            lock(&self.inventory).add_secret(secret);
+            self.inventory.lock().add_secret(secret);
         }
         let result = match (route.api(), self.account.get()) {
             (Api::Aws, Some(account)) => {
@@ -144,7 +145,7 @@ impl Context {
         };
         match &result {
             Ok(reply) if reply.message != Returned::Nothing => self.record_value(node.id, reply.request_id.clone()),
-            Err(Failure::Unknown(_)) if creates => lock(&self.inventory).expect_late_creation(),
+            Err(Failure::Unknown(_)) if creates => self.inventory.lock().expect_late_creation(),
             _ => {}
         }
         result
@@ -157,7 +158,7 @@ impl Context {
 
     /// Sends an idempotent request to one node after another, until there is a lasting result or time runs out.
     pub(super) async fn call_any<M: Method + Clone>(&self, message: M) -> Result<M::Response, Failure> {
-        let first = lock(&self.availability).healthiest_slot(&self.target.nodes());
+        let first = self.availability.lock().healthiest_slot(&self.target.nodes());
         self.retry(|attempt| {
             let (node, message) = (self.target.node(first + attempt), message.clone());
             async move { Ok(call(&node.client, message, CONTROL_TIMEOUT).await?.message) }
@@ -188,7 +189,7 @@ impl Context {
     }
 
     fn user_client(&self, node: &Node) -> Result<Client, Failure> {
-        let mut clients = lock(&self.user_clients);
+        let mut clients = self.user_clients.lock();
         if let Some(client) = clients.get(&node.address) {
             return Ok(client.clone());
         }

@@ -10,7 +10,6 @@ use proto::secrets::v1::ListSecretVersionIdsRequest;
 use tokio::time::{Instant, sleep};
 
 use super::context::{Context, RETRY_DELAY, Route};
-use super::lock;
 use super::registers::Register;
 use super::secret_call::{Api, Returned, SecretCall, Version};
 use super::target::{Failure, Node};
@@ -35,7 +34,7 @@ const DIGEST_TIMEOUT: Duration = Duration::from_secs(30);
 pub(super) async fn recover(context: &Arc<Context>, slot: usize) -> Result<Duration, String> {
     let started = Instant::now();
     let mut worker = Worker::new(context, slot, Api::Grpc, Role::Writer);
-    let register = lock(&context.registers).add(false);
+    let register = context.registers.lock().add(false);
     let (mut exists, mut is_written) = (false, false);
     loop {
         let request = match (is_written, exists) {
@@ -60,7 +59,7 @@ pub(super) async fn recover(context: &Arc<Context>, slot: usize) -> Result<Durat
 
 /// Reads the current version of every register from the node in `slot`.
 pub(super) async fn read_current(context: &Arc<Context>, slot: usize) -> Result<BTreeMap<String, Version>, Failure> {
-    let registers = lock(&context.registers).all();
+    let registers = context.registers.lock().all();
     let mut current = BTreeMap::new();
     for register in registers {
         current.extend(read(context, slot, &register).await?.map(|version| (secret_name(context, &register), version)));
@@ -171,7 +170,7 @@ async fn reread(
     comparison: &watch::Comparison,
 ) -> Result<BTreeMap<String, Version>, Failure> {
     let (differences, mut current) = (comparison.differences(), comparison.current.clone());
-    let mut registers = lock(&context.registers).all();
+    let mut registers = context.registers.lock().all();
     registers.retain(|register| differences.contains(secret_name(context, register).as_str()));
     for register in registers.iter().take(MAX_REREADS) {
         let name = secret_name(context, register);

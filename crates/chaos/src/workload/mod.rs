@@ -25,12 +25,13 @@ mod worker;
 use std::collections::BTreeSet;
 use std::fmt;
 use std::num::NonZeroU32;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
 use fastrand::Rng;
 use futures_util::future::join_all;
+use parking_lot::MutexGuard;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
@@ -199,7 +200,7 @@ impl Workload {
 
     /// Notes that [`Self::start`] or [`Self::finish`] was cancelled, possibly with a request in flight.
     pub(crate) fn note_cancellation(&self) {
-        lock(&self.context.inventory).expect_late_creation();
+        self.context.inventory.lock().expect_late_creation();
     }
 
     /// Stops the clients and deletes all resources. [`Self::leftovers`] returns what remains after an error.
@@ -211,11 +212,11 @@ impl Workload {
 
     pub(crate) fn leftovers(&self) -> Vec<Leftover> {
         let region = self.context.account.get().map(|account| account.region.as_str());
-        lock(&self.context.inventory).leftovers(self.prefix(), region)
+        self.context.inventory.lock().leftovers(self.prefix(), region)
     }
 
     pub(crate) fn outages(&self) -> Vec<Outage> {
-        lock(&self.context.availability).outages(self.context.now())
+        self.context.availability.lock().outages(self.context.now())
     }
 
     /// Gives access to the observations, to add what only the caller knows or to take them.
@@ -232,9 +233,4 @@ impl fmt::Debug for Workload {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "Workload({})", self.prefix())
     }
-}
-
-/// A client that panics is reported by [`Workload::stop`], and leaves the shared data usable.
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

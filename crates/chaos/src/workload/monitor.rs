@@ -8,7 +8,6 @@ use tokio::task::JoinSet;
 use tokio::time::sleep;
 
 use super::context::{CONTROL_TIMEOUT, Context};
-use super::lock;
 use super::target::call;
 use crate::report::LeaderChange;
 
@@ -59,7 +58,7 @@ fn record_leader(context: &Context, at: Duration, leader: u64, term: u64) {
 pub(super) async fn report_status(context: Arc<Context>) {
     let mut before = 0;
     while context.stop.run_until_cancelled(sleep(STATUS_INTERVAL)).await.is_some() {
-        let availability = lock(&context.availability);
+        let availability = context.availability.lock();
         let (succeeded, failed) = (availability.succeeded, availability.failed);
         drop(availability);
         let rate = succeeded - std::mem::replace(&mut before, succeeded);

@@ -1,12 +1,10 @@
 //! The rate limit that all requests of a run share.
 
 use std::num::NonZeroU32;
-use std::sync::Mutex;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::time::{Instant, sleep_until};
-
-use super::lock;
 
 /// The number of requests that are released together. Evenly spaced requests would rarely overlap.
 const BURST: u32 = 4;
@@ -32,17 +30,17 @@ impl Pacer {
 
     /// Waits until `count` requests may be sent.
     pub(super) async fn acquire(&self, count: u32) {
-        let release = lock(&self.0).reserve(count, Instant::now());
+        let release = self.0.lock().reserve(count, Instant::now());
         sleep_until(release).await;
     }
 
     /// Forgets the reservations of clients that have stopped waiting.
     pub(super) fn reset(&self) {
-        lock(&self.0).release = Instant::now();
+        self.0.lock().release = Instant::now();
     }
 
     pub(super) fn remove_limit(&self) {
-        lock(&self.0).interval = Duration::ZERO;
+        self.0.lock().interval = Duration::ZERO;
     }
 }
 

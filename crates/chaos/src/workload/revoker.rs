@@ -14,7 +14,6 @@ use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
 use super::context::{CONTROL_TIMEOUT, Context, REQUEST_TIMEOUT, RETRY_DELAY, Route};
-use super::lock;
 use super::secret_call::{Api, DESCRIPTION, SecretCall};
 use super::setup::{self, REVOKED_POLICY};
 use super::target::{Failure, Node, call};
@@ -97,7 +96,7 @@ impl Revoker {
         if !self.context.next_turn(u32::try_from(requests + 1).unwrap_or(u32::MAX)).await {
             return Ok(None);
         }
-        let slot = lock(&self.context.availability).healthiest_slot(&self.context.target.nodes());
+        let slot = self.context.availability.lock().healthiest_slot(&self.context.target.nodes());
         let node = self.context.target.node(slot);
         call(&node.client, GetCallerIdentityRequest {}, PROBE_WAIT * 2).await?;
         Ok(Some(node))
@@ -105,7 +104,7 @@ impl Revoker {
 
     async fn create_subject(&mut self) -> Result<Subject, Failure> {
         if !self.context.options.is_throwaway
-            && lock(&self.context.inventory).keys.len() >= MAX_KEYS
+            && self.context.inventory.lock().keys.len() >= MAX_KEYS
             && self.mechanism == Mechanism::Key
         {
             let message = format!("{MAX_KEYS} keys were abandoned because enabling them had an unknown outcome");
@@ -124,9 +123,9 @@ impl Revoker {
     async fn create_key(&self) -> Result<String, Failure> {
         let node = self.healthy_node(1).await?.ok_or_else(|| Failure::NotSent("stopped".to_owned()))?;
         let description = Some(format!("{DESCRIPTION} ({})", self.context.prefix));
-        lock(&self.context.inventory).unidentified_keys += 1;
+        self.context.inventory.lock().unidentified_keys += 1;
         let created = send(&node, kms::CreateKeyRequest { description, ..Default::default() }).await;
-        let mut inventory = lock(&self.context.inventory);
+        let mut inventory = self.context.inventory.lock();
         if !matches!(created, Err(Failure::Unknown(_))) {
             inventory.unidentified_keys -= 1;
         }
@@ -144,7 +143,7 @@ impl Revoker {
             Ok(Some(())) => Some(self.context.now()),
             Err(Failure::Unknown(_)) if grants => {
                 self.subject = None;
-                lock(&self.context.inventory).expect_late_creation();
+                self.context.inventory.lock().expect_late_creation();
                 None
             }
             _ => return result.map(|_| false),

@@ -11,7 +11,6 @@ use zeroize::Zeroizing;
 
 use super::aws::AwsClient;
 use super::context::{CONTROL_TIMEOUT, Context};
-use super::lock;
 use super::registers::REGISTERS;
 use super::secret_call::{create_request, delete_request};
 use super::target::{Failure, call};
@@ -81,14 +80,14 @@ pub(super) async fn find_account(context: &Context) -> Result<Account> {
 
 /// Creates a secret with one version, and returns its ARN.
 pub(super) async fn create_secret(context: &Context, name: &str, key: Option<String>) -> Result<String, Failure> {
-    lock(&context.inventory).add_secret(name);
+    context.inventory.lock().add_secret(name);
     Ok(create(context, create_request(name, context.new_version(), key)).await?.arn)
 }
 
 pub(super) async fn create_user(context: &Context, account: &Account) -> Result<User, Failure> {
     let user_name = &context.prefix;
     ensure_user_can_be_deleted(context).await?;
-    lock(&context.inventory).has_user = true;
+    context.inventory.lock().has_user = true;
     match create(context, iam::CreateUserRequest { user_name: user_name.clone(), ..Default::default() }).await {
         // An earlier attempt succeeded.
         Err(failure) if failure.code() == Some(ErrorCode::EntityAlreadyExists) => {}
@@ -124,13 +123,13 @@ pub(super) fn ignore_missing<T>(result: Result<T, Failure>) -> Result<Option<T>,
 
 /// Like [`Context::call_any`], but notes attempts that may still take effect during the cleanup.
 async fn create<M: Method + Clone>(context: &Context, message: M) -> Result<M::Response, Failure> {
-    let first = lock(&context.availability).healthiest_slot(&context.target.nodes());
+    let first = context.availability.lock().healthiest_slot(&context.target.nodes());
     let attempt = |number| {
         let (node, message) = (context.target.node(first + number), message.clone());
         async move {
             let result = call(&node.client, message, CONTROL_TIMEOUT).await;
             if matches!(result, Err(Failure::Unknown(_))) {
-                lock(&context.inventory).expect_late_creation();
+                context.inventory.lock().expect_late_creation();
             }
             Ok(result?.message)
         }

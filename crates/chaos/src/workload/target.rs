@@ -1,14 +1,13 @@
 //! The nodes under test, and single gRPC calls to them.
 
 use std::fmt;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use client::raw::{self, Reply};
 use client::{AttemptError, Client, Error, ErrorCode, Refusal, Why};
+use parking_lot::Mutex;
 use proto::Method;
-
-use super::lock;
 
 /// A node under test.
 #[derive(Clone, Debug)]
@@ -47,19 +46,19 @@ impl Target {
 
     /// Returns the current nodes, by slot.
     pub(crate) fn nodes(&self) -> Vec<Arc<Node>> {
-        lock(&self.nodes).clone()
+        self.nodes.lock().clone()
     }
 
     /// Moves the clients of node `old` to its replacement.
     pub(crate) fn replace(&self, old: u64, new: Node) {
-        if let Some(slot) = lock(&self.nodes).iter_mut().find(|node| node.id == old) {
+        if let Some(slot) = self.nodes.lock().iter_mut().find(|node| node.id == old) {
             *slot = Arc::new(new);
         }
     }
 
     /// Moves the clients of a node that has left the cluster to other nodes. The last node is never removed.
     pub(crate) fn remove(&self, id: u64) {
-        let mut nodes = lock(&self.nodes);
+        let mut nodes = self.nodes.lock();
         if nodes.iter().any(|node| node.id != id) {
             nodes.retain(|node| node.id != id);
         }
@@ -67,7 +66,7 @@ impl Target {
 
     /// Returns the node in `slot`, wrapping around.
     pub(super) fn node(&self, slot: usize) -> Arc<Node> {
-        let nodes = lock(&self.nodes);
+        let nodes = self.nodes.lock();
         nodes[slot % nodes.len()].clone()
     }
 }

@@ -1,15 +1,15 @@
 //! Follows all registers through one node, and resumes the stream after each interruption.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use client::{WatchEvent, WatchPosition, WatchSecrets};
+use parking_lot::Mutex;
 use tokio::time::{sleep, timeout};
 use tokio_util::task::AbortOnDropHandle;
 
 use super::context::Context;
-use super::lock;
 use super::registers::REGISTERS;
 use super::secret_call::Version;
 
@@ -40,7 +40,7 @@ impl Watcher {
     }
 
     pub(super) fn view(&self) -> View {
-        lock(&self.view).clone()
+        self.view.lock().clone()
     }
 }
 
@@ -77,9 +77,9 @@ async fn follow(context: Arc<Context>, slot: usize, view: Arc<Mutex<View>>) {
         while context.target.node(slot).id == node.id {
             match timeout(REOPEN_DELAY, watch.next()).await {
                 Ok(None | Some(Ok(WatchEvent::Interrupted(_)))) => break,
-                Ok(Some(Ok(event))) => lock(&view).apply(event, context.now()),
+                Ok(Some(Ok(event))) => view.lock().apply(event, context.now()),
                 Ok(Some(Err(error))) => {
-                    lock(&view).error = Some(error.to_string());
+                    view.lock().error = Some(error.to_string());
                     return;
                 }
                 Err(_) => {}

@@ -8,7 +8,6 @@ use fastrand::Rng;
 use tokio::time::sleep;
 
 use super::context::{Context, RETRY_DELAY, Route};
-use super::lock;
 use super::registers::{REGISTERS, Register};
 use super::secret_call::{Api, Returned, SecretCall, Version};
 use super::target::{Failure, Node};
@@ -43,7 +42,7 @@ impl Worker {
     pub(super) async fn run(mut self, mut random: Rng) {
         while self.context.next_turn(1).await {
             let is_read = self.role == Role::Reader || random.u8(..100) >= WRITE_PERCENT;
-            let register = lock(&self.context.registers).pick(&mut random, is_read);
+            let register = self.context.registers.lock().pick(&mut random, is_read);
             let request = match is_read {
                 true => SecretCall::Get(None),
                 false => register.choose_write(&mut random, self.route.api(), self.context.new_version()),
@@ -98,14 +97,14 @@ impl Worker {
     }
 
     fn note_availability(&self, node: &Node, sent: Duration, result: Result<bool, &Failure>) {
-        let change = lock(&self.context.availability).record(node.id, sent..self.context.now(), result);
+        let change = self.context.availability.lock().record(node.id, sent..self.context.now(), result);
         if let Some(change) = change.filter(|_| !self.context.options.is_throwaway) {
             self.context.progress.note(change);
         }
     }
 
     fn update_register(&self, register: &Register, request: SecretCall, result: &Result<Observed, Failure>) {
-        let mut registers = lock(&self.context.registers);
+        let mut registers = self.context.registers.lock();
         match (request, result) {
             (SecretCall::Promote { to, .. }, Ok(Observed::Done)) => registers.observe(register, Some(to)),
             (_, Ok(Observed::Done)) => {

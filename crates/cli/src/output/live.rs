@@ -1,8 +1,9 @@
 //! A timestamped event log on standard error, with a status line, for commands that run for minutes.
 
 use std::io::{self, Write};
-use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
 
 use super::stdio;
 
@@ -35,7 +36,7 @@ impl LiveLog {
         if self.redraws {
             return self.write(&self.line(text));
         }
-        let mut last = self.last_plain_status.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut last = self.last_plain_status.lock();
         if last.elapsed() >= PLAIN_STATUS_INTERVAL {
             *last = Instant::now();
             self.note(text);

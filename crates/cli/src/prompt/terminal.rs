@@ -5,8 +5,8 @@
 
 use std::fs::OpenOptions;
 use std::io::{self, Write};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
+use parking_lot::{Mutex, MutexGuard};
 use rustix::termios::{LocalModes, OptionalActions, SpecialCodeIndex, Termios, tcgetattr, tcsetattr};
 use zeroize::{Zeroize, Zeroizing};
 
@@ -53,11 +53,11 @@ pub(super) fn restore_echo() {
 }
 
 pub(super) fn set_interrupt_message(words: Option<String>) {
-    *INTERRUPT_MESSAGE.lock().unwrap_or_else(PoisonError::into_inner) = words;
+    *INTERRUPT_MESSAGE.lock() = words;
 }
 
 fn lock() -> MutexGuard<'static, Option<Termios>> {
-    SAVED_SETTINGS.lock().unwrap_or_else(PoisonError::into_inner)
+    SAVED_SETTINGS.lock()
 }
 
 /// Returns settings with echo and canonical mode disabled. Canonical mode silently truncates lines at 4095 bytes.
@@ -72,7 +72,7 @@ fn without_echo(before: &Termios) -> Termios {
 /// Restores the terminal before the process exits on a signal.
 pub(crate) fn on_interrupt() {
     restore_echo();
-    if let Some(words) = INTERRUPT_MESSAGE.lock().unwrap_or_else(PoisonError::into_inner).take() {
+    if let Some(words) = INTERRUPT_MESSAGE.lock().take() {
         let _gone = write_prompt(&format!("\n{words}\n"));
     }
 }

@@ -13,8 +13,8 @@ mod probation_file;
 mod timeline;
 
 use std::fmt;
-use std::sync::{Mutex, PoisonError};
 
+use parking_lot::Mutex;
 use tokio::time::Instant;
 use types::Timestamp;
 
@@ -102,7 +102,7 @@ impl ClockGuard {
 
     /// Returns whether the clock has been compared with those of the other voters since startup.
     pub(crate) fn is_compared(&self) -> bool {
-        self.timeline.lock().unwrap_or_else(PoisonError::into_inner).is_compared()
+        self.timeline.lock().is_compared()
     }
 
     /// Compares the clock with those of all other voters. `None` stands for a voter that did not respond.
@@ -128,7 +128,7 @@ impl ClockGuard {
     }
 
     fn update<T>(&self, work: impl FnOnce(&mut Timeline, i64) -> T) -> T {
-        let mut timeline = self.timeline.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut timeline = self.timeline.lock();
         let uptime = self.uptime_at(Instant::now());
         timeline.observe_system(offset((self.system)(), uptime));
         work(&mut timeline, uptime)

@@ -5,17 +5,17 @@
 //! sees the level before it opens the data.
 
 use std::io;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use proto::raft::v1 as pb;
 use state::{Level, Levels, UnknownLevel};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
 use crate::data_dir::node_file::DataDir;
-use crate::data_dir::rollback_detection::lock;
 use crate::replica::Replica;
 
 pub(crate) struct DataLevel {
@@ -31,7 +31,7 @@ pub(crate) struct DataLevel {
 
 impl DataLevel {
     pub(crate) fn new(known: Levels, dir: Arc<Mutex<DataDir>>) -> Self {
-        let in_files = AtomicU32::new(lock(&dir).level().0);
+        let in_files = AtomicU32::new(dir.lock().level().0);
         let steady_since = Mutex::new(Instant::now());
         Self { known, dir, in_files, steady_since, refused: watch::Sender::new(None) }
     }
@@ -46,19 +46,19 @@ impl DataLevel {
     /// Fails if this binary does not support the level or it cannot be written. The node then exits.
     pub(crate) fn record(&self, level: Level) -> io::Result<()> {
         self.known.check_supported(level).map_err(|unknown| io::Error::other(self.fail_unsupported(unknown)))?;
-        let mut dir = lock(&self.dir);
+        let mut dir = self.dir.lock();
         let before = dir.level();
         dir.record_level(level).map_err(io::Error::other)?;
         self.in_files.store(dir.level().0, Ordering::Relaxed);
         if level < before {
-            *lock(&self.steady_since) = Instant::now();
+            *self.steady_since.lock() = Instant::now();
         }
         Ok(())
     }
 
     /// Records that the files no longer contain data written above `level`.
     pub(crate) fn mark_clean_above(&self, level: Level) -> io::Result<()> {
-        let mut dir = lock(&self.dir);
+        let mut dir = self.dir.lock();
         dir.mark_clean_above(level).map_err(io::Error::other)?;
         self.in_files.store(dir.level().0, Ordering::Relaxed);
         Ok(())
@@ -90,7 +90,7 @@ impl DataLevel {
 
     pub(crate) fn report(&self, state: Level) -> LevelReport {
         let in_files = Level(self.in_files.load(Ordering::Relaxed));
-        LevelReport { known: self.known, state, in_files, steady: lock(&self.steady_since).elapsed() }
+        LevelReport { known: self.known, state, in_files, steady: self.steady_since.lock().elapsed() }
     }
 }
 

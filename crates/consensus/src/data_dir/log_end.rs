@@ -2,15 +2,15 @@
 
 use std::io;
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, Weak};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use openraft::async_runtime::watch::WatchReceiver;
+use parking_lot::Mutex;
 use storage::log::{EndRecord, LogError, SegmentLog};
 use storage::repairs::{self, Component};
 
 use crate::data_dir::LocalStore;
-use crate::data_dir::rollback_detection::lock;
 use crate::membership::codec;
 use crate::raft::type_config::Membership;
 use crate::raft::view::RaftPosition;
@@ -34,7 +34,7 @@ impl EndRecorder {
 
     /// Rewrites the file if it differs from the last record. Blocks.
     pub(crate) fn scrub(&self) -> Result<(), LogError> {
-        let written = lock(&self.written);
+        let written = self.written.lock();
         if written.end.sequence > 0 && EndRecord::read(&self.directory).ok().flatten().as_ref() != Some(&*written) {
             written.write(&self.directory)?;
             repairs::record(Component::Metadata, "rewrote the damaged record of the log's end");
@@ -43,7 +43,7 @@ impl EndRecorder {
     }
 
     fn update(&self, log: &SegmentLog, membership: Option<Vec<u8>>, stopped_boot: Option<u64>) -> Result<(), LogError> {
-        let mut written = lock(&self.written);
+        let mut written = self.written.lock();
         let membership = membership.unwrap_or_else(|| written.membership.clone());
         let record = EndRecord { end: log.end(), stopped_boot, membership };
         if record != *written && written.stopped_boot.is_none() {
@@ -91,7 +91,7 @@ impl LocalStore {
         let Some(log) = self.segments.clone() else { return Ok(()) };
         let (recorder, dir) = (self.end_recorder.clone(), self.dir.clone());
         let written = tasks::blocking(move || {
-            let boot = if is_final { lock(&dir).boots().map(|boots| boots.last().counter) } else { None };
+            let boot = if is_final { dir.lock().boots().map(|boots| boots.last().counter) } else { None };
             recorder.update(&log, membership, boot)
         });
         Ok(written.await.map_err(io::Error::other)??)

@@ -10,8 +10,9 @@ pub(crate) mod rollback_detection;
 pub(crate) mod tombstone;
 
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
+use parking_lot::Mutex;
 use storage::Barrier;
 use storage::log::{LogStore, SegmentLog};
 

@@ -21,10 +21,11 @@
 
 use std::collections::BTreeSet;
 use std::io;
-use std::sync::{Arc, Mutex, Weak};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use parking_lot::Mutex;
 use proto::raft::v1 as pb;
 use storage::log::{LogId, LogStore};
 use tokio::sync::oneshot;
@@ -35,7 +36,6 @@ use types::NodeId;
 use crate::data_dir::LocalStore;
 use crate::data_dir::node_file::DataDir;
 use crate::data_dir::repair::remove_damaged_files;
-use crate::data_dir::rollback_detection::lock;
 use crate::handles::Handles;
 use crate::peer::client::{Peers, Traffic};
 use crate::raft::elections::Elections;
@@ -91,16 +91,16 @@ impl Refill {
     }
 
     pub(crate) fn is_pending(&self) -> bool {
-        lock(&self.0).is_some()
+        self.0.lock().is_some()
     }
 
     pub(crate) fn former_last(&self) -> Option<LogId> {
-        lock(&self.0).and_then(|loss| loss.last)
+        self.0.lock().and_then(|loss| loss.last)
     }
 
     /// Rejects a candidate whose log, which ends at `last`, may lack an entry that this node has lost.
     pub(crate) fn check_candidate(&self, last: Option<LogId>) -> Result<(), Status> {
-        let may_vote = lock(&self.0).is_none_or(|loss| loss.is_exact && last >= loss.last);
+        let may_vote = self.0.lock().is_none_or(|loss| loss.is_exact && last >= loss.last);
         if may_vote { Ok(()) } else { Err(refilling()) }
     }
 }
@@ -125,7 +125,7 @@ pub(crate) async fn run(refiller: Weak<Refiller>, loss: Loss, membership: Option
             && let Some(ends) = refiller.survey_voters(membership).await
         {
             let last = ends.into_iter().fold(loss.last, Ord::max);
-            *lock(&refiller.refill.0) = Some(Loss { last, is_exact: true });
+            *refiller.refill.0.lock() = Some(Loss { last, is_exact: true });
         }
         drop(refiller);
         tokio::time::sleep(POLL_INTERVAL).await;
@@ -199,12 +199,12 @@ impl Refiller {
         self.store.record_log_end().await?;
         let dir = self.dir.clone();
         let finish = tasks::blocking(move || {
-            let mut dir = lock(&dir);
+            let mut dir = dir.lock();
             remove_damaged_files(dir.path()).map_err(io::Error::other)?;
             dir.set_loss(None).map_err(io::Error::other)
         });
         finish.await.map_err(io::Error::other)??;
-        *lock(&self.refill.0) = None;
+        *self.refill.0.lock() = None;
         self.elections.set_enabled(true);
         tracing::info!("this node has been refilled");
         Ok(())

@@ -20,10 +20,11 @@
 
 use std::collections::BTreeMap;
 use std::fmt::{self, Write};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
+use parking_lot::Mutex;
 use state::{Boot, Boots, Command, DataId, MarkReverted, NodeBoot, RegisterBoot};
 use tokio::sync::{Notify, watch};
 use tonic::Status;
@@ -176,16 +177,11 @@ pub(crate) struct BootRecords {
     tombstone: watch::Sender<Option<Tombstone>>,
 }
 
-pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    // Poisoning is harmless: the guarded values are replaced as a whole, never left half written.
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 impl BootRecords {
     /// Returns `None` if the directory has not recorded a boot.
     pub(crate) fn new(this: NodeId, dir: Arc<Mutex<DataDir>>, publisher: Publisher) -> Option<Self> {
         let own = {
-            let dir = lock(&dir);
+            let dir = dir.lock();
             OwnReport::new(dir.id(), dir.boots()?)?
         };
         Some(Self {
@@ -216,7 +212,7 @@ impl BootRecords {
 
     /// Returns the encoded `conclave-known` value to send to `node`.
     pub(crate) fn known_text(&self, node: NodeId) -> Option<AsciiMetadataValue> {
-        let mut peer_reports = lock(&self.peer_reports);
+        let mut peer_reports = self.peer_reports.lock();
         let known = self.known(node, &peer_reports)?;
         if let Some((_, text)) = peer_reports.reported.get(&node).filter(|(reported, _)| *reported == known) {
             return Some(text.clone());
@@ -247,7 +243,7 @@ impl BootRecords {
     /// Returns the status to send to the peer if its report is malformed or its directory is a stale copy.
     pub(crate) fn observe_report(&self, node: NodeId, metadata: &MetadataMap) -> Result<(), Status> {
         let Some(text) = metadata.get(BOOTS_METADATA) else { return Ok(()) };
-        let mut peer_reports = lock(&self.peer_reports);
+        let mut peer_reports = self.peer_reports.lock();
         if let Some(report) = peer_reports.reports.get(&node).filter(|_| peer_reports.texts.get(&node) == Some(text)) {
             return self.check_report(node, report, &peer_reports);
         }
@@ -282,17 +278,17 @@ impl BootRecords {
 
     /// Returns the data directory ID that `node` last reported.
     pub(crate) fn reported_data(&self, node: NodeId) -> Option<DataId> {
-        lock(&self.peer_reports).reports.get(&node).map(|report| report.data)
+        self.peer_reports.lock().reports.get(&node).map(|report| report.data)
     }
 
     /// Returns whether `node` is known to have been rolled back, in which case its open streams must be rejected too.
     pub(crate) fn is_reverted(&self, node: NodeId) -> bool {
-        self.known(node, &lock(&self.peer_reports)).is_some_and(|known| known.reverted)
+        self.known(node, &self.peer_reports.lock()).is_some_and(|known| known.reverted)
     }
 
     /// Records that a peer's log is missing entries it acknowledged to this node.
     pub(crate) fn mark_reverted(&self, node: NodeId, data: DataId) {
-        if lock(&self.peer_reports).reverted.insert(node, data) != Some(data) {
+        if self.peer_reports.lock().reverted.insert(node, data) != Some(data) {
             tracing::error!(%node, "peer's log is missing entries that it acknowledged: its data directory was restored from a stale \
                  copy, or its disk lost synced writes. Its messages are rejected from now on; start it with --rejoin");
             self.news.notify_one();
@@ -319,7 +315,7 @@ impl BootRecords {
 
     /// Updates the `node` file first, and only then the report sent to peers.
     fn write(&self, change: impl FnOnce(&mut DataDir) -> Result<(), DataDirError>) -> Result<(), DataDirError> {
-        let mut dir = lock(&self.dir);
+        let mut dir = self.dir.lock();
         change(&mut dir)?;
         if let Some(own) = dir.boots().and_then(|boots| OwnReport::new(dir.id(), boots)) {
             self.own.store(own);
@@ -329,7 +325,7 @@ impl BootRecords {
 
     /// Returns the commands that the leader should propose to register new reports. Non-members are ignored.
     fn pending_commands(&self, members: &[NodeId]) -> Vec<Command> {
-        let mut peer_reports = lock(&self.peer_reports);
+        let mut peer_reports = self.peer_reports.lock();
         peer_reports.reports.retain(|node, _| members.contains(node));
         peer_reports.texts.retain(|node, _| members.contains(node));
         peer_reports.reported.retain(|node, _| members.contains(node));
@@ -369,7 +365,7 @@ impl Replica {
         let mut tombstone = self.inner.handles.boots.tombstone.subscribe();
         let reason = tombstone.wait_for(Option::is_some).await.ok().and_then(|reason| *reason);
         match reason {
-            Some(reason) => lock(&self.inner.handles.boots.dir).startup_error(reason),
+            Some(reason) => self.inner.handles.boots.dir.lock().startup_error(reason),
             None => std::future::pending().await,
         }
     }

@@ -16,12 +16,13 @@ use std::cmp::Reverse;
 use std::fmt;
 use std::future::ready;
 use std::io;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::stream::{self, BoxStream};
 use futures_util::{Stream, StreamExt};
+use parking_lot::Mutex;
 use proto::raft::v1 as pb;
 use state::State;
 use storage::backup::{BackupWriter, FullBackup};
@@ -33,7 +34,6 @@ use types::{NodeId, limits};
 
 use crate::clock::Clock;
 use crate::config::Custody;
-use crate::data_dir::rollback_detection::lock;
 use crate::handles::Handles;
 use crate::peer::calls::PeerCalls;
 use crate::peer::client::Traffic;
@@ -82,18 +82,18 @@ pub(crate) struct RetainedBase(Arc<Mutex<Option<(FullBackup, Instant)>>>);
 
 impl RetainedBase {
     fn at(&self, index: u64) -> Option<FullBackup> {
-        lock(&self.0).as_ref().filter(|(full, _)| full.index == index).map(|(full, _)| full.clone())
+        self.0.lock().as_ref().filter(|(full, _)| full.index == index).map(|(full, _)| full.clone())
     }
 
     fn retain(&self, full: FullBackup, time: Duration) {
         let Some(until) = Instant::now().checked_add(time).filter(|_| !time.is_zero()) else { return };
         // Drop the previous state, which may be large, outside the lock.
-        let _before = lock(&self.0).replace((full, until));
+        let _before = self.0.lock().replace((full, until));
         let remembered = Arc::downgrade(&self.0);
         tasks::spawn(async move {
             tokio::time::sleep(time).await;
             let Some(remembered) = remembered.upgrade() else { return };
-            let _ended = lock(&remembered).take_if(|(_, kept_until)| *kept_until == until);
+            let _ended = remembered.lock().take_if(|(_, kept_until)| *kept_until == until);
         });
     }
 }

@@ -14,7 +14,6 @@ use storage::repairs::{self, Component};
 use tokio::time::Instant;
 
 use crate::data_dir::LocalStore;
-use crate::data_dir::rollback_detection::lock;
 
 /// The delay before the first pass, and after a pass that failed.
 const SHORT_PAUSE: Duration = Duration::from_secs(5);
@@ -55,7 +54,7 @@ impl LocalStore {
         let checkpoint = self.checkpoints.scrub().await;
         let (dir, recorder) = (self.dir.clone(), self.end_recorder.clone());
         let small_files = tasks::blocking(move || {
-            lock(&dir).scrub().map_err(io::Error::other)?;
+            dir.lock().scrub().map_err(io::Error::other)?;
             recorder.scrub().map_err(io::Error::from)
         });
         let small_files = small_files.await.map_err(io::Error::other)?;

@@ -6,16 +6,16 @@
 //! is not raised.
 
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex, Weak};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use parking_lot::Mutex;
 use proto::raft::v1 as pb;
 use state::State;
 use tokio::sync::Notify;
 use types::{NodeId, Timestamp};
 
-use crate::data_dir::rollback_detection::lock;
 use crate::maintenance::upgrade::Upgrades;
 use crate::replica::Replica;
 
@@ -56,20 +56,20 @@ impl Digests {
     /// Schedules a digest if the entry at `index` starts a new hour. `before` is the log time before that entry.
     pub(crate) fn applied(&self, index: u64, before: Timestamp, state: &State) {
         if state.time().as_millis() / HOUR_MS != before.as_millis() / HOUR_MS {
-            *lock(&self.due) = Some((index, state.clone()));
+            *self.due.lock() = Some((index, state.clone()));
             self.is_due.notify_one();
         }
     }
 
     pub(crate) fn last(&self) -> Option<HourlyDigest> {
-        *lock(&self.last)
+        *self.last.lock()
     }
 
     /// Computes the pending digest, if any.
     async fn compute(&self) {
-        let Some((index, state)) = lock(&self.due).take() else { return };
+        let Some((index, state)) = self.due.lock().take() else { return };
         if let Ok(digest) = tasks::blocking(move || storage::digest(&state)).await {
-            *lock(&self.last) = Some(HourlyDigest { index, digest });
+            *self.last.lock() = Some(HourlyDigest { index, digest });
         }
     }
 }
@@ -77,7 +77,7 @@ impl Digests {
 impl Replica {
     /// Returns the members whose state differed from this node's at the last comparison.
     pub fn differing_members(&self) -> BTreeSet<NodeId> {
-        lock(&self.inner.handles.publisher.digests.differing).clone()
+        self.inner.handles.publisher.digests.differing.lock().clone()
     }
 }
 
@@ -106,7 +106,7 @@ impl Upgrades {
             others.map(|id| async move { Some((id, self.calls.peer_status_of(id).await.ok()?.status.digest?)) }),
         );
         let reported = reported.await.into_iter().flatten();
-        let mut differing = lock(&digests.differing);
+        let mut differing = digests.differing.lock();
         differing.retain(|id| members.contains_key(id));
         for (id, other) in reported.filter(|(_, other)| other.index == own.index) {
             if other == own {

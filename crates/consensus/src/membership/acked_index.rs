@@ -11,9 +11,10 @@
 //! just withheld from openraft, which retries the request.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use openraft::raft::{AppendError, AppendResult};
+use parking_lot::Mutex;
 use types::NodeId;
 
 use crate::data_dir::node_file::DataId;
@@ -33,12 +34,12 @@ pub(crate) struct Acknowledged(Mutex<HashMap<NodeId, Highest>>);
 impl Acknowledged {
     /// Returns the highest index that `follower` has acknowledged to `leader`.
     pub(crate) fn index(&self, follower: NodeId, leader: LeaderId) -> Option<u64> {
-        let highest = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let highest = self.0.lock();
         highest.get(&follower).filter(|highest| highest.leader == leader).map(|highest| highest.log_id.index)
     }
 
     pub(crate) fn record(&self, follower: NodeId, leader: LeaderId, log_id: LogId) {
-        let mut highest = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut highest = self.0.lock();
         let known = highest.entry(follower).or_insert(Highest { leader, log_id });
         if known.leader < leader || (known.leader == leader && known.log_id < log_id) {
             *known = Highest { leader, log_id };

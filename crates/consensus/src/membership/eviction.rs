@@ -13,11 +13,12 @@
 
 use std::fmt;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use futures_util::future::join_all;
 use openraft::async_runtime::watch::WatchReceiver;
+use parking_lot::Mutex;
 use proto::raft::v1 as pb;
 use proto::{status_reason, to_wire_error};
 use tokio::sync::{Notify, watch};
@@ -162,7 +163,7 @@ impl EvictionState {
 
     /// Records a peer's claim that this node's data directory is a stale copy.
     pub(crate) fn suspect_rollback(&self) {
-        let refuted = *self.refuted.lock().unwrap_or_else(PoisonError::into_inner);
+        let refuted = *self.refuted.lock();
         if refuted.is_some_and(|at| at.elapsed() < POLL_INTERVAL) {
             return;
         }
@@ -178,7 +179,7 @@ impl EvictionState {
 
     fn clear_suspicion(&self) {
         if self.doubt.load(Ordering::Relaxed) {
-            *self.refuted.lock().unwrap_or_else(PoisonError::into_inner) = Some(Instant::now());
+            *self.refuted.lock() = Some(Instant::now());
             self.doubt.store(false, Ordering::Relaxed);
             tracing::warn!("a majority of voters accept this node's data directory; resuming");
         }

@@ -15,11 +15,12 @@
 
 use std::error::Error;
 use std::fmt;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use net::PeerIdentity;
 use net::peer_handshake::{ClientExchange, ExchangeError, ExchangeFuture, PeerAuthentication, PeerLink};
+use parking_lot::Mutex;
 use prost::Message;
 use proto::raft::v1 as pb;
 use proto::raft::v1::peer_verdict::Kind;
@@ -270,7 +271,7 @@ impl Serving<'_> {
 /// holder can retry at will.
 fn warn_unauthenticated_caller(caller: NodeId) {
     static WARNED: Mutex<Option<Instant>> = Mutex::new(None);
-    let mut warned = WARNED.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut warned = WARNED.lock();
     if warned.is_none_or(|at| at.elapsed() >= WARNING_INTERVAL) {
         *warned = Some(Instant::now());
         tracing::warn!(%caller, "rejected a caller that has a node certificate but could not prove that it holds a barrier key term");

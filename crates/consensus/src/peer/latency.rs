@@ -10,10 +10,11 @@
 
 use std::collections::{BTreeMap, VecDeque};
 use std::pin::pin;
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use parking_lot::Mutex;
 use proto::raft::v1 as pb;
 use tokio::time::Instant;
 use types::NodeId;
@@ -210,8 +211,7 @@ impl RoundTrips {
     }
 
     fn with_measurements<T>(&self, look: impl FnOnce(&mut Measurements) -> T) -> T {
-        // Poisoning is harmless: the measurements stay valid after a panic.
-        look(&mut self.known.lock().unwrap_or_else(PoisonError::into_inner))
+        look(&mut self.known.lock())
     }
 
     /// Adjusts the pace of Raft's clock to the measurements.

@@ -1,7 +1,5 @@
 //! Exchanges reports of the settings in effect on each member. The reports are built and compared by other crates.
 
-use std::sync::PoisonError;
-
 use futures_util::future::join_all;
 use proto::raft::v1 as pb;
 pub use proto::raft::v1::{LocalSettingsResponse as SettingsReport, ReportedSetting};
@@ -15,7 +13,7 @@ use crate::status::{PeerError, Reporter, STATUS_TIMEOUT};
 impl Replica {
     /// Replaces the report that this node returns to its peers.
     pub fn publish_settings_report(&self, report: SettingsReport) {
-        *self.inner.reporter.settings_report.lock().unwrap_or_else(PoisonError::into_inner) = report;
+        *self.inner.reporter.settings_report.lock() = report;
     }
 
     /// Fetches every member's report, ordered by node ID. A member whose release has no reports yields `Ok(None)`.
@@ -37,6 +35,6 @@ impl Replica {
 
 impl Reporter {
     pub(crate) fn own_settings_report(&self) -> SettingsReport {
-        self.settings_report.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.settings_report.lock().clone()
     }
 }

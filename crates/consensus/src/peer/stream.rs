@@ -20,7 +20,7 @@ use std::collections::HashMap;
 use std::convert::Infallible;
 use std::future::ready;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
@@ -28,6 +28,7 @@ use futures_util::future::BoxFuture;
 use futures_util::{Stream, StreamExt, stream};
 use net::ConnectionInfo;
 use openraft::async_runtime::watch::WatchReceiver;
+use parking_lot::Mutex;
 use proto::raft::v1 as pb;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, timeout};
@@ -35,7 +36,6 @@ use tonic::metadata::MetadataMap;
 use tonic::{Code, Request, Response, Status, Streaming};
 use types::{NodeId, limits};
 
-use crate::data_dir::rollback_detection::lock;
 use crate::peer::calls::PeerCalls;
 use crate::peer::client::{CallContext, Traffic};
 use crate::peer::stub::PeerRpcClient;
@@ -114,7 +114,7 @@ impl<Q: Send + 'static, R: Send + 'static> StreamingRpc<Q, R> {
         let (response, metadata) = reply.inspect_err(|status| {
             calls.peers.inspect_response(status);
             if status.code() == Code::Unimplemented {
-                lock(&self.unsupported).insert(target, Instant::now());
+                self.unsupported.lock().insert(target, Instant::now());
             }
         })?;
         // The peer has processed the request, so the error must not look like a rejection.
@@ -125,7 +125,7 @@ impl<Q: Send + 'static, R: Send + 'static> StreamingRpc<Q, R> {
 
     /// Returns whether `target` recently turned out to lack this RPC.
     fn is_unsupported_by(&self, target: NodeId) -> bool {
-        lock(&self.unsupported).get(&target).is_some_and(|since| since.elapsed() < UNSUPPORTED_FOR)
+        self.unsupported.lock().get(&target).is_some_and(|since| since.elapsed() < UNSUPPORTED_FOR)
     }
 
     /// Queues a request on the current stream to `target`, or on a new one.
@@ -133,7 +133,7 @@ impl<Q: Send + 'static, R: Send + 'static> StreamingRpc<Q, R> {
         let membership = calls.view.server.borrow_watched().membership_config.clone();
         let node = membership.get_node(&target).ok_or_else(|| not_accepted("the peer is not a member"))?;
         let context = calls.peers.call_context(target, node);
-        let mut streams = lock(&self.streams);
+        let mut streams = self.streams.lock();
         if let Some((opened_in, queue)) = streams.get_mut(&target)
             && *opened_in == context
             && queue.is_open()

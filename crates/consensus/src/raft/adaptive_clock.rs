@@ -12,11 +12,12 @@
 
 use std::future::Future;
 use std::ops::{Add, AddAssign, Sub, SubAssign};
-use std::sync::{LazyLock, PoisonError, RwLock};
+use std::sync::LazyLock;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use openraft::{AsyncRuntime, OptionalSend, TokioRuntime};
+use parking_lot::RwLock;
 use tokio::time::Instant;
 
 /// The maximum pace, which bounds the time to elect a new leader.
@@ -34,7 +35,7 @@ pub(crate) fn stretch(duration: Duration) -> Duration {
 
 pub(crate) fn change(pace: u32) {
     with_lock(|lock| {
-        let mut clock = lock.write().unwrap_or_else(PoisonError::into_inner);
+        let mut clock = lock.write();
         // Read the time under the lock, so that no reader can observe a later instant at the old pace.
         let now = Instant::now();
         clock.change(now, pace);
@@ -42,7 +43,7 @@ pub(crate) fn change(pace: u32) {
 }
 
 fn with_clock<T>(look: impl FnOnce(&Clock) -> T) -> T {
-    with_lock(|lock| look(&lock.read().unwrap_or_else(PoisonError::into_inner)))
+    with_lock(|lock| look(&lock.read()))
 }
 
 fn with_lock<T>(work: impl FnOnce(&RwLock<Clock>) -> T) -> T {

@@ -11,16 +11,14 @@
 
 use std::collections::HashMap;
 use std::pin::pin;
-use std::sync::Mutex;
 use std::time::Duration;
 
 use futures_util::stream::Fuse;
 use futures_util::{Stream, StreamExt, stream};
+use parking_lot::Mutex;
 use proto::raft::v1 as pb;
 use tokio::sync::watch;
 use types::NodeId;
-
-use crate::data_dir::rollback_detection::lock;
 
 /// How long a commit index waits for entries. This covers the gap between a client's sequential writes.
 const COMMIT_DELAY: Duration = Duration::from_millis(2);
@@ -32,7 +30,7 @@ pub(crate) struct CommitDelay(Mutex<HashMap<NodeId, watch::Sender<u64>>>);
 impl CommitDelay {
     /// Stops delaying messages to `follower` until it has been told that `index` is committed.
     pub(crate) fn expedite(&self, follower: NodeId, index: u64) {
-        lock(&self.0).entry(follower).or_default().send_if_modified(|awaited| {
+        self.0.lock().entry(follower).or_default().send_if_modified(|awaited| {
             let is_higher = index > *awaited;
             *awaited = index.max(*awaited);
             is_higher
@@ -48,7 +46,7 @@ impl CommitDelay {
     where
         S: Stream<Item = pb::AppendRequest> + Send + Unpin,
     {
-        let awaited = lock(&self.0).entry(follower).or_default().subscribe();
+        let awaited = self.0.lock().entry(follower).or_default().subscribe();
         stream::unfold(Delayed { requests: requests.fuse(), awaited, sent: None }, Delayed::next)
     }
 }

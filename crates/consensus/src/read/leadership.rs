@@ -43,7 +43,7 @@
 //! | Restored or recovered cluster | Peers reject messages from another epoch. A follower reports its vote only while it holds the lease of the [epoch check](crate::restore::epoch_check), which heartbeats also require. |
 
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::stream::FuturesUnordered;
@@ -51,13 +51,13 @@ use futures_util::{Stream, StreamExt};
 use openraft::ServerState;
 use openraft::network::RPCOption;
 use openraft::network::v2::RaftNetworkV2;
+use parking_lot::Mutex;
 use proto::raft::v1 as pb;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout};
 use tonic::{Code, Status};
 use types::NodeId;
 
-use crate::data_dir::rollback_detection::lock;
 use crate::peer::audit_replication::TrailNote;
 use crate::raft::type_config::{AppendRequest, LeaderId, StoredMembership, Vote};
 use crate::raft::{adaptive_clock, wire};
@@ -133,14 +133,14 @@ impl Confirmations {
 
     /// Returns the followers to ask first.
     fn preferred(&self, now: Instant) -> Vec<NodeId> {
-        match &*lock(&self.fastest) {
+        match &*self.fastest.lock() {
             Some((followers, since)) if now < *since + PREFERENCE_LIFETIME => followers.clone(),
             _ => Vec::new(),
         }
     }
 
     fn prefer(&self, followers: Vec<NodeId>, now: Instant) {
-        *lock(&self.fastest) = Some((followers, now));
+        *self.fastest.lock() = Some((followers, now));
     }
 }
 

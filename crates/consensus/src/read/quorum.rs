@@ -5,9 +5,10 @@
 //! this node has lost its quorum: `/readyz` and `cluster status` report it, requests fail fast, and a leader steps
 //! down. Each transition is logged once.
 
-use std::sync::{Mutex, PoisonError, Weak};
+use std::sync::Weak;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use crate::raft::adaptive_clock;
@@ -75,8 +76,7 @@ impl Quorum {
     }
 
     fn with_state<T>(&self, look: impl FnOnce(&mut QuorumState) -> T) -> T {
-        // Poisoning is harmless: the value stays valid after a panic.
-        look(&mut self.seen.lock().unwrap_or_else(PoisonError::into_inner))
+        look(&mut self.seen.lock())
     }
 }
 

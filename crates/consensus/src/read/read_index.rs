@@ -11,9 +11,10 @@
 //! entry commits only after everything acknowledged by earlier leaders.
 
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use proto::raft::v1 as pb;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
@@ -102,8 +103,7 @@ impl ReadIndexRounds {
 
     /// Runs `look` on the results of past rounds.
     pub(crate) fn marks<T>(&self, look: impl FnOnce(&mut Marks) -> T) -> T {
-        // Poisoning is harmless: a panic can lose marks, but the remaining ones are valid.
-        look(&mut self.marks.lock().unwrap_or_else(PoisonError::into_inner))
+        look(&mut self.marks.lock())
     }
 
     /// Returns a state that contains every write acknowledged before this call.

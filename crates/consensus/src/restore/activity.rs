@@ -1,13 +1,11 @@
 //! Decides whether this node's history was still in use after a later epoch began. Such a node is never fenced.
 
-use std::sync::Mutex;
-
+use parking_lot::Mutex;
 use state::{SecretUid, State};
 use storage::LogCodec;
 use storage::log::{LogStore, Payload};
 use types::{Timestamp, limits};
 
-use crate::data_dir::rollback_detection::lock;
 use crate::data_dir::tombstone::NextEpoch;
 
 /// How many entries at the end of the log are searched for a command.
@@ -29,29 +27,29 @@ struct Seen {
 
 impl Activity {
     pub(crate) fn record_start(&self, last_command: Timestamp) {
-        lock(&self.0).before_start = last_command;
+        self.0.lock().before_start = last_command;
     }
 
     pub(crate) fn record_change(&self, at: Timestamp) {
-        lock(&self.0).last_change = at;
+        self.0.lock().last_change = at;
     }
 
     /// Records other evidence that this history has outlived `epoch`. A waiting node could not produce it again.
     pub(super) fn record_outlived(&self, epoch: NextEpoch) {
-        lock(&self.0).outlived = Some(epoch);
+        self.0.lock().outlived = Some(epoch);
     }
 
     /// Returns whether data was changed after `moment`. Before the checkpoint that this node started from, only changes
     /// to secrets are known.
     pub(super) async fn has_changes_since(&self, moment: Timestamp, state: &State, now: Timestamp) -> bool {
-        let (last_change, state) = (lock(&self.0).last_change, state.clone());
+        let (last_change, state) = (self.0.lock().last_change, state.clone());
         let search =
             move || state.secrets_from(SecretUid(0)).any(|secret| wrote_after(secret.last_changed, moment, now));
         wrote_after(last_change, moment, now) || tasks::blocking(search).await.unwrap_or(true)
     }
 
     pub(super) fn has_outlived(&self, epoch: NextEpoch, now: Timestamp) -> bool {
-        let Seen { before_start, last_change, outlived } = *lock(&self.0);
+        let Seen { before_start, last_change, outlived } = *self.0.lock();
         outlived.is_some_and(|outlived| outlived.at >= epoch.at)
             || [before_start, last_change].into_iter().any(|time| wrote_after(time, epoch.at, now))
     }

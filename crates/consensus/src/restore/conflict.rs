@@ -2,12 +2,10 @@
 //!
 //! Nothing here is stored. A conflict lasts only while the other side responds, so stopping either side resolves it.
 
-use std::sync::Mutex;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::time::Instant;
-
-use crate::data_dir::rollback_detection::lock;
 
 /// How long a notification counts. It covers a few lost ones, or a restart of their sender.
 const NOTIFICATION_LIFETIME: Duration = Duration::from_secs(15);
@@ -41,12 +39,12 @@ struct Entry {
 impl Conflicts {
     /// Returns the conflict with the greatest effect.
     pub(crate) fn current(&self) -> Option<Conflict> {
-        let entries = lock(&self.0);
+        let entries = self.0.lock();
         entries.iter().flatten().filter_map(Entry::unexpired).max_by_key(|conflict| conflict.rank()).cloned()
     }
 
     pub(crate) fn must_wait(&self) -> bool {
-        lock(&self.0).iter().flatten().filter_map(Entry::unexpired).any(|conflict| conflict.must_wait)
+        self.0.lock().iter().flatten().filter_map(Entry::unexpired).any(|conflict| conflict.must_wait)
     }
 
     pub(super) fn record(&self, evidence: Evidence, conflict: Option<Conflict>) {
@@ -54,7 +52,7 @@ impl Conflicts {
         let expires =
             matches!(evidence, Evidence::ReceivedNotification).then(|| Instant::now() + NOTIFICATION_LIFETIME);
         {
-            let slot = &mut lock(&self.0)[evidence as usize];
+            let slot = &mut self.0.lock()[evidence as usize];
             // Notifications have many senders, and one must not lift the wait that another has imposed.
             let known = slot.as_ref().and_then(Entry::unexpired).filter(|_| expires.is_some());
             if known.map(Conflict::rank) <= conflict.as_ref().map(Conflict::rank) {

@@ -1,11 +1,11 @@
 //! The lease under which a node votes and follows. The [epoch check](super::epoch_check) grants it.
 
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use crate::data_dir::rollback_detection::lock;
 use crate::raft::adaptive_clock;
 use crate::restore::conflict::Conflicts;
 
@@ -32,19 +32,19 @@ impl EpochLease {
 
     /// Renews the lease even if it has expired. A leader calls this when a follower, which has a lease, responds.
     pub(crate) fn renew(&self) {
-        *lock(&self.renewed) = Some(Instant::now());
+        *self.renewed.lock() = Some(Instant::now());
     }
 
     /// Extends the lease and returns `true`, unless it has expired.
     pub(crate) fn extend(&self) -> bool {
-        let (mut renewed, now) = (lock(&self.renewed), Instant::now());
+        let (mut renewed, now) = (self.renewed.lock(), Instant::now());
         let is_valid = self.is_valid_at(*renewed, now);
         *renewed = is_valid.then_some(now);
         is_valid
     }
 
     pub(crate) fn has_lease(&self) -> bool {
-        self.is_valid_at(*lock(&self.renewed), Instant::now())
+        self.is_valid_at(*self.renewed.lock(), Instant::now())
     }
 
     fn is_valid_at(&self, renewed: Option<Instant>, now: Instant) -> bool {

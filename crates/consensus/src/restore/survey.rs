@@ -5,12 +5,13 @@
 //! even if it is sealed or has no barrier key term in common with the caller. Such a report is not proven.
 
 use std::fmt;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use net::peer_handshake::{ClientExchange, ExchangeError, ExchangeFuture, PeerLink};
 use net::tls::PeerDialer;
 use openraft::async_runtime::watch::WatchReceiver;
+use parking_lot::Mutex;
 use prost::Message;
 use proto::raft::v1 as pb;
 use proto::raft::v1::raft_client::RaftClient;
@@ -22,7 +23,6 @@ use tonic::transport::Channel;
 use tonic::{Code, Status};
 use types::{ClusterId, NodeId};
 
-use crate::data_dir::rollback_detection::lock;
 use crate::data_dir::tombstone::NextEpoch;
 use crate::peer::certificate_authority::OpenedAuthority;
 use crate::peer::handshake::{PeerHandshakeError, UnsealedHandshake};
@@ -141,7 +141,7 @@ impl Surveyor {
         let call = async { Ok(self.client(address, handshake.clone())?.survey(request).await?.into_inner()) };
         let response = tokio::time::timeout(SURVEY_TIMEOUT, call).await;
         let response = response.unwrap_or_else(|_| Err(Status::deadline_exceeded("timed out")));
-        let greeting = *lock(&handshake.greeting);
+        let greeting = *handshake.greeting.lock();
         match (greeting, response) {
             (Some(Greeting { epoch: Some(epoch), is_proven, .. }), _) if Some(epoch) > self.epoch => {
                 Finding::LaterEpoch { epoch, is_proven }
@@ -219,7 +219,7 @@ impl SurveyHandshake {
         let node = wire::nonzero_node_id(terms.node).unwrap_or(self.expected);
         let epoch = NextEpoch::from_parts(terms.epoch, terms.founded_ms);
         let greeting = Greeting { node, epoch, is_sealed: terms.sealed, is_proven: false };
-        *lock(&self.greeting) = Some(greeting);
+        *self.greeting.lock() = Some(greeting);
         if terms.sealed {
             return Err(PeerHandshakeError::Sealed.into());
         }
@@ -227,7 +227,7 @@ impl SurveyHandshake {
         let common = self.barrier.terms().into_iter().find(|term| (terms.oldest..=terms.newest).contains(term));
         let handshake = UnsealedHandshake::new(self.barrier.clone(), self.calling, node);
         handshake.prove_term(common.unwrap_or_else(|| self.barrier.active_term()), link).await?;
-        *lock(&self.greeting) = Some(Greeting { is_proven: true, ..greeting });
+        *self.greeting.lock() = Some(Greeting { is_proven: true, ..greeting });
         Ok(())
     }
 }

@@ -1,10 +1,11 @@
 //! Runs openraft's storage conformance suite against our adapters and the real stores.
 
 use std::io;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use openraft::StorageError;
 use openraft::testing::log::{StoreBuilder, Suite};
+use parking_lot::Mutex;
 use state::Levels;
 use storage::log::{LogEntry, LogId, LogOptions, LogStore, Payload, SegmentLog};
 use storage::{Barrier, LogCodec, SledStateStore, scratch};

@@ -4,9 +4,10 @@ use std::collections::VecDeque;
 use std::io;
 use std::ops::Range;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, mpsc};
+use std::sync::{Arc, mpsc};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use storage::log::{IoCallback, LogEntry, LogError, LogId, LogState, LogStore, MemoryLog, Vote};
 use tokio::sync::{Notify, OwnedMutexGuard};
 
@@ -75,12 +76,12 @@ impl BufferedLog {
     }
 
     pub(super) fn unsynced_changes(&self) -> usize {
-        self.unsynced.lock().unwrap().len()
+        self.unsynced.lock().len()
     }
 
     /// Makes the oldest `count` changes durable. No virtual time passes, even if the durable log has its own thread.
     pub(super) fn sync(&self, count: usize) {
-        let batch: Vec<_> = self.unsynced.lock().unwrap().drain(..count).collect();
+        let batch: Vec<_> = self.unsynced.lock().drain(..count).collect();
         let mut callbacks = Vec::new();
         for change in batch {
             match change {
@@ -105,7 +106,7 @@ impl BufferedLog {
     }
 
     fn queue(&self, changes: impl IntoIterator<Item = Change>) {
-        self.unsynced.lock().unwrap().extend(changes);
+        self.unsynced.lock().extend(changes);
         self.changed.notify_one();
     }
 }

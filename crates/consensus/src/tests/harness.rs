@@ -74,7 +74,7 @@ type Metrics = openraft::RaftMetrics<Config>;
 #[derive(Default)]
 pub(super) struct TestCustody {
     /// The revisions of the persisted keyrings, in order.
-    pub(super) kept: std::sync::Mutex<Vec<u64>>,
+    pub(super) kept: parking_lot::Mutex<Vec<u64>>,
     pub(super) is_sealed: AtomicBool,
     pub(super) gives_terms: AtomicBool,
     /// Number of key transfers still allowed.
@@ -85,7 +85,7 @@ pub(super) struct TestCustody {
 
 impl Custody for TestCustody {
     fn persist_keyring(&self, keyring: &state::Keyring) -> io::Result<()> {
-        self.kept.lock().unwrap().push(keyring.revision);
+        self.kept.lock().push(keyring.revision);
         Ok(())
     }
 

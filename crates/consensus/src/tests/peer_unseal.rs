@@ -106,7 +106,7 @@ async fn keyring_reaches_current_and_future_nodes() {
         assert!(receipt.outcome.is_ok(), "{:?}", receipt.outcome);
         for node in cluster.all() {
             wait(&node, "the keyring", |m| m.last_applied.is_some_and(|id| id.index >= receipt.index)).await;
-            assert_eq!(cluster.custody[&node.id().0].kept.lock().unwrap().last(), Some(&revision));
+            assert_eq!(cluster.custody[&node.id().0].kept.lock().last(), Some(&revision));
         }
     }
     // The new node's log starts after the command, so it gets the keyring from the state.
@@ -114,7 +114,7 @@ async fn keyring_reaches_current_and_future_nodes() {
     cluster.start_node(4).await;
     cluster.node(leader).add_node(NodeId(4), member(4)).await.unwrap();
     let kept = async {
-        while cluster.custody[&4].kept.lock().unwrap().last() != Some(&2) {
+        while cluster.custody[&4].kept.lock().last() != Some(&2) {
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
     };

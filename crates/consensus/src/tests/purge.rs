@@ -2,8 +2,9 @@
 //! clock.
 
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
+use parking_lot::Mutex;
 use state::{
     ChangeKey, Command, CreateKey, DeleteMode, DeleteSecret, Envelope, GrantConstraints, GrantId, GrantSettings,
     KeyChange, KeyManager, NewGrant, Proposal, PurgeKeys, State,
@@ -133,7 +134,7 @@ async fn one_pass_purges_and_reports_everything_due() {
     let reported = Arc::new(Mutex::new(BTreeSet::new()));
     let witness = reported.clone();
     cluster.node(leader).on_purge(move |purged| {
-        witness.lock().unwrap().insert(match purged {
+        witness.lock().insert(match purged {
             Purged::Secret(secret) => secret.name.as_str().to_owned(),
             Purged::Key(key) => key.id.to_string(),
         });
@@ -142,7 +143,7 @@ async fn one_pass_purges_and_reports_everything_due() {
     let state = cluster.node(leader).read_barrier(soon()).await.unwrap().state.clone();
     assert!(keys.iter().all(|key| state.encryption_key(key).is_none() && state.destroyed_key(key).is_some()));
     let gone: BTreeSet<String> = keys.iter().map(KeyId::to_string).chain(["deleted".to_owned()]).collect();
-    assert_eq!(*reported.lock().unwrap(), gone);
+    assert_eq!(*reported.lock(), gone);
 }
 
 fn create_key(key: KeyId) -> Command {

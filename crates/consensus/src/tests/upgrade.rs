@@ -7,7 +7,6 @@ use state::{Bootstrap, Command, Level, Levels, SetLevel};
 use types::NodeId;
 
 use super::harness::{Cluster, FAST, LIMIT, bootstrap, create, member, proposal, until};
-use crate::data_dir::rollback_detection::lock;
 use crate::replica::Tuning;
 use crate::{DataDirError, HourlyDigest, MembershipError, Replica, StartError, UpgradeError, UpgradeStatus};
 
@@ -132,7 +131,7 @@ async fn hourly_digest_mismatch_blocks_upgrade() {
     assert!(nodes.iter().all(|node| digest(node) == Some(right)));
 
     let report = async |digest, differing: &[NodeId]| {
-        *lock(&cluster.node(3).inner.handles.publisher.digests.last) = Some(digest);
+        *cluster.node(3).inner.handles.publisher.digests.last.lock() = Some(digest);
         let node = cluster.node(1);
         // A peer may respond too late for a given comparison.
         let compared = async { while !node.inner.upgrades.compare_digests().await.iter().eq(differing) {} };

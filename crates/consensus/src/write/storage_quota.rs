@@ -5,10 +5,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
+use parking_lot::{Mutex, MutexGuard};
 use state::{Envelope, Proposal, State, StorageQuotas, StoredBytes};
 use storage::codec::encoded_record_len;
 use tokio::time::Instant;
@@ -102,7 +103,7 @@ impl StorageMeter {
     }
 
     fn memory(&self) -> MutexGuard<'_, BTreeMap<NodeId, u64>> {
-        self.memory.lock().unwrap_or_else(PoisonError::into_inner)
+        self.memory.lock()
     }
 }
 

@@ -10,7 +10,7 @@ mod value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::path::Path;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use anyhow::{Context, anyhow, ensure};
 use client::{Client, SecretValue};
@@ -18,6 +18,7 @@ use minijinja::machinery::{self, CodeGenerator, Instruction};
 use minijinja::syntax::SyntaxConfig;
 use minijinja::value::Kwargs;
 use minijinja::{AutoEscape, Environment, Error, ErrorKind, UndefinedBehavior, Value};
+use parking_lot::Mutex;
 use tokio::runtime::Handle;
 use zeroize::Zeroizing;
 
@@ -71,11 +72,11 @@ impl Snapshot {
     }
 
     async fn read(&self, source: &Source) -> anyhow::Result<SecretValue> {
-        if let Some(value) = lock(&self.values).get(source) {
+        if let Some(value) = self.values.lock().get(source) {
             return Ok(copy(value));
         }
         let value = fetch::read(&self.client, source).await?.value;
-        Ok(copy(lock(&self.values).entry(source.clone()).or_insert(value)))
+        Ok(copy(self.values.lock().entry(source.clone()).or_insert(value)))
     }
 }
 
@@ -136,7 +137,7 @@ impl Template {
             move |reference: &str, options: Kwargs| -> Result<Value, Error> {
                 let is_raw = options.get::<Option<bool>>("raw")?.unwrap_or_default();
                 options.assert_all_used()?;
-                let mut reads = lock(&reads);
+                let mut reads = reads.lock();
                 reads.resolve(reference, is_raw, &read, &missing, &printer).map_err(|error| {
                     reads.failure = Some(error);
                     Error::from(ErrorKind::InvalidOperation)
@@ -144,7 +145,7 @@ impl Template {
             }
         });
         let result = self.evaluate(&environment);
-        let Reads { values, failure } = std::mem::take(&mut *lock(&reads));
+        let Reads { values, failure } = std::mem::take(&mut *reads.lock());
         match result {
             Ok(text) => Ok(Rendered {
                 content: printer.finish(&text).context(self.name.clone())?,
@@ -188,7 +189,7 @@ impl Template {
     /// Attributes an undefined value to a missing key if the failing line mentions that key.
     fn explain(&self, error: &Error, missing: &MissingKey) -> String {
         let line = error.line().and_then(|line| self.text.lines().nth(line.saturating_sub(1))).unwrap_or_default();
-        match lock(missing).take() {
+        match missing.lock().take() {
             Some((key, message)) if error.kind() == ErrorKind::UndefinedError && line.contains(&key) => message,
             _ => describe(error),
         }
@@ -267,8 +268,4 @@ fn describe(error: &Error) -> String {
         Some(detail) if is_safe => format!("{}: {detail}", error.kind()),
         _ => error.kind().to_string(),
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -2,15 +2,15 @@
 //! placeholder.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use anyhow::ensure;
 use minijinja::value::ValueKind;
 use minijinja::{Error, ErrorKind, Value};
+use parking_lot::Mutex;
 use zeroize::Zeroizing;
 
 use super::filters::UNREPRESENTABLE;
-use super::lock;
 use super::value::Json;
 
 const BINARY: &str = "a binary value must be the template's only output, or go through the b64 filter";
@@ -32,7 +32,7 @@ struct Memory {
 impl Printer {
     /// Returns a decimal number that computes as `number` and prints as `raw`.
     pub(super) fn decimal(&self, number: f64, raw: &str) -> Value {
-        let mut memory = lock(&self.0);
+        let mut memory = self.0.lock();
         let spelling = memory.spellings.entry(number.to_bits()).or_insert_with(|| Some(raw.to_owned().into()));
         spelling.take_if(|known| **known != raw);
         Value::from(number)
@@ -44,7 +44,7 @@ impl Printer {
             ValueKind::None => Ok("null".to_owned()),
             ValueKind::Bool => Ok(value.is_true().to_string()),
             ValueKind::Number if !value.is_integer() => {
-                match lock(&self.0).spellings.get(&f64::try_from(value.clone())?.to_bits()) {
+                match self.0.lock().spellings.get(&f64::try_from(value.clone())?.to_bits()) {
                     Some(spelling) => {
                         spelling.as_deref().cloned().ok_or_else(|| Error::new(UNREPRESENTABLE, TWO_SPELLINGS))
                     }
@@ -64,7 +64,7 @@ impl Printer {
             // The engine lets only the result of `x if false` get here.
             ValueKind::Undefined => Ok(String::new()),
             ValueKind::Bytes => {
-                lock(&self.0).binary.push(value.clone());
+                self.0.lock().binary.push(value.clone());
                 Ok(value.to_string())
             }
             _ => self.text(value),
@@ -73,7 +73,7 @@ impl Printer {
 
     /// Returns the content of the file. If that is one binary value, the template's whitespace around it is dropped.
     pub(super) fn finish(&self, text: &str) -> anyhow::Result<Zeroizing<Vec<u8>>> {
-        match &lock(&self.0).binary[..] {
+        match &self.0.lock().binary[..] {
             [only] if text.trim() == only.to_string().trim() => Ok(only.as_bytes().unwrap_or_default().to_vec().into()),
             embedded => {
                 ensure!(embedded.iter().all(is_utf8), BINARY);

@@ -9,9 +9,9 @@ use minijinja::value::{Enumerator, Object, ObjectRepr};
 use minijinja::{Error, Value};
 use zeroize::Zeroizing;
 
+use super::MissingKey;
 use super::filters::UNREPRESENTABLE;
 use super::printer::Printer;
-use super::{MissingKey, lock};
 use crate::json::{self, Field, JsonObject};
 
 /// Values that are nested deeper than this can be printed but not indexed.
@@ -118,7 +118,7 @@ impl Object for Json {
                 let found = fields.iter().find(|(known, _)| known == key);
                 if found.is_none() {
                     let message = json::missing_key(secret, key, fields.iter().map(|(key, _)| key.as_str()));
-                    *lock(missing) = Some((key.to_owned(), message));
+                    *missing.lock() = Some((key.to_owned(), message));
                 }
                 found.map(|(_, value)| read(value))
             }

@@ -10,7 +10,8 @@ use std::fs::{self, File};
 use std::io::{self, Read};
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use parking_lot::{Mutex, MutexGuard};
 
 const MAGIC: &str = "conclave refused pin v1";
 /// Maximum number of bytes read from a marker file.
@@ -22,7 +23,7 @@ pub(super) static REJECTED_PINS: RejectedPins = RejectedPins { known: Mutex::new
 /// Returns the state of each PIN file when its token last accepted it in this process.
 pub(super) fn accepted_pins() -> MutexGuard<'static, BTreeMap<PinId, PinState>> {
     static ACCEPTED: Mutex<BTreeMap<PinId, PinState>> = Mutex::new(BTreeMap::new());
-    ACCEPTED.lock().unwrap_or_else(PoisonError::into_inner)
+    ACCEPTED.lock()
 }
 
 /// A PIN file's metadata. It changes when the file is replaced or written, or its mode changes.
@@ -92,7 +93,7 @@ impl RejectedPins {
     }
 
     fn known(&self) -> MutexGuard<'_, BTreeMap<PinId, PinState>> {
-        self.known.lock().unwrap_or_else(PoisonError::into_inner)
+        self.known.lock()
     }
 }
 

@@ -2,9 +2,10 @@
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
+use parking_lot::Mutex;
 use types::limits;
 
 /// A client is reported once its certificate is due to expire within this period.
@@ -30,7 +31,7 @@ impl SeenClients {
     pub(crate) fn record(&self, uri: &str, valid: &RangeInclusive<SystemTime>, now: SystemTime) {
         let expires = *valid.end();
         let soon = WARNING_PERIOD.min(expires.duration_since(*valid.start()).unwrap_or_default() / LIFETIME_DIVISOR);
-        let mut clients = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut clients = self.0.lock();
         if expires > now + soon {
             clients.remove(uri);
         } else if clients.contains_key(uri) || clients.len() < limits::EXPIRING_CLIENT_CERTIFICATES {
@@ -40,7 +41,7 @@ impl SeenClients {
 
     /// Returns the clients and their certificates' expiry times, sorted by URI.
     pub(crate) fn expiring(&self, now: SystemTime) -> Vec<(Arc<str>, SystemTime)> {
-        let mut clients = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut clients = self.0.lock();
         clients.retain(|_, seen| seen.expires > now && seen.last + FORGET_AFTER > now);
         clients.iter().map(|(uri, seen)| (uri.clone(), seen.expires)).collect()
     }

@@ -6,9 +6,9 @@
 //! closes after the first rejection. Such requests never reach the handler.
 
 use std::collections::HashMap;
-use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
+use parking_lot::Mutex;
 use rustls::pki_types::{CertificateDer, UnixTime};
 use tokio::sync::Notify;
 use x509_parser::prelude::{ASN1Time, FromDer, X509Certificate};
@@ -99,7 +99,7 @@ impl LogThrottle {
     /// Returns whether `name` should be logged now, and records it if so. New names are suppressed while the table is
     /// full.
     pub fn should_log(&self, name: &str) -> bool {
-        let mut throttle = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut throttle = self.0.lock();
         throttle.retain(|_, at| at.elapsed() < LOG_INTERVAL);
         if throttle.len() >= MAX_THROTTLED_NAMES || throttle.contains_key(name) {
             return false;

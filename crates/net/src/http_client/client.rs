@@ -2,7 +2,7 @@
 
 use std::error::Error;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 use std::{fmt, io};
@@ -15,6 +15,7 @@ use hyper::body::{Bytes, Incoming};
 use hyper_util::client::legacy::connect::{Connected, Connection};
 use hyper_util::client::legacy::{self, Client};
 use hyper_util::rt::TokioIo;
+use parking_lot::Mutex;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::sync::Notify;
 use tokio::time::timeout;
@@ -208,7 +209,7 @@ impl tower::Service<Uri> for Dialer {
 struct DialError(Mutex<Option<FetchError>>);
 
 fn fetch_error(error: legacy::Error) -> FetchError {
-    let cause = error.source().and_then(|cause| cause.downcast_ref::<DialError>()?.0.lock().ok()?.take());
+    let cause = error.source().and_then(|cause| cause.downcast_ref::<DialError>()?.0.lock().take());
     cause.unwrap_or_else(|| FetchError::Http(error.into()))
 }
 

@@ -6,13 +6,14 @@
 
 use std::collections::VecDeque;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
 use axum::body::{Body, Bytes, HttpBody};
 use http::Response;
 use hyper::body::{Frame, SizeHint};
+use parking_lot::Mutex;
 use tasks::{BudgetPermit, FairBudget, Source};
 use tokio::time::{Instant, sleep_until};
 
@@ -78,7 +79,7 @@ impl SendQueue {
             .budget
             .try_acquire(self.source, bytes.saturating_add(OVERHEAD_BYTES))
             .map_err(|_| SendBudgetExhausted)?;
-        let mut waiting = self.waiting.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut waiting = self.waiting.lock();
         let number = waiting.first + waiting.since.len() as u64;
         waiting.since.push_back(Some(Instant::now() + leisure));
         drop(waiting);
@@ -88,7 +89,7 @@ impl SendQueue {
     /// Resolves once a response has waited longer than `timeout`. Detection may take up to twice that time.
     pub(crate) async fn stalled(&self, timeout: Duration) {
         loop {
-            let oldest = self.waiting.lock().unwrap_or_else(PoisonError::into_inner).since.front().copied().flatten();
+            let oldest = self.waiting.lock().since.front().copied().flatten();
             let now = Instant::now();
             let Some(end) = oldest.unwrap_or(now).checked_add(timeout) else { return std::future::pending().await };
             if end <= now {
@@ -99,7 +100,7 @@ impl SendQueue {
     }
 
     fn release(&self, number: u64) {
-        let mut waiting = self.waiting.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut waiting = self.waiting.lock();
         let at = usize::try_from(number - waiting.first).unwrap_or(usize::MAX);
         if let Some(since) = waiting.since.get_mut(at) {
             *since = None;
@@ -290,7 +291,7 @@ mod tests {
             drop(one);
             drop(three);
         }
-        assert!(line.waiting.lock().unwrap().since.is_empty() && !stuck.is_finished());
+        assert!(line.waiting.lock().since.is_empty() && !stuck.is_finished());
         let unread = line.track(response_of(1)).unwrap();
         tokio::time::sleep(2 * timeout + Duration::from_millis(1)).await;
         assert!(stuck.is_finished());

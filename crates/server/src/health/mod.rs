@@ -10,13 +10,14 @@ pub(crate) mod rate_limit;
 pub(crate) mod report;
 
 use std::borrow::Cow;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use audit::{NodeTrail, Trail};
 use axum::extract::State;
 use consensus::{Replica, Role};
 use http::StatusCode;
+use parking_lot::Mutex;
 use service::Service;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
@@ -68,7 +69,7 @@ impl Readiness {
 
     /// Returns why the last probe of the read path timed out, if it did.
     fn stall(&self) -> Option<&'static str> {
-        *self.stalled.lock().unwrap_or_else(PoisonError::into_inner)
+        *self.stalled.lock()
     }
 
     /// Checks the conditions that the node already tracks.
@@ -102,7 +103,7 @@ impl Readiness {
             let stalled = if self.known_failure().is_some() { None } else { self.probe().await };
             // A probe that failed for a known reason must not keep the node unready after that reason is gone.
             let stalled = stalled.filter(|_| self.known_failure().is_none());
-            *self.stalled.lock().unwrap_or_else(PoisonError::into_inner) = stalled;
+            *self.stalled.lock() = stalled;
             sleep(if stalled.is_some() { RETRY_INTERVAL } else { PROBE_INTERVAL }).await;
         }
     }

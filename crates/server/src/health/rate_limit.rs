@@ -6,13 +6,14 @@
 
 use std::collections::HashMap;
 use std::net::{IpAddr, Ipv6Addr};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use axum::extract::{Request, State};
 use axum::middleware::Next;
 use axum::response::Response;
 use net::ConnectionInfo;
+use parking_lot::Mutex;
 
 /// The interval between responses to an address that has used up its [`BURST`] allowance.
 const INTERVAL: Duration = Duration::from_millis(10);
@@ -43,7 +44,7 @@ pub(crate) async fn throttle(State(pace): State<Arc<ProbeLimiter>>, request: Req
 
 impl ProbeLimiter {
     fn wait(&self, address: IpAddr, now: Instant) -> Duration {
-        let mut until = self.until.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut until = self.until.lock();
         let mut source_network = network(address);
         if until.len() >= MAX_TRACKED_ADDRESSES && !until.contains_key(&source_network) {
             until.retain(|_, until| *until > now);
@@ -100,7 +101,7 @@ mod tests {
         for number in 0..10_000 {
             pace.wait(v4(number), now);
         }
-        assert!(pace.until.lock().unwrap().len() <= MAX_TRACKED_ADDRESSES + 1);
+        assert!(pace.until.lock().len() <= MAX_TRACKED_ADDRESSES + 1);
         assert_eq!(pace.wait(v4(20_000), now), MAX_DELAY, "untracked addresses share one bucket");
         assert_eq!(pace.wait(v4(20_000), now + Duration::from_secs(60)), Duration::ZERO);
     }

@@ -5,13 +5,14 @@
 
 use std::collections::VecDeque;
 use std::path::Path;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
 use ::health::{AuditFacts, Disk, NextStart, NodeReport, RepairFacts, SinkFacts};
 use audit::Trail;
 use files::validity::seconds;
 use net::ClientIdentity;
+use parking_lot::Mutex;
 use tokio::sync::watch::Receiver;
 
 use super::Readiness;
@@ -69,14 +70,14 @@ impl Reporter {
     async fn sample(self: Arc<Self>, mut history: History) -> History {
         let work = move || {
             let report = sample(&self.metrics.sources, &mut history);
-            *self.sampled.lock().unwrap_or_else(PoisonError::into_inner) = Some((Instant::now(), report));
+            *self.sampled.lock() = Some((Instant::now(), report));
             history
         };
         tokio::task::spawn_blocking(work).await.unwrap_or_default()
     }
 
     fn report(&self) -> NodeReport {
-        let sampled = self.sampled.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let sampled = self.sampled.lock().clone();
         let is_fresh = sampled.as_ref().is_some_and(|(at, _)| at.elapsed() < MAX_SAMPLE_AGE);
         let sampled = sampled.map(|(_, report)| report).unwrap_or_default();
         let sources = &self.metrics.sources;

@@ -1,9 +1,10 @@
 //! Exports the results of the health checks. They run in the background, so that a scrape never contacts a peer.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use ::health::{Check, Finding, Severity};
+use parking_lot::Mutex;
 use service::HealthOutput;
 
 use super::{MetricSet, Metrics};
@@ -16,7 +17,7 @@ pub(super) struct LatestHealth(Mutex<Option<HealthOutput>>);
 
 impl LatestHealth {
     pub(super) fn export(&self, sheet: &MetricSet) {
-        if let Some(output) = &*self.0.lock().unwrap_or_else(PoisonError::into_inner) {
+        if let Some(output) = &*self.0.lock() {
             export(sheet, &output.findings);
         }
     }
@@ -27,7 +28,7 @@ pub(crate) async fn check_periodically(metrics: Arc<Metrics>) {
     loop {
         tokio::time::sleep(CHECK_INTERVAL).await;
         let output = Box::pin(metrics.sources.service.check_health()).await.ok();
-        *metrics.health.0.lock().unwrap_or_else(PoisonError::into_inner) = output;
+        *metrics.health.0.lock() = output;
     }
 }
 

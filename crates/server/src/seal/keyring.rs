@@ -7,7 +7,7 @@
 use std::io;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use audit::NodeTrail;
@@ -17,6 +17,7 @@ use key_service::{
     Barrier, ChangeError, Keyring, Passphrase, ProviderName, RootKeyProvider, Shamir, UnsealError, VerifyError,
     passphrase_cost,
 };
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use service::{
     ChangedTerms, KeyCustody, KeyringChange, KeyringEditor, NewProvider, PreparedKeyring, ProviderFacts, ProviderId,
@@ -116,7 +117,7 @@ impl Custody {
     }
 
     fn scrub(&self) {
-        let (file, path) = (self.file.lock().unwrap_or_else(PoisonError::into_inner), &self.keys.keyring);
+        let (file, path) = (self.file.lock(), &self.keys.keyring);
         let (Some(valid), Err(damage)) = (&*file, Keyring::load(path)) else { return };
         match valid.store(path) {
             Ok(()) => {
@@ -354,7 +355,7 @@ fn ensure_capacity(keyring: &Keyring, chain: &[u8]) -> Result<(), String> {
 
 impl consensus::Custody for Custody {
     fn persist_keyring(&self, keyring: &state::Keyring) -> io::Result<()> {
-        let mut file = self.file.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut file = self.file.lock();
         let held = file.insert(watch_sync(|| keep(self.cluster, &self.keys.keyring, keyring))?);
         if let Err(error) = self.barrier.admit_chain(&keyring.terms) {
             // The terms that precede the chain have been retired on all other nodes. A provider that unwraps the root

@@ -15,12 +15,13 @@ use std::fs::{File, OpenOptions};
 use std::io;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use consensus::Replica;
 use files::Access;
 use key_service::{Barrier, Keyring};
+use parking_lot::{Mutex, MutexGuard};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
@@ -128,7 +129,7 @@ impl TermCount {
     }
 
     fn lock(&self) -> MutexGuard<'_, PersistedCounts> {
-        self.counted.lock().unwrap_or_else(PoisonError::into_inner)
+        self.counted.lock()
     }
 
     /// Runs forever, keeping the persisted count ahead of the in-memory count and the required term up to date with

@@ -9,9 +9,9 @@ use std::io::{self, Read, Seek, SeekFrom, Write};
 use std::net::SocketAddr;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, PoisonError};
 
 use jiff::{SignedDuration, Timestamp};
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use types::NodeId;
 
@@ -44,7 +44,7 @@ impl TransferLog {
     /// Durably records a transfer to `node`. Returns false, and records nothing, if the node has reached the rate
     /// limit.
     pub(crate) fn record(&self, node: NodeId, address: SocketAddr, now: Timestamp) -> io::Result<bool> {
-        let _one = self.one.lock().unwrap_or_else(PoisonError::into_inner);
+        let _one = self.one.lock();
         let mut file = OpenOptions::new().create(true).read(true).append(true).mode(0o600).open(&self.path)?;
         let lately = |line: &TransferRecord| {
             line.node == node.0 && line.at.parse::<Timestamp>().is_ok_and(|at| now.duration_since(at) < WINDOW)

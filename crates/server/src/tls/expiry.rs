@@ -6,12 +6,13 @@
 use std::ops::RangeInclusive;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, SystemTime};
 
 use ::health::CertificateKind;
 use files::validity::{date, invalidity_message, seconds};
 use net::ListenerStats;
+use parking_lot::{Mutex, MutexGuard};
 
 use crate::metrics::MetricSet;
 
@@ -88,17 +89,17 @@ pub(crate) struct LastCheck {
 
 impl Certificates {
     pub(crate) fn last_check(&self) -> MutexGuard<'_, LastCheck> {
-        self.last_check.lock().unwrap_or_else(PoisonError::into_inner)
+        self.last_check.lock()
     }
 
     /// Replaces the set of monitored certificates.
     pub(crate) fn update(&self, all: Vec<Certificate>, reload_failed: bool) {
-        *self.all.lock().unwrap_or_else(PoisonError::into_inner) = all.into();
+        *self.all.lock() = all.into();
         self.reload_failed.store(reload_failed, Ordering::Relaxed);
     }
 
     fn all(&self) -> Arc<[Certificate]> {
-        self.all.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.all.lock().clone()
     }
 
     /// Registers the listener whose clients are reported by [`Self::expiring_clients`].

@@ -1,11 +1,11 @@
 //! This node's load over the last 24 hours, for charts. Samples are kept only in memory and are lost on restart.
 
 use std::collections::VecDeque;
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use api::console::DescribeNodeLoadInput;
 use api::responses;
+use parking_lot::Mutex;
 use types::{ApiError, Namespace, NodeId, Principal, Timestamp};
 
 use crate::admin::use_case::Administration;
@@ -43,7 +43,7 @@ pub(crate) struct Load(Mutex<VecDeque<LoadSample>>);
 impl Service {
     /// Records the load of the last ten seconds.
     pub fn record_load(&self, sample: LoadSample) {
-        let mut samples = self.pipeline.extension::<Load>().0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut samples = self.pipeline.extension::<Load>().0.lock();
         if samples.len() == RETAINED_SAMPLES {
             samples.pop_front();
         }
@@ -71,10 +71,7 @@ impl Administration for DescribeNodeLoad {
     const CONTACTS_PEERS: bool = false;
 
     async fn perform(span: Authorized<'_, Span>, service: &Service, _: &Principal) -> Result<NodeLoad, ApiError> {
-        let (samples, now) = (
-            service.pipeline.extension::<Load>().0.lock().unwrap_or_else(PoisonError::into_inner),
-            service.pipeline.clock.now(),
-        );
+        let (samples, now) = (service.pipeline.extension::<Load>().0.lock(), service.pipeline.clock.now());
         let recent: Vec<&LoadSample> = samples.iter().filter(|sample| now.since(sample.time) <= span.0).collect();
         let samples = recent.chunks(recent.len().div_ceil(MAX_RESPONSE_SAMPLES).max(1)).map(mean).collect();
         Ok(NodeLoad { node: service.replica().id(), samples })

@@ -6,9 +6,10 @@
 //!
 //! Policy evaluation cannot be interrupted, so it has a smaller budget of its own.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Instant;
 
+use parking_lot::Mutex;
 use types::{ApiError, ErrorCode, Steps};
 
 use super::authorize::Decision;
@@ -38,12 +39,12 @@ impl RequestBudget {
 
     /// Stores the decision for one secret of a batch.
     pub(crate) fn store_decision(&self, secret: &str, decision: Decision) {
-        self.decisions.lock().unwrap_or_else(PoisonError::into_inner).push((secret.to_owned(), decision));
+        self.decisions.lock().push((secret.to_owned(), decision));
     }
 
     /// Removes and returns the decision for one secret of a batch, by its ID as given in the request or by its ARN.
     pub(crate) fn take_decision(&self, secret: &str) -> Option<Decision> {
-        let mut decisions = self.decisions.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut decisions = self.decisions.lock();
         let is_of_secret = |(given, decision): &(String, Decision)| {
             given == secret || decision.resource.as_ref().is_some_and(|resource| resource.arn == secret)
         };

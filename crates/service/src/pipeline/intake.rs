@@ -7,8 +7,9 @@
 
 use std::fmt;
 use std::net::IpAddr;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
+use parking_lot::Mutex;
 use tasks::{BudgetPermit, Exhausted, FairBudget, Source};
 use types::{ApiError, ErrorCode, limits};
 
@@ -74,11 +75,7 @@ impl IntakePermit {
     /// # Errors
     /// ServiceUnavailable if the memory or the peer's share is exhausted.
     pub fn grow(&self, more: usize) -> Result<(), ApiError> {
-        self.lock().grow(more).map_err(full)
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Charge> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock().grow(more).map_err(full)
     }
 }
 
@@ -104,7 +101,7 @@ impl Charge {
 
 impl fmt::Debug for IntakePermit {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "IntakePermit({})", self.lock().body_bytes)
+        write!(f, "IntakePermit({})", self.0.lock().body_bytes)
     }
 }
 

@@ -8,7 +8,9 @@
 use std::borrow::Borrow;
 use std::collections::HashMap;
 use std::hash::Hash;
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::Arc;
+
+use parking_lot::RwLock;
 
 /// Decrypted values, keyed by name and by the log index of their last change.
 ///
@@ -41,7 +43,7 @@ impl<K: Clone + Eq + Hash, V> KeyCache<K, V> {
         K: Borrow<Q>,
         Q: Eq + Hash + ToOwned<Owned = K> + ?Sized,
     {
-        if let Some(entry) = self.entries.read().unwrap_or_else(PoisonError::into_inner).get(name)
+        if let Some(entry) = self.entries.read().get(name)
             && entry.changed_at == changed_at
         {
             return Ok(entry.value.clone());
@@ -52,16 +54,16 @@ impl<K: Clone + Eq + Hash, V> KeyCache<K, V> {
     }
 
     pub(crate) fn retain(&self, keep: impl Fn(&K, &V) -> bool) {
-        self.entries.write().unwrap_or_else(PoisonError::into_inner).retain(|name, entry| keep(name, &entry.value));
+        self.entries.write().retain(|name, entry| keep(name, &entry.value));
     }
 
     #[cfg(test)]
     pub(crate) fn len(&self) -> usize {
-        self.entries.read().unwrap_or_else(PoisonError::into_inner).len()
+        self.entries.read().len()
     }
 
     fn insert_entry(&self, name: K, entry: Entry<V>) {
-        let mut entries = self.entries.write().unwrap_or_else(PoisonError::into_inner);
+        let mut entries = self.entries.write();
         // A request on an older state must not evict a newer entry.
         if entries.get(&name).is_some_and(|cached| cached.changed_at > entry.changed_at) {
             return;
@@ -111,7 +113,7 @@ mod tests {
         let opened = KeyCache::<u32, u32>::new(3);
         for name in 0..10 {
             opened.get_or_open(&name, 1, open(name)).unwrap();
-            assert!(opened.entries.read().unwrap().len() <= 3);
+            assert!(opened.entries.read().len() <= 3);
         }
         assert_eq!(*opened.get_or_open(&9, 1, open(99)).unwrap(), 9);
     }

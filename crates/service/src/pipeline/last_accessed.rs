@@ -10,10 +10,11 @@
 
 use std::collections::BTreeSet;
 use std::mem;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 use std::time::Instant;
 
 use consensus::{Proposal, Receipt};
+use parking_lot::Mutex;
 use state::{Access, Applied, Command, Secret, Touch, Version, VersionEntry};
 use tokio::sync::watch;
 use types::{Principal, ProposalId, SecretArn, Timestamp, limits};
@@ -70,7 +71,7 @@ impl AccessDates {
 
     /// Queues a date, or drops it if the queue is full. A full command is proposed without waiting for the interval.
     fn record(self: &Arc<Self>, day: Timestamp, access: Access) {
-        let mut queue = self.lock();
+        let mut queue = self.queue.lock();
         if queue.waiting.reads.len() < limits::QUEUED_TOUCHES {
             queue.waiting.reads.insert((day, access));
         }
@@ -84,7 +85,7 @@ impl AccessDates {
     /// Marks the queued dates as due. Returns a channel that closes once all dates so far have been proposed, or `None`
     /// if none is outstanding.
     fn start_proposing(self: &Arc<Self>) -> Option<watch::Receiver<()>> {
-        let mut queue = self.lock();
+        let mut queue = self.queue.lock();
         if queue.waiting.reads.is_empty() {
             return queue.in_flight.clone();
         }
@@ -108,7 +109,7 @@ impl AccessDates {
     }
 
     fn take_due(&self) -> Option<Batch> {
-        let mut queue = self.lock();
+        let mut queue = self.queue.lock();
         let batch = mem::take(&mut queue.is_due).then(|| mem::take(&mut queue.waiting));
         queue.in_flight = batch.as_ref().map(|batch| batch.completion.subscribe());
         batch
@@ -126,11 +127,6 @@ impl AccessDates {
             tracing::debug!(?receipt, "failed to update LastAccessedDate");
         }
         is_applied
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Queue> {
-        // Poisoning is harmless: an interrupted update can only lose dates.
-        self.queue.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

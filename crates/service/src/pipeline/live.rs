@@ -1,6 +1,8 @@
 //! A setting that can be replaced while the node runs.
 
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::Arc;
+
+use parking_lot::RwLock;
 
 /// A replaceable value. A reader keeps the version that it has loaded.
 #[derive(Debug, Default)]
@@ -12,10 +14,10 @@ impl<T> Live<T> {
     }
 
     pub(crate) fn load(&self) -> Arc<T> {
-        self.0.read().unwrap_or_else(PoisonError::into_inner).clone()
+        self.0.read().clone()
     }
 
     pub(crate) fn store(&self, value: T) {
-        *self.0.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(value);
+        *self.0.write() = Arc::new(value);
     }
 }

@@ -24,10 +24,11 @@ use std::collections::HashMap;
 use std::hash::{BuildHasher, Hash, RandomState};
 use std::net::IpAddr;
 use std::num::NonZeroU32;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Instant;
 
+use parking_lot::Mutex;
 use tasks::Source;
 use types::{ApiError, ErrorCode, Principal, limits};
 
@@ -373,12 +374,12 @@ impl<V: EvictionRank + Default> Buckets<V> {
 
     /// Tests an entry. Returns false if there is none, which is equivalent to a full bucket.
     fn check_entry(&self, name: u64, look: impl FnOnce(&V) -> bool) -> bool {
-        self.shard(name).lock().unwrap_or_else(PoisonError::into_inner).get(&name).is_some_and(look)
+        self.shard(name).lock().get(&name).is_some_and(look)
     }
 
     /// Runs `work` on an entry, creating it if necessary.
     fn with<T>(&self, name: u64, work: impl FnOnce(&mut V) -> T) -> T {
-        let mut shard = self.shard(name).lock().unwrap_or_else(PoisonError::into_inner);
+        let mut shard = self.shard(name).lock();
         if let Some(entry) = shard.get_mut(&name) {
             return work(entry);
         }
@@ -632,7 +633,7 @@ mod tests {
         for other in 0..30_000_u32 {
             throttle.record_auth_failure(&caller(other.to_be_bytes(), "AKID", throttle.begun));
         }
-        let kept: usize = throttle.failures.shards.iter().map(|shard| shard.lock().unwrap().len()).sum();
+        let kept: usize = throttle.failures.shards.iter().map(|shard| shard.lock().len()).sum();
         assert!(kept <= limits::FAILURE_BUCKETS && kept == throttle.failures.entries.load(Ordering::Relaxed), "{kept}");
         assert!(throttled(throttle.enter(&guesser, || true)));
     }

@@ -2,9 +2,10 @@
 
 use std::collections::BTreeMap;
 use std::fmt::Debug;
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use rotation::Rotator;
 use rotators::{ChildCommand, RotatorEgress};
 use state::{Database, RegisteredRotator, RotatorKind, RotatorSettings, State};
@@ -61,7 +62,7 @@ impl RotationFunctions for RegisteredFunctions {
 
     fn function(&self, state: &State, namespace: &Namespace, arn: &str) -> Option<Function> {
         let registered = state.rotator(namespace, arn)?;
-        let mut created = self.functions.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut created = self.functions.lock();
         if let Some(function) = created.get(&registered.uid) {
             return Some(function.clone());
         }

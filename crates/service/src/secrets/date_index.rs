@@ -3,9 +3,9 @@
 //! Building an index scans every secret in the region, so it is cached, and each page pays only for the changes since
 //! the previous one. An index pins its whole state in memory, so it is evicted soon after its last use.
 
-use std::sync::{Mutex, PoisonError};
 use std::time::Instant;
 
+use parking_lot::Mutex;
 use state::{DateOrder, DateOrdering, SecretDate};
 use types::{ApiError, Namespace, limits};
 
@@ -49,21 +49,21 @@ impl DateOrders {
     /// Evicts indexes that no listing has used recently.
     pub(crate) fn evict_unused(&self) {
         let gone: Vec<_> = {
-            let mut orders = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut orders = self.0.lock();
             orders.extract_if(.., |(used, _)| used.elapsed() > limits::DATE_ORDER_AGE).collect()
         };
         drop(gone);
     }
 
     fn known(&self, namespace: &Namespace, date: SecretDate) -> Option<DateOrder> {
-        let orders = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let orders = self.0.lock();
         orders.iter().find(|(_, order)| is_of(order, namespace, date)).map(|(_, order)| order.clone())
     }
 
     /// Caches an index, replacing its previous version, and evicts others if the total size exceeds the limit.
     fn keep(&self, order: DateOrder) {
         let mut gone = Vec::new();
-        let mut orders = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut orders = self.0.lock();
         gone.extend(orders.extract_if(.., |(_, known)| is_of(known, order.namespace(), order.date())));
         orders.push((Instant::now(), order));
         let mut remaining = limits::DATE_ORDER_ENTRIES;

@@ -9,8 +9,9 @@
 
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
-use std::sync::{Arc, LazyLock, Mutex, PoisonError, RwLock, Weak};
+use std::sync::{Arc, LazyLock, Weak};
 
+use parking_lot::{Mutex, RwLock};
 use policy::{Kind, Policy};
 use types::{UniqueId, limits};
 
@@ -26,10 +27,10 @@ pub(super) struct Parsed(RwLock<Weak<Policy>>);
 impl Parsed {
     /// Returns the parsed policy. Calls `source` and `parse` only if it is no longer in memory.
     pub(super) fn get(&self, source: impl FnOnce() -> Source, parse: impl FnOnce() -> Arc<Policy>) -> Arc<Policy> {
-        let known = self.0.read().unwrap_or_else(PoisonError::into_inner).upgrade();
+        let known = self.0.read().upgrade();
         known.unwrap_or_else(|| {
             let policy = CACHE.get(source(), parse);
-            *self.0.write().unwrap_or_else(PoisonError::into_inner) = Arc::downgrade(&policy);
+            *self.0.write() = Arc::downgrade(&policy);
             policy
         })
     }
@@ -37,7 +38,7 @@ impl Parsed {
 
 impl Clone for Parsed {
     fn clone(&self) -> Self {
-        Self(RwLock::new(self.0.read().unwrap_or_else(PoisonError::into_inner).clone()))
+        Self(RwLock::new(self.0.read().clone()))
     }
 }
 
@@ -79,7 +80,7 @@ impl Cache {
     }
 
     fn get(&self, source: Source, parse: impl FnOnce() -> Arc<Policy>) -> Arc<Policy> {
-        let known = || self.entries.lock().unwrap_or_else(PoisonError::into_inner);
+        let known = || self.entries.lock();
         if let Some(policy) = known().policies.get(&source) {
             return policy.clone();
         }
@@ -161,7 +162,7 @@ mod tests {
         assert!(first.upgrade().is_some());
         for name in &names[1..] {
             get(&cache, name, &parsed);
-            let entries = cache.entries.lock().unwrap();
+            let entries = cache.entries.lock();
             assert!(
                 entries.bytes <= BYTES && entries.policies.len() == entries.order.len() && !entries.order.is_empty()
             );
@@ -176,6 +177,6 @@ mod tests {
     fn oversized_policy_is_returned_uncached() {
         let (cache, parsed) = (Cache::new(1), Cell::new(0));
         assert_eq!(get(&cache, &source("Get"), &parsed).statements().len(), 1);
-        assert!(cache.entries.lock().unwrap().policies.is_empty());
+        assert!(cache.entries.lock().policies.is_empty());
     }
 }

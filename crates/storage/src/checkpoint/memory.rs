@@ -1,8 +1,9 @@
 //! An in-memory state store, for testing code that depends on a store.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
+use parking_lot::Mutex;
 use state::{Change, RecordKey, State, StateBuilder};
 
 use super::{Damage, LoadedCheckpoint, RetainedData, StateStore, StateStoreError};
@@ -32,7 +33,7 @@ impl MemoryStateStore {
     /// Fails if the records do not form a valid state. This can happen after an incremental checkpoint was computed
     /// against the wrong base.
     pub fn open(disk: &MemoryDisk) -> Result<(Self, Option<LoadedCheckpoint>), StateStoreError> {
-        let contents = disk.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let contents = disk.0.lock();
         let loaded = match contents.head.clone() {
             Some(head) => Some(LoadedCheckpoint { head, state: contents.load()? }),
             None => None,
@@ -55,7 +56,7 @@ impl Contents {
 
 impl StateStore for MemoryStateStore {
     fn checkpoint(&self, previous: Option<&State>, next: &State, head: Head) -> Result<(), StateStoreError> {
-        let mut contents = self.disk.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut contents = self.disk.0.lock();
         match previous {
             Some(previous) => {
                 for change in next.changes_since(previous) {
@@ -81,11 +82,11 @@ impl StateStore for MemoryStateStore {
 
     /// This store encrypts nothing and keeps only the last checkpoint.
     fn retained_data(&self) -> RetainedData {
-        let contents = self.disk.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let contents = self.disk.0.lock();
         RetainedData { oldest_term: u32::MAX, from: contents.head.as_ref().map_or(0, |head| head.last.index) }
     }
 
     fn record_count(&self) -> u64 {
-        self.disk.0.lock().unwrap_or_else(PoisonError::into_inner).records.len() as u64
+        self.disk.0.lock().records.len() as u64
     }
 }

@@ -15,10 +15,11 @@
 //!   the mirror like any other `sled-*` leftover, so it cannot retain data that they have erased.
 
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::{fmt, fs, io};
 
 use key_service::Barrier;
+use parking_lot::Mutex;
 use state::State;
 use types::ClusterId;
 
@@ -112,19 +113,15 @@ impl MirroredStateStore {
             _ => Ok(()),
         }
     }
-
-    fn lock(&self) -> MutexGuard<'_, Copies> {
-        self.copies.lock().unwrap_or_else(PoisonError::into_inner)
-    }
 }
 
 impl StateStore for MirroredStateStore {
     fn checkpoint(&self, previous: Option<&State>, next: &State, head: Head) -> Result<(), StateStoreError> {
-        catch_engine_panic("write a checkpoint", || self.lock().checkpoint(previous, next, head))
+        catch_engine_panic("write a checkpoint", || self.copies.lock().checkpoint(previous, next, head))
     }
 
     fn rewrite(&self, state: &State, head: Head) -> Result<(), StateStoreError> {
-        let mut copies = self.lock();
+        let mut copies = self.copies.lock();
         // A rewrite that was queued behind a newer checkpoint would otherwise roll it back.
         if copies.last != Some(head.last) {
             return Err(StateStoreError::Superseded);
@@ -133,15 +130,15 @@ impl StateStore for MirroredStateStore {
     }
 
     fn find_damage(&self) -> Result<Option<StateStoreError>, StateStoreError> {
-        self.lock().find_damage()
+        self.copies.lock().find_damage()
     }
 
     fn retained_data(&self) -> RetainedData {
-        self.lock().retained
+        self.copies.lock().retained
     }
 
     fn record_count(&self) -> u64 {
-        self.lock().primary.current.records
+        self.copies.lock().primary.current.records
     }
 }
 

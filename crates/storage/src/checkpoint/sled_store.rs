@@ -58,9 +58,10 @@
 use std::fmt;
 use std::ops::Bound;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use key_service::{Barrier, SealedKind, record_term};
+use parking_lot::Mutex;
 use state::{Change, Record, RecordKey, RecordKind, State};
 use types::limits;
 
@@ -158,41 +159,41 @@ impl SledStateStore {
 
     #[cfg(test)]
     pub(super) fn set_probe(&self, probe: Probe) {
-        self.writer.lock().unwrap().probe = Some(probe);
+        self.writer.lock().probe = Some(probe);
     }
 
     #[cfg(test)]
     pub(super) fn set_batch_bytes(&self, bytes: usize) {
-        self.writer.lock().unwrap().bounds.batch_bytes = bytes;
+        self.writer.lock().bounds.batch_bytes = bytes;
     }
 
     #[cfg(test)]
     pub(super) fn set_spare_entries(&self, entries: u64) {
-        self.writer.lock().unwrap().bounds.spare_entries = entries;
+        self.writer.lock().bounds.spare_entries = entries;
     }
 
     #[cfg(test)]
     pub(super) fn set_spare_bytes(&self, bytes: u64) {
-        self.writer.lock().unwrap().bounds.spare_bytes = bytes;
+        self.writer.lock().bounds.spare_bytes = bytes;
     }
 
     /// Returns all keys and values in the engine.
     #[cfg(test)]
     pub(super) fn raw(&self) -> Vec<(Vec<u8>, Vec<u8>)> {
-        let engine = &mut self.writer.lock().unwrap().engine;
+        let engine = &mut self.writer.lock().engine;
         let keys = engine.keys((Bound::Unbounded, Bound::Unbounded)).unwrap();
         keys.into_iter().map(|key| (key.clone(), engine.get(&key).unwrap().unwrap().to_vec())).collect()
     }
 
     #[cfg(test)]
     pub(super) fn is_engine_open(&self) -> bool {
-        self.writer.lock().unwrap().engine.is_open()
+        self.writer.lock().engine.is_open()
     }
 
     /// Writes raw engine entries. `None` deletes a key.
     #[cfg(test)]
     pub(super) fn apply_raw(&self, changes: Vec<(Vec<u8>, Option<Vec<u8>>)>) {
-        let mut writer = self.writer.lock().unwrap();
+        let mut writer = self.writer.lock();
         for (key, value) in changes {
             match value {
                 Some(value) => writer.engine.insert(&key, value).unwrap(),
@@ -204,20 +205,20 @@ impl SledStateStore {
     /// Overwrites the head with a modified one.
     #[cfg(test)]
     pub(super) fn rewrite_head(&self, change: impl FnOnce(&mut CheckpointHead)) {
-        let writer = &mut *self.writer.lock().unwrap();
+        let writer = &mut *self.writer.lock();
         change(&mut writer.current);
         write_head(&mut writer.engine, &writer.barrier, &writer.current).unwrap();
     }
 
     #[cfg(test)]
     pub(super) fn current(&self) -> CheckpointHead {
-        self.writer.lock().unwrap().current.clone()
+        self.writer.lock().current.clone()
     }
 }
 
 impl StateStore for SledStateStore {
     fn checkpoint(&self, previous: Option<&State>, next: &State, head: Head) -> Result<(), StateStoreError> {
-        let mut writer = self.writer.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut writer = self.writer.lock();
         if writer.failed {
             return Err(StateStoreError::Failed);
         }
@@ -227,7 +228,7 @@ impl StateStore for SledStateStore {
     }
 
     fn rewrite(&self, state: &State, head: Head) -> Result<(), StateStoreError> {
-        let mut writer = self.writer.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut writer = self.writer.lock();
         if writer.failed {
             return Err(StateStoreError::Failed);
         }
@@ -237,11 +238,11 @@ impl StateStore for SledStateStore {
     }
 
     fn retained_data(&self) -> RetainedData {
-        self.writer.lock().unwrap_or_else(PoisonError::into_inner).retained_data()
+        self.writer.lock().retained_data()
     }
 
     fn record_count(&self) -> u64 {
-        self.writer.lock().unwrap_or_else(PoisonError::into_inner).current.records
+        self.writer.lock().current.records
     }
 }
 

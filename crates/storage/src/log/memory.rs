@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::ops::Range;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
+use parking_lot::Mutex;
 use types::limits;
 
 use super::frame::entry_frame_bytes;
@@ -27,10 +27,6 @@ struct Content {
 impl MemoryLog {
     pub fn new() -> Self {
         Self::default()
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Content> {
-        self.content.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -58,14 +54,14 @@ impl Content {
 
 impl LogStore for MemoryLog {
     fn append(&self, entries: Vec<LogEntry>, done: IoCallback) {
-        let mut content = self.lock();
+        let mut content = self.content.lock();
         let result = content.append(entries);
         // Invoke the callback while holding the lock, so that concurrent callers are notified in order.
         done(result.map_err(Into::into));
     }
 
     fn save_vote(&self, vote: Vote, done: IoCallback) {
-        let mut content = self.lock();
+        let mut content = self.content.lock();
         content.vote = Some(vote);
         done(Ok(()));
     }
@@ -75,7 +71,7 @@ impl LogStore for MemoryLog {
             return Ok(Vec::new());
         }
         let (mut bytes, mut entries) = (0_usize, Vec::new());
-        for entry in self.lock().entries.range(range).map(|(_, entry)| entry) {
+        for entry in self.content.lock().entries.range(range).map(|(_, entry)| entry) {
             bytes = bytes.saturating_add(entry.payload.bytes().len());
             if bytes > max_bytes && !entries.is_empty() {
                 break;
@@ -94,7 +90,7 @@ impl LogStore for MemoryLog {
     }
 
     fn truncate_after(&self, last: Option<u64>) -> io::Result<()> {
-        let mut content = self.lock();
+        let mut content = self.content.lock();
         if let (Some(purged), Some(index)) = (content.purged, last)
             && index < purged.index
         {
@@ -105,7 +101,7 @@ impl LogStore for MemoryLog {
     }
 
     fn purge(&self, up_to: LogId) -> io::Result<()> {
-        let mut content = self.lock();
+        let mut content = self.content.lock();
         if content.purged.is_none_or(|purged| purged.index < up_to.index) {
             content.purged = Some(up_to);
             content.entries.retain(|index, _| *index > up_to.index);
@@ -118,23 +114,23 @@ impl LogStore for MemoryLog {
     }
 
     fn on_disk_from(&self) -> u64 {
-        let content = self.lock();
+        let content = self.content.lock();
         content.entries.keys().next().copied().unwrap_or_else(|| content.first())
     }
 
     fn state(&self) -> LogState {
-        let content = self.lock();
+        let content = self.content.lock();
         let last = content.entries.values().next_back().map(|entry| entry.id);
         let bytes = content.entries.values().map(|entry| entry_frame_bytes(entry.payload.bytes().len()) as u64).sum();
         LogState { vote: content.vote, purged: content.purged, last: last.or(content.purged), bytes }
     }
 
     fn save_committed(&self, committed: LogId) {
-        self.lock().committed = Some(committed);
+        self.content.lock().committed = Some(committed);
     }
 
     fn committed(&self) -> Option<LogId> {
-        self.lock().committed
+        self.content.lock().committed
     }
 
     fn failed(&self) -> Option<LogError> {

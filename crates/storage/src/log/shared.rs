@@ -3,7 +3,9 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
 use std::ops::Range;
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
+
+use parking_lot::{Condvar, Mutex, MutexGuard};
 
 use super::frame::{LogRecord, Preamble, entry_frame_bytes};
 use super::index::{EntryLocation, Index, UncachedEntry};
@@ -128,18 +130,12 @@ impl Shared {
         Self { current: Mutex::new(current), work: Condvar::new(), has_capacity: Condvar::new(), bounds }
     }
 
-    /// Ignores lock poisoning. A panic while holding this lock is a bug, and if the writer panics, [`Shared::abandon`]
-    /// marks the log as failed.
-    fn lock(&self) -> MutexGuard<'_, SharedInner> {
-        self.current.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Waits for queue capacity, then applies `change`.
     fn submit<T>(&self, change: impl FnOnce(&mut SharedInner) -> T) -> T {
-        let mut current = self.lock();
+        let mut current = self.current.lock();
         while current.is_queue_full(self.bounds) {
             current.waiting += 1;
-            current = self.has_capacity.wait(current).unwrap_or_else(PoisonError::into_inner);
+            self.has_capacity.wait(&mut current);
             current.waiting -= 1;
         }
         let result = change(&mut current);
@@ -209,16 +205,16 @@ impl Shared {
     }
 
     pub(super) fn is_queue_full(&self) -> bool {
-        self.lock().is_queue_full(self.bounds)
+        self.current.lock().is_queue_full(self.bounds)
     }
 
     pub(super) fn on_disk_from(&self) -> u64 {
-        let current = self.lock();
+        let current = self.current.lock();
         current.lowest.values().copied().min().unwrap_or_else(|| current.index.next())
     }
 
     pub(super) fn state(&self) -> LogState {
-        let current = self.lock();
+        let current = self.current.lock();
         LogState {
             vote: current.vote,
             purged: current.purged,
@@ -228,52 +224,52 @@ impl Shared {
     }
 
     pub(super) fn end(&self) -> LogEnd {
-        let current = self.lock();
+        let current = self.current.lock();
         LogEnd { sequence: current.durable_sequence, vote: current.vote, last: current.index.last().or(current.purged) }
     }
 
     /// Returns the numbers of the segments in use, and the sequence number after their last durable frame.
     pub(super) fn durable_segments(&self) -> (Vec<u32>, u64) {
-        let current = self.lock();
+        let current = self.current.lock();
         (current.segments.keys().copied().collect(), current.durable_sequence)
     }
 
     /// Returns whether the writer has not begun to write the frame with this sequence number.
     pub(super) fn is_idle_at(&self, sequence: u64) -> bool {
-        let current = self.lock();
+        let current = self.current.lock();
         current.is_idle && current.failed.is_none() && current.durable_sequence == sequence
     }
 
     pub(super) fn set_damaged(&self) {
-        self.lock().is_damaged = true;
+        self.current.lock().is_damaged = true;
     }
 
     pub(super) fn is_damaged(&self) -> bool {
-        self.lock().is_damaged
+        self.current.lock().is_damaged
     }
 
     pub(super) fn set_committed(&self, committed: LogId) {
-        self.lock().committed = Some(committed);
+        self.current.lock().committed = Some(committed);
     }
 
     pub(super) fn committed(&self) -> Option<LogId> {
-        self.lock().committed
+        self.current.lock().committed
     }
 
     pub(super) fn failed(&self) -> Option<LogError> {
-        self.lock().failed.clone()
+        self.current.lock().failed.clone()
     }
 
     /// Returns the number of changes that the writer has not dequeued.
     #[cfg(test)]
     pub(super) fn queued(&self) -> usize {
-        self.lock().queue.len()
+        self.current.lock().queue.len()
     }
 
     /// Returns the number of callers blocked on a full queue.
     #[cfg(test)]
     pub(super) fn waiting(&self) -> usize {
-        self.lock().waiting
+        self.current.lock().waiting
     }
 
     /// Looks up a range for reading. Returns the entries on disk, their segments, and the cached entries that follow
@@ -283,7 +279,7 @@ impl Shared {
         range: Range<u64>,
         max_bytes: usize,
     ) -> (Vec<UncachedEntry>, BTreeMap<u32, Arc<Segment>>, Vec<LogEntry>) {
-        let current = self.lock();
+        let current = self.current.lock();
         let (wanted, cached) = current.index.collect(range, max_bytes);
         let segments = match (wanted.first(), wanted.last()) {
             (Some(first), Some(last)) => {
@@ -298,13 +294,13 @@ impl Shared {
     /// Waits for changes and moves one batch of them into `changes`. Returns `None` once the log is closed and the
     /// queue is empty.
     pub(super) fn take_batch(&self, changes: &mut Vec<Change>, batch_bytes: usize) -> Option<BatchStatus> {
-        let mut current = self.lock();
+        let mut current = self.current.lock();
         while current.queue.is_empty() {
             if current.is_closing {
                 return None;
             }
             current.is_idle = true;
-            current = self.work.wait(current).unwrap_or_else(PoisonError::into_inner);
+            self.work.wait(&mut current);
             current.is_idle = false;
         }
         let mut bytes = 0;
@@ -326,7 +322,7 @@ impl Shared {
 
     /// Records where entries were written. Each tuple is `(index, ticket, offset)`.
     pub(super) fn set_written(&self, segment: u32, entries: &[(u64, u64, u32)], next_sequence: u64) {
-        let mut current = self.lock();
+        let mut current = self.current.lock();
         current.durable_sequence = next_sequence;
         if let Some(written) = entries.iter().map(|(index, ..)| *index).min() {
             let lowest = current.lowest.entry(segment).or_insert(written);
@@ -339,23 +335,23 @@ impl Shared {
     }
 
     pub(super) fn add_segment(&self, segment: Arc<Segment>, next_sequence: u64) {
-        let mut current = self.lock();
+        let mut current = self.current.lock();
         (current.durable_sequence, current.is_damaged) = (next_sequence, false);
         current.segments.insert(segment.number, segment);
     }
 
     pub(super) fn forget_segment(&self, number: u32) {
-        self.lock().segments.remove(&number);
+        self.current.lock().segments.remove(&number);
     }
 
     /// Records that a segment's file has been deleted.
     pub(super) fn set_removed(&self, number: u32) {
-        self.lock().lowest.remove(&number);
+        self.current.lock().lowest.remove(&number);
     }
 
     /// Marks the log as failed, so that every later change fails.
     pub(super) fn fail(&self, error: &LogError) {
-        let mut current = self.lock();
+        let mut current = self.current.lock();
         if current.failed.is_none() {
             tracing::error!(error = error as &dyn std::error::Error, "the log has failed permanently");
             current.failed = Some(error.clone());
@@ -364,14 +360,14 @@ impl Shared {
 
     /// Signals the writer to exit once it has drained the queue.
     pub(super) fn close(&self) {
-        self.lock().is_closing = true;
+        self.current.lock().is_closing = true;
         self.work.notify_one();
     }
 
     /// Records that the writer has died, and fails all queued changes.
     pub(super) fn abandon(&self) {
         self.fail(&LogError::Writer("its thread has exited"));
-        let mut current = self.lock();
+        let mut current = self.current.lock();
         current.is_abandoned = true;
         fail_queued(current);
         self.has_capacity.notify_all();

@@ -1,9 +1,11 @@
 //! Measures syncs, for metrics and to detect a slow or hung disk. All logs in a process share a disk, so they share these
 //! measurements.
 
-use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::OnceLock;
 use std::thread::{self, ThreadId};
 use std::time::{Duration, Instant};
+
+use parking_lot::{Mutex, MutexGuard};
 
 /// Number of consecutive syncs that must be slow before the delay counts as sustained.
 const SAMPLES: usize = 3;
@@ -60,7 +62,7 @@ pub(super) fn timed<T>(sync: impl FnOnce() -> T) -> T {
 }
 
 fn histories() -> MutexGuard<'static, Vec<(ThreadId, History)>> {
-    HISTORIES.lock().unwrap_or_else(PoisonError::into_inner)
+    HISTORIES.lock()
 }
 
 fn update_history(update: fn(&mut History, Instant)) {

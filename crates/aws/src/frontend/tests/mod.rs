@@ -3,7 +3,6 @@
 use std::any::Any;
 use std::io;
 use std::net::IpAddr;
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
@@ -14,6 +13,7 @@ use futures_util::{StreamExt, stream};
 use http::header::{CONTENT_TYPE, HOST};
 use http::{HeaderMap, StatusCode};
 use http_body_util::BodyExt;
+use parking_lot::Mutex;
 use service::api::{
     BatchGetSecretValueInput, BatchGetSecretValueOutput, CancelRotateSecretInput, CreateSecretInput,
     CreateSecretOutput, DeleteResourcePolicyInput, DeleteSecretInput, DeleteSecretOutput, DescribeSecretInput,
@@ -145,7 +145,7 @@ impl UseCases for Script {
 
     fn record_rejected(&self, request: &Rejected<'_>, error: &ApiError) {
         let operation = request.operation.map(|operation| operation.name);
-        self.turned_away.lock().unwrap().push((operation, error.code));
+        self.turned_away.lock().push((operation, error.code));
     }
 
     async fn preauthenticate(
@@ -340,10 +340,10 @@ async fn early_rejections_are_audited() {
     send(script.clone(), head.body(Body::from("{}")).unwrap()).await;
     let expected =
         [(None, ErrorCode::UnknownOperation), (Some("GetSecretValue"), ErrorCode::MissingAuthenticationToken)];
-    assert_eq!(*script.turned_away.lock().unwrap(), expected);
+    assert_eq!(*script.turned_away.lock(), expected);
     // A request that reaches the service is audited there.
     send(script.clone(), signed(&operation("DescribeSecret", r#"{"SecretId":"prod/db"}"#))).await;
-    assert_eq!(script.turned_away.lock().unwrap().len(), 2);
+    assert_eq!(script.turned_away.lock().len(), 2);
 }
 
 #[tokio::test]

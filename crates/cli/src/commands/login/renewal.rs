@@ -3,10 +3,9 @@
 //! The command keeps its endpoints and its identity: it accepts a session only if its own cluster confirms that the
 //! session belongs to the same principal. It never falls back to the certificate or access key behind the session.
 
-use std::sync::{Mutex, PoisonError};
-
 use anyhow::{Context, ensure};
 use client::CredentialProvider;
+use parking_lot::Mutex;
 
 use super::caller_arn;
 use super::session::{Session, login_command};
@@ -29,7 +28,7 @@ pub(crate) fn provider(session: &Session, connection: &Connection) -> Credential
     let (connection, arn, is_standalone) = (connection.clone(), session.arn.clone(), session.is_standalone());
     let current_id = Mutex::new(session.access_key_id.clone());
     blocking_provider(session.credentials(), move || {
-        let mut current_id = current_id.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut current_id = current_id.lock();
         let saved = Session::of(&connection)?.filter(|saved| saved.access_key_id != *current_id);
         let saved = saved.with_context(|| format!("run `{}` to start a new session", login_command(&connection)))?;
         ensure!(saved.is_standalone() == is_standalone, "the new login uses another method: restart this command");

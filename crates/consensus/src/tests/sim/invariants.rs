@@ -5,10 +5,11 @@
 //! that the entries of different leaders never interleave in the committed log.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use openraft::ServerState;
 use openraft::async_runtime::watch::WatchReceiver;
+use parking_lot::Mutex;
 
 use crate::Replica;
 use crate::raft::type_config::{LeaderId, LogId, Metrics};
@@ -27,7 +28,7 @@ impl Invariants {
     pub(super) async fn watch(self, replica: Replica) {
         let (mut changes, mut led) = (replica.inner.handles.raft.metrics(), None);
         while changes.changed().await.is_ok() {
-            let (metrics, mut observed) = (changes.borrow_watched(), self.0.lock().unwrap());
+            let (metrics, mut observed) = (changes.borrow_watched(), self.0.lock());
             let term = metrics.vote.leader_id;
             // The metrics show the last synced vote, which can lag behind the role.
             let leads = metrics.state == ServerState::Leader && metrics.vote.committed && term.node_id == metrics.id;

@@ -16,9 +16,9 @@ mod workload;
 use std::hash::{DefaultHasher, Hasher};
 use std::path::Path;
 use std::process::{Command, exit};
-use std::sync::Mutex;
 use std::{env, fmt, panic, thread};
 
+use parking_lot::Mutex;
 use tasks::simulation::Host;
 use tokio::time::Instant;
 use tracing_subscriber::fmt::format::Writer;
@@ -65,10 +65,10 @@ fn seed_replays_exactly() {
 /// Runs the seeds on all CPUs, prints a report, and returns whether all of them passed.
 fn run_all(seeds: impl Iterator<Item = u64> + Send) -> bool {
     let (seeds, totals) = (Mutex::new(seeds), Mutex::new((RarePaths::default(), 0, Vec::new())));
-    let next = || seeds.lock().unwrap().next();
+    let next = || seeds.lock().next();
     let work = || {
         while let Some(run) = next().map(Run::of) {
-            let (paths, passed, failed) = &mut *totals.lock().unwrap();
+            let (paths, passed, failed) = &mut *totals.lock();
             eprintln!("{run}");
             paths.count(&run.events);
             if run.has_passed { *passed += 1 } else { failed.push(run.seed) }
@@ -79,7 +79,7 @@ fn run_all(seeds: impl Iterator<Item = u64> + Send) -> bool {
             scope.spawn(work);
         }
     });
-    let (paths, passed, failed) = totals.into_inner().unwrap();
+    let (paths, passed, failed) = totals.into_inner();
     eprintln!("\n{paths}\n{passed} seeds passed, and {} failed {failed:?}", failed.len());
     failed.is_empty()
 }

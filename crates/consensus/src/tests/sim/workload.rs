@@ -1,11 +1,12 @@
 //! Clients that read and write registers and create secrets, and the checks of what they observed.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use chaos::history::{Outcome, Recorder, Request, Value};
 use chaos::linearizable::Failure;
+use parking_lot::Mutex;
 use state::{Command, Proposal, State, UpdateSecret};
 use tokio::time::{Instant, sleep};
 use types::{Principal, ProposalId, SecretArn, SecretName, VersionId};
@@ -62,7 +63,7 @@ impl Workload {
         let outcome = propose(replica, create(&name).command, timeout).await;
         tracing::debug!(name, ?outcome, "create");
         if outcome.is_definite() || matches!(outcome, Outcome::Failed(_)) {
-            self.created.lock().unwrap().insert(name, outcome == Outcome::Done);
+            self.created.lock().insert(name, outcome == Outcome::Done);
         }
         outcome == Outcome::Done
     }
@@ -76,7 +77,7 @@ impl Workload {
 
     /// Returns a check of any later state against the outcomes so far.
     pub(super) fn durability_check(&self) -> impl Fn(&State) + use<> {
-        let created = self.created.lock().unwrap().clone();
+        let created = self.created.lock().clone();
         move |state| {
             for (name, was_acknowledged) in &created {
                 let problem = if *was_acknowledged { "was acknowledged, but is lost" } else { "failed, but exists" };

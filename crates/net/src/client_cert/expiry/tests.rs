@@ -1,9 +1,9 @@
 use std::net::SocketAddr;
-use std::sync::Mutex;
 
 use axum::routing::post;
 use axum::{Extension, Router};
 use http_body_util::BodyExt;
+use parking_lot::Mutex;
 use rustls::client::ResolvesClientCert;
 use rustls::pki_types::ServerName;
 use rustls::pki_types::pem::PemObject;
@@ -156,7 +156,7 @@ struct Renewable(Mutex<Arc<CertifiedKey>>);
 
 impl ResolvesClientCert for Renewable {
     fn resolve(&self, _: &[&[u8]], _: &[SignatureScheme]) -> Option<Arc<CertifiedKey>> {
-        Some(self.0.lock().unwrap().clone())
+        Some(self.0.lock().clone())
     }
 
     fn has_certs(&self) -> bool {
@@ -178,7 +178,7 @@ async fn certificate_renewal_fails_no_call() {
     let channel = client_channel(&format!("localhost:{}", address.port()), Arc::new(tls)).unwrap();
     assert_eq!(call(channel.clone()).await.unwrap(), "spiffe://corp/old");
 
-    *own.0.lock().unwrap() = key(&client(&authority, "renewed", LEAF_VALIDITY));
+    *own.0.lock() = key(&client(&authority, "renewed", LEAF_VALIDITY));
     let renewed = async { while call_until_sent(&channel).await != "spiffe://corp/renewed" {} };
     timeout(EVENT_TIMEOUT, renewed).await.unwrap();
 }

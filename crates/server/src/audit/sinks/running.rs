@@ -6,11 +6,12 @@
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 
 use anyhow::Context;
 use audit::NodeTrail;
 use consensus::Replica;
+use parking_lot::Mutex;
 use state::{Effect, State};
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
@@ -94,19 +95,19 @@ pub(crate) struct SinksHandle {
 impl SinksHandle {
     /// Returns the counters of the sinks that are currently configured.
     pub(crate) fn progress(&self) -> Vec<Arc<Progress>> {
-        let workers = lock(&self.workers);
-        workers.values().filter(|it| lock(&it.mailbox).is_configured).map(|it| it.progress.clone()).collect()
+        let workers = self.workers.lock();
+        workers.values().filter(|it| it.mailbox.lock().is_configured).map(|it| it.progress.clone()).collect()
     }
 
     /// Returns whether a sink that was replaced or removed is still delivering its last records.
     pub(crate) fn is_switching(&self) -> bool {
-        lock(&self.workers).values().any(|worker| lock(&worker.mailbox).is_changed)
+        self.workers.lock().values().any(|worker| worker.mailbox.lock().is_changed)
     }
 
     /// Starts, replaces or removes the sink with this name. Does not wait for the previous one to finish.
     pub(crate) fn replace(&self, name: &'static str, sink: Option<Sink>) -> anyhow::Result<()> {
-        match (lock(&self.workers).entry(name), sink) {
-            (Entry::Occupied(worker), sink) => lock(&worker.get().mailbox).post(sink),
+        match (self.workers.lock().entry(name), sink) {
+            (Entry::Occupied(worker), sink) => worker.get().mailbox.lock().post(sink),
             (Entry::Vacant(entry), Some(sink)) => _ = entry.insert(self.spawn(name, sink)?),
             (Entry::Vacant(_), None) => {}
         }
@@ -117,7 +118,7 @@ impl SinksHandle {
         let (trail, alive) = self.trail.upgrade().zip(self.alive.upgrade()).context("the node is stopping")?;
         let feed = Feed::open(name, trail.clone(), self.cursor_dir.join(format!("sent-{name}")));
         let worker = Arc::new(Worker { progress: feed.progress().clone(), mailbox: Mutex::default() });
-        lock(&worker.mailbox).post(Some(sink));
+        worker.mailbox.lock().post(Some(sink));
         let (own, released, stop) = (worker.clone(), self.released.clone(), self.stop.clone());
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let work = move || {
@@ -164,7 +165,7 @@ impl Worker {
     async fn run(&self, mut feed: Feed, trail: &NodeTrail, released: &CancellationToken, stop: &CancellationToken) {
         feed.check_cursor().await;
         loop {
-            let (sink, interrupt) = lock(&self.mailbox).take(stop);
+            let (sink, interrupt) = self.mailbox.lock().take(stop);
             match sink {
                 Some(sink) => tokio::select! {
                     biased;
@@ -178,8 +179,4 @@ impl Worker {
             }
         }
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -7,9 +7,10 @@
 //! since there is no way to tell which provider it belongs to.
 
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use net::ClientIdentity;
+use parking_lot::{Mutex, MutexGuard};
 
 /// The maximum number of clients with an attempt in progress.
 const MAX_CLIENTS: usize = 64;
@@ -40,7 +41,7 @@ impl Attempts {
     }
 
     fn clients(&self) -> MutexGuard<'_, BTreeSet<ClientIdentity>> {
-        self.clients.lock().unwrap_or_else(PoisonError::into_inner)
+        self.clients.lock()
     }
 }
 

@@ -1,8 +1,8 @@
 //! Rate-limits the log lines that clients can trigger.
 
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 /// The maximum number of lines per [`WINDOW`].
@@ -25,7 +25,7 @@ impl LogRateLimiter {
     /// Returns `Some` if another line may be logged. For the first line of a window, the value is the number of lines
     /// suppressed in the previous one.
     pub(super) fn admit(&self) -> Option<u64> {
-        let mut window = self.window.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut window = self.window.lock();
         let begun = Instant::now();
         if let Some(window) = window.as_mut().filter(|window| begun < window.begun + WINDOW) {
             if window.written < MAX_LINES {

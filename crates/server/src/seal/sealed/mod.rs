@@ -14,7 +14,7 @@ mod shares;
 
 use std::io;
 use std::path::Path;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use axum::Router;
@@ -26,6 +26,7 @@ use http::StatusCode;
 use key_service::{Barrier, Keyring, ProviderKind, Share};
 use net::tls::PeerDialer;
 use net::{ClientIdentity, ConnectionInfo, ListenerLimits, outdated_server};
+use parking_lot::Mutex;
 use proto::cluster::v1 as pb;
 use proto::cluster::v1::seal_server::{Seal, SealServer};
 use service::{ProviderFacts, UnsealCredential};
@@ -256,7 +257,7 @@ struct SealedNode {
 
 impl SealedNode {
     fn set_reason(&self, why: String) {
-        let mut current_reason = lock(&self.why);
+        let mut current_reason = self.why.lock();
         if *current_reason != why {
             tracing::warn!(why, "the node is still sealed");
             *current_reason = why;
@@ -265,7 +266,7 @@ impl SealedNode {
 
     /// Returns the full seal status to root, and only the share progress to other clients.
     fn status(&self, client: &ClientIdentity, sealed: bool) -> pb::SealStatusResponse {
-        let (given, needed) = lock(&self.shares).count();
+        let (given, needed) = self.shares.lock().count();
         let (shares_given, shares_needed) = (u32::try_from(given).unwrap_or(u32::MAX), needed.into());
         let node = self.config.node.id.0;
         let of_all =
@@ -288,7 +289,7 @@ impl SealedNode {
             barrier_term,
             peer_unseal: self.config.keys.peer_unseal,
             members: self.members(),
-            why: if sealed { lock(&self.why).clone() } else { String::new() },
+            why: if sealed { self.why.lock().clone() } else { String::new() },
             ..of_all
         }
     }
@@ -363,7 +364,7 @@ impl SealedNode {
         let share = Share::parse(text).map_err(|error| format!("the share {error}"))?;
         let keyring = keyring(&self.config).map_err(|error| format!("{error:#}"))?;
         share.check(&keyring).map_err(|error| error.to_string())?;
-        lock(&self.shares).add(share, &keyring)
+        self.shares.lock().add(share, &keyring)
     }
 
     fn warn_of_refusal(&self, client: &ClientIdentity, why: &str) {
@@ -408,10 +409,6 @@ fn provider(ProviderFacts { id, shares, added }: ProviderFacts) -> pb::Provider 
     };
     let (shares_needed, shares) = shares.map(|(needed, total)| (needed.into(), total.into())).unzip();
     pb::Provider { kind: kind.into(), id: id.id, shares_needed, shares, added_ms: added.map(Timestamp::as_millis) }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 struct SealedService(Arc<SealedNode>);

@@ -3,12 +3,13 @@
 //! The leader verifies each backup once, when it writes it. This probe notices a backup that is deleted or damaged
 //! later, a node that could not use the destination if it became the leader, and backups from a fork.
 
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 use ::backup_store::{BackupDestination, BackupInfo, Relation};
 use ::health::DestinationFault;
 use consensus::Replica;
+use parking_lot::Mutex;
 use state::{BackupSchedule, CompletedBackup, State};
 
 use super::{BackupState, destination};
@@ -29,12 +30,12 @@ pub(super) struct LastFault(Mutex<Option<(u64, DestinationFault)>>);
 
 impl LastFault {
     fn set(&self, schedule: &BackupSchedule, fault: Option<DestinationFault>) {
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = fault.map(|fault| (schedule.since, fault));
+        *self.0.lock() = fault.map(|fault| (schedule.since, fault));
     }
 
     /// Returns the fault, unless a new schedule or a newer backup has made it obsolete.
     fn current(&self, state: &State) -> Option<DestinationFault> {
-        let (since, fault) = self.0.lock().unwrap_or_else(PoisonError::into_inner).clone()?;
+        let (since, fault) = self.0.lock().clone()?;
         let (schedule, last) = latest_backup(state)?;
         let is_replaced = matches!(&fault, DestinationFault::Missing(name) if **name != *last.name);
         (schedule.since == since && !is_replaced).then_some(fault)

@@ -11,9 +11,9 @@
 
 use std::collections::HashMap;
 use std::mem::take;
-use std::sync::{Mutex, PoisonError};
 
 use audit::{Actor, ActorKind, Failure, Record};
+use parking_lot::Mutex;
 use tasks::Source;
 use types::{AccountId, Timestamp, limits};
 
@@ -73,7 +73,7 @@ impl UnauthenticatedLimiter {
         for text in [user_agent, host, &mut actor.access_key, &mut actor.certificate].into_iter().flatten() {
             text.truncate(text.floor_char_boundary(TEXT_BYTES));
         }
-        let mut second = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut second = self.0.lock();
         let mut due = second.take_due(record.time);
         let group = Group::of(&record);
         if second.admit(&group) {
@@ -86,12 +86,12 @@ impl UnauthenticatedLimiter {
 
     /// Returns the summaries of the previous second once it has elapsed.
     pub(super) fn take_due(&self, now: Timestamp) -> Vec<Record> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).take_due(now)
+        self.0.lock().take_due(now)
     }
 
     /// Drains all pending summaries.
     pub(super) fn drain_summaries(&self) -> Vec<Record> {
-        take(&mut self.0.lock().unwrap_or_else(PoisonError::into_inner).summaries).into_values().collect()
+        take(&mut self.0.lock().summaries).into_values().collect()
     }
 }
 

@@ -5,10 +5,11 @@
 //! pending batch.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use consensus::{Proposal, Published};
+use parking_lot::Mutex;
 use state::{Command, KeyUse, KeysUsed};
 use types::{AccessKeyId, Principal, ProposalId, Region, Timestamp, limits};
 
@@ -50,7 +51,7 @@ impl KeyUses {
         if published.state.last_use(id).is_some_and(|last| now.since(last.at) < PRECISION) {
             return;
         }
-        let mut gathered = self.lock();
+        let mut gathered = self.gathered.lock();
         if gathered.uses.len() >= limits::KEY_USES_PER_COMMAND || gathered.uses.contains_key(id) {
             return;
         }
@@ -70,7 +71,7 @@ impl KeyUses {
 
     /// Proposes the pending batch.
     pub(crate) async fn propose(&self) {
-        let PendingKeyUses { uses, decided_at } = std::mem::take(&mut *self.lock());
+        let PendingKeyUses { uses, decided_at } = std::mem::take(&mut *self.gathered.lock());
         if uses.is_empty() {
             return;
         }
@@ -83,10 +84,5 @@ impl KeyUses {
         if let Err(error) = (self.propose)(proposal, Instant::now() + limits::REQUEST_DEADLINE).await {
             tracing::debug!(%error, "failed to update the last-used timestamps of access keys");
         }
-    }
-
-    fn lock(&self) -> MutexGuard<'_, PendingKeyUses> {
-        // Poisoning is harmless: an interrupted insertion either added the use or did not.
-        self.gathered.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

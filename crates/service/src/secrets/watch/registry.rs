@@ -8,9 +8,10 @@
 //! marks against that state is therefore up to date as of the state's log index.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use consensus::Published;
+use parking_lot::{Mutex, MutexGuard};
 use state::{Secret, SecretUid, State};
 use tokio::sync::Notify;
 use types::{ApiError, ErrorCode, Namespace, Principal, SecretName, limits};
@@ -189,7 +190,7 @@ impl Watchers {
     }
 
     fn lock(&self) -> MutexGuard<'_, Inner> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

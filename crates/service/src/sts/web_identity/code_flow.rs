@@ -1,7 +1,7 @@
 //! The client side of OpenID Connect's authorization code flow with PKCE: the requests to the provider, and the
 //! validation of its ID token (OpenID Connect Core, 3.1).
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use aws_lc_rs::digest::{SHA256, digest};
@@ -12,6 +12,7 @@ use http::header::{ACCEPT, AUTHORIZATION};
 use http::{HeaderMap, HeaderValue, StatusCode};
 use key_service::SealedKind;
 use net::{FetchRequest, PostRequest};
+use parking_lot::Mutex;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_encode};
 use serde::Deserialize;
 use serde_json::{Map, Value};
@@ -308,7 +309,7 @@ struct Discovered {
 
 impl DiscoveryCache {
     fn fresh(&self, provider: &OidcProvider) -> Option<Result<Arc<Endpoints>, ApiError>> {
-        let last = self.last.lock().unwrap_or_else(PoisonError::into_inner);
+        let last = self.last.lock();
         let last = last.as_ref().filter(|last| last.changed_at == provider.changed_at)?;
         let lifetime = if last.result.is_ok() { limits::IDENTITY_KEYS_AGE } else { DISCOVERY_RETRY };
         (last.fetched.elapsed() < lifetime).then(|| last.result.clone())
@@ -316,7 +317,7 @@ impl DiscoveryCache {
 
     fn store(&self, provider: &OidcProvider, result: Result<Arc<Endpoints>, ApiError>) {
         let discovered = Discovered { changed_at: provider.changed_at, fetched: Instant::now(), result };
-        *self.last.lock().unwrap_or_else(PoisonError::into_inner) = Some(discovered);
+        *self.last.lock() = Some(discovered);
     }
 }
 

@@ -6,12 +6,13 @@
 
 use std::collections::HashMap;
 use std::net::IpAddr;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use http::StatusCode;
 use key_service::Barrier;
 use net::{FetchError, FetchRequest, PostRequest, Route, Trust};
+use parking_lot::{Mutex, MutexGuard};
 use serde::Deserialize;
 use state::{OidcProvider, ProviderFacts};
 use tasks::{FairPool, Permit, PoolLimits, Source};
@@ -208,7 +209,7 @@ impl IdentityProviders {
 
     /// Returns a provider's cache entry. If the cache is full, the account with the most entries loses one.
     pub(super) fn provider_entry(&self, provider: &OidcProvider) -> Arc<Provider> {
-        let mut accounts = self.providers.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut accounts = self.providers.lock();
         let own = accounts.entry(provider.account).or_default();
         let position = own.iter().rposition(|entry| entry.uid == provider.uid);
         let entry = position.map_or_else(|| Arc::new(Provider::new(provider.uid)), |position| own.remove(position));
@@ -241,13 +242,13 @@ impl Provider {
     }
 
     fn known(&self) -> MutexGuard<'_, CachedKeys> {
-        self.known.lock().unwrap_or_else(PoisonError::into_inner)
+        self.known.lock()
     }
 
     /// Rate-limits log messages about the provider's servers. Returns `true`, and restarts the interval, if nothing
     /// was logged within `pause`.
     pub(super) fn should_log_failure(&self, pause: Duration) -> bool {
-        let mut complained = self.complained.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut complained = self.complained.lock();
         let may = complained.is_none_or(|at| at.elapsed() >= pause);
         if may {
             *complained = Some(Instant::now());
@@ -454,7 +455,7 @@ mod tests {
             providers.provider_entry(&OidcProvider { uid, account: other_account(), ..provider.clone() });
         }
         assert!(Arc::ptr_eq(&entry, &providers.provider_entry(&provider)));
-        assert_eq!(providers.providers.lock().unwrap().values().flatten().count(), MAX_CACHED_PROVIDERS);
+        assert_eq!(providers.providers.lock().values().flatten().count(), MAX_CACHED_PROVIDERS);
     }
 
     #[tokio::test(start_paused = true)]

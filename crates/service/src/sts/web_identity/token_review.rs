@@ -5,12 +5,12 @@
 //! submitted, and the result is cached for a few seconds.
 
 use std::collections::HashMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use aws_lc_rs::digest::{Context, SHA256};
 use key_service::{Barrier, SealedKind};
 use net::{FetchError, FetchRequest, Trust};
+use parking_lot::{Mutex, MutexGuard};
 use serde::{Deserialize, Serialize};
 use state::{OidcProvider, TokenReview};
 use types::{ApiError, ErrorCode, Plaintext, limits};
@@ -35,7 +35,7 @@ pub(super) struct Reviews(Mutex<HashMap<[u8; 32], (Instant, bool)>>);
 
 impl Reviews {
     fn lock_results(&self) -> MutexGuard<'_, HashMap<[u8; 32], (Instant, bool)>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     fn cached_result(&self, name: &[u8; 32]) -> Option<bool> {

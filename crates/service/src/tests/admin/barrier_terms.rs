@@ -2,12 +2,13 @@
 //! and scripted members.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use consensus::{Holdings, NoQuorum, Proposal, ProposeError, Published, Receipt, StaleState};
 use key_service::{Barrier, KeyMaterial, Keyfile, Keyring, RootKeyProvider, TermBounds, record_term};
+use parking_lot::Mutex;
 use state::SealedKey;
 use tempfile::TempDir;
 use types::{ClusterId, NodeId, Timestamp};
@@ -50,7 +51,7 @@ struct Nodes {
 
 impl Nodes {
     fn change(&self, id: u64, change: impl FnOnce(&mut Holdings)) {
-        change(self.holdings.lock().unwrap().get_mut(&NodeId(id)).unwrap().as_mut().unwrap());
+        change(self.holdings.lock().get_mut(&NodeId(id)).unwrap().as_mut().unwrap());
     }
 }
 
@@ -86,11 +87,11 @@ impl Members for Nodes {
     }
 
     async fn holdings(&self) -> BTreeMap<NodeId, Result<Holdings, String>> {
-        self.holdings.lock().unwrap().clone()
+        self.holdings.lock().clone()
     }
 
     async fn compact(&self, member: NodeId) -> Result<(), String> {
-        self.compacted.lock().unwrap().push(member);
+        self.compacted.lock().push(member);
         let (active, purged) = (self.barrier.active_term(), self.cluster.local_state().applied_index);
         self.change(member.0, |holdings| (holdings.oldest_term, holdings.purged) = (active, purged));
         Ok(())
@@ -200,7 +201,7 @@ impl Leader {
             self.world.barrier.retire_before(self.keyring_editor.keyring(Some(current)).oldest_term());
         }
         let active = self.world.barrier.active_term();
-        for holdings in self.nodes.holdings.lock().unwrap().values_mut().flatten() {
+        for holdings in self.nodes.holdings.lock().values_mut().flatten() {
             holdings.sealed_records = if holdings.active_term == active { holdings.sealed_records } else { 0 };
             holdings.active_term = active;
         }
@@ -280,7 +281,7 @@ async fn old_term_is_rotated_and_retired_without_data_loss() {
     }
     assert_eq!((leader.oldest_and_newest(), leader.world.barrier.terms()), ((2, 2), vec![2]));
     assert_eq!(leader.terms_of_keys(), [2]);
-    assert_eq!(*leader.nodes.compacted.lock().unwrap(), [1, 2, 3].map(NodeId));
+    assert_eq!(*leader.nodes.compacted.lock(), [1, 2, 3].map(NodeId));
     assert!(leader.world.state().keyring().unwrap().retired_at > 0);
     // Both the secret access key that verifies the signature and the key material that decrypts the value were
     // re-encrypted.
@@ -321,7 +322,7 @@ async fn unresponsive_member_counts_as_busiest() {
     let mut leader = Leader::new(TermBounds { records: 1_000, ..TermBounds::default() });
     leader.nodes.change(1, |holdings| holdings.sealed_records = 495);
     leader.nodes.change(2, |holdings| holdings.sealed_records = 9);
-    leader.nodes.holdings.lock().unwrap().insert(NodeId(3), Err("no answer".to_owned()));
+    leader.nodes.holdings.lock().insert(NodeId(3), Err("no answer".to_owned()));
     leader.turn().await;
     assert_eq!(leader.oldest_and_newest(), (1, 1));
     leader.nodes.change(1, |holdings| holdings.sealed_records = 496);
@@ -358,7 +359,7 @@ async fn with_two_terms() -> Leader {
     assert!(leader.turn().await);
     assert!(leader.turn().await);
     assert_eq!((leader.oldest_and_newest(), leader.terms_of_keys()), ((1, 2), vec![2]));
-    assert!(leader.nodes.compacted.lock().unwrap().is_empty());
+    assert!(leader.nodes.compacted.lock().is_empty());
     leader
 }
 
@@ -373,15 +374,15 @@ async fn term_is_kept_while_member_may_need_it() {
     for case in cases {
         let mut leader = with_two_terms().await;
         for _ in 0..8 {
-            let reports = leader.nodes.holdings.lock().unwrap()[&NodeId(2)].clone();
+            let reports = leader.nodes.holdings.lock()[&NodeId(2)].clone();
             if let Ok(holdings) = reports {
-                leader.nodes.holdings.lock().unwrap().insert(NodeId(2), case(&holdings));
+                leader.nodes.holdings.lock().insert(NodeId(2), case(&holdings));
             }
             // Calling `turn` here would make the member load the new term.
             assert!(!leader.turns.tick(&leader.pipeline).await);
         }
         assert_eq!(leader.oldest_and_newest(), (1, 2));
-        assert!(leader.nodes.compacted.lock().unwrap().is_empty());
+        assert!(leader.nodes.compacted.lock().is_empty());
     }
 }
 
@@ -398,7 +399,7 @@ async fn term_is_kept_until_its_sessions_expire() {
     );
     leader.world.pass_days(1);
     assert!(!leader.turn().await);
-    assert!(leader.nodes.compacted.lock().unwrap().is_empty());
+    assert!(leader.nodes.compacted.lock().is_empty());
     leader.world.pass_days(1);
     while leader.turn().await {}
     assert_eq!(leader.oldest_and_newest(), (2, 2));
@@ -415,12 +416,12 @@ async fn retirement_ignores_reports_predating_term_switch() {
     // Their logs start before the index, so members may still send each other older entries.
     for id in 1..=3 {
         assert!(leader.turn().await);
-        assert_eq!(leader.nodes.compacted.lock().unwrap().last(), Some(&NodeId(id)));
+        assert_eq!(leader.nodes.compacted.lock().last(), Some(&NodeId(id)));
     }
     // A snapshot in flight may be older still.
     leader.nodes.change(3, |holdings| holdings.is_receiving = true);
     assert!(leader.turn().await);
-    assert_eq!((leader.oldest_and_newest(), leader.nodes.compacted.lock().unwrap().len()), ((1, 2), 4));
+    assert_eq!((leader.oldest_and_newest(), leader.nodes.compacted.lock().len()), ((1, 2), 4));
     leader.nodes.change(3, |holdings| holdings.is_receiving = false);
     leader.turn().await;
     assert_eq!(leader.oldest_and_newest(), (2, 2));

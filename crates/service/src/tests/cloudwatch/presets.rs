@@ -226,7 +226,7 @@ async fn perform(fixture: &RotationFixture, step: Step) {
         Step::MissRotation => {
             fixture.schedule_every(1).await;
             // Neither node leads, so nothing rotates.
-            *fixture.leader.lock().unwrap() = (3, 2);
+            *fixture.leader.lock() = (3, 2);
             world.pass_days(3);
         }
         Step::WrongPassword => mistype_password(world).await,

@@ -27,7 +27,7 @@ async fn secret_rotates_end_to_end() {
     // The final step is a login with AWSCURRENT.
     assert_eq!(stage.rotator.steps()[..5], [&STEPS[..], &[Step::TestSecret]].concat());
     stage.settle().await;
-    assert_eq!(stage.events.0.lock().unwrap()[..2], ["RotationStarted", "RotationSucceeded"]);
+    assert_eq!(stage.events.0.lock()[..2], ["RotationStarted", "RotationSucceeded"]);
     let description = stage.world.describe("a").await.unwrap().rotation.unwrap();
     assert!(description.last_rotated_date.is_some());
 }
@@ -78,7 +78,7 @@ async fn failed_step_retries_with_same_value() {
     assert_eq!(Some(again.token), token);
     assert_eq!(stage.value().await, created.plaintext().expose_secret());
     stage.assert_consistent(2).await;
-    let events = stage.events.0.lock().unwrap().clone();
+    let events = stage.events.0.lock().clone();
     assert!(events.contains(&"RotationFailed") && events.contains(&"TestRotationSucceeded"), "{events:?}");
 }
 
@@ -158,12 +158,12 @@ async fn new_leader_resumes_step_without_counting_failure() {
                 stage.until(|_| stage.rotator.steps().contains(&step)).await;
                 stage.settle().await;
                 assert_eq!(stage.job().unwrap().step, step);
-                *stage.leader.lock().unwrap() = (2, 2);
+                *stage.leader.lock() = (2, 2);
             }
             assert_eq!(stage.wait_for_result().await, RotationResult::Succeeded, "{step:?} {act:?}");
             assert_eq!(stage.job().unwrap().last_failure, None, "{step:?} {act:?}");
             stage.assert_consistent(2).await;
-            let calls = stage.rotator.calls.lock().unwrap().clone();
+            let calls = stage.rotator.calls.lock().clone();
             assert!(calls.iter().all(|(_, version)| version.as_str() == token("one")), "{calls:?}");
             // No earlier step is repeated.
             let first = calls.iter().position(|(called, _)| *called == step).unwrap();
@@ -178,7 +178,7 @@ async fn next_password_waits_out_former_leader() {
     stage.rotator.then(Step::SetSecret, StepBehaviour::HangBefore);
     stage.rotate("one").await;
     stage.until(|_| stage.rotator.steps().contains(&Step::SetSecret)).await;
-    *stage.leader.lock().unwrap() = (2, 2);
+    *stage.leader.lock() = (2, 2);
     let since = Instant::now();
     assert_eq!(stage.wait_for_result().await, RotationResult::Succeeded);
     // The former leader's statement would undo the next rotation, even if the new leader's clock is ahead.
@@ -227,7 +227,7 @@ async fn new_leader_waits_while_an_older_release_may_succeed_it() {
     stage.rotator.then(Step::SetSecret, StepBehaviour::HangBefore);
     stage.rotate("one").await;
     stage.until(|_| stage.rotator.steps().contains(&Step::SetSecret)).await;
-    *stage.leader.lock().unwrap() = (2, 2);
+    *stage.leader.lock() = (2, 2);
     let since = Instant::now();
     assert_eq!(stage.wait_for_result().await, RotationResult::Succeeded);
     assert!(since.elapsed() >= rotators::FENCE, "{:?}", since.elapsed());
@@ -240,7 +240,7 @@ async fn rotations_finish_while_leader_changes_every_five_seconds() {
         for term in 2..u64::MAX {
             tokio::time::sleep(Duration::from_secs(5)).await;
             stage.world.pass_seconds(5);
-            *stage.leader.lock().unwrap() = (1 + (term + 1) % 2, term);
+            *stage.leader.lock() = (1 + (term + 1) % 2, term);
         }
     };
     let rotations = async {
@@ -313,7 +313,7 @@ async fn leader_churn_completes_each_rotation_once() {
     }
     for term in 2..60 {
         tokio::time::sleep(Duration::from_secs(1)).await;
-        *stage.leader.lock().unwrap() = (1 + term % 2, term);
+        *stage.leader.lock() = (1 + term % 2, term);
     }
     tokio::time::sleep(Duration::from_secs(600)).await;
     let state = stage.world.state();
@@ -348,7 +348,7 @@ async fn interrupted_rotation_resumes_before_queued_ones() {
     for name in others {
         rotate(name).await;
     }
-    *stage.leader.lock().unwrap() = (2, 2);
+    *stage.leader.lock() = (2, 2);
     let has_ended = |name: &String| {
         let uid = stage.secret(name).uid;
         stage.world.state().rotation_job(uid).is_some_and(|job| !job.is_in_progress())
@@ -390,5 +390,5 @@ async fn rotation_superseded_after_finishing_counts_as_success() {
     stage.assert_consistent(3).await;
     stage.settle().await;
     let both = ["RotationStarted", "RotationSucceeded", "RotationStarted", "RotationSucceeded"];
-    assert_eq!(stage.events.0.lock().unwrap()[..], both);
+    assert_eq!(stage.events.0.lock()[..], both);
 }

@@ -42,7 +42,7 @@ async fn put_or_cancel_interrupts_rotation() {
     assert_eq!(stage.wait_for_result().await, RotationResult::Superseded);
     stage.rotator.set_password(&stage.arn(), b"mine");
     stage.settle().await;
-    assert_eq!(stage.events.0.lock().unwrap()[..], ["RotationStarted", "RotationAbandoned"]);
+    assert_eq!(stage.events.0.lock()[..], ["RotationStarted", "RotationAbandoned"]);
     stage.rotate("two").await;
     assert_eq!(stage.wait_for_result().await, RotationResult::Succeeded);
 
@@ -337,7 +337,7 @@ async fn rollback_at_last_step_reports_no_success() {
     stage.roll_back().await;
     assert_eq!(stage.wait_for_result().await, RotationResult::RolledBack);
     stage.settle().await;
-    let events = stage.events.0.lock().unwrap().clone();
+    let events = stage.events.0.lock().clone();
     assert!(!events.contains(&"RotationSucceeded"), "{events:?}");
     stage.assert_value_and_password(b"v1").await;
 }
@@ -370,6 +370,6 @@ async fn failed_rotation_preserves_later_revert() {
     stage.wait_until_finished_with(RotationResult::RolledBack).await;
     stage.settle().await;
     stage.assert_value_and_password(b"v1").await;
-    let events = stage.events.0.lock().unwrap().clone();
+    let events = stage.events.0.lock().clone();
     assert_eq!(events.last(), Some(&"RotationAbandoned"), "{events:?}");
 }

@@ -1,10 +1,11 @@
 //! Fixture for rotation tests: nodes that take turns as leader, a scripted rotator and a fake database.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use consensus::{NoQuorum, Proposal, ProposeError, Published, Receipt, StaleState};
+use parking_lot::Mutex;
 use rotation::{Failure, Invocation, RotationFuture, Rotator, SecretStage, Step, Store};
 use state::{RotationJob, RotationResult, Secret, State};
 use types::{Namespace, SecretArn, SecretId, Timestamp, VersionId};
@@ -48,7 +49,7 @@ impl Replicated for Member {
     }
 
     fn leading_term(&self) -> Option<u64> {
-        let (leader, term) = *self.leader.lock().unwrap();
+        let (leader, term) = *self.leader.lock();
         (leader == self.id).then_some(term)
     }
 
@@ -102,24 +103,24 @@ impl std::fmt::Debug for ScriptedRotator {
 
 impl ScriptedRotator {
     pub(crate) fn then(&self, step: Step, act: StepBehaviour) {
-        self.script.lock().unwrap().push_back((step, act));
+        self.script.lock().push_back((step, act));
     }
 
     fn act(&self, step: Step) -> Option<StepBehaviour> {
-        let mut script = self.script.lock().unwrap();
+        let mut script = self.script.lock();
         script.pop_front_if(|(of, _)| *of == step).map(|(_, act)| act)
     }
 
     pub(crate) fn password(&self, secret: &SecretArn) -> Vec<u8> {
-        self.passwords.lock().unwrap().get(secret).cloned().unwrap_or_else(|| b"v1".to_vec())
+        self.passwords.lock().get(secret).cloned().unwrap_or_else(|| b"v1".to_vec())
     }
 
     pub(crate) fn set_password(&self, secret: &SecretArn, password: &[u8]) {
-        self.passwords.lock().unwrap().insert(secret.clone(), password.to_vec());
+        self.passwords.lock().insert(secret.clone(), password.to_vec());
     }
 
     pub(crate) fn steps(&self) -> Vec<Step> {
-        self.calls.lock().unwrap().iter().map(|(step, _)| *step).collect()
+        self.calls.lock().iter().map(|(step, _)| *step).collect()
     }
 
     /// Performs a step as a single-user rotator would.
@@ -153,14 +154,14 @@ impl ScriptedRotator {
 impl Rotator for ScriptedRotator {
     fn invoke<'a>(&'a self, invocation: &'a Invocation, store: &'a dyn Store) -> RotationFuture<'a, ()> {
         Box::pin(async move {
-            self.calls.lock().unwrap().push((invocation.step, invocation.token.clone()));
+            self.calls.lock().push((invocation.step, invocation.token.clone()));
             let act = self.act(invocation.step);
             match act {
                 Some(StepBehaviour::Fail) => return Err(Failure::new("scripted failure")),
                 Some(StepBehaviour::Crash) => panic!("scripted crash"),
                 Some(StepBehaviour::HangBefore) => std::future::pending().await,
                 Some(StepBehaviour::LoseLeadership) => {
-                    let mut leader = self.leader.lock().unwrap();
+                    let mut leader = self.leader.lock();
                     *leader = (3 - leader.0, leader.1 + 1);
                 }
                 Some(StepBehaviour::HangAfter | StepBehaviour::LateStatement) | None => {}
@@ -190,7 +191,7 @@ impl Recorder for Events {
     fn record(&self, _: &Record<'_>) {}
 
     fn rotation(&self, event: &RotationEvent<'_>) {
-        self.0.lock().unwrap().push(event.kind.name());
+        self.0.lock().push(event.kind.name());
     }
 }
 

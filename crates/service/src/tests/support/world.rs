@@ -2,14 +2,15 @@
 
 use std::collections::VecDeque;
 use std::future::Future;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
 use api::{OPERATIONS, Operation, RequestInput};
 use audit::MemoryTrail;
 use consensus::{Clock, NoQuorum, Proposal, ProposeError, Published, Receipt, StaleState};
 use key_service::{Barrier, IdempotencyKey, KeyMaterial, SealedKind};
+use parking_lot::{Mutex, MutexGuard};
 use state::{
     Bootstrap, Command, Envelope, Level, Lineage, Outcome, Record, RecordKey, RestoreParams, SetLevel, State,
     StateBuilder,
@@ -197,7 +198,7 @@ impl Replication {
 
 impl Cluster {
     pub(crate) fn lock(&self) -> MutexGuard<'_, Replication> {
-        self.replication.lock().unwrap()
+        self.replication.lock()
     }
 
     /// Blocks proposals until the guard is dropped.
@@ -280,7 +281,7 @@ pub(crate) struct Records(Mutex<Vec<CapturedRecord>>);
 impl Recorder for Records {
     fn record(&self, record: &RequestRecord<'_>) {
         assert_eq!((record.request_id, record.region.as_str().is_empty()), ("request", false));
-        self.0.lock().unwrap().push(CapturedRecord {
+        self.0.lock().push(CapturedRecord {
             operation: record.action.name(),
             principal: record.principal.cloned(),
             outcome: record.outcome,
@@ -447,7 +448,7 @@ impl World {
     }
 
     pub(crate) fn seen(&self) -> Vec<CapturedRecord> {
-        self.records.0.lock().unwrap().clone()
+        self.records.0.lock().clone()
     }
 
     pub(crate) async fn read<U: Read>(&self, input: U::Input) -> Result<U::Output, ApiError> {

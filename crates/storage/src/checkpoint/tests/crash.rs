@@ -1,6 +1,6 @@
 //! Crashes and failures in the middle of a checkpoint.
 
-use std::sync::Mutex;
+use parking_lot::Mutex;
 
 use super::*;
 use crate::checkpoint::sled_store::Step;
@@ -85,7 +85,7 @@ fn copied_at_each_step(
     let probe = {
         let (taken, from, to) = (taken.clone(), fixture.path(), copies.to_owned());
         move |step| {
-            let mut taken = taken.lock().unwrap();
+            let mut taken = taken.lock();
             let to = to.join(taken.len().to_string());
             copy_tree(&from, &to);
             taken.push((step, to));
@@ -95,7 +95,7 @@ fn copied_at_each_step(
     store.set_batch_bytes(64 << 10);
     store.set_probe(Box::new(probe));
     write();
-    let mut taken = std::mem::take(&mut *taken.lock().unwrap());
+    let mut taken = std::mem::take(&mut *taken.lock());
     let batches = taken.iter().filter(|(step, _)| *step == Step::Batch).count();
     assert!(batches > 1, "{batches} batches are too few to crash between");
     taken.drain(1..batches - 1);

@@ -4,7 +4,8 @@ use std::fs::{self, File};
 use std::io;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
-use std::sync::{Condvar, Mutex};
+
+use parking_lot::{Condvar, Mutex};
 
 use crate::log::sector::SECTOR_BYTES;
 use crate::log::segment::Disk;
@@ -59,41 +60,41 @@ enum Undo {
 impl FaultyDisk {
     /// Injects `fault` at the given call number, counting from 1.
     pub(super) fn fail_at(&self, call: u64, fault: Fault) {
-        self.state.lock().unwrap().fault = Some((call, fault));
+        self.state.lock().fault = Some((call, fault));
     }
 
     /// Blocks all calls until [`FaultyDisk::open_gate`].
     pub(super) fn close_gate(&self) {
-        self.state.lock().unwrap().is_shut = true;
+        self.state.lock().is_shut = true;
     }
 
     pub(super) fn open_gate(&self) {
-        self.state.lock().unwrap().is_shut = false;
+        self.state.lock().is_shut = false;
         self.opened.notify_all();
     }
 
     pub(super) fn calls(&self) -> u64 {
-        self.state.lock().unwrap().calls
+        self.state.lock().calls
     }
 
     pub(super) fn syncs(&self) -> u64 {
-        self.state.lock().unwrap().syncs
+        self.state.lock().syncs
     }
 
     /// Returns the size of each write.
     pub(super) fn writes(&self) -> Vec<usize> {
-        self.state.lock().unwrap().writes.clone()
+        self.state.lock().writes.clone()
     }
 
     /// Returns the number of calls made after the fault.
     pub(super) fn calls_after_fault(&self) -> u64 {
-        self.state.lock().unwrap().calls_after_fault.unwrap()
+        self.state.lock().calls_after_fault.unwrap()
     }
 
     fn call(&self, is_sync: bool, act: impl FnOnce(&mut State) -> io::Result<()>) -> io::Result<()> {
-        let mut state = self.state.lock().unwrap();
+        let mut state = self.state.lock();
         while state.is_shut {
-            state = self.opened.wait(state).unwrap();
+            self.opened.wait(&mut state);
         }
         state.calls += 1;
         state.calls_after_fault = state.calls_after_fault.map(|calls| calls + 1);

@@ -1,8 +1,9 @@
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use axum::Router;
 use axum::routing::post;
 use net::ListenerLimits;
+use parking_lot::Mutex;
 use serde_json::json;
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
@@ -26,7 +27,7 @@ impl Fixture {
         let collect = move |headers: HeaderMap, body: String| {
             let status = StatusCode::from_u16(status(&headers, &body)).unwrap();
             if status.is_success() {
-                store.lock().unwrap().push_str(&body);
+                store.lock().push_str(&body);
             }
             std::future::ready(status)
         };
@@ -49,7 +50,7 @@ impl Fixture {
     }
 
     fn distinct_ids(&self) -> Vec<String> {
-        let mut ids = request_ids(&self.accepted.lock().unwrap());
+        let mut ids = request_ids(&self.accepted.lock());
         ids.sort();
         ids.dedup();
         ids
@@ -67,7 +68,7 @@ async fn batches_shrink_to_the_collectors_limit() {
     let mut fixture = Fixture::new(|_, body| if body.len() > 5_000 { 413 } else { 200 }).await;
     let ids = fixture.trail.add_many("a", 60).await;
     fixture.deliver().await.unwrap();
-    assert_eq!(request_ids(&fixture.accepted.lock().unwrap()), ids);
+    assert_eq!(request_ids(&fixture.accepted.lock()), ids);
     assert_eq!(fixture.counters(), [0, 0, 0]);
 
     fixture.trail.add("large", 8_000).await;
@@ -94,19 +95,19 @@ async fn rejected_records_are_skipped_and_counted() {
 async fn misconfigured_collector_loses_no_records() {
     let status = Arc::new(Mutex::new(200));
     let current = status.clone();
-    let mut fixture = Fixture::new(move |_, _| *current.lock().unwrap()).await;
+    let mut fixture = Fixture::new(move |_, _| *current.lock()).await;
     let mut ids = fixture.trail.add_many("a", 1).await;
     fixture.deliver().await.unwrap();
     ids.extend(fixture.trail.add_many("b", 3).await);
     for failure in [301, 400, 401, 403, 404, 405, 413, 415, 422, 429, 500, 503] {
-        *status.lock().unwrap() = failure;
+        *status.lock() = failure;
         let error = fixture.deliver().await.unwrap_err().to_string();
         assert!(error.contains(&failure.to_string()), "{error}");
         assert_eq!(fixture.counters(), [3, 0, 0], "{failure}");
     }
-    *status.lock().unwrap() = 204;
+    *status.lock() = 204;
     fixture.deliver().await.unwrap();
-    assert_eq!(request_ids(&fixture.accepted.lock().unwrap()), ids);
+    assert_eq!(request_ids(&fixture.accepted.lock()), ids);
 }
 
 #[tokio::test]

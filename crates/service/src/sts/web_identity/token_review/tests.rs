@@ -31,7 +31,7 @@ async fn review(State(reported): State<MockResponse>, headers: HeaderMap, messag
         "spec": {"token": "a.b.c", "audiences": [AUDIENCE]},
     });
     assert_eq!((&message, headers["authorization"].to_str().unwrap()), (&expected, CREDENTIAL));
-    let (status, response) = reported.lock().unwrap().clone();
+    let (status, response) = reported.lock().clone();
     (StatusCode::from_u16(status).unwrap(), response.to_string())
 }
 
@@ -109,7 +109,7 @@ async fn review_must_confirm_subject_and_audience() {
         (401, json!({}), Some(unreachable)),
         (500, json!({}), Some(unreachable)),
     ]) {
-        *response.lock().unwrap() = (status, reply.clone());
+        *response.lock() = (status, reply.clone());
         assert_eq!(review(changed_at, true).await, expected, "{status} {reply}");
     }
     // The first result stays cached for a few seconds.

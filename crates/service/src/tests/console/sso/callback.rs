@@ -221,7 +221,7 @@ async fn user_info_adds_claims_and_its_failure_skips_no_deny() {
         new_role(UniqueId::new(IdentityKind::Role, std::array::from_fn(|at| u8::from(at == 0))), "staff", &policy);
     sso.world.cluster.lock().commit(command(role)).unwrap();
     let roles = async |user_info, groups: Option<[&str; 1]>| {
-        *sso.provider.user_info.lock().unwrap() = Some(user_info);
+        *sso.provider.user_info.lock() = Some(user_info);
         sso.world.pass_minutes(1);
         sso.grant(json!({"groups": groups})).await.map(|grant| grant.roles.len()).map_err(|error| error.message)
     };

@@ -1,7 +1,7 @@
 //! A mock identity provider on loopback. Its token endpoint checks the client and the PKCE verifier.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::SystemTime;
 
 use aws_lc_rs::digest::{SHA256, digest};
@@ -14,6 +14,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use net::ListenerLimits;
 use net::pki::CertificateAuthority;
+use parking_lot::Mutex;
 use percent_encoding::percent_decode_str;
 use serde_json::{Value, json};
 use tokio::net::TcpListener;
@@ -65,7 +66,7 @@ impl Provider {
         assert_eq!([&*request["client_id"], &*request["scope"]], [CLIENT_ID, "openid profile email"]);
         let mut all = json!({"nonce": request["nonce"]});
         all.as_object_mut().unwrap().extend(claims.as_object().unwrap().clone());
-        let (state, mut codes) = (request["state"].clone(), self.codes.lock().unwrap());
+        let (state, mut codes) = (request["state"].clone(), self.codes.lock());
         let (redirect_uri, code) = (request["redirect_uri"].clone(), format!("code/{}", codes.len()));
         codes.insert(code.clone(), (request, self.id_token(&all)));
         (redirect_uri, state, code)
@@ -97,7 +98,7 @@ async fn discovery(State(provider): State<Arc<Provider>>) -> String {
 
 async fn user_info(State(provider): State<Arc<Provider>>, headers: HeaderMap) -> String {
     assert_eq!(headers["authorization"], "Bearer opaque");
-    provider.user_info.lock().unwrap().as_ref().unwrap().to_string()
+    provider.user_info.lock().as_ref().unwrap().to_string()
 }
 
 async fn keys(State(provider): State<Arc<Provider>>) -> String {
@@ -118,11 +119,11 @@ async fn token(State(provider): State<Arc<Provider>>, headers: HeaderMap, body: 
         return (StatusCode::UNAUTHORIZED, json!({"error": "invalid_client"}).to_string());
     }
     let challenge = URL_SAFE_NO_PAD.encode(digest(&SHA256, form["code_verifier"].as_bytes()));
-    match provider.codes.lock().unwrap().get(&form["code"]) {
+    match provider.codes.lock().get(&form["code"]) {
         Some((request, id_token))
             if request["code_challenge"] == challenge && request["redirect_uri"] == form["redirect_uri"] =>
         {
-            let access_token = provider.user_info.lock().unwrap().as_ref().map(|_| "opaque");
+            let access_token = provider.user_info.lock().as_ref().map(|_| "opaque");
             (StatusCode::OK, json!({"id_token": id_token, "access_token": access_token}).to_string())
         }
         _ => {
