@@ -1,5 +1,5 @@
-//! Background tasks, blocking work, and the [`FairPool`] and [`FairBudget`] that share a node's capacity between its
-//! clients.
+//! Background tasks and their [`Supervisor`], blocking work, and the [`FairPool`] and [`FairBudget`] that share a node's
+//! capacity between its clients.
 //!
 //! Tokio's task machinery is monomorphized for every future type and every scheduler. The functions here box the work
 //! first so that it is compiled only once, at the cost of one allocation per task.
@@ -8,6 +8,7 @@ mod fair_budget;
 mod fair_pool;
 #[cfg(feature = "simulation")]
 pub mod simulation;
+mod supervisor;
 
 use std::any::Any;
 use std::pin::Pin;
@@ -15,15 +16,18 @@ use std::{error, fmt};
 
 pub use fair_budget::{BudgetPermit, FairBudget};
 pub use fair_pool::{Exhausted, FairPool, Permit, PoolKey, PoolLimits, Source};
+pub use supervisor::{Spawner, Supervisor, TaskPanicked, Ticker};
 use tokio::task::JoinHandle;
 
-/// Spawns a background task. Dropping the handle does not cancel it.
+type BoxedTask = Pin<Box<dyn Future<Output = ()> + Send>>;
+
+/// Spawns a short-lived task. Dropping the handle does not cancel it. Start a node's loops with a [`Spawner`] instead.
 pub fn spawn(task: impl Future<Output = ()> + Send + 'static) -> JoinHandle<()> {
     spawn_boxed(Box::pin(task))
 }
 
 #[inline(never)]
-fn spawn_boxed(task: Pin<Box<dyn Future<Output = ()> + Send>>) -> JoinHandle<()> {
+fn spawn_boxed(task: BoxedTask) -> JoinHandle<()> {
     tokio::spawn(on_this_host(task))
 }
 
