@@ -198,6 +198,8 @@ messages! {
     identity ListUserTagsRequest: tags as identity::v1::Tag;
     identity ListUsersRequest: users as identity::v1::User;
     identity ListVirtualMfaDevicesRequest: virtual_mfa_devices as identity::v1::VirtualMfaDevice;
+    identity SimulateCustomPolicyRequest: evaluation_results as identity::v1::EvaluationResult;
+    identity SimulatePrincipalPolicyRequest: evaluation_results as identity::v1::EvaluationResult;
 }
 
 // Within each page, the secrets come first, followed by the errors.

@@ -4,9 +4,8 @@ pub(crate) mod args;
 
 use std::time::SystemTime;
 
-use client::accounts::{
-    Account, Accounts, CloseAccountRequest, CreateAccountRequest, ListAccountsRequest, ReopenAccountRequest,
-};
+use client::Client;
+use client::accounts::{Account, CloseAccountRequest, CreateAccountRequest, ListAccountsRequest, ReopenAccountRequest};
 use client::identity::Timestamp;
 use serde_json::{Value, json};
 
@@ -24,11 +23,11 @@ pub(crate) fn run(command: AccountCommand, output: Output) -> anyhow::Result<()>
     block_on(Box::pin(async move {
         match command {
             AccountCommand::Create { name, account_id, yes, connection } => {
-                let accounts = connect(&connection)?.accounts();
+                let client = connect(&connection)?;
                 if !yes && prompt::is_interactive() {
-                    confirm_duplicate_name(&name, &accounts).await?;
+                    confirm_duplicate_name(&name, &client).await?;
                 }
-                let created = accounts.create_account(CreateAccountRequest { name, account_id }).await?;
+                let created = client.accounts().create_account(CreateAccountRequest { name, account_id }).await?;
                 let json = json!({
                     "account_id": created.account_id,
                     "access_key_id": created.access_key_id,
@@ -42,7 +41,7 @@ pub(crate) fn run(command: AccountCommand, output: Output) -> anyhow::Result<()>
                 })
             }
             AccountCommand::List { connection } => {
-                let listed = list(&connect(&connection)?.accounts()).await?;
+                let listed = list(&connect(&connection)?).await?;
                 let json: Vec<Value> = listed.iter().map(account_json).collect();
                 output.print_table(
                     &json!({ "accounts": json }),
@@ -51,22 +50,24 @@ pub(crate) fn run(command: AccountCommand, output: Output) -> anyhow::Result<()>
                 )
             }
             AccountCommand::Close { account, window_in_days, connection } => {
-                let accounts = connect(&connection)?.accounts();
-                let account_id = resolve_account_id(account, &accounts).await?;
-                show(accounts.close_account(CloseAccountRequest { account_id, window_in_days }).await?.account, output)
+                let client = connect(&connection)?;
+                let account_id = resolve_account_id(account, &client).await?;
+                let request = CloseAccountRequest { account_id, window_in_days };
+                show(client.accounts().close_account(request).await?.account, output)
             }
             AccountCommand::Reopen { account, connection } => {
-                let accounts = connect(&connection)?.accounts();
-                let account_id = resolve_account_id(account, &accounts).await?;
-                show(accounts.reopen_account(ReopenAccountRequest { account_id }).await?.account, output)
+                let client = connect(&connection)?;
+                let account_id = resolve_account_id(account, &client).await?;
+                let request = ReopenAccountRequest { account_id };
+                show(client.accounts().reopen_account(request).await?.account, output)
             }
         }
     }))
 }
 
 /// Asks for confirmation if an open account has this name, since an earlier attempt may have succeeded.
-async fn confirm_duplicate_name(name: &str, accounts: &Accounts) -> anyhow::Result<()> {
-    let listed = list(accounts).await?;
+async fn confirm_duplicate_name(name: &str, client: &Client) -> anyhow::Result<()> {
+    let listed = list(client).await?;
     match listed.iter().find(|account| account.name == name && account.status == OPEN) {
         Some(there) => prompt::confirm(&format!("Account {} is already named {name}.", there.account_id), "create"),
         None => Ok(()),
@@ -74,11 +75,11 @@ async fn confirm_duplicate_name(name: &str, accounts: &Accounts) -> anyhow::Resu
 }
 
 /// Resolves an account ID or a unique account name to an ID.
-async fn resolve_account_id(account: String, accounts: &Accounts) -> anyhow::Result<String> {
+async fn resolve_account_id(account: String, client: &Client) -> anyhow::Result<String> {
     if !account.is_empty() && account.bytes().all(|byte| byte.is_ascii_digit()) {
         return Ok(account);
     }
-    find_unique_by_name(&account, &list(accounts).await?).map_err(anyhow::Error::msg)
+    find_unique_by_name(&account, &list(client).await?).map_err(anyhow::Error::msg)
 }
 
 fn find_unique_by_name(name: &str, listed: &[Account]) -> Result<String, String> {
@@ -94,16 +95,8 @@ fn find_unique_by_name(name: &str, listed: &[Account]) -> Result<String, String>
     }
 }
 
-async fn list(accounts: &Accounts) -> anyhow::Result<Vec<Account>> {
-    let (mut listed, mut marker) = (Vec::new(), None);
-    loop {
-        let page = accounts.list_accounts(ListAccountsRequest { max_items: None, marker }).await?;
-        listed.extend(page.accounts);
-        marker = page.marker;
-        if marker.is_none() {
-            return Ok(listed);
-        }
-    }
+async fn list(client: &Client) -> Result<Vec<Account>, client::Error> {
+    client.list(ListAccountsRequest::default()).all().await
 }
 
 fn show(account: Option<Account>, output: Output) -> anyhow::Result<()> {

@@ -15,9 +15,9 @@ use client::identity::{
     DeleteGroupRequest, DeletePolicyRequest, DeletePolicyVersionRequest, DeleteRolePermissionsBoundaryRequest,
     DeleteRolePolicyRequest, DeleteRoleRequest, DeleteUserPermissionsBoundaryRequest, DeleteUserPolicyRequest,
     DeleteUserRequest, DetachGroupPolicyRequest, DetachRolePolicyRequest, DetachUserPolicyRequest,
-    GetAccessKeyLastUsedRequest, GetAccountSummaryRequest, GetGroupPolicyRequest, GetGroupRequest, GetPolicyRequest,
-    GetPolicyVersionRequest, GetRolePolicyRequest, GetRoleRequest, GetUserPolicyRequest, GetUserRequest, Identity,
-    ListAccessKeysRequest, ListAttachedGroupPoliciesRequest, ListAttachedRolePoliciesRequest,
+    GetAccessKeyLastUsedRequest, GetAccountSummaryRequest, GetGroupPolicyRequest, GetGroupRequest, GetGroupResponse,
+    GetPolicyRequest, GetPolicyVersionRequest, GetRolePolicyRequest, GetRoleRequest, GetUserPolicyRequest,
+    GetUserRequest, Identity, ListAccessKeysRequest, ListAttachedGroupPoliciesRequest, ListAttachedRolePoliciesRequest,
     ListAttachedUserPoliciesRequest, ListCertificateBindingsRequest, ListEntitiesForPolicyRequest,
     ListGroupPoliciesRequest, ListGroupsForUserRequest, ListGroupsRequest, ListPoliciesRequest, ListPolicyTagsRequest,
     ListPolicyVersionsRequest, ListRolePoliciesRequest, ListRoleTagsRequest, ListRolesRequest, ListUserPoliciesRequest,
@@ -28,8 +28,9 @@ use client::identity::{
     UpdateAccessKeyRequest, UpdateAssumeRolePolicyRequest, UpdateGroupRequest, UpdateRoleDescriptionRequest,
     UpdateRoleRequest, UpdateUserRequest,
 };
+use client::{Client, Listing};
 use policy::Kind;
-use serde_json::{Map, Value};
+use serde_json::{Value, json};
 
 use self::args::{
     AccountCommand as IamAccountCommand, AttachmentCommand, CertificateCommand, GroupCommand, IamCommand,
@@ -92,13 +93,8 @@ async fn users(command: UserCommand) -> anyhow::Result<Value> {
             identity(&connection)?.get_user(request).await?.json()
         }
         UserCommand::ListUsers { path_prefix, connection } => {
-            let identity = identity(&connection)?;
             let request = ListUsersRequest { path_prefix, max_items: None, marker: None };
-            collect_pages(async |marker| {
-                let response = identity.list_users(ListUsersRequest { marker, ..request.clone() }).await?;
-                Ok((response.json(), response.marker))
-            })
-            .await?
+            list(&connect(&connection)?, "Users", request).await?
         }
         UserCommand::UpdateUser { user_name, new_path, new_user_name, connection } => {
             let request = UpdateUserRequest { user_name, new_path, new_user_name };
@@ -117,26 +113,16 @@ async fn users(command: UserCommand) -> anyhow::Result<Value> {
             identity(&connection)?.untag_user(request).await?.json()
         }
         UserCommand::ListUserTags { user_name, connection } => {
-            let identity = identity(&connection)?;
             let request = ListUserTagsRequest { user_name, max_items: None, marker: None };
-            collect_pages(async |marker| {
-                let response = identity.list_user_tags(ListUserTagsRequest { marker, ..request.clone() }).await?;
-                Ok((response.json(), response.marker))
-            })
-            .await?
+            list(&connect(&connection)?, "Tags", request).await?
         }
         UserCommand::CreateAccessKey { user_name, connection } => {
             let request = CreateAccessKeyRequest { user_name };
             identity(&connection)?.create_access_key(request).await?.json()
         }
         UserCommand::ListAccessKeys { user_name, connection } => {
-            let identity = identity(&connection)?;
             let request = ListAccessKeysRequest { user_name, max_items: None, marker: None };
-            collect_pages(async |marker| {
-                let response = identity.list_access_keys(ListAccessKeysRequest { marker, ..request.clone() }).await?;
-                Ok((response.json(), response.marker))
-            })
-            .await?
+            list(&connect(&connection)?, "AccessKeyMetadata", request).await?
         }
         UserCommand::UpdateAccessKey { user_name, access_key_id, status, connection } => {
             let request = UpdateAccessKeyRequest { user_name, access_key_id, status };
@@ -160,22 +146,11 @@ async fn groups(command: GroupCommand) -> anyhow::Result<Value> {
             identity(&connection)?.create_group(request).await?.json()
         }
         GroupCommand::GetGroup { group_name, connection } => {
-            let identity = identity(&connection)?;
-            let request = GetGroupRequest { group_name, max_items: None, marker: None };
-            collect_pages(async |marker| {
-                let response = identity.get_group(GetGroupRequest { marker, ..request.clone() }).await?;
-                Ok((response.json(), response.marker))
-            })
-            .await?
+            group_with_members(&identity(&connection)?, group_name).await?.json()
         }
         GroupCommand::ListGroups { path_prefix, connection } => {
-            let identity = identity(&connection)?;
             let request = ListGroupsRequest { path_prefix, max_items: None, marker: None };
-            collect_pages(async |marker| {
-                let response = identity.list_groups(ListGroupsRequest { marker, ..request.clone() }).await?;
-                Ok((response.json(), response.marker))
-            })
-            .await?
+            list(&connect(&connection)?, "Groups", request).await?
         }
         GroupCommand::UpdateGroup { group_name, new_path, new_group_name, connection } => {
             let request = UpdateGroupRequest { group_name, new_path, new_group_name };
@@ -194,14 +169,8 @@ async fn groups(command: GroupCommand) -> anyhow::Result<Value> {
             identity(&connection)?.remove_user_from_group(request).await?.json()
         }
         GroupCommand::ListGroupsForUser { user_name, connection } => {
-            let identity = identity(&connection)?;
             let request = ListGroupsForUserRequest { user_name, max_items: None, marker: None };
-            collect_pages(async |marker| {
-                let response =
-                    identity.list_groups_for_user(ListGroupsForUserRequest { marker, ..request.clone() }).await?;
-                Ok((response.json(), response.marker))
-            })
-            .await?
+            list(&connect(&connection)?, "Groups", request).await?
         }
     })
 }
@@ -234,13 +203,8 @@ async fn roles(command: RoleCommand) -> anyhow::Result<Value> {
             identity(&connection)?.get_role(request).await?.json()
         }
         RoleCommand::ListRoles { path_prefix, connection } => {
-            let identity = identity(&connection)?;
             let request = ListRolesRequest { path_prefix, max_items: None, marker: None };
-            collect_pages(async |marker| {
-                let response = identity.list_roles(ListRolesRequest { marker, ..request.clone() }).await?;
-                Ok((response.json(), response.marker))
-            })
-            .await?
+            list(&connect(&connection)?, "Roles", request).await?
         }
         RoleCommand::UpdateRole { role_name, description, max_session_duration, connection } => {
             let request = UpdateRoleRequest { role_name, description, max_session_duration };
@@ -268,13 +232,8 @@ async fn roles(command: RoleCommand) -> anyhow::Result<Value> {
             identity(&connection)?.untag_role(request).await?.json()
         }
         RoleCommand::ListRoleTags { role_name, connection } => {
-            let identity = identity(&connection)?;
             let request = ListRoleTagsRequest { role_name, max_items: None, marker: None };
-            collect_pages(async |marker| {
-                let response = identity.list_role_tags(ListRoleTagsRequest { marker, ..request.clone() }).await?;
-                Ok((response.json(), response.marker))
-            })
-            .await?
+            list(&connect(&connection)?, "Tags", request).await?
         }
     })
 }
@@ -295,14 +254,8 @@ async fn inline_policies(command: InlinePolicyCommand) -> anyhow::Result<Value> 
             identity(&connection)?.delete_user_policy(request).await?.json()
         }
         InlinePolicyCommand::ListUserPolicies { user_name, connection } => {
-            let identity = identity(&connection)?;
             let request = ListUserPoliciesRequest { user_name, max_items: None, marker: None };
-            collect_pages(async |marker| {
-                let response =
-                    identity.list_user_policies(ListUserPoliciesRequest { marker, ..request.clone() }).await?;
-                Ok((response.json(), response.marker))
-            })
-            .await?
+            list(&connect(&connection)?, "PolicyNames", request).await?
         }
         InlinePolicyCommand::PutGroupPolicy { group_name, policy_name, policy_document, connection } => {
             let policy_document = load_and_lint_policy(&policy_document, Kind::Identity)?;
@@ -318,14 +271,8 @@ async fn inline_policies(command: InlinePolicyCommand) -> anyhow::Result<Value> 
             identity(&connection)?.delete_group_policy(request).await?.json()
         }
         InlinePolicyCommand::ListGroupPolicies { group_name, connection } => {
-            let identity = identity(&connection)?;
             let request = ListGroupPoliciesRequest { group_name, max_items: None, marker: None };
-            collect_pages(async |marker| {
-                let response =
-                    identity.list_group_policies(ListGroupPoliciesRequest { marker, ..request.clone() }).await?;
-                Ok((response.json(), response.marker))
-            })
-            .await?
+            list(&connect(&connection)?, "PolicyNames", request).await?
         }
         InlinePolicyCommand::PutRolePolicy { role_name, policy_name, policy_document, connection } => {
             let policy_document = load_and_lint_policy(&policy_document, Kind::Identity)?;
@@ -341,14 +288,8 @@ async fn inline_policies(command: InlinePolicyCommand) -> anyhow::Result<Value> 
             identity(&connection)?.delete_role_policy(request).await?.json()
         }
         InlinePolicyCommand::ListRolePolicies { role_name, connection } => {
-            let identity = identity(&connection)?;
             let request = ListRolePoliciesRequest { role_name, max_items: None, marker: None };
-            collect_pages(async |marker| {
-                let response =
-                    identity.list_role_policies(ListRolePoliciesRequest { marker, ..request.clone() }).await?;
-                Ok((response.json(), response.marker))
-            })
-            .await?
+            list(&connect(&connection)?, "PolicyNames", request).await?
         }
     })
 }
@@ -370,7 +311,6 @@ async fn managed_policies(command: ManagedPolicyCommand) -> anyhow::Result<Value
             identity(&connection)?.get_policy(request).await?.json()
         }
         ManagedPolicyCommand::ListPolicies { scope, only_attached, path_prefix, policy_usage_filter, connection } => {
-            let identity = identity(&connection)?;
             let request = ListPoliciesRequest {
                 scope,
                 only_attached,
@@ -379,11 +319,7 @@ async fn managed_policies(command: ManagedPolicyCommand) -> anyhow::Result<Value
                 max_items: None,
                 marker: None,
             };
-            collect_pages(async |marker| {
-                let response = identity.list_policies(ListPoliciesRequest { marker, ..request.clone() }).await?;
-                Ok((response.json(), response.marker))
-            })
-            .await?
+            list(&connect(&connection)?, "Policies", request).await?
         }
         ManagedPolicyCommand::DeletePolicy { policy_arn, connection } => {
             let request = DeletePolicyRequest { policy_arn };
@@ -399,14 +335,8 @@ async fn managed_policies(command: ManagedPolicyCommand) -> anyhow::Result<Value
             identity(&connection)?.get_policy_version(request).await?.json()
         }
         ManagedPolicyCommand::ListPolicyVersions { policy_arn, connection } => {
-            let identity = identity(&connection)?;
             let request = ListPolicyVersionsRequest { policy_arn, max_items: None, marker: None };
-            collect_pages(async |marker| {
-                let response =
-                    identity.list_policy_versions(ListPolicyVersionsRequest { marker, ..request.clone() }).await?;
-                Ok((response.json(), response.marker))
-            })
-            .await?
+            list(&connect(&connection)?, "Versions", request).await?
         }
         ManagedPolicyCommand::DeletePolicyVersion { policy_arn, version_id, connection } => {
             let request = DeletePolicyVersionRequest { policy_arn, version_id };
@@ -425,13 +355,8 @@ async fn managed_policies(command: ManagedPolicyCommand) -> anyhow::Result<Value
             identity(&connection)?.untag_policy(request).await?.json()
         }
         ManagedPolicyCommand::ListPolicyTags { policy_arn, connection } => {
-            let identity = identity(&connection)?;
             let request = ListPolicyTagsRequest { policy_arn, max_items: None, marker: None };
-            collect_pages(async |marker| {
-                let response = identity.list_policy_tags(ListPolicyTagsRequest { marker, ..request.clone() }).await?;
-                Ok((response.json(), response.marker))
-            })
-            .await?
+            list(&connect(&connection)?, "Tags", request).await?
         }
         ManagedPolicyCommand::ListEntitiesForPolicy {
             policy_arn,
@@ -440,7 +365,6 @@ async fn managed_policies(command: ManagedPolicyCommand) -> anyhow::Result<Value
             policy_usage_filter,
             connection,
         } => {
-            let identity = identity(&connection)?;
             let request = ListEntitiesForPolicyRequest {
                 policy_arn,
                 entity_filter,
@@ -449,13 +373,7 @@ async fn managed_policies(command: ManagedPolicyCommand) -> anyhow::Result<Value
                 max_items: None,
                 marker: None,
             };
-            collect_pages(async |marker| {
-                let response = identity
-                    .list_entities_for_policy(ListEntitiesForPolicyRequest { marker, ..request.clone() })
-                    .await?;
-                Ok((response.json(), response.marker))
-            })
-            .await?
+            list(&connect(&connection)?, "Holders", request).await?
         }
     })
 }
@@ -471,15 +389,8 @@ async fn attachments(command: AttachmentCommand) -> anyhow::Result<Value> {
             identity(&connection)?.detach_user_policy(request).await?.json()
         }
         AttachmentCommand::ListAttachedUserPolicies { user_name, path_prefix, connection } => {
-            let identity = identity(&connection)?;
             let request = ListAttachedUserPoliciesRequest { user_name, path_prefix, max_items: None, marker: None };
-            collect_pages(async |marker| {
-                let response = identity
-                    .list_attached_user_policies(ListAttachedUserPoliciesRequest { marker, ..request.clone() })
-                    .await?;
-                Ok((response.json(), response.marker))
-            })
-            .await?
+            list(&connect(&connection)?, "AttachedPolicies", request).await?
         }
         AttachmentCommand::AttachGroupPolicy { group_name, policy_arn, connection } => {
             let request = AttachGroupPolicyRequest { group_name, policy_arn };
@@ -490,15 +401,8 @@ async fn attachments(command: AttachmentCommand) -> anyhow::Result<Value> {
             identity(&connection)?.detach_group_policy(request).await?.json()
         }
         AttachmentCommand::ListAttachedGroupPolicies { group_name, path_prefix, connection } => {
-            let identity = identity(&connection)?;
             let request = ListAttachedGroupPoliciesRequest { group_name, path_prefix, max_items: None, marker: None };
-            collect_pages(async |marker| {
-                let response = identity
-                    .list_attached_group_policies(ListAttachedGroupPoliciesRequest { marker, ..request.clone() })
-                    .await?;
-                Ok((response.json(), response.marker))
-            })
-            .await?
+            list(&connect(&connection)?, "AttachedPolicies", request).await?
         }
         AttachmentCommand::AttachRolePolicy { role_name, policy_arn, connection } => {
             let request = AttachRolePolicyRequest { role_name, policy_arn };
@@ -509,15 +413,8 @@ async fn attachments(command: AttachmentCommand) -> anyhow::Result<Value> {
             identity(&connection)?.detach_role_policy(request).await?.json()
         }
         AttachmentCommand::ListAttachedRolePolicies { role_name, path_prefix, connection } => {
-            let identity = identity(&connection)?;
             let request = ListAttachedRolePoliciesRequest { role_name, path_prefix, max_items: None, marker: None };
-            collect_pages(async |marker| {
-                let response = identity
-                    .list_attached_role_policies(ListAttachedRolePoliciesRequest { marker, ..request.clone() })
-                    .await?;
-                Ok((response.json(), response.marker))
-            })
-            .await?
+            list(&connect(&connection)?, "AttachedPolicies", request).await?
         }
         AttachmentCommand::PutUserPermissionsBoundary { user_name, permissions_boundary, connection } => {
             let request = PutUserPermissionsBoundaryRequest { user_name, permissions_boundary };
@@ -554,13 +451,7 @@ async fn certificates(command: CertificateCommand) -> anyhow::Result<Value> {
             identity(&connection)?.unbind_certificate(UnbindCertificateRequest { certificate_uri }).await?.json()
         }
         CertificateCommand::ListCertificateBindings { connection } => {
-            let identity = identity(&connection)?;
-            collect_pages(async |marker| {
-                let request = ListCertificateBindingsRequest { max_items: None, marker };
-                let response = identity.list_certificate_bindings(request).await?;
-                Ok((response.json(), response.marker))
-            })
-            .await?
+            list(&connect(&connection)?, "Bindings", ListCertificateBindingsRequest::default()).await?
         }
     })
 }
@@ -578,7 +469,7 @@ async fn account(command: IamAccountCommand) -> anyhow::Result<Value> {
             context,
             connection,
         } => {
-            let identity = identity(&connection)?;
+            let client = connect(&connection)?;
             let request = SimulateCustomPolicyRequest {
                 policy_input_list: documents(&policy_input_list)?,
                 permissions_boundary_policy_input_list: documents(&permissions_boundary_policy_input_list)?,
@@ -591,12 +482,7 @@ async fn account(command: IamAccountCommand) -> anyhow::Result<Value> {
                 max_items: None,
                 marker: None,
             };
-            collect_pages(async |marker| {
-                let response =
-                    identity.simulate_custom_policy(SimulateCustomPolicyRequest { marker, ..request.clone() }).await?;
-                Ok((response.json(), response.marker))
-            })
-            .await?
+            list(&client, "EvaluationResults", request).await?
         }
         IamAccountCommand::SimulatePrincipalPolicy {
             policy_source_arn,
@@ -610,7 +496,7 @@ async fn account(command: IamAccountCommand) -> anyhow::Result<Value> {
             context,
             connection,
         } => {
-            let identity = identity(&connection)?;
+            let client = connect(&connection)?;
             let request = SimulatePrincipalPolicyRequest {
                 policy_source_arn,
                 policy_input_list: documents(&policy_input_list)?,
@@ -624,13 +510,7 @@ async fn account(command: IamAccountCommand) -> anyhow::Result<Value> {
                 max_items: None,
                 marker: None,
             };
-            collect_pages(async |marker| {
-                let response = identity
-                    .simulate_principal_policy(SimulatePrincipalPolicyRequest { marker, ..request.clone() })
-                    .await?;
-                Ok((response.json(), response.marker))
-            })
-            .await?
+            list(&client, "EvaluationResults", request).await?
         }
         IamAccountCommand::GetAccountSummary { connection } => {
             let request = GetAccountSummaryRequest {};
@@ -643,25 +523,23 @@ pub(super) fn identity(connection: &Connection) -> anyhow::Result<Identity> {
     Ok(connect(connection)?.identity())
 }
 
-/// Fetches every page of a listing and merges them into one response.
-async fn collect_pages(
-    mut page: impl AsyncFnMut(Option<String>) -> anyhow::Result<(Value, Option<String>)>,
-) -> anyhow::Result<Value> {
-    let mut whole = Map::new();
-    let mut marker = None;
+/// Fetches every page of a listing, and returns an object with the entries in `field`.
+async fn list<L: Listing<Entry: Json>>(client: &Client, field: &str, request: L) -> anyhow::Result<Value> {
+    let entries = client.list(request).all().await?;
+    Ok(json!({ field: entries.json() }))
+}
+
+/// Fetches every page of a group's members. [`Client::list`] would return only the members, without the group.
+async fn group_with_members(identity: &Identity, group_name: String) -> anyhow::Result<GetGroupResponse> {
+    let mut request = GetGroupRequest { group_name, max_items: None, marker: None };
+    let mut users = Vec::new();
     loop {
-        let (members, next) = page(marker).await?;
-        let Value::Object(members) = members else { return Ok(members) };
-        for (name, member) in members {
-            match (whole.get_mut(&name), member) {
-                (Some(Value::Array(listed)), Value::Array(more)) => listed.extend(more),
-                (_, member) => drop(whole.insert(name, member)),
-            }
+        let mut page = identity.get_group(request.clone()).await?;
+        users.append(&mut page.users);
+        if page.marker.is_none() {
+            return Ok(GetGroupResponse { users, ..page });
         }
-        match next {
-            Some(next) => marker = Some(next),
-            None => return Ok(Value::Object(whole)),
-        }
+        request.marker = page.marker;
     }
 }
 

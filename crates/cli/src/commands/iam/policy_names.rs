@@ -1,11 +1,11 @@
 //! Accepts the name of a managed policy wherever the API requires its ARN.
 
 use client::ErrorCode;
-use client::identity::{Identity, ListPoliciesRequest, Policy};
+use client::identity::{ListPoliciesRequest, Policy};
 use types::report::Usage;
 
 use super::args::{AttachmentCommand, IamCommand, ManagedPolicyCommand, RoleCommand, UserCommand};
-use super::identity;
+use crate::commands::connect;
 use crate::connection::Connection;
 use crate::error::{not_found, with_hint};
 
@@ -14,7 +14,9 @@ pub(super) async fn resolve(command: &mut IamCommand) -> anyhow::Result<()> {
     let Some((policy, connection)) = policy_argument(command).filter(|(policy, _)| !policy.starts_with("arn:")) else {
         return Ok(());
     };
-    let policies = list(&identity(connection)?).await.map_err(|error| match error.code() {
+    // The default scope includes the built-in policies and those of the caller's account.
+    let listing = connect(connection)?.list(ListPoliciesRequest::default());
+    let policies = listing.all().await.map_err(|error| match error.code() {
         Some(ErrorCode::AccessDenied) => {
             with_hint(error.into(), "pass the policy's ARN, which makes iam:ListPolicies unnecessary".to_owned())
         }
@@ -54,19 +56,6 @@ fn policy_argument(command: &mut IamCommand) -> Option<(&mut String, &Connection
             Some((policy_arn, connection))
         }
         _ => None,
-    }
-}
-
-/// Returns the built-in policies and those of the caller's account.
-async fn list(identity: &Identity) -> Result<Vec<Policy>, client::Error> {
-    let (mut policies, mut marker) = (Vec::new(), None);
-    loop {
-        let page = identity.list_policies(ListPoliciesRequest { marker, ..ListPoliciesRequest::default() }).await?;
-        policies.extend(page.policies);
-        marker = page.marker;
-        if marker.is_none() {
-            return Ok(policies);
-        }
     }
 }
 

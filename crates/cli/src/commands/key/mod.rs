@@ -11,11 +11,11 @@ use std::io::{self, Write};
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
-use client::SecretValue;
 use client::keys::{
-    Alias, CreateGrant, Decrypt, Encrypt, GenerateDataKey, Grant, KeyEntry, KeyMetadata, KeyRotation, Keys, ListGrants,
-    Page, ReEncrypt,
+    Alias, CreateGrant, Decrypt, Encrypt, GenerateDataKey, Grant, KeyEntry, KeyMetadata, KeyRotation, Keys,
+    ListAliases, ListGrants, ListKeyRotations, ListKeys, ListResourceTags, ReEncrypt,
 };
+use client::{Client, SecretValue};
 use futures_util::future::join_all;
 use serde_json::{Value, json};
 use types::report::Usage;
@@ -52,7 +52,7 @@ fn execute(command: KeyCommand, output: Output) -> anyhow::Result<()> {
                 let key = keys_for(&connection, freshness)?.describe_key(key_id).await?;
                 output.print(&json!({ "KeyMetadata": metadata_json(&key) }), |out| describe(out, &key))
             }
-            KeyCommand::List { freshness, connection } => list(&keys_for(&connection, freshness)?, output).await,
+            KeyCommand::List { freshness, connection } => list(&connect_for(&connection, freshness)?, output).await,
             KeyCommand::SetDescription { key_id, description, connection } => {
                 keys(&connection)?.update_key_description(key_id, description).await?;
                 done(output)
@@ -98,7 +98,7 @@ fn execute(command: KeyCommand, output: Output) -> anyhow::Result<()> {
                 rotation_status(&keys_for(&connection, freshness)?, key_id, output).await
             }
             KeyCommand::Rotations { key_id, freshness, connection } => {
-                rotations(&keys_for(&connection, freshness)?, &key_id, output).await
+                rotations(&connect_for(&connection, freshness)?, &key_id, output).await
             }
             KeyCommand::Alias(command) => alias(command, output).await,
             KeyCommand::Policy(command) => policy(command, output).await,
@@ -113,8 +113,8 @@ fn execute(command: KeyCommand, output: Output) -> anyhow::Result<()> {
                 done(output)
             }
             KeyCommand::Tags { key_id, freshness, connection } => {
-                let keys = keys_for(&connection, freshness)?;
-                let tags = collect_pages(async |marker| keys.list_resource_tags(key_id.as_str(), marker).await).await?;
+                let client = connect_for(&connection, freshness)?;
+                let tags = client.list(ListResourceTags::new(key_id)).all().await?;
                 let json = tags.iter().map(|(key, value)| json!({ "TagKey": key, "TagValue": value }));
                 output.print(&json!({ "Tags": json.collect::<Value>() }), |out| {
                     tags.iter().try_for_each(|(key, value)| writeln!(out, "{key}={value}"))
@@ -244,30 +244,14 @@ fn context_pairs(texts: &[String]) -> anyhow::Result<Vec<(&str, &str)>> {
     Ok(pairs)
 }
 
-/// Fetches every page of a listing.
-async fn collect_pages<T>(
-    page: impl AsyncFn(Option<String>) -> Result<Page<T>, client::Error>,
-) -> Result<Vec<T>, client::Error> {
-    let mut entries = Vec::new();
-    let mut marker = None;
-    loop {
-        let next = page(marker).await?;
-        entries.extend(next.entries);
-        marker = next.next_marker;
-        if marker.is_none() {
-            return Ok(entries);
-        }
-    }
-}
-
-async fn list(keys: &Keys, output: Output) -> anyhow::Result<()> {
-    let entries = collect_pages(async |marker| keys.list_keys(marker).await).await?;
+async fn list(client: &Client, output: Output) -> anyhow::Result<()> {
+    let entries = client.list(ListKeys::default()).all().await?;
     let json = entries.iter().map(|key| json!({ "KeyId": key.key_id, "KeyArn": key.key_arn })).collect::<Value>();
     let (mut aliases, mut specs) = (Vec::new(), HashMap::new());
     if output.is_human_readable() {
         // The caller may be allowed to list keys but not aliases.
-        aliases = collect_pages(async |marker| keys.list_aliases(None, marker).await).await.unwrap_or_default();
-        specs = key_specs(keys, &entries).await;
+        aliases = client.list(ListAliases::default()).all().await.unwrap_or_default();
+        specs = key_specs(&client.keys(), &entries).await;
     }
     let aliases_of = |key_id: &str| {
         let of_key = aliases.iter().filter(|alias| alias.target_key_id.as_deref() == Some(key_id));
@@ -328,8 +312,8 @@ async fn rotation_status(keys: &Keys, key_id: String, output: Output) -> anyhow:
     })
 }
 
-async fn rotations(keys: &Keys, key_id: &str, output: Output) -> anyhow::Result<()> {
-    let rotations = collect_pages(async |marker| keys.list_key_rotations(key_id, marker).await).await?;
+async fn rotations(client: &Client, key_id: &str, output: Output) -> anyhow::Result<()> {
+    let rotations = client.list(ListKeyRotations::new(key_id)).all().await?;
     let json = rotations.iter().map(rotation_json).collect::<Value>();
     output.print(&json!({ "Rotations": json }), |out| {
         rotations.iter().try_for_each(|rotation| {
@@ -374,8 +358,12 @@ async fn alias(command: AliasCommand, output: Output) -> anyhow::Result<()> {
             done(output)
         }
         AliasCommand::List { key_id, freshness, connection } => {
-            let keys = keys_for(&connection, freshness)?;
-            let aliases = collect_pages(async |marker| keys.list_aliases(key_id.clone(), marker).await).await?;
+            let client = connect_for(&connection, freshness)?;
+            let mut request = ListAliases::default();
+            if let Some(key_id) = key_id {
+                request = request.key_id(key_id);
+            }
+            let aliases = client.list(request).all().await?;
             let json = aliases.iter().map(alias_json).collect::<Value>();
             output.print(&json!({ "Aliases": json }), |out| {
                 aliases.iter().try_for_each(|alias| {
@@ -449,18 +437,12 @@ async fn grant(command: GrantCommand, output: Output) -> anyhow::Result<()> {
             })
         }
         GrantCommand::List { key_id, grantee_principal, freshness, connection } => {
-            let keys = keys_for(&connection, freshness)?;
-            let request = |marker: Option<String>| {
-                let mut request = ListGrants::new(&key_id);
-                if let Some(principal) = &grantee_principal {
-                    request = request.grantee_principal(principal);
-                }
-                match marker {
-                    Some(marker) => request.marker(marker),
-                    None => request,
-                }
-            };
-            let grants = collect_pages(async |marker| keys.list_grants(request(marker)).await).await?;
+            let client = connect_for(&connection, freshness)?;
+            let mut request = ListGrants::new(key_id);
+            if let Some(principal) = grantee_principal {
+                request = request.grantee_principal(principal);
+            }
+            let grants = client.list(request).all().await?;
             let json = grants.iter().map(grant_json).collect::<Value>();
             output.print(&json!({ "Grants": json }), |out| {
                 grants.iter().try_for_each(|grant| {

@@ -109,21 +109,10 @@ pub(crate) async fn unused(client: &Client, days: u32, output: Output) -> anyhow
     let age = Duration::from_secs(u64::from(days) * 86_400);
     let limit = SystemTime::now().checked_sub(age).unwrap_or(SystemTime::UNIX_EPOCH);
     let mut found = Vec::new();
-    let mut next_token = None;
-    loop {
-        let mut request = ListSecrets::default().sort_by("name");
-        if let Some(token) = next_token {
-            request = request.next_token(token);
-        }
-        let page = client.list_secrets(request).await?;
-        let unused = page
-            .secrets
-            .into_iter()
-            .filter(|secret| !secret.has_dependents && secret.last_read_date.unwrap_or(secret.created_date) < limit);
-        found.extend(unused);
-        next_token = page.next_token;
-        if next_token.is_none() {
-            break;
+    let mut secrets = client.list(ListSecrets::default().sort_by("name"));
+    while let Some(secret) = secrets.next().await.transpose()? {
+        if !secret.has_dependents && secret.last_read_date.unwrap_or(secret.created_date) < limit {
+            found.push(secret);
         }
     }
     let json = found.iter().map(|secret| {

@@ -13,18 +13,12 @@ use client::identity::{
     DetachRolePolicyResponse, DetachUserPolicyResponse, EvaluationResult, ExplainDecisionResponse, ExplainedStatement,
     GetAccessKeyLastUsedResponse, GetAccountSummaryResponse, GetGroupPolicyResponse, GetGroupResponse,
     GetPolicyResponse, GetPolicyVersionResponse, GetRolePolicyResponse, GetRoleResponse, GetUserPolicyResponse,
-    GetUserResponse, Group, ListAccessKeysResponse, ListAttachedGroupPoliciesResponse,
-    ListAttachedRolePoliciesResponse, ListAttachedUserPoliciesResponse, ListCertificateBindingsResponse,
-    ListEntitiesForPolicyResponse, ListGroupPoliciesResponse, ListGroupsForUserResponse, ListGroupsResponse,
-    ListPoliciesResponse, ListPolicyTagsResponse, ListPolicyVersionsResponse, ListRolePoliciesResponse,
-    ListRoleTagsResponse, ListRolesResponse, ListUserPoliciesResponse, ListUserTagsResponse, ListUsersResponse,
-    MatchedStatement, Policy, PolicyHolder, PolicyVersion, Position, PutGroupPolicyResponse,
+    GetUserResponse, Group, MatchedStatement, Policy, PolicyHolder, PolicyVersion, Position, PutGroupPolicyResponse,
     PutRolePermissionsBoundaryResponse, PutRolePolicyResponse, PutUserPermissionsBoundaryResponse,
-    PutUserPolicyResponse, RemoveUserFromGroupResponse, Role, SetDefaultPolicyVersionResponse,
-    SimulateCustomPolicyResponse, SimulatePrincipalPolicyResponse, Tag, TagPolicyResponse, TagRoleResponse,
-    TagUserResponse, Timestamp, UnbindCertificateResponse, UntagPolicyResponse, UntagRoleResponse, UntagUserResponse,
-    UpdateAccessKeyResponse, UpdateAssumeRolePolicyResponse, UpdateGroupResponse, UpdateRoleDescriptionResponse,
-    UpdateRoleResponse, UpdateUserResponse, User,
+    PutUserPolicyResponse, RemoveUserFromGroupResponse, Role, SetDefaultPolicyVersionResponse, Tag, TagPolicyResponse,
+    TagRoleResponse, TagUserResponse, Timestamp, UnbindCertificateResponse, UntagPolicyResponse, UntagRoleResponse,
+    UntagUserResponse, UpdateAccessKeyResponse, UpdateAssumeRolePolicyResponse, UpdateGroupResponse,
+    UpdateRoleDescriptionResponse, UpdateRoleResponse, UpdateUserResponse, User,
 };
 use serde_json::{Map, Value, json};
 
@@ -97,7 +91,6 @@ macro_rules! objects {
 objects! {
     CertificateBinding(it) { "CertificateUri": it.certificate_uri, "PrincipalArn": it.principal_arn, "CreateDate": it.create_date }
     BindCertificateResponse(it) { "Binding": it.binding }
-    ListCertificateBindingsResponse(it) { "Bindings": it.bindings }
     ExplainedStatement(it) { "Layer": it.layer, "Policy": it.policy, "Number": it.number, "Sid": it.sid, "Effect": it.effect, "Position": it.position, "Because": it.because }
     ExplainDecisionResponse(it) { "EvalDecision": it.eval_decision, "Layer": it.layer, "Reason": it.reason, "DecidedBy": it.decided_by, "MatchedStatements": it.matched_statements, "NearMisses": it.near_misses, "MissingContextValues": it.missing_context_values, "Needed": it.needed }
     User(it) { "Path": it.path, "UserName": it.user_name, "UserId": it.user_id, "Arn": it.arn, "CreateDate": it.create_date, "PermissionsBoundary": it.permissions_boundary, "Tags": it.tags }
@@ -114,38 +107,19 @@ objects! {
     EvaluationResult(it) { "EvalActionName": it.eval_action_name, "EvalResourceName": it.eval_resource_name, "EvalDecision": it.eval_decision, "MatchedStatements": it.matched_statements, "MissingContextValues": it.missing_context_values, "AllowedByPermissionsBoundary": it.allowed_by_permissions_boundary }
     CreateUserResponse(it) { "User": it.user }
     GetUserResponse(it) { "User": it.user }
-    ListUsersResponse(it) { "Users": it.users }
-    ListUserTagsResponse(it) { "Tags": it.tags }
-    ListAccessKeysResponse(it) { "AccessKeyMetadata": it.access_key_metadata }
     GetAccessKeyLastUsedResponse(it) { "UserName": it.user_name, "LastUsedDate": it.last_used_date, "ServiceName": it.service_name, "Region": it.region }
     CreateGroupResponse(it) { "Group": it.group }
     GetGroupResponse(it) { "Group": it.group, "Users": it.users }
-    ListGroupsResponse(it) { "Groups": it.groups }
-    ListGroupsForUserResponse(it) { "Groups": it.groups }
     CreateRoleResponse(it) { "Role": it.role }
     GetRoleResponse(it) { "Role": it.role }
-    ListRolesResponse(it) { "Roles": it.roles }
     UpdateRoleDescriptionResponse(it) { "Role": it.role }
-    ListRoleTagsResponse(it) { "Tags": it.tags }
     GetUserPolicyResponse(it) { "UserName": it.user_name, "PolicyName": it.policy_name, "PolicyDocument": Document(&it.policy_document) }
-    ListUserPoliciesResponse(it) { "PolicyNames": it.policy_names }
     GetGroupPolicyResponse(it) { "GroupName": it.group_name, "PolicyName": it.policy_name, "PolicyDocument": Document(&it.policy_document) }
-    ListGroupPoliciesResponse(it) { "PolicyNames": it.policy_names }
     GetRolePolicyResponse(it) { "RoleName": it.role_name, "PolicyName": it.policy_name, "PolicyDocument": Document(&it.policy_document) }
-    ListRolePoliciesResponse(it) { "PolicyNames": it.policy_names }
     CreatePolicyResponse(it) { "Policy": it.policy }
     GetPolicyResponse(it) { "Policy": it.policy }
-    ListPoliciesResponse(it) { "Policies": it.policies }
     CreatePolicyVersionResponse(it) { "PolicyVersion": it.policy_version }
     GetPolicyVersionResponse(it) { "PolicyVersion": it.policy_version }
-    ListPolicyVersionsResponse(it) { "Versions": it.versions }
-    ListPolicyTagsResponse(it) { "Tags": it.tags }
-    ListEntitiesForPolicyResponse(it) { "Holders": it.holders }
-    ListAttachedUserPoliciesResponse(it) { "AttachedPolicies": it.attached_policies }
-    ListAttachedGroupPoliciesResponse(it) { "AttachedPolicies": it.attached_policies }
-    ListAttachedRolePoliciesResponse(it) { "AttachedPolicies": it.attached_policies }
-    SimulateCustomPolicyResponse(it) { "EvaluationResults": it.evaluation_results }
-    SimulatePrincipalPolicyResponse(it) { "EvaluationResults": it.evaluation_results }
     GetAccountSummaryResponse(it) { "SummaryMap": it.summary_map }
 }
 

@@ -22,7 +22,7 @@ use types::ErrorCode;
 
 use self::args::{KeyArgs, MfaCommand, OidcProviderCommand, RevokeArgs, StsCommand};
 use super::json::Json;
-use super::{collect_pages, parsed_tags};
+use super::{list, parsed_tags};
 use crate::commands::{block_on, connect};
 use crate::error::with_hint;
 use crate::input::{policy_from_argument, read_certificates, read_jwks, read_token};
@@ -195,13 +195,8 @@ pub(super) async fn mfa(command: MfaCommand) -> anyhow::Result<Value> {
             connect(&connection)?.mfa_devices().resync_mfa_device(request).await?.json()
         }
         MfaCommand::List { user_name, connection } => {
-            let devices = connect(&connection)?.mfa_devices();
-            collect_pages(async |marker| {
-                let request = ListMfaDevicesRequest { user_name: user_name.clone(), marker, max_items: None };
-                let response = devices.list_mfa_devices(request).await?;
-                Ok((response.json(), response.marker))
-            })
-            .await?
+            let request = ListMfaDevicesRequest { user_name, max_items: None, marker: None };
+            list(&connect(&connection)?, "MFADevices", request).await?
         }
     })
 }

@@ -92,22 +92,19 @@ async fn any_caller(
 ) -> Result<bool, client::Error> {
     let attributes = [("EventName", event), attribute]
         .map(|(key, value)| LookupAttribute { attribute_key: key.to_owned(), attribute_value: value.to_owned() });
-    let mut request = SearchEventsRequest {
+    let request = SearchEventsRequest {
         lookup_attributes: attributes.into(),
         start_time: SystemTime::now().checked_sub(SEARCH_PERIOD).map(Into::into),
         max_results: Some(PAGE_SIZE),
         ..SearchEventsRequest::default()
     };
-    loop {
-        let page = client.audit().search_events(request.clone()).await?;
-        if page.events.iter().any(|event| matches(event.username.as_deref(), &record_fields(event)["userIdentity"])) {
+    let mut events = client.list(request);
+    while let Some(event) = events.next().await.transpose()? {
+        if matches(event.username.as_deref(), &record_fields(&event)["userIdentity"]) {
             return Ok(true);
         }
-        request.next_token = page.next_token;
-        if request.next_token.is_none() {
-            return Ok(false);
-        }
     }
+    Ok(false)
 }
 
 #[cfg(test)]
