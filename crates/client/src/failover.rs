@@ -13,6 +13,7 @@ use proto::{Method, REGION_METADATA, SESSION_TOKEN_METADATA};
 use tokio::time::{Instant, sleep, timeout_at};
 use tonic::metadata::{Ascii, MetadataValue};
 use tonic::{Request, Status};
+use types::backoff::{Backoff, jitter};
 use types::consistency::CONSISTENCY_HEADER;
 use types::{Consistency, Region};
 use zeroize::Zeroizing;
@@ -34,9 +35,8 @@ const ADMIN_RETRY_WINDOW: Duration = Duration::from_secs(5);
 const BACKUP_SEARCH_DEADLINE: Duration = Duration::from_secs(11 * 60);
 /// Maximum number of attempts per call, across all endpoints.
 const MAX_ATTEMPTS: usize = 10;
-/// Maximum backoff before the first retry of an endpoint. It doubles with each further retry.
-const INITIAL_BACKOFF: Duration = Duration::from_millis(50);
-const MAX_BACKOFF: Duration = Duration::from_secs(1);
+/// The longest delay before each retry of an endpoint.
+pub(crate) const BACKOFF: Backoff = Backoff { initial: Duration::from_millis(50), max: Duration::from_secs(1) };
 
 #[derive(Clone, Copy, Debug)]
 struct RetryLimits {
@@ -318,7 +318,7 @@ impl Cluster {
     /// throttled call always backs off.
     fn backoff_before(&self, attempt: usize, outcome: AttemptOutcome) -> Duration {
         let immediate_attempts = if outcome == AttemptOutcome::Throttled { 1 } else { self.endpoints.count() };
-        jittered_backoff(attempt, immediate_attempts, MAX_BACKOFF)
+        jittered_backoff(attempt, immediate_attempts, BACKOFF)
     }
 }
 
@@ -338,19 +338,14 @@ impl Endpoint {
 }
 
 /// Returns an exponential backoff with full jitter. The first `at_once` attempts have no backoff.
-pub(crate) fn jittered_backoff(attempt: usize, at_once: usize, longest: Duration) -> Duration {
-    let max = backoff_ceiling(attempt, at_once, longest);
-    Duration::from_micros(u64::try_from(random_below(usize::try_from(max.as_micros()).unwrap_or(0))).unwrap_or(0))
+pub(crate) fn jittered_backoff(attempt: usize, at_once: usize, backoff: Backoff) -> Duration {
+    let longest = backoff_ceiling(attempt, at_once, backoff);
+    jitter(Duration::ZERO..=longest, getrandom::u32().unwrap_or(0))
 }
 
-fn backoff_ceiling(attempt: usize, at_once: usize, longest: Duration) -> Duration {
-    match attempt.checked_sub(at_once) {
-        Some(repeated) => {
-            let doublings = u32::try_from(repeated).unwrap_or(u32::MAX).min(16);
-            (INITIAL_BACKOFF * (1 << doublings)).min(longest)
-        }
-        None => Duration::ZERO,
-    }
+fn backoff_ceiling(attempt: usize, at_once: usize, backoff: Backoff) -> Duration {
+    let Some(retries) = attempt.checked_sub(at_once) else { return Duration::ZERO };
+    backoff.delay(u32::try_from(retries).unwrap_or(u32::MAX))
 }
 
 /// Returns a random number below `end`, or 0 if `end` is 0 or no randomness is available.
@@ -369,11 +364,11 @@ mod tests {
     #[test]
     fn backoff_starts_in_second_round_and_is_capped() {
         let pauses: Vec<u128> =
-            (1..=MAX_ATTEMPTS).map(|attempt| backoff_ceiling(attempt, 3, MAX_BACKOFF).as_millis()).collect();
+            (1..=MAX_ATTEMPTS).map(|attempt| backoff_ceiling(attempt, 3, BACKOFF).as_millis()).collect();
         assert_eq!(pauses, [0, 0, 50, 100, 200, 400, 800, 1_000, 1_000, 1_000]);
-        assert_eq!(backoff_ceiling(usize::MAX, 1, MAX_BACKOFF), MAX_BACKOFF);
+        assert_eq!(backoff_ceiling(usize::MAX, 1, BACKOFF), BACKOFF.max);
         // A throttled client always backs off.
-        assert_eq!(backoff_ceiling(1, 1, MAX_BACKOFF), INITIAL_BACKOFF);
+        assert_eq!(backoff_ceiling(1, 1, BACKOFF), BACKOFF.initial);
     }
 
     /// Makes a call against endpoints that each report no quorum after ten seconds. Returns the number of attempts, the

@@ -9,6 +9,7 @@ use std::time::Duration;
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::OwnedMutexGuard;
 use tokio::time::{Instant, sleep_until};
+use types::backoff::Backoff;
 
 use crate::caller::Credential;
 use crate::credential_source::{Issued, RenewalError, Source};
@@ -17,8 +18,7 @@ use crate::provider::{CredentialProvider, ProvidedCredentials};
 /// Renewal starts in the last quarter of a credential's lifetime, but at most this long before it expires.
 const MAX_MARGIN: Duration = Duration::from_mins(15);
 /// Minimum interval between renewals. It doubles with each one that fails.
-const MIN_INTERVAL: Duration = Duration::from_secs(1);
-const MAX_INTERVAL: Duration = Duration::from_secs(30);
+const BACKOFF: Backoff = Backoff { initial: Duration::from_secs(1), max: Duration::from_secs(30) };
 
 /// One credential from a source.
 #[derive(Clone)]
@@ -155,7 +155,7 @@ impl Renewer {
         let is_valid = issued.as_ref().is_ok_and(|issued| issued.lifetime != Some(Duration::ZERO));
         state.failures = if is_valid { 0 } else { state.failures.saturating_add(1) };
         state.failure = issued.as_ref().err().cloned();
-        let retry_at = now + MIN_INTERVAL.saturating_mul(2_u32.saturating_pow(state.failures)).min(MAX_INTERVAL);
+        let retry_at = now + BACKOFF.delay(state.failures);
         state.retry_at = Some(retry_at);
         let lease = issued.map(|issued| state.accept(issued, now, &self.usage));
         state.due_at = state.due_at.map(|time| time.max(retry_at));
@@ -271,7 +271,7 @@ mod tests {
         assert_eq!(renewer.replace(Some(&held)).await.err().unwrap().to_string(), "broken");
 
         script.respond(Ok(temporary("B")));
-        sleep(MAX_INTERVAL).await;
+        sleep(BACKOFF.max).await;
         assert_eq!(renewer.current().await.unwrap().generation, 1);
     }
 
@@ -280,7 +280,7 @@ mod tests {
         for (initial, is_final) in [(permanent("A"), true), (temporary("A"), false)] {
             let (script, renewer) = Script::start(&initial);
             let rejected = renewer.current().await.unwrap();
-            sleep(MIN_INTERVAL).await;
+            sleep(BACKOFF.initial).await;
             for _ in 0..3 {
                 let replacement = renewer.replace(Some(&rejected)).await;
                 assert_eq!(replacement.ok().map(|lease| lease.generation), is_final.then_some(0));
@@ -288,7 +288,7 @@ mod tests {
             assert_eq!(script.calls(), 1);
 
             script.respond(Ok(permanent("B")));
-            sleep(MAX_INTERVAL).await;
+            sleep(BACKOFF.max).await;
             assert_eq!(renewer.replace(Some(&rejected)).await.unwrap().generation, 1);
         }
     }

@@ -14,11 +14,12 @@ use proto::secrets::v1::watch_secrets_response::Event;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 use tonic::Status;
 use types::ErrorCode;
+use types::backoff::Backoff;
 
 use crate::caller::{CallCredential, unresolved_rejection};
 use crate::client::Client;
 use crate::error::{AttemptError, Error, Why};
-use crate::failover::{Cluster, jittered_backoff};
+use crate::failover::{BACKOFF, Cluster, jittered_backoff};
 use crate::link::{MessageStream, streaming};
 use crate::retry::{AttemptOutcome, BestFailure, RetryPolicy, final_error};
 use crate::secrets::{Secret, SecretDescription, description, secret};
@@ -28,8 +29,8 @@ pub(crate) const PATH: &str = "/conclave.secrets.v1.Secrets/WatchSecrets";
 const OPEN_TIMEOUT: Duration = Duration::from_secs(15);
 /// A stream that receives no message for this long is abandoned. Nodes send a message every ten seconds.
 pub(crate) const STREAM_IDLE_TIMEOUT: Duration = Duration::from_secs(30);
-/// Maximum backoff between attempts while no node responds.
-const MAX_BACKOFF: Duration = Duration::from_secs(5);
+/// The longest delay between attempts while no node responds.
+const WATCH_BACKOFF: Backoff = Backoff { max: Duration::from_secs(5), ..BACKOFF };
 
 /// A request to watch secrets.
 #[derive(Clone, Debug, Default)]
@@ -289,7 +290,7 @@ impl WatchDriver {
 
     async fn open(&mut self) -> Result<MessageStream, StreamEnd> {
         self.has_reported = false;
-        sleep(jittered_backoff(self.failures, self.cluster.endpoints.count(), MAX_BACKOFF)).await;
+        sleep(jittered_backoff(self.failures, self.cluster.endpoints.count(), WATCH_BACKOFF)).await;
         let deadline = Instant::now() + OPEN_TIMEOUT;
         let held = self.cluster.credential(self.held.take().as_ref(), deadline).await.map_err(StreamEnd::Session)?;
         self.rejection = None;

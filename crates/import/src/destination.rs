@@ -7,7 +7,7 @@ use client::{
     SecretDescription, SecretValue, UpdateSecret, UpdateSecretVersionStage,
 };
 
-use crate::backoff::{Backoff, THROTTLE_TIMEOUT};
+use crate::backoff::{Retry, THROTTLE_TIMEOUT};
 use crate::decide::{Existing, Step, Versions, may_be_unfinished};
 use crate::secret::{Lineage, Secret, Version};
 use crate::value::are_equivalent;
@@ -151,11 +151,11 @@ pub(crate) async fn retry_throttled<T, F>(request: impl Fn() -> F) -> Result<T, 
 where
     F: Future<Output = Result<T, Error>>,
 {
-    let mut backoff = Backoff::new(THROTTLE_TIMEOUT);
+    let mut retry = Retry::new(THROTTLE_TIMEOUT);
     loop {
         let result = Box::pin(request()).await;
         let is_throttled = result.as_ref().is_err_and(|error| error.code() == Some(ErrorCode::Throttling));
-        if !is_throttled || !backoff.wait(Duration::ZERO).await {
+        if !is_throttled || !retry.wait(Duration::ZERO).await {
             return result;
         }
     }

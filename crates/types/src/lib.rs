@@ -6,6 +6,7 @@
 
 pub mod address;
 pub mod audit_chain;
+pub mod backoff;
 pub mod bootstrap;
 pub mod consistency;
 pub mod csv;

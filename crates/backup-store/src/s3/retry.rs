@@ -5,13 +5,15 @@ use std::time::Duration;
 
 use http::StatusCode;
 use net::FetchError;
+use types::backoff::{Backoff, jitter};
 
 use crate::error::DestinationError;
 
 /// Maximum attempts per request.
 pub(super) const ATTEMPTS: u32 = 5;
-/// Maximum backoff before the second attempt. It doubles with each attempt.
-const INITIAL_BACKOFF: Duration = Duration::from_millis(if cfg!(test) { 1 } else { 500 });
+/// The longest delay before each retry. Jitter removes up to half of it.
+const BACKOFF: Backoff =
+    Backoff { initial: Duration::from_millis(if cfg!(test) { 1 } else { 500 }), max: Duration::from_secs(4) };
 /// S3 error codes that are transient regardless of the HTTP status.
 const TRANSIENT_CODES: [&str; 14] = [
     "BadDigest",
@@ -52,9 +54,9 @@ impl Retry {
         if self.failures >= ATTEMPTS {
             return false;
         }
-        let half = INITIAL_BACKOFF * (1 << (self.failures - 1)) / 2;
-        let [jitter] = key_service::random::<1>();
-        tokio::time::sleep(half + half * u32::from(jitter) / u32::from(u8::MAX)).await;
+        let longest = BACKOFF.delay(self.failures - 1);
+        let random = u32::from_le_bytes(key_service::random());
+        tokio::time::sleep(jitter(longest / 2..=longest, random)).await;
         true
     }
 }

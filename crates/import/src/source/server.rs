@@ -14,7 +14,7 @@ use serde::Deserialize;
 use types::report::Usage;
 
 use super::ReadError;
-use crate::backoff::{Backoff, THROTTLE_TIMEOUT};
+use crate::backoff::{Retry, THROTTLE_TIMEOUT};
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
 /// Maximum number of attempts that end in a connection failure or a server error.
@@ -94,13 +94,13 @@ impl Connection {
         request: impl Fn() -> Option<Request<Bytes>>,
         is_throttled: impl Fn(&Response<Bytes>) -> bool,
     ) -> Result<Response<Bytes>, ReadError> {
-        let (mut backoff, mut failures) = (Backoff::new(THROTTLE_TIMEOUT), 0);
+        let (mut retry, mut failures) = (Retry::new(THROTTLE_TIMEOUT), 0);
         loop {
             let request = request().ok_or_else(|| ReadError::Secret("cannot encode the request".to_owned()))?;
             let sent = tokio::time::timeout(REQUEST_TIMEOUT, Box::pin(self.client.read(request, MAX_RESPONSE_BYTES)));
             match sent.await.unwrap_or(Err(FetchError::Timeout)) {
                 Ok(response) if response.status() == StatusCode::TOO_MANY_REQUESTS || is_throttled(&response) => {
-                    if backoff.wait(retry_after(&response)).await {
+                    if retry.wait(retry_after(&response)).await {
                         continue;
                     }
                     return Err(ReadError::Fatal(anyhow!("{} keeps throttling requests: try again later", self.url)));
@@ -108,7 +108,7 @@ impl Connection {
                 Ok(response) if response.status().is_redirection() => return Err(redirect_error(&response)),
                 result => {
                     failures += 1;
-                    if !is_temporary(&result) || failures == MAX_FAILURES || !backoff.wait(Duration::ZERO).await {
+                    if !is_temporary(&result) || failures == MAX_FAILURES || !retry.wait(Duration::ZERO).await {
                         return result.map_err(|error| self.fetch_error(error));
                     }
                 }
