@@ -5,6 +5,7 @@ use std::ops::Index;
 
 use api::{Output, Value, Writer};
 use types::Timestamp;
+use types::format::grouped;
 use zeroize::Zeroizing;
 
 /// A response or a part of one. Strings and bytes are zeroized on drop.
@@ -120,9 +121,7 @@ impl Doc {
 
     /// Formats an integer with thousands separators: `1,204,551`.
     pub(crate) fn count(&self) -> String {
-        let digits = self.integer().to_string();
-        let groups = digits.as_bytes().rchunks(3).rev().map(String::from_utf8_lossy);
-        groups.collect::<Vec<_>>().join(",")
+        grouped(self.integer())
     }
 
     /// Formats a timestamp as a date, or returns `otherwise` if there is no timestamp.

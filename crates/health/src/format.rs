@@ -1,30 +1,8 @@
-//! Formats numbers, times and addresses for messages.
+//! Formats dates, lists and addresses for messages.
 
 use std::fmt::Display;
-use std::time::Duration;
 
 use types::Timestamp;
-
-/// Formats a count with a noun that has a regular plural, such as `1 alarm` or `2 alarms`.
-pub(crate) fn count(number: u64, noun: &str) -> String {
-    format!("{number} {noun}{}", if number == 1 { "" } else { "s" })
-}
-
-/// Formats a duration in its largest unit, such as `3 hours`.
-pub(crate) fn span(duration: Duration) -> String {
-    let seconds = duration.as_secs();
-    let units = [(86_400, "day"), (3_600, "hour"), (60, "minute")];
-    let (length, unit) = units.into_iter().find(|(length, _)| seconds >= 2 * length).unwrap_or((1, "second"));
-    count(seconds / length, unit)
-}
-
-pub(crate) fn size(bytes: u64) -> String {
-    match bytes >> 20 {
-        0 => format!("{} KiB", bytes >> 10),
-        mib @ 1..10_240 => format!("{mib} MiB"),
-        _ => format!("{} GiB", bytes >> 30),
-    }
-}
 
 pub(crate) fn date(at: Timestamp) -> String {
     let moment = i64::try_from(at.as_millis()).ok().and_then(|ms| jiff::Timestamp::from_millisecond(ms).ok());
@@ -51,9 +29,6 @@ mod tests {
 
     #[test]
     fn values_are_compact() {
-        let spans = [1, 119, 120, 7_200, 200_000].map(|seconds| span(Duration::from_secs(seconds)));
-        assert_eq!(spans, ["1 second", "119 seconds", "2 minutes", "2 hours", "2 days"]);
-        assert_eq!([size(900 << 10), size(5 << 20), size(11 << 30)], ["900 KiB", "5 MiB", "11 GiB"]);
         assert_eq!(date(Timestamp::from_millis(1_700_000_000_000)), "2023-11-14 22:13 UTC");
         assert_eq!(["a.example:1", "[::1]:7401"].map(host), ["a.example", "::1"]);
     }

@@ -13,6 +13,7 @@ pub mod csv;
 pub mod decimal;
 pub mod edit_distance;
 pub mod error;
+pub mod format;
 pub mod identity;
 pub mod ids;
 pub mod key_spec;

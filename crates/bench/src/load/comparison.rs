@@ -5,11 +5,12 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 use clap::Args;
+use types::format::grouped;
 
 use super::args::{self, Measure, NodeArgs, Plan, PlanArgs, Preset};
 use super::dataset::Dataset;
 use super::progress;
-use super::report::{Report, grouped};
+use super::report::Report;
 use super::rounds::{self, Contestant};
 use super::systems::{self, Conclave, Etcd, System, Vault};
 
@@ -91,7 +92,7 @@ pub(crate) async fn run(args: &ComparisonArgs) -> Result<()> {
         (builds..contestants.len()).flat_map(|rival| (0..builds).map(move |build| (build, rival))).collect();
     ratios.extend((1..builds).map(|other| (0, other)));
     let mut report = Report::new(contestants.iter().map(|contestant| contestant.name.clone()).collect(), ratios);
-    report.note(format!("{} secrets. {}", grouped(secrets as f64), rounds::method(&plan, &args.nodes)));
+    report.note(format!("{} secrets. {}", grouped(secrets), rounds::method(&plan, &args.nodes)));
     let mut measured = Box::pin(rounds::measure(&plan, &mut contestants, &mut report)).await;
     drop(contestants);
     if measured.is_ok() && plan.has(Measure::SmallRestart) {

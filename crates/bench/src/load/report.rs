@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use serde_json::{Value, json};
+use types::format::grouped;
 
 use super::args::Output;
 use super::driver::Run;
@@ -261,21 +262,12 @@ fn with_range(values: &[f64], format: impl Fn(f64) -> String) -> Option<String> 
     Some(if lowest == highest { middle } else { format!("{middle} ({lowest}-{highest})") })
 }
 
-/// Rounds to an integer and separates the thousands with commas.
-pub(crate) fn grouped(value: f64) -> String {
-    let mut text = format!("{value:.0}");
-    for position in (1..text.len().saturating_sub(2)).rev().step_by(3) {
-        text.insert(position, ',');
-    }
-    text
-}
-
 /// Formats a value with about three significant digits, but keeps the whole integer part.
 fn rounded(value: f64) -> String {
     match value {
         ..10.0 => format!("{value:.2}"),
         ..100.0 => format!("{value:.1}"),
-        _ => grouped(value),
+        _ => grouped(format!("{value:.0}")),
     }
 }
 

@@ -9,12 +9,13 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
 use proto::cluster::v1::CheckpointRequest;
+use types::format::{counted, grouped};
 
 use super::args::{Measure, NodeArgs, Plan};
 use super::clients::Operation;
 use super::dataset::{Dataset, Sequence};
 use super::driver::{Driver, StopCondition};
-use super::report::{Metric, Report, grouped};
+use super::report::{Metric, Report};
 use super::restart::{fail_over, restart};
 use super::sync_calls::SyncCount;
 use super::systems::{Api, NODES, System};
@@ -121,8 +122,7 @@ struct Workload {
 
 impl Workload {
     fn new(name: &str, api: Api, operation: Operation, clients: usize) -> Self {
-        let plural = if clients == 1 { "" } else { "s" };
-        Self { subject: format!("{name}, {clients} client{plural}"), api, operation, clients }
+        Self { subject: format!("{name}, {}", counted(clients, "client")), api, operation, clients }
     }
 }
 
@@ -136,7 +136,7 @@ impl Bench<'_> {
     async fn fill(&mut self) -> Result<()> {
         for (number, contestant) in self.contestants.iter().enumerate() {
             let (name, secrets) = (&contestant.name, contestant.dataset.secrets);
-            progress(format_args!("{name}: creating {} secrets", grouped(secrets as f64)))?;
+            progress(format_args!("{name}: creating {} secrets", grouped(secrets)))?;
             let driver = contestant.driver(Api::Grpc, self.plan).await?;
             let run = driver.prepare(Operation::Create, &Sequence::in_order(secrets)).await;
             progress(format_args!("  {:.0}/s", run.with_context(|| format!("cannot fill {name}"))?.per_second))?;
@@ -339,7 +339,7 @@ impl Bench<'_> {
             let whole_log = checkpoint().await?;
             let changed = Sequence::shuffled(contestant.dataset.secrets.min(CHANGED));
             contestant.driver(Api::Grpc, self.plan).await?.prepare(Operation::Put, &changed).await?;
-            let changes = format!("up to {} changes", grouped(CHANGED as f64));
+            let changes = format!("up to {} changes", grouped(CHANGED));
             for (subject, time) in [("the whole log", whole_log), (&changes, checkpoint().await?)] {
                 self.report.record(Api::Grpc, Metric::Checkpoint, subject, number, time.as_secs_f64());
             }

@@ -6,11 +6,12 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 use clap::Args;
+use types::format::grouped;
 
 use super::args::{self, Measure, NodeArgs, PlanArgs, Preset};
 use super::dataset::Dataset;
 use super::progress;
-use super::report::{Metric, Report, grouped};
+use super::report::{Metric, Report};
 use super::rounds::{self, Contestant};
 use super::systems::{Conclave, System};
 
@@ -46,7 +47,7 @@ pub(crate) async fn run(args: &ScaleArgs) -> Result<()> {
     let mut contestants = Vec::new();
     for &secrets in &sizes {
         let system = System::Conclave(Conclave::start(&binary, args.nodes.threads, &[]).await?.into());
-        let name = format!("{} secrets", grouped(secrets as f64));
+        let name = format!("{} secrets", grouped(secrets));
         contestants.push(Contestant::new(name, system, &Dataset::new(secrets, plan.value_bytes)));
     }
 
@@ -75,7 +76,7 @@ fn verdicts(report: &Report, sizes: &[usize]) -> Vec<String> {
         };
         let ratio = row.ratio(largest, base)?;
         let (bound, is_met) = if is_minimum { ("at least", ratio >= target) } else { ("at most", ratio <= target) };
-        let (label, base) = (row.label(), grouped(sizes[base] as f64));
+        let (label, base) = (row.label(), grouped(sizes[base]));
         let verdict = if is_met { "met" } else { "NOT met" };
         Some(format!("{label}: {ratio:.2} times the result for {base} secrets; target {bound} {target:.2}: {verdict}."))
     });

@@ -6,7 +6,9 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::time::Duration;
 
-use super::{Finding, count, node_list, time};
+use types::format::counted;
+
+use super::{Finding, node_list, time};
 
 const MIN_VALUES: usize = 20;
 /// How much the order of a node's records may differ from the order in which clients received the responses.
@@ -66,7 +68,7 @@ pub(super) fn check(observed: &Observed) -> Finding {
             0 => Finding::held(format!("found the records of all {values} returned values")),
             excused => Finding::held(format!(
                 "found the records of all {values} returned values, except for the last {} before the loss of data on {}",
-                count(excused, "read"),
+                counted(excused, "read"),
                 node_list(observed.unrecorded().map(|value| value.node)),
             )),
         },

@@ -3,8 +3,10 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime};
 
+use types::format::counted;
+
 use super::durability::{Write, WriteOutcome};
-use super::{Finding, count, time};
+use super::{Finding, time};
 use crate::workload::Version;
 
 /// The cluster's time may stand still while its leader's clock is behind. Injected offsets are much larger than this.
@@ -23,7 +25,7 @@ pub(super) fn check(observed: &Observed, writes: &[Write]) -> Finding {
     let Some(largest) = errors.iter().map(|(_, error)| *error).max() else {
         return Finding::inconclusive("not checked: no acknowledged version was listed");
     };
-    let dates = count(errors.len(), "creation date");
+    let dates = counted(errors.len(), "creation date");
     if largest <= TOLERANCE {
         return Finding::held(format!("the largest error in {dates} is {:.1} s", largest.as_secs_f64()));
     }

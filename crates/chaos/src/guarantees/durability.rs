@@ -3,7 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use super::{Finding, count, gaps, node_list, time};
+use types::format::counted;
+
+use super::{Finding, gaps, node_list, time};
 use crate::workload::Version;
 
 const MIN_WRITES: usize = 20;
@@ -42,7 +44,7 @@ pub(super) fn check(observed: &Observed, nodes: &[u64]) -> Finding {
     if !lost.is_empty() {
         Finding::violated(format!("lost {} of {acknowledged} acknowledged writes", lost.len())).with(lost).with(applied)
     } else if !applied.is_empty() {
-        Finding::violated(format!("{} took effect", count(applied.len(), "rejected write"))).with(applied)
+        Finding::violated(format!("{} took effect", counted(applied.len(), "rejected write"))).with(applied)
     } else if !unread.is_empty() {
         Finding::inconclusive("the writes could not be read back from every node").with(unread)
     } else if acknowledged < MIN_WRITES {

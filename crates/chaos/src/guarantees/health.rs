@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use super::{Finding, count};
+use types::format::counted;
+
+use super::Finding;
 
 /// What the health check reported during one fault.
 #[derive(Debug)]
@@ -31,7 +33,7 @@ pub(super) fn check(diagnoses: &[Diagnosis]) -> Finding {
             Response::Failed(error) => failed.push(format!("{fault} on node {node}: {error}")),
         }
     }
-    let faults = count(diagnoses.len(), "fault");
+    let faults = counted(diagnoses.len(), "fault");
     match slowest {
         _ if !missed.is_empty() => Finding::violated(format!("it missed {} of {faults}", missed.len())).with(missed),
         Some(slowest) if failed.is_empty() => {

@@ -16,6 +16,8 @@ pub(crate) mod watch;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use types::format::counted;
+
 use self::revocation::Mechanism;
 use crate::history::History;
 use crate::report::{Guarantee, LeaderChange, Verdict};
@@ -168,7 +170,7 @@ impl Observations {
             0 => {
                 Finding::inconclusive(format!("only {definite} operations succeeded, and {MIN_OPERATIONS} are needed"))
             }
-            errors => Finding::inconclusive(format!("{} failed with an unexpected error", count(errors, "request")))
+            errors => Finding::inconclusive(format!("{} failed with an unexpected error", counted(errors, "request")))
                 .with(self.unexpected.examples.iter().cloned()),
         };
         finding.into_guarantee(Check::Linearizability)
@@ -221,19 +223,14 @@ fn gaps<T>(results: &BTreeMap<u64, Result<T, String>>, nodes: &[u64]) -> Vec<Str
     nodes.iter().filter_map(gap).collect()
 }
 
-fn count(number: usize, noun: &str) -> String {
-    format!("{number} {noun}{}", if number == 1 { "" } else { "s" })
-}
-
 /// Formats a time since the start of the run.
 fn time(at: Duration) -> String {
     format!("{:.3} s", at.as_secs_f64())
 }
 
-/// Formats node IDs, as in `nodes 1, 3`.
+/// Formats node IDs in ascending order and without duplicates, as in `nodes 1, 3`.
 pub(crate) fn node_list(ids: impl IntoIterator<Item = u64>) -> String {
-    let ids: Vec<String> = BTreeSet::from_iter(ids).iter().map(u64::to_string).collect();
-    format!("node{} {}", if ids.len() == 1 { "" } else { "s" }, ids.join(", "))
+    types::format::node_list(BTreeSet::from_iter(ids))
 }
 
 #[cfg(test)]

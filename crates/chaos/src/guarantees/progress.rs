@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::{Finding, count};
+use types::format::counted;
+
+use super::Finding;
 
 #[derive(Debug, Default)]
 pub(crate) struct Observed {
@@ -42,7 +44,7 @@ pub(super) fn check(observed: &Observed) -> Finding {
         _ if !observed.obstacles.is_empty() => Finding::inconclusive("not checked on every node"),
         (Some(faults), Some(slowest)) => Finding::held(format!(
             "after {}, every node served a write and a read within {:.1} s",
-            count(faults.injected, "fault"),
+            counted(faults.injected, "fault"),
             slowest.as_secs_f64()
         )),
         (None, Some(_)) => Finding::held("every node served a write and a read at the end"),

@@ -2,7 +2,9 @@
 //!
 //! The exception is damage to a file of which the peers have no copy. The node may then refuse to start.
 
-use super::{Finding, count, gaps, progress};
+use types::format::counted;
+
+use super::{Finding, gaps, progress};
 
 #[derive(Debug, Default)]
 pub(crate) struct Observed {
@@ -19,7 +21,7 @@ pub(crate) struct Observed {
 pub(super) fn check(observed: &Observed, progress: &progress::Observed) -> Finding {
     let nodes: Vec<u64> = progress.recoveries.keys().copied().collect();
     let failures = [observed.failures.clone(), gaps(&progress.recoveries, &nodes)].concat();
-    let returned = format!("every node returned after {}", count(observed.faults, "fault"));
+    let returned = format!("every node returned after {}", counted(observed.faults, "fault"));
     if !failures.is_empty() {
         Finding::violated("a node did not return without help").with(failures)
     } else if !observed.obstacles.is_empty() {
@@ -29,7 +31,7 @@ pub(super) fn check(observed: &Observed, progress: &progress::Observed) -> Findi
     } else if observed.refusals.is_empty() {
         Finding::held(returned)
     } else {
-        let replaced = count(observed.refusals.len(), "replacement");
+        let replaced = counted(observed.refusals.len(), "replacement");
         Finding::held(format!("{returned}, except for {replaced} after damage to a file that peers cannot restore"))
             .with(observed.refusals.iter().cloned())
     }

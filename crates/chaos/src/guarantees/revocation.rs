@@ -7,7 +7,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use super::{Check, Finding, count, node_list, time};
+use types::format::counted;
+
+use super::{Check, Finding, node_list, time};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Mechanism {
@@ -76,7 +78,7 @@ pub(super) fn check(observed: &Observed, mechanism: Mechanism, nodes: &[u64]) ->
     let (analysis, event) = (observed.analyze(), mechanism.event());
     let untested = analysis.untested(nodes);
     if !analysis.violations.is_empty() {
-        let summary = format!("{} succeeded after {event}", count(analysis.violations.len(), "request"));
+        let summary = format!("{} succeeded after {event}", counted(analysis.violations.len(), "request"));
         Finding::violated(summary)
             .with(analysis.violations.iter().map(|(probe, change)| describe(probe, change, event)))
     } else if let Some(obstacle) = &observed.obstacle {
@@ -84,7 +86,7 @@ pub(super) fn check(observed: &Observed, mechanism: Mechanism, nodes: &[u64]) ->
     } else if !untested.is_empty() {
         Finding::inconclusive(format!("no request was allowed and then denied on {}", node_list(untested)))
     } else {
-        let requests = count(analysis.confirmations.len(), "request");
+        let requests = counted(analysis.confirmations.len(), "request");
         Finding::held(format!("access was correctly denied to {requests} sent after {event}"))
     }
 }

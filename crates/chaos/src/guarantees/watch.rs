@@ -2,7 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Finding, count, gaps};
+use types::format::counted;
+
+use super::{Finding, gaps};
 use crate::workload::Version;
 
 /// A watcher's view next to the actual state. Both map secret names to current versions.
@@ -45,7 +47,7 @@ pub(super) fn check(watchers: &BTreeMap<u64, Result<Comparison, String>>, nodes:
     let (missed, pending, failed) = (differences(true), differences(false), gaps(watchers, nodes));
     let changes: usize = comparisons().map(|(_, comparison)| comparison.changes).sum();
     if !missed.is_empty() {
-        Finding::violated(format!("watchers missed {}", count(missed.len(), "final change"))).with(missed)
+        Finding::violated(format!("watchers missed {}", counted(missed.len(), "final change"))).with(missed)
     } else if !failed.is_empty() {
         Finding::inconclusive("not checked on every node").with(failed)
     } else if !pending.is_empty() {
@@ -53,7 +55,7 @@ pub(super) fn check(watchers: &BTreeMap<u64, Result<Comparison, String>>, nodes:
     } else if changes == 0 {
         Finding::inconclusive("there were no changes to watch")
     } else {
-        Finding::held(format!("{} received {changes} changes and the final state", count(nodes.len(), "watcher")))
+        Finding::held(format!("{} received {changes} changes and the final state", counted(nodes.len(), "watcher")))
     }
 }
 

@@ -24,6 +24,7 @@ use crate::history::{History, Operation, Value};
 use frontier::{Budget, Exhausted, Limit, Overflow};
 use register::Problem;
 use search::Sweep;
+use types::format::counted;
 
 pub use violation::{Role, Step, Violation};
 
@@ -133,8 +134,7 @@ fn shortest_violation(mut violated: Vec<(u64, Vec<&Operation>)>, is_untimed: boo
 
 impl fmt::Display for CheckStats {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let keys = if self.keys == 1 { "key" } else { "keys" };
-        let operations = if self.operations == 1 { "operation" } else { "operations" };
-        write!(f, "A valid order exists for {} {operations} on {} {keys}.", self.operations, self.keys)
+        let operations = counted(self.operations, "operation");
+        write!(f, "A valid order exists for {operations} on {}.", counted(self.keys, "key"))
     }
 }

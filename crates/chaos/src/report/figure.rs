@@ -83,10 +83,3 @@ pub(super) fn duration(duration: Duration) -> String {
     }
     .replace(".0 ", " ")
 }
-
-/// Formats a count with thousands separators.
-pub(super) fn count(count: usize) -> String {
-    let digits = count.to_string();
-    let groups: Vec<_> = digits.as_bytes().rchunks(3).rev().map(String::from_utf8_lossy).collect();
-    groups.join(",")
-}

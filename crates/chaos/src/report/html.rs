@@ -4,6 +4,7 @@ use std::io::{self, Write};
 use std::time::Duration;
 
 use askama::Template;
+use types::format::grouped;
 
 use super::figure::{self, Figure, WIDTH};
 use super::timeline::{self, MAX_MARKS};
@@ -88,12 +89,12 @@ fn facts(report: &Report, history: &History) -> Vec<(&'static str, String)> {
     let downtime = report.faults.iter().map(|fault| fault.downtime).max();
     let facts = [
         ("Duration", Some(run.duration).filter(|duration| !duration.is_zero()).map(figure::duration)),
-        ("Nodes", run.nodes.map(figure::count)),
-        (run.faults_label(), downtime.map(|_| figure::count(report.faults.len()))),
+        ("Nodes", run.nodes.map(grouped)),
+        (run.faults_label(), downtime.map(|_| grouped(report.faults.len()))),
         ("Longest downtime", downtime.map(figure::duration)),
-        ("Operations", Some(figure::count(tally.operations))),
-        ("Failed", Some(figure::count(tally.failed))),
-        ("Unknown outcome", Some(figure::count(tally.unknown))),
+        ("Operations", Some(grouped(tally.operations))),
+        ("Failed", Some(grouped(tally.failed))),
+        ("Unknown outcome", Some(grouped(tally.unknown))),
         ("Seed", run.seed.map(|seed| seed.to_string())),
         ("Faults not injected", Some(run.faults_not_injected.join(", ")).filter(|names| !names.is_empty())),
         ("Skipped checks", Some(run.skipped.join(", ")).filter(|names| !names.is_empty())),

@@ -1,28 +1,8 @@
-//! Formats sizes, durations and dates for display.
+//! Formats durations and dates for display.
 
-use std::fmt::Display;
 use std::time::{Duration, SystemTime};
 
 use types::Timestamp;
-
-/// Formats a count with a noun that has a regular plural, such as `1 secret` or `2 secrets`.
-pub(crate) fn counted(count: impl Display, noun: &str) -> String {
-    let count = count.to_string();
-    format!("{count} {noun}{}", if count == "1" { "" } else { "s" })
-}
-
-/// Formats a byte count with at most three digits, such as `950 MB`.
-pub(crate) fn size(bytes: u64) -> String {
-    let (mut whole, mut unit) = (bytes, "B");
-    let mut rest = 0;
-    for larger in ["kB", "MB", "GB", "TB"] {
-        if whole < 1_000 {
-            break;
-        }
-        (rest, whole, unit) = (whole % 1_000 / 100, whole / 1_000, larger);
-    }
-    if whole < 10 && unit != "B" { format!("{whole}.{rest} {unit}") } else { format!("{whole} {unit}") }
-}
 
 /// Formats an elapsed time, such as `41 s` or `0.3 s`.
 pub(crate) fn time(took: Duration) -> String {
@@ -70,11 +50,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn sizes_and_durations_are_compact() {
-        let sizes = [0, 999, 1_000, 9_950, 950_000_000, 1_100_000_000].map(size);
-        assert_eq!(sizes, ["0 B", "999 B", "1.0 kB", "9.9 kB", "950 MB", "1.1 GB"]);
+    fn durations_are_compact() {
         assert_eq!([340, 41_900].map(|ms| time(Duration::from_millis(ms))), ["0.3 s", "41 s"]);
-        assert_eq!([0, 1, 21].map(|count| counted(count, "node")), ["0 nodes", "1 node", "21 nodes"]);
         assert_eq!([90, 300, 43_200, 2_592_000].map(span), ["90s", "5m", "12h", "30d"]);
     }
 }

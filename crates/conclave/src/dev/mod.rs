@@ -23,13 +23,13 @@ use cli::output::Output;
 use cli::{DEV_SECRET_ACCESS_KEY, DevArgs, DevCommand};
 use tokio::signal::unix::{SignalKind, signal};
 use types::NodeId;
+use types::format::counted;
 use types::report::Usage;
 use types::shell::{path_text, quoted};
 
 use self::cluster::DevCluster;
 use self::layout::Layout;
 use self::options::DevOptions;
-use crate::restore::summary::counted;
 
 /// Runs `dev` or one of its subcommands.
 pub(crate) fn run(args: DevArgs, output: Output) -> anyhow::Result<()> {

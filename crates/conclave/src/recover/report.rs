@@ -11,11 +11,11 @@ use serde_json::{Value, json};
 use server::StoppedNode;
 use state::{Level, State};
 use types::Timestamp;
+use types::format::counted;
 use types::shell::{path_text, quoted};
 
 use crate::restore::SYSTEM_CONFIG;
 use crate::restore::revocation::Revoked;
-use crate::restore::summary::counted;
 
 pub(super) fn print_plan(
     stored: &StoredNode,

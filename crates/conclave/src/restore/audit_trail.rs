@@ -18,10 +18,10 @@ use serde_json::json;
 use server::{AUDIT_DIR, anchors};
 use state::State;
 use tokio::runtime::Handle;
+use types::format::counted;
 use types::{NodeId, Timestamp};
 
 use super::decrypt::RestoreInputs;
-use super::summary::counted;
 
 /// The default retention period, which applies to a restored node until its settings are copied.
 const DEFAULT_DAYS: u32 = 90;
@@ -95,7 +95,7 @@ impl AuditRestore {
         match self.until() {
             _ if self.is_new_cluster => return writeln!(out, "audit trail   not copied: a new cluster starts its own"),
             Some(until) => {
-                let records = counted(usize::try_from(self.records).unwrap_or(usize::MAX), "record");
+                let records = counted(self.records, "record");
                 writeln!(out, "audit trail   {records} up to {until}; later ones are lost")?;
             }
             None => {

@@ -18,12 +18,12 @@ use serde_json::json;
 use state::{AuthorityRole, CertificateName, KeyState, Secret, SecretUid, State};
 use tokio::process::{Child, Command};
 use types::StagingLabel;
+use types::format::counted;
 
 use super::client_cas::ClientCas;
 use super::decrypt::RestoreInputs;
 use super::first_node::{RestoredCluster, RestoredNode};
 use super::former_members::probe_readiness;
-use super::summary::counted;
 
 /// The running executable. This path remains valid after an upgrade replaces the file.
 const CURRENT_EXE: &str = "/proc/self/exe";

@@ -4,9 +4,8 @@ use std::io::{self, Write};
 
 use serde_json::{Value, json};
 use state::{CredentialKind, Holder, RevokedCredential, State};
+use types::format::counted;
 use types::report::Usage;
-
-use super::summary::counted;
 
 /// The result of revoking all credentials.
 pub(crate) struct Revoked {

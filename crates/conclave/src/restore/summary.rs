@@ -9,6 +9,7 @@ use jiff::Timestamp as Moment;
 use serde_json::{Value, json};
 use state::{RevocationCounts, State};
 use types::Timestamp;
+use types::format::counted;
 
 use super::audit_trail::AuditRestore;
 use super::decrypt::RestoreInputs;
@@ -218,10 +219,6 @@ fn revocation_counts(ended: RevocationCounts) -> Vec<(&'static str, &'static str
         ("account", "account", accounts),
     ];
     all.into_iter().filter(|(_, _, count)| *count > 0).collect()
-}
-
-pub(crate) fn counted(count: usize, what: &str) -> String {
-    if count == 1 { format!("1 {what}") } else { format!("{count} {what}s") }
 }
 
 #[cfg(test)]

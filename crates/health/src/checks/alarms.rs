@@ -3,11 +3,11 @@
 //! Findings carry only counts: the permission to describe the cluster does not include reading alarms. A tenant's
 //! broken receiver is only a warning, so that no tenant can make the cluster unhealthy.
 
+use types::format::counted;
 use types::shell::quoted;
 
 use crate::facts::{AlarmFacts, ClusterFacts};
 use crate::finding::{Check, Finding};
-use crate::format::count;
 
 pub(super) fn undelivered(facts: &ClusterFacts) -> Vec<Finding> {
     let Some(AlarmFacts { own, tenants }) = &facts.alarms else {
@@ -20,13 +20,13 @@ pub(super) fn undelivered(facts: &ClusterFacts) -> Vec<Finding> {
         return vec![finding.run("conclave cluster upgrade finalize")];
     };
     let own = own.iter().map(|(region, alarms)| {
-        let message = format!("the latest notification of {} in {region} was not delivered", count(*alarms, "alarm"));
+        let message = format!("the latest notification of {} in {region} was not delivered", counted(*alarms, "alarm"));
         let command = format!("conclave alarm history --region {}", quoted(region));
         Finding::problem(Check::Alarms, message, "Fix the cause that the history gives, and trigger the alarm again")
             .run(command)
     });
     let tenants = (*tenants > 0).then(|| {
-        let message = format!("the latest notification of {} in other accounts failed", count(*tenants, "alarm"));
+        let message = format!("the latest notification of {} in other accounts failed", counted(*tenants, "alarm"));
         Finding::warning(Check::Alarms, message, "Check that the notification settings allow their receivers")
             .run("conclave cluster config get")
     });

@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 
 use types::NodeId;
+use types::format::counted;
 
 use crate::facts::{AuditFacts, ClusterFacts, SinkFacts};
 use crate::finding::{Check, Finding};
-use crate::format::count;
 
 const EVICTIONS: &str = "conclave audit lookup --all-accounts --event AuditEviction";
 
@@ -40,7 +40,7 @@ fn trail(id: NodeId, AuditFacts { failure, evicted, is_evicting, .. }: &AuditFac
         let action = "Raise max_bytes in [audit] and restart the node, or stop the client that floods the trail";
         return Some(Finding::problem(Check::AuditTrail, message, action).run(EVICTIONS));
     }
-    let message = format!("node {id} has evicted {} within the retention period", count(*evicted, "audit record"));
+    let message = format!("node {id} has evicted {} within the retention period", counted(*evicted, "audit record"));
     (*evicted > 0).then(|| Finding::warning(Check::AuditTrail, message, "Review the evictions").run(EVICTIONS))
 }
 
@@ -57,10 +57,10 @@ fn sink(id: NodeId, SinkFacts { name, failure, overdue, skipped }: &SinkFacts) -
         return Some(finding.run("conclave cluster config get"));
     }
     if *overdue > 0 {
-        let message = format!("{sink} has not delivered {} after more than a minute", count(*overdue, "record"));
+        let message = format!("{sink} has not delivered {} after more than a minute", counted(*overdue, "record"));
         return Some(Finding::problem(Check::AuditSink, message, "Check the load of the receiver, and the network"));
     }
-    let message = format!("{sink} has skipped {} since the node started", count(*skipped, "record"));
+    let message = format!("{sink} has skipped {} since the node started", counted(*skipped, "record"));
     (*skipped > 0).then(|| Finding::warning(Check::AuditSink, message, "Search its log for \"audit sink skipped\""))
 }
 

@@ -1,8 +1,9 @@
 //! Checks that backups are scheduled, written and still readable.
 
+use types::format::rounded_duration;
+
 use crate::facts::{BackupFacts, ClusterFacts, DestinationFault};
 use crate::finding::{Check, Finding, Severity};
-use crate::format::span;
 
 pub(super) fn schedule(facts: &ClusterFacts) -> Vec<Finding> {
     let Some(BackupFacts { last, failure, is_overdue }) = &facts.backups else {
@@ -10,7 +11,7 @@ pub(super) fn schedule(facts: &ClusterFacts) -> Vec<Finding> {
         return vec![finding.run("conclave backup schedule set --to DIR --full 'cron(0 2 * * ? *)' --every 5m")];
     };
     let age = match last {
-        Some(last) => format!("the latest backup is {} old", span(facts.now.since(*last))),
+        Some(last) => format!("the latest backup is {} old", rounded_duration(facts.now.since(*last))),
         None => "there is no backup yet".to_owned(),
     };
     let (message, action) = match failure {

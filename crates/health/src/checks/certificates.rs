@@ -2,12 +2,13 @@
 
 use std::time::Duration;
 
+use types::format::counted;
 use types::shell::quoted;
 use types::{NodeId, Timestamp};
 
 use crate::facts::{Certificate, CertificateKind, ClientCertificate, ClusterFacts};
 use crate::finding::{Check, Finding, Severity};
-use crate::format::{causes, count, date};
+use crate::format::{causes, date};
 
 const PROBLEM_PERIOD: Duration = Duration::from_hours(14 * 24);
 const WARNING_PERIOD: Duration = Duration::from_hours(30 * 24);
@@ -90,7 +91,7 @@ pub(super) fn clients(facts: &ClusterFacts) -> Vec<Finding> {
     });
     let max = facts.reports().map(|(_, report)| report.expiring_clients).max().filter(|max| *max > 0);
     let others = max.map(|max| {
-        let message = format!("at least {} will expire soon", count(max, "recently used client certificate"));
+        let message = format!("at least {} will expire soon", counted(max, "recently used client certificate"));
         Finding::warning(Check::ClientCertificate, message, "List and renew them").run("conclave cluster certificates")
     });
     root.into_iter().chain(others).collect()

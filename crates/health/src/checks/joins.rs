@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
+use types::format::rounded_duration;
+
 use crate::facts::{ClusterFacts, JoinFacts, JoinStage};
 use crate::finding::{Check, Finding, Severity};
-use crate::format::span;
 
 /// A join that stays in one stage for longer is stuck.
 const STAGE_LIMIT: Duration = Duration::from_mins(10);
@@ -34,7 +35,7 @@ fn join(JoinFacts { node, replaces, stage, failure, .. }: &JoinFacts, elapsed: D
         None => format!("the join of node {node}"),
     };
     let failure = failure.as_ref().map(|failure| format!(": {failure}")).unwrap_or_default();
-    let message = format!("{subject} has been {status} for {}{failure}", span(elapsed));
+    let message = format!("{subject} has been {status} for {}{failure}", rounded_duration(elapsed));
     Finding { command, ..Finding::new(Check::Join, severity, message, action) }
 }
 

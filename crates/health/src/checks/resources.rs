@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
+use types::format::{counted, rounded_duration, size};
 use types::{NodeId, Timestamp, limits};
 
 use crate::facts::{ClockOffset, ClusterFacts, Disk, Unsealing};
 use crate::finding::{Check, Finding, Severity};
-use crate::format::{count, size, span};
 
 /// Free space below which a disk is a problem, whatever its size.
 const MIN_FREE_BYTES: u64 = 256 << 20;
@@ -65,7 +65,7 @@ fn disk(id: NodeId, disk: Option<Disk>) -> Option<Finding> {
 
 pub(super) fn slow_disks(facts: &ClusterFacts) -> Vec<Finding> {
     let slow = facts.reports().filter_map(|(id, report)| {
-        let delay = span(Duration::from_millis(report.slow_sync_ms?));
+        let delay = rounded_duration(Duration::from_millis(report.slow_sync_ms?));
         let effect = if report.audit.failure.is_some() { ", so the node rejects requests" } else { "" };
         let message = format!("the disk of node {id} takes {delay} or longer to sync{effect}");
         Some(Finding::problem(Check::Disk, message, "Check the disk for errors and for competing load").on(id))
@@ -76,7 +76,8 @@ pub(super) fn slow_disks(facts: &ClusterFacts) -> Vec<Finding> {
 pub(super) fn repairs(facts: &ClusterFacts) -> Vec<Finding> {
     let each = facts.reports().flat_map(|(id, report)| report.repairs.iter().map(move |repairs| (id, repairs)));
     let findings = each.map(|(id, repairs)| {
-        let message = format!("node {id} has made {}; the latest: {}", count(repairs.count, "repair"), repairs.latest);
+        let message =
+            format!("node {id} has made {}; the latest: {}", counted(repairs.count, "repair"), repairs.latest);
         Finding::warning(Check::Repair, message, "Check its disk, which may be failing. Its log lists every repair")
             .on(id)
     });
@@ -100,7 +101,7 @@ fn clock(id: NodeId, offset: Option<ClockOffset>, median: ClockOffset) -> Option
     let certain = measured.saturating_sub(Duration::from_millis(offset.error_ms.saturating_add(median.error_ms)));
     let severity = if certain > limits::PURGE_CLOCK_SKEW { Severity::Problem } else { Severity::Warning };
     let direction = if offset.ahead_ms > median.ahead_ms { "ahead of" } else { "behind" };
-    let message = format!("the clock of node {id} is {} {direction} the other nodes", span(measured));
+    let message = format!("the clock of node {id} is {} {direction} the other nodes", rounded_duration(measured));
     (certain > CLOCK_WARNING)
         .then(|| Finding::new(Check::Clock, severity, message, "Synchronize the nodes' clocks").run(SYNCHRONIZE))
 }
@@ -108,7 +109,7 @@ fn clock(id: NodeId, offset: Option<ClockOffset>, median: ClockOffset) -> Option
 /// Compares a client's clock with a node's, which detects an error that all nodes share.
 pub fn client_clock(client: Timestamp, node: Timestamp) -> Option<Finding> {
     let difference = client.since(node).max(node.since(client));
-    let message = format!("this machine's clock differs from the cluster's by {}", span(difference));
+    let message = format!("this machine's clock differs from the cluster's by {}", rounded_duration(difference));
     (difference > CLIENT_CLOCK_WARNING)
         .then(|| Finding::warning(Check::Clock, message, "Synchronize the clock that is wrong").run(SYNCHRONIZE))
 }

@@ -3,16 +3,16 @@
 //! Findings carry only counts: the permission to describe the cluster does not include listing secrets. A tenant's
 //! failure is only a warning, so that no tenant can make the cluster unhealthy.
 
+use types::format::counted;
 use types::shell::quoted;
 
 use crate::facts::{ClusterFacts, RotationFacts};
 use crate::finding::{Check, Finding};
-use crate::format::count;
 
 pub(super) fn failing(facts: &ClusterFacts) -> Vec<Finding> {
     let RotationFacts { failed, failed_tests, retrying, tenants } = &facts.rotations;
     let failed = failed.iter().map(|(region, secrets)| {
-        let message = format!("the latest rotation of {} in {region} failed", count(*secrets, "secret"));
+        let message = format!("the latest rotation of {} in {region} failed", counted(*secrets, "secret"));
         let region = quoted(region);
         let action = format!(
             "Find each secret with `conclave audit lookup --event RotationFailed --region {region}`, fix the cause \
@@ -22,7 +22,7 @@ pub(super) fn failing(facts: &ClusterFacts) -> Vec<Finding> {
             .run(format!("conclave secret rotation NAME --retry --region {region}"))
     });
     let failed_tests = failed_tests.iter().map(|(region, secrets)| {
-        let message = format!("the latest connection test of {} in {region} failed", count(*secrets, "secret"));
+        let message = format!("the latest connection test of {} in {region} failed", counted(*secrets, "secret"));
         let region = quoted(region);
         let action = format!(
             "Find each secret with `conclave audit lookup --event TestRotationFailed --region {region}`, fix the cause \
@@ -32,11 +32,11 @@ pub(super) fn failing(facts: &ClusterFacts) -> Vec<Finding> {
             .run(format!("conclave secret rotation NAME --dry-run --wait --region {region}"))
     });
     let retrying = (*retrying > 0).then(|| {
-        let message = format!("the rotation of {} is being retried after an error", count(*retrying, "secret"));
+        let message = format!("the rotation of {} is being retried after an error", counted(*retrying, "secret"));
         Finding::warning(Check::Rotation, message, "Check the rotators and their target systems")
     });
     let tenants = (*tenants > 0).then(|| {
-        let message = format!("the latest rotation of {} in other accounts failed", count(*tenants, "secret"));
+        let message = format!("the latest rotation of {} in other accounts failed", counted(*tenants, "secret"));
         Finding::warning(Check::Rotation, message, "Check that the [rotation] settings allow their target systems")
     });
     failed.chain(failed_tests).chain(retrying).chain(tenants).collect()

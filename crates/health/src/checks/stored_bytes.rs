@@ -1,10 +1,10 @@
 //! Checks the stored bytes against their quotas, and the quota against each node's memory.
 
+use types::format::size;
 use types::limits;
 
 use crate::facts::{ClusterFacts, StorageFacts};
 use crate::finding::{Check, Finding, Severity};
-use crate::format::size;
 
 const WARNING_PERCENT: u64 = 80;
 /// Writes fail before the usage reaches the quota exactly.

@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
+use types::format::rounded_duration;
 use types::limits;
 
 use super::resources;
 use crate::facts::ClusterFacts;
 use crate::finding::{Check, Finding, Severity};
-use crate::format::span;
 
 /// The first cluster version whose time can be repaired.
 const REPAIR_LEVEL: u32 = 4;
@@ -20,7 +20,7 @@ pub(super) fn log_time(facts: &ClusterFacts) -> Vec<Finding> {
     let message = format!(
         "the cluster's time is {} in the future, so new dates are wrong and lockouts do not \
             expire",
-        span(lead)
+        rounded_duration(lead)
     );
     let action = if facts.level >= Some(REPAIR_LEVEL) {
         "Check that the nodes' clocks are right, and then repair the time"
@@ -37,7 +37,7 @@ pub(super) fn jumps(facts: &ClusterFacts) -> Vec<Finding> {
     let findings = facts.reports().filter_map(|(id, report)| {
         let jump = report.clock_jump_ms.filter(|jump| *jump != 0 && !is_known(id))?;
         let direction = if jump > 0 { "ahead" } else { "back" };
-        let distance = span(Duration::from_millis(jump.unsigned_abs()));
+        let distance = rounded_duration(Duration::from_millis(jump.unsigned_abs()));
         let message = format!("the clock of node {id} has jumped {distance} {direction}");
         let action = "Correct it if it is wrong. The cluster adopts the new time once most voters have agreed on it \
             for a minute";

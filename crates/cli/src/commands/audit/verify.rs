@@ -13,13 +13,14 @@ use client::{NodeTrail, TrailChain, TrailFault};
 use files::read_text;
 use key_service::Barrier;
 use serde_json::{Value, json};
+use types::format::{counted, node_list};
 use types::{ClusterId, NodeId, Timestamp};
 
 use crate::OpenBarrier;
 use crate::commands::connect;
 use crate::connection::Connection;
 use crate::error::Different;
-use crate::output::format::{counted, whole_seconds};
+use crate::output::format::whole_seconds;
 use crate::output::{Output, stdio, warn};
 
 /// First word of an anchor line.
@@ -209,11 +210,10 @@ fn lines(out: &mut dyn Write, node: &NodeTrail) -> std::io::Result<()> {
         Err(error) => return writeln!(out, "node {id}: {error}"),
     };
     let intact = || chains.iter().filter(|chain| chain.last > 0 && chain.fault.as_ref().is_none_or(is_known_gap));
-    let authors: Vec<String> = intact().map(|chain| chain.node.to_string()).collect();
+    let authors: Vec<_> = intact().map(|chain| chain.node).collect();
     if !authors.is_empty() {
-        let noun = if authors.len() == 1 { "node" } else { "nodes" };
         let anchors = counted(intact().map(|chain| chain.anchors).sum::<u64>(), "anchor");
-        writeln!(out, "node {id}: the records of {noun} {} are intact, with {anchors}", authors.join(", "))?;
+        writeln!(out, "node {id}: the records of {} are intact, with {anchors}", node_list(authors))?;
     }
     for TrailChain { node, fault, .. } in chains {
         match fault {

@@ -30,16 +30,15 @@ use sha2::{Digest, Sha256};
 use state::RecordKind;
 use storage::backup::{BACKUP_TRAILER_BYTES, BackupChecksum, BackupHeader, BackupReader};
 use types::Timestamp;
+use types::format::{counted, size};
 
 use self::args::BackupCommand;
 use self::keyring::BackupUnsealArgs;
 use self::store::{StoreArgs, locate, resolve_location};
 use super::{block_on, connect};
-use crate::output::format::{counted, format_timestamp, time};
+use crate::output::format::{format_timestamp, time};
 use crate::output::progress::Progress;
 use crate::output::{Output, Table, note, stdio};
-
-pub(super) use crate::output::format::size;
 
 /// Destination that means stdout.
 const STDOUT: &str = "-";

@@ -12,11 +12,12 @@ use client::backups::{
 };
 use serde_json::{Value, json};
 use types::Timestamp;
+use types::format::{counted, size};
 
 use crate::commands::connect;
 use crate::connection::Connection;
 use crate::input;
-use crate::output::format::{counted, format_timestamp, size, span};
+use crate::output::format::{format_timestamp, span};
 use crate::output::{Output, note};
 use crate::parser::values::parse_duration;
 

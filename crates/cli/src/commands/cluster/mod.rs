@@ -15,10 +15,10 @@ use std::time::{Duration, Instant};
 
 use client::{BackupHealth, Client, ClusterHealth, NodeCheckpoint, NodeDigest, NodeFacts, NodeStatus, Quota, Role};
 use serde_json::{Value, json};
+use types::format::size;
 use types::{NodeId, Timestamp};
 
 use self::args::ClusterCommand;
-use super::backup::size;
 use super::{block_on, connect, operator, seal};
 use crate::connection::Connection;
 use crate::output::format::format_timestamp;

@@ -6,11 +6,12 @@ use std::io::{self, Write};
 use client::{Client, ClusterHold, RotationTrial};
 use serde_json::{Value, json};
 use types::Timestamp;
+use types::format::counted;
 
 use crate::commands::connect;
 use crate::connection::Connection;
 use crate::output::Output;
-use crate::output::format::{counted, format_timestamp};
+use crate::output::format::format_timestamp;
 use crate::prompt;
 
 pub(super) const DRILL_NOTICE: &str =

@@ -6,6 +6,7 @@ use std::path::Path;
 use import::{Action, Outcome, Report};
 use inject::file::{self, FileOptions};
 use serde_json::{Value, json};
+use types::format::counted;
 
 use crate::output::Output;
 use crate::output::stdio::Escaped;
@@ -71,9 +72,8 @@ fn summary(report: &Report, is_preview: bool) -> String {
     let counts: Vec<String> = counts
         .map(|(action, future, past)| format!("{} {}", report.count(action), if is_preview { future } else { past }))
         .collect();
-    let versions = report.versions();
-    let noun = if versions == 1 { "version" } else { "versions" };
-    format!("{}; {versions} {noun} {}", counts.join(", "), if is_preview { "to write" } else { "written" })
+    let versions = counted(report.versions(), "version");
+    format!("{}; {versions} {}", counts.join(", "), if is_preview { "to write" } else { "written" })
 }
 
 fn to_json(report: &Report, is_dry_run: bool) -> Value {

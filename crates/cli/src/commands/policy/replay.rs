@@ -9,13 +9,13 @@ use clap::Args;
 use client::audit::Event;
 use policy::{Context, Kind, Layers, Named, Policy, Subject, SubjectKind, evaluate};
 use serde_json::{Value, json};
+use types::format::counted;
 
 use crate::commands::audit::args::EventArgs;
 use crate::commands::audit::{check_coverage, for_each_event, record_fields};
 use crate::commands::connect;
 use crate::connection::Connection;
 use crate::input::read_policy;
-use crate::output::format::counted;
 use crate::output::{Output, Table, note, stdio, warn};
 use crate::parser::values::parse_duration;
 

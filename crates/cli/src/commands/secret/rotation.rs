@@ -7,12 +7,13 @@ use std::io::{self, Write};
 use clap::Args;
 use client::{Client, ErrorCode, RotateSecret, RotatedSecret, RotationDescription, RotationProgress, RotationReport};
 use serde_json::{Value, json};
+use types::format::counted;
 use types::shell::quoted;
 
 use self::wait::{Job, WaitArgs};
 use crate::error::with_hint;
 use crate::output::Output;
-use crate::output::format::{counted, date};
+use crate::output::format::date;
 
 /// Rotator and schedule options.
 #[derive(Debug, Args)]

@@ -4,6 +4,7 @@ use api::identity::{ListCertificateBindingsInput, ListGroupsInput, ListPoliciesI
 use askama::Template;
 use axum::response::Response;
 use service::{Action, UseCases, UserSearch};
+use types::format::counted;
 use types::{ApiError, ErrorCode};
 
 use super::kind::{Kind, Link};
@@ -81,7 +82,7 @@ impl Page<'_> {
     fn key_age(&self, user: &Doc) -> Option<(String, bool)> {
         let created = user["OldestKeyDate"].timestamp()?;
         let days = self.visit.service.now().as_millis().saturating_sub(created.as_millis()) / MILLIS_PER_DAY;
-        Some((if days == 1 { "1 day".to_owned() } else { format!("{days} days") }, days >= OLD_KEY_DAYS))
+        Some((counted(days, "day"), days >= OLD_KEY_DAYS))
     }
 
     fn trusted(role: &Doc) -> String {

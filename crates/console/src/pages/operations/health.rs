@@ -4,8 +4,8 @@ use api::health::CheckHealthInput;
 use askama::Template;
 use axum::response::Response;
 use types::ApiError;
+use types::format::counted;
 
-use super::count;
 use super::status::Status;
 use crate::request::{Visit, call};
 use crate::response_tree::Doc;
@@ -26,12 +26,14 @@ impl Page<'_> {
 
 /// Summarizes the findings of a `CheckHealth` response.
 pub(super) fn verdict(health: &Doc) -> (Status, String) {
-    let found = |status| health["Findings"].list().iter().filter(|it| Status::of_finding(it) == status).count() as u64;
+    let found = |status| health["Findings"].list().iter().filter(|it| Status::of_finding(it) == status).count();
     match (found(Status::Problem), found(Status::Unknown), found(Status::Warning)) {
         (0, 0, 0) => (Status::Ok, "The cluster is healthy.".to_owned()),
-        (0, 0, warnings) => (Status::Warning, format!("The cluster is healthy, with {}.", count(warnings, "warning"))),
+        (0, 0, warnings) => {
+            (Status::Warning, format!("The cluster is healthy, with {}.", counted(warnings, "warning")))
+        }
         (0, ..) => (Status::Unknown, "No problems were found, but some facts could not be collected.".to_owned()),
-        (problems, ..) => (Status::Problem, format!("The cluster has {}.", count(problems, "problem"))),
+        (problems, ..) => (Status::Problem, format!("The cluster has {}.", counted(problems, "problem"))),
     }
 }
 

@@ -43,8 +43,3 @@ impl Visit<'_> {
         if query.is_empty() { format!("/{page}") } else { format!("/{page}?{query}") }
     }
 }
-
-/// Formats a count with its noun: `1 alarm`, `2 alarms`.
-fn count(number: u64, noun: &str) -> String {
-    format!("{number} {noun}{}", if number == 1 { "" } else { "s" })
-}

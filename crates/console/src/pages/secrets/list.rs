@@ -5,6 +5,7 @@ use askama::Template;
 use axum::response::Response;
 use http::StatusCode;
 use service::Action;
+use types::format::{counted, grouped};
 use types::{ApiError, ErrorCode};
 
 use super::filters::{Filters, Link, STATES};
@@ -65,7 +66,7 @@ const fn is_invalid_filter(error: &ApiError) -> bool {
 
 /// Formats a number of secrets: `1 secret`, `1,020 secrets`.
 pub(super) fn count_secrets(count: u64) -> String {
-    format!("{} {}", Doc::Integer(count).count(), if count == 1 { "secret" } else { "secrets" })
+    counted(grouped(count), "secret")
 }
 
 impl Page<'_> {

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use client::settings::{DescribeSettingsResponse, DescribedSetting, NodeSettings};
 use serde_json::{Value, json};
+use types::format::node_list;
 
 use crate::output::{Output, Table, warn};
 
@@ -33,7 +34,7 @@ pub(super) fn print(described: &DescribeSettingsResponse, keys: &[&str], output:
             let nodes = match nodes.len() {
                 0 => "none".to_owned(),
                 count if count == described.nodes.len() => "all".to_owned(),
-                _ => list(nodes),
+                _ => nodes.iter().map(u64::to_string).collect::<Vec<_>>().join(","),
             };
             [setting.key.clone(), setting.source.clone(), nodes, setting.value.clone()]
         });
@@ -89,18 +90,13 @@ pub(super) fn overrides(described: &DescribeSettingsResponse, sections: &BTreeSe
     let describe = |section: &&str| {
         let overriding = described.nodes.iter().filter(|node| node.file_sections.iter().any(|it| it == section));
         let nodes: Vec<u64> = overriding.map(|node| node.id).collect();
-        let noun = if nodes.len() == 1 { "node" } else { "nodes" };
         (!nodes.is_empty()).then(|| {
             format!(
-                "the configuration file overrides [{section}] on {noun} {}. To use the cluster's settings, remove the \
+                "the configuration file overrides [{section}] on {}. To use the cluster's settings, remove the \
                  section there and restart the node",
-                list(&nodes)
+                node_list(&nodes)
             )
         })
     };
     sections.iter().filter_map(describe).collect()
-}
-
-fn list(nodes: &[u64]) -> String {
-    nodes.iter().map(u64::to_string).collect::<Vec<_>>().join(",")
 }

@@ -12,6 +12,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use ::health::{Check, ClientCertificate, Finding, Severity};
 use serde_json::{Value, json};
 use types::Timestamp;
+use types::format::counted;
 
 use self::survey::Survey;
 use crate::connection::Connection;
@@ -86,8 +87,8 @@ fn summary(findings: &[Finding]) -> String {
     let count = |severity| findings.iter().filter(|finding| finding.severity == severity).count();
     let counts = Severity::ALL.into_iter().filter_map(|severity| match count(severity) {
         0 => None,
-        count if count == 1 || severity == Severity::Unknown => Some(format!("{count} {}", severity.name())),
-        count => Some(format!("{count} {}s", severity.name())),
+        count if severity == Severity::Unknown => Some(format!("{count} {}", severity.name())),
+        count => Some(counted(count, severity.name())),
     });
     let counts = counts.collect::<Vec<_>>().join(", ");
     match (count(Severity::Problem), count(Severity::Unknown)) {

@@ -7,11 +7,13 @@ mod secret_filter;
 pub(super) mod subscriptions;
 mod undo;
 
+use std::time::Duration;
+
 use api::monitoring::DescribeAlarmsInput;
 use service::Action;
 use types::ApiError;
+use types::format::exact_duration;
 
-use super::count;
 use crate::request::{Visit, call};
 use crate::response_tree::Doc;
 
@@ -122,7 +124,8 @@ impl Alarm {
         if alarm["AlarmRule"].is_present() {
             return alarm["AlarmRule"].to_string();
         }
-        let (period, periods) = (duration(alarm["Period"].integer()), alarm["EvaluationPeriods"].integer());
+        let period = exact_duration(Duration::from_secs(alarm["Period"].integer()));
+        let periods = alarm["EvaluationPeriods"].integer();
         let window = match (periods, alarm["DatapointsToAlarm"].integer()) {
             (1, _) => period,
             (_, 0) => format!("{periods} consecutive periods of {period}"),
@@ -168,20 +171,4 @@ fn alarms_in(response: &Doc) -> impl Iterator<Item = Alarm> {
 /// Returns the label of an API name, or the name itself if it has none.
 fn label<'a>(labels: &[(&str, &'a str)], name: &'a str) -> &'a str {
     labels.iter().find(|(known, _)| *known == name).map_or(name, |(_, label)| label)
-}
-
-/// Formats a period in the largest unit that divides it.
-fn duration(seconds: u64) -> String {
-    let units = [(86_400, "day"), (3_600, "hour"), (60, "minute")];
-    let (length, unit) = units.into_iter().find(|(length, _)| seconds.is_multiple_of(*length)).unwrap_or((1, "second"));
-    count(seconds / length, unit)
-}
-
-#[cfg(test)]
-mod tests {
-    #[test]
-    fn periods_use_the_largest_whole_unit() {
-        let expected = ["30 seconds", "1 minute", "90 minutes", "2 hours", "1 day"];
-        assert_eq!([30, 60, 5_400, 7_200, 86_400].map(super::duration), expected);
-    }
 }

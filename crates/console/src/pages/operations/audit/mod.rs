@@ -12,12 +12,12 @@ use askama::Template;
 use axum::response::Response;
 use http::StatusCode;
 use service::UseCases;
+use types::format::counted;
 use types::{ApiError, ErrorCode};
 
 use self::filter::{DATES, Filter, PRESETS, RANGES};
 use self::links::Links;
 use self::search::{Results, Search};
-use super::count;
 use crate::layout::{render_page, status_of};
 use crate::request::{Visit, is_signed_out};
 
@@ -77,7 +77,7 @@ impl Page<'_> {
     fn coverage(&self, results: &Results) -> Option<String> {
         let is_fallback = results.filter.mode() != self.visit.query.get("match") && !results.filter.mode().is_empty();
         let reason = if is_fallback { "No name matches exactly, so partial matches are shown. " } else { "" };
-        let examined = count(results.examined, "event");
+        let examined = counted(results.examined, "event");
         let extent = match results.next {
             Some(_) => format!("This page covers {examined}. Go to the next page to search older ones."),
             None => "The search reached the oldest event.".to_owned(),

@@ -2,10 +2,10 @@
 
 use api::console::SearchSecretsInput;
 use types::ApiError;
+use types::format::counted;
 
 use super::card::{MAX_ROWS, Row, Summary};
 use crate::pages::operations::alarms::{self, Alarm, AlarmPage};
-use crate::pages::operations::count;
 use crate::pages::operations::status::Status;
 use crate::request::{Visit, call};
 use crate::response_tree::Doc;
@@ -28,7 +28,7 @@ pub(super) async fn alarms(visit: &Visit<'_>) -> Result<Summary, ApiError> {
                 .detail("Nobody is notified of denied requests or failed rotations.")
         }
         0 => Summary::new(Status::Ok, format!("No alarm is firing in {region}.")),
-        firing => Summary::new(Status::Problem, format!("{at_least}{} firing in {region}.", count(firing, "alarm"))),
+        firing => Summary::new(Status::Problem, format!("{at_least}{} firing in {region}.", counted(firing, "alarm"))),
     };
     let mut summary = summary.rows(rows).link("All alarms", visit.page_url("alarms", &[]));
     if has_all && !page.alarms.is_empty() {
@@ -47,7 +47,7 @@ fn tally(alarms: &[Alarm]) -> String {
         (alarms.iter().filter(|alarm| !alarm.has_actions_enabled()).count(), "with actions disabled"),
     ];
     let groups = groups.iter().filter(|(number, _)| *number > 0).map(|(number, label)| format!(", {number} {label}"));
-    format!("{} in total{}.", count(alarms.len() as u64, "alarm"), groups.collect::<Vec<_>>().concat())
+    format!("{} in total{}.", counted(alarms.len(), "alarm"), groups.collect::<Vec<_>>().concat())
 }
 
 pub(super) async fn rotations(visit: &Visit<'_>) -> Result<Summary, ApiError> {
@@ -64,9 +64,9 @@ pub(super) async fn rotations(visit: &Visit<'_>) -> Result<Summary, ApiError> {
     let (region, failures, delays) = (&visit.region, failed["TotalCount"].integer(), late["TotalCount"].integer());
     let headline = match (failures, delays) {
         (0, 0) => format!("No rotation has failed or is overdue in {region}."),
-        (0, _) => format!("{} in {region}.", count(delays, "overdue rotation")),
-        (_, 0) => format!("{} in {region}.", count(failures, "failed rotation")),
-        _ => format!("{} and {delays} overdue in {region}.", count(failures, "failed rotation")),
+        (0, _) => format!("{} in {region}.", counted(delays, "overdue rotation")),
+        (_, 0) => format!("{} in {region}.", counted(failures, "failed rotation")),
+        _ => format!("{} and {delays} overdue in {region}.", counted(failures, "failed rotation")),
     };
     let mut summary = Summary::new(Status::Ok, headline)
         .rows(rows(&failed, Status::Problem, "The last rotation or connection test failed"))

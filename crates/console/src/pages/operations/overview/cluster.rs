@@ -5,10 +5,10 @@ use std::time::Duration;
 use api::backups::DescribeBackupsInput;
 use api::cluster::ListCertificatesInput;
 use service::UseCases;
+use types::format::counted;
 use types::{ApiError, Timestamp};
 
 use super::card::{Row, Summary};
-use crate::pages::operations::count;
 use crate::pages::operations::health::verdict;
 use crate::pages::operations::status::Status;
 use crate::request::{Visit, call};
@@ -55,7 +55,7 @@ pub(super) async fn backups(visit: &Visit<'_>, health: &Result<Doc, ApiError>) -
     let summary = if last.is_present() {
         let age = visit.ago(Timestamp::from_millis(last["AtMs"].integer()));
         Summary::new(Status::Ok, format!("Last backup: {age}."))
-            .detail(format!("{} in {destination}.", count(last["Secrets"].integer(), "secret")))
+            .detail(format!("{} in {destination}.", counted(last["Secrets"].integer(), "secret")))
     } else {
         Summary::new(Status::Warning, "There is no backup yet.").detail(format!("Backups will go to {destination}."))
     };
@@ -95,7 +95,7 @@ pub(super) async fn certificates(visit: &Visit<'_>, health: &Result<Doc, ApiErro
     let mut summary = match (rows.len() as u64, next) {
         (0, None) => Summary::new(Status::Unknown, "The nodes have not reported their certificates yet."),
         (0, Some(_)) => Summary::new(Status::Ok, "No certificate needs renewal."),
-        (number, _) => Summary::new(Status::Warning, format!("{} to renew or repair.", count(number, "certificate"))),
+        (number, _) => Summary::new(Status::Warning, format!("{} to renew or repair.", counted(number, "certificate"))),
     };
     if let Some(next) = next {
         let renewal =
