@@ -21,12 +21,12 @@ mod server;
 mod status;
 mod token;
 
-use std::convert::Infallible;
 use std::io::{self, IsTerminal};
 use std::net::SocketAddr;
 use std::sync::Arc;
 
 use client::Client;
+use tasks::{Supervisor, TaskPanicked};
 
 pub use crate::config::Config;
 pub use crate::server::routes;
@@ -67,16 +67,23 @@ impl Agent {
         self.listener.address()
     }
 
-    /// Serves requests. Background tasks run until the runtime shuts down.
-    pub async fn run(self) -> Infallible {
+    /// Serves requests until a background task panics, after which the cache could serve revoked values. Background tasks run until the runtime shuts down.
+    pub async fn run(self) -> TaskPanicked {
         let Self { config, client, listener, token, files } = self;
-        let (cache, mut readiness) = (Cache::start(client.clone(), config.cache_limits()), Readiness::default());
+        let supervisor = Supervisor::default();
+        let spawner = supervisor.critical();
+        let cache = Cache::start(client.clone(), config.cache_limits(), &spawner);
+        let mut readiness = Readiness::default();
         if !config.prefetch.is_empty() {
             let step = readiness.step("the secrets in `prefetch` are not loaded yet".to_owned());
-            tasks::spawn(prefetch::run(cache.clone(), config.prefetch, step));
+            spawner.spawn("prefetch", prefetch::run(cache.clone(), config.prefetch, step));
         }
-        files.spawn(client, &mut readiness);
-        listener.serve(Arc::new(Routes::new(cache, token, config.region, readiness))).await
+        files.spawn(client, &mut readiness, &spawner);
+        let routes = Arc::new(Routes::new(cache, token, config.region, readiness));
+        tokio::select! {
+            never = listener.serve(routes) => match never {},
+            panicked = supervisor.failed() => panicked,
+        }
     }
 }
 

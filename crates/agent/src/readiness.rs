@@ -97,7 +97,8 @@ mod tests {
     fn start(prefetch: &[&str]) -> (TestCluster, Arc<Cache>, Readiness) {
         let (cluster, mut readiness) = (TestCluster::default(), Readiness::default());
         cluster.put("db", "one");
-        let cache = Cache::start(cluster.client(), Config::default().cache_limits());
+        let cache =
+            Cache::start(cluster.client(), Config::default().cache_limits(), &tasks::Supervisor::default().critical());
         let targets = prefetch.iter().map(|&name| name.to_owned()).collect();
         tokio::spawn(prefetch::run(cache.clone(), targets, readiness.step(String::new())));
         (cluster, cache, readiness)

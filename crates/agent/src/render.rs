@@ -8,6 +8,7 @@ use inject::Template;
 use inject::file::FileOptions;
 use inject::follow::{self, Event};
 use inject::group::{FileGroup, RenderedFile, Stage};
+use tasks::Spawner;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use types::report::Usage;
 
@@ -44,14 +45,16 @@ impl Files {
     }
 
     /// Starts following the secrets. Adds a step for each file, which completes when the file is first up to date.
-    pub(crate) fn spawn(self, client: Client, readiness: &mut Readiness) {
+    pub(crate) fn spawn(self, client: Client, readiness: &mut Readiness, spawner: &Spawner) {
         let reporter = |(position, path)| {
             let step = readiness.file_step(format!("`[[file]]` {position} is not written yet"));
             Reporter { position, path, step, update_problem: None, template_problem: None }
         };
         let mut reporters: Vec<Reporter> = (1..).zip(self.paths).map(reporter).collect();
         let report = move |id: usize, event| reporters[id].report(event);
-        tasks::spawn(async move { match follow::follow(client, self.groups, self.hangup, report).await {} });
+        spawner.spawn("file rendering", async move {
+            match follow::follow(client, self.groups, self.hangup, report).await {}
+        });
     }
 }
 

@@ -84,6 +84,7 @@ fn open(dir: &Path) -> Result<NodeTrail> {
         region: REGION.to_owned(),
         now,
         retention_now: None,
+        supervisor: tasks::Supervisor::default(),
     };
     let barrier = Arc::new(Barrier::ephemeral(ClusterId([7; 16])));
     Ok(NodeTrail::open(dir.join("audit"), NodeId(1), barrier, options)?)

@@ -161,6 +161,9 @@ pub struct NodeReport {
     pub barrier_key_overdue: bool,
     /// How far the system clock is ahead of the time that the node believes.
     pub clock_jump_ms: Option<i64>,
+    /// The background tasks that have panicked without stopping the node.
+    #[serde(default)]
+    pub panicked_tasks: Vec<String>,
     /// The memory that the node may use.
     pub memory_bytes: Option<u64>,
 }

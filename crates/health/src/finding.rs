@@ -44,6 +44,7 @@ checks! {
     Version = "version",
     Resume = "resume",
     NodeReport = "node-report",
+    BackgroundTask = "background-task",
     Disk = "disk",
     Repair = "repair",
     Clock = "clock",

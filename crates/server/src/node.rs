@@ -21,6 +21,7 @@ use key_service::Barrier;
 use net::Overflow;
 use net::tls::PeerDialer;
 use service::{RequestMetrics, Service};
+use tasks::Supervisor;
 use tokio::sync::Mutex;
 use tokio_util::sync::CancellationToken;
 use version::VERSION;
@@ -51,8 +52,9 @@ use crate::systemd::{self, ServiceState};
 use crate::tls::renewal::{self, CertificateRenewer};
 use crate::tls::{Tls, pending_client_cas};
 
-/// When sealing, the timeout for each shutdown step, such as draining responses or writing the checkpoint.
-const SEAL_STEP_TIMEOUT: Duration = Duration::from_secs(1);
+/// When sealing or after a panic, the timeout for each shutdown step, such as draining responses or writing the
+/// checkpoint.
+const URGENT_STEP_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// How long shutdown waits for the last audit records.
 const AUDIT_FLUSH_TIMEOUT: Duration = Duration::from_secs(5);
@@ -82,8 +84,9 @@ pub fn run(args: &Options) -> anyhow::Result<Outcome> {
     hardening::log_pending_warnings();
     warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
     defects.iter().for_each(|defect| tracing::error!("starting despite an unusable setting: {defect:#}"));
-    let overflow = runtime.start_balancing();
-    match runtime.block_on(Box::pin(serve(config, renewer, services, overflow, args)))? {
+    let supervisor = Supervisor::default();
+    let overflow = runtime.start_balancing(&supervisor.isolated());
+    match runtime.block_on(Box::pin(serve(config, renewer, services, overflow, args, &supervisor)))? {
         ExitReason::Stopped => Ok(Outcome::Stopped),
         ExitReason::InterruptedDuringStartup => {
             // Do not wait for a large state that may still be loading.
@@ -136,13 +139,15 @@ async fn open(
     renewer: CertificateRenewer,
     args: &Options,
     signals: &Signals,
+    supervisor: &Supervisor,
 ) -> anyhow::Result<Option<OpenedNode>> {
+    let critical = supervisor.critical();
     let mut client_port = Port::Bound(bind(config.client.listen).context(CLIENT_PORT)?);
     let mut peer_port = Port::Bound(bind(config.peer.listen).context(PEER_PORT)?);
-    tokio::spawn(renewer.certificates().clone().watch());
-    let (tls, renewer) = (renewer.tls().clone(), renewer.spawn()?);
-    let metrics_port = MetricsPort::start(config.metrics.listen, &tls.client)?;
-    let console = ConsolePort::start(config, &tls)?;
+    critical.spawn("certificate expiry", renewer.certificates().clone().watch());
+    let (tls, renewer) = (renewer.tls().clone(), renewer.spawn(&critical)?);
+    let metrics_port = MetricsPort::start(config.metrics.listen, &tls.client, &critical)?;
+    let console = ConsolePort::start(config, &tls, &critical)?;
     let attempt = tokio::select! {
         attempt = sealed::first_attempt(config) => attempt?,
         () = signals.wait() => return Ok(None),
@@ -152,7 +157,7 @@ async fn open(
         Err(reason) => {
             client_port = client_port.listen().context(CLIENT_PORT)?;
             peer_port = peer_port.listen().context(PEER_PORT)?;
-            match sealed::wait(config, &tls, (&client_port, &peer_port), reason, signals).await? {
+            match sealed::wait(config, &tls, (&client_port, &peer_port), reason, signals, &critical).await? {
                 Some(barrier) => barrier,
                 None => return Ok(None),
             }
@@ -181,6 +186,7 @@ async fn open(
         custody: custody.clone(),
         version: VERSION,
         levels: args.levels,
+        supervisor: supervisor.clone(),
     };
     let replica = tokio::select! {
         replica = Box::pin(Replica::start(replica_config, config.storage.tuning())) => replica,
@@ -188,7 +194,7 @@ async fn open(
     };
     let replica =
         replica.map_err(|error| diagnosis::explain_start_error(error, &config.node.data_dir, &config.keys.keyring))?;
-    tasks::spawn(crate::free_memory::release_periodically());
+    supervisor.isolated().spawn("memory release", crate::free_memory::release_periodically());
     Ok(Some(OpenedNode {
         client_port,
         peer_port,
@@ -209,12 +215,17 @@ async fn serve(
     services: Services,
     overflow: Option<Overflow>,
     args: &Options,
+    supervisor: &Supervisor,
 ) -> anyhow::Result<ExitReason> {
     let signals = Signals::listen()?;
     let Services { sinks, key_sources, rotation, monitoring, other_ports } = services;
-    let Some(opened) = Box::pin(open(&config, renewer, args, &signals)).await? else {
-        return Ok(ExitReason::InterruptedDuringStartup);
+    let opened = tokio::select! {
+        opened = Box::pin(open(&config, renewer, args, &signals, supervisor)) => opened?,
+        panicked = supervisor.failed() => return Err(panicked.into()),
     };
+    let Some(opened) = opened else { return Ok(ExitReason::InterruptedDuringStartup) };
+    let critical = supervisor.critical();
+    let isolated = supervisor.isolated();
     let OpenedNode {
         client_port,
         peer_port,
@@ -228,22 +239,24 @@ async fn serve(
         replica,
     } = opened;
     let certificates = renewer.lock().await.unseal(&replica, SystemTime::now());
-    tokio::spawn(renewal::watch_client_trust(renewer, replica.access_changes()));
+    critical.spawn("client trust", renewal::watch_client_trust(renewer, replica.access_changes()));
     let (counts, clock) = (Arc::new(RequestMetrics::begin()?), Arc::new(NodeClock));
     let (regions, limits) = (config.cluster.regions.clone(), config.limits.service());
     let reads = config.reads.relaxed();
     let retention = crate::settings::audit_retention(&config, &replica.local_state().state, &barrier);
-    let trail = trail::open(&config, barrier.clone(), retention).await.context("cannot open the audit trail")?;
+    let trail = trail::open(&config, barrier.clone(), retention, supervisor.clone())
+        .await
+        .context("cannot open the audit trail")?;
     // Checking before the first new record avoids reusing a sequence number. Anchoring repeats the check.
     let _repeated_later = trail::anchoring::confirm(&trail, &replica.local_state().state).await;
     trail::enable_intent_records(&replica, &trail);
     custody.set_trail(trail.clone());
     replica.register_trail(Arc::new(PeerTrailSource { trail: trail.clone(), durable: config.audit.durable }));
-    tokio::spawn(trail::replication::run(replica.clone(), trail.clone()));
-    tokio::spawn(trail::anchoring::run(replica.clone(), trail.clone()));
-    tokio::spawn(disk::watch(replica.clone(), trail.clone()));
-    tokio::spawn(custody.clone().scrub_periodically());
-    let sinks = sinks.start(&config.node.data_dir, &trail)?;
+    critical.spawn("audit replication", trail::replication::run(replica.clone(), trail.clone()));
+    critical.spawn("audit anchoring", trail::anchoring::run(replica.clone(), trail.clone()));
+    critical.spawn("disk monitor", disk::watch(replica.clone(), trail.clone()));
+    custody.scrub_periodically(&critical);
+    let sinks = sinks.start(&config.node.data_dir, &trail, critical.clone())?;
     sinks.release_when_allowed(replica.clone());
     let shared = trail.clone();
     let service = Service::new(
@@ -289,7 +302,7 @@ async fn serve(
         clients: OnceLock::new(),
     });
     metrics_port.set_metrics(&metrics);
-    tokio::spawn(metrics::load::sample_periodically(metrics.clone()));
+    isolated.spawn("load metrics", metrics::load::sample_periodically(metrics.clone()));
     if let Some(console) = console {
         console.open(&service);
     }
@@ -297,15 +310,15 @@ async fn serve(
 
     let [stopping, stop_clients, stop_peers] = std::array::from_fn(|_| CancellationToken::new());
     let readiness = Readiness::start(&service, &trail, &stopping);
-    report::publish(&metrics, &readiness, next_start::watch(&config, args)?).await;
-    tokio::spawn(metrics::health::check_periodically(metrics.clone()));
+    report::publish(&metrics, &readiness, next_start::watch(&config, args, &isolated)?).await;
+    isolated.spawn("health metrics", metrics::health::check_periodically(metrics.clone()));
     let peer_service = replica.peer_service();
     let peer_app = peer_service.clone().into_routes().into_axum_router();
     let peer_listener = peer_port.into_listener().context(PEER_PORT)?;
     let exchange = PeerExchange { members: peer_service, joins: service.clone() };
-    let peers = serve_peers_on(peer_listener, tls.peer, peer_app, exchange, &stop_peers);
+    let peers = serve_peers_on(peer_listener, tls.peer, peer_app, exchange, &stop_peers, &critical);
     let retired = CancellationToken::new();
-    tokio::spawn(unavailable::retire(replica.clone(), retired.clone()));
+    critical.spawn("retirement", unavailable::retire(replica.clone(), retired.clone()));
     let clients = net::serve_until_retired(
         client_port.into_listener().context(CLIENT_PORT)?,
         &tls.client,
@@ -314,7 +327,8 @@ async fn serve(
         stop_clients.clone(),
         retired,
         overflow,
-    );
+    )
+    .supervised(&critical, "client listener");
     metrics.sources.clients.get_or_init(|| clients.stats().clone());
     certificates.count_clients(clients.stats());
     tracing::info!(node = %config.node.id, cluster = %config.cluster.id, client = %config.client.listen,
@@ -324,14 +338,20 @@ async fn serve(
         tracing::warn!("{advice}");
     }
 
-    tokio::spawn(term_count.run(replica.clone()));
-    tokio::spawn(pending_client_cas::replicate(replica.clone(), barrier.clone(), config.node.data_dir.clone()));
+    critical.spawn("barrier key usage", term_count.run(replica.clone()));
+    critical.spawn(
+        "client CA replication",
+        pending_client_cas::replicate(replica.clone(), barrier.clone(), config.node.data_dir.clone()),
+    );
     let data_dir = config.node.data_dir.clone();
     tokio::task::spawn_blocking(move || ballast::reserve(&data_dir));
     let (cluster, keyring) = (config.cluster.id, config.keys.keyring.clone());
-    tokio::spawn(root_certificates::sync_with_state(replica.access_changes(), keyring.clone(), cluster));
+    isolated.spawn(
+        "root certificate list",
+        root_certificates::sync_with_state(replica.access_changes(), keyring.clone(), cluster),
+    );
     let started = bootstrap::run(&replica, &barrier, config.cluster.bootstrap_file.as_deref(), config.member());
-    tokio::spawn(known_peers::sync_periodically(replica.clone(), config.node.data_dir.clone()));
+    critical.spawn("peer list", known_peers::sync_periodically(replica.clone(), config.node.data_dir.clone()));
     let ended = tokio::select! {
         () = signals.wait() => Ok(ExitReason::Stopped),
         () = custody.sealing() => Ok(ExitReason::Sealed),
@@ -351,9 +371,10 @@ async fn serve(
     if matches!(ended, Ok(ExitReason::Stopped)) {
         replica.resign().await;
     }
-    let step_timeout = if matches!(ended, Ok(ExitReason::Sealed)) { SEAL_STEP_TIMEOUT } else { Duration::MAX };
+    let is_urgent = matches!(ended, Ok(ExitReason::Sealed)) || supervisor.has_failed();
+    let step_timeout = if is_urgent { URGENT_STEP_TIMEOUT } else { Duration::MAX };
     if tokio::time::timeout(step_timeout, stop_serving(&stop_clients, clients)).await.is_err() {
-        tracing::warn!("sealing before all client connections have closed");
+        tracing::warn!("stopping before all client connections have closed");
     }
     if matches!(ended, Ok(ExitReason::Stopped)) {
         service.flush_usage_dates().await;
@@ -366,7 +387,7 @@ async fn serve(
     // must not wait for the disk.
     RAFT_IS_STOPPED.store(true, Ordering::Relaxed);
     if tokio::time::timeout(step_timeout, replica.stop()).await.is_err() {
-        tracing::warn!("sealing before the checkpoint was written");
+        tracing::warn!("stopping before the checkpoint was written");
     }
     stop_serving(&stop_peers, peers).await;
     // Requests wait for their audit records only if they change state or return a value, so the records of other

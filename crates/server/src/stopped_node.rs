@@ -120,6 +120,8 @@ impl StoppedNode {
 
     /// Opens the audit trail for writing.
     pub async fn open_trail(&self, barrier: Arc<Barrier>) -> anyhow::Result<Arc<NodeTrail>> {
-        trail::open(&self.config, barrier, None).await.context("cannot open the audit trail")
+        trail::open(&self.config, barrier, None, tasks::Supervisor::default())
+            .await
+            .context("cannot open the audit trail")
     }
 }

@@ -19,7 +19,6 @@ use crate::pipeline::Pipeline;
 use crate::pipeline::audit::Recorder;
 use crate::pipeline::consistency::RelaxedReads;
 use crate::pipeline::intake::Intake;
-use crate::pipeline::last_accessed::AccessDates;
 use crate::pipeline::replicated::Replicated;
 use crate::pipeline::throttle::ServiceLimits;
 use crate::rotation::runtime::RotationState;
@@ -46,6 +45,7 @@ impl Service {
         let mut pipeline = new_pipeline(replica, barrier, regions, clock, recorder, limits, relaxed_reads);
         pipeline.extensions.insert(Providers::new(custody.clone()));
         pipeline.is_sealed = Box::new(move || custody.is_sealed());
+        pipeline.supervisor = pipeline.replicated.supervisor().clone();
         pipeline.recording.trail = trail;
         pipeline.recording.unsealed();
         let pipeline = Arc::new(pipeline);
@@ -55,10 +55,13 @@ impl Service {
                 pipeline.recording.purged(purged);
             }
         });
-        tasks::spawn(crate::pipeline::audit::flush_pending_records(Arc::downgrade(&pipeline)));
-        tasks::spawn(AccessDates::propose_periodically(Arc::downgrade(&pipeline.access_dates)));
-        tasks::spawn(crate::kms::maintenance::run(Arc::downgrade(&pipeline)));
-        tasks::spawn(crate::admin::time_repair::run(Arc::downgrade(&pipeline)));
+        let critical = pipeline.supervisor.critical();
+        critical.spawn_loop("audit summaries", &pipeline, crate::pipeline::audit::flush_pending_records);
+        critical.spawn_loop("key cache eviction", &pipeline, crate::kms::maintenance::evict_cached_keys);
+        let isolated = pipeline.supervisor.isolated();
+        pipeline.access_dates.propose_periodically(&isolated);
+        isolated.spawn_loop("key maintenance", &pipeline, crate::kms::maintenance::run);
+        isolated.spawn_loop("time repair", &pipeline, crate::admin::time_repair::run);
         Self { pipeline, intake: Intake::default(), offload: Offload::default() }
     }
 }

@@ -59,9 +59,10 @@ type AnyResult = Box<dyn Any + Send>;
 
 #[inline(never)]
 fn blocking_boxed(work: Box<dyn FnOnce() -> AnyResult + Send>) -> JoinHandle<AnyResult> {
+    let work = supervisor::attribute_to_current_task(work);
     #[cfg(feature = "simulation")]
     if let Some(host) = simulation::Host::current() {
-        return host.blocking(work);
+        return host.blocking(Box::new(work));
     }
     tokio::task::spawn_blocking(work)
 }

@@ -2,11 +2,12 @@
 //!
 //! Without supervision, a panic ends one task while the node keeps serving and stays the leader. A *critical* task's
 //! panic stops the node, so that another one takes over. A task that processes tenants' data is *isolated* instead,
-//! because one bad record would otherwise stop each leader in turn.
+//! because one bad record would otherwise stop each leader in turn. A task's [blocking work](crate::blocking) counts
+//! as part of it.
 
 use std::collections::BTreeSet;
 use std::future::poll_fn;
-use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::pin::pin;
 use std::sync::{Arc, Weak};
 use std::task::Poll;
@@ -15,6 +16,11 @@ use std::{error, fmt, io, thread};
 
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
+
+tokio::task_local! {
+    /// The supervised task that is being polled, if any.
+    static CURRENT: (Spawner, &'static str);
+}
 
 /// Collects the panics of one node's tasks. Clones refer to the same supervisor.
 #[derive(Clone, Debug, Default)]
@@ -34,7 +40,7 @@ pub struct TaskPanicked {
 
 impl fmt::Display for TaskPanicked {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "the {} task panicked, which is a bug; restart the node", self.name)
+        write!(f, "the {} task panicked. This is a bug: report it with the log, and restart the process", self.name)
     }
 }
 
@@ -61,6 +67,11 @@ impl Supervisor {
             // The channel cannot close while `self` holds a sender.
             let _open = panics.changed().await;
         }
+    }
+
+    /// Returns whether a critical task has panicked.
+    pub fn has_failed(&self) -> bool {
+        self.0.borrow().first_critical.is_some()
     }
 
     /// Returns the names of the isolated tasks that have panicked, in alphabetical order.
@@ -140,7 +151,7 @@ impl Spawner {
     pub fn guard<F: Future>(&self, name: &'static str, task: F) -> impl Future<Output = Option<F::Output>> + use<F> {
         let spawner = self.clone();
         async move {
-            let mut task = pin!(task);
+            let mut task = pin!(CURRENT.scope((spawner.clone(), name), task));
             poll_fn(|context| match spawner.catch(name, || task.as_mut().poll(context)) {
                 Some(polled) => polled.map(Some),
                 None => Poll::Ready(None),
@@ -150,7 +161,7 @@ impl Spawner {
     }
 
     /// Runs `work` on this thread. Returns `None` after a panic.
-    pub fn catch<T>(&self, name: &'static str, work: impl FnOnce() -> T) -> Option<T> {
+    fn catch<T>(&self, name: &'static str, work: impl FnOnce() -> T) -> Option<T> {
         catch_unwind(AssertUnwindSafe(work)).map_err(|_| self.report(name)).ok()
     }
 
@@ -163,6 +174,19 @@ impl Spawner {
                 panics.isolated.insert(name);
             }
         });
+    }
+}
+
+/// Wraps work for another thread, so that its panic also counts as one of the supervised task that calls this, if any.
+pub(crate) fn attribute_to_current_task<T>(work: impl FnOnce() -> T) -> impl FnOnce() -> T {
+    let current = CURRENT.try_with(Clone::clone).ok();
+    move || {
+        catch_unwind(AssertUnwindSafe(work)).unwrap_or_else(|panic| {
+            if let Some((spawner, name)) = current {
+                spawner.report(name);
+            }
+            resume_unwind(panic)
+        })
     }
 }
 
@@ -229,6 +253,16 @@ mod tests {
         let spawn = async { supervisor.critical().spawn_thread("writer", || panic!("on purpose")).unwrap() };
         let (failure, _thread) = tokio::join!(biased; supervisor.failed(), spawn);
         assert_eq!(failure.name, "writer");
+    }
+
+    #[tokio::test]
+    async fn blocking_work_belongs_to_its_task() {
+        let supervisor = Supervisor::default();
+        let work = || crate::blocking::<u8, _>(|| panic!("on purpose"));
+        assert!(work().await.is_err());
+        assert!(!supervisor.has_failed());
+        supervisor.critical().spawn("scrub", async move { _ = work().await }).await.unwrap();
+        assert_eq!(supervisor.failed().await.name, "scrub");
     }
 
     #[tokio::test(start_paused = true)]

@@ -21,6 +21,7 @@ use std::time::Duration;
 use client::Client;
 use futures_util::{StreamExt, stream};
 use parking_lot::Mutex;
+use tasks::Spawner;
 use tokio::sync::{Notify, Semaphore, watch as channel};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
@@ -106,7 +107,7 @@ struct Flight {
 
 impl Cache {
     /// Creates a cache and starts its background tasks.
-    pub(crate) fn start(client: Client, limits: Limits) -> Arc<Self> {
+    pub(crate) fn start(client: Client, limits: Limits, spawner: &Spawner) -> Arc<Self> {
         let store = Store::new(limits);
         let cache = Arc::new(Self {
             client,
@@ -123,10 +124,10 @@ impl Cache {
             access_in_doubt: Notify::new(),
         });
         for shard in 0..cache.queued.len() {
-            tasks::spawn(watch::run(cache.clone(), shard));
+            spawner.spawn("watch", watch::run(cache.clone(), shard));
         }
-        tasks::spawn(access::run(cache.clone()));
-        tasks::spawn(cache.clone().refresh_due_entries());
+        spawner.spawn("access check", access::run(cache.clone()));
+        spawner.spawn("refresh", cache.clone().refresh_due_entries());
         cache
     }
 

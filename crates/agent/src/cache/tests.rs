@@ -31,7 +31,7 @@ async fn read(cache: &Arc<Cache>, name: &str) -> Result<String, ErrorCode> {
 async fn warm(limits: Limits) -> (TestCluster, Arc<Cache>) {
     let cluster = TestCluster::default();
     cluster.put("db", "one");
-    let cache = Cache::start(cluster.client(), limits);
+    let cache = Cache::start(cluster.client(), limits, &tasks::Supervisor::default().critical());
     assert_eq!(read(&cache, "db").await.unwrap(), "one");
     sleep(SECOND).await;
     (cluster, cache)
@@ -218,7 +218,7 @@ async fn more_secrets_than_one_watch_holds_are_followed() {
     let cluster = TestCluster::default();
     let names: Vec<String> = (0..1_010).map(|number| number.to_string()).collect();
     names.iter().for_each(|name| cluster.put(name, "one"));
-    let cache = Cache::start(cluster.client(), LIMITS);
+    let cache = Cache::start(cluster.client(), LIMITS, &tasks::Supervisor::default().critical());
     join_all(names.iter().map(|name| read(&cache, name))).await;
     sleep(SECOND).await;
     names.iter().for_each(|name| cluster.put(name, "two"));
@@ -258,7 +258,11 @@ async fn revoked_session_that_cannot_be_renewed_drops_all_values() {
         let cluster = TestCluster::default();
         cluster.put("db", "one");
         let client = cluster.client().in_role(client::sessions::AssumeRoleRequest::default()).unwrap();
-        let cache = Cache::start(client, Limits { max_stale: Duration::from_hours(24), ..LIMITS });
+        let cache = Cache::start(
+            client,
+            Limits { max_stale: Duration::from_hours(24), ..LIMITS },
+            &tasks::Supervisor::default().critical(),
+        );
         read(&cache, "db").await.unwrap();
         sleep(SECOND).await;
         cluster.refuse_sessions(Some(renewal));

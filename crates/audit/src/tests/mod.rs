@@ -68,6 +68,7 @@ impl TrailFixture {
             region: "us-east-1".to_owned(),
             now: self.now,
             retention_now: None,
+            supervisor: tasks::Supervisor::default(),
         }
     }
 }

@@ -7,13 +7,14 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
-use std::thread::{self, JoinHandle};
+use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use key_service::Barrier;
 #[cfg(test)]
 use storage::log::LogStore;
+use tasks::Supervisor;
 use types::{NodeId, Timestamp, TrailChain};
 
 use crate::backup::ExportSource;
@@ -55,6 +56,8 @@ pub struct TrailOptions {
     pub now: fn() -> Timestamp,
     /// The clock by which records expire, if it is not `now`. It must never be ahead of `now`.
     pub retention_now: Option<fn() -> Timestamp>,
+    /// Receives a panic of the maintenance thread.
+    pub supervisor: Supervisor,
 }
 
 /// The [`TrailOptions`] that can change while a trail is open.
@@ -103,11 +106,11 @@ impl NodeTrail {
         cluster: Arc<Barrier>,
         options: TrailOptions,
     ) -> io::Result<Self> {
+        let spawner = options.supervisor.critical();
         let inner = Arc::new(TrailCore::new(dir, node, cluster, options));
         inner.try_open();
         let keeping = Arc::clone(&inner);
-        let maintenance =
-            thread::Builder::new().name("audit-keeper".to_owned()).spawn(move || keeping.run_maintenance())?;
+        let maintenance = spawner.spawn_thread("audit-keeper", move || keeping.run_maintenance())?;
         Ok(Self { inner, maintenance: Some(maintenance) })
     }
 

@@ -85,7 +85,7 @@ fn serve(mut config: Config, options: ConnectionOptions, output: Output) -> anyh
         let json = json!({ "Url": url, "TokenFile": token_file });
         output.print(&json, |out| writeln!(out, "listening on {url}; the token is in {token_file}"))?;
         tokio::select! {
-            _ = Box::pin(agent.run()) => {}
+            panicked = Box::pin(agent.run()) => return Err(panicked.into()),
             _ = interrupt.recv() => {}
             _ = terminate.recv() => {}
         }

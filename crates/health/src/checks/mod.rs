@@ -3,6 +3,7 @@
 mod alarms;
 mod audit;
 mod availability;
+mod background_tasks;
 mod backups;
 mod certificates;
 mod durability;
@@ -50,6 +51,7 @@ const CHECKS: &[fn(&ClusterFacts) -> Vec<Finding>] = &[
     replication::resume,
     paused::drill,
     resources::missing_reports,
+    background_tasks::panicked,
     resources::disks,
     resources::slow_disks,
     resources::repairs,

@@ -40,7 +40,7 @@ use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::server::conn::auto;
 use rustls::pki_types::CertificateDer;
-use tasks::{FairBudget, FairPool, Permit, PoolLimits, Source};
+use tasks::{FairBudget, FairPool, Permit, PoolLimits, Source, Spawner};
 use tokio::net::TcpListener;
 use tokio::runtime::{self, Handle};
 use tokio::task::{JoinError, JoinHandle, JoinSet};
@@ -243,6 +243,18 @@ pub struct ServeHandle {
 impl ServeHandle {
     pub fn stats(&self) -> &Arc<ListenerStats> {
         &self.stats
+    }
+
+    /// Reports a panic of the accept loop to `spawner`'s supervisor. A panic in a connection closes only that connection.
+    #[must_use]
+    pub fn supervised(self, spawner: &Spawner, name: &'static str) -> Self {
+        let Self { stats, task } = self;
+        let task = spawner.spawn(name, async move {
+            if let Err(Ok(panic)) = task.await.map_err(JoinError::try_into_panic) {
+                std::panic::resume_unwind(panic);
+            }
+        });
+        Self { stats, task }
     }
 
     /// Waits until the listener has shut down and all its connections are closed.

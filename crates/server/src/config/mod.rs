@@ -531,6 +531,7 @@ impl Audit {
             region: String::new(),
             now: || Timestamp::ZERO,
             retention_now: None,
+            supervisor: tasks::Supervisor::default(),
         }
     }
 

@@ -11,7 +11,7 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::post;
 use futures_util::stream::{self, BoxStream};
 use net::ConnectionInfo;
-use tasks::{FairPool, Permit, PoolLimits, Source};
+use tasks::{FairPool, Permit, PoolLimits, Source, Spawner};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tonic::Status;
@@ -40,10 +40,10 @@ struct HealthService<F> {
 }
 
 impl<F: Fn() -> bool + Send + Sync + 'static> HealthService<F> {
-    fn new(is_ready: F, stopping: CancellationToken) -> Self {
+    fn new(is_ready: F, stopping: CancellationToken, spawner: &Spawner) -> Self {
         let is_ready = Arc::new(is_ready);
         let (sender, seen) = watch::channel(status(is_ready()));
-        tokio::spawn(poll_readiness(is_ready.clone(), sender, stopping));
+        spawner.spawn("gRPC health", poll_readiness(is_ready.clone(), sender, stopping));
         Self { is_ready, seen, watches: FairPool::new(WATCHES) }
     }
 }
@@ -122,9 +122,13 @@ impl<F: Fn() -> bool + Send + Sync + 'static> Health for HealthService<F> {
 }
 
 /// Returns the routes of the health service, which runs until the node stops.
-pub(crate) fn routes(is_ready: impl Fn() -> bool + Send + Sync + 'static, stopping: &CancellationToken) -> Router {
-    let server =
-        HealthServer::new(HealthService::new(is_ready, stopping.clone())).max_decoding_message_size(MAX_REQUEST_BYTES);
+pub(crate) fn routes(
+    is_ready: impl Fn() -> bool + Send + Sync + 'static,
+    stopping: &CancellationToken,
+    spawner: &Spawner,
+) -> Router {
+    let server = HealthServer::new(HealthService::new(is_ready, stopping.clone(), spawner))
+        .max_decoding_message_size(MAX_REQUEST_BYTES);
     Router::new().route(PATH, post(move |request: Request| handle_request(server.clone(), request)))
 }
 
@@ -152,7 +156,11 @@ mod tests {
     async fn service_health_follows_node_readiness() {
         let ready = Arc::new(AtomicBool::new(false));
         let is_ready = ready.clone();
-        let mut client = HealthClient::new(routes(move || is_ready.load(Ordering::Relaxed), &CancellationToken::new()));
+        let mut client = HealthClient::new(routes(
+            move || is_ready.load(Ordering::Relaxed),
+            &CancellationToken::new(),
+            &tasks::Supervisor::default().critical(),
+        ));
         let mut check = async |service: &str| {
             let response = client.check(HealthCheckRequest { service: service.to_owned() }).await;
             response.map(|response| response.get_ref().status()).map_err(|status| status.code())
@@ -168,7 +176,7 @@ mod tests {
 
     #[tokio::test]
     async fn one_source_cannot_take_all_streams() {
-        let health = HealthService::new(|| true, CancellationToken::new());
+        let health = HealthService::new(|| true, CancellationToken::new(), &tasks::Supervisor::default().critical());
         let greedy = Some(std::net::IpAddr::from([192, 0, 2, 1]).into());
         let _flood: Vec<_> = std::iter::from_fn(|| health.watches.try_acquire(greedy, 1).ok()).collect();
         assert!(health.watch(tonic::Request::new(HealthCheckRequest::default())).await.is_ok());
@@ -178,7 +186,11 @@ mod tests {
     async fn watchers_see_changes_until_shutdown() {
         let (ready, stopping) = (Arc::new(AtomicBool::new(true)), CancellationToken::new());
         let is_ready = ready.clone();
-        let mut client = HealthClient::new(routes(move || is_ready.load(Ordering::Relaxed), &stopping));
+        let mut client = HealthClient::new(routes(
+            move || is_ready.load(Ordering::Relaxed),
+            &stopping,
+            &tasks::Supervisor::default().critical(),
+        ));
         let mut watch = async |service: &str| {
             let request = HealthCheckRequest { service: service.to_owned() };
             client.watch(request).await.unwrap().into_inner()

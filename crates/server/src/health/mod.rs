@@ -58,7 +58,8 @@ impl Readiness {
     pub(crate) fn start(service: &Service, trail: &Arc<NodeTrail>, stopping: &CancellationToken) -> Arc<Self> {
         let (service, trail) = (service.clone(), trail.clone());
         let readiness = Arc::new(Self { service, trail, stopping: stopping.clone(), stalled: Mutex::default() });
-        tokio::spawn(stopping.clone().run_until_cancelled_owned(readiness.clone().watch()));
+        let probe = stopping.clone().run_until_cancelled_owned(readiness.clone().watch());
+        readiness.service.replica().supervisor().critical().spawn("readiness probe", async move { _ = probe.await });
         readiness
     }
 

@@ -12,6 +12,7 @@ use std::time::Duration;
 use ::health::{NextStart, Unsealing};
 use anyhow::{Context, ensure};
 use key_service::{Keyring, ProviderKind, RootKeyProvider};
+use tasks::Spawner;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::{oneshot, watch};
 use tokio::time::timeout;
@@ -31,10 +32,14 @@ const CONFIRMATION_DELAY: Duration = Duration::from_millis(500);
 const CHECK_TIMEOUT: Duration = Duration::from_mins(5);
 
 /// Runs the check periodically and on SIGHUP, until the receiver is dropped.
-pub(crate) fn watch(running: &Arc<Config>, args: &Options) -> io::Result<watch::Receiver<Option<NextStart>>> {
+pub(crate) fn watch(
+    running: &Arc<Config>,
+    args: &Options,
+    spawner: &Spawner,
+) -> io::Result<watch::Receiver<Option<NextStart>>> {
     let (running, args) = (running.clone(), Options { rejoin: false, ..args.clone() });
     let (mut hangup, (latest, receiver)) = (signal(SignalKind::hangup())?, watch::channel(None));
-    tokio::spawn(async move {
+    spawner.spawn("startup check", async move {
         while !latest.is_closed() {
             let mut pending = spawn_check(running.clone(), args.clone());
             let result = match timeout(CHECK_TIMEOUT, &mut pending).await {

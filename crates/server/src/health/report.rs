@@ -48,8 +48,9 @@ pub(crate) async fn publish(
     // The reporter owns the replica.
     let weak = Arc::downgrade(&reporter);
     let encode = move || weak.upgrade().map(|reporter| reporter.report().encode()).unwrap_or_default();
-    metrics.sources.service.replica().register_health_report(encode);
-    tokio::spawn(async move {
+    let replica = metrics.sources.service.replica();
+    replica.register_health_report(encode);
+    replica.supervisor().isolated().spawn("health report", async move {
         let mut history = history;
         loop {
             tokio::time::sleep(SAMPLE_INTERVAL).await;
@@ -73,7 +74,7 @@ impl Reporter {
             *self.sampled.lock() = Some((Instant::now(), report));
             history
         };
-        tokio::task::spawn_blocking(work).await.unwrap_or_default()
+        tasks::blocking(work).await.unwrap_or_default()
     }
 
     fn report(&self) -> NodeReport {
@@ -107,6 +108,7 @@ impl Reporter {
             checkpoint_failure: replica.checkpoint_failure(),
             barrier_key_overdue: sources.terms_health.is_term_overdue(sources.barrier.active_term()),
             clock_jump_ms: Some(NodeClock::ignored_jump_ms()),
+            panicked_tasks: replica.supervisor().panicked_tasks().into_iter().map(str::to_owned).collect(),
             memory_bytes: replica.memory_bytes(),
             ..sampled
         }

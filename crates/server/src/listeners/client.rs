@@ -43,7 +43,7 @@ pub(crate) fn app(
         Probe::Metrics => get(metrics::serve_on_client_port).with_state(metrics.clone()),
     };
     let router = probes::router(|probe| Some(handler(probe)))
-        .merge(grpc_service::routes(is_ready, stopping))
+        .merge(grpc_service::routes(is_ready, stopping, &service.replica().supervisor().critical()))
         .layer(from_fn_with_state(Arc::<ProbeLimiter>::default(), rate_limit::throttle))
         .fallback_service(frontends.clone());
     let router = Handler::from(router);

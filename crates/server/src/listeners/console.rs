@@ -8,6 +8,7 @@ use console::{Console, Settings};
 use net::ListenerLimits;
 use service::{ConsoleEndpoint, Service};
 use state::AuthorityRole;
+use tasks::Spawner;
 use tokio_util::sync::CancellationToken;
 
 use crate::config::Config;
@@ -17,6 +18,7 @@ pub(crate) const NAME: &str = "the console port";
 const CONNECTIONS: usize = 256;
 /// The share of connections that one source address may use. A browser needs at most six.
 const SOURCE_SHARE_PERCENT: u8 = 50;
+const TASK: &str = "console listener";
 
 pub(crate) struct ConsolePort {
     console: Arc<Console>,
@@ -25,7 +27,7 @@ pub(crate) struct ConsolePort {
 
 impl ConsolePort {
     /// Binds the port and starts serving, if a console is configured.
-    pub(crate) fn start(config: &Config, tls: &Tls) -> anyhow::Result<Option<Self>> {
+    pub(crate) fn start(config: &Config, tls: &Tls, spawner: &Spawner) -> anyhow::Result<Option<Self>> {
         let Some(section) = &config.console else { return Ok(None) };
         let listener = super::bind(section.listen).and_then(super::listen).context(NAME)?;
         let is_https = !section.plain_http;
@@ -53,9 +55,10 @@ impl ConsolePort {
             ..ListenerLimits::client()
         };
         if is_https {
-            let _until_the_end = net::serve(listener, browsers.clone(), app, limits, CancellationToken::new());
+            let serving = net::serve(listener, browsers.clone(), app, limits, CancellationToken::new());
+            let _until_the_end = serving.supervised(spawner, TASK);
         } else {
-            tasks::spawn(net::serve_plaintext(listener, app.into(), limits));
+            spawner.spawn(TASK, net::serve_plaintext(listener, app.into(), limits));
         }
         let certificate = Box::new(move || browsers.certificate().filter(|_| is_https));
         let endpoint = ConsoleEndpoint { url, certificate, session_lifetime: section.times().whole };

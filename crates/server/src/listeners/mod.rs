@@ -15,6 +15,7 @@ use axum::Router;
 use net::peer_handshake::ServerExchange;
 use net::tls::ServerTls;
 use net::{ListenerLimits, ServeHandle};
+use tasks::Spawner;
 use tokio::net::{TcpListener, TcpSocket};
 use tokio_util::sync::CancellationToken;
 
@@ -72,24 +73,16 @@ pub(crate) fn bind(address: SocketAddr) -> anyhow::Result<TcpSocket> {
     Ok(socket)
 }
 
-pub(crate) fn serve_on(
-    listener: TcpListener,
-    tls: Arc<ServerTls>,
-    app: Router,
-    limits: ListenerLimits,
-    stop: &CancellationToken,
-) -> anyhow::Result<ServeHandle> {
-    Ok(net::serve(listener, tls, app, limits, stop.clone()))
-}
-
 pub(crate) fn serve_peers_on(
     listener: TcpListener,
     tls: Arc<ServerTls>,
     app: Router,
     exchange: impl ServerExchange + 'static,
     stop: &CancellationToken,
+    spawner: &Spawner,
 ) -> ServeHandle {
     net::serve_peers(listener, tls, app, Arc::new(exchange), ListenerLimits::peer(), stop.clone())
+        .supervised(spawner, "peer listener")
 }
 
 pub(crate) fn client_limits() -> ListenerLimits {

@@ -23,7 +23,7 @@ pub(crate) async fn sample_periodically(metrics: Arc<Metrics>) {
             1e3 * (sum - old_sum) / count.saturating_sub(old_count).max(1) as f64
         };
         let data_dir = metrics.sources.data_dir.clone();
-        let space = tokio::task::spawn_blocking(move || rustix::fs::statvfs(data_dir).ok()).await.ok().flatten();
+        let space = tasks::blocking(move || rustix::fs::statvfs(data_dir).ok()).await.ok().flatten();
         service.record_load(LoadSample {
             time: service.now(),
             requests: per_second(new.requests.0.saturating_sub(old.requests.0)),

@@ -23,6 +23,7 @@ use axum::routing::get;
 use http::StatusCode;
 use net::ListenerLimits;
 use net::tls::ServerTls;
+use tasks::Spawner;
 use tokio::sync::Mutex;
 use tokio_util::sync::CancellationToken;
 
@@ -70,7 +71,7 @@ pub(crate) struct MetricsPort {
 
 impl MetricsPort {
     /// Binds `address`, if set, and starts serving.
-    pub(crate) fn start(address: Option<SocketAddr>, tls: &Arc<ServerTls>) -> anyhow::Result<Self> {
+    pub(crate) fn start(address: Option<SocketAddr>, tls: &Arc<ServerTls>, spawner: &Spawner) -> anyhow::Result<Self> {
         let port = Self::default();
         if let Some(address) = address {
             let listener =
@@ -78,7 +79,8 @@ impl MetricsPort {
             let listener = listener.context("the metrics port")?;
             HAS_DEDICATED_PORT.store(true, Ordering::Relaxed);
             let limits = ListenerLimits { connections: CONNECTIONS, ..ListenerLimits::client() };
-            let _until_the_end = net::serve(listener, tls.clone(), port.app(), limits, CancellationToken::new());
+            let serving = net::serve(listener, tls.clone(), port.app(), limits, CancellationToken::new());
+            let _until_the_end = serving.supervised(spawner, "metrics listener");
         }
         Ok(port)
     }

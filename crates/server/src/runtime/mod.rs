@@ -10,6 +10,7 @@ mod balance;
 use std::io;
 
 use net::Overflow;
+use tasks::Spawner;
 use tokio::runtime::{Builder, Runtime};
 
 pub(crate) struct Runtimes {
@@ -30,9 +31,10 @@ impl Runtimes {
     }
 
     /// Starts balancing client connections between the main thread and the pool. Returns `None` if there is no pool.
-    pub(crate) fn start_balancing(&self) -> Option<Overflow> {
+    pub(crate) fn start_balancing(&self, spawner: &Spawner) -> Option<Overflow> {
         let overflow = Overflow::new(self.pool.as_ref()?.handle().clone());
-        self.main.spawn(balance::run(overflow.clone()));
+        let _runtime = self.main.enter();
+        spawner.spawn("connection balancing", balance::run(overflow.clone()));
         Some(overflow)
     }
 

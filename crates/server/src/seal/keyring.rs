@@ -25,6 +25,7 @@ use service::{
 };
 use storage::log::watch_sync;
 use storage::repairs::{self, Component};
+use tasks::Spawner;
 use tokio_util::sync::CancellationToken;
 use types::report::with_causes;
 use types::{ClusterId, NodeId, Timestamp, limits};
@@ -106,14 +107,11 @@ impl Custody {
         let _first = self.terms_witness.set(Box::new(witness));
     }
 
-    /// Rewrites the keyring file from memory whenever it is missing or damaged. Never returns.
-    pub(crate) async fn scrub_periodically(self: Arc<Self>) {
-        loop {
-            tokio::time::sleep(SCRUB_INTERVAL).await;
-            let custody = self.clone();
-            // A panic in the task has already been reported.
-            let _checked = tokio::task::spawn_blocking(move || custody.scrub()).await;
-        }
+    /// Rewrites the keyring file from memory whenever it is missing or damaged.
+    pub(crate) fn scrub_periodically(self: &Arc<Self>, spawner: &Spawner) {
+        spawner.every("keyring scrub", SCRUB_INTERVAL, self, |custody| async move {
+            let _supervised = tasks::blocking(move || custody.scrub()).await;
+        });
     }
 
     fn scrub(&self) {

@@ -113,7 +113,7 @@ pub(crate) async fn sync_periodically(replica: Replica, data_dir: PathBuf) {
             }
             known
         };
-        written = tokio::task::spawn_blocking(sync).await.unwrap_or_default();
+        written = tasks::blocking(sync).await.unwrap_or_default();
         tokio::time::sleep(SYNC_INTERVAL).await;
     }
 }

@@ -133,7 +133,7 @@ pub(crate) fn write_if_changed(keyring: &Path, cluster: ClusterId, published: &P
 pub(crate) async fn sync_with_state(mut changes: AccessChanges, keyring: PathBuf, cluster: ClusterId) {
     loop {
         let (published, keyring) = (changes.current(), keyring.clone());
-        let noted = tokio::task::spawn_blocking(move || write_if_changed(&keyring, cluster, &published)).await;
+        let noted = tasks::blocking(move || write_if_changed(&keyring, cluster, &published)).await;
         if let Ok(Err(error)) = noted {
             tracing::warn!(error = format!("{error:#}"), "cannot save the list of root certificates");
         }

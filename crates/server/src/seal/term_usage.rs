@@ -138,7 +138,7 @@ impl TermCount {
         loop {
             tokio::time::sleep(CHECK_INTERVAL).await;
             let (count, replica) = (self.clone(), replica.clone());
-            let Ok(written) = tokio::task::spawn_blocking(move || count.persist_if_needed(&replica)).await else {
+            let Ok(written) = tasks::blocking(move || count.persist_if_needed(&replica)).await else {
                 return;
             };
             if let Err(error) = written {

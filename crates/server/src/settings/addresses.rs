@@ -17,7 +17,8 @@ const CATCH_UP_TIME: Duration = Duration::from_secs(10);
 /// Starts publishing the addresses. The result holds the reason why they are not in the membership yet.
 pub(super) fn publish(replica: Replica, config: Arc<Config>) -> watch::Receiver<Option<String>> {
     let (problem, receiver) = watch::channel(None);
-    tokio::spawn(async move { run(&replica, &config, &problem).await });
+    let spawner = replica.supervisor().isolated();
+    spawner.spawn("address update", async move { run(&replica, &config, &problem).await });
     receiver
 }
 

@@ -59,7 +59,8 @@ pub(crate) fn start(
     let address_problem = addresses::publish(service.replica().clone(), config.clone());
     let mut applier = Applier { node, address_problem, barrier, slots, seen: None, is_settled: false };
     applier.refresh();
-    tokio::spawn(follow(applier, service.replica().access_changes()));
+    let replica = service.replica();
+    replica.supervisor().isolated().spawn("cluster settings", follow(applier, replica.access_changes()));
 }
 
 /// Returns the audit retention according to the file and a state that may be outdated, or `None` if it is invalid.
@@ -74,11 +75,10 @@ async fn follow(mut applier: Applier, mut changes: AccessChanges) {
         if tokio::time::timeout(interval, next_change(&mut changes, applier.seen.clone())).await == Ok(None) {
             return;
         }
-        let refreshed = tokio::task::spawn_blocking(move || {
+        let refreshed = tasks::blocking(move || {
             applier.refresh();
             applier
         });
-        // A panic has already been reported.
         let Ok(refreshed) = refreshed.await else { return };
         applier = refreshed;
     }

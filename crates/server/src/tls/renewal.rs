@@ -18,6 +18,7 @@ use files::validity::{date, seconds};
 use net::pki::{self, CertificateAndKey};
 use state::{AuthorityRole, CertificateNote, Command, ExpiringClient, NodeCertificates, NoteCertificates, State};
 use storage::repairs::{self, Component};
+use tasks::Spawner;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::Mutex;
 use types::{Timestamp, limits};
@@ -68,12 +69,12 @@ impl CertificateRenewer {
     }
 
     /// Spawns a task that checks the certificates periodically and on SIGHUP.
-    pub(crate) fn spawn(self) -> anyhow::Result<Arc<Mutex<Self>>> {
+    pub(crate) fn spawn(self, spawner: &Spawner) -> anyhow::Result<Arc<Mutex<Self>>> {
         let mut hangup = signal(SignalKind::hangup())?;
         let pause = (self.config.tls.certificate_lifetime() / CHECKS_PER_LIFETIME).min(MAX_CHECK_INTERVAL);
         let shared_renewer = Arc::new(Mutex::new(self));
         let working = shared_renewer.clone();
-        tokio::spawn(async move {
+        spawner.spawn("certificate renewal", async move {
             loop {
                 tokio::select! {
                     () = tokio::time::sleep(pause) => {}
@@ -344,11 +345,14 @@ impl CertificateRenewer {
 
 /// Applies changes to the trusted client CAs as soon as the state changes, until the replica stops.
 pub(crate) async fn watch_client_trust(renewer: Arc<Mutex<CertificateRenewer>>, mut changes: AccessChanges) {
-    tokio::spawn(tokio::time::timeout(MAX_CHECK_INTERVAL, report_early(renewer.clone())));
-    while changes.next().await.is_some() {
-        // The next periodic check logs any failure.
-        let _reported_later = renewer.lock().await.trust_clients();
-    }
+    let first_report = tokio::time::timeout(MAX_CHECK_INTERVAL, report_early(renewer.clone()));
+    let follow = async {
+        while changes.next().await.is_some() {
+            // The next periodic check logs any failure.
+            let _reported_later = renewer.lock().await.trust_clients();
+        }
+    };
+    let (_repeated_by_the_next_check, ()) = tokio::join!(first_report, follow);
 }
 
 /// Sends the node's first report without waiting for the first periodic check. Until a node has reported, backups do

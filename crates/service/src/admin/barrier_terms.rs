@@ -19,13 +19,14 @@
 
 use std::collections::BTreeMap;
 use std::future::Future;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
-use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 use consensus::{Holdings, Proposal, Published, Replica, Role};
 use key_service::{Barrier, IdempotencyKey, KeyIdentity, KeyMaterial, SealedKind, TermBounds, record_term};
 use state::{Applied, Authority, Command, Keyring, Reseal, Resealed, SealedKey, SetKeyring, State};
+use tasks::Ticker;
 use types::{NodeId, Principal, ProposalId, Timestamp, limits};
 
 use crate::pipeline::Pipeline;
@@ -118,10 +119,11 @@ impl Service {
         grace: Option<Duration>,
     ) -> Arc<TermsHealth> {
         let health = Arc::<TermsHealth>::default();
-        tasks::spawn(run(
-            Arc::downgrade(&self.pipeline),
-            TermMaintenance::new(keyring_editor, bounds, grace, health.clone()),
-        ));
+        let turns = TermMaintenance::new(keyring_editor, bounds, grace, health.clone());
+        self.pipeline
+            .supervisor
+            .isolated()
+            .spawn_loop("barrier key rotation", &self.pipeline, |ticker| run(ticker, turns));
         health
     }
 }
@@ -153,13 +155,11 @@ impl Members for Replica {
     }
 }
 
-async fn run(pipeline: Weak<Pipeline<Replica>>, mut turns: TermMaintenance) {
+async fn run(ticker: Ticker<Pipeline<Replica>>, mut turns: TermMaintenance) {
     // Checks are expensive: counting a term's records makes every member read its log.
     let look_every = if turns.grace.is_some() { CHECK_INTERVAL } else { SLOW_CHECK_INTERVAL };
     let mut pause = CHECK_INTERVAL;
-    loop {
-        tokio::time::sleep(pause).await;
-        let Some(pipeline) = pipeline.upgrade() else { return };
+    while let Some(pipeline) = ticker.after(pause).await {
         pause = if Box::pin(turns.tick(&pipeline)).await { STEP_DELAY } else { look_every };
     }
 }

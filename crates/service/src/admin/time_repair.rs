@@ -3,13 +3,13 @@
 //! Log time also appears to be in the future if all clocks are in the past, and a repair would then destroy correct
 //! dates. The leader therefore repairs only a jump that it has seen itself. Otherwise an operator decides.
 
-use std::sync::Weak;
 use std::time::{Duration, Instant};
 
 use api::cluster::RepairTimeInput;
 use api::responses;
 use consensus::{ClockGuard, Replica};
 use state::{Command, Refusal};
+use tasks::Ticker;
 use types::{ApiError, ErrorCode, Namespace, Principal, Timestamp, limits};
 
 use super::restore::propose;
@@ -79,11 +79,9 @@ impl Administration for RepairTime {
 }
 
 /// Repairs the jumps that this node has seen, whenever it is the leader. Returns when the service is dropped.
-pub(crate) async fn run(pipeline: Weak<Pipeline<Replica>>) {
+pub(crate) async fn run(ticker: Ticker<Pipeline<Replica>>) {
     let mut pause = POLL_INTERVAL;
-    loop {
-        tokio::time::sleep(pause).await;
-        let Some(pipeline) = pipeline.upgrade() else { return };
+    while let Some(pipeline) = ticker.after(pause).await {
         pause = POLL_INTERVAL;
         if is_repair_due(&pipeline) {
             match Box::pin(repair(&pipeline.replicated, Principal::System)).await {

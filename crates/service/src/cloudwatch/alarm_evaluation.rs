@@ -7,14 +7,14 @@
 //! share the worker threads and in-flight proposals fairly, so expensive alarms delay only their owner.
 
 use std::collections::{BTreeMap, HashMap};
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use ::cloudwatch::{AlarmGraph, NewState, OverBudget, RuleCache, evaluate, evaluated_through};
 use consensus::Replica;
 use futures_util::future::join_all;
 use state::{Alarm, AlarmState, Command, EditAlarms, Monitoring, State, Watched};
-use tasks::{FairPool, PoolLimits};
+use tasks::{FairPool, PoolLimits, Spawner, Ticker};
 use tokio::task::{self, JoinSet};
 use types::{AccountId, Namespace, Steps, Timestamp, limits};
 
@@ -52,7 +52,7 @@ struct Evaluated {
 
 /// The resources that the tasks of all regions share.
 struct Evaluator {
-    pipeline: Weak<Pipeline<Replica>>,
+    ticker: Ticker<Pipeline<Replica>>,
     rules: Arc<RuleCache>,
     workers: Workers,
     proposals: FairPool<AccountId>,
@@ -66,14 +66,15 @@ struct Schedule {
     running: HashMap<task::Id, Namespace>,
 }
 
+/// The name under which the supervisor reports a panic.
+pub(super) const TASK: &str = "alarm evaluation";
+
 /// Runs until the service is dropped. Evaluates only while this node is the leader.
-pub(super) async fn run(pipeline: Weak<Pipeline<Replica>>, rules: Arc<RuleCache>) {
+pub(super) async fn run(ticker: Ticker<Pipeline<Replica>>, rules: Arc<RuleCache>) {
     let evaluator =
-        Arc::new(Evaluator { pipeline, rules, workers: workers::for_leader(), proposals: FairPool::new(PROPOSALS) });
+        Arc::new(Evaluator { ticker, rules, workers: workers::for_leader(), proposals: FairPool::new(PROPOSALS) });
     let mut schedule = Schedule::default();
-    loop {
-        tokio::time::sleep(EVALUATION_POLL_INTERVAL).await;
-        let Some(pipeline) = evaluator.pipeline.upgrade() else { return };
+    while let Some(pipeline) = evaluator.ticker.after(EVALUATION_POLL_INTERVAL).await {
         if pipeline.replicated.leading_term().is_none() {
             schedule = Schedule::default();
             continue;
@@ -82,7 +83,7 @@ pub(super) async fn run(pipeline: Weak<Pipeline<Replica>>, rules: Arc<RuleCache>
         let (published, now) = (pipeline.replicated.local_state(), pipeline.clock.now());
         let evaluated = schedule.evaluated.clone();
         let Ok(regions) = tasks::blocking(move || survey(&published.state, &evaluated, now)).await else { continue };
-        schedule.start(regions, &evaluator);
+        schedule.start(regions, &evaluator, &pipeline.supervisor.isolated());
     }
 }
 
@@ -95,14 +96,15 @@ impl Schedule {
     }
 
     /// Starts a task for each region that is due and does not already have one.
-    fn start(&mut self, mut regions: BTreeMap<Namespace, bool>, evaluator: &Arc<Evaluator>) {
+    fn start(&mut self, mut regions: BTreeMap<Namespace, bool>, evaluator: &Arc<Evaluator>, spawner: &Spawner) {
         self.evaluated.retain(|home, _| regions.contains_key(home));
         for home in self.running.values() {
             regions.remove(home);
         }
         for (home, _) in regions.into_iter().filter(|(_, is_due)| *is_due) {
             let last = self.evaluated.get(&home).copied().unwrap_or_default().at;
-            let task = self.tasks.spawn(evaluator.clone().evaluate_region(home.clone(), last));
+            let evaluation = spawner.guard(TASK, evaluator.clone().evaluate_region(home.clone(), last));
+            let task = self.tasks.spawn(async move { evaluation.await.flatten() });
             self.running.insert(task.id(), home);
         }
     }
@@ -143,7 +145,7 @@ fn is_due(alarm: &Alarm, last: Timestamp, now: Timestamp, have_changed: bool) ->
 impl Evaluator {
     /// Evaluates a region's alarms that became due after `last`. Returns `None` if the evaluation must be retried.
     async fn evaluate_region(self: Arc<Self>, home: Namespace, last: Timestamp) -> Option<Evaluated> {
-        let pipeline = self.pipeline.upgrade()?;
+        let pipeline = self.ticker.owner()?;
         let at = pipeline.clock.now();
         let published = pipeline.replicated.read_barrier(Instant::now() + limits::REQUEST_DEADLINE).await.ok()?;
         let version = version(published.state.monitoring(), &home);

@@ -3,13 +3,14 @@
 //! Each node counts its own records. The leader also counts the records of nodes that have left the cluster, using its
 //! own copies. A node that was down catches up when it restarts.
 
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 use std::time::Duration;
 
 use ::cloudwatch::{FilterBudgets, Tally};
 use audit::{Trail, Unavailable};
 use consensus::Replica;
 use state::{Command, CountRecords};
+use tasks::Ticker;
 use types::NodeId;
 
 use super::propose;
@@ -22,10 +23,8 @@ const COUNT_INTERVAL: Duration = Duration::from_secs(10);
 const RECORDS_PER_REPORT: u64 = 1_000_000;
 
 /// Runs until the service is dropped.
-pub(super) async fn run(pipeline: Weak<Pipeline<Replica>>) {
-    loop {
-        tokio::time::sleep(COUNT_INTERVAL).await;
-        let Some(pipeline) = pipeline.upgrade() else { return };
+pub(super) async fn run(ticker: Ticker<Pipeline<Replica>>) {
+    while let Some(pipeline) = ticker.after(COUNT_INTERVAL).await {
         let (own, members) = (pipeline.replicated.id(), pipeline.replicated.members());
         let is_leader = pipeline.replicated.leading_term().is_some();
         for (node, end) in pipeline.recording.trail.last_sequences() {

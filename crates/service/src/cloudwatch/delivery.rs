@@ -4,12 +4,13 @@
 //! complete. It examines each message once, however long the message stays pending.
 
 use std::collections::{BTreeMap, HashMap};
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use ::cloudwatch::Gauge;
 use consensus::Replica;
 use state::{Command, Effect, NoteDeliveries, PutPoints, State};
+use tasks::{Spawner, Ticker};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use types::{Timestamp, limits};
@@ -27,8 +28,11 @@ const BATCH: usize = 1_000;
 /// Number of deliveries to dispatch before yielding to other tasks.
 const DISPATCHES_PER_TURN: usize = 64;
 
+/// The name under which the supervisor reports a panic.
+pub(super) const TASK: &str = "notification delivery";
+
 /// Runs until the service is dropped. Delivers only while this node is the leader.
-pub(super) async fn run(pipeline: Weak<Pipeline<Replica>>, receivers: Arc<Live<Receivers>>) {
+pub(super) async fn run(ticker: Ticker<Pipeline<Replica>>, receivers: Arc<Live<Receivers>>) {
     let mut current: Option<Dispatcher> = None;
     let mut resumed_at = Timestamp::ZERO;
     loop {
@@ -36,7 +40,7 @@ pub(super) async fn run(pipeline: Weak<Pipeline<Replica>>, receivers: Arc<Live<R
             Some(dispatcher) => dispatcher.wait().await,
             None => tokio::time::sleep(POLL_INTERVAL).await,
         }
-        let Some(pipeline) = pipeline.upgrade() else { return };
+        let Some(pipeline) = ticker.owner() else { return };
         let local = pipeline.replicated.local_state();
         if !local.state.allows(Effect::Notification) {
             resumed_at = pipeline.clock.now();
@@ -62,7 +66,9 @@ pub(super) async fn run(pipeline: Weak<Pipeline<Replica>>, receivers: Arc<Live<R
 struct Dispatcher {
     term: u64,
     workers: Arc<DeliveryWorkers>,
-    tasks: JoinSet<Route>,
+    spawner: Spawner,
+    /// A worker returns its route, or `None` if it panicked.
+    tasks: JoinSet<Option<Route>>,
     /// The subscriptions that have a worker, and whether a message has arrived since the worker started. If one has,
     /// the worker is restarted when it exits, because it may have decided to exit just before the message arrived.
     running: HashMap<Arc<str>, bool>,
@@ -70,7 +76,7 @@ struct Dispatcher {
     next_uid: u64,
     reports: mpsc::Receiver<Report>,
     unrecorded: Vec<Report>,
-    /// True if a worker has panicked.
+    /// True if a worker has panicked, after which all deliveries are restarted.
     has_failed: bool,
 }
 
@@ -85,6 +91,7 @@ impl Dispatcher {
         Self {
             term,
             workers: Arc::new(DeliveryWorkers::new(Arc::downgrade(pipeline), receivers, sender, resumed_at)),
+            spawner: pipeline.supervisor.isolated(),
             tasks: JoinSet::new(),
             running: HashMap::new(),
             next_uid: 0,
@@ -106,13 +113,10 @@ impl Dispatcher {
     /// Makes sure that every subscription with a new message has a worker.
     async fn dispatch(&mut self, state: &State) {
         while let Some(exited) = self.tasks.try_join_next() {
-            match exited {
-                Ok(route) if self.running.remove(&route.subscription) == Some(true) => self.start(route),
-                Ok(_) => {}
-                Err(error) => {
-                    tracing::error!(is_panic = error.is_panic(), "a delivery task failed; restarting all deliveries");
-                    self.has_failed = true;
-                }
+            match exited.ok().flatten() {
+                Some(route) if self.running.remove(&route.subscription) == Some(true) => self.start(route),
+                Some(_) => {}
+                None => self.has_failed = true,
             }
         }
         let new: Vec<_> = state.monitoring().notices().filter(|notice| notice.uid >= self.next_uid).collect();
@@ -140,7 +144,7 @@ impl Dispatcher {
 
     fn start(&mut self, route: Route) {
         self.running.insert(route.subscription.clone(), false);
-        self.tasks.spawn(self.workers.clone().serve(route));
+        self.tasks.spawn(self.spawner.guard(TASK, self.workers.clone().serve(route)));
     }
 
     /// Records the reports in the state and in metrics. On failure, the reports are kept for the next call.

@@ -1,13 +1,14 @@
 //! Background task that samples gauges every minute and expires old data points.
 
 use std::collections::BTreeMap;
-use std::sync::{OnceLock, Weak};
+use std::sync::OnceLock;
 use std::time::Duration;
 
 use ::cloudwatch::{Gauge, Gauges, GroupBy, Prices, report};
 use consensus::Replica;
 use futures_util::future::join_all;
 use state::{Command, Datum, KeyState, PutPoints, SecretUid, State, TidyMonitoring};
+use tasks::Ticker;
 use types::{Decimal, Month, Namespace, Region, Timestamp};
 
 use super::{Monitor, propose};
@@ -22,11 +23,9 @@ const ESTIMATE_INTERVAL: Duration = Duration::from_hours(6);
 const POINTS_PER_COMMAND: usize = 1_000;
 
 /// Runs until the service is dropped.
-pub(super) async fn run(pipeline: Weak<Pipeline<Replica>>, sink_lag: impl Fn() -> u64) {
+pub(super) async fn run(ticker: Ticker<Pipeline<Replica>>, sink_lag: impl Fn() -> u64) {
     let mut estimated = Timestamp::ZERO;
-    loop {
-        tokio::time::sleep(SAMPLE_INTERVAL).await;
-        let Some(pipeline) = pipeline.upgrade() else { return };
+    while let Some(pipeline) = ticker.after(SAMPLE_INTERVAL).await {
         let (published, now) = (pipeline.replicated.local_state(), pipeline.clock.now());
         let cluster = published.state.cluster().filter(|_| published.state.is_monitored());
         // Cluster-wide metrics belong to the first account, in the default region.

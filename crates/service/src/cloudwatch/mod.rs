@@ -141,13 +141,14 @@ impl Service {
             rules: rules.clone(),
             workers,
         });
-        let pipeline = Arc::downgrade(&self.pipeline);
+        let pipeline = &self.pipeline;
+        let isolated = pipeline.supervisor.isolated();
         if !skips_counting {
-            tasks::spawn(audit_metrics::run(pipeline.clone()));
+            isolated.spawn_loop("request counting", pipeline, audit_metrics::run);
         }
-        tasks::spawn(gauges::run(pipeline.clone(), sink_lag));
-        tasks::spawn(alarm_evaluation::run(pipeline.clone(), rules));
-        tasks::spawn(delivery::run(pipeline, receivers));
+        isolated.spawn_loop("cluster metrics", pipeline, |ticker| gauges::run(ticker, sink_lag));
+        isolated.spawn_loop(alarm_evaluation::TASK, pipeline, |ticker| alarm_evaluation::run(ticker, rules));
+        isolated.spawn_loop(delivery::TASK, pipeline, |ticker| delivery::run(ticker, receivers));
     }
 
     /// Replaces the allowed notification receivers. Pending messages use them from their next attempt.

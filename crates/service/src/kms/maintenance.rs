@@ -8,7 +8,7 @@
 //!
 //! Every node evicts a key's decrypted material as soon as the key becomes unusable.
 
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use consensus::{Proposal, Published, Replica};
@@ -17,6 +17,7 @@ use state::{
     ChangeKey, Command, KeyChange, KeyVersion, Rewrap, RewrapDataKeys, RewrapJob, RotationKind, Secret, SecretUid,
     State, SymmetricKey, VersionEntry,
 };
+use tasks::Ticker;
 use types::{KeyId, Principal, ProposalId, Timestamp, limits};
 
 use super::Signer;
@@ -46,17 +47,11 @@ pub(crate) enum Turn {
     Failed,
 }
 
-/// Runs the leader's key maintenance and every node's cache eviction until the service is dropped.
-pub(crate) async fn run(pipeline: Weak<Pipeline<Replica>>) {
-    tokio::join!(lead(pipeline.clone()), forget(pipeline));
-}
-
-async fn lead(pipeline: Weak<Pipeline<Replica>>) {
+/// Maintains the keys whenever this node is the leader, until the service is dropped.
+pub(crate) async fn run(ticker: Ticker<Pipeline<Replica>>) {
     let mut pause = IDLE_POLL_INTERVAL;
     let mut work = KeyMaintenance::default();
-    loop {
-        tokio::time::sleep(pause).await;
-        let Some(pipeline) = pipeline.upgrade() else { return };
+    while let Some(pipeline) = ticker.after(pause).await {
         let leads = pipeline.replicated.status().leader == Some(pipeline.replicated.id());
         let turn = if leads { work.turn(&pipeline).await } else { work.rest() };
         pause = delay_after(turn, pause);
@@ -73,15 +68,15 @@ fn delay_after(turn: Turn, before: Duration) -> Duration {
 
 /// Evicts decrypted key material and access key secrets after each key change. Evicts them again once the request
 /// deadline has passed, because an in-flight request that uses an older state may have cached them again.
-async fn forget(pipeline: Weak<Pipeline<Replica>>) {
-    let Some(mut changes) = pipeline.upgrade().map(|pipeline| pipeline.replicated.access_changes()) else { return };
+pub(crate) async fn evict_cached_keys(ticker: Ticker<Pipeline<Replica>>) {
+    let Some(mut changes) = ticker.owner().map(|pipeline| pipeline.replicated.access_changes()) else { return };
     loop {
         let published = match tokio::time::timeout(limits::REQUEST_DEADLINE, changes.next()).await {
             Ok(Some(published)) => published,
             Ok(None) => return,
             Err(_) => changes.current(),
         };
-        let Some(pipeline) = pipeline.upgrade() else { return };
+        let Some(pipeline) = ticker.owner() else { return };
         pipeline.evict_unusable(&published.state);
         pipeline.extension::<Arc<Signer>>().evict_unusable(&published.state);
         pipeline.extension::<DateOrders>().evict_unused();

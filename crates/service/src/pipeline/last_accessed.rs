@@ -10,12 +10,13 @@
 
 use std::collections::BTreeSet;
 use std::mem;
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 use std::time::Instant;
 
 use consensus::{Proposal, Receipt};
 use parking_lot::Mutex;
 use state::{Access, Applied, Command, Secret, Touch, Version, VersionEntry};
+use tasks::Spawner;
 use tokio::sync::watch;
 use types::{Principal, ProposalId, SecretArn, Timestamp, limits};
 
@@ -54,12 +55,8 @@ impl AccessDates {
     }
 
     /// Proposes the queued dates every [`limits::TOUCH_INTERVAL`], until the service is dropped.
-    pub(crate) async fn propose_periodically(dates: Weak<Self>) {
-        loop {
-            tokio::time::sleep(limits::TOUCH_INTERVAL).await;
-            let Some(dates) = dates.upgrade() else { return };
-            dates.start_proposing();
-        }
+    pub(crate) fn propose_periodically(self: &Arc<Self>, spawner: &Spawner) {
+        spawner.every("access dates", limits::TOUCH_INTERVAL, self, |dates| async move { _ = dates.start_proposing() });
     }
 
     /// Waits until the dates of all earlier reads on this node are committed, but at most [`limits::TOUCH_WAIT`].

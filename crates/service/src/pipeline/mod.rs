@@ -36,6 +36,7 @@ use api::Operation;
 use consensus::{Clock, NoQuorum, Proposal, ProposeError, Published};
 use key_service::Barrier;
 use state::{Command, Outcome, Refusal, State};
+use tasks::Supervisor;
 use types::{ApiError, ErrorCode, Namespace, Principal, ProposalId, Region, Timestamp, limits};
 
 use audit::{IS_AUDITED, OpenRecord, Recorder, Recording};
@@ -73,6 +74,7 @@ pub(crate) struct Pipeline<R> {
     pub(crate) relaxed_reads: RelaxedReads,
     /// Reports whether an operator has sealed the node.
     pub(crate) is_sealed: Box<dyn Fn() -> bool + Send + Sync>,
+    pub(crate) supervisor: Supervisor,
     pub(crate) extensions: Extensions,
 }
 
@@ -118,6 +120,7 @@ impl<R: Replicated> Pipeline<R> {
             throttle,
             relaxed_reads,
             is_sealed: Box::new(|| false),
+            supervisor: Supervisor::default(),
             extensions: Extensions::default(),
         }
     }

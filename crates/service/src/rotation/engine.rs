@@ -7,11 +7,12 @@
 //! The leader processes only the differences between states, so a million secrets without rotation cost nothing.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 use std::time::Duration;
 
 use rotation::{ConcurrencyLimits, Entry, Planner, Progress, QueueClass, Step};
 use state::{Effect, RotationJob, RotationResult, RotationTask, Rotations, SecretUid, State};
+use tasks::Ticker;
 use tokio::task::{AbortHandle, Id, JoinSet};
 use tokio::time::Instant;
 use types::{Namespace, Region, Timestamp, VersionId};
@@ -34,12 +35,15 @@ const MAX_CLOCK_LEAD: Duration = Duration::from_hours(24);
 /// Number of secrets to process before yielding to other tasks.
 const SECRETS_PER_YIELD: usize = 1_000;
 
+/// The name under which the supervisor reports a panic.
+pub(super) const TASK: &str = "rotation";
+
 /// Runs until the service is dropped. Rotates only while this node is the leader.
-pub(crate) async fn run<R: Replicated + 'static>(pipeline: Weak<Pipeline<R>>) {
+pub(crate) async fn run<R: Replicated + 'static>(ticker: Ticker<Pipeline<R>>) {
     let mut leadership = None::<Leadership>;
     loop {
         {
-            let Some(pipeline) = pipeline.upgrade() else { return };
+            let Some(pipeline) = ticker.owner() else { return };
             let term = pipeline.replicated.leading_term();
             // Losing leadership aborts in-flight runs. The next leader resumes them.
             leadership = leadership.filter(|leadership| Some(leadership.term) == term);
@@ -68,7 +72,7 @@ struct Leadership {
     pace: StartRateLimiter,
     /// Delay until the next check, unless a run finishes first.
     pause: Duration,
-    runs: JoinSet<()>,
+    runs: JoinSet<Option<()>>,
     running: BTreeMap<SecretUid, Running>,
     secrets: BTreeMap<Id, SecretUid>,
     /// Runs that have finished since the last check.
@@ -103,7 +107,7 @@ impl Leadership {
     /// A stale state is harmless: each run starts with a read barrier, and `apply` rejects outdated changes.
     async fn tick<R: Replicated + 'static>(&mut self, pipeline: &Arc<Pipeline<R>>, settings: &Arc<RotationSettings>) {
         while let Some(ended) = self.runs.try_join_next_with_id() {
-            self.ended.push(ended.map_or_else(|error| error.id(), |(id, ())| id));
+            self.ended.push(ended.map_or_else(|error| error.id(), |(id, _)| id));
         }
         // Read the state after collecting the finished runs, so that it includes their writes.
         let state = &pipeline.replicated.local_state().state;
@@ -141,7 +145,8 @@ impl Leadership {
                 secret,
             };
             let counted_from = self.seen.configured(secret).map(|rotation| rotation.counted_from);
-            let handle = self.runs.spawn(run.execute(task.window.zip(counted_from)));
+            let run = pipeline.supervisor.isolated().guard(TASK, run.execute(task.window.zip(counted_from)));
+            let handle = self.runs.spawn(run);
             self.secrets.insert(handle.id(), secret);
             let in_flight = self.seen.job(secret).filter(|job| job.is_in_progress());
             self.running.insert(secret, Running { what: in_flight.map(|job| (job.token.clone(), job.task)), handle });
@@ -193,7 +198,7 @@ impl Leadership {
             return tokio::time::sleep(self.pause).await;
         }
         if let Ok(Some(ended)) = tokio::time::timeout(self.pause, self.runs.join_next_with_id()).await {
-            let id = ended.map_or_else(|error| error.id(), |(id, ())| id);
+            let id = ended.map_or_else(|error| error.id(), |(id, _)| id);
             // The next check removes the run, after it has seen the run's writes.
             self.ended.push(id);
         }

@@ -24,7 +24,6 @@ pub(crate) mod secret_store;
 mod targets;
 pub(crate) mod validate;
 
-use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
@@ -104,7 +103,7 @@ impl Service {
         }
         self.set_rotation_settings(settings);
         rotation.functions.restrict_callees(rotation.callees.clone());
-        tasks::spawn(run(Arc::downgrade(&self.pipeline)));
+        self.pipeline.supervisor.isolated().spawn_loop(engine::TASK, &self.pipeline, run);
     }
 
     /// Replaces the rotation settings, except for the helper. Running rotations keep their retry delays.

@@ -22,6 +22,7 @@ use std::time::{Duration, Instant};
 use anyhow::Context;
 use audit::NodeTrail;
 use net::Trust;
+use tasks::Spawner;
 use tokio_util::sync::CancellationToken;
 
 use self::feed::Feed;
@@ -70,8 +71,13 @@ impl Sinks {
     }
 
     /// Spawns a thread per sink to deliver this node's records, after [`RunningSinks::release_when_allowed`].
-    pub(crate) fn start(self, data_dir: &Path, trail: &Arc<NodeTrail>) -> anyhow::Result<RunningSinks> {
-        let running = RunningSinks::new(data_dir, trail);
+    pub(crate) fn start(
+        self,
+        data_dir: &Path,
+        trail: &Arc<NodeTrail>,
+        spawner: Spawner,
+    ) -> anyhow::Result<RunningSinks> {
+        let running = RunningSinks::new(data_dir, trail, spawner);
         self.0.into_iter().try_for_each(|sink| running.handle().replace(sink.name(), Some(sink)))?;
         Ok(running)
     }
@@ -261,7 +267,11 @@ mod tests {
         config.audit.file = Some(AuditFile { path: path.clone() });
         let mut expected = Vec::new();
         for start in ["a", "b"] {
-            let running = Sinks::load(&config).unwrap().start(trail.dir(), &trail.trail).unwrap().released();
+            let running = Sinks::load(&config)
+                .unwrap()
+                .start(trail.dir(), &trail.trail, tasks::Supervisor::default().critical())
+                .unwrap()
+                .released();
             expected.extend(trail.add_many(start, 30).await);
             running.drain().await;
             assert_eq!(request_ids(&std::fs::read_to_string(&path).unwrap()), expected);
@@ -271,7 +281,10 @@ mod tests {
     #[tokio::test]
     async fn replacement_neither_loses_nor_repeats_records() {
         let trail = TestTrail::new();
-        let running = Sinks(Vec::new()).start(trail.dir(), &trail.trail).unwrap().released();
+        let running = Sinks(Vec::new())
+            .start(trail.dir(), &trail.trail, tasks::Supervisor::default().critical())
+            .unwrap()
+            .released();
         let (sinks, mut expected) = (running.handle(), Vec::new());
         let names = [Some("a.json"), Some("missing/b.json"), None, Some("c.json"), Some("d.json")];
         for (round, name) in names.into_iter().enumerate() {
@@ -295,7 +308,12 @@ mod tests {
         let trail = TestTrail::new();
         let (path, mut config) = (trail.dir().join("audit.json"), example_in(trail.dir()));
         config.audit.file = Some(AuditFile { path: path.clone() });
-        let start = || Sinks::load(&config).unwrap().start(trail.dir(), &trail.trail).unwrap();
+        let start = || {
+            Sinks::load(&config)
+                .unwrap()
+                .start(trail.dir(), &trail.trail, tasks::Supervisor::default().critical())
+                .unwrap()
+        };
         let expected = trail.add_many("a", 8).await;
         start().drain().await;
         assert!(!path.exists());
@@ -309,7 +327,11 @@ mod tests {
         let mut config = example_in(trail.dir());
         config.audit.file = Some(AuditFile { path: trail.dir().join("missing/audit.json") });
         trail.add_many("a", 8).await;
-        let running = Sinks::load(&config).unwrap().start(trail.dir(), &trail.trail).unwrap().released();
+        let running = Sinks::load(&config)
+            .unwrap()
+            .start(trail.dir(), &trail.trail, tasks::Supervisor::default().critical())
+            .unwrap()
+            .released();
         let lag = running.max_lag(&trail.trail);
         running.drain().await;
         assert_eq!(lag(), 8);

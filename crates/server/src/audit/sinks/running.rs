@@ -13,6 +13,7 @@ use audit::NodeTrail;
 use consensus::Replica;
 use parking_lot::Mutex;
 use state::{Effect, State};
+use tasks::Spawner;
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
@@ -29,7 +30,7 @@ pub(crate) struct RunningSinks {
 }
 
 impl RunningSinks {
-    pub(super) fn new(data_dir: &Path, trail: &Arc<NodeTrail>) -> Self {
+    pub(super) fn new(data_dir: &Path, trail: &Arc<NodeTrail>, spawner: Spawner) -> Self {
         let (alive, exited) = mpsc::channel(1);
         let handle = SinksHandle {
             workers: Arc::default(),
@@ -38,6 +39,7 @@ impl RunningSinks {
             released: CancellationToken::new(),
             stop: CancellationToken::new(),
             alive: alive.downgrade(),
+            spawner,
         };
         Self { handle, alive, exited }
     }
@@ -51,7 +53,7 @@ impl RunningSinks {
         // A joining node cannot tell whether its cluster is a drill until it has received the state.
         let is_allowed = |state: &State| state.cluster().is_some() && state.allows(Effect::AuditDelivery);
         let released = self.handle.released.clone();
-        tokio::spawn(async move {
+        self.handle.spawner.spawn("audit sink release", async move {
             while !is_allowed(&replica.local_state().state) {
                 tokio::time::sleep(POLL_INTERVAL).await;
             }
@@ -90,6 +92,7 @@ pub(crate) struct SinksHandle {
     released: CancellationToken,
     stop: CancellationToken,
     alive: mpsc::WeakSender<()>,
+    spawner: Spawner,
 }
 
 impl SinksHandle {
@@ -125,8 +128,7 @@ impl SinksHandle {
             runtime.block_on(Box::pin(own.run(feed, &trail, &released, &stop)));
             drop(alive);
         };
-        let thread = std::thread::Builder::new().name(format!("audit-{name}"));
-        thread.spawn(work).context("cannot spawn an audit sink thread")?;
+        self.spawner.spawn_thread("audit-sink", work).context("cannot spawn an audit sink thread")?;
         Ok(worker)
     }
 }

@@ -33,6 +33,7 @@ impl TestTrail {
             region: String::new(),
             now: || NOW,
             retention_now: None,
+            supervisor: tasks::Supervisor::default(),
         };
         let (dir, barrier) = (tempfile::tempdir().unwrap(), Arc::new(Barrier::ephemeral(ClusterId([7; 16]))));
         Self { trail: Arc::new(NodeTrail::open(dir.path().join("audit"), NodeId(1), barrier, options).unwrap()), dir }

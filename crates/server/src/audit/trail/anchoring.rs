@@ -53,5 +53,5 @@ pub(crate) async fn run(replica: Replica, trail: Arc<NodeTrail>) {
 pub(crate) async fn confirm(trail: &Arc<NodeTrail>, state: &State) -> anyhow::Result<()> {
     let Some(anchor) = anchors(state).into_iter().rfind(|anchor| anchor.node == trail.node()) else { return Ok(()) };
     let trail = trail.clone();
-    Ok(tokio::task::spawn_blocking(move || trail.confirm_anchor(&anchor)).await??.durable().await?)
+    Ok(tasks::blocking(move || trail.confirm_anchor(&anchor)).await??.durable().await?)
 }

@@ -15,6 +15,7 @@ use consensus::{Clock, Replica, TrailNote, TrailParcel, TrailSource};
 use futures_util::future::BoxFuture;
 use key_service::Barrier;
 use state::{Level, State, TrailAnchor, TrailAnchors};
+use tasks::Supervisor;
 use types::{NodeId, TrailChain};
 
 use crate::clock::NodeClock;
@@ -39,6 +40,7 @@ pub(crate) async fn open(
     config: &Config,
     barrier: Arc<Barrier>,
     retention: Option<RetentionLimits>,
+    supervisor: Supervisor,
 ) -> anyhow::Result<Arc<NodeTrail>> {
     let RetentionLimits { days, archive_bytes } = retention.unwrap_or(config.audit.retention());
     let options = TrailOptions {
@@ -47,11 +49,11 @@ pub(crate) async fn open(
         region: config.cluster.regions.first().map(ToString::to_string).unwrap_or_default(),
         now: || NodeClock.now(),
         retention_now: Some(|| NodeClock.earliest()),
+        supervisor,
         ..config.audit.options(&config.storage)
     };
     let (dir, node) = (config.node.data_dir.join(AUDIT_DIR), config.node.id);
-    let opened =
-        tokio::task::spawn_blocking(move || NodeTrail::open_without_deleting(dir, node, barrier, options)).await??;
+    let opened = tasks::blocking(move || NodeTrail::open_without_deleting(dir, node, barrier, options)).await??;
     Ok(Arc::new(opened))
 }
 
@@ -73,7 +75,7 @@ pub(crate) async fn settle_notes(trail: Arc<NodeTrail>, durable: Durable) {
         tokio::time::sleep(RELEASE_TIME).await;
     }
     // A panic in the task has already been reported.
-    let _written = tokio::task::spawn_blocking(move || trail.persist_notes()).await;
+    let _written = tasks::blocking(move || trail.persist_notes()).await;
 }
 
 /// Exposes the audit trail to peers.
@@ -124,7 +126,7 @@ impl TrailSource for PeerTrailSource {
         Box::pin(async move {
             if level < SUMMARY_LEVEL {
                 let trail = Arc::clone(&self.trail);
-                tokio::task::spawn_blocking(move || trail.remove_summary()).await??;
+                tasks::blocking(move || trail.remove_summary()).await.map_err(io::Error::other)??;
             }
             if level < INTENT_RECORDS_LEVEL { self.trail.purge_intents().await } else { Ok(()) }
         })

@@ -11,7 +11,6 @@ use std::sync::Arc;
 
 use audit::{FormerTrail, NodeTrail, Trail};
 use files::Access;
-use tokio::task::spawn_blocking;
 use types::NodeId;
 
 use super::AUDIT_DIR;
@@ -55,11 +54,11 @@ fn former_trails(data_dir: &Path) -> io::Result<BTreeSet<PathBuf>> {
 async fn merge(dir: &Path, trail: &Arc<NodeTrail>, members: &BTreeSet<NodeId>) -> anyhow::Result<()> {
     let marker = dir.with_file_name(ADOPTED_MARKER);
     let (opening, dir) = (trail.clone(), dir.to_owned());
-    let former = Arc::new(spawn_blocking(move || opening.open_former(&dir)).await??);
+    let former = Arc::new(tasks::blocking(move || opening.open_former(&dir)).await??);
     import_records(&former, trail, members).await?;
     if !marker.try_exists()? {
         trail.adopt_unfinished(&former)?.durable().await?;
-        spawn_blocking(move || files::create(&marker, Access::Private, b"")).await??;
+        tasks::blocking(move || files::create(&marker, Access::Private, b"")).await??;
     }
     Ok(())
 }
@@ -80,7 +79,7 @@ async fn import_records(
             let parcels = former.parcels_after(&known, trail.accepts_packed())?;
             Ok(if parcels.is_empty() { None } else { Some(trail.import_parcels(&parcels)?) })
         };
-        let Some(ticket) = spawn_blocking(take).await?? else { return Ok(()) };
+        let Some(ticket) = tasks::blocking(take).await?? else { return Ok(()) };
         ticket.durable().await?;
     }
 }

@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use audit::{Hole, NodeTrail, Parcel, Trail};
 use consensus::{Replica, TrailParcel};
-use tokio::task::spawn_blocking;
 use types::NodeId;
 
 use super::{WARN_AFTER_FAILURES, rejoin};
@@ -76,7 +75,7 @@ async fn copy_from(
             return Ok(false);
         }
         let (importing, has_more) = (trail.clone(), Parcel::is_full_response(&parcels));
-        spawn_blocking(move || importing.import_parcels(&parcels)).await??.durable().await?;
+        tasks::blocking(move || importing.import_parcels(&parcels)).await??.durable().await?;
         // A busy peer always has a few new records. Leave them for the next round, which fetches them in one batch.
         if !has_more {
             return Ok(false);
@@ -93,7 +92,7 @@ async fn fill_from(
     requested: &mut Vec<Hole>,
 ) -> anyhow::Result<()> {
     let listing = trail.clone();
-    let holes = spawn_blocking(move || listing.holes()).await?;
+    let holes = tasks::blocking(move || listing.holes()).await?;
     requested.retain(|hole| holes.contains(hole));
     // The holes before the start of each chain are usually empty, so they come last.
     let unrequested = holes.into_iter().filter(|hole| !requested.contains(hole));
@@ -104,7 +103,7 @@ async fn fill_from(
         let mut known: BTreeMap<_, _> = nodes.map(|node| (node, u64::MAX)).collect();
         known.insert(rest.node, rest.sequences.start() - 1);
         let (parcels, filling) = (fetch(replica, trail, peer, &known).await?, trail.clone());
-        match spawn_blocking(move || filling.fill_hole(&rest, &parcels)).await?? {
+        match tasks::blocking(move || filling.fill_hole(&rest, &parcels)).await?? {
             Some(smaller) => rest = smaller,
             None => break,
         }

@@ -30,6 +30,7 @@ use parking_lot::Mutex;
 use proto::cluster::v1 as pb;
 use proto::cluster::v1::seal_server::{Seal, SealServer};
 use service::{ProviderFacts, UnsealCredential};
+use tasks::Spawner;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -50,7 +51,7 @@ use crate::config::Config;
 use crate::listeners::client::{SEAL_SERVICE, is_grpc};
 use crate::listeners::probes::{self, Probe};
 use crate::listeners::unavailable::error_response;
-use crate::listeners::{Port, client_limits, serve_on, serve_peers_on, stop_serving};
+use crate::listeners::{Port, client_limits, serve_peers_on, stop_serving};
 use crate::signals::Signals;
 use crate::systemd::{self, ServiceState};
 use crate::tls::Tls;
@@ -124,6 +125,7 @@ pub(crate) async fn wait(
     ports: (&Port, &Port),
     why: String,
     signals: &Signals,
+    spawner: &Spawner,
 ) -> anyhow::Result<Option<Barrier>> {
     let certificate_fingerprint = tls.client.certificate().map(|der| outdated_server::fingerprint(&der));
     tracing::warn!(node = %config.node.id, why, certificate_fingerprint, "the node is sealed");
@@ -138,12 +140,13 @@ pub(crate) async fn wait(
     });
     let (stop, stop_peers) = (CancellationToken::new(), CancellationToken::new());
     let limits = ListenerLimits { serves_expired_clients: true, ..client_limits() };
-    let clients = serve_on(ports.0.listener()?, tls.client.clone(), app(&node, &stop), limits, &stop)?;
+    let clients = net::serve(ports.0.listener()?, tls.client.clone(), app(&node, &stop, spawner), limits, stop.clone())
+        .supervised(spawner, "client listener");
     let data_dir = config.node.data_dir.clone();
     let known = known_peers::read(&data_dir, &config.peer.dial);
     let peer = SealedPeer::new(VERSION, config.cluster.id, config.node.id, known, move || keyring::mark(&data_dir));
     let peer_app = peer.clone().into_routes().into_axum_router();
-    let peers = serve_peers_on(ports.1.listener()?, tls.peer.clone(), peer_app, peer, &stop_peers);
+    let peers = serve_peers_on(ports.1.listener()?, tls.peer.clone(), peer_app, peer, &stop_peers, spawner);
     systemd::notify(ServiceState::Sealed);
     let barrier = tokio::select! {
         barrier = unsealed.recv() => barrier,
@@ -509,7 +512,7 @@ impl Seal for SealedService {
     }
 }
 
-fn app(node: &Arc<SealedNode>, stopping: &CancellationToken) -> Router {
+fn app(node: &Arc<SealedNode>, stopping: &CancellationToken, spawner: &Spawner) -> Router {
     let seal = SealServer::new(SealedService(node.clone())).max_decoding_message_size(limits::REQUEST_BODY_BYTES);
     let seal = tonic::service::Routes::new(seal).into_axum_router();
     let handler = |probe| match probe {
@@ -518,7 +521,7 @@ fn app(node: &Arc<SealedNode>, stopping: &CancellationToken) -> Router {
         Probe::Metrics => get(|| async { crate::metrics::text(true) }),
     };
     probes::router(|probe| Some(handler(probe)))
-        .merge(crate::health::grpc_service::routes(|| false, stopping))
+        .merge(crate::health::grpc_service::routes(|| false, stopping, spawner))
         .fallback(move |request: Request| {
             let seal = seal.clone();
             async move {

@@ -185,6 +185,7 @@ mod tests {
                 region: String::new(),
                 now: || NOW,
                 retention_now: None,
+                supervisor: tasks::Supervisor::default(),
             };
             prepare(&dir.path().join("node"));
             let trail = NodeTrail::open(dir.path().join("node"), NodeId(1), barrier.clone(), options).unwrap();

@@ -131,8 +131,9 @@ impl Service {
             .extension::<BackupState>()
             .reach
             .get_or_init(|| Arc::new(self.reach(Destinations::default(), ports)));
-        tasks::spawn(scheduler::run(Arc::downgrade(&self.pipeline)));
-        tasks::spawn(probe::run(Arc::downgrade(&self.pipeline)));
+        let isolated = self.pipeline.supervisor.isolated();
+        isolated.spawn_loop("backup scheduler", &self.pipeline, scheduler::run);
+        isolated.spawn_loop("backup destination probe", &self.pipeline, probe::run);
     }
 
     /// Returns the status of scheduled backups from this node's local state.

@@ -3,7 +3,7 @@
 //! The leader verifies each backup once, when it writes it. This probe notices a backup that is deleted or damaged
 //! later, a node that could not use the destination if it became the leader, and backups from a fork.
 
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use ::backup_store::{BackupDestination, BackupInfo, Relation};
@@ -11,6 +11,7 @@ use ::health::DestinationFault;
 use consensus::Replica;
 use parking_lot::Mutex;
 use state::{BackupSchedule, CompletedBackup, State};
+use tasks::Ticker;
 
 use super::{BackupState, destination};
 use crate::pipeline::Pipeline;
@@ -50,11 +51,9 @@ impl Service {
 }
 
 /// Probes the destination periodically once it holds a backup. Returns when the service is dropped.
-pub(super) async fn run(pipeline: Weak<Pipeline<Replica>>) {
+pub(super) async fn run(ticker: Ticker<Pipeline<Replica>>) {
     let mut probed = Instant::now();
-    loop {
-        tokio::time::sleep(POLL_INTERVAL).await;
-        let Some(pipeline) = pipeline.upgrade() else { return };
+    while let Some(pipeline) = ticker.after(POLL_INTERVAL).await {
         let (published, last_fault) = (pipeline.replicated.local_state(), &pipeline.extension::<BackupState>().fault);
         let Some((schedule, last)) = latest_backup(&published.state).filter(|_| !published.state.is_drill()) else {
             probed = Instant::now();

@@ -8,7 +8,7 @@
 //! The audit trail is copied before a backup, so that it is present when the backup appears, and again afterwards, so
 //! that it has every audit record that the backup's anchors refer to.
 
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use ::audit::backup::Position;
@@ -20,6 +20,7 @@ use state::{
     BackupFailure, BackupProgress, BackupSchedule, Command, CompletedBackup, Effect, NoteBackup, RetainedBackups,
 };
 use storage::backup::ClusterEpoch;
+use tasks::Ticker;
 use types::reason::AUDIT_COPY_FAILED;
 use types::{Principal, ProposalId, Reason, Timestamp, limits};
 
@@ -44,11 +45,9 @@ const REASON_CHARS: usize = 500;
 const AUDIT_RETRY_AFTER: Duration = Duration::from_mins(1);
 
 /// Runs scheduled backups whenever this node is the leader. Returns when the service is dropped.
-pub(super) async fn run(pipeline: Weak<Pipeline<Replica>>) {
+pub(super) async fn run(ticker: Ticker<Pipeline<Replica>>) {
     let (mut was_overdue, mut full, mut copier) = (false, None, AuditCopier::default());
-    loop {
-        tokio::time::sleep(POLL_INTERVAL).await;
-        let Some(pipeline) = pipeline.upgrade() else { return };
+    while let Some(pipeline) = ticker.after(POLL_INTERVAL).await {
         let published = pipeline.replicated.local_state();
         let (schedule, progress) =
             (published.state.backup_schedule().cloned(), published.state.backup_progress().cloned());

@@ -8,7 +8,7 @@ mod regions;
 mod update;
 mod values;
 
-use std::sync::{Arc, OnceLock};
+use std::sync::OnceLock;
 
 pub(crate) use self::describe::DescribeSettings;
 pub(crate) use self::update::UpdateSettings;
@@ -23,6 +23,6 @@ impl Service {
     /// once, before serving requests.
     pub fn start_settings(&self, validator: SettingsValidator) {
         self.pipeline.extension::<OnceLock<SettingsValidator>>().get_or_init(|| validator);
-        tasks::spawn(regions::record(Arc::downgrade(&self.pipeline)));
+        self.pipeline.supervisor.isolated().spawn_loop("region list", &self.pipeline, regions::record);
     }
 }

@@ -1,10 +1,10 @@
 //! The leader's task that records the regions of the configuration files in the state, so that backups contain them.
 
-use std::sync::Weak;
 use std::time::Duration;
 
 use consensus::Replica;
 use state::{Command, RecordRegions, Settings};
+use tasks::Ticker;
 use types::{Region, limits};
 
 use crate::pipeline::Pipeline;
@@ -15,11 +15,10 @@ const FIRST_INTERVAL: Duration = Duration::from_millis(100);
 const INTERVAL: Duration = Duration::from_secs(5);
 
 /// Runs until the service is dropped.
-pub(super) async fn record(pipeline: Weak<Pipeline<Replica>>) {
-    while let Some(pipeline) = pipeline.upgrade() {
-        let is_stored = record_once(&pipeline).await;
-        drop(pipeline);
-        tokio::time::sleep(if is_stored { INTERVAL } else { FIRST_INTERVAL }).await;
+pub(super) async fn record(mut ticker: Ticker<Pipeline<Replica>>) {
+    let mut pause = FIRST_INTERVAL;
+    while let Some(pipeline) = ticker.tick(pause).await {
+        pause = if record_once(&pipeline).await { INTERVAL } else { FIRST_INTERVAL };
     }
 }
 

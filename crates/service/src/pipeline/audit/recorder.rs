@@ -2,13 +2,14 @@
 //! cluster's own actions.
 
 use std::net::{IpAddr, SocketAddr};
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 use std::time::Duration;
 
 use api::Operation;
 use audit::{Actor, ActorKind, Failure, Kind, Record, Resource, Ticket, Trail, Value};
 use consensus::{Clock, MembershipEvent, Published, Purged, Replica};
 use state::{EncryptionKey, Secret};
+use tasks::Ticker;
 use types::{AccountId, ApiError, KeyId, Namespace, NodeId, Region, SecretArn, Timestamp, TlsDetails, VersionId};
 
 use super::request_fields::Members;
@@ -294,10 +295,8 @@ impl Drop for Recording {
 
 /// Writes the summaries of unauthenticated requests once a second, and completes the records of requests interrupted by
 /// a crash. Runs until the service is dropped.
-pub(crate) async fn flush_pending_records(pipeline: Weak<Pipeline<Replica>>) {
-    loop {
-        tokio::time::sleep(Duration::from_secs(1)).await;
-        let Some(pipeline) = pipeline.upgrade() else { return };
+pub(crate) async fn flush_pending_records(ticker: Ticker<Pipeline<Replica>>) {
+    while let Some(pipeline) = ticker.after(Duration::from_secs(1)).await {
         let recording = &pipeline.recording;
         recording
             .unauthenticated_limiter

@@ -396,7 +396,7 @@ async fn prepare<R: Replicated + 'static>(
     let (registration, is_first) =
         pipeline.extension::<Arc<Watchers>>().join(pipeline.replicated.local_state(), &ctx.principal, topics, bytes)?;
     if is_first {
-        tasks::spawn(change_feed::follow(pipeline.clone()));
+        pipeline.supervisor.isolated().spawn("change feed", change_feed::follow(pipeline.clone()));
     }
     let stage = if is_lost { Stage::Resetting } else { Stage::Starting };
     Ok(PreparedWatch { request, registration, begun_at: ctx.index(), history: name, stage, known_through })

@@ -172,6 +172,7 @@ fn on_disk(dir: &Path, world: &World) -> NodeTrail {
         region: "us-east-1".to_owned(),
         now: || START,
         retention_now: None,
+        supervisor: tasks::Supervisor::default(),
     };
     let trail = NodeTrail::open(dir.join("audit"), NodeId(1), world.barrier.clone(), options).unwrap();
     trail.enable_intents(|| true);

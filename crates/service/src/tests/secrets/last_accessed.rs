@@ -1,10 +1,7 @@
 //! Tests of LastAccessedDate.
 
-use std::sync::Arc;
-
 use types::{ErrorCode, Timestamp, limits};
 
-use crate::pipeline::last_accessed::AccessDates;
 use crate::secrets::messages::{ListSecretVersionIdsInput, ListSecretsInput};
 use crate::secrets::{ListSecretVersionIds, ListSecrets};
 use crate::tests::support::world::{World, day, text, token};
@@ -90,7 +87,7 @@ async fn only_successful_value_reads_count() {
 #[tokio::test(start_paused = true)]
 async fn first_reads_do_not_wait_and_are_proposed_periodically() {
     let world = two_versions().await;
-    tokio::spawn(AccessDates::propose_periodically(Arc::downgrade(&world.pipeline.access_dates)));
+    world.pipeline.access_dates.propose_periodically(&world.pipeline.supervisor.isolated());
     let before = world.proposals();
     world.get("s").await.unwrap();
     world.get_version("s", Some(&token("v1")), None).await.unwrap();

@@ -233,7 +233,7 @@ impl RotationFixture {
             pipeline.recording.trail = world.trail.clone();
             let pipeline = Arc::new(pipeline);
             pipeline.extension::<RotationState>().settings.store(settings.clone());
-            tokio::spawn(crate::rotation::run(Arc::downgrade(&pipeline)));
+            pipeline.supervisor.isolated().spawn_loop("rotation", &pipeline, crate::rotation::run);
             pipeline
         });
         world.pipeline.extensions.insert(RotationState::new(functions));
