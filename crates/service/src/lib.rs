@@ -60,6 +60,7 @@ pub use admin::cluster::{
 };
 pub use admin::health::HealthOutput;
 pub use admin::join::token::{JoinProof, JoinToken};
+pub use admin::keyring_delivery::PendingMember;
 pub use admin::quotas::{ListQuotasOutput, QuotaValue, SetQuotaOutput};
 pub use admin::restore::{DueDeletion, FailedTrial, HoldOutput, TryRotationsOutput};
 pub use admin::seal::{

@@ -34,6 +34,7 @@ pub(super) fn output(input: &dyn Any) -> Option<Box<dyn Output>> {
             kept_backups,
             need_old_providers,
             lack_new_providers: Vec::new(),
+            pending_members: vec![service::PendingMember { id: NodeId(3), reason: "it is sealed" }],
         })
     } else if input.is::<VerifyProvidersInput>() {
         let report = ProviderReport { provider: shamir(), result: Err("it is not available".to_owned()) };
@@ -119,6 +120,7 @@ async fn keyring_change_redacts_credentials_and_returns_shares() {
     assert!(given(0).share.is_none() && given(1).passphrase.is_none() && added.keyfile.is_none());
 
     let changed = seal(&fake).change_keyring(request).await.unwrap().into_inner();
+    assert_eq!((changed.pending_members[0].id, &*changed.pending_members[0].reason), (3, "it is sealed"));
     assert_eq!((changed.revision, changed.barrier_term), (2, 5));
     assert_eq!((&changed.shares[..], &changed.providers[..]), (&["CKS-1".to_owned()][..], &[wire_shamir()][..]));
     let seen = fake.only_call().input;

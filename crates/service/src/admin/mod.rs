@@ -7,6 +7,7 @@ pub(crate) mod certificates;
 pub(crate) mod cluster;
 pub(crate) mod health;
 pub(crate) mod join;
+pub(crate) mod keyring_delivery;
 pub(crate) mod quotas;
 pub(crate) mod restore;
 pub(crate) mod seal;

@@ -24,6 +24,7 @@ use zeroize::Zeroizing;
 
 use super::backups::{RetainedBackupFields, kept_backups};
 use super::cluster::ClusterWide;
+use super::keyring_delivery::{PendingMember, wait_for_members};
 use super::use_case::Administration;
 use crate::pipeline::authorize::{Authorized, Object, Target};
 use crate::pipeline::caller::{Caller, ServiceResponse};
@@ -157,6 +158,8 @@ pub struct ChangeKeyringOutput {
     pub need_old_providers: Vec<RetainedBackups>,
     /// Retained backups that only some of the keyring's providers can decrypt.
     pub lack_new_providers: Vec<RetainedBackups>,
+    /// The members that still have an older keyring.
+    pub pending_members: Vec<PendingMember>,
 }
 
 /// A node's keyring and the ways to unseal it.
@@ -240,6 +243,11 @@ responses! {
         "KeptBackups": changed.kept_backups,
         "NeedOldProviders": Entries(&changed.need_old_providers, |retained, to| to(Value::Object(&RetainedBackupFields(retained)))),
         "LackNewProviders": Entries(&changed.lack_new_providers, |retained, to| to(Value::Object(&RetainedBackupFields(retained)))),
+        "PendingMembers": changed.pending_members,
+    }
+    PendingMember: |member| {
+        "Id": member.id.0,
+        "Reason": member.reason,
     }
     VerifyProvidersOutput: |verified| {
         "Reports": verified.reports,
@@ -412,7 +420,7 @@ impl Target for ChangeKeyringRequest {
 }
 
 use_case! {
-    /// Changes the keyring on all nodes.
+    /// Changes the keyring on all nodes, and waits until the reachable ones have stored it.
     ///
     /// Fails with `InvalidRequest` if something is missing or wrong, or if the keyring was changed concurrently.
     ChangeKeyring(ChangeKeyringInput => ChangeKeyringRequest) -> ChangeKeyringOutput = parse_change_keyring;
@@ -454,8 +462,10 @@ impl Administration for ChangeKeyring {
                 retires: false,
             }),
         };
-        match propose_until_known(replica, proposal, deadline).await?.outcome {
+        let receipt = propose_until_known(replica, proposal, deadline).await?;
+        match receipt.outcome {
             Ok(Applied::KeyringSet { revision }) => {
+                let pending_members = wait_for_members(replica, receipt.index).await;
                 let shares = shares.iter().map(|share| Plaintext::copy_from(share.as_bytes())).collect();
                 let progress = published.state.backup_progress().map(Arc::as_ref);
                 let (need_old_providers, lack_new_providers) =
@@ -469,6 +479,7 @@ impl Administration for ChangeKeyring {
                     kept_backups,
                     need_old_providers,
                     lack_new_providers,
+                    pending_members,
                 })
             }
             Ok(_) => Err(ErrorCode::InternalService.into()),

@@ -4,6 +4,7 @@
 use std::fs;
 use std::io::{BufRead, BufReader, Write};
 use std::os::unix::fs::PermissionsExt;
+use std::time::Duration;
 
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
@@ -337,4 +338,29 @@ async fn live_cluster_migrates_between_providers() {
     for id in &ids {
         assert_readable(&cluster, *id).await;
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs `cargo xtask test`"]
+async fn keyring_change_waits_for_reachable_members_and_names_the_others() {
+    let (cluster, links) = Cluster::with_links(3).await.unwrap();
+    let leader = cluster.leader(None).await.unwrap();
+    let slow = leader % 3 + 1;
+    let keyring = |id| fs::read(cluster.node(id).unwrap().data_dir.join("keyring")).unwrap();
+    let endpoint = [("CONCLAVE_ENDPOINTS", cluster.node(leader).unwrap().client_addr)];
+    let change = |command| cluster.conclave(["operator", command, "--output", "json"]).envs(endpoint.clone()).run();
+
+    links.delay(leader, slow, Duration::from_millis(200));
+    for command in ["rotate-barrier", "rotate-root"] {
+        let before = keyring(slow);
+        let changed = change(command).unwrap().json().unwrap();
+        let stored = keyring(slow);
+        assert!(stored != before && stored == keyring(leader), "{command} returned before node {slow} had the keyring");
+        assert_eq!(changed["pending_members"], json!([]));
+    }
+
+    cluster.kill_9(&[slow]).unwrap();
+    let output = change("rotate-root").unwrap();
+    assert!(output.stderr.contains(&format!("node {slow} has not stored the new keyring")), "{}", output.stderr);
+    assert_eq!(output.json().unwrap()["pending_members"], json!([{ "id": slow, "reason": "it is not responding" }]));
 }

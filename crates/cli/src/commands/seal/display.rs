@@ -7,7 +7,7 @@ use proto::cluster::v1 as pb;
 use serde_json::{Value, json};
 use tonic::Status;
 
-use crate::output::Output;
+use crate::output::{Output, warn};
 
 /// Prints new unseal shares, which cannot be shown again, with advice on distributing them.
 pub(crate) fn write_shares(out: &mut dyn Write, shares: &[&str]) -> io::Result<()> {
@@ -33,13 +33,26 @@ pub(super) fn changed(changed: &pb::ChangeKeyringResponse, output: Output) -> an
         "kept_backups": changed.kept_backups,
         "need_old_providers": changed.need_old_providers.iter().map(retained_json).collect::<Vec<_>>(),
         "lack_new_providers": changed.lack_new_providers.iter().map(retained_json).collect::<Vec<_>>(),
+        "pending_members": changed.pending_members.iter().map(pending_json).collect::<Vec<_>>(),
     });
     output.print(&json, |out| {
         writeln!(out, "keyring {}, barrier key term {}", changed.revision, changed.barrier_term)?;
         changed.providers.iter().try_for_each(|provider| writeln!(out, "  {}", provider_text(provider)))?;
         write_shares(out, &changed.shares.iter().map(String::as_str).collect::<Vec<_>>())?;
         write_retained_backups(out, changed)
-    })
+    })?;
+    for pb::PendingMember { id, reason } in &changed.pending_members {
+        warn(&format!(
+            "node {id} has not stored the new keyring, because {reason}. Until it has caught up, the previous providers \
+             and keys still unseal it, and new ones do not: keep them until `conclave cluster health` reports no problem \
+             for it"
+        ));
+    }
+    Ok(())
+}
+
+fn pending_json(member: &pb::PendingMember) -> Value {
+    json!({ "id": member.id, "reason": member.reason })
 }
 
 fn retained_json(retained: &pb::KeptBackups) -> Value {
@@ -175,6 +188,7 @@ mod tests {
                 kept_backups,
                 need_old_providers,
                 lack_new_providers,
+                pending_members: Vec::new(),
             };
             let mut out = Vec::new();
             write_retained_backups(&mut out, &changed).unwrap();
