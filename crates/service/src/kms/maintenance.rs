@@ -18,6 +18,7 @@ use state::{
     State, SymmetricKey, VersionEntry,
 };
 use tasks::Ticker;
+use types::backoff::Backoff;
 use types::{KeyId, Principal, ProposalId, Timestamp, limits};
 
 use super::Signer;
@@ -27,11 +28,13 @@ use crate::pipeline::encryption::{UnwrapError, Vault, WrappedDataKey};
 use crate::pipeline::replicated::Replicated;
 use crate::secrets::{DateOrders, missing_wraps};
 
-/// Interval at which an idle leader checks for work, and the maximum backoff after failures.
+/// Interval at which an idle leader checks for work.
 const IDLE_POLL_INTERVAL: Duration = Duration::from_secs(5);
 /// Delay between consecutive steps. Together with [`limits::REWRAPS_PER_COMMAND`], it bounds the log bandwidth and CPU
 /// that a rewrap uses.
 const STEP_INTERVAL: Duration = Duration::from_millis(100);
+/// Delay after a failed step.
+const BACKOFF: Backoff = Backoff { initial: STEP_INTERVAL, max: IDLE_POLL_INTERVAL };
 /// Maximum number of secrets that one rewrap step scans.
 const SECRETS_PER_STEP: usize = limits::LIST_SCAN_ENTRIES;
 /// Maximum number of replicas scanned for missing wrapped keys in one iteration. A replica whose KMS key is unusable
@@ -62,7 +65,7 @@ fn delay_after(turn: Turn, before: Duration) -> Duration {
     match turn {
         Turn::Step => STEP_INTERVAL,
         Turn::Nothing => IDLE_POLL_INTERVAL,
-        Turn::Failed => (before * 2).clamp(STEP_INTERVAL, IDLE_POLL_INTERVAL),
+        Turn::Failed => BACKOFF.after(before),
     }
 }
 

@@ -24,6 +24,7 @@ use audit::NodeTrail;
 use net::Trust;
 use tasks::Spawner;
 use tokio_util::sync::CancellationToken;
+use types::backoff::Backoff;
 
 use self::feed::Feed;
 use self::file::FileSink;
@@ -37,9 +38,8 @@ pub(crate) use self::running::{RunningSinks, SinksHandle};
 
 /// Interval at which an idle sink polls the trail.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
-/// Bounds of the exponential backoff after a failure.
-const MIN_BACKOFF: Duration = Duration::from_millis(500);
-const MAX_BACKOFF: Duration = Duration::from_secs(10);
+/// Delay after a failure.
+const BACKOFF: Backoff = Backoff { initial: Duration::from_millis(500), max: Duration::from_secs(10) };
 /// Timeout for connecting to a receiver, and for sending one batch.
 const SEND_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long a replaced sink waits for the audit record of the request that replaced it.
@@ -177,7 +177,7 @@ impl Sink {
         stop: &CancellationToken,
         interrupt: &CancellationToken,
     ) {
-        let (sink, mut backoff, mut last_error) = (self.name(), MIN_BACKOFF, None);
+        let (sink, mut backoff, mut last_error) = (self.name(), BACKOFF.initial, None);
         loop {
             if interrupt.is_cancelled() && !stop.is_cancelled() {
                 // Another attempt to reach a failing receiver would only delay the successor.
@@ -193,7 +193,7 @@ impl Sink {
             let step = Box::pin(self.step(feed, is_stopping)).await;
             // Only a confirmation ends an outage: a receiver may accept each connection and then drop it.
             if feed.cursor() > cursor {
-                backoff = MIN_BACKOFF;
+                backoff = BACKOFF.initial;
                 if last_error.take().is_some() {
                     tracing::info!(sink, "audit sink recovered");
                 }
@@ -216,7 +216,7 @@ impl Sink {
                         break;
                     }
                     _ = tokio::time::timeout(backoff, interrupt.cancelled()).await;
-                    backoff = (2 * backoff).min(MAX_BACKOFF);
+                    backoff = BACKOFF.after(backoff);
                 }
             }
         }
