@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use consensus::SettingsReport;
 use state::{KeyScope, SettingKey};
 use types::NodeId;
+use types::format::node_list;
 
 /// A section whose values are not the same on all nodes.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -53,18 +54,13 @@ fn fingerprints<'a>(report: &'a SettingsReport, section: &str) -> Fingerprints<'
 fn describe(section: &str, groups: &BTreeMap<Fingerprints<'_>, Vec<NodeId>>) -> String {
     if let Some(without) = groups.get(&Fingerprints::new()) {
         let with: BTreeSet<_> = groups.values().flatten().filter(|id| !without.contains(id)).collect();
-        return format!("[{section}] is set on {} but not on {}", nodes(with), nodes(without));
+        return format!("[{section}] is set on {} but not on {}", node_list(with), node_list(without));
     }
     let differs = |field: &&str| groups.keys().map(|group| group.get(field)).collect::<BTreeSet<_>>().len() > 1;
     let fields: BTreeSet<&str> = groups.keys().flat_map(|group| group.keys().copied()).filter(differs).collect();
     let sides: BTreeSet<_> = groups.values().collect();
-    let sides: Vec<_> = sides.into_iter().map(nodes).collect();
+    let sides: Vec<_> = sides.into_iter().map(node_list).collect();
     format!("[{section}] differs in {}: {}", Vec::from_iter(fields).join(", "), sides.join(" versus "))
-}
-
-fn nodes<'a>(ids: impl IntoIterator<Item = &'a NodeId>) -> String {
-    let ids: Vec<_> = ids.into_iter().map(ToString::to_string).collect();
-    format!("{} {}", if ids.len() == 1 { "node" } else { "nodes" }, ids.join(", "))
 }
 
 #[cfg(test)]
