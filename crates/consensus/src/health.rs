@@ -34,7 +34,7 @@ impl ReportSource {
 #[derive(Clone, Debug)]
 pub struct MemberProbe {
     pub status: PeerStatus,
-    /// The member's encoded report. Empty if its release has none.
+    /// The member's encoded report. Empty if the member is sealed or still starting.
     pub report: Bytes,
     /// `None` if the member's clock could not be read in time.
     pub clock: Option<ClockReading>,

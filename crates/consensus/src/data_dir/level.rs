@@ -110,7 +110,7 @@ pub struct LevelReport {
 impl LevelReport {
     pub(crate) fn write(self, to: &mut pb::LocalStatusResponse) {
         let Self { known, state, in_files, steady } = self;
-        (to.oldest_level, to.newest_level) = (Level::FIRST.0, known.newest.0);
+        to.newest_level = known.newest.0;
         (to.level, to.level_in_files) = (state.0, in_files.0);
         to.steady_ms = u64::try_from(steady.as_millis()).unwrap_or(u64::MAX);
     }
@@ -148,7 +148,6 @@ mod tests {
         };
         let mut message = pb::LocalStatusResponse::default();
         report.write(&mut message);
-        assert_eq!(message.oldest_level, 1, "releases up to 0.3.0 read this field");
         assert_eq!(LevelReport::read(&message), report);
         let silent = LevelReport::read(&pb::LocalStatusResponse::default());
         assert_eq!((silent.known, silent.state, silent.steady), (Levels::LEGACY, Level::FIRST, Duration::ZERO));

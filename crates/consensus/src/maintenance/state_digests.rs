@@ -1,9 +1,8 @@
 //! Divergence detection: members compute a digest of the state once an hour and compare it with their peers.
 //!
 //! The digest is taken at the first entry of each hour of log time, which is the same entry on every node. No command
-//! is needed to agree on an index, and a node running an older release simply has no digest. A mismatch indicates a
-//! software bug or a hardware fault. The nodes keep running and report it in logs and metrics, and the cluster's level
-//! is not raised.
+//! is needed to agree on an index. A mismatch indicates a software bug or a hardware fault. The nodes keep running and
+//! report it in logs and metrics, and the cluster's level is not raised.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Weak};

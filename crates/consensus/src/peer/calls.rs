@@ -4,19 +4,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use openraft::async_runtime::watch::WatchReceiver;
-use openraft::network::RaftNetworkFactory;
 use proto::raft::v1 as pb;
 use types::NodeId;
 
-use super::client::{Connection, Network, PeerClient, Peers, Traffic};
+use super::client::{PeerClient, Peers, Traffic};
 use crate::membership::eviction;
-use crate::raft::type_config::Node;
 use crate::raft::view::RaftView;
 use crate::raft::wire;
 use crate::status::{PeerError, PeerStatus, STATUS_TIMEOUT};
 
-/// Sends requests to members. Responses pass the usual checks, so they can record a peer's boots, raise a suspicion
-/// against this node or, for a heartbeat, renew the epoch lease.
+/// Sends requests to members. Responses pass the usual checks, so they can record a peer's boots or raise a suspicion
+/// against this node.
 #[derive(Clone)]
 pub(crate) struct PeerCalls {
     pub(super) peers: Arc<Peers>,
@@ -76,9 +74,5 @@ impl PeerCalls {
     /// See [`Peers::inspect_response`].
     pub(crate) fn inspect_response(&self, status: &tonic::Status) {
         self.peers.inspect_response(status);
-    }
-
-    pub(crate) async fn heartbeat_connection(&self, id: NodeId, node: &Node) -> Connection {
-        Network(self.peers.clone()).new_heartbeat_client(id, node).await
     }
 }

@@ -425,7 +425,7 @@ impl RaftNetworkV2<Config> for Connection {
         option: RPCOption,
     ) -> Result<AppendResult<Config>, RpcError> {
         let mut client = self.client(Traffic::Control)?;
-        let (responses, previous) = (self.response_filter(&rpc.vote), rpc.prev_log_id);
+        let responses = self.response_filter(&rpc.vote);
         let (trail_note, on_response) = TrailNote::of(self.peers.trail().as_deref());
         let call = client.heartbeat(pb::AppendRequest { trail_note, ..wire::append_to(rpc) });
         let response = self.call(RPCTypes::AppendEntries, &option, call).await;
@@ -438,7 +438,7 @@ impl RaftNetworkV2<Config> for Connection {
         {
             trail.witness(self.target, &response.trail_note);
         }
-        let response = wire::heartbeat_response_from(response, previous).map_err(malformed)?;
+        let response = wire::append_response_from(response).map_err(malformed)?;
         if let Err(AppendError::Conflict { log_id, .. }) = &response {
             // A heartbeat refers to an acknowledged entry, so openraft would treat any conflict as a log reversion.
             responses.with_data_dir(self.data()).check_conflict(log_id.index).map_err(withheld)?;

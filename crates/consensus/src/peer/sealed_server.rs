@@ -132,14 +132,6 @@ impl Raft for SealedPeer {
         sealed()
     }
 
-    async fn propose(&self, _: Request<pb::ProposeRequest>) -> Result<Response<pb::ProposeResponse>, Status> {
-        sealed()
-    }
-
-    async fn read_index(&self, _: Request<pb::ReadIndexRequest>) -> Result<Response<pb::ReadIndexResponse>, Status> {
-        sealed()
-    }
-
     async fn confirm_leader(
         &self,
         _: Request<Streaming<pb::ConfirmLeaderRequest>>,

@@ -44,7 +44,7 @@ use crate::peer::handshake::{Serving, may_stay_open};
 use crate::peer::stream::{self, Responses};
 use crate::peer::unseal;
 use crate::raft::checkpoint::{CheckpointError, meta_of};
-use crate::raft::log_store::{latest_vote, to_store};
+use crate::raft::log_store::to_store;
 use crate::raft::type_config::{AppendRequest, LogId, Member, Snapshot, Vote};
 use crate::raft::wire::{self, Malformed};
 use crate::replica::ReplicaCore;
@@ -264,7 +264,7 @@ impl Raft for PeerService {
     async fn vote(&self, request: Request<pb::VoteRequest>) -> Result<Response<pb::VoteResponse>, Status> {
         let sender = self.sender(&request)?;
         self.inner.epoch_check.ensure_epoch_is_current().await?;
-        let request = wire::vote_request_from(request.into_inner(), latest_vote(&*self.inner.handles.log))?;
+        let request = wire::vote_request_from(request.into_inner())?;
         ensure_vote_from(sender, &request.vote)?;
         self.inner.handles.refill.check_candidate(request.last_log_id.map(to_store))?;
         let response = self.inner.handles.raft.vote(request).await.map_err(fatal)?;
@@ -274,7 +274,7 @@ impl Raft for PeerService {
     async fn pre_vote(&self, request: Request<pb::VoteRequest>) -> Result<Response<pb::VoteResponse>, Status> {
         let sender = self.sender(&request)?;
         self.inner.epoch_check.ensure_epoch_is_current().await?;
-        let request = wire::vote_request_from(request.into_inner(), None)?;
+        let request = wire::vote_request_from(request.into_inner())?;
         ensure_vote_from(sender, &request.vote)?;
         self.inner.handles.refill.check_candidate(request.last_log_id.map(to_store))?;
         let response = self.inner.handles.raft.pre_vote(request).await.map_err(fatal)?;
@@ -328,11 +328,6 @@ impl Raft for PeerService {
         Ok(self.respond(wire::transfer_response_to(response)))
     }
 
-    async fn propose(&self, request: Request<pb::ProposeRequest>) -> Result<Response<pb::ProposeResponse>, Status> {
-        let follower = self.member(&request)?;
-        Ok(self.respond(self.inner.writes.append_forwarded(follower, request.get_ref()).await))
-    }
-
     async fn propose_batches(
         &self,
         request: Request<Streaming<pb::ProposeRequest>>,
@@ -340,14 +335,6 @@ impl Raft for PeerService {
         self.serve_stream(request, Self::member, |inner, follower, request| async move {
             Ok(inner.writes.append_forwarded(follower, &request).await)
         })
-    }
-
-    async fn read_index(
-        &self,
-        request: Request<pb::ReadIndexRequest>,
-    ) -> Result<Response<pb::ReadIndexResponse>, Status> {
-        let follower = self.member(&request)?;
-        Ok(self.respond(self.inner.reads.clone().serve_read_index(follower, request.into_inner()).await?))
     }
 
     async fn read_indexes(

@@ -13,8 +13,7 @@
 //! In both cases the server first responds to the requests that it has accepted, and then ends the stream with a status.
 //! The client thus knows that the remaining requests were not processed.
 //!
-//! A stream is opened by its first request, and again by the first request after a failure. Release 0.2.0 does not
-//! implement these RPCs, so callers fall back to unary calls after `Unimplemented`.
+//! A stream is opened by its first request, and again by the first request after a failure.
 
 use std::collections::HashMap;
 use std::convert::Infallible;
@@ -31,7 +30,7 @@ use openraft::async_runtime::watch::WatchReceiver;
 use parking_lot::Mutex;
 use proto::raft::v1 as pb;
 use tokio::sync::{mpsc, oneshot};
-use tokio::time::{Instant, timeout};
+use tokio::time::timeout;
 use tonic::metadata::MetadataMap;
 use tonic::{Code, Request, Response, Status, Streaming};
 use types::{NodeId, limits};
@@ -46,8 +45,6 @@ const MAX_IN_FLIGHT: usize = 64;
 /// A stream is abandoned if it takes this long to open or to deliver the next response. Detection may take twice as
 /// long. Keepalive pings detect a dead connection sooner.
 const STALL_TIMEOUT: Duration = Duration::from_secs(5);
-/// How long to assume that a peer still lacks an RPC. The peer may be upgraded at any time.
-const UNSUPPORTED_FOR: Duration = Duration::from_secs(5);
 
 /// The server's responses on one stream.
 pub(crate) type Responses<R> = Pin<Box<dyn Stream<Item = Result<R, Status>> + Send>>;
@@ -93,39 +90,24 @@ pub(crate) struct StreamingRpc<Q, R> {
     traffic: Traffic,
     open: Open<Q, R>,
     streams: Mutex<HashMap<NodeId, CurrentStream<Q, R>>>,
-    /// When each peer last responded with `Unimplemented`.
-    unsupported: Mutex<HashMap<NodeId, Instant>>,
 }
 
 impl<Q: Send + 'static, R: Send + 'static> StreamingRpc<Q, R> {
     fn new(traffic: Traffic, open: Open<Q, R>) -> Self {
-        Self { traffic, open, streams: Mutex::default(), unsupported: Mutex::default() }
+        Self { traffic, open, streams: Mutex::default() }
     }
 
     /// Sends a request to `target` and waits for the response. Cancelling the call does not withdraw the request.
     ///
     /// # Errors
-    /// Fails with `Unimplemented` if the peer lacks the RPC. See also [`was_not_accepted`].
+    /// [`was_not_accepted`] identifies a request that the peer has certainly not processed.
     pub(crate) async fn call(&self, calls: &PeerCalls, target: NodeId, request: Q) -> Result<R, Status> {
-        if self.is_unsupported_by(target) {
-            return Err(Status::unimplemented("the peer runs an older release"));
-        }
         let reply = self.submit(calls, target, request)?.await.unwrap_or_else(|_| Err(closed()));
-        let (response, metadata) = reply.inspect_err(|status| {
-            calls.peers.inspect_response(status);
-            if status.code() == Code::Unimplemented {
-                self.unsupported.lock().insert(target, Instant::now());
-            }
-        })?;
+        let (response, metadata) = reply.inspect_err(|status| calls.inspect_response(status))?;
         // The peer has processed the request, so the error must not look like a rejection.
         let report = calls.peers.boots.observe_report(target, &metadata);
         report.map_err(|status| Status::unavailable(status.message()))?;
         Ok(response)
-    }
-
-    /// Returns whether `target` recently turned out to lack this RPC.
-    fn is_unsupported_by(&self, target: NodeId) -> bool {
-        self.unsupported.lock().get(&target).is_some_and(|since| since.elapsed() < UNSUPPORTED_FOR)
     }
 
     /// Queues a request on the current stream to `target`, or on a new one.

@@ -123,17 +123,6 @@ pub(crate) fn entry_from(entry: pb::Entry) -> Result<Entry, Malformed> {
     Ok(Entry { log_id, payload })
 }
 
-/// Discards a commit position that belongs to a later leader than `vote`.
-///
-/// Before 0.10.2, openraft checks that a replication stream's node is still the leader and only then reads the commit
-/// position. If the thread stalls between these steps while the node is deposed and elected again, the request pairs
-/// the old vote with the new term's commit position, and the follower would apply entries that have been overwritten. A
-/// leader only commits entries of its own term, so comparing the leader IDs identifies exactly these requests. Release
-/// 0.2.0 sends them.
-fn commit_under(vote: &Vote, commit: Option<LogId>) -> Option<LogId> {
-    commit.filter(|commit| commit.leader_id <= vote.leader_id)
-}
-
 pub(crate) fn append_to(request: AppendEntriesRequest<Config>) -> pb::AppendRequest {
     pb::AppendRequest {
         vote: Some(vote_to(&request.vote)),
@@ -145,12 +134,11 @@ pub(crate) fn append_to(request: AppendEntriesRequest<Config>) -> pb::AppendRequ
 }
 
 pub(crate) fn append_from(request: pb::AppendRequest) -> Result<AppendEntriesRequest<Config>, Malformed> {
-    let vote = vote_from(request.vote)?;
     Ok(AppendEntriesRequest {
-        vote,
+        vote: vote_from(request.vote)?,
         prev_log_id: request.previous.map(log_id_from),
         entries: request.entries.into_iter().map(entry_from).collect::<Result<_, _>>()?,
-        leader_commit: commit_under(&vote, request.committed.map(log_id_from)),
+        leader_commit: request.committed.map(log_id_from),
     })
 }
 
@@ -169,7 +157,7 @@ pub(crate) fn append_response_from(response: pb::AppendResponse) -> Result<Appen
     use pb::append_response::Kind;
     let log_id = response.log_id.map(log_id_from);
     match response.kind() {
-        Kind::Success | Kind::Partial => Ok(Ok(log_id)),
+        Kind::Success => Ok(Ok(log_id)),
         Kind::Conflict => {
             let log_id = log_id.ok_or(Malformed("the conflict response has no log ID"))?;
             Ok(Err(AppendError::Conflict { log_id, hint: None }))
@@ -179,34 +167,19 @@ pub(crate) fn append_response_from(response: pb::AppendResponse) -> Result<Appen
     }
 }
 
-/// Decodes the response to a heartbeat that referred to `previous`. Releases up to 0.3.0 do not repeat that log ID.
-pub(crate) fn heartbeat_response_from(
-    response: pb::AppendResponse,
-    previous: Option<LogId>,
-) -> Result<AppendResult<Config>, Malformed> {
-    append_response_from(pb::AppendResponse { log_id: previous.map(log_id_to), ..response })
-}
-
 pub(crate) fn vote_request_to(request: &VoteRequest<Config>) -> pb::VoteRequest {
     pb::VoteRequest {
         vote: Some(vote_to(&request.vote)),
         last: request.last_log_id.map(log_id_to),
-        leadership_transfer: request.leadership_transfer_from.is_some(),
         transferred_from: request.leadership_transfer_from.as_ref().map(vote_to),
     }
 }
 
-/// Releases up to 0.3.0 do not say who asked for a transfer, so it is attributed to the leader in `own_vote`.
-pub(crate) fn vote_request_from(
-    request: pb::VoteRequest,
-    own_vote: Option<Vote>,
-) -> Result<VoteRequest<Config>, Malformed> {
+pub(crate) fn vote_request_from(request: pb::VoteRequest) -> Result<VoteRequest<Config>, Malformed> {
     Ok(VoteRequest {
         vote: vote_from(request.vote)?,
         last_log_id: request.last.map(log_id_from),
-        leadership_transfer_from: vote_from(request.transferred_from)
-            .ok()
-            .or(own_vote.filter(|_| request.leadership_transfer)),
+        leadership_transfer_from: vote_from(request.transferred_from).ok(),
     })
 }
 
@@ -401,12 +374,8 @@ mod tests {
     fn append_response_round_trips() {
         let id = log_id(7, 2, 9);
         let conflict = Err(AppendError::Conflict { log_id: id, hint: None });
-        for result in [Ok(Some(id)), Ok(None), conflict.clone(), Err(AppendError::HigherVote(vote()))] {
+        for result in [Ok(Some(id)), Ok(None), conflict, Err(AppendError::HigherVote(vote()))] {
             assert_eq!(append_response_from(append_response_to(result.clone())), Ok(result));
-        }
-        for result in [Ok(Some(id)), conflict] {
-            let released = pb::AppendResponse { log_id: None, ..append_response_to(result.clone()) };
-            assert_eq!(heartbeat_response_from(released, Some(id)), Ok(result));
         }
     }
 
@@ -415,9 +384,7 @@ mod tests {
         for last_log_id in [None, Some(log_id(6, 1, 4))] {
             let request =
                 VoteRequest { vote: vote(), last_log_id, leadership_transfer_from: last_log_id.map(|_| vote()) };
-            let released = pb::VoteRequest { transferred_from: None, ..vote_request_to(&request) };
-            assert_eq!(vote_request_from(released, Some(vote())), Ok(request.clone()));
-            assert_eq!(vote_request_from(vote_request_to(&request), None), Ok(request));
+            assert_eq!(vote_request_from(vote_request_to(&request)), Ok(request));
             let response = VoteResponse { vote: vote(), vote_granted: last_log_id.is_none(), last_log_id };
             assert_eq!(vote_response_from(vote_response_to(&response)), Ok(response));
         }
@@ -484,7 +451,7 @@ mod tests {
         assert!(append_response_from(pb::AppendResponse::default()).is_err());
         let conflict = pb::AppendResponse { kind: pb::append_response::Kind::Conflict.into(), ..Default::default() };
         assert!(append_response_from(conflict).is_err());
-        assert!(vote_request_from(pb::VoteRequest::default(), None).is_err());
+        assert!(vote_request_from(pb::VoteRequest::default()).is_err());
         assert!(vote_response_from(pb::VoteResponse::default()).is_err());
         assert!(transfer_from(pb::TransferLeaderRequest::default()).is_err());
         assert!(transfer_response_from(pb::TransferLeaderResponse::default()).is_err());

@@ -7,8 +7,6 @@
 //!   form a quorum, the leader responds immediately. Otherwise the request joins the leader's next round.
 //! * **A round on the leader** asks the followers that responded first in an earlier round for their votes. It asks the
 //!   others if that fails or takes too long. A follower responds from its log store, without involving its Raft task.
-//! * **A voter that runs release 0.2.0** lacks that request, so the round sends it a heartbeat. Accepting the heartbeat
-//!   shows that the voter has the leader's vote.
 //!
 //! A round fails if the votes do not form a quorum in time, or if the leader has not committed an entry in its term
 //! yet. The [read barrier](super::read_index) then starts another round.
@@ -49,17 +47,14 @@ use std::time::Duration;
 use futures_util::stream::FuturesUnordered;
 use futures_util::{Stream, StreamExt};
 use openraft::ServerState;
-use openraft::network::RPCOption;
-use openraft::network::v2::RaftNetworkV2;
 use parking_lot::Mutex;
 use proto::raft::v1 as pb;
-use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout};
-use tonic::{Code, Status};
+use tonic::Status;
 use types::NodeId;
 
 use crate::peer::audit_replication::TrailNote;
-use crate::raft::type_config::{AppendRequest, LeaderId, StoredMembership, Vote};
+use crate::raft::type_config::{LeaderId, StoredMembership, Vote};
 use crate::raft::{adaptive_clock, wire};
 use crate::read::Reads;
 
@@ -194,7 +189,7 @@ impl Reads {
 
     /// Asks followers for their votes, and returns whether they confirm `leadership`.
     pub(crate) async fn collect_votes(&self, leadership: &Leadership) -> bool {
-        let request = |follower| self.request_vote_of(leadership, follower);
+        let request = |follower| self.request_vote_of(follower);
         let preferred = self.confirmations.preferred(Instant::now());
         let (mut responses, mut supporters) = (FuturesUnordered::new(), Vec::new());
         responses.extend(leadership.followers().filter(|id| preferred.contains(id)).map(request));
@@ -210,31 +205,13 @@ impl Reads {
         is_confirmed
     }
 
-    async fn request_vote_of(&self, leadership: &Leadership, follower: NodeId) -> Option<(NodeId, Vote)> {
+    async fn request_vote_of(&self, follower: NodeId) -> Option<(NodeId, Vote)> {
         let (trail_note, on_response) = TrailNote::of(self.trail.get().map(Arc::as_ref));
         let request = pb::ConfirmLeaderRequest { trail_note };
-        let response = match self.confirm_leader_stream.call(&self.calls, follower, request).await {
-            Err(status) if status.code() == Code::Unimplemented => {
-                return Some((follower, self.vote_from_heartbeat(leadership, follower).await?));
-            }
-            response => response.ok()?,
-        };
+        let response = self.confirm_leader_stream.call(&self.calls, follower, request).await.ok()?;
         on_response(response.is_witness);
         self.trail.witness(follower, &response.trail_note);
         Some((follower, wire::vote_from(response.vote).ok()?))
-    }
-
-    /// Sends one heartbeat to `follower`, and returns the leader's vote if the follower accepts it.
-    pub(crate) async fn vote_from_heartbeat(&self, leadership: &Leadership, follower: NodeId) -> Option<Vote> {
-        let node = leadership.membership.get_node(&follower)?;
-        let mut connection = self.calls.heartbeat_connection(follower, node).await;
-        let vote = Vote { leader_id: leadership.leader, committed: true };
-        let heartbeat = AppendRequest { vote, prev_log_id: None, entries: Vec::new(), leader_commit: None };
-        let option = RPCOption::new(self.confirmations.timeout);
-        let (done, response) = oneshot::channel();
-        // Let the call outlive the round, because a server closes a connection on which many calls are cancelled.
-        tasks::spawn(async move { drop(done.send(connection.append_entries(heartbeat, option).await)) });
-        matches!(response.await, Ok(Ok(Ok(_)))).then_some(vote)
     }
 }
 

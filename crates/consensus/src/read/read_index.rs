@@ -18,11 +18,10 @@ use parking_lot::Mutex;
 use proto::raft::v1 as pb;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
-use tonic::{Code, Status};
+use tonic::Status;
 use types::{NodeId, limits};
 
 use crate::peer::audit_replication::TrailNote;
-use crate::peer::client::Traffic;
 use crate::raft::state_machine::{Published, Publisher};
 use crate::raft::{adaptive_clock, wire};
 use crate::read::Reads;
@@ -240,26 +239,16 @@ impl Reads {
         let (trail_note, on_response) = TrailNote::of(self.trail.get().map(Arc::as_ref));
         // The vote confirms the leader only for reads that began before this point.
         let vote = self.confirming_vote().as_ref().map(wire::vote_to);
-        let call = self.call_read_index(leader, pb::ReadIndexRequest { access, trail_note, vote });
-        let response = self.view.unless_replaced(leader, call).await??;
+        let call = self.read_index_stream.call(&self.calls, leader, pb::ReadIndexRequest { access, trail_note, vote });
+        let response = self.view.unless_replaced(leader, call).await?.ok()?;
         on_response(response.is_witness);
         match response.result? {
             pb::read_index_response::Result::Index(index) => {
-                // Leaders running an older release do not set this field.
+                // The field is 0 unless it was requested.
                 let known = (1..=index).contains(&response.access_index);
                 Some(Round { began, index, access_index: if known { response.access_index } else { index } })
             }
             pb::read_index_response::Result::NotLeader(_) => None,
-        }
-    }
-
-    async fn call_read_index(&self, leader: NodeId, request: pb::ReadIndexRequest) -> Option<pb::ReadIndexResponse> {
-        match self.read_index_stream.call(&self.calls, leader, request.clone()).await {
-            Err(status) if status.code() == Code::Unimplemented => {
-                let response = self.calls.peer_client(leader, Traffic::Forward)?.read_index(request).await;
-                Some(response.inspect_err(|status| self.calls.inspect_response(status)).ok()?.into_inner())
-            }
-            response => response.ok(),
         }
     }
 

@@ -139,9 +139,6 @@ async fn deposed_leader_serves_no_stale_read() {
         timeout(LIMIT, responds).await.unwrap();
     }
     assert!(!old.inner.reads.collect_votes(&leadership).await);
-    for id in [2, 3] {
-        assert_eq!(old.inner.reads.vote_from_heartbeat(&leadership, NodeId(id)).await, None);
-    }
     assert!(has(&old.read_barrier(soon()).await.unwrap().state, "newer"));
 }
 

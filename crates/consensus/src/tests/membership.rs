@@ -160,7 +160,7 @@ async fn removed_node_neither_serves_nor_disrupts() {
     assert_eq!(code(outsider.append(futures_util::stream::empty()).await), rejected);
     assert_eq!(code(outsider.snapshot(futures_util::stream::empty()).await), rejected);
     assert_eq!(code(outsider.transfer_leader(pb::TransferLeaderRequest::default()).await), rejected);
-    assert_eq!(code(outsider.read_index(pb::ReadIndexRequest::default()).await), rejected);
+    assert_eq!(code(outsider.read_indexes(futures_util::stream::empty()).await), rejected);
     assert_eq!(code(outsider.local_status(pb::LocalStatusRequest {}).await), rejected);
 
     // The same holds after a restart.

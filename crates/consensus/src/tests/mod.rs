@@ -28,7 +28,6 @@ mod rollback_detection;
 #[cfg(target_os = "linux")]
 mod sim;
 mod slow_disk;
-mod stale_commit;
 mod stale_reads;
 mod storage_quota;
 mod upgrade;

@@ -8,8 +8,8 @@ use net::tls::PeerDialer;
 use proto::raft::v1 as pb;
 use proto::raft::v1::change_membership_request::Change;
 use proto::raft::v1::raft_client::RaftClient;
+use storage::Barrier;
 use storage::codec::encode_proposal;
-use storage::{Barrier, SealedKind};
 use tonic::transport::Channel;
 use tonic::{Code, Status};
 use types::{ClusterId, NodeId};
@@ -17,6 +17,7 @@ use types::{ClusterId, NodeId};
 use super::harness::{CLUSTER, Cluster, create, member, wait};
 use crate::data_dir::rollback_detection::KNOWN_METADATA;
 use crate::peer::handshake::PeerHandshakeError;
+use crate::write::batch;
 use crate::{SealedHandshake, UnsealedHandshake};
 
 /// Returns a client for node `to` that has node `id`'s certificate and the cluster's barrier keys.
@@ -34,6 +35,12 @@ fn client_with(cluster: &Cluster, id: u64, to: u64, exchange: impl ClientExchang
 
 fn ballot(node: u64) -> Option<pb::Ballot> {
     Some(pb::Ballot { term: 1_000, node, committed: false })
+}
+
+/// Returns a request to create a secret whose batch is not encrypted.
+fn plaintext_request(name: &str) -> pb::ProposeRequest {
+    let encoded = encode_proposal(&create(name));
+    pb::ProposeRequest { lengths: vec![encoded.len().try_into().unwrap()], batch: encoded.into() }
 }
 
 pub(super) fn code<T>(result: Result<T, Status>) -> Option<Code> {
@@ -69,8 +76,8 @@ async fn non_member_cannot_send_commands() {
     let (leader, _) = cluster.leader_and_followers().await;
     let mut outsider = client(&cluster, 9, leader);
     let rejected = Some(Code::PermissionDenied);
-    assert_eq!(code(outsider.propose(pb::ProposeRequest::default()).await), rejected);
-    assert_eq!(code(outsider.read_index(pb::ReadIndexRequest::default()).await), rejected);
+    assert_eq!(code(outsider.propose_batches(futures_util::stream::empty()).await), rejected);
+    assert_eq!(code(outsider.read_indexes(futures_util::stream::empty()).await), rejected);
     assert_eq!(code(outsider.local_status(pb::LocalStatusRequest {}).await), rejected);
     assert_eq!(code(outsider.local_checkpoint(pb::LocalCheckpointRequest::default()).await), rejected);
     assert_eq!(code(outsider.local_digest(pb::LocalDigestRequest {}).await), rejected);
@@ -123,9 +130,8 @@ async fn certificate_alone_cannot_propose_or_evict() {
     let mut thief = client_with(&cluster, followers[0], leader, SealedHandshake);
     let rejected = Some(Code::Unauthenticated);
     // A plaintext principal and command, which the leader must reject.
-    let proposal = encode_proposal(&create("stolen"));
-    let proposals = vec![proposal.into()];
-    assert_eq!(code(thief.propose(pb::ProposeRequest { proposals, ..Default::default() }).await), rejected);
+    let request = plaintext_request("stolen");
+    assert_eq!(code(thief.propose_batches(futures_util::stream::iter([request])).await), rejected);
     let mut request = tonic::Request::new(pb::LocalStatusRequest {});
     let known = format!("{} 9 {:016x} reverted", node.inner.handles.data, 1);
     request.metadata_mut().insert(KNOWN_METADATA, known.parse().unwrap());
@@ -140,15 +146,15 @@ async fn certificate_alone_cannot_propose_or_evict() {
 async fn proposal_must_be_encrypted_by_sender() {
     let cluster = Cluster::start().await;
     let (leader, followers) = cluster.leader_and_followers().await;
-    let encoded = encode_proposal(&create("forwarded"));
-    let of = |node: u64| cluster.barrier.seal(SealedKind::ForwardedProposal, &node.to_le_bytes(), &encoded);
+    let plaintext = plaintext_request("forwarded");
+    let of = |node| batch::encrypt(&cluster.barrier, NodeId(node), std::slice::from_ref(&plaintext.batch));
     let mut follower = client(&cluster, followers[0], leader);
-    let mut propose = async |proposal: Vec<u8>| {
-        let request = pb::ProposeRequest { proposals: vec![proposal.into()], ..Default::default() };
-        let results = follower.propose(request).await.unwrap().into_inner().results;
+    let mut propose = async |request: pb::ProposeRequest| {
+        let mut responses = follower.propose_batches(futures_util::stream::iter([request])).await.unwrap().into_inner();
+        let results = responses.message().await.unwrap().unwrap().results;
         matches!(results[0].result, Some(pb::propose_result::Result::Applied(_)))
     };
-    assert!(!propose(encoded.clone()).await, "in the clear");
+    assert!(!propose(plaintext.clone()).await, "in the clear");
     assert!(!propose(of(followers[1])).await, "sealed by another node");
     assert!(!cluster.sees(leader, "forwarded").await);
     assert!(propose(of(followers[0])).await);

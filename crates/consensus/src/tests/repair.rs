@@ -86,7 +86,7 @@ async fn node_that_lost_a_write_does_not_elect_a_lagging_peer() {
     assert!(survey.former_last.map(wire::log_id_from) > survey.last.map(wire::log_id_from), "{survey:?}");
     let last = cluster.node(lagging).inner.handles.log.state().last.map(from_store).map(wire::log_id_to);
     let vote = Some(pb::Ballot { term: 1 << 20, node: lagging, committed: false });
-    let request = pb::VoteRequest { vote, last, leadership_transfer: true, transferred_from: None };
+    let request = pb::VoteRequest { vote, last, transferred_from: None };
     assert_eq!(code(client(&cluster, lagging, damaged).vote(request).await), Some(Code::Unavailable));
 
     Box::pin(cluster.start_node(leader)).await;

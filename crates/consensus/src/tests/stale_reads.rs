@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use openraft::async_runtime::watch::WatchReceiver;
 use tokio::time::Instant;
-use types::NodeId;
 
 use super::harness::{Cluster, LIMIT, create, find, has, put_policy, soon, wait};
 use crate::NoQuorum;
@@ -76,7 +75,7 @@ async fn stale_read_waits_for_identity_and_key_changes() {
 #[tokio::test(start_paused = true)]
 async fn reads_do_not_wait_for_unrelated_writes() {
     let cluster = Cluster::start().await;
-    let (leader, followers) = cluster.leader_and_followers().await;
+    let (leader, _) = cluster.leader_and_followers().await;
     cluster.write(leader, "before").await;
     for id in 1..=3 {
         assert!(cluster.sees(id, "before").await);
@@ -94,11 +93,6 @@ async fn reads_do_not_wait_for_unrelated_writes() {
     for id in 1..=3 {
         assert!(cluster.sees(id, "before").await && !cluster.sees(id, "after").await, "{id}");
     }
-    // The same holds for heartbeats, on which a leader that runs release 0.2.0 relies.
-    let (sender, follower) = (cluster.node(leader).inner.reads.clone(), NodeId(followers[0]));
-    let leadership = sender.leadership().await.unwrap();
-    let heartbeat_round = async || while sender.vote_from_heartbeat(&leadership, follower).await.is_none() {};
-    tokio::time::timeout_at(soon(), heartbeat_round()).await.unwrap();
     drop(disks);
     writing.await.unwrap().unwrap().outcome.unwrap();
     assert!(cluster.sees(leader, "after").await);

@@ -1,4 +1,4 @@
-//! Encryption of forwarded proposals. A batch is encrypted as a whole, except for a leader that runs release 0.2.0.
+//! Encryption of forwarded proposals. A batch is encrypted as a whole.
 
 use bytes::Bytes;
 use proto::raft::v1 as pb;
@@ -19,29 +19,17 @@ pub(crate) enum DecryptError {
 pub(crate) fn encrypt(barrier: &Barrier, follower: NodeId, proposals: &[Bytes]) -> pb::ProposeRequest {
     let lengths: Vec<u32> = proposals.iter().map(|proposal| proposal.len().try_into().unwrap_or(u32::MAX)).collect();
     let batch = barrier.seal(SealedKind::ForwardedProposal, &associated_data(follower, &lengths), &proposals.concat());
-    pb::ProposeRequest { proposals: Vec::new(), batch: batch.into(), lengths }
+    pb::ProposeRequest { batch: batch.into(), lengths }
 }
 
-/// Encrypts encoded proposals one by one, in the format of release 0.2.0.
-pub(crate) fn encrypt_separately(barrier: &Barrier, follower: NodeId, proposals: &[Bytes]) -> pb::ProposeRequest {
-    let context = associated_data(follower, &[]);
-    let proposals =
-        proposals.iter().map(|proposal| barrier.seal(SealedKind::ForwardedProposal, &context, proposal).into());
-    pb::ProposeRequest { proposals: proposals.collect(), ..Default::default() }
-}
-
-/// Returns one result per proposal of a request in either format.
+/// Returns one result per proposal of a request.
 pub(crate) fn decrypt(
     barrier: &Barrier,
     follower: NodeId,
     request: &pb::ProposeRequest,
 ) -> Vec<Result<Proposal, DecryptError>> {
     let context = associated_data(follower, &request.lengths);
-    let open = |sealed: &Bytes| barrier.open(SealedKind::ForwardedProposal, &context, sealed);
-    if request.lengths.is_empty() {
-        return request.proposals.iter().map(|proposal| decode(&open(proposal)?)).collect();
-    }
-    let batch = match open(&request.batch) {
+    let batch = match barrier.open(SealedKind::ForwardedProposal, &context, &request.batch) {
         Ok(batch) => batch,
         Err(error) => return vec![Err(error.into()); request.lengths.len()],
     };
@@ -84,13 +72,11 @@ mod tests {
     }
 
     #[test]
-    fn both_formats_are_bound_to_the_follower() {
+    fn batch_is_bound_to_the_follower() {
         let barrier = Barrier::ephemeral(ClusterId([7; 16]));
-        for encrypt in [encrypt, encrypt_separately] {
-            let request = encrypt(&barrier, FOLLOWER, &proposals());
-            assert_eq!(decided_at(&barrier, FOLLOWER, &request), [Some(1), Some(1_000)]);
-            assert_eq!(decided_at(&barrier, NodeId(3), &request), [None, None]);
-        }
+        let request = encrypt(&barrier, FOLLOWER, &proposals());
+        assert_eq!(decided_at(&barrier, FOLLOWER, &request), [Some(1), Some(1_000)]);
+        assert_eq!(decided_at(&barrier, NodeId(3), &request), [None, None]);
     }
 
     #[test]
@@ -102,7 +88,7 @@ mod tests {
 
         let lengths = vec![u32::MAX];
         let batch = barrier.seal(SealedKind::ForwardedProposal, &associated_data(FOLLOWER, &lengths), b"short").into();
-        let request = pb::ProposeRequest { batch, lengths, ..Default::default() };
+        let request = pb::ProposeRequest { batch, lengths };
         assert_eq!(decided_at(&barrier, FOLLOWER, &request), [None]);
     }
 }

@@ -9,7 +9,6 @@ use storage::codec;
 use tonic::{Code, Status};
 use types::{NodeId, limits};
 
-use crate::peer::client::Traffic;
 use crate::peer::stream;
 use crate::write::propose::Attempt;
 use crate::write::queue::{Queued, Waiter};
@@ -56,7 +55,9 @@ impl Writes {
     /// Sends one batch to the leader. On failure, the error is a function that returns the result for each proposal in
     /// the batch.
     async fn call_leader(&self, leader: NodeId, proposals: &[Bytes]) -> Result<pb::ProposeResponse, fn() -> Attempt> {
-        let call = self.view.unless_replaced(leader, self.send_batch(leader, proposals));
+        // Each attempt encrypts again, because a key term may have been retired since the previous one.
+        let request = batch::encrypt(&self.barrier, self.id, proposals);
+        let call = self.view.unless_replaced(leader, self.propose_stream.call(&self.calls, leader, request));
         match tokio::time::timeout(limits::FORWARD_TIMEOUT, call).await {
             Ok(Some(Ok(response))) => Ok(response),
             Ok(Some(Err(status))) => {
@@ -65,20 +66,6 @@ impl Writes {
                 Err(if is_unknown { || Attempt::Unknown } else { || Attempt::NotLeader })
             }
             Ok(None) | Err(_) => Err(|| Attempt::Unknown),
-        }
-    }
-
-    /// Encrypts and sends a batch. Each attempt encrypts again, because a key term may have been retired since the
-    /// previous one.
-    async fn send_batch(&self, leader: NodeId, proposals: &[Bytes]) -> Result<pb::ProposeResponse, Status> {
-        let request = batch::encrypt(&self.barrier, self.id, proposals);
-        match self.propose_stream.call(&self.calls, leader, request).await {
-            Err(status) if status.code() == Code::Unimplemented => {
-                let mut client = self.calls.peer_client(leader, Traffic::Forward).ok_or(status)?;
-                let response = client.propose(batch::encrypt_separately(&self.barrier, self.id, proposals)).await;
-                Ok(response.inspect_err(|status| self.calls.inspect_response(status))?.into_inner())
-            }
-            response => response,
         }
     }
 }
