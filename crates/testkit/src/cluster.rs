@@ -30,6 +30,7 @@ use tonic::client::GrpcService;
 use tonic::transport::Channel;
 
 use crate::links::Links;
+use crate::panics::{assert_no_panic, first_panic};
 use crate::process::{Program, belongs_to, is_alive, is_stopped, signal};
 use crate::provision::Provision;
 use crate::signed_client::SignedClient;
@@ -66,8 +67,8 @@ impl Node {
     }
 }
 
-/// A running `conclave dev`. Dropping it stops all processes. If the test failed, it also prints the logs and keeps the
-/// files.
+/// A running `conclave dev`. Dropping it stops all processes, and fails the test if one of them has panicked. If the
+/// test failed, it also prints the logs and keeps the files.
 #[derive(Debug)]
 pub struct Cluster {
     provision: Provision,
@@ -479,7 +480,8 @@ pub async fn http_get(mut channel: Channel, path: &str) -> Result<(StatusCode, S
 impl Drop for Cluster {
     fn drop(&mut self) {
         stop(&self.dir, &mut self.dev);
-        if thread::panicking() {
+        let logged = whole_logs(&self.dir);
+        if thread::panicking() || first_panic(&logged).is_some() {
             let kept = self.temporary.take().map(TempDir::keep);
             let _closed = writeln!(
                 std::io::stderr().lock(),
@@ -488,6 +490,7 @@ impl Drop for Cluster {
                 kept.as_ref().unwrap_or(&self.dir).display()
             );
         }
+        assert_no_panic(&logged);
     }
 }
 
@@ -582,6 +585,14 @@ fn signal_all(dir: &Path, which: Signal) {
             signal(node.pid, which);
         }
     }
+}
+
+/// Returns the logs of `dev` and of every node, including those that were removed.
+fn whole_logs(dir: &Path) -> String {
+    let nodes = fs::read_dir(dir.join("nodes")).into_iter().flatten().flatten();
+    let files = nodes.map(|node| node.path().join("server.log")).chain([dir.join("dev.log")]);
+    let logs: Vec<Vec<u8>> = files.filter_map(|file| fs::read(file).ok()).collect();
+    String::from_utf8_lossy(&logs.concat()).into_owned()
 }
 
 /// Returns the last lines of every log under `dir`.

@@ -5,7 +5,7 @@
 //! from `DIR/env` and a search path, so the developer's own AWS or Conclave settings have no effect. Tests never sleep.
 //! They poll for a condition with [`until`] and fail on a timeout.
 //!
-//! It makes no assertions itself; the tests do.
+//! Its only assertion is that no node has panicked.
 
 pub mod aws_cli;
 pub mod bulk_calls;
@@ -18,6 +18,7 @@ pub mod interactive;
 pub mod links;
 pub mod oracle;
 pub mod outcome;
+pub mod panics;
 pub mod ports;
 pub mod process;
 pub mod provision;
@@ -40,6 +41,7 @@ pub use interactive::JsonLinesProcess;
 pub use links::Links;
 pub use oracle::{Oracle, Ticks};
 pub use outcome::{Rejection, WriteFailure, classify_failure};
+pub use panics::assert_no_panic;
 pub use ports::{free_port, free_ports};
 pub use process::{ProcessOutput, Program};
 pub use provision::{Provision, tool};

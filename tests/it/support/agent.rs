@@ -126,6 +126,7 @@ impl Drop for Agent {
         if std::thread::panicking() {
             eprintln!("the log of the agent at {}:\n{}", self.address, self.log());
         }
+        testkit::assert_no_panic(&self.log());
     }
 }
 

@@ -86,6 +86,7 @@ impl Drop for Machine {
             let tail = lines[lines.len().saturating_sub(SHOWN_LOG_LINES)..].join("\n");
             let _written = writeln!(std::io::stderr(), "--- {}\n{tail}", self.root.display());
         }
+        testkit::assert_no_panic(&self.log());
     }
 }
 

@@ -225,6 +225,7 @@ impl Drop for ManualCluster {
                 let _written = std::io::Write::write_all(&mut std::io::stderr(), shown.as_bytes());
             }
         }
+        self.ids().into_iter().for_each(|id| testkit::assert_no_panic(&self.logged(id)));
     }
 }
 

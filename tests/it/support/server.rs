@@ -41,6 +41,7 @@ impl Drop for Running {
         // The process may have exited already.
         let _ended = self.child.kill();
         let _status = self.child.wait();
+        testkit::assert_no_panic(&fs::read_to_string(&self.log).unwrap_or_default());
     }
 }
 
