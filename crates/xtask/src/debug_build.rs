@@ -67,6 +67,13 @@ mod tests {
     }
 
     #[test]
+    fn benchmarks_reuse_the_release_build() {
+        let release = resolve(&["--edges=no-dev", "--package=conclave"]);
+        let recompiled = &release - &resolve(&["--edges=no-dev", "--package=conclave", "--package=bench"]);
+        assert!(recompiled.is_empty(), "`bench` or `testkit` enables other features of {recompiled:#?}");
+    }
+
+    #[test]
     fn feature_roots_add_no_targets() {
         let targets = |package: &str| {
             let arguments = test_targets(&[package.to_owned()]).unwrap();

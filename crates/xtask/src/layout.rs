@@ -12,9 +12,7 @@ use crate::step::root;
 fn product_uses_no_test_only_clients() {
     let packages = "keys|identity|rotations|audit|monitoring|topics|logs|console";
     let mut found = source_files().unwrap();
-    let is_product = |path: &PathBuf| {
-        path.starts_with("crates") && !path.starts_with("crates/bench") && !path.to_string_lossy().contains("test")
-    };
+    let is_product = |path: &PathBuf| path.starts_with("crates") && !path.to_string_lossy().contains("test");
     let names_client = |line: &str| {
         line.contains("_client") && packages.split('|').any(|package| line.contains(&format!("{package}::v1::")))
     };

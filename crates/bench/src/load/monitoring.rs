@@ -8,8 +8,6 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use clap::Args;
-use proto::monitoring::v1::monitoring_client::MonitoringClient;
-use proto::monitoring::v1::{DescribeAlarmsRequest, Dimension, PutMetricAlarmRequest};
 use testkit::Cluster;
 
 use super::args::NodeArgs;
@@ -85,28 +83,34 @@ pub(crate) async fn run(args: &MonitoringArgs) -> Result<()> {
 }
 
 async fn put_alarms(cluster: &Cluster, count: u16) -> Result<()> {
-    let mut client = MonitoringClient::new(cluster.channel(1)?);
-    let of_gets = [("Service", "Secrets Manager"), ("Type", "API"), ("Resource", "GetSecretValue"), ("Class", "None")];
+    let client = cluster.signed(1)?;
     for number in 0..count {
-        let alarm = PutMetricAlarmRequest {
-            alarm_name: format!("gets-{number}"),
-            namespace: Some("AWS/Usage".into()),
-            metric_name: Some("CallCount".into()),
-            dimensions: of_gets.map(|(name, value)| Dimension { name: name.into(), value: value.into() }).into(),
-            statistic: Some("Sum".into()),
-            period: Some(60),
-            evaluation_periods: Some(1),
-            threshold: Some(number.into()),
-            comparison_operator: Some("GreaterThanThreshold".into()),
-            ..Default::default()
-        };
-        client.put_metric_alarm(alarm).await?;
+        let name = format!("gets-{number}");
+        let threshold = number.to_string();
+        let alarm = [
+            ("AlarmName", name.as_str()),
+            ("Namespace", "AWS/Usage"),
+            ("MetricName", "CallCount"),
+            ("Dimensions.member.1.Name", "Service"),
+            ("Dimensions.member.1.Value", "Secrets Manager"),
+            ("Dimensions.member.2.Name", "Type"),
+            ("Dimensions.member.2.Value", "API"),
+            ("Dimensions.member.3.Name", "Resource"),
+            ("Dimensions.member.3.Value", "GetSecretValue"),
+            ("Dimensions.member.4.Name", "Class"),
+            ("Dimensions.member.4.Value", "None"),
+            ("Statistic", "Sum"),
+            ("Period", "60"),
+            ("EvaluationPeriods", "1"),
+            ("Threshold", &threshold),
+            ("ComparisonOperator", "GreaterThanThreshold"),
+        ];
+        client.cloudwatch("PutMetricAlarm", &alarm).await?.success()?;
     }
     Ok(())
 }
 
 async fn is_alarmed(cluster: &Cluster) -> Result<bool> {
-    let alarmed = DescribeAlarmsRequest { state_value: Some("ALARM".into()), ..Default::default() };
-    let found = MonitoringClient::new(cluster.channel(1)?).describe_alarms(alarmed).await?;
-    Ok(!found.into_inner().metric_alarms.is_empty())
+    let alarmed = cluster.signed(1)?.cloudwatch("DescribeAlarms", &[("StateValue", "ALARM")]).await?.success()?;
+    Ok(alarmed.element("AlarmName").is_ok())
 }

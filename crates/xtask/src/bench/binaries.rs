@@ -22,7 +22,7 @@ pub(super) fn bench(options: &Options) -> Result<PathBuf> {
 pub(super) fn server(options: &Options) -> Result<PathBuf> {
     match &options.conclave {
         Some(binary) => existing(binary.clone()),
-        None => build(options, &["--package", "conclave", "--bin", "conclave"], "conclave"),
+        None => build(options, &["--bin", "conclave"], "conclave"),
     }
 }
 
@@ -50,7 +50,11 @@ pub(super) fn server_without_audit(options: &Options) -> Result<PathBuf> {
 
 /// Builds the target that `selection` names, and returns its `path` within the profile's directory.
 fn build(options: &Options, selection: &[&str], path: &str) -> Result<PathBuf> {
-    Step::cargo("build").args(["build", "--locked", "--profile", &options.profile]).args(selection).run()?;
+    // Selecting the server's package keeps the features of its dependencies, so that they are compiled only once.
+    Step::cargo("build")
+        .args(["build", "--locked", "--package", "conclave", "--profile", &options.profile])
+        .args(selection)
+        .run()?;
     existing(target()?.join(options.profile_dir()).join(path))
 }
 
