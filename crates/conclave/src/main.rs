@@ -10,6 +10,8 @@ mod rebuild;
 mod recover;
 mod restore;
 mod unfence;
+#[cfg(test)]
+mod workspace_tests;
 
 use std::process::ExitCode;
 

@@ -83,7 +83,11 @@ mod tests {
 
     #[test]
     fn catalog_has_every_ignored_test() {
-        for file in source_files().unwrap().iter().filter(|file| file.extension() == Some("rs".as_ref())) {
+        // This test needs no cluster or tool. It is ignored only so that its reason is printed.
+        let notice = Path::new("crates/conclave/src/workspace_tests.rs");
+        for file in
+            source_files().unwrap().iter().filter(|file| file.extension() == Some("rs".as_ref()) && *file != notice)
+        {
             let source = fs::read_to_string(root().join(file)).unwrap();
             let attributes = source.lines().filter(|line| line.trim_start().starts_with("#[ignore")).count();
             let listed = locate(file).map_or(0, |_| ignored_functions(&source).count());

@@ -83,6 +83,7 @@ impl Plan {
         // Installing mostly waits for downloads.
         let (built, tools) = in_parallel(|| self.build(), || self.install_tools(None));
         let tools = built.and(tools)?;
+        self.run_doctests()?;
         let result = self.run_tests(&nextest, &tools).and_then(|()| self.run_on_older_databases(&nextest));
         self.selection.omissions.iter().try_for_each(|omission| print_status(format_args!("left out {omission}")))?;
         result
@@ -143,6 +144,15 @@ impl Plan {
 
     fn users_of(&self, tool: &Tool) -> impl Iterator<Item = &Test> {
         self.selection.included.iter().filter(|test| tool.is_needed_by(test))
+    }
+
+    /// Runs the examples in the documentation comments, which nextest does not, unless only some tests are selected.
+    fn run_doctests(&self) -> Result<()> {
+        let scope = &self.args.scope;
+        if !scope.packages.is_empty() || scope.filter.is_some() {
+            return Ok(());
+        }
+        self.with_compiler(Step::cargo("doctests")).args(["test", "--locked", "--workspace", "--doc"]).run_quietly()
     }
 
     fn run_tests(&self, nextest: &Path, tools: &TempDir) -> Result<()> {
