@@ -45,7 +45,9 @@ impl Module {
 
         // The test executable is in `target/PROFILE/deps`. The binary under test can be anywhere.
         let executable = std::env::current_exe()?;
-        let cache = executable.ancestors().nth(3).context("the test is not in a target directory")?.join("go-build");
+        let target = executable.ancestors().nth(3).context("the test is not in a target directory")?;
+        let cache =
+            std::env::var_os("CONCLAVE_TEST_CACHE").map_or_else(|| target.to_owned(), PathBuf::from).join("go-build");
         fs::create_dir_all(&cache)?;
         let go = Program::new(provision.go()?, directory).in_directory(directory).envs([("GOCACHE", &cache)]);
         let go = go.envs([("GOPROXY", "off"), ("GOFLAGS", "-race -buildvcs=false")]);

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use anyhow::Result;
 
-use crate::provision::sources;
+use crate::provision::{cache, sources};
 use crate::step::Step;
 
 /// The library's directory in the repository.
@@ -21,7 +21,7 @@ pub(crate) fn module(target: &Path, library: &Path, directory: &Path) -> Result<
     fs::write(directory.join("go.mod"), manifest + &fs::read_to_string(library.join("debian.mod"))?)?;
     // With the cache and the flags of `testkit::go`, gRPC is compiled only once.
     Ok(Step::new("go", sources::GO.install(target)?)
-        .env("GOCACHE", target.join("go-build"))
+        .env("GOCACHE", cache(target).join("go-build"))
         .env("GOFLAGS", "-race -buildvcs=false")
         .env("GOPROXY", "off")
         .in_directory(directory))

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
 
-use super::conda;
+use super::{cache, conda};
 use crate::step::{Step, print_status};
 
 /// Returns the path of a Cargo tool. Prefers conda-forge's binary to a build from source.
@@ -17,7 +17,7 @@ pub(crate) fn cargo_tool(target: &Path, package: &str, version: &str) -> Result<
 
 /// Returns the path of a Cargo tool, building it from source if necessary.
 pub(crate) fn build_cargo_tool(target: &Path, package: &str, version: &str) -> Result<PathBuf> {
-    let directory = target.join(format!("tools/cargo/{package}-{version}"));
+    let directory = cache(target).join(format!("tools/cargo/{package}-{version}"));
     let program = directory.join("bin").join(package);
     if program.is_file() {
         return Ok(program);

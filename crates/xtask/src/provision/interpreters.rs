@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
 
-use super::{install_once, on_path};
+use super::{cache, install_once, on_path};
 use crate::step::{Step, root};
 
 const REQUIREMENTS: &str = "tests/clients/python/requirements.txt";
@@ -28,10 +28,11 @@ pub(super) fn system_python() -> Option<PathBuf> {
 
 /// Returns the interpreter of the virtual environment, which is created from `base` if necessary.
 pub(super) fn python_environment(target: &Path, base: &Path) -> Result<PathBuf> {
-    let directory = target.join("python");
+    let directory = cache(target).join("python");
     let interpreter = directory.join("bin/python");
     let version = Step::new("python", base).args(["--version"]).probe().unwrap_or_default();
-    install_once(&directory, &(version + &fs::read_to_string(root().join(REQUIREMENTS))? + COLLECTIONS), || {
+    let requirements = fs::read_to_string(root().join(REQUIREMENTS))?;
+    install_once(&directory, &format!("{}\n{version}{requirements}{COLLECTIONS}", base.display()), || {
         Step::new("python environment", base).args(["-m", "venv"]).args([&directory]).run()?;
         let pip = Step::new("python packages", &interpreter);
         let pip = pip.args(["-m", "pip", "install", "--quiet", "--disable-pip-version-check"]);
@@ -52,7 +53,7 @@ pub(super) fn system_node() -> Option<PathBuf> {
 
 /// Returns a link to `node` in a directory with the pinned packages, which is created if necessary.
 pub(super) fn node_environment(target: &Path, node: &Path) -> Result<PathBuf> {
-    let (directory, sources) = (target.join("javascript"), root().join(PACKAGES_DIR));
+    let (directory, sources) = (cache(target).join("javascript"), root().join(PACKAGES_DIR));
     let interpreter = directory.join("node");
     let pins = format!("{}\n{}", node.display(), fs::read_to_string(sources.join("package-lock.json"))?);
     install_once(&directory, &pins, || {

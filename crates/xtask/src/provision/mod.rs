@@ -1,6 +1,6 @@
 //! Finds or installs the external tools that tests, benchmarks and release builds use.
 //!
-//! Everything is installed under `target/`, except for Debian packages, which only root can install.
+//! Everything is installed under `target/` or in the [`cache`], except for Debian packages, which only root can install.
 
 mod cargo;
 mod conda;
@@ -99,6 +99,12 @@ pub(crate) fn on_path(program: &str) -> Option<PathBuf> {
     let path = env::var_os("PATH").unwrap_or_default();
     let directories = env::split_paths(&path).chain(["/usr/sbin".into()]);
     directories.map(|directory| directory.join(program)).find(|program| program.is_file())
+}
+
+/// Returns where to install a tool that is slow to set up: a directory that outlives the checkout if
+/// `CONCLAVE_TEST_CACHE` names one, and otherwise `target`. Other users may be unable to enter it.
+pub(crate) fn cache(target: &Path) -> PathBuf {
+    env::var_os("CONCLAVE_TEST_CACHE").map_or_else(|| target.to_owned(), PathBuf::from)
 }
 
 /// The file that records what a directory was installed from. It is written last, so a directory without it is

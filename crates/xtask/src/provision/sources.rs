@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use super::Source::{self, Choice, Conda, Debian, Derived, Unpacked};
 use super::interpreters::{node_environment, python_environment, system_node, system_python};
-use super::{conda, debian, on_path};
+use super::{cache, conda, debian, on_path};
 
 pub(crate) const PYTHON: Source = Derived {
     base: &Debian { packages: &["python3", "python3-venv"], find: system_python },
@@ -109,7 +109,7 @@ pub(crate) const VIM: Source = Debian { packages: &["vim"], find: || on_path("vi
 /// A minimal Debian root file system.
 pub(crate) const DEBIAN_ROOT: Source = Derived {
     base: &Debian { packages: &["debootstrap"], find: || on_path("debootstrap") },
-    create: |target, _| debian::bootstrap(target.join("debian"), &[]),
+    create: |target, _| debian::bootstrap(cache(target).join("debian"), &[]),
 };
 
 /// Prefers the machine's own copy of a tool to `fallback`.
