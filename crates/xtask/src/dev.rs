@@ -8,6 +8,7 @@ use anyhow::{Context, Result};
 use clap::Args;
 
 use crate::debug_build;
+use crate::step::print_status;
 
 #[derive(Debug, Args)]
 #[command(disable_help_flag = true)]
@@ -20,6 +21,7 @@ pub(crate) struct DevArgs {
 /// Replaces this process with `conclave dev`, which then receives signals directly.
 pub(crate) fn run(args: &DevArgs) -> Result<()> {
     let binary = debug_build::server()?;
-    let error = Command::new(&binary).arg("dev").args(&args.arguments).exec();
+    print_status("this is a debug build, which is not for measurements: use `cargo run --release -- dev` for those")?;
+    let error = Command::new(&binary).args(["dev", "--export-path"]).args(&args.arguments).exec();
     Err(error).with_context(|| format!("cannot start {}", binary.display()))
 }

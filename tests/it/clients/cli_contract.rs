@@ -48,8 +48,12 @@ fn dev_accepts_emulator_style_options() {
     let base = testkit::free_ports(2).unwrap();
     let arguments = ["--nodes", "1", "--base-port", &base.to_string(), "--access-key-id", "test1"];
     let more = ["--secret-access-key", "test", "--account-id", "000000000042", "--region", "eu-west-1"];
-    let arguments: Vec<&str> = arguments.into_iter().chain(more).collect();
+    let arguments: Vec<&str> = arguments.into_iter().chain(more).chain(["--export-path"]).collect();
     let cluster = Cluster::start_in(dir.path(), &arguments).unwrap();
+    let script = ["-c", ". ./env && command -v sh > /dev/null && echo \"${PATH%%:*}\""];
+    let first = testkit::Program::new("/bin/sh", dir.path()).in_directory(dir.path()).args(script).run().unwrap();
+    let binary = cluster.provision().binary().canonicalize().unwrap();
+    assert_eq!(first.success().unwrap().trim_end(), binary.parent().unwrap().to_str().unwrap());
     let expected = [
         ("AWS_ACCESS_KEY_ID", "test1"),
         ("AWS_SECRET_ACCESS_KEY", "test"),

@@ -28,15 +28,11 @@ impl Page {
 pub(super) const README: &[Page] = &[
     Page {
         left: &[
-            Skipped {
-                heading: "Conclave",
-                why: "the test has started a cluster",
-                commands: &["cargo run --release -- dev"],
-            },
+            Skipped { heading: "Conclave", why: "the test has started a cluster", commands: &["cargo xtask dev"] },
             Skipped {
                 heading: "Guarantees",
                 why: "it takes minutes; `faults/chaos_run.rs` covers shorter runs",
-                commands: &["cargo run --release -- chaos run --report report"],
+                commands: &["conclave chaos run --report report"],
             },
         ],
         ..Page::new("README.md")

@@ -48,6 +48,9 @@ pub struct DevArgs {
     /// Route traffic between the nodes through proxies, and enable the `fault` commands.
     #[arg(long)]
     pub faults: bool,
+    /// Make the env file add this binary's directory to PATH.
+    #[arg(long)]
+    pub export_path: bool,
     #[command(subcommand)]
     pub command: Option<DevCommand>,
 }

@@ -74,7 +74,7 @@ impl DevCluster {
     }
 
     /// Starts every node that is not running, waits until all are ready, and writes `env`.
-    pub(crate) async fn start(&mut self) -> anyhow::Result<()> {
+    pub(crate) async fn start(&mut self, export_path: bool) -> anyhow::Result<()> {
         self.start_processes().await?;
         if self.layout.read_nodes()?.iter().any(|entry| server::is_sealed_by_operator(&entry.data_dir)) {
             let env = quoted(&path_text(&self.layout.env_file()));
@@ -83,7 +83,7 @@ impl DevCluster {
         let entries = self.remembered.nodes().map(|(id, ports)| entry(&self.layout, id, ports));
         let servers = entries.map(|entry| self.layout.server(&entry)).collect::<anyhow::Result<Vec<_>>>()?;
         form_cluster(&servers, &env::client_settings(&self.layout, &self.remembered)).await?;
-        env::write(&self.layout, &self.remembered, &self.credentials)?;
+        env::write(&self.layout, &self.remembered, &self.credentials, export_path)?;
         if std::mem::replace(&mut self.remembered.unfinished, false) {
             self.remembered.write(&self.layout)?;
         }

@@ -5,18 +5,29 @@ use chaos::cluster::ClientSettings;
 use cli::operator::Credentials;
 use cli::operator::env::{key_lines, push_line, read_key};
 use files::Access;
+use types::shell::quoted;
 use zeroize::Zeroizing;
 
 use super::layout::Layout;
 use super::options::SavedOptions;
 
-/// Writes `env` and the root certificate bundle.
-pub(crate) fn write(layout: &Layout, remembered: &SavedOptions, credentials: &Credentials) -> anyhow::Result<()> {
+/// Writes `env` and the root certificate bundle. With `export_path`, `env` also puts this binary on `PATH`.
+pub(crate) fn write(
+    layout: &Layout,
+    remembered: &SavedOptions,
+    credentials: &Credentials,
+    export_path: bool,
+) -> anyhow::Result<()> {
     let settings = client_settings(layout, remembered);
     settings.write_roots()?;
     let mut text = key_lines(credentials);
     for (name, value) in settings.variables() {
         push_line(&mut text, name, &value.to_string_lossy());
+    }
+    if export_path {
+        let binary = std::env::current_exe().context("cannot find this binary")?;
+        let directory = binary.parent().unwrap_or(&binary).to_string_lossy();
+        text.push_str(&format!("export PATH={}:\"$PATH\"\n", quoted(&directory)));
     }
     files::replace(&layout.env_file(), Access::Private, text.as_bytes())
 }

@@ -93,7 +93,7 @@ async fn run_cluster(args: DevArgs) -> anyhow::Result<()> {
     let mut cluster = DevCluster::open(layout, options, args.faults).await?;
 
     let ended = tokio::select! {
-        started = cluster.start() => started,
+        started = cluster.start(args.export_path) => started,
         _ = interrupt.recv() => return stop(cluster).await,
         _ = terminate.recv() => return stop(cluster).await,
     };
