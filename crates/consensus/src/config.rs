@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use openraft::SnapshotPolicy;
 use state::Levels;
+use tasks::Supervisor;
 use types::{ClusterId, NodeId};
 
 use crate::clock::Clock;
@@ -135,6 +136,8 @@ pub struct ReplicaConfig {
     pub version: &'static str,
     /// The levels (cluster versions) that this binary supports.
     pub levels: Levels,
+    /// Supervises the background tasks. If a critical one panics, the replica [fails](crate::Replica::failed).
+    pub supervisor: Supervisor,
 }
 
 impl std::fmt::Debug for ReplicaConfig {

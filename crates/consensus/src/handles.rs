@@ -8,6 +8,7 @@ use net::tls::PeerDialer;
 use parking_lot::Mutex;
 use storage::Barrier;
 use storage::log::LogStore;
+use tasks::Supervisor;
 use types::{ClusterId, NodeId};
 
 use crate::clock::Clock;
@@ -61,4 +62,5 @@ pub(crate) struct Handles {
     pub(crate) barrier: Arc<Barrier>,
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) custody: Arc<dyn Custody>,
+    pub(crate) supervisor: Supervisor,
 }

@@ -1,5 +1,7 @@
 //! The replica: the interface between consensus and the rest of the node.
 
+mod background;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::Arc;
@@ -11,6 +13,7 @@ use parking_lot::Mutex;
 use state::{Command, Proposal};
 use storage::LogCodec;
 use storage::log::LogOptions;
+use tasks::Supervisor;
 use tokio::time::Instant;
 use types::{ClusterId, NodeId, Timestamp};
 
@@ -18,46 +21,41 @@ use crate::clock::ProbationFile;
 use crate::config::{ReplicaConfig, raft_config};
 use crate::data_dir::LocalStore;
 use crate::data_dir::level::DataLevel;
-use crate::data_dir::log_end::{self, EndRecorder};
+use crate::data_dir::log_end::EndRecorder;
 use crate::data_dir::node_file::{DataDirError, LOG};
-use crate::data_dir::refill::{self, Refill, Refiller};
+use crate::data_dir::refill::{Refill, Refiller};
 use crate::data_dir::repair::Stores;
-use crate::data_dir::rollback_detection::{self, BootRecords, BootTracker};
+use crate::data_dir::rollback_detection::{BootRecords, BootTracker};
 use crate::handles::Handles;
+use crate::maintenance::Cleanup;
 use crate::maintenance::backup::Backups;
 use crate::maintenance::upgrade::Upgrades;
-use crate::maintenance::{Cleanup, gc, purge, scrub, state_digests, upgrade};
 use crate::membership::change::{MembershipChanges, MembershipError};
 use crate::membership::eviction::EvictionCheck;
 use crate::membership::leader_transfer::{TransferError, Transfers};
-use crate::membership::{eviction, join};
 use crate::peer::audit_replication::AuditTrail;
 use crate::peer::calls::PeerCalls;
 use crate::peer::client::{Network, Peers};
 use crate::peer::follower::Follower;
-use crate::peer::latency::{self, LatencyMonitor};
+use crate::peer::latency::LatencyMonitor;
 use crate::peer::server::PeerService;
-use crate::peer::trust::TrustUpdater;
-use crate::peer::{audit_replication, trust};
-use crate::raft::checkpoint::{self, CheckpointError, Retention};
-use crate::raft::elections::{self, Elections};
+use crate::peer::trust::{self, TrustUpdater};
+use crate::raft::checkpoint::{CheckpointError, Retention};
+use crate::raft::elections::Elections;
 use crate::raft::leader_state::LeaderState;
 use crate::raft::log_store::{Log, VoteReader, from_store};
 use crate::raft::state_machine::{AccessChanges, Published, StateMachine};
 use crate::raft::type_config::{Member, Raft};
 use crate::raft::view::RaftView;
 use crate::read::Reads;
-use crate::read::quorum;
-use crate::read::read_index::{self, NoQuorum, ReadIndexRounds};
+use crate::read::read_index::{NoQuorum, ReadIndexRounds};
+use crate::restore::activity;
 use crate::restore::epoch_check::EpochCheck;
 use crate::restore::fencing::Fencing;
-use crate::restore::{activity, epoch_check, fencing};
-use crate::status;
 use crate::status::Reporter;
+use crate::write::Writes;
 use crate::write::propose::{ProposeError, Receipt};
-use crate::write::queue::{self, ProposalQueue};
-use crate::write::storage_quota;
-use crate::write::{Writes, voter_poll};
+use crate::write::queue::ProposalQueue;
 
 /// Why a replica failed to start.
 #[derive(Debug, thiserror::Error)]
@@ -217,6 +215,7 @@ impl Replica {
             barrier: config.barrier,
             clock: config.clock,
             custody: config.custody,
+            supervisor: config.supervisor,
         };
         let epoch_check = EpochCheck::new(&handles);
         let reads = Reads::new(&handles, &epoch_check, rounds, config.timing);
@@ -256,32 +255,8 @@ impl Replica {
             cleanup,
         });
         inner.epoch_check.check_epoch_if_sole_voter().await;
-        tasks::spawn(queue::run(Arc::downgrade(&inner.writes), queued));
-        tasks::spawn(read_index::run_rounds(Arc::downgrade(&inner.reads), waiting));
-        tasks::spawn(read_index::detect_catch_up(Arc::downgrade(&inner.reads)));
-        tasks::spawn(elections::run(Arc::downgrade(&inner.handles.elections)));
-        tasks::spawn(quorum::watch(Arc::downgrade(&inner.reads)));
-        tasks::spawn(status::log_changes(inner.handles.view.server.clone()));
-        tasks::spawn(checkpoint::run(Arc::downgrade(&inner.store)));
-        tasks::spawn(log_end::run(Arc::downgrade(&inner.store)));
-        tasks::spawn(scrub::run(Arc::downgrade(&inner.store)));
-        if let Some(loss) = loss {
-            tasks::spawn(refill::run(Arc::downgrade(&inner.refiller), loss, membership));
-        }
-        tasks::spawn(eviction::run(Arc::downgrade(&inner.evictions)));
-        tasks::spawn(join::run(Arc::downgrade(&inner.changes)));
-        tasks::spawn(voter_poll::run(Arc::downgrade(&inner.writes), probation_file));
-        tasks::spawn(storage_quota::run(Arc::downgrade(&inner.writes)));
-        tasks::spawn(purge::run(Arc::downgrade(&inner.cleanup)));
-        tasks::spawn(gc::run(Arc::downgrade(&inner.cleanup)));
-        tasks::spawn(rollback_detection::run(Arc::downgrade(&inner.boot_tracker)));
-        tasks::spawn(latency::run(Arc::downgrade(&inner.latency)));
-        tasks::spawn(upgrade::run(Arc::downgrade(&inner.upgrades)));
-        tasks::spawn(state_digests::run(Arc::downgrade(&inner.upgrades), inner.handles.publisher.digests.clone()));
-        tasks::spawn(audit_replication::transfer_on_trail_failure(Arc::downgrade(&inner.transfers)));
-        tasks::spawn(epoch_check::run(Arc::downgrade(&inner.epoch_check)));
-        tasks::spawn(fencing::run(Arc::downgrade(&inner.fencing)));
-        tasks::spawn(trust::run(Arc::downgrade(&inner.trust)));
+        background::spawn_queues(&inner, queued, waiting);
+        background::spawn_loops(&inner, probation_file, loss, membership);
         Ok(Self { inner })
     }
 
@@ -299,6 +274,10 @@ impl Replica {
 
     pub fn version(&self) -> &'static str {
         self.inner.handles.version
+    }
+
+    pub fn supervisor(&self) -> &Supervisor {
+        &self.inner.handles.supervisor
     }
 
     /// Waits until this node's state is at least as recent as before it was stopped: a leader is known, and all
@@ -435,12 +414,13 @@ impl Replica {
         self.inner.reporter.digest().await
     }
 
-    /// Resolves with the reason when Raft or its storage fails fatally, the cluster reaches a level that this binary
-    /// does not support, or the replica is stopped. The process must then exit.
+    /// Resolves with the reason when Raft or its storage fails fatally, a critical task panics, the cluster reaches a
+    /// level that this binary does not support, or the replica is stopped. The process must then exit.
     pub async fn failed(&self) -> String {
         tokio::select! {
             biased;
             unknown = self.inner.handles.level.wait_unsupported() => return unknown.to_string(),
+            panicked = self.supervisor().failed() => return panicked.to_string(),
             () = self.inner.handles.view.stopped() => {}
         }
         match &self.inner.handles.raft.metrics().borrow_watched().running_state {

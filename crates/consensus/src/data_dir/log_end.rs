@@ -2,13 +2,14 @@
 
 use std::io;
 use std::path::PathBuf;
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 use std::time::Duration;
 
 use openraft::async_runtime::watch::WatchReceiver;
 use parking_lot::Mutex;
 use storage::log::{EndRecord, LogError, SegmentLog};
 use storage::repairs::{self, Component};
+use tasks::Ticker;
 
 use crate::data_dir::LocalStore;
 use crate::membership::codec;
@@ -55,10 +56,10 @@ impl EndRecorder {
 }
 
 /// Records the end of the log until Raft stops.
-pub(crate) async fn run(store: Weak<LocalStore>) {
-    let Some(mut server) = store.upgrade().map(|store| store.view.server.clone()) else { return };
+pub(crate) async fn run(ticker: Ticker<LocalStore>) {
+    let Some(mut server) = ticker.owner().map(|store| store.view.server.clone()) else { return };
     let mut was_failing = false;
-    while let Some(store) = store.upgrade().filter(|store| !store.view.has_stopped()) {
+    while let Some(store) = ticker.owner() {
         let recorded = RaftPosition::of(&server);
         let failure = store.record_log_end().await.err();
         drop(store);

@@ -21,13 +21,14 @@
 
 use std::collections::BTreeSet;
 use std::io;
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
 use parking_lot::Mutex;
 use proto::raft::v1 as pb;
 use storage::log::{LogId, LogStore};
+use tasks::Ticker;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 use tonic::Status;
@@ -41,7 +42,6 @@ use crate::peer::client::{Peers, Traffic};
 use crate::raft::elections::Elections;
 use crate::raft::log_store::to_store;
 use crate::raft::type_config::{Membership, Node};
-use crate::raft::view::RaftView;
 use crate::raft::{adaptive_clock, wire};
 use crate::read::Reads;
 use crate::status::STATUS_TIMEOUT;
@@ -110,10 +110,10 @@ pub(crate) fn refilling() -> Status {
 }
 
 /// Runs until the node has been refilled. `membership` is the newest one before the loss.
-pub(crate) async fn run(refiller: Weak<Refiller>, loss: Loss, membership: Option<Membership>) {
+pub(crate) async fn run(mut ticker: Ticker<Refiller>, loss: Loss, membership: Option<Membership>) {
     tracing::warn!("this node has lost synced data, and will not stand for election until it has been refilled");
     let mut has_warned = false;
-    while let Some(refiller) = refiller.upgrade().filter(|refiller| !refiller.view.has_stopped()) {
+    while let Some(refiller) = ticker.tick(POLL_INTERVAL).await {
         // The vote is committed only once the node follows a leader that was elected after the loss.
         let has_leader = refiller.log.state().vote.is_some_and(|vote| vote.committed);
         if has_leader && refiller.reads.read_barrier(Instant::now() + BARRIER_TIMEOUT).await.is_ok() {
@@ -127,15 +127,12 @@ pub(crate) async fn run(refiller: Weak<Refiller>, loss: Loss, membership: Option
             let last = ends.into_iter().fold(loss.last, Ord::max);
             *refiller.refill.0.lock() = Some(Loss { last, is_exact: true });
         }
-        drop(refiller);
-        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
 /// Lifts the restriction on votes as the lost data returns.
 pub(crate) struct Refiller {
     id: NodeId,
-    view: RaftView,
     elections: Arc<Elections>,
     log: Arc<dyn LogStore>,
     dir: Arc<Mutex<DataDir>>,
@@ -149,7 +146,6 @@ impl Refiller {
     pub(crate) fn new(handles: &Handles, reads: &Arc<Reads>, store: &Arc<LocalStore>) -> Arc<Self> {
         Arc::new(Self {
             id: handles.id,
-            view: handles.view.clone(),
             elections: handles.elections.clone(),
             log: handles.log.clone(),
             dir: handles.dir.clone(),

@@ -20,12 +20,13 @@
 
 use std::collections::BTreeMap;
 use std::fmt::{self, Write};
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use parking_lot::Mutex;
 use state::{Boot, Boots, Command, DataId, MarkReverted, NodeBoot, RegisterBoot};
+use tasks::Ticker;
 use tokio::sync::{Notify, watch};
 use tonic::Status;
 use tonic::metadata::{AsciiMetadataValue, MetadataMap};
@@ -372,18 +373,15 @@ impl Replica {
 }
 
 /// Records and registers boots until the replica is dropped.
-pub(crate) async fn run(boot_tracker: Weak<BootTracker>) {
-    let Some(records) = boot_tracker.upgrade().map(|boot_tracker| boot_tracker.boots.clone()) else { return };
+pub(crate) async fn run(ticker: Ticker<BootTracker>) {
+    let Some(records) = ticker.owner().map(|boot_tracker| boot_tracker.boots.clone()) else { return };
     let mut turns = BootTaskState::default();
     loop {
         tokio::select! {
             () = records.news.notified() => {}
             () = tokio::time::sleep(POLL_INTERVAL) => {}
         }
-        let Some(boot_tracker) = boot_tracker.upgrade() else { return };
-        if boot_tracker.view.has_stopped() {
-            return;
-        }
+        let Some(boot_tracker) = ticker.owner() else { return };
         boot_tracker.maintain_boots(&mut turns).await;
         if boot_tracker.eviction.current().is_some() {
             boot_tracker.write_tombstone().await;

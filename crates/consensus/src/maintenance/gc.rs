@@ -4,10 +4,10 @@
 //! A proposal's result is needed for as long as its proposer may retry. Each node measures that time locally: a result
 //! that existed at the previous poll is old enough to drop at the next poll, regardless of any wall clock.
 
-use std::sync::Weak;
 use std::time::Duration;
 
 use state::{Command, Forget, Level};
+use tasks::Ticker;
 use types::limits;
 
 use crate::maintenance::Cleanup;
@@ -22,14 +22,9 @@ const PAUSE: Duration = Duration::from_millis(100);
 const MIN_GC_LEVEL: Level = Level(2);
 
 /// Collects garbage periodically until the replica is dropped.
-pub(crate) async fn run(cleanup: Weak<Cleanup>) {
+pub(crate) async fn run(ticker: Ticker<Cleanup>) {
     let mut last_look = 0;
-    loop {
-        tokio::time::sleep(POLL_INTERVAL).await;
-        let Some(cleanup) = cleanup.upgrade() else { return };
-        if cleanup.view.has_stopped() || cleanup.eviction.current().is_some() {
-            return;
-        }
+    while let Some(cleanup) = ticker.after(POLL_INTERVAL).await {
         let applied = cleanup.publisher.current().applied_index;
         cleanup.collect_garbage(last_look).await;
         last_look = applied;

@@ -17,7 +17,6 @@ use types::NodeId;
 use crate::clock::Clock;
 use crate::handles::Handles;
 use crate::maintenance::purge::PurgeObserver;
-use crate::membership::eviction::EvictionState;
 use crate::peer::calls::PeerCalls;
 use crate::raft::state_machine::Publisher;
 use crate::raft::view::RaftView;
@@ -33,7 +32,6 @@ pub(crate) struct Cleanup {
     view: RaftView,
     publisher: Publisher,
     calls: PeerCalls,
-    eviction: Arc<EvictionState>,
     clock: Arc<dyn Clock>,
     writes: Arc<Writes>,
 }
@@ -46,7 +44,6 @@ impl Cleanup {
             view: handles.view.clone(),
             publisher: handles.publisher.clone(),
             calls: handles.calls.clone(),
-            eviction: handles.eviction.clone(),
             clock: handles.clock.clone(),
             writes: writes.clone(),
         })

@@ -11,10 +11,10 @@
 //! than requested, until the time is repaired.
 
 use std::collections::BTreeSet;
-use std::sync::Weak;
 use std::time::Duration;
 
 use state::{Command, EncryptionKey, Purge, PurgeAccount, PurgeKeys, Secret, SecretUid, State};
+use tasks::Ticker;
 use tokio::time::Instant;
 use types::{AccountId, KeyId, Timestamp, limits};
 
@@ -51,14 +51,9 @@ impl Replica {
 }
 
 /// Runs purges periodically until the replica is dropped.
-pub(crate) async fn run(cleanup: Weak<Cleanup>) {
+pub(crate) async fn run(ticker: Ticker<Cleanup>) {
     let (mut agreement, mut pause) = (Agreement::default(), POLL_INTERVAL);
-    loop {
-        tokio::time::sleep(pause).await;
-        let Some(cleanup) = cleanup.upgrade() else { return };
-        if cleanup.view.has_stopped() || cleanup.eviction.current().is_some() {
-            return;
-        }
+    while let Some(cleanup) = ticker.after(pause).await {
         pause = if cleanup.purge_due(&mut agreement).await { PAUSE } else { POLL_INTERVAL };
     }
 }

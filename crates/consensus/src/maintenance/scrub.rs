@@ -7,10 +7,10 @@
 //! [repaired at its next start](crate::data_dir::repair).
 
 use std::io;
-use std::sync::Weak;
 use std::time::Duration;
 
 use storage::repairs::{self, Component};
+use tasks::Ticker;
 use tokio::time::Instant;
 
 use crate::data_dir::LocalStore;
@@ -25,11 +25,9 @@ const MAX_PAUSE: Duration = Duration::from_hours(1);
 const QUIET_PERIOD: Duration = Duration::from_secs(3);
 
 /// Scrubs until Raft stops.
-pub(crate) async fn run(store: Weak<LocalStore>) {
+pub(crate) async fn run(ticker: Ticker<LocalStore>) {
     let (mut pause, mut postponed, mut was_failing) = (SHORT_PAUSE, Duration::ZERO, false);
-    loop {
-        tokio::time::sleep(pause).await;
-        let Some(store) = store.upgrade().filter(|store| !store.view.has_stopped()) else { return };
+    while let Some(store) = ticker.after(pause).await {
         if postponed < PAUSE && !store.checkpoints.is_idle_for(QUIET_PERIOD) {
             (pause, postponed) = (QUIET_PERIOD, postponed + QUIET_PERIOD);
             continue;

@@ -5,13 +5,14 @@
 //! report it in logs and metrics, and the cluster's level is not raised.
 
 use std::collections::BTreeSet;
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
 use parking_lot::Mutex;
 use proto::raft::v1 as pb;
 use state::State;
+use tasks::Ticker;
 use tokio::sync::Notify;
 use types::{NodeId, Timestamp};
 
@@ -81,14 +82,14 @@ impl Replica {
 }
 
 /// Computes and compares digests until the replica is dropped.
-pub(crate) async fn run(upgrades: Weak<Upgrades>, digests: Arc<Digests>) {
+pub(crate) async fn run(ticker: Ticker<Upgrades>, digests: Arc<Digests>) {
     loop {
         let is_due = tokio::time::timeout(COMPARE_INTERVAL, digests.is_due.notified()).await.is_ok();
         if is_due {
             digests.compute().await;
             continue;
         }
-        let Some(upgrades) = upgrades.upgrade().filter(|upgrades| !upgrades.view.has_stopped()) else { return };
+        let Some(upgrades) = ticker.owner() else { return };
         upgrades.compare_digests().await;
     }
 }

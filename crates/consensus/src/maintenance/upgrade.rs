@@ -24,12 +24,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
 use proto::raft::v1 as pb;
 use state::{Command, Level, Levels, Refusal, SetLevel, Touch};
+use tasks::Ticker;
 use tokio::time::Instant;
 use types::{ApiError, NodeId};
 
@@ -38,7 +39,6 @@ use crate::data_dir::LocalStore;
 use crate::data_dir::level::{DataLevel, LevelReport};
 use crate::handles::Handles;
 use crate::maintenance::compaction::CompactionError;
-use crate::membership::eviction::EvictionState;
 use crate::peer::audit_replication::AuditTrail;
 use crate::peer::calls::PeerCalls;
 use crate::raft::state_machine::Publisher;
@@ -273,14 +273,9 @@ pub(crate) async fn downgrade_files(upgrades: Arc<Upgrades>, level: Level) -> Re
 }
 
 /// Raises the level automatically when possible, until the replica is dropped.
-pub(crate) async fn run(upgrades: Weak<Upgrades>) {
+pub(crate) async fn run(ticker: Ticker<Upgrades>) {
     let mut reports = BTreeMap::new();
-    loop {
-        tokio::time::sleep(POLL_INTERVAL).await;
-        let Some(upgrades) = upgrades.upgrade() else { return };
-        if upgrades.view.has_stopped() || upgrades.eviction.current().is_some() {
-            return;
-        }
+    while let Some(upgrades) = ticker.after(POLL_INTERVAL).await {
         upgrades.raise_after(MIN_UPTIME, &mut reports).await;
     }
 }
@@ -308,7 +303,6 @@ pub(crate) struct Upgrades {
     pub(super) publisher: Publisher,
     level: Arc<DataLevel>,
     pub(super) calls: PeerCalls,
-    eviction: Arc<EvictionState>,
     trail: Arc<AuditTrail>,
     clock: Arc<dyn Clock>,
     reads: Arc<Reads>,
@@ -332,7 +326,6 @@ impl Upgrades {
             publisher: handles.publisher.clone(),
             level: handles.level.clone(),
             calls: handles.calls.clone(),
-            eviction: handles.eviction.clone(),
             trail: handles.trail.clone(),
             clock: handles.clock.clone(),
             reads: reads.clone(),

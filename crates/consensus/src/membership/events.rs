@@ -23,7 +23,7 @@ impl Replica {
     pub fn observe_membership(&self, report: impl Fn(MembershipEvent) + Send + 'static) {
         let (id, mut server) = (self.id(), self.inner.handles.view.server.clone());
         let mut before = server.borrow_watched().committed_membership_config.clone();
-        tasks::spawn(async move {
+        self.supervisor().critical().spawn("membership events", async move {
             while server.changed().await.is_ok() {
                 let after = server.borrow_watched().committed_membership_config.clone();
                 // A new node replays changes from before its time.

@@ -12,8 +12,8 @@
 //! nothing to lose, so it reports the mismatch to clients until it is added to the cluster.
 
 use std::fmt;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use futures_util::future::join_all;
@@ -21,6 +21,7 @@ use openraft::async_runtime::watch::WatchReceiver;
 use parking_lot::Mutex;
 use proto::raft::v1 as pb;
 use proto::{status_reason, to_wire_error};
+use tasks::Ticker;
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 use tonic::{Code, Status};
@@ -285,17 +286,14 @@ impl EvictionCheck {
 }
 
 /// Checks for eviction until the replica is dropped.
-pub(crate) async fn run(evictions: Weak<EvictionCheck>) {
-    let Some(eviction) = evictions.upgrade().map(|evictions| evictions.eviction.clone()) else { return };
+pub(crate) async fn run(ticker: Ticker<EvictionCheck>) {
+    let Some(eviction) = ticker.owner().map(|evictions| evictions.eviction.clone()) else { return };
     loop {
         let was_notified = tokio::select! {
             () = eviction.check_requested.notified() => true,
             () = tokio::time::sleep(POLL_INTERVAL) => false,
         };
-        let Some(evictions) = evictions.upgrade() else { return };
-        if evictions.view.has_stopped() || evictions.eviction.current().is_some() {
-            return;
-        }
+        let Some(evictions) = ticker.owner() else { return };
         if evictions.view.is_removed(evictions.id) {
             eviction.evict(EvictionReason::Removed);
         } else if was_notified || eviction.is_suspected() || evictions.may_be_removed() {

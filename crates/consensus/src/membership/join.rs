@@ -8,13 +8,14 @@
 //! sole voter, which has nobody to hand its leadership to: its successor is promoted first.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use openraft::ChangeMembers;
 use state::{AdvanceJoin, Command, Join, JoinStage};
+use tasks::Ticker;
 use tokio::time::Instant;
 use types::{NodeId, limits};
 
@@ -60,27 +61,27 @@ impl Replica {
 
 /// Advances joins while this node is the leader, until the replica is dropped. Joins run concurrently, so that a node
 /// that never starts delays no other.
-pub(crate) async fn run(weak: Weak<MembershipChanges>) {
+pub(crate) async fn run(ticker: Ticker<MembershipChanges>) {
     let (mut active, mut drivers) = (BTreeSet::new(), FuturesUnordered::new());
     loop {
         tokio::select! {
             Some(node) = drivers.next() => drop(active.remove(&node)),
             () = tokio::time::sleep(POLL_INTERVAL) => {}
         }
-        let Some(changes) = weak.upgrade().filter(|changes| !changes.view.has_stopped()) else { return };
+        let Some(changes) = ticker.owner() else { return };
         if changes.view.leader() == Some(changes.id) {
             let published = changes.publisher.current();
             let joins = published.state.joins().filter(|join| join.stage.is_in_progress() && active.insert(join.node));
-            drivers.extend(joins.map(|join| drive(weak.clone(), join.node)));
+            drivers.extend(joins.map(|join| drive(ticker.clone(), join.node)));
         }
     }
 }
 
 /// Advances one join until it has finished or this node is no longer the leader. Returns `node`.
-async fn drive(weak: Weak<MembershipChanges>, node: NodeId) -> NodeId {
+async fn drive(mut ticker: Ticker<MembershipChanges>, node: NodeId) -> NodeId {
     let mut reported: Option<Instant> = None;
     while let Some(changes) =
-        weak.upgrade().filter(|changes| !changes.view.has_stopped() && changes.view.leader() == Some(changes.id))
+        ticker.tick(POLL_INTERVAL).await.filter(|changes| changes.view.leader() == Some(changes.id))
     {
         let join = changes.publisher.current().state.join(node).cloned();
         let Some(join) = join.filter(|join| join.stage.is_in_progress()) else { break };
@@ -99,8 +100,6 @@ async fn drive(weak: Weak<MembershipChanges>, node: NodeId) -> NodeId {
                 }
             }
         }
-        drop(changes);
-        tokio::time::sleep(POLL_INTERVAL).await;
     }
     node
 }

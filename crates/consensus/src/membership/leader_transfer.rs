@@ -23,7 +23,6 @@ use types::{NodeId, limits};
 
 use crate::config::Timeouts;
 use crate::handles::Handles;
-use crate::membership::eviction::EvictionState;
 use crate::peer::audit_replication::AuditTrail;
 use crate::peer::calls::PeerCalls;
 use crate::peer::client::Traffic;
@@ -139,7 +138,6 @@ pub(crate) struct Transfers {
     pub(crate) view: RaftView,
     raft: Raft,
     calls: PeerCalls,
-    pub(crate) eviction: Arc<EvictionState>,
     pub(crate) trail: Arc<AuditTrail>,
 }
 
@@ -154,7 +152,6 @@ impl Transfers {
             view: handles.view.clone(),
             raft: handles.raft.clone(),
             calls: handles.calls.clone(),
-            eviction: handles.eviction.clone(),
             trail: handles.trail.clone(),
         })
     }

@@ -2,13 +2,14 @@
 
 use std::collections::BTreeMap;
 use std::io;
-use std::sync::{Arc, OnceLock, Weak};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use proto::raft::v1 as pb;
 use state::{Level, State};
+use tasks::Ticker;
 use tonic::Status;
 use types::{NodeId, Timestamp, TrailChain, TrailFault};
 
@@ -173,14 +174,9 @@ impl Replica {
 
 /// Transfers leadership away whenever this node's audit trail is not accepting records, until the replica is dropped. A
 /// full or failed audit disk usually affects the Raft log too.
-pub(crate) async fn transfer_on_trail_failure(transfers: Weak<Transfers>) {
+pub(crate) async fn transfer_on_trail_failure(ticker: Ticker<Transfers>) {
     let (mut was_without, mut pause) = (false, POLL_INTERVAL);
-    loop {
-        tokio::time::sleep(std::mem::replace(&mut pause, POLL_INTERVAL)).await;
-        let Some(transfers) = transfers.upgrade() else { return };
-        if transfers.view.has_stopped() || transfers.eviction.current().is_some() {
-            return;
-        }
+    while let Some(transfers) = ticker.after(std::mem::replace(&mut pause, POLL_INTERVAL)).await {
         let is_without = transfers.view.leader() == Some(transfers.id)
             && !transfers.trail.is_trail_ready()
             && transfers.view.voters().len() > 1;

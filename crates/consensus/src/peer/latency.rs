@@ -10,12 +10,13 @@
 
 use std::collections::{BTreeMap, VecDeque};
 use std::pin::pin;
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
 use parking_lot::Mutex;
 use proto::raft::v1 as pb;
+use tasks::Ticker;
 use tokio::time::Instant;
 use types::NodeId;
 
@@ -244,14 +245,12 @@ impl RoundTrips {
 }
 
 /// Measures round trips until the replica is dropped.
-pub(crate) async fn run(latency: Weak<LatencyMonitor>) {
-    while let Some(latency) = latency.upgrade().filter(|latency| !latency.view.has_stopped()) {
+pub(crate) async fn run(mut ticker: Ticker<LatencyMonitor>) {
+    while let Some(latency) = ticker.tick(MEASURE_INTERVAL).await {
         latency.measure().await;
         latency.round_trips.adapt();
         latency.transfer_if_unreachable().await;
         latency.transfer_to_closer_leader().await;
-        drop(latency);
-        tokio::time::sleep(MEASURE_INTERVAL).await;
     }
 }
 

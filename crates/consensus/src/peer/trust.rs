@@ -5,15 +5,15 @@
 //!
 //! The leader drops the previous CA once every member has a certificate from the new CA.
 
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 use std::time::Duration;
 
 use net::tls::{PeerDialer, Pins, TlsError};
 use state::{AuthorityRole, Command, DropAuthority, State};
+use tasks::Ticker;
 use types::NodeId;
 
 use crate::handles::Handles;
-use crate::membership::eviction::EvictionState;
 use crate::peer::certificate_authority::trusted_authorities;
 use crate::raft::state_machine::{Published, Publisher};
 use crate::raft::view::RaftView;
@@ -76,14 +76,9 @@ pub(crate) fn initialize_trust(state: &State, dialer: &PeerDialer) {
 
 /// Once this node has caught up, takes its trust roots only from the replicated state and keeps them in sync. Runs
 /// until the replica is dropped.
-pub(crate) async fn run(trust: Weak<TrustUpdater>) {
+pub(crate) async fn run(ticker: Ticker<TrustUpdater>) {
     let mut given = None;
-    loop {
-        tokio::time::sleep(POLL_INTERVAL).await;
-        let Some(trust) = trust.upgrade() else { return };
-        if trust.view.has_stopped() || trust.eviction.current().is_some() {
-            return;
-        }
+    while let Some(trust) = ticker.after(POLL_INTERVAL).await {
         if !trust.reads.has_caught_up() {
             continue;
         }
@@ -112,7 +107,6 @@ pub(crate) struct TrustUpdater {
     view: RaftView,
     publisher: Publisher,
     dialer: PeerDialer,
-    eviction: Arc<EvictionState>,
     reads: Arc<Reads>,
     writes: Arc<Writes>,
 }
@@ -124,7 +118,6 @@ impl TrustUpdater {
             view: handles.view.clone(),
             publisher: handles.publisher.clone(),
             dialer: handles.dialer.clone(),
-            eviction: handles.eviction.clone(),
             reads: reads.clone(),
             writes: writes.clone(),
         })

@@ -5,8 +5,8 @@
 //! and is given the previous checkpoint instead.
 
 use std::io;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use arc_swap::ArcSwapOption;
@@ -16,6 +16,7 @@ use state::State;
 use storage::log::LogState;
 use storage::repairs::{self, Component};
 use storage::{Head, StateStore, StateStoreError};
+use tasks::Ticker;
 use tokio::sync::{Mutex, watch};
 use tokio::time::Instant;
 use types::limits;
@@ -369,21 +370,16 @@ fn stagger_percent() -> u32 {
 }
 
 /// Takes checkpoints based on log size and age, until the replica is dropped.
-pub(crate) async fn run(store: Weak<LocalStore>) {
+pub(crate) async fn run(ticker: Ticker<LocalStore>) {
     let mut last = None;
     let mut last_at = Instant::now();
     let (mut percent, mut retry_pause) = (stagger_percent(), RETRY_PAUSE);
-    loop {
-        tokio::time::sleep(POLL_INTERVAL).await;
-        let Some(store) = store.upgrade() else { return };
-        let (checkpoint, applied, stopped) = {
+    while let Some(store) = ticker.after(POLL_INTERVAL).await {
+        let (checkpoint, applied) = {
             let metrics = store.raft.metrics();
             let metrics = metrics.borrow_watched();
-            (metrics.snapshot, metrics.last_applied, metrics.running_state.is_err())
+            (metrics.snapshot, metrics.last_applied)
         };
-        if stopped {
-            return;
-        }
         if checkpoint != last {
             (last, last_at, percent) = (checkpoint, Instant::now(), stagger_percent());
         }

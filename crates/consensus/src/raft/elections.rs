@@ -8,12 +8,13 @@
 //! An early candidate does only what openraft's timer would do a moment later. It uses a pre-vote, which every voter
 //! that still hears from a leader rejects.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use openraft::{Instant as _, RaftState};
 use proto::raft::v1 as pb;
+use tasks::Ticker;
 use tokio::time::{sleep, timeout};
 use types::NodeId;
 
@@ -84,12 +85,13 @@ impl Elections {
 
 /// Makes at most one early attempt per expired lease, so that it never cancels a slower election of openraft's own. Runs
 /// until the replica is dropped.
-pub(crate) async fn run(elections: Weak<Elections>) {
+pub(crate) async fn run(mut ticker: Ticker<Elections>) {
     let (mut at_start, mut handled) = (None, None);
-    while let Some(this) = elections.upgrade().filter(|this| !this.view.has_stopped()) {
+    let mut pause = Duration::ZERO;
+    while let Some(this) = ticker.tick(stretch(pause)).await {
         let (lease, contact) = (this.timing.election_max, this.last_contact().await);
         let has_never_heard = *at_start.get_or_insert(contact) == contact;
-        let pause = match contact.filter(|_| contact != handled) {
+        pause = match contact.filter(|_| contact != handled) {
             None => lease,
             Some(contact) if RaftInstant::now() < contact + lease => contact + lease - RaftInstant::now(),
             Some(contact) => {
@@ -102,7 +104,5 @@ pub(crate) async fn run(elections: Weak<Elections>) {
                 Duration::ZERO
             }
         };
-        drop(this);
-        sleep(stretch(pause)).await;
     }
 }

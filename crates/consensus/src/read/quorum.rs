@@ -5,10 +5,10 @@
 //! this node has lost its quorum: `/readyz` and `cluster status` report it, requests fail fast, and a leader steps
 //! down. Each transition is logged once.
 
-use std::sync::Weak;
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use tasks::Ticker;
 use tokio::time::Instant;
 
 use crate::raft::adaptive_clock;
@@ -81,11 +81,10 @@ impl Quorum {
 }
 
 /// Monitors the quorum until the replica is dropped.
-pub(crate) async fn watch(reads: Weak<Reads>) {
-    while let Some(reads) = reads.upgrade().filter(|reads| !reads.view.has_stopped()) {
-        let pause = reads.probe_quorum().await;
-        drop(reads);
-        tokio::time::sleep(pause).await;
+pub(crate) async fn watch(mut ticker: Ticker<Reads>) {
+    let mut pause = Duration::ZERO;
+    while let Some(reads) = ticker.tick(pause).await {
+        pause = reads.probe_quorum().await;
     }
 }
 

@@ -10,12 +10,13 @@
 //! they have to see. A new leader provides no read index until it has committed an entry in its Raft term, and that
 //! entry commits only after everything acknowledged by earlier leaders.
 
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use parking_lot::Mutex;
 use proto::raft::v1 as pb;
+use tasks::{Spawner, Ticker};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 use tonic::Status;
@@ -118,7 +119,7 @@ impl ReadIndexRounds {
 }
 
 /// Runs rounds until the replica is dropped.
-pub(crate) async fn run_rounds(reads: Weak<Reads>, WaiterQueue(mut queue): WaiterQueue) {
+pub(crate) async fn run_rounds(ticker: Ticker<Reads>, WaiterQueue(mut queue): WaiterQueue, spawner: Spawner) {
     let mut waiters = Vec::new();
     while queue.recv_many(&mut waiters, DEQUEUE_BATCH).await > 0 {
         // Yield so that requests that arrived at the same time as the first one can share its round.
@@ -126,7 +127,7 @@ pub(crate) async fn run_rounds(reads: Weak<Reads>, WaiterQueue(mut queue): Waite
         while let Ok(waiter) = queue.try_recv() {
             waiters.push(waiter);
         }
-        let Some(reads) = reads.upgrade() else { return };
+        let Some(reads) = ticker.owner() else { return };
         if let Some(trail) = reads.trail.get() {
             trail.flush_soon();
         }
@@ -136,7 +137,7 @@ pub(crate) async fn run_rounds(reads: Weak<Reads>, WaiterQueue(mut queue): Waite
             if let Some(round) = reads.read_index_round(access).await {
                 reads.quorum.confirm(round.began);
                 reads.rounds.marks(|marks| marks.add(round, reads.publisher.current().applied_index));
-                complete_waiters(&reads.publisher, round, std::mem::take(&mut waiters));
+                complete_waiters(&reads.publisher, round, std::mem::take(&mut waiters), &spawner);
                 break;
             }
             if reads.quorum.is_lost() && first.elapsed() >= NO_QUORUM_TIMEOUT {
@@ -154,7 +155,7 @@ pub(crate) async fn run_rounds(reads: Weak<Reads>, WaiterQueue(mut queue): Waite
 }
 
 /// Completes the waiters: followers get the index, and local reads get the state once the index is applied.
-fn complete_waiters(publisher: &Publisher, round: Round, waiters: Vec<Waiter>) {
+fn complete_waiters(publisher: &Publisher, round: Round, waiters: Vec<Waiter>, spawner: &Spawner) {
     let current = publisher.current();
     let index = round.index;
     let applied = current.applied_index >= index;
@@ -172,7 +173,7 @@ fn complete_waiters(publisher: &Publisher, round: Round, waiters: Vec<Waiter>) {
     }
     // Wait in a separate task, so that the next round can start before these entries are applied.
     let publisher = publisher.clone();
-    tasks::spawn(async move {
+    spawner.spawn("read round", async move {
         let applied = tokio::time::timeout(limits::REQUEST_DEADLINE, publisher.applied_at_least(index));
         let Ok(Some(state)) = applied.await else { return };
         for read in reads {
@@ -281,12 +282,10 @@ impl Reads {
 
 /// Retries a linearizable read until it succeeds, so that an idle node also notices when it has caught up. openraft's
 /// own recovery finishes earlier, as soon as the node has the entries that it had before it stopped.
-pub(crate) async fn detect_catch_up(reads: Weak<Reads>) {
-    while let Some(reads) = reads.upgrade().filter(|reads| !reads.view.has_stopped()) {
+pub(crate) async fn detect_catch_up(mut ticker: Ticker<Reads>) {
+    while let Some(reads) = ticker.tick(CATCH_UP_PAUSE).await {
         if reads.read_barrier(Instant::now() + CATCH_UP_ATTEMPT).await.is_ok() {
             return;
         }
-        drop(reads);
-        tokio::time::sleep(CATCH_UP_PAUSE).await;
     }
 }

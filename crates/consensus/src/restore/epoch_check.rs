@@ -18,7 +18,7 @@
 //! leader for a read receives no message either, so it offers its vote only while it holds a lease.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::StreamExt;
@@ -27,6 +27,7 @@ use net::tls::PeerDialer;
 use openraft::async_runtime::watch::WatchReceiver;
 use state::{INDEXES_PER_EPOCH, State};
 use storage::Barrier;
+use tasks::Ticker;
 use tonic::Status;
 use types::{NodeId, Timestamp};
 
@@ -85,17 +86,13 @@ impl Round {
 
 /// Surveys the members' addresses while this node has no lease, so that a node that comes back alone also finds out.
 /// Runs until the replica is dropped.
-pub(crate) async fn run(epoch_check: Weak<EpochCheck>) {
-    while let Some(epoch_check) = epoch_check
-        .upgrade()
-        .filter(|epoch_check| !epoch_check.view.has_stopped() && !epoch_check.eviction.is_superseded())
-    {
+pub(crate) async fn run(mut ticker: Ticker<EpochCheck>) {
+    while let Some(epoch_check) = ticker.tick(SURVEY_INTERVAL).await.filter(|check| !check.eviction.is_superseded()) {
         let round = (!epoch_check.lease.has_lease()).then(|| epoch_check.epoch_round());
         drop(epoch_check);
         if let Some(round) = round {
             round.run().await;
         }
-        tokio::time::sleep(SURVEY_INTERVAL).await;
     }
 }
 

@@ -20,13 +20,14 @@
 //! A majority of former nodes that cannot reach the new epoch, and is not reached by it, serves its own clients.
 
 use std::collections::BTreeSet;
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
 use openraft::async_runtime::watch::WatchReceiver;
 use proto::raft::v1 as pb;
 use state::{Effect, Lineage};
+use tasks::Ticker;
 use tokio::time::Instant;
 use tonic::Status;
 use tonic::metadata::MetadataMap;
@@ -67,21 +68,16 @@ impl Replica {
 }
 
 /// Notifies former members that they have been superseded, until the replica is dropped.
-pub(crate) async fn run(fencing: Weak<Fencing>) {
-    loop {
-        let Some(fencing) = fencing.upgrade() else { return };
-        if fencing.view.has_stopped() || fencing.eviction.current().is_some() {
-            return;
-        }
+pub(crate) async fn run(mut ticker: Ticker<Fencing>) {
+    let mut pause = Duration::ZERO;
+    while let Some(fencing) = ticker.tick(pause).await {
         // After a crash, the state may not show yet that the epoch has been resumed.
         if fencing.epoch().is_some() && !fencing.reads.has_caught_up() && !fencing.reads.must_wait() {
-            drop(fencing);
-            tokio::time::sleep(CATCH_UP_POLL_INTERVAL).await;
+            pause = CATCH_UP_POLL_INTERVAL;
             continue;
         }
         fencing.fence_former_members().await;
-        drop(fencing);
-        tokio::time::sleep(NOTIFY_INTERVAL).await;
+        pause = NOTIFY_INTERVAL;
     }
 }
 

@@ -16,6 +16,7 @@ use net::{ListenSocket, ListenerLimits, ServeHandle};
 use state::{Bootstrap, Command, CreateSecret, Level, Levels, PutResourcePolicy, Secret, State};
 use storage::log::LogOptions;
 use storage::{Barrier, Keyring, scratch};
+use tasks::Supervisor;
 use tasks::simulation::Host;
 use tempfile::TempDir;
 use tokio::sync::OwnedMutexGuard;
@@ -30,6 +31,7 @@ use super::clock::TestClock;
 use super::disk::{BufferedLog, Disk};
 use super::memory_stores::MemoryStores;
 use super::network::{Network, node_address};
+use super::panic_check::PanicCheck;
 use crate::data_dir::repair::Stores;
 use crate::raft::type_config::Config;
 use crate::replica::Tuning;
@@ -164,12 +166,6 @@ pub(super) fn enter_simulation() {
     fastrand::seed(getrandom::u64().unwrap());
 }
 
-/// Starts a node that is not part of a [`Cluster`].
-pub(super) async fn start_alone(config: ReplicaConfig) -> Replica {
-    let stores = open_files(&config, LogOptions::default()).unwrap();
-    Node::start(stores, config, Retention::default(), Arc::default()).await.unwrap().replica
-}
-
 fn open_files(config: &ReplicaConfig, options: LogOptions) -> Result<Stores, StartError> {
     Stores::open(&config.data_dir, CLUSTER, config.node, config.barrier.clone(), config.levels, options)
 }
@@ -192,6 +188,7 @@ pub(super) struct Cluster {
     /// Each node's certificate, used for both incoming and outgoing connections.
     pub(super) dialers: BTreeMap<u64, PeerDialer>,
     pub(super) disks: BTreeMap<u64, Arc<Disk>>,
+    pub(super) panics: PanicCheck,
     nodes: BTreeMap<u64, Node>,
 }
 
@@ -250,6 +247,7 @@ impl Cluster {
             custody: ids().map(|id| (id, Arc::default())).collect(),
             levels: ids().map(|id| (id, Levels::SUPPORTED)).collect(),
             disks: ids().map(|id| (id, Arc::default())).collect(),
+            panics: PanicCheck::default(),
             nodes: BTreeMap::new(),
         }
     }
@@ -332,6 +330,13 @@ impl Cluster {
         self.run_node(id).await.map(|node| node.replica)
     }
 
+    /// Starts a node that is not part of this cluster.
+    pub(super) async fn start_alone(&self, config: ReplicaConfig) -> Replica {
+        self.panics.watch(&config);
+        let stores = open_files(&config, LogOptions::default()).unwrap();
+        Node::start(stores, config, Retention::default(), Arc::default()).await.unwrap().replica
+    }
+
     async fn run_node(&self, id: u64) -> Result<Node, StartError> {
         let (memory, clock) = (self.memory.get(&id), self.clocks[&id].clone());
         let config = ReplicaConfig {
@@ -344,6 +349,7 @@ impl Cluster {
             dialer: self.dialers[&id].clone(),
             ..config(id, self.data_dir(id), self.barrier.clone(), &self.authority)
         };
+        self.panics.watch(&config);
         let stores = memory.map_or_else(|| open_files(&config, self.tuning.log), |memory| memory.open(id))?;
         Node::start(stores, config, self.tuning.retention, self.disks[&id].clone()).await
     }
@@ -476,6 +482,7 @@ pub(super) fn config(
         custody: Arc::new(TestCustody::default()),
         version: "test",
         levels: Levels::SUPPORTED,
+        supervisor: Supervisor::default(),
     }
 }
 

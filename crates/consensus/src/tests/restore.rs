@@ -9,7 +9,7 @@ use storage::{Head, log, scratch};
 use types::NodeId;
 
 use super::clock::now;
-use super::harness::{Cluster, FAST, config, create, has, member, soon, start_alone, until, wait};
+use super::harness::{Cluster, FAST, config, create, has, member, soon, until, wait};
 use crate::membership::codec;
 use crate::{
     DataDirError, EvictionReason, PriorMembership, Replica, ReplicaConfig, StartError, Tuning, create_first_node,
@@ -53,7 +53,7 @@ async fn restored_cluster_fences_previous_epoch() {
     let dial = (1..=3).map(|id| (NodeId(id), cluster.address_of(id))).collect();
     let own = config(FIRST, dir.path().to_owned(), cluster.barrier.clone(), &cluster.authority);
     let config = ReplicaConfig { dial, timing: FAST, ..own };
-    let first = start_alone(config).await;
+    let first = cluster.start_alone(config).await;
     wait(&first, "a leader", |m| m.current_leader == Some(NodeId(FIRST))).await;
 
     // The old nodes have been running for longer than the new epoch has existed, which indicates operator error.
@@ -118,7 +118,7 @@ async fn live_cluster_survives_restored_copy_and_restarts() {
     let dial = (1..=3).map(|id| (NodeId(id), cluster.address_of(id))).collect();
     let own = config(FIRST, dir.path().to_owned(), cluster.barrier.clone(), &cluster.authority);
     let config = ReplicaConfig { dial, timing: FAST, ..own };
-    let copy = start_alone(config).await;
+    let copy = cluster.start_alone(config).await;
     wait(&copy, "a leader", |m| m.current_leader == Some(NodeId(FIRST))).await;
     cluster.node(1).read_barrier(soon()).await.unwrap();
     copy.inner.fencing.fence_former_members().await;
@@ -157,7 +157,7 @@ async fn restarts_alone_do_not_outrank_a_restored_cluster_in_use() {
     }
     let dial = (1..=3).map(|id| (NodeId(id), cluster.address_of(id))).collect();
     let own = config(FIRST, dir.path().to_owned(), cluster.barrier.clone(), &cluster.authority);
-    let restored = start_alone(ReplicaConfig { dial, timing: FAST, ..own }).await;
+    let restored = cluster.start_alone(ReplicaConfig { dial, timing: FAST, ..own }).await;
     let decided_at = restored.read_barrier(soon()).await.unwrap().applied_index;
     restored.propose(crate::Proposal { decided_at, ..create("new") }, soon()).await.unwrap().outcome.unwrap();
 

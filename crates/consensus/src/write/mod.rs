@@ -33,6 +33,9 @@ pub(crate) struct Writes {
     queue: ProposalQueue,
     storage: StorageMeter,
     propose_stream: ProposeStream,
+    /// Lets tests make the queue's task panic.
+    #[cfg(test)]
+    pub(crate) breaks_queue: std::sync::OnceLock<()>,
 
     // Shared with other parts.
     id: NodeId,
@@ -54,6 +57,8 @@ impl Writes {
             queue,
             storage: StorageMeter::new(handles.id),
             propose_stream: ProposeStream::default(),
+            #[cfg(test)]
+            breaks_queue: std::sync::OnceLock::new(),
             id: handles.id,
             view: handles.view.clone(),
             raft: handles.raft.clone(),

@@ -5,10 +5,11 @@
 //! starts a round at once, and under load proposals accumulate while earlier rounds are in flight.
 
 use std::pin::pin;
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 use std::time::Duration;
 
 use state::Proposal;
+use tasks::{Spawner, Ticker};
 use tokio::sync::{Semaphore, mpsc, oneshot};
 use types::limits;
 
@@ -92,12 +93,14 @@ impl Receiver {
 }
 
 /// Runs rounds until the replica is dropped.
-pub(crate) async fn run(writes: Weak<Writes>, mut queue: Receiver) {
+pub(crate) async fn run(ticker: Ticker<Writes>, mut queue: Receiver, spawner: Spawner) {
     let slots = Arc::new(Semaphore::new(CONCURRENT_ROUNDS));
     while let Ok(slot) = slots.clone().acquire_owned().await {
         let Some(proposals) = queue.next().await else { return };
-        let Some(writes) = writes.upgrade() else { return };
-        tasks::spawn(async move {
+        let Some(writes) = ticker.owner() else { return };
+        #[cfg(test)]
+        assert!(writes.breaks_queue.get().is_none(), "a test has broken the write queue");
+        spawner.spawn("write round", async move {
             let mut round = pin!(writes.run_round(proposals));
             if tokio::time::timeout(MAX_HOLD, &mut round).await.is_err() {
                 drop(slot);

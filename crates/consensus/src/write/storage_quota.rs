@@ -4,14 +4,15 @@
 //! updates the count and measures the command's effect.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use parking_lot::{Mutex, MutexGuard};
 use state::{Envelope, Proposal, State, StorageQuotas, StoredBytes};
 use storage::codec::encoded_record_len;
+use tasks::Ticker;
 use tokio::time::Instant;
 use types::{ApiError, ErrorCode, NodeId, limits};
 
@@ -108,9 +109,9 @@ impl StorageMeter {
 }
 
 /// Keeps the count and this node's memory limit up to date until the replica is dropped.
-pub(crate) async fn run(writes: Weak<Writes>) {
+pub(crate) async fn run(mut ticker: Ticker<Writes>) {
     let mut measured = Instant::now();
-    while let Some(writes) = writes.upgrade().filter(|writes| !writes.view.has_stopped()) {
+    while let Some(writes) = ticker.tick(COUNT_INTERVAL).await {
         if writes.storage.count.load().applied_index != writes.publisher.current().applied_index {
             writes.recount(None).await;
         }
@@ -119,8 +120,6 @@ pub(crate) async fn run(writes: Weak<Writes>) {
             writes.storage.record_memory(writes.id, bytes.ok().flatten());
             measured = Instant::now();
         }
-        drop(writes);
-        tokio::time::sleep(COUNT_INTERVAL).await;
     }
 }
 

@@ -1,11 +1,11 @@
 //! Polls the voters for what the write path needs to know about them, so that a write never has to ask: their clocks
 //! and their memory.
 
-use std::sync::Weak;
 use std::time::Duration;
 
 use futures_util::future::join_all;
 use proto::raft::v1 as pb;
+use tasks::Ticker;
 use tokio::time::Instant;
 use types::{NodeId, Timestamp};
 
@@ -18,9 +18,9 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 const POLL_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Polls until the replica is dropped.
-pub(crate) async fn run(writes: Weak<Writes>, file: ProbationFile) {
+pub(crate) async fn run(mut ticker: Ticker<Writes>, file: ProbationFile) {
     let mut was_failing = false;
-    while let Some(writes) = writes.upgrade().filter(|writes| !writes.view.has_stopped()) {
+    while let Some(writes) = ticker.tick(POLL_INTERVAL).await {
         writes.exchange_readings().await;
         let probation = writes.clock.guard().map(ClockGuard::probation);
         drop(writes);
@@ -32,7 +32,6 @@ pub(crate) async fn run(writes: Weak<Writes>, file: ProbationFile) {
             }
             was_failing = failure.is_some();
         }
-        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 

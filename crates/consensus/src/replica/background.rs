@@ -1,0 +1,59 @@
+//! Starts a replica's background tasks.
+
+use super::ReplicaCore;
+use crate::clock::ProbationFile;
+use crate::data_dir::refill::{self, Loss};
+use crate::data_dir::{log_end, rollback_detection};
+use crate::maintenance::{gc, purge, scrub, state_digests, upgrade};
+use crate::membership::{eviction, join};
+use crate::peer::{audit_replication, latency, trust};
+use crate::raft::type_config::Membership;
+use crate::raft::{checkpoint, elections};
+use crate::read::{quorum, read_index};
+use crate::restore::{epoch_check, fencing};
+use crate::status;
+use crate::write::{queue, storage_quota, voter_poll};
+
+/// Starts the queues. They outlive Raft, so that every request gets a response.
+pub(super) fn spawn_queues(core: &ReplicaCore, proposals: queue::Receiver, reads: read_index::WaiterQueue) {
+    let critical = core.handles.supervisor.critical();
+    critical.spawn_loop("write queue", &core.writes, |ticker| queue::run(ticker, proposals, critical.clone()));
+    critical.spawn_loop("read queue", &core.reads, |ticker| read_index::run_rounds(ticker, reads, critical.clone()));
+}
+
+/// Starts the loops, which end when Raft stops. Those that process tenants' data are isolated.
+pub(super) fn spawn_loops(core: &ReplicaCore, file: ProbationFile, loss: Option<Loss>, membership: Option<Membership>) {
+    let handles = &core.handles;
+    let (view, eviction) = (handles.view.clone(), handles.eviction.clone());
+    let has_stopped = move || view.has_stopped();
+    let is_evicted = move || eviction.current().is_some();
+    let running = handles.supervisor.critical().until(has_stopped.clone());
+    let member = running.until(is_evicted.clone());
+    let isolated = handles.supervisor.isolated().until(has_stopped);
+
+    running.spawn_loop("catch-up detection", &core.reads, read_index::detect_catch_up);
+    running.spawn_loop("election", &handles.elections, elections::run);
+    running.spawn_loop("quorum monitor", &core.reads, quorum::watch);
+    running.spawn("Raft event log", status::log_changes(handles.view.server.clone()));
+    running.spawn_loop("checkpoint", &core.store, checkpoint::run);
+    running.spawn_loop("log end record", &core.store, log_end::run);
+    running.spawn_loop("scrub", &core.store, scrub::run);
+    if let Some(loss) = loss {
+        running.spawn_loop("refill", &core.refiller, |ticker| refill::run(ticker, loss, membership));
+    }
+    member.spawn_loop("eviction check", &core.evictions, eviction::run);
+    running.spawn_loop("join", &core.changes, join::run);
+    running.spawn_loop("voter poll", &core.writes, |ticker| voter_poll::run(ticker, file));
+    isolated.spawn_loop("storage count", &core.writes, storage_quota::run);
+    isolated.until(is_evicted.clone()).spawn_loop("purge", &core.cleanup, purge::run);
+    isolated.until(is_evicted).spawn_loop("garbage collection", &core.cleanup, gc::run);
+    running.spawn_loop("rollback detection", &core.boot_tracker, rollback_detection::run);
+    running.spawn_loop("latency monitor", &core.latency, latency::run);
+    member.spawn_loop("cluster upgrade", &core.upgrades, upgrade::run);
+    let digests = handles.publisher.digests.clone();
+    running.spawn_loop("state digest", &core.upgrades, |ticker| state_digests::run(ticker, digests));
+    member.spawn_loop("audit trail monitor", &core.transfers, audit_replication::transfer_on_trail_failure);
+    running.spawn_loop("epoch check", &core.epoch_check, epoch_check::run);
+    member.spawn_loop("fencing", &core.fencing, fencing::run);
+    member.spawn_loop("peer trust", &core.trust, trust::run);
+}
