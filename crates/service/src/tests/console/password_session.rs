@@ -222,7 +222,7 @@ async fn suspended_session_can_sign_out() {
 
 #[tokio::test]
 async fn sign_out_succeeds_after_a_copy_has_filled_the_list() {
-    for level in [Level(3), Level::NEWEST] {
+    for level in [Level(3), Level(4)] {
         let people = with_password().await;
         people.world.set_level(level).unwrap();
         let session = log_in(&people, input("ann", PASSWORD)).await.unwrap();
@@ -232,6 +232,6 @@ async fn sign_out_succeeds_after_a_copy_has_filled_the_list() {
         people.world.pipeline.end_password_session(&session, SignOutInput {}).await.unwrap();
         assert!(!is_served(&people, &session).await);
         let has_space = sign_in(&people, (link(&people, &people.ann).await)(), TIMES).await.is_ok();
-        assert_eq!(has_space, level == Level::NEWEST);
+        assert_eq!(has_space, level == Level(4));
     }
 }
