@@ -1,18 +1,16 @@
 //! Starts a replica's background tasks.
 
-use super::ReplicaCore;
-use crate::clock::ProbationFile;
-use crate::data_dir::refill::{self, Loss};
-use crate::data_dir::{log_end, rollback_detection};
-use crate::maintenance::{gc, purge, scrub, state_digests, upgrade};
-use crate::membership::{eviction, join};
-use crate::peer::{audit_replication, latency, trust};
-use crate::raft::type_config::Membership;
-use crate::raft::{checkpoint, elections};
-use crate::read::{quorum, read_index};
-use crate::restore::{epoch_check, fencing};
-use crate::status;
-use crate::write::{queue, storage_quota, voter_poll};
+use crate::base::clock::ProbationFile;
+use crate::base::data_dir::loss::Loss;
+use crate::base::raft::type_config::Membership;
+use crate::protocol::local_store::{checkpoint, log_end, scrub};
+use crate::protocol::maintenance::{gc, purge, state_digests, upgrade};
+use crate::protocol::membership::{eviction, join, trail_failure};
+use crate::protocol::read::{quorum, read_index};
+use crate::protocol::restore::fencing;
+use crate::protocol::write::{queue, storage_quota, voter_poll};
+use crate::protocol::{elections, epoch_check, latency, refill, rollback_detection, status, trust};
+use crate::replica::ReplicaCore;
 
 /// Starts the queues. They outlive Raft, so that every request gets a response.
 pub(super) fn spawn_queues(core: &ReplicaCore, proposals: queue::Receiver, reads: read_index::WaiterQueue) {
@@ -52,7 +50,7 @@ pub(super) fn spawn_loops(core: &ReplicaCore, file: ProbationFile, loss: Option<
     member.spawn_loop("cluster upgrade", &core.upgrades, upgrade::run);
     let digests = handles.publisher.digests.clone();
     running.spawn_loop("state digest", &core.upgrades, |ticker| state_digests::run(ticker, digests));
-    member.spawn_loop("audit trail monitor", &core.transfers, audit_replication::transfer_on_trail_failure);
+    member.spawn_loop("audit trail monitor", &core.transfers, trail_failure::transfer_on_trail_failure);
     running.spawn_loop("epoch check", &core.epoch_check, epoch_check::run);
     member.spawn_loop("fencing", &core.fencing, fencing::run);
     member.spawn_loop("peer trust", &core.trust, trust::run);

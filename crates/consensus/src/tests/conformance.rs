@@ -14,11 +14,11 @@ use types::{ClusterId, NodeId};
 
 use super::harness::TestCustody;
 use super::intercepted_log::AlteredLog;
-use crate::data_dir::level::DataLevel;
-use crate::data_dir::node_file::Claim;
-use crate::raft::log_store::Log;
-use crate::raft::state_machine::StateMachine;
-use crate::raft::type_config::Config;
+use crate::base::data_dir::level::DataLevel;
+use crate::base::data_dir::node_file::Claim;
+use crate::base::raft::log_store::Log;
+use crate::base::raft::state_machine::StateMachine;
+use crate::base::raft::type_config::Config;
 
 const CLUSTER: ClusterId = ClusterId([7; 16]);
 

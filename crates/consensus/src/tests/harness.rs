@@ -32,8 +32,8 @@ use super::disk::{BufferedLog, Disk};
 use super::memory_stores::MemoryStores;
 use super::network::{Network, node_address};
 use super::panic_check::PanicCheck;
-use crate::data_dir::repair::Stores;
-use crate::raft::type_config::Config;
+use crate::base::raft::type_config::Config;
+use crate::base::repair::Stores;
 use crate::replica::Tuning;
 use crate::{
     Custody, Member, Proposal, ProposeError, Receipt, Replica, ReplicaConfig, Retention, Role, StartError, Timeouts,

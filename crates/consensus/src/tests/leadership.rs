@@ -14,9 +14,9 @@ use types::NodeId;
 
 use super::harness::{Cluster, LIMIT, create, has, soon, until, wait};
 use super::peer_auth::{client, code};
-use crate::membership::eviction::EvictionReason;
-use crate::raft::type_config::Vote;
-use crate::raft::{log_store, wire};
+use crate::base::eligibility::eviction::EvictionReason;
+use crate::base::raft::type_config::Vote;
+use crate::base::raft::{log_store, wire};
 use crate::replica::Tuning;
 use crate::{Replica, Role, Timing};
 

@@ -16,8 +16,8 @@ use types::{NodeId, TrailChain};
 
 use super::harness::{Cluster, FAST, create, member, soon, until, wait};
 use super::peer_auth::{client, code};
-use crate::data_dir::node_file::DataId;
-use crate::membership::eviction::DATA_METADATA;
+use crate::base::data_dir::node_file::DataId;
+use crate::base::transport::client::DATA_METADATA;
 use crate::replica::Tuning;
 use crate::{
     EvictionReason, MembershipError, ProposeError, Replica, Role, StartError, TrailParcel, TrailSource, TransferError,

@@ -11,9 +11,9 @@ use types::NodeId;
 
 use super::disk::{copy_log, must_succeed};
 use super::harness::{CLUSTER, member};
-use crate::data_dir::node_file::{Claim, LOG};
-use crate::data_dir::repair::Stores;
-use crate::restore::first_node::first_head;
+use crate::base::data_dir::node_file::{Claim, LOG};
+use crate::base::repair::Stores;
+use crate::protocol::restore::first_node::first_head;
 use crate::{PriorMembership, StartError};
 
 #[derive(Clone)]

@@ -15,9 +15,9 @@ use tonic::{Code, Status};
 use types::{ClusterId, NodeId};
 
 use super::harness::{CLUSTER, Cluster, create, member, wait};
-use crate::data_dir::rollback_detection::KNOWN_METADATA;
-use crate::peer::handshake::PeerHandshakeError;
-use crate::write::batch;
+use crate::base::eligibility::boot_records::KNOWN_METADATA;
+use crate::base::transport::handshake::PeerHandshakeError;
+use crate::protocol::write::batch;
 use crate::{SealedHandshake, UnsealedHandshake};
 
 /// Returns a client for node `to` that has node `id`'s certificate and the cluster's barrier keys.

@@ -12,8 +12,8 @@ use state::{
 use types::{KeyId, Principal, ProposalId, Timestamp, limits};
 
 use super::harness::{Cluster, bootstrap, create, find, has, namespace, soon};
-use crate::maintenance::clock_agreement::{Agreement, CHECKS};
-use crate::maintenance::purge::{PurgePlan, plan};
+use crate::protocol::maintenance::clock_agreement::{Agreement, CHECKS};
+use crate::protocol::maintenance::purge::{PurgePlan, plan};
 use crate::{Purged, Replica};
 
 impl Cluster {

@@ -16,8 +16,8 @@ use super::harness::{
     CLUSTER, Cluster, FAST, LIMIT, RAPID_ELECTIONS, config, create, find, has, member, soon, until, wait,
 };
 use super::intercepted_log::AlteredLog;
-use crate::data_dir::repair::Stores;
-use crate::raft::checkpoint::Retention;
+use crate::base::repair::Stores;
+use crate::protocol::local_store::checkpoint::Retention;
 use crate::replica::Tuning;
 use crate::{ProposeError, Replica, Role, Timing};
 

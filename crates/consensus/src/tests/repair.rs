@@ -11,8 +11,8 @@ use tonic::Code;
 
 use super::harness::{Cluster, FAST, has, until};
 use super::peer_auth::{client, code};
-use crate::raft::log_store::from_store;
-use crate::raft::wire;
+use crate::base::raft::log_store::from_store;
+use crate::base::raft::wire;
 use crate::{CheckpointError, Tuning, ensure_not_in_use};
 
 fn first_segment(cluster: &Cluster, id: u64) -> PathBuf {

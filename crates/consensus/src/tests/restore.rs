@@ -10,7 +10,7 @@ use types::NodeId;
 
 use super::clock::now;
 use super::harness::{Cluster, FAST, config, create, has, member, soon, until, wait};
-use crate::membership::codec;
+use crate::base::raft::membership_codec;
 use crate::{
     DataDirError, EvictionReason, PriorMembership, Replica, ReplicaConfig, StartError, Tuning, create_first_node,
 };
@@ -21,7 +21,7 @@ const FIRST: u64 = 101;
 pub(super) fn prior_membership(replica: &Replica) -> PriorMembership {
     let server = replica.inner.handles.view.server.borrow_watched();
     let last = log::LogId { term: server.vote.leader_id.term, leader: NodeId(1), index: 9 };
-    let membership = codec::encode(server.membership_config.membership());
+    let membership = membership_codec::encode(server.membership_config.membership());
     PriorMembership::from_head(&Head { last, membership_log_id: None, membership }).unwrap()
 }
 

@@ -13,7 +13,7 @@ use types::NodeId;
 
 use super::harness::{Cluster, FAST, has, soon, until};
 use super::peer_auth::{client, code};
-use crate::data_dir::rollback_detection::{BOOTS_METADATA, KNOWN_METADATA};
+use crate::base::eligibility::boot_records::{BOOTS_METADATA, KNOWN_METADATA};
 use crate::replica::Tuning;
 use crate::{DataDirError, EvictionReason, Replica, Role, StartError};
 

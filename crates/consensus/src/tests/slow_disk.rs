@@ -12,7 +12,7 @@ use tempfile::TempDir;
 use types::NodeId;
 
 use super::harness::CLUSTER;
-use crate::raft::log_store::Log;
+use crate::base::raft::log_store::Log;
 
 fn open(options: LogOptions) -> (TempDir, Arc<SegmentLog>, Log) {
     let (directory, options) = (scratch::directory(), LogOptions { segment_bytes: 64 << 10, ..options });

@@ -12,7 +12,7 @@ use openraft::async_runtime::watch::WatchReceiver;
 use parking_lot::Mutex;
 
 use crate::Replica;
-use crate::raft::type_config::{LeaderId, LogId, Metrics};
+use crate::base::raft::type_config::{LeaderId, LogId, Metrics};
 
 /// What all nodes of one epoch have reported so far.
 #[derive(Clone, Default)]

@@ -1,0 +1,76 @@
+//! The file `clock`, which exists while deletions are delayed after a clock jump.
+//!
+//! Log time follows an accepted jump, so without this file a restart would make a wrong time trusted. The file is
+//! overwritten in place and fits in one sector. It holds two little-endian integers and their checksum.
+
+use std::fs::{self, OpenOptions};
+use std::io::{self, Write};
+use std::os::unix::fs::OpenOptionsExt;
+use std::path::{Path, PathBuf};
+
+use bytes::Buf;
+
+use super::timeline::Probation;
+use crate::base::data_dir::node_file;
+
+/// How outdated the file may be, in milliseconds. A restart extends the probation by at most this much.
+const MAX_LAG: u64 = 60_000;
+
+#[derive(Clone, Debug)]
+pub(crate) struct ProbationFile {
+    data_dir: PathBuf,
+}
+
+impl ProbationFile {
+    pub(crate) fn new(data_dir: &Path) -> Self {
+        Self { data_dir: data_dir.to_owned() }
+    }
+
+    /// Returns `None` if the file is missing or damaged.
+    pub(crate) fn read(&self) -> Option<Probation> {
+        let bytes = fs::read(self.path()).ok()?;
+        let mut fields = bytes.as_slice();
+        let (trusted_time, remaining) = (fields.try_get_i64_le().ok()?, fields.try_get_i64_le().ok()?);
+        Some(Probation { trusted_time, remaining }).filter(|probation| bytes.starts_with(&encode(*probation)))
+    }
+
+    /// Rewrites the file if it is outdated or damaged, and removes it after the probation.
+    pub(crate) fn update(&self, probation: Option<Probation>) -> io::Result<()> {
+        let path = self.path();
+        let Some(probation) = probation else { return if path.try_exists()? { fs::remove_file(path) } else { Ok(()) } };
+        if self.read().is_some_and(|stored| stored.remaining.abs_diff(probation.remaining) < MAX_LAG) {
+            return Ok(());
+        }
+        let mut file = OpenOptions::new().write(true).create(true).truncate(false).mode(0o600).open(path)?;
+        file.write_all(&encode(probation))?;
+        file.sync_data()?;
+        node_file::sync(&self.data_dir)
+    }
+
+    fn path(&self) -> PathBuf {
+        self.data_dir.join("clock")
+    }
+}
+
+fn encode(probation: Probation) -> Vec<u8> {
+    let mut bytes = [probation.trusted_time, probation.remaining].map(i64::to_le_bytes).concat();
+    bytes.extend(crc32c::crc32c(&bytes).to_le_bytes());
+    bytes
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn file_is_repaired_and_removed() {
+        let dir = tempfile::tempdir().unwrap();
+        let (file, probation) = (ProbationFile::new(dir.path()), Some(Probation { trusted_time: 7, remaining: 9 }));
+        fs::write(file.path(), [1; 40]).unwrap();
+        assert_eq!(file.read(), None);
+        file.update(probation).unwrap();
+        assert_eq!(file.read(), probation);
+        file.update(None).unwrap();
+        assert!(!file.path().exists());
+    }
+}

@@ -1,0 +1,10 @@
+//! The identity of a data directory: the node that owns it, its boots, the level of its files, and the marks that
+//! restrict its use.
+
+pub(crate) mod boot_text;
+pub(crate) mod incomplete_dir;
+pub(crate) mod level;
+pub(crate) mod loss;
+pub(crate) mod node_file;
+pub(crate) mod recovery_files;
+pub(crate) mod tombstone;

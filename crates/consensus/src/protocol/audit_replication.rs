@@ -1,0 +1,83 @@
+//! Replication of the audit trail between members. Audit records are encrypted and are never decrypted here.
+
+use std::io;
+use std::sync::{Arc, OnceLock};
+
+use proto::raft::v1 as pb;
+use tonic::Status;
+use types::{NodeId, Timestamp, TrailChain, TrailFault};
+
+use crate::base::raft::state_machine::Publisher;
+use crate::base::transport::audit_trail::{TrailParcel, TrailSource};
+
+const NOT_OPEN: &str = "the audit trail is not open yet";
+
+pub(crate) fn chain_to(chain: &TrailChain) -> pb::TrailChain {
+    let TrailChain { node, first, last, anchors, fault } = chain;
+    let (fault_sequence, after, fault) =
+        fault.clone().map(|TrailFault { sequence, after, what }| (sequence, after, what)).unwrap_or_default();
+    let fault_after_ms = after.as_millis();
+    pb::TrailChain {
+        node: node.0,
+        first: *first,
+        last: *last,
+        anchors: *anchors,
+        fault_sequence,
+        fault_after_ms,
+        fault,
+    }
+}
+
+pub(crate) fn chain_from(chain: pb::TrailChain) -> TrailChain {
+    let fault = (!chain.fault.is_empty()).then(|| TrailFault {
+        sequence: chain.fault_sequence,
+        after: Timestamp::from_millis(chain.fault_after_ms),
+        what: chain.fault,
+    });
+    let (first, last, anchors) = (chain.first, chain.last, chain.anchors);
+    TrailChain { node: NodeId(chain.node), first, last, anchors, fault }
+}
+
+/// The node's audit trail, which opens after the replica has started.
+pub(crate) struct AuditTrail {
+    pub(crate) source: OnceLock<Arc<dyn TrailSource>>,
+    publisher: Publisher,
+}
+
+impl AuditTrail {
+    pub(crate) const fn new(publisher: Publisher) -> Self {
+        Self { source: OnceLock::new(), publisher }
+    }
+
+    pub(crate) fn get(&self) -> Option<&Arc<dyn TrailSource>> {
+        self.source.get()
+    }
+
+    /// Returns whether this node can write audit records.
+    pub(crate) fn is_trail_ready(&self) -> bool {
+        self.get().is_none_or(|trail| trail.is_ready())
+    }
+
+    /// Passes a member's note to the audit trail. Returns whether the trail now holds the note.
+    pub(crate) fn witness(&self, node: NodeId, note: &[u8]) -> bool {
+        !note.is_empty() && self.get().is_some_and(|trail| trail.witness(node, note))
+    }
+
+    pub(crate) async fn verify_trail(&self) -> io::Result<Vec<TrailChain>> {
+        let source = self.get().cloned().ok_or_else(|| io::Error::other(NOT_OPEN))?;
+        let state = self.publisher.current().state.clone();
+        tasks::blocking(move || source.verify(state)).await.map_err(io::Error::other)?
+    }
+
+    /// Serves a member's request to replicate the trail.
+    pub(crate) async fn trail_after(&self, request: pb::ReadTrailRequest) -> Result<pb::ReadTrailResponse, Status> {
+        let Some(source) = self.get().cloned() else {
+            return Err(Status::failed_precondition(NOT_OPEN));
+        };
+        let known = request.known.iter().map(|end| (NodeId(end.node), end.sequence)).collect();
+        let read = tasks::blocking(move || source.parcels_after(&known, request.packed)).await;
+        let read = read.map_err(io::Error::other).flatten().map_err(|error| Status::aborted(error.to_string()))?;
+        let parcel = |TrailParcel { node, first, sealed }| pb::TrailParcel { node: node.0, first, sealed };
+        Ok(pb::ReadTrailResponse { parcels: read.into_iter().map(parcel).collect() })
+    }
+}

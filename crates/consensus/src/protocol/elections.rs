@@ -1,0 +1,108 @@
+//! Controls when this node stands for election.
+//!
+//! After the leader's lease has expired, openraft waits a further random time, which gives a slow leader a chance and
+//! keeps candidates apart. That wait serves no purpose if there is evidence that no leader exists: this node has just
+//! started, or the leader's process refuses connections. The voters then stand one after another, in order of their IDs.
+//!
+//! # Correctness
+//! An early candidate does only what openraft's timer would do a moment later. It uses a pre-vote, which every voter
+//! that still hears from a leader rejects.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use openraft::{Instant as _, RaftState};
+use proto::raft::v1 as pb;
+use tasks::Ticker;
+use tokio::time::{sleep, timeout};
+use types::NodeId;
+
+use crate::base::config::Timing;
+use crate::base::raft::adaptive_clock::{RaftInstant, stretch};
+use crate::base::raft::type_config::Raft;
+use crate::base::raft::view::RaftView;
+use crate::base::transport::calls::PeerCalls;
+use crate::base::transport::client::Traffic;
+use crate::base::transport::errors::was_sent;
+
+pub(crate) struct Elections {
+    is_enabled: AtomicBool,
+    timing: Timing,
+
+    // Shared with other parts.
+    id: NodeId,
+    raft: Raft,
+    view: RaftView,
+    calls: PeerCalls,
+}
+
+impl Elections {
+    /// `is_enabled` must match Raft's configuration.
+    pub(crate) fn new(id: NodeId, raft: &Raft, calls: PeerCalls, timing: Timing, is_enabled: bool) -> Arc<Self> {
+        Arc::new(Self {
+            is_enabled: is_enabled.into(),
+            timing,
+            id,
+            raft: raft.clone(),
+            view: RaftView::new(raft),
+            calls,
+        })
+    }
+
+    /// Allows or forbids this node to start elections. It still votes.
+    pub(crate) fn set_enabled(&self, is_enabled: bool) {
+        self.is_enabled.store(is_enabled, Ordering::Relaxed);
+        self.raft.runtime_config().elect(is_enabled);
+    }
+
+    /// Returns when this node last voted or heard from its leader. Returns `None` if it has done neither.
+    async fn last_contact(&self) -> Option<RaftInstant> {
+        self.raft.with_raft_state(RaftState::vote_last_modified).await.ok().flatten()
+    }
+
+    /// Returns whether the known leader's peer port refuses a connection.
+    async fn is_leader_down(&self) -> bool {
+        let leader = self.view.leader().filter(|leader| *leader != self.id);
+        let Some(mut peer) = leader.and_then(|leader| self.calls.peer_client(leader, Traffic::Command)) else {
+            return false;
+        };
+        let response = timeout(self.timing.heartbeat, peer.local_clock(pb::LocalClockRequest {})).await;
+        matches!(response, Ok(Err(status)) if status.code() == tonic::Code::Unavailable && !was_sent(&status))
+    }
+
+    /// Stands for election when it is this node's turn, unless another node has become active since `contact`.
+    async fn stand_in_turn(&self, contact: RaftInstant, absent: Option<NodeId>) {
+        let mut voters = self.view.voters().into_iter().filter(|id| Some(*id) != absent);
+        let Some(turn) = voters.position(|id| id == self.id).and_then(|turn| u32::try_from(turn).ok()) else { return };
+        // Even the first voter waits a little, because the others may have heard from the leader slightly later.
+        sleep(stretch(self.timing.heartbeat / 4 * (2 * turn + 1))).await;
+        if self.is_enabled.load(Ordering::Relaxed) && self.last_contact().await == Some(contact) {
+            let _stopped = self.raft.trigger().elect(true).await;
+        }
+    }
+}
+
+/// Makes at most one early attempt per expired lease, so that it never cancels a slower election of openraft's own. Runs
+/// until the replica is dropped.
+pub(crate) async fn run(mut ticker: Ticker<Elections>) {
+    let (mut at_start, mut handled) = (None, None);
+    let mut pause = Duration::ZERO;
+    while let Some(this) = ticker.tick(stretch(pause)).await {
+        let (lease, contact) = (this.timing.election_max, this.last_contact().await);
+        let has_never_heard = *at_start.get_or_insert(contact) == contact;
+        pause = match contact.filter(|_| contact != handled) {
+            None => lease,
+            Some(contact) if RaftInstant::now() < contact + lease => contact + lease - RaftInstant::now(),
+            Some(contact) => {
+                handled = Some(contact);
+                if has_never_heard {
+                    this.stand_in_turn(contact, None).await;
+                } else if this.is_leader_down().await {
+                    this.stand_in_turn(contact, this.view.leader()).await;
+                }
+                Duration::ZERO
+            }
+        };
+    }
+}

@@ -1,0 +1,69 @@
+//! Proposals, reads and the storage quota.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use state::{Command, Proposal};
+use tokio::time::Instant;
+
+use crate::base::raft::state_machine::{AccessChanges, Published};
+use crate::protocol::read::read_index::NoQuorum;
+use crate::protocol::read::stale::StaleState;
+use crate::protocol::write::propose::{ProposeError, Receipt};
+use crate::protocol::write::storage_quota::StorageStatus;
+use crate::replica::Replica;
+
+impl Replica {
+    /// Proposes a command and waits for its outcome.
+    ///
+    /// # Errors
+    /// [`ProposeError::Unavailable`] means that nothing was appended. After [`ProposeError::Unknown`], the command may
+    /// still be applied.
+    pub async fn propose(&self, proposal: Proposal, deadline: impl Into<Instant>) -> Result<Receipt, ProposeError> {
+        self.inner.writes.propose(proposal, deadline.into()).await
+    }
+
+    /// Like [`Self::propose`], but for a system command that is based on the current local state.
+    pub async fn propose_as_system(&self, command: Command, timeout: Duration) -> Result<Receipt, ProposeError> {
+        let decided_at = self.inner.handles.publisher.current().applied_index;
+        self.inner.writes.propose_as_system(command, decided_at, timeout).await
+    }
+
+    /// Returns the local state, which may be stale.
+    pub fn local_state(&self) -> Arc<Published> {
+        self.inner.handles.publisher.current()
+    }
+
+    /// Subscribes to changes of identities, policies and keys on this node, starting with their current state.
+    pub fn access_changes(&self) -> AccessChanges {
+        self.inner.handles.publisher.access_changes()
+    }
+
+    /// Returns a state that contains every write acknowledged by any node before this call.
+    ///
+    /// # Errors
+    /// Returns [`NoQuorum`] if no read index could be obtained before the deadline.
+    pub async fn read_barrier(&self, deadline: impl Into<Instant>) -> Result<Arc<Published>, NoQuorum> {
+        self.inner.reads.read_barrier(deadline.into()).await
+    }
+
+    /// Returns a state that contains every change to identities, policies and keys acknowledged before this call, and
+    /// every other write acknowledged at least `max_age` before it. Waits at most as long as [`Self::read_barrier`]
+    /// would.
+    ///
+    /// # Errors
+    /// Returns [`NoQuorum`] if the indexes could not be obtained and applied before the deadline.
+    pub async fn read_stale(&self, max_age: Duration, deadline: impl Into<Instant>) -> Result<StaleState, NoQuorum> {
+        self.inner.reads.read_stale(max_age, deadline.into()).await
+    }
+
+    /// Returns the quotas and the latest count, which is normally less than a second old.
+    pub fn storage_status(&self) -> StorageStatus {
+        self.inner.writes.storage_status()
+    }
+
+    /// Returns the memory that this node may use, if it is known.
+    pub fn memory_bytes(&self) -> Option<u64> {
+        self.inner.writes.own_memory()
+    }
+}
