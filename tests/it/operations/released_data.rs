@@ -35,18 +35,25 @@ async fn release_0_3_data_loads_intact() {
     check_release_data(&Release::new("a267556")).await;
 }
 
+#[ignore = "needs `cargo xtask test`"]
+#[tokio::test]
+async fn release_0_4_data_loads_intact() {
+    check_release_data(&Release::new("9b80ecf")).await;
+}
+
 /// A directory under `golden/released`. It holds a `conclave dev` cluster as written by the build of one commit.
 struct Release {
     directory: PathBuf,
-    has_level_2: bool,
-    has_level_3: bool,
+    /// The cluster version of the data. `expected.json` has a section for each one above the first.
+    level: u32,
 }
 
 impl Release {
     fn new(commit: &str) -> Self {
         let directory = source_root().join("tests/golden/released").join(commit);
         let expected: Value = serde_json::from_slice(&fs::read(directory.join("expected.json")).unwrap()).unwrap();
-        Self { directory, has_level_2: expected.get("level2").is_some(), has_level_3: expected.get("level3").is_some() }
+        let level = (2..=Level::NEWEST.0).rfind(|level| expected.get(format!("level{level}")).is_some());
+        Self { directory, level: level.unwrap_or(Level::FIRST.0) }
     }
 
     /// Checks that the cluster, or a node restored from it, serves everything in `expected.json`.
@@ -55,11 +62,12 @@ impl Release {
         let python = |name| cluster.python(&[&script(name), &expected]).unwrap();
         let nodes: Value = serde_json::from_slice(&fs::read(cluster.dir().join("nodes.json")).unwrap()).unwrap();
         let console = restored.is_none().then(|| nodes[0]["console_addr"].as_str().unwrap());
-        let level_2 = self.has_level_2.then(|| python("read_released_level2.py").args(console));
-        let level_3 = self.has_level_3.then(|| {
+        let level_2 = (self.level >= 2).then(|| python("read_released_level2.py").args(console));
+        let level_3 = (self.level >= 3).then(|| {
             python("read_released_level3.py").args([cluster.provision().binary()]).args(restored.map(|_| "--restored"))
         });
-        for program in level_2.into_iter().chain(level_3).chain([python("read_released.py")]) {
+        let level_4 = (self.level >= 4).then(|| python("read_released_level4.py").args([cluster.provision().binary()]));
+        for program in [level_2, level_3, level_4, Some(python("read_released.py"))].into_iter().flatten() {
             let program = match restored {
                 Some(node) => node.redirect(program),
                 None => program,
@@ -97,14 +105,14 @@ async fn check_release_data(release: &Release) {
     assert_eq!(cluster.client().unwrap().upgrade_status().await.unwrap().level, Level::NEWEST.0);
     release.verify(&cluster, None);
     backups.push((backup(&cluster, after.path()), keyfile));
-    if release.has_level_2 {
+    if release.level >= 2 {
         cluster.conclave(["audit", "verify"]).run().unwrap().success().unwrap();
         unpack(&release.directory.join("backups.tar.xz"), released.path()).unwrap();
         backups.push((released.path().to_owned(), released.path().join("root.keyfile")));
     }
-    if release.has_level_3 {
+    if release.level >= 3 {
         // A downgrade keeps everything that its target level can store.
-        for _ in 3..Level::NEWEST.0 {
+        for _ in release.level..Level::NEWEST.0 {
             cluster.conclave(["cluster", "upgrade", "revert"]).run().unwrap().success().unwrap();
         }
         release.verify(&cluster, None);
