@@ -7,9 +7,10 @@ use clap::error::ErrorKind;
 
 use super::help;
 
-const COMMANDS: [&str; 2] = [
+const COMMANDS: [&str; 3] = [
     include_str!("../../../../tests/golden/released/commands-0.2.0.txt"),
     include_str!("../../../../tests/golden/released/commands-0.3.0.txt"),
+    include_str!("../../../../tests/golden/released/commands-0.4.0.txt"),
 ];
 
 #[test]
