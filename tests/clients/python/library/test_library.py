@@ -2,6 +2,7 @@
 
 import copy
 import importlib.metadata
+import inspect
 import logging
 import os
 import pickle
@@ -424,6 +425,30 @@ class Package(Fixture):
             self.assertIsNone(raised.exception.__context__)
             shown += traceback.format_exception(raised.exception)
         self.assertNotRegex("".join(shown), "value-|key-secret|key-token")
+
+    def test_released_names_remain(self):
+        errors = "AccessDeniedError ConfigError NotFoundError StaleError UnauthenticatedError UnavailableError"
+        others = "AccessKey Cached Certificate Client Error Secret SecretsStub WebIdentity messages"
+        self.assertLessEqual({*errors.split(), *others.split()}, set(conclave.__all__))
+        client = self.client()
+        cached = client.cached("db")
+        for item, names in [
+            (client, "cached close from_env get secrets"),
+            (cached, "current refresh"),
+            (cached.current(), "arn bytes json name string version_id version_stages"),
+            (conclave.Error("failed"), "cause code message outcome_unknown request_id"),
+        ]:
+            self.assertLessEqual(set(names.split()), set(dir(item)))
+        for function, parameters in [
+            (Client, "endpoints ca_file credentials region"),
+            (client.get, "secret_id version_id version_stage timeout"),
+            (client.cached, "secret_id on_change max_stale"),
+            (AccessKey, "access_key_id secret_access_key session_token"),
+            (Certificate, "certificate_file key_file"),
+            (WebIdentity, "role_arn token_file session_name"),
+        ]:
+            released = parameters.split()
+            self.assertEqual(list(inspect.signature(function).parameters)[: len(released)], released)
 
     def test_wheel_is_typed_and_has_the_release_version(self):
         manifest = tomllib.loads((Path(__file__).parents[4] / "Cargo.toml").read_text())
