@@ -7,8 +7,7 @@ use parking_lot::{Mutex, MutexGuard};
 use peak_alloc::PeakAlloc;
 use rustix::time::{ClockId, clock_gettime};
 
-#[global_allocator]
-static ALLOCATOR: PeakAlloc = PeakAlloc;
+use crate::isolation::assert_isolated;
 
 /// How far one request may raise the allocated bytes. The Helm chart requests about ten times as much.
 const MAX_BYTES: usize = 48 << 20;
@@ -60,11 +59,12 @@ struct Case {
 
 impl Meter {
     pub async fn measure<T>(&mut self, name: impl Into<String>, case: impl Future<Output = T>) -> T {
+        assert_isolated();
         *longest_stretches() = Default::default();
-        ALLOCATOR.reset_peak_usage();
-        let before = ALLOCATOR.current_usage();
+        PeakAlloc.reset_peak_usage();
+        let before = PeakAlloc.current_usage();
         let output = case.await;
-        let (bytes, [raft, other]) = (ALLOCATOR.peak_usage().saturating_sub(before), *longest_stretches());
+        let (bytes, [raft, other]) = (PeakAlloc.peak_usage().saturating_sub(before), *longest_stretches());
         self.cases.push(Case { name: name.into(), bytes, raft, other });
         output
     }

@@ -5,7 +5,7 @@ use std::time::SystemTime;
 use agent::{Agent, Config};
 use serde_json::{Value, json};
 use testkit::{SignedClient, expensive_requests};
-use worst_case::{Meter, Thread};
+use worst_case::{Meter, Thread, rerun_in_own_process};
 
 use crate::node::Node;
 use crate::observer;
@@ -17,6 +17,9 @@ const BATCH: usize = 20;
 #[ignore = "needs `cargo xtask test`"]
 #[tokio::test]
 async fn worst_case_agent_requests_are_bounded() {
+    if rerun_in_own_process() {
+        return;
+    }
     let (node, mut meter) = (Node::start().await, Meter::default());
     let names: Vec<_> = (0..BATCH).map(|number| format!("s{number}")).collect();
     for name in &names {

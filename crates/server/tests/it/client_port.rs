@@ -9,7 +9,7 @@ use tonic::Code;
 use tonic::transport::Channel;
 use tonic_reflection::pb::{v1, v1alpha};
 use types::limits;
-use worst_case::Meter;
+use worst_case::{Meter, rerun_in_own_process};
 
 use crate::messages::{Size, aws_form, aws_json, delimited, methods, protobuf};
 use crate::node::Node;
@@ -24,6 +24,9 @@ const SIZES: [Size; 2] = [
 #[ignore = "needs `cargo xtask test`"]
 #[tokio::test]
 async fn worst_case_aws_requests_are_bounded() {
+    if rerun_in_own_process() {
+        return;
+    }
     let (node, mut meter) = (Node::start().await, Meter::default());
     node.store_largest_policies().await;
     let [id, secret] = node.create_user("user", "conclave:*").await;
@@ -53,6 +56,9 @@ async fn worst_case_aws_requests_are_bounded() {
 #[ignore = "needs `cargo xtask test`"]
 #[tokio::test]
 async fn worst_case_grpc_requests_and_probes_are_bounded() {
+    if rerun_in_own_process() {
+        return;
+    }
     let node = Node::start().await;
     node.store_largest_policies().await;
     node.create_user("user", "conclave:SealCluster").await;
@@ -62,6 +68,9 @@ async fn worst_case_grpc_requests_and_probes_are_bounded() {
 #[ignore = "needs `cargo xtask test`"]
 #[tokio::test]
 async fn worst_case_requests_to_a_sealed_node_are_bounded() {
+    if rerun_in_own_process() {
+        return;
+    }
     let node = Node::start_sealed().await;
     // A sealed node rejects the other services without reading the request.
     send_all(&node, &node.cluster.channel(1).unwrap(), |path| path.contains(".Seal/")).await;

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use serde_json::json;
 use types::limits;
-use worst_case::{Meter, policies};
+use worst_case::{Meter, policies, rerun_in_own_process};
 
 use crate::node::{AccessKey, Node};
 use crate::observer::turns;
@@ -144,6 +144,9 @@ fn every_console_route_has_a_case() {
 #[ignore = "needs `cargo xtask test`"]
 #[tokio::test]
 async fn worst_case_console_input_is_bounded() {
+    if rerun_in_own_process() {
+        return;
+    }
     let (node, mut meter) = (Node::start().await, Meter::default());
     node.store_largest_policies().await;
     node.iam("CreateUser", &[("UserName", "admin")]).await;
@@ -159,6 +162,9 @@ async fn worst_case_console_input_is_bounded() {
 #[ignore = "needs `cargo xtask test`"]
 #[tokio::test]
 async fn worst_case_console_users_are_bounded() {
+    if rerun_in_own_process() {
+        return;
+    }
     let (node, mut meter) = (Node::start().await, Meter::default());
     node.store_largest_policies().await;
     for (user, excluded) in [("admin", "conclave:SealCluster"), ("nobody", "*")] {

@@ -10,7 +10,7 @@ use net::pki::{CertificateAuthority, PrivateKeyPem, key_digest};
 use net::tls::PeerDialer;
 use tonic::Code;
 use types::{NodeId, limits};
-use worst_case::Meter;
+use worst_case::{Meter, rerun_in_own_process};
 
 use crate::messages::{delimited, methods};
 use crate::node::Node;
@@ -19,6 +19,9 @@ use crate::transport::grpc;
 #[ignore = "needs `cargo xtask test`"]
 #[tokio::test]
 async fn worst_case_join_and_peer_requests_are_bounded() {
+    if rerun_in_own_process() {
+        return;
+    }
     let (node, mut meter) = (Node::start().await, Meter::default());
     let protos = [concat!(env!("CARGO_MANIFEST_DIR"), "/../../proto")];
     let files = protox::compile(["conclave/raft/v1/raft.proto", "conclave/raft/v1/join.proto"], protos).unwrap();

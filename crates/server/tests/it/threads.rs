@@ -3,6 +3,7 @@
 use api::OPERATIONS;
 use serde_json::json;
 use testkit::{WAIT_TIMEOUT, expensive_requests, until_async};
+use worst_case::rerun_in_own_process;
 
 use crate::console_port::Browser;
 use crate::node::Node;
@@ -12,6 +13,9 @@ use crate::transport::grpc;
 #[ignore = "needs `cargo xtask test`"]
 #[tokio::test]
 async fn secrets_are_served_while_other_requests_block_their_threads() {
+    if rerun_in_own_process() {
+        return;
+    }
     let node = Node::start().await;
     let browser = Browser::sign_in(&node, &node.root_key()).await;
     let call = async |name: &str, body| Box::pin(node.root.call(name, &body)).await.unwrap().success().unwrap();
@@ -33,6 +37,9 @@ async fn secrets_are_served_while_other_requests_block_their_threads() {
 #[ignore = "needs `cargo xtask test`"]
 #[tokio::test]
 async fn only_the_documented_operations_stay_on_the_raft_thread() {
+    if rerun_in_own_process() {
+        return;
+    }
     let manual = include_str!("../../../../deploy/docs/concepts/architecture.md");
     let documented = manual.split("\n\n").find(|paragraph| paragraph.starts_with("Only these operations")).unwrap();
     let node = Node::start().await;

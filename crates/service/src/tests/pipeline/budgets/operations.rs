@@ -22,7 +22,7 @@ use audit::MemoryTrail;
 use futures_util::future::LocalBoxFuture;
 use state::{IdentityChange, NewUser, State};
 use types::{ApiError, ErrorCode, IamPath, IdentityKind, Steps, UniqueId, UserName, limits};
-use worst_case::{Meter, Stretch, Thread, policies};
+use worst_case::{Meter, Stretch, Thread, policies, rerun_in_own_process};
 
 use super::inputs::{Dimension, Shape};
 use super::samples::{Fields, Samples};
@@ -314,6 +314,9 @@ async fn console_queries_stay_within_the_step_budget() {
 
 #[tokio::test]
 async fn worst_case_operations_are_bounded() {
+    if rerun_in_own_process() {
+        return;
+    }
     let mut bench = Bench::new().await;
     let (mut largest, mut unreached, mut unserved) = (BTreeMap::new(), Vec::new(), Vec::new());
     let mut meter = Meter::default();
