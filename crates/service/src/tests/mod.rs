@@ -3,6 +3,9 @@
 mod admin;
 mod cloudwatch;
 mod console;
+// The golden numbers are those of a debug build, and only Linux counts written bytes.
+#[cfg(all(debug_assertions, target_os = "linux"))]
+mod cost;
 mod iam;
 mod kms;
 mod pipeline;
