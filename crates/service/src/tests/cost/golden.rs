@@ -25,6 +25,10 @@ pub(super) fn assert_matches(rows: &[(String, f64)]) {
     );
 }
 
+pub(super) fn is_within_tolerance(expected: f64, value: f64) -> bool {
+    100.0 * (value - expected).abs() <= TOLERANCE_PERCENT * expected
+}
+
 /// Describes each row that is outside the tolerance, or is missing on either side.
 fn changes(golden: &str, rows: &[(String, f64)]) -> Vec<String> {
     let pairs = golden.lines().filter_map(|line| line.split_once(" = "));
@@ -35,8 +39,8 @@ fn changes(golden: &str, rows: &[(String, f64)]) -> Vec<String> {
             changes.push(format!("{name}: {value:.2}, which is not in the file"));
             continue;
         };
-        let percent = 100.0 * (value - expected) / expected;
-        if percent.abs() > TOLERANCE_PERCENT {
+        if !is_within_tolerance(expected, *value) {
+            let percent = 100.0 * (value - expected) / expected;
             changes.push(format!("{name}: {expected:.2} -> {value:.2} ({percent:+.1}%)"));
         }
     }

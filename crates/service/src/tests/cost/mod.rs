@@ -6,7 +6,6 @@
 mod golden;
 mod node;
 
-use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -14,7 +13,7 @@ use consensus::Published;
 use key_service::Barrier;
 use state::State;
 use storage::log::LogEntry;
-use storage::{Head, MirroredStateStore, StateStore};
+use storage::{Head, MirroredStateStore, SledStateStore, StateStore};
 use types::ClusterId;
 use worst_case::{Usage, rerun_in_own_process};
 
@@ -100,7 +99,14 @@ async fn measure_all() -> Vec<(String, f64)> {
     drop(node);
 
     let live_bytes = live_bytes(&barrier, &creations) as f64 / SECRETS as f64;
-    let checkpoint = checkpoint_cost(&dir.path().join("state"), &barrier, &created, &updated).await;
+    let (store, _) = MirroredStateStore::open(&dir.path().join("state"), &barrier).unwrap();
+    let checkpoint = checkpoint_cost(&store, &created, &updated).await;
+    let (one_copy, _) = SledStateStore::open(&dir.path().join("copy"), barrier.clone()).unwrap();
+    let with_extra_copy = checkpoint.bytes_written + checkpoint_cost(&one_copy, &created, &updated).await.bytes_written;
+    assert!(
+        !golden::is_within_tolerance(checkpoint.bytes_written, with_extra_copy),
+        "an extra copy would go unnoticed"
+    );
 
     let mut rows = Vec::new();
     for (name, cost) in [
@@ -126,8 +132,7 @@ fn live_bytes(barrier: &Arc<Barrier>, entries: &[LogEntry]) -> usize {
 }
 
 /// Measures the checkpoint that follows one put to every secret.
-async fn checkpoint_cost(dir: &Path, barrier: &Arc<Barrier>, created: &Published, updated: &Published) -> Cost {
-    let (store, _) = MirroredStateStore::open(dir, barrier).unwrap();
+async fn checkpoint_cost(store: &impl StateStore, created: &Published, updated: &Published) -> Cost {
     let write = |previous: Option<&State>, next: &Published| {
         let head = Head { last: log_id(next.applied_index), membership_log_id: None, membership: Vec::new() };
         store.checkpoint(previous, &next.state, head).unwrap();
