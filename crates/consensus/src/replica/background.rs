@@ -49,7 +49,7 @@ pub(super) fn spawn_loops(core: &ReplicaCore, file: ProbationFile, loss: Option<
     running.spawn_loop("latency monitor", &core.latency, latency::run);
     member.spawn_loop("cluster upgrade", &core.upgrades, upgrade::run);
     let digests = handles.publisher.digests.clone();
-    running.spawn_loop("state digest", &core.upgrades, |ticker| state_digests::run(ticker, digests));
+    isolated.spawn_loop("state digest", &core.upgrades, |ticker| state_digests::run(ticker, digests));
     member.spawn_loop("audit trail monitor", &core.transfers, trail_failure::transfer_on_trail_failure);
     running.spawn_loop("epoch check", &core.epoch_check, epoch_check::run);
     member.spawn_loop("fencing", &core.fencing, fencing::run);
