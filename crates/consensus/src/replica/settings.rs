@@ -2,7 +2,6 @@
 
 use futures_util::future::join_all;
 use proto::raft::v1 as pb;
-use tonic::{Code, Response};
 use types::NodeId;
 
 use crate::base::transport::errors::PeerError;
@@ -17,19 +16,16 @@ impl Replica {
         *self.inner.reporter.settings_report.lock() = report;
     }
 
-    /// Fetches every member's report, ordered by node ID. A member whose release has no reports yields `Ok(None)`.
-    pub async fn settings_reports(&self) -> Vec<(NodeId, Result<Option<SettingsReport>, PeerError>)> {
+    /// Fetches every member's report, ordered by node ID.
+    pub async fn settings_reports(&self) -> Vec<(NodeId, Result<SettingsReport, PeerError>)> {
         join_all(self.members().into_keys().map(|id| async move { (id, self.settings_report_of(id).await) })).await
     }
 
-    async fn settings_report_of(&self, id: NodeId) -> Result<Option<SettingsReport>, PeerError> {
+    async fn settings_report_of(&self, id: NodeId) -> Result<SettingsReport, PeerError> {
         if id == self.id() {
-            return Ok(Some(self.inner.reporter.own_settings_report()));
+            return Ok(self.inner.reporter.own_settings_report());
         }
-        let fetch = async move |mut peer: PeerClient| match peer.local_settings(pb::LocalSettingsRequest {}).await {
-            Err(status) if status.code() == Code::Unimplemented => Ok(Response::new(None)),
-            response => response.map(|response| response.map(Some)),
-        };
+        let fetch = async move |mut peer: PeerClient| peer.local_settings(pb::LocalSettingsRequest {}).await;
         self.inner.handles.calls.call_peer(id, STATUS_TIMEOUT, fetch).await
     }
 }

@@ -7,9 +7,6 @@
 //! * The earlier job's end, plus the fence. This is a replicated timestamp, so it passes however often leaders change.
 //! * The start of this leadership, plus the fence, if every step of the earlier job got its response. Only a former
 //!   leader can then have a statement in flight. Otherwise, the fence from now.
-//!
-//! Release 0.3.0 does not look at earlier jobs, and relies on its predecessor to have waited. While such a node may be a
-//! member, every new leader therefore waits before it sets a password, and before it records that doing so has failed.
 
 use std::time::Duration;
 
@@ -61,15 +58,7 @@ impl Fence {
         }
         // The cluster that ran the jobs before a restore has been stopped.
         jobs.retain(|earlier| state.last_restore().is_none_or(|restore| earlier.ended >= restore.at));
-        if Self::protects_older_release(state) {
-            jobs.push(EarlierJob { ended: Timestamp::from_millis(u64::MAX), is_clean: true });
-        }
         Self(jobs)
-    }
-
-    /// Returns whether the next leader may run release 0.3.0.
-    pub(super) fn protects_older_release(state: &State) -> bool {
-        state.level() < Level(4)
     }
 
     /// Waits until no statement of an earlier job can take effect.

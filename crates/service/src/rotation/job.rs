@@ -124,7 +124,7 @@ impl<R: Replicated + 'static> Run<R> {
                 continue;
             }
             let (function, secret, job) = (function_of(&self.pipeline, state, secret), secret.clone(), job.clone());
-            let (fence, protects_older_release) = (Fence::before(&job, state), Fence::protects_older_release(state));
+            let fence = Fence::before(&job, state);
             // A step may take an hour, and holding this state would keep all its secrets in memory.
             drop(published);
             fence.wait(&self.pipeline.replicated, self.leading_since).await;
@@ -132,9 +132,6 @@ impl<R: Replicated + 'static> Run<R> {
                 Ok(()) => self.change(index, &secret, &job.token, RotationChange::Done(job.step)).await?,
                 Err(failure) => {
                     let may_be_in_flight = matches!(job.step, Step::SetSecret | Step::FinishSecret);
-                    if may_be_in_flight && protects_older_release {
-                        tokio::time::sleep(rotators::FENCE).await;
-                    }
                     let recorded = self.record_failure(index, &secret, &job, &failure).await;
                     if may_be_in_flight && recorded.is_err() {
                         // The next job's fence will not know about this statement.

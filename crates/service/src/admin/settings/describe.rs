@@ -47,8 +47,6 @@ enum Status {
     Current,
     /// The node has not finished applying the current revision.
     Pending,
-    /// The node's release does not report settings.
-    Unsupported,
     Unavailable,
 }
 
@@ -57,7 +55,6 @@ impl Status {
         match self {
             Self::Current => "current",
             Self::Pending => "pending",
-            Self::Unsupported => "unsupported",
             Self::Unavailable => "unavailable",
         }
     }
@@ -126,7 +123,7 @@ impl Service {
         let revision = state.settings_revision();
         // A node at another revision differs only until it catches up.
         let current = reports.iter().filter_map(|(id, report)| match report {
-            Ok(Some(report)) if is_current(report, revision) => Some((*id, report)),
+            Ok(report) if is_current(report, revision) => Some((*id, report)),
             _ => None,
         });
         let differences = differences(&current.collect::<Vec<_>>());
@@ -140,11 +137,10 @@ const fn is_current(report: &SettingsReport, revision: u64) -> bool {
 }
 
 impl NodeSettings {
-    fn new(id: NodeId, report: Result<Option<SettingsReport>, PeerError>, revision: u64) -> Self {
+    fn new(id: NodeId, report: Result<SettingsReport, PeerError>, revision: u64) -> Self {
         let (status, report) = match report {
-            Ok(Some(report)) if is_current(&report, revision) => (Status::Current, report),
-            Ok(Some(report)) => (Status::Pending, report),
-            Ok(None) => (Status::Unsupported, SettingsReport::default()),
+            Ok(report) if is_current(&report, revision) => (Status::Current, report),
+            Ok(report) => (Status::Pending, report),
             Err(error) => {
                 (Status::Unavailable, SettingsReport { problems: vec![error.to_string()], ..SettingsReport::default() })
             }

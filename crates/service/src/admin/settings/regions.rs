@@ -42,6 +42,6 @@ async fn record_once(pipeline: &Pipeline<Replica>) -> bool {
 
 async fn all_members_list(replica: &Replica, regions: &[Region]) -> bool {
     replica.settings_reports().await.into_iter().all(|(_, report)| {
-        matches!(report, Ok(Some(report)) if report.configured_regions.iter().eq(regions.iter().map(Region::as_str)))
+        matches!(report, Ok(report) if report.configured_regions.iter().eq(regions.iter().map(Region::as_str)))
     })
 }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use rotation::Step;
-use state::{Level, RotationResult, RotationTask};
+use state::{RotationResult, RotationTask};
 use tokio::time::Instant;
 use types::StagingLabel;
 
@@ -218,19 +218,6 @@ async fn unrecorded_failure_is_waited_out() {
     let earliest = Instant::now() + rotators::FENCE.saturating_sub(Duration::from_millis(100));
     assert_eq!(stage.until(|job| !job.is_in_progress()).await.failures, 0);
     assert!(Instant::now() >= earliest);
-}
-
-#[tokio::test(start_paused = true)]
-async fn new_leader_waits_while_an_older_release_may_succeed_it() {
-    let stage = RotationFixture::new().await;
-    stage.world.set_level(Level(3)).unwrap();
-    stage.rotator.then(Step::SetSecret, StepBehaviour::HangBefore);
-    stage.rotate("one").await;
-    stage.until(|_| stage.rotator.steps().contains(&Step::SetSecret)).await;
-    *stage.leader.lock() = (2, 2);
-    let since = Instant::now();
-    assert_eq!(stage.wait_for_result().await, RotationResult::Succeeded);
-    assert!(since.elapsed() >= rotators::FENCE, "{:?}", since.elapsed());
 }
 
 #[tokio::test(start_paused = true)]
