@@ -26,7 +26,7 @@ use crate::memory::LockedKey;
 use crate::provider::{ProviderError, ProviderFailure, ProviderName, RootKey, RootKeyProvider};
 use crate::random;
 
-pub use self::change::{ChangeError, PendingRekey, ProviderReport, VerifyError};
+pub use self::change::{ChangeError, ProviderReport, VerifyError};
 pub use self::format::KeyringFormatError;
 
 const MAX_WRAPS: usize = 16;

@@ -66,8 +66,7 @@ pub use crate::key_term_limits::{TermBounds, TermDue};
 pub use crate::key_term_proof::TermPublicKey;
 pub use crate::keyfile::Keyfile;
 pub use crate::keyring::{
-    ChangeError, Keyring, KeyringError, KeyringFormatError, PendingRekey, ProviderReport, UnsealError, Unsealed,
-    VerifyError,
+    ChangeError, Keyring, KeyringError, KeyringFormatError, ProviderReport, UnsealError, Unsealed, VerifyError,
 };
 pub use crate::mac_key::MacKey;
 pub use crate::memory::LockedKey;

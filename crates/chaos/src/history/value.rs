@@ -29,11 +29,6 @@ impl Value {
     pub fn as_json(&self) -> &str {
         &self.0
     }
-
-    /// Returns the contents of a string value.
-    pub fn as_string(&self) -> Option<String> {
-        serde_json::from_str(&self.0).ok()
-    }
 }
 
 impl From<&str> for Value {

@@ -3,8 +3,6 @@
 //! Each change is atomic and happens in memory only. The caller must persist the keyring on every node. A wrapped root
 //! key is added only after its provider has unwrapped it and produced the same root key.
 
-use std::fmt;
-
 use types::Timestamp;
 
 use super::{Keyring, MAX_TERMS, MAX_WRAPS, SealedTerm, UnsealError, Wrap, list};
@@ -192,69 +190,8 @@ impl Keyring {
         Ok(new)
     }
 
-    /// Prepares to replace a provider with a new one, such as a new set of unseal shares. An operator must first show
-    /// that the new provider works. The old provider stays valid until [`PendingRekey::confirm`].
-    pub fn begin_rekey(
-        &self,
-        root: &RootKey,
-        replaces: &ProviderName,
-        new: &dyn RootKeyProvider,
-        now: Timestamp,
-    ) -> Result<PendingRekey, ChangeError> {
-        self.wrap_index(replaces)?;
-        let mut with_both = self.clone();
-        if !replaces.identifies(new) {
-            with_both.wraps.retain(|wrap| wrap.name != *replaces);
-        }
-        if with_both.find_wrap(new).is_some() {
-            return Err(ChangeError::Present(ProviderName::of(new)));
-        }
-        self.open_terms(root)?;
-        Ok(PendingRekey { replaces: replaces.clone(), wrap: Wrap::new(self.cluster, new, root, now)? })
-    }
-
     fn wrap_index(&self, name: &ProviderName) -> Result<usize, ChangeError> {
         let index = self.wraps.iter().position(|wrap| wrap.name == *name);
         index.ok_or_else(|| ChangeError::Absent(name.clone()))
-    }
-}
-
-/// A newly wrapped root key that awaits confirmation. It contains no plaintext key and can be dropped at any time.
-pub struct PendingRekey {
-    replaces: ProviderName,
-    wrap: Wrap,
-}
-
-impl PendingRekey {
-    /// Returns the provider that will be replaced on confirmation.
-    pub const fn replaces(&self) -> &ProviderName {
-        &self.replaces
-    }
-
-    pub const fn new_provider(&self) -> &ProviderName {
-        &self.wrap.name
-    }
-
-    /// Replaces the old wrapped root key with the new one, provided that `shown` can unwrap the new one and unseal the
-    /// keyring. For unseal shares, `shown` is built from the shares that the operators re-entered.
-    ///
-    /// # Errors
-    /// [`ChangeError`] if `shown` cannot unwrap the new wrapped key or the root key was rotated in the meantime. The
-    /// keyring is left unchanged.
-    pub fn confirm(&self, keyring: &mut Keyring, shown: &dyn RootKeyProvider) -> Result<(), ChangeError> {
-        let index = keyring.wrap_index(&self.replaces)?;
-        if !self.wrap.name.identifies(shown) {
-            return Err(ChangeError::Absent(ProviderName::of(shown)));
-        }
-        let root = self.wrap.open(keyring.cluster, shown)?;
-        keyring.open_terms(&root)?;
-        keyring.wraps[index] = self.wrap.clone();
-        Ok(())
-    }
-}
-
-impl fmt::Debug for PendingRekey {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("PendingRekey").field("replaces", &self.replaces).field("by", &self.wrap.name).finish()
     }
 }

@@ -345,37 +345,6 @@ fn failed_root_rotation_leaves_keyring_unchanged() {
 }
 
 #[test]
-fn new_shares_take_effect_on_confirmation() {
-    let dir = tempfile::tempdir().unwrap();
-    let keyfile = Keyfile::create(dir.path().join("one")).unwrap();
-    let (old, old_shares) = Shamir::generate(2, 2).unwrap();
-    let (mut keyring, Unsealed { root, .. }) = Keyring::create(golden::CLUSTER, &[&keyfile, &old], NOW).unwrap();
-    let (new, new_shares) = Shamir::generate(3, 5).unwrap();
-    let given = |shares: &[Share], which: &[usize]| {
-        let texts: Vec<_> = which.iter().map(|index| shares[*index].to_text().to_string()).collect();
-        Shamir::from_texts(&texts, None).unwrap()
-    };
-
-    let pending = keyring.begin_rekey(&root, &ProviderName::of(&old), &new, NOW).unwrap();
-    assert_eq!((pending.replaces(), pending.new_provider()), (&ProviderName::of(&old), &ProviderName::of(&new)));
-    let shown_old = pending.confirm(&mut keyring, &given(&old_shares, &[0, 1])).unwrap_err();
-    assert!(matches!(shown_old, ChangeError::Absent(_)), "{shown_old}");
-    keyring.unseal(&[&given(&old_shares, &[0, 1])]).unwrap();
-
-    pending.confirm(&mut keyring, &given(&new_shares, &[4, 0, 2])).unwrap();
-    assert!(matches!(keyring.unseal(&[&given(&old_shares, &[0, 1])]), Err(UnsealError::NoProvider { .. })));
-    keyring.unseal(&[&given(&new_shares, &[1, 2, 3])]).unwrap();
-    assert!(matches!(pending.confirm(&mut keyring, &new), Err(ChangeError::Absent(_))), "it has already been replaced");
-
-    // The root key may be rotated before the confirmation.
-    let (third, _) = Shamir::generate(2, 2).unwrap();
-    let pending = keyring.begin_rekey(&root, &ProviderName::of(&new), &third, NOW).unwrap();
-    keyring.rotate_root(&root, &[&keyfile, &new]).unwrap();
-    assert!(matches!(pending.confirm(&mut keyring, &third), Err(ChangeError::Term(1))));
-    keyring.unseal(&[&new]).unwrap();
-}
-
-#[test]
 fn unseal_identifies_wrong_share() {
     let (dealt, shares) = Shamir::generate(2, 3).unwrap();
     let (keyring, _) = create(&dealt);
