@@ -8,6 +8,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use types::backoff::Backoff;
 use types::{AccountId, Tag, Timestamp, UniqueId, limits};
 
 use super::error::IdentityRefusal;
@@ -101,9 +102,8 @@ impl MfaDevice {
 
 /// Returns the lockout duration after `failures` consecutive wrong codes or passwords.
 pub(crate) fn lockout_duration(failures: u32) -> Duration {
-    failures.checked_sub(limits::MFA_FAILURES_BEFORE_LOCKOUT).map_or(Duration::ZERO, |doublings| {
-        limits::INITIAL_MFA_LOCKOUT.saturating_mul(1 << doublings.min(16)).min(limits::MAX_MFA_LOCKOUT)
-    })
+    let lockout = Backoff { initial: limits::INITIAL_MFA_LOCKOUT, max: limits::MAX_MFA_LOCKOUT };
+    failures.checked_sub(limits::MFA_FAILURES_BEFORE_LOCKOUT).map_or(Duration::ZERO, |excess| lockout.delay(excess))
 }
 
 impl State {
