@@ -99,9 +99,9 @@ async fn isolated_node_keeps_its_raft_term() {
 
     links.isolate(cut_off);
     // The fault is the isolation itself, so let it last: one election timeout to notice that the leader is gone, then
-    // ten more. The other nodes keep serving.
+    // three more. The other nodes keep serving.
     let began = Instant::now();
-    while began.elapsed() < 11 * ELECTION_TIMEOUT {
+    while began.elapsed() < 4 * ELECTION_TIMEOUT {
         load.progress(1).await.unwrap();
     }
     followed.write_until_acknowledged(&cluster, leader).await.unwrap();

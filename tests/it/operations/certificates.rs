@@ -21,8 +21,8 @@ use crate::support::load::read;
 
 /// Sets the certificate lifetime to 30 seconds.
 const SHORT_LIFETIME: [(&str, &str); 1] = [("CONCLAVE_TLS_CERTIFICATE_LIFETIME_S", "30")];
-/// The number of renewals to wait for.
-const RENEWALS: usize = 12;
+/// The number of renewals to wait for: as many as three nodes have certificates.
+const RENEWALS: usize = 6;
 /// The number of times that the leader is killed while both CAs rotate.
 const KILLS: usize = 2;
 /// The message that a node logs after it renews a certificate.

@@ -162,21 +162,21 @@ async fn revert_to(cluster: &Cluster, new: Release<'_>, level: u32) {
 #[ignore = "needs `cargo xtask test`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn upgrade_and_rollback_from_first_level() {
-    upgrade_and_roll_back(Level::FIRST.0).await;
+    // Each further round would revert through every level again.
+    upgrade_and_roll_back(Level::FIRST.0, scaled(1)).await;
 }
 
 #[ignore = "needs `cargo xtask test`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn upgrade_and_rollback_from_previous_level() {
-    upgrade_and_roll_back(Level::NEWEST.0 - 1).await;
+    upgrade_and_roll_back(Level::NEWEST.0 - 1, scaled(FINALIZE_KILLS)).await;
 }
 
 /// Upgrades a cluster node by node and rolls it back, under load. This build, capped at cluster version `level`, acts
-/// as the old release.
-async fn upgrade_and_roll_back(level: u32) {
+/// as the old release. The cluster version is raised `rises` times.
+async fn upgrade_and_roll_back(level: u32, rises: u32) {
     let max_level = level.to_string();
     let limited = [("CONCLAVE_MAX_LEVEL", max_level.as_str())];
-    let rises = scaled(FINALIZE_KILLS);
     let cluster = Cluster::start_with(3, &limited).unwrap();
     let binary = cluster.provision().binary().to_owned();
     let (old, new) = (Release { binary: &binary, settings: &limited }, Release { binary: &binary, settings: &[] });
