@@ -43,8 +43,8 @@ pub(super) fn changed(changed: &pb::ChangeKeyringResponse, output: Output) -> an
     })?;
     for pb::PendingMember { id, reason } in &changed.pending_members {
         warn(&format!(
-            "node {id} has not stored the new keyring, because {reason}. Until it has caught up, the previous providers \
-             and keys still unseal it, and new ones do not: keep them until `conclave cluster health` reports no problem \
+            "node {id} has not stored the new keyring, because {reason}. It unseals with its old keyring until it has \
+             caught up. Before you destroy an old key or shares, check that `conclave cluster health` reports no problem \
              for it"
         ));
     }
