@@ -281,6 +281,8 @@ impl Binaries {
     fn command(&self, program: &Path, dir: &Path) -> Command {
         let mut command = Command::new(program);
         command.env_clear().env("PATH", "/usr/bin:/bin:/usr/sbin:/sbin").env("HOME", dir).current_dir(dir);
+        // At startup, MariaDB deletes all temporary tables in this directory, including those of other servers.
+        command.env("TMPDIR", dir);
         // MongoDB and MySQL are installed under `target/`, which may be accessible only to root.
         if geteuid().is_root() && !matches!(self.software, DatabaseKind::MongoDb | DatabaseKind::MySql) {
             command.uid(NOBODY).gid(NOBODY);
