@@ -26,7 +26,9 @@ pub use crate::commands::backup::rescue::ReadDataDir;
 pub use crate::commands::backup::{keyring, store};
 pub use crate::commands::chaos;
 pub use crate::commands::cluster::recover::{Recover, RecoverArgs};
-pub use crate::commands::dev::{DEV_SECRET_ACCESS_KEY, DevArgs, DevCommand, FaultCommand, FaultGroup, FaultTarget};
+pub use crate::commands::dev::{
+    DEV_SECRET_ACCESS_KEY, DevArgs, DevCommand, FaultCalls, FaultCommand, FaultGroup, FaultTarget,
+};
 pub use crate::commands::restore::{EnteredCredential, RestoreArgs};
 pub use crate::commands::run::is_run_command;
 pub use crate::commands::server::ServerArgs;

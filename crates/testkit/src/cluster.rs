@@ -246,7 +246,15 @@ impl Cluster {
         until(&format!("node {id} to pause"), WAIT_TIMEOUT, || Ok(is_stopped(node.pid).then_some(())))
     }
 
-    /// Resumes a paused node. Has no effect on a running or dead node.
+    /// Suspends a node of a cluster that runs with `--faults`: pauses it, and stops its monotonic clock until
+    /// [`Self::resume`] wakes it. To simulate a long sleep, also advance its wall clock with
+    /// [`Machine::set_clock_offset`].
+    pub fn suspend(&self, id: u64) -> Result<()> {
+        self.pause(id)?;
+        self.machine(id).stop_monotonic_clock()
+    }
+
+    /// Resumes a paused or suspended node. Has no effect on a running or dead node.
     pub fn resume(&self, id: u64) -> Result<()> {
         signal(self.node(id)?.pid, Signal::CONT);
         Ok(())

@@ -34,7 +34,7 @@ pub mod webhook;
 
 pub use aws_cli::AwsCli;
 pub use canary::Canary;
-pub use chaos::machine::{DiskFault, Loss, Machine};
+pub use chaos::machine::{DiskCalls, DiskFault, Loss, Machine};
 pub use cluster::{Cluster, Node, http_get};
 pub use databases::{DatabaseKind, DatabaseServer};
 pub use interactive::JsonLinesProcess;

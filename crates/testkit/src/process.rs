@@ -11,6 +11,8 @@ use anyhow::{Context, Result, bail};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 
+pub use chaos::machine::is_stopped;
+
 /// A `PATH` that contains `sh` on every machine.
 const SEARCH_PATH: &str = "/usr/local/bin:/usr/bin:/bin";
 /// The code for an established TCP connection in `/proc`.
@@ -158,15 +160,6 @@ pub fn is_alive(pid: u32) -> bool {
         // The state follows the command name, which may contain any character but ends at the last parenthesis.
         let stat = fs::read_to_string(thread.path().join("stat")).unwrap_or_default();
         stat.rsplit_once(") ").is_some_and(|(_, rest)| !rest.starts_with(['Z', 'X']))
-    })
-}
-
-/// Returns whether every thread of the process has stopped after SIGSTOP.
-pub fn is_stopped(pid: u32) -> bool {
-    let Ok(threads) = fs::read_dir(format!("/proc/{pid}/task")) else { return false };
-    threads.flatten().all(|thread| {
-        let stat = fs::read_to_string(thread.path().join("stat")).unwrap_or_default();
-        stat.rsplit_once(") ").is_some_and(|(_, rest)| rest.starts_with(['T', 't']))
     })
 }
 

@@ -41,6 +41,8 @@ fn failing_command_fails_a_run_whose_guarantees_held() {
     let report: Value = serde_json::from_str(&run.stdout).expect(&run.stderr);
     assert_eq!((&report["verdict"], &report["command"]["exit_code"]), (&"held".into(), &7.into()), "{report:#}");
     assert_eq!(run.code, Some(1));
+    let checks: Vec<&Value> = report["guarantees"].as_array().unwrap().iter().map(|it| &it["name"]).collect();
+    assert!(checks.contains(&&"availability".into()) && !checks.contains(&&"dates".into()), "{checks:?}");
     assert!(run.stderr.contains(":root"), "the command's output is missing: {}", run.stderr);
 
     let key = fs::read_to_string(home.path().join("key")).unwrap();
@@ -61,12 +63,27 @@ fn run_that_is_too_short_is_inconclusive() {
     let home = tempfile::tempdir().unwrap();
     let run = chaos_run(&home, &["--duration", "1s", "--seed", "5", "--cooldown", "1m"]).run().unwrap();
     assert_eq!(run.code, Some(6), "{}{}", run.stderr, run.stdout);
-    assert!(run.stdout.contains("untested:   kill, kill-all, stop,"), "{}", run.stdout);
+    for missing in ["  faults selected, but not injected: kill, kill-all,", "recovery, dates, health, availability"] {
+        assert!(run.stdout.contains(missing), "{}", run.stdout);
+    }
     let replay = "conclave chaos run --nodes 3 --duration 1s --seed 5 --cooldown 60s";
     for expected in ["no fault was injected", "faults not selected: power, power-all,", "inconclusive", replay] {
         assert!(run.stdout.contains(expected), "{}", run.stdout);
     }
     assert_nothing_is_left(home.path());
+}
+
+#[ignore = "needs `cargo xtask test`"]
+#[test]
+fn leader_is_elected_while_all_disks_are_slow() {
+    let home = tempfile::tempdir().unwrap();
+    let options = ["--duration", "3s", "--faults", "disk-slow-all", "--rate", "50", "--output", "json"];
+    let run = chaos_run(&home, &options).args(["--seed", &testkit::settings::seed().to_string()]).run().unwrap();
+    let report: Value = serde_json::from_str(&run.stdout).expect(&run.stderr);
+    // Such a short run may be inconclusive about other guarantees.
+    assert_ne!(report["verdict"], "violated", "{report:#}");
+    let mut guarantees = report["guarantees"].as_array().unwrap().iter();
+    assert!(guarantees.any(|it| it["name"] == "availability" && it["verdict"] == "held"), "{report:#}");
 }
 
 #[ignore = "needs `cargo xtask test`"]

@@ -96,6 +96,11 @@ fn machine_faults_take_effect_and_leave_no_files() {
     let mut cluster = Cluster::start_with_faults(1).unwrap();
     cluster.conclave(["secret", "create", "name"]).stdin("value").run().unwrap().success().unwrap();
     fault(&cluster, "clock 1 -10m");
+    assert_eq!(fault(&cluster, "suspend 1"), json!({"fault": "suspend", "node": 1, "changed": true}));
+    assert_eq!(fault(&cluster, "suspend 1")["changed"], false);
+    assert_eq!(fault(&cluster, "status")["nodes"][0]["state"], "suspended");
+    fault(&cluster, "resume 1");
+    assert_eq!(fault(&cluster, "disk-slow-all 1ms --calls all"), json!({"fault": "disk-slow-all", "nodes": [1]}));
     fault(&cluster, "disk-slow 1 1ms");
     let node = json!({"id": 1, "state": "running", "disk": "disk-slow", "clock_offset_s": -600});
     assert_eq!(fault(&cluster, "status")["nodes"][0], node);

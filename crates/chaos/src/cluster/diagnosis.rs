@@ -3,11 +3,13 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
+use client::Client;
 use client::raw::call_once;
 use proto::cluster::v1::{CheckHealthRequest, HealthFinding};
 
+use super::wait::Deadline;
 use super::{LocalCluster, Node};
-use crate::guarantees::health::{Diagnosis, Response};
+use crate::guarantees::health::{Diagnosis, Response, Symptom};
 
 /// How long the health check may take to name the node.
 const DIAGNOSIS_TIMEOUT: Duration = Duration::from_secs(30);
@@ -16,24 +18,47 @@ const CALL_TIMEOUT: Duration = Duration::from_secs(10);
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 impl LocalCluster {
-    /// Waits until another node reports `sick` under one of the health `checks`, and records the result.
-    pub(crate) async fn diagnose(&self, sick: Node, fault: &'static str, checks: &[&str]) -> Result<()> {
+    /// Calls `inject`, waits until another node reports `sick` under one of the health `checks` and blames no healthy
+    /// node, and records the result.
+    pub(crate) async fn diagnose(
+        &self,
+        sick: Node,
+        fault: &'static str,
+        checks: &'static [&'static str],
+        inject: impl FnOnce() -> Result<()>,
+    ) -> Result<()> {
         let observer = self.nodes().into_iter().find(|node| *node != sick).context("the cluster has no other node")?;
         let client = self.settings.client(&[observer.client_addr])?;
-        let names_node = |finding: &HealthFinding| {
-            finding.node == Some(sick.id) && finding.severity != "unknown" && checks.contains(&finding.check.as_str())
-        };
+        let symptom = Symptom { node: sick.id, checks, earlier: self.current_findings(&client).await? };
+        inject()?;
         let began = Instant::now();
         let response = loop {
             tokio::time::sleep(POLL_INTERVAL).await;
-            match Box::pin(call_once(&client, CheckHealthRequest {}, CALL_TIMEOUT)).await {
-                Ok(reply) if reply.message.findings.iter().any(names_node) => break Response::Named(began.elapsed()),
-                _ if began.elapsed() < DIAGNOSIS_TIMEOUT => {}
-                Ok(_) => break Response::Missed(began.elapsed()),
-                Err(error) => break Response::Failed(error.to_string()),
+            self.supervise()?;
+            let response = match findings(&client).await {
+                Ok(findings) => symptom.assess(&findings, began.elapsed()),
+                Err(error) => Response::Failed(format!("{error:#}")),
+            };
+            if matches!(response, Response::Named(_)) || began.elapsed() >= DIAGNOSIS_TIMEOUT {
+                break response;
             }
         };
         self.members().incidents.diagnoses.push(Diagnosis { node: sick.id, fault, response });
         Ok(())
     }
+
+    async fn current_findings(&self, client: &Client) -> Result<Vec<HealthFinding>> {
+        let deadline = Deadline::after(DIAGNOSIS_TIMEOUT, "the health check");
+        loop {
+            self.supervise()?;
+            match findings(client).await {
+                Ok(findings) => return Ok(findings),
+                Err(error) => deadline.retry(error).await?,
+            }
+        }
+    }
+}
+
+async fn findings(client: &Client) -> Result<Vec<HealthFinding>> {
+    Ok(Box::pin(call_once(client, CheckHealthRequest {}, CALL_TIMEOUT)).await?.message.findings)
 }

@@ -12,6 +12,7 @@ pub mod launch;
 mod node;
 pub mod ports;
 mod power;
+mod probe;
 mod reaper;
 mod replace;
 mod setup;
@@ -38,6 +39,7 @@ use self::launch::Server;
 use self::node::Slot;
 use self::ports::PortReservations;
 use self::reaper::Reaper;
+use crate::guarantees::availability::Probe;
 use crate::guarantees::health::Diagnosis;
 use crate::links::{Change, Links};
 use crate::machine::Machine;
@@ -87,7 +89,7 @@ struct Members {
     incidents: Incidents,
 }
 
-/// What happened to the nodes under power, disk and clock faults.
+/// What happened to the nodes during the faults.
 #[derive(Debug, Default)]
 pub(crate) struct Incidents {
     /// Nodes that should have returned, but did not.
@@ -97,6 +99,7 @@ pub(crate) struct Incidents {
     /// Why a power failure could not be simulated.
     pub(crate) obstacles: Vec<String>,
     pub(crate) diagnoses: Vec<Diagnosis>,
+    pub(crate) probes: Vec<Probe>,
     /// The nodes whose audit files were damaged, and when.
     pub(crate) damaged_trails: Vec<(u64, Instant)>,
 }
@@ -149,8 +152,8 @@ impl LocalCluster {
         Ok(())
     }
 
-    /// Heals all links, disks and clocks, resumes paused nodes, restarts dead ones, and completes a repair or an
-    /// interrupted replacement. Does not wait for a leader. Idempotent.
+    /// Heals all links, disks and clocks, resumes paused and suspended nodes, restarts dead ones, and completes a repair
+    /// or an interrupted replacement. Does not wait for a leader. Idempotent.
     pub async fn heal(&self) -> Result<()> {
         self.links.apply(&Change::HealAll)?;
         self.nodes().into_iter().try_for_each(|node| self.machine(node).heal())?;

@@ -9,13 +9,14 @@ use std::process::{Child, ExitStatus};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
+use futures_util::future::try_join_all;
 use parking_lot::MutexGuard;
 use rustix::process::{Pid, Signal, kill_process};
 
 use super::replace::Replacement;
 use super::wait::Deadline;
 use super::{LocalCluster, Members, Node};
-use crate::machine::Damage;
+use crate::machine::{Damage, is_stopped};
 
 /// How long after the start of a fault a node may exit because of it. Covers the fault and the request drain period.
 const TOLERATED_EXIT_WINDOW: Duration = Duration::from_secs(60);
@@ -23,6 +24,8 @@ const TOLERATED_EXIT_WINDOW: Duration = Duration::from_secs(60);
 const EXIT_POLL_INTERVAL: Duration = Duration::from_millis(2);
 /// How long a node may take to exit. Longer than its request drain period.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(30);
+/// How long a node may take to stop. A thread completes its current disk access first.
+const PAUSE_TIMEOUT: Duration = Duration::from_secs(30);
 /// The text with which Rust reports a panic.
 const PANIC_MARKER: &str = "panicked at";
 /// Settings for nodes that share a machine. Keeping few log entries lets a checkpoint force a snapshot transfer.
@@ -134,10 +137,16 @@ impl LocalCluster {
         Ok(())
     }
 
-    /// Restarts the nodes that a fault has made exit, as systemd would. A node may exit after its disk was healed.
+    /// Restarts the nodes that a fault has made exit, as systemd would, unless their disks are still broken. A node may
+    /// exit after its disk was healed.
     pub(super) fn supervise(&self) -> Result<()> {
         let due: Vec<Node> = self.reaped().slots.iter().filter(|it| it.needs_restart).map(|it| it.node).collect();
-        due.into_iter().try_for_each(|node| self.spawn_if_dead(node, &[]))
+        for node in due {
+            if self.machine(node).disk_fault()?.is_none() {
+                self.spawn_if_dead(node, &[])?;
+            }
+        }
+        Ok(())
     }
 
     pub(super) async fn wait_until_dead(&self, node: Node) {
@@ -146,8 +155,23 @@ impl LocalCluster {
         }
     }
 
-    pub(crate) fn pause(&self, node: Node) -> Result<()> {
-        self.signal(node, Signal::STOP)
+    /// Sends SIGSTOP to a node, and waits until it has stopped.
+    pub(crate) async fn pause(&self, node: Node) -> Result<()> {
+        self.signal(node, Signal::STOP)?;
+        let deadline = Deadline::after(PAUSE_TIMEOUT, format!("node {} to stop", node.id));
+        while !is_stopped(self.pid(node).with_context(|| format!("node {} has exited", node.id))?) {
+            deadline.tick().await?;
+        }
+        Ok(())
+    }
+
+    /// Pauses `nodes`, and stops their monotonic clocks until they are resumed.
+    pub(crate) async fn suspend(&self, nodes: &[Node]) -> Result<()> {
+        let suspend = |node: Node| async move {
+            self.pause(node).await?;
+            self.machine(node).stop_monotonic_clock()
+        };
+        try_join_all(nodes.iter().copied().map(suspend)).await.map(drop)
     }
 
     /// Returns how often `text` occurs in a node's log.

@@ -1,6 +1,7 @@
 //! The creation date of every version is near the real time at which it was written, during and after a clock fault.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::time::{Duration, SystemTime};
 
 use types::format::counted;
@@ -17,6 +18,8 @@ pub(crate) struct Observed {
     /// The real time at the start of the run.
     pub(crate) origin: Option<SystemTime>,
     pub(crate) created: BTreeMap<Version, SystemTime>,
+    /// When a node's clock was wrong.
+    pub(crate) clock_faults: Vec<Range<Duration>>,
 }
 
 pub(super) fn check(observed: &Observed, writes: &[Write]) -> Finding {
@@ -27,7 +30,14 @@ pub(super) fn check(observed: &Observed, writes: &[Write]) -> Finding {
     };
     let dates = counted(errors.len(), "creation date");
     if largest <= TOLERANCE {
-        return Finding::held(format!("the largest error in {dates} is {:.1} s", largest.as_secs_f64()));
+        let is_exposed = |write: &Write| observed.clock_faults.iter().any(|fault| fault.contains(&write.at));
+        return match errors.iter().filter(|(write, _)| is_exposed(write)).count() {
+            0 => Finding::inconclusive("no version was written while a clock was wrong"),
+            exposed => Finding::held(format!(
+                "the largest error in {dates} is {:.1} s; a clock was wrong for {exposed} of them",
+                largest.as_secs_f64()
+            )),
+        };
     }
     let wrong = errors.iter().filter(|(_, error)| *error > TOLERANCE).map(|(write, error)| {
         format!("the version written through node {} at {} is {} s off", write.node, time(write.at), error.as_secs())
@@ -53,7 +63,10 @@ mod tests {
         let writes = [Write { secret: "a".to_owned(), version, node: 1, at, outcome: WriteOutcome::Acknowledged }];
         for (minute, verdict) in [(50, Verdict::Violated), (59, Verdict::Held), (70, Verdict::Violated)] {
             let created = [(version, origin + Duration::from_mins(minute))].into();
-            assert_eq!(check(&Observed { origin: Some(origin), created }, &writes).verdict, verdict);
+            let mut observed = Observed { origin: Some(origin), created, clock_faults: Vec::new() };
+            assert_eq!(check(&observed, &writes).verdict, verdict.max(Verdict::Inconclusive));
+            observed.clock_faults.push(at..2 * at);
+            assert_eq!(check(&observed, &writes).verdict, verdict);
         }
     }
 }

@@ -4,6 +4,7 @@
 //! the observations. It reports that a guarantee held only if it has seen enough to be able to fail.
 
 pub(crate) mod audit;
+pub(crate) mod availability;
 pub(crate) mod dates;
 pub(crate) mod digest;
 pub(crate) mod durability;
@@ -41,6 +42,7 @@ pub enum Check {
     Recovery,
     Dates,
     Health,
+    Availability,
 }
 
 /// Everything that a run saw, except for the history.
@@ -58,6 +60,7 @@ pub(crate) struct Observations {
     pub(crate) recovery: recovery::Observed,
     pub(crate) dates: dates::Observed,
     pub(crate) diagnoses: Vec<health::Diagnosis>,
+    pub(crate) probes: Vec<availability::Probe>,
     pub(crate) unexpected: UnexpectedErrors,
     pub(crate) leaders: Vec<LeaderChange>,
 }
@@ -78,7 +81,7 @@ struct Finding {
 }
 
 impl Check {
-    pub const ALL: [Self; 11] = [
+    pub const ALL: [Self; 12] = [
         Self::Durability,
         Self::Linearizability,
         Self::Revocation,
@@ -90,11 +93,14 @@ impl Check {
         Self::Recovery,
         Self::Dates,
         Self::Health,
+        Self::Availability,
     ];
 
     /// Returns the checks of `chaos verify`. The others need to know the faults, or to share a clock with the cluster.
     pub fn for_existing_cluster() -> impl Iterator<Item = Self> {
-        Self::ALL.into_iter().filter(|check| !matches!(check, Self::Recovery | Self::Dates | Self::Health))
+        Self::ALL
+            .into_iter()
+            .filter(|check| !matches!(check, Self::Recovery | Self::Dates | Self::Health | Self::Availability))
     }
 
     /// Returns the stable name that reports use.
@@ -111,6 +117,7 @@ impl Check {
             Self::Recovery => "recovery",
             Self::Dates => "dates",
             Self::Health => "health",
+            Self::Availability => "availability",
         }
     }
 
@@ -127,6 +134,7 @@ impl Check {
             Self::Recovery => "Nodes return unaided",
             Self::Dates => "Dates stay near real time",
             Self::Health => "The health check names the sick node",
+            Self::Availability => "The healthy nodes serve during a fault",
         }
     }
 }
@@ -136,6 +144,18 @@ impl Observations {
         match mechanism {
             Mechanism::Permission => &mut self.permission,
             Mechanism::Key => &mut self.key,
+        }
+    }
+
+    /// Returns false if a check has nothing to judge, because the faults that it is about did not occur.
+    pub(crate) fn exercises(&self, check: Check) -> bool {
+        let recovery::Observed { faults, failures, obstacles, .. } = &self.recovery;
+        match check {
+            Check::Recovery => *faults > 0 || !failures.is_empty() || !obstacles.is_empty(),
+            Check::Dates => dates::check(&self.dates, &self.durability.writes).verdict != Verdict::Inconclusive,
+            Check::Health => !self.diagnoses.is_empty(),
+            Check::Availability => !self.probes.is_empty(),
+            _ => true,
         }
     }
 
@@ -153,6 +173,7 @@ impl Observations {
             Check::Recovery => recovery::check(&self.recovery, &self.progress),
             Check::Dates => dates::check(&self.dates, &self.durability.writes),
             Check::Health => health::check(&self.diagnoses),
+            Check::Availability => availability::check(&self.probes),
         };
         match finding.verdict {
             Verdict::Held | Verdict::Inconclusive if self.nodes.is_empty() => {

@@ -43,6 +43,7 @@ const SHRUNK_VIOLATIONS: usize = 8;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct CheckStats {
     pub keys: usize,
+    /// Only those with a definite result. Failed operations and unknown outcomes fit any order.
     pub operations: usize,
 }
 
@@ -75,7 +76,7 @@ fn check_within(history: &History, mut budget: Budget) -> Result<CheckStats, Fai
         return Err(Failure::Empty);
     }
     let mut undecided: Vec<Vec<&Operation>> = history.by_key().into_values().collect();
-    let stats = CheckStats { keys: undecided.len(), operations: history.operations.len() };
+    let stats = CheckStats { keys: undecided.len(), operations: history.tally().definite() };
     let mut violated = Vec::new();
     // Every key gets a cheap attempt before a hard one can use up the budget.
     for limit in attempts() {
@@ -135,6 +136,6 @@ fn shortest_violation(mut violated: Vec<(u64, Vec<&Operation>)>, is_untimed: boo
 impl fmt::Display for CheckStats {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let operations = counted(self.operations, "operation");
-        write!(f, "A valid order exists for {operations} on {}.", counted(self.keys, "key"))
+        write!(f, "A valid order exists for {operations} with a definite result, on {}.", counted(self.keys, "key"))
     }
 }

@@ -7,29 +7,42 @@ use std::{fmt, io};
 
 use anyhow::{Context, Result, ensure};
 
-use super::Machine;
+use super::{Machine, now};
 
 // The offsets of the fields.
 const IS_LOADED: u64 = 0;
 const IS_JOURNAL_INCOMPLETE: u64 = 8;
 const CLOCK_OFFSET_S: u64 = 16;
 const DISK: u64 = 24;
-const SYNC_DELAY_MS: u64 = 32;
-const CUT_COUNTDOWN: u64 = 40;
-const CUT_PATTERN: u64 = 48;
+const DISK_DELAY_MS: u64 = 32;
+const DISK_CALLS: u64 = 40;
+const MONOTONIC_LAG_NS: u64 = 48;
+const CUT_COUNTDOWN: u64 = 56;
+const CUT_PATTERN: u64 = 64;
 const CUT_PATTERN_BYTES: u64 = 256;
 
 /// A fault of the disk that holds a node's data directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DiskFault {
-    /// Every sync takes this much longer.
+    /// Every affected call takes this much longer.
     Slow(Duration),
-    /// Syncs block until the disk is healed.
+    /// Calls block until the disk is healed.
     Hang,
-    /// Syncs fail with `EIO`.
+    /// Calls fail with `EIO`.
     Error,
     /// Writes that would extend a file fail with `ENOSPC`. The reported free space does not change.
     Full,
+}
+
+/// The system calls that a slow, hung or failing disk affects. The values are sets of `enum call`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum DiskCalls {
+    /// Only syncs, as long as the page cache absorbs the writes.
+    Syncs = 1,
+    /// Only writes, as on a frozen file system. They stall before any sync begins.
+    Writes = 2,
+    /// Reads, writes and syncs.
+    All = 7,
 }
 
 impl Machine {
@@ -44,12 +57,18 @@ impl Machine {
         Ok(())
     }
 
-    /// Injects a disk fault in place of the current one.
+    /// Injects a disk fault that affects syncs, in place of the current one.
     pub fn set_disk_fault(&self, fault: DiskFault) -> Result<()> {
+        self.set_disk_fault_on(DiskCalls::Syncs, fault)
+    }
+
+    /// Injects a disk fault in place of the current one. A full disk always affects writes, whatever `calls` is.
+    pub fn set_disk_fault_on(&self, calls: DiskCalls, fault: DiskFault) -> Result<()> {
         self.ensure_loaded()?;
+        self.set(DISK_CALLS, calls as i64)?;
         let code = match fault {
             DiskFault::Slow(delay) => {
-                self.set(SYNC_DELAY_MS, delay.as_millis().try_into()?)?;
+                self.set(DISK_DELAY_MS, delay.as_millis().try_into()?)?;
                 1
             }
             DiskFault::Hang => 2,
@@ -61,7 +80,7 @@ impl Machine {
 
     pub fn disk_fault(&self) -> Result<Option<DiskFault>> {
         Ok(match self.field(DISK)? {
-            1 => Some(DiskFault::Slow(Duration::from_millis(self.field(SYNC_DELAY_MS)?.unsigned_abs()))),
+            1 => Some(DiskFault::Slow(Duration::from_millis(self.field(DISK_DELAY_MS)?.unsigned_abs()))),
             2 => Some(DiskFault::Hang),
             3 => Some(DiskFault::Error),
             4 => Some(DiskFault::Full),
@@ -80,7 +99,22 @@ impl Machine {
         self.field(CLOCK_OFFSET_S)
     }
 
-    /// Heals the disk and the clock, and cancels a pending power cut.
+    /// Turns a pause into a suspension: the monotonic clock stands still until the process continues, while the wall
+    /// clock keeps running. The process must already [have stopped](super::is_stopped).
+    pub fn stop_monotonic_clock(&self) -> Result<()> {
+        self.ensure_loaded()?;
+        match self.field(MONOTONIC_LAG_NS)? {
+            ..0 => Ok(()),
+            lag => self.set(MONOTONIC_LAG_NS, lag - i64::try_from(now().as_nanos())?),
+        }
+    }
+
+    /// Returns whether the monotonic clock stands still.
+    pub fn is_suspended(&self) -> Result<bool> {
+        Ok(self.field(MONOTONIC_LAG_NS)? < 0)
+    }
+
+    /// Heals the disk and the wall clock, and cancels a pending power cut.
     pub fn heal(&self) -> Result<()> {
         if !self.control_file().exists() {
             return Ok(());
@@ -99,7 +133,8 @@ impl Machine {
     /// Creates the file if necessary, and resets the fields that belong to one process.
     pub(super) fn prepare_control(&self) -> Result<()> {
         self.open_control()?.set_len(CUT_PATTERN + CUT_PATTERN_BYTES)?;
-        [IS_LOADED, IS_JOURNAL_INCOMPLETE, CUT_COUNTDOWN].into_iter().try_for_each(|field| self.set(field, 0))
+        let fields = [IS_LOADED, IS_JOURNAL_INCOMPLETE, MONOTONIC_LAG_NS, CUT_COUNTDOWN];
+        fields.into_iter().try_for_each(|field| self.set(field, 0))
     }
 
     pub(super) fn ensure_complete_journal(&self) -> Result<()> {
@@ -141,15 +176,24 @@ impl DiskFault {
     pub fn name(self) -> &'static str {
         crate::nemesis::FaultKind::from(self).name()
     }
+
+    /// Returns a phrase such as `syncs hang`.
+    pub fn describe(self, calls: DiskCalls) -> String {
+        match self {
+            Self::Slow(delay) => format!("{calls} are delayed by {} ms", delay.as_millis()),
+            Self::Hang => format!("{calls} hang"),
+            Self::Error => format!("{calls} fail"),
+            Self::Full => "the disk is full".to_owned(),
+        }
+    }
 }
 
-impl fmt::Display for DiskFault {
+impl fmt::Display for DiskCalls {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Slow(delay) => write!(f, "syncs are delayed by {} ms", delay.as_millis()),
-            Self::Hang => f.write_str("syncs hang"),
-            Self::Error => f.write_str("syncs fail"),
-            Self::Full => f.write_str("the disk is full"),
-        }
+        f.write_str(match self {
+            Self::Syncs => "syncs",
+            Self::Writes => "writes",
+            Self::All => "reads, writes and syncs",
+        })
     }
 }

@@ -25,9 +25,10 @@ pub struct Damage {
 }
 
 impl Damage {
-    pub(super) fn inflict(root: &Path, seed: u64) -> Result<Self> {
+    /// Damages a file of any kind, or of the `only` one.
+    pub(super) fn inflict(root: &Path, only: Option<&str>, seed: u64) -> Result<Self> {
         let mut random = Rng::with_seed(seed);
-        let path = choose_file(root, &mut random)?;
+        let path = choose_file(root, only, &mut random)?;
         let file = root.join(&path);
         let original = fs::read(&file).with_context(|| format!("cannot read {}", file.display()))?;
         // Segments are preallocated, so most of their data is near the start.
@@ -69,12 +70,12 @@ impl Damage {
 }
 
 /// Chooses a file that is not empty. Every kind of file is equally likely.
-fn choose_file(root: &Path, random: &mut Rng) -> Result<PathBuf> {
+fn choose_file(root: &Path, only: Option<&str>, random: &mut Rng) -> Result<PathBuf> {
     let mut kinds = BTreeMap::<String, Vec<PathBuf>>::new();
     for (path, metadata) in image::list(root)? {
         let kind = file_kind(&path);
         let is_unused = kind.split('/').any(|name| UNUSED_PREFIXES.iter().any(|prefix| name.starts_with(prefix)));
-        if metadata.is_file() && metadata.len() > 0 && !is_unused {
+        if metadata.is_file() && metadata.len() > 0 && !is_unused && only.is_none_or(|only| only == kind) {
             kinds.entry(kind).or_default().push(path);
         }
     }

@@ -1,4 +1,4 @@
-//! Faults of the machine under a node: its power, its disk and its clock.
+//! Faults of the machine under a node: its power, its disk and its clocks.
 //!
 //! A library that is preloaded into the server (`preload.c`) injects the faults that a control file selects, and
 //! journals every change under the data directory. After the server is killed, the journal shows which data was not
@@ -12,6 +12,8 @@ mod journal;
 mod power;
 
 #[cfg(test)]
+mod preload_tests;
+#[cfg(test)]
 mod tests;
 
 use std::ffi::OsString;
@@ -24,7 +26,7 @@ use std::sync::OnceLock;
 use anyhow::{Context, Result, ensure};
 use rustix::fs::{MemfdFlags, memfd_create};
 
-pub use self::control::DiskFault;
+pub use self::control::{DiskCalls, DiskFault};
 pub use self::damage::Damage;
 pub use self::image::Image;
 pub use self::journal::{Journal, now};
@@ -97,7 +99,13 @@ impl Machine {
     /// Damages a random file. The process must have exited.
     pub fn corrupt(&self, seed: u64) -> Result<Damage> {
         self.discard_journal()?;
-        Damage::inflict(&self.data_dir, seed)
+        Damage::inflict(&self.data_dir, None, seed)
+    }
+
+    /// Damages a segment of the Raft log. The process must have exited.
+    pub(crate) fn corrupt_log(&self, seed: u64) -> Result<Damage> {
+        self.discard_journal()?;
+        Damage::inflict(&self.data_dir, Some("log/*.log"), seed)
     }
 
     /// Removes the machine's own files, and with them all faults. The process must have exited.
@@ -124,6 +132,15 @@ impl Machine {
 /// Fails if this platform cannot inject power, disk and clock faults.
 pub fn ensure_supported() -> Result<()> {
     library().map(drop)
+}
+
+/// Returns whether every thread of a process has stopped after SIGSTOP.
+pub fn is_stopped(pid: u32) -> bool {
+    let Ok(threads) = fs::read_dir(format!("/proc/{pid}/task")) else { return false };
+    threads.flatten().all(|thread| {
+        let stat = fs::read_to_string(thread.path().join("stat")).unwrap_or_default();
+        stat.rsplit_once(") ").is_some_and(|(_, rest)| rest.starts_with(['T', 't']))
+    })
 }
 
 /// Returns the library as a file in memory, which works even if `/tmp` is mounted `noexec`. Child processes inherit the

@@ -14,9 +14,11 @@
 #include <fcntl.h>
 #include <fnmatch.h>
 #include <limits.h>
+#include <linux/futex.h>
 #include <pthread.h>
 #include <signal.h>
 #include <stdarg.h>
+#include <stdatomic.h>
 #include <stdbool.h>
 #include <stdint.h>
 #include <stdio.h>
@@ -33,8 +35,10 @@
 #define MAX_JOURNAL_BYTES (1L << 30)
 #define POLL_INTERVAL_US 5000
 #define CURRENT_OFFSET (-1)
+#define NS_PER_S 1000000000
 
 enum disk { HEALTHY, SLOW, HUNG, FAILING, FULL };
+enum call { SYNCS = 1, WRITES = 2, READS = 4 };
 enum kind { NO_CHANGE, CREATE, MKDIR, REMOVE, RENAME, LINK, WRITE, TRUNCATE, SYNC };
 
 struct control {
@@ -42,7 +46,11 @@ struct control {
     _Atomic int64_t is_journal_incomplete;
     _Atomic int64_t clock_offset_s;
     _Atomic int64_t disk;
-    _Atomic int64_t sync_delay_ms;
+    _Atomic int64_t disk_delay_ms;
+    // The calls that a slow, hung or failing disk affects: a set of `enum call`.
+    _Atomic int64_t disk_calls;
+    // How far the monotonic clock is behind. While the process is suspended, minus the time at which it stands still.
+    _Atomic int64_t monotonic_lag_ns;
     // If positive, the number of syncs of files that match `cut_pattern` until the process is killed.
     _Atomic int64_t cut_countdown;
     char cut_pattern[256];
@@ -91,17 +99,71 @@ static int fail(int error) {
 
 // Clocks
 
+static int read_clock(clockid_t clock, struct timespec *time) {
+    return real_clock_gettime ? real_clock_gettime(clock, time) : syscall(SYS_clock_gettime, clock, time);
+}
+
+// The machine's real monotonic time, which all journals share.
+static int64_t monotonic_ns(void) {
+    struct timespec time;
+    read_clock(CLOCK_MONOTONIC, &time);
+    return time.tv_sec * NS_PER_S + time.tv_nsec;
+}
+
+// The monotonic time without suspensions. The first call after a suspension restarts the clock where it stopped, so
+// any SIGCONT wakes the process. A thread that was suspended inside this function sees a different lag and tries again.
+static int64_t awake_ns(void) {
+    for (;;) {
+        int64_t lag = control->monotonic_lag_ns, now = monotonic_ns();
+        if (lag < 0) atomic_compare_exchange_strong(&control->monotonic_lag_ns, &lag, now + lag);
+        else if (lag == control->monotonic_lag_ns) return now - lag;
+    }
+}
+
+static int64_t monotonic_lag_ns(void) {
+    int64_t lag;
+    while ((lag = control->monotonic_lag_ns) < 0) awake_ns();
+    return lag;
+}
+
 int clock_gettime(clockid_t clock, struct timespec *time) {
-    int result = real_clock_gettime ? real_clock_gettime(clock, time) : syscall(SYS_clock_gettime, clock, time);
+    if (clock == CLOCK_MONOTONIC) {
+        int64_t now = awake_ns();
+        *time = (struct timespec){now / NS_PER_S, now % NS_PER_S};
+        return 0;
+    }
+    int result = read_clock(clock, time);
     bool is_wall_clock = clock == CLOCK_REALTIME || clock == CLOCK_REALTIME_COARSE;
     if (result == 0 && is_wall_clock) time->tv_sec += control->clock_offset_s;
     return result;
 }
 
-static int64_t monotonic_ns(void) {
-    struct timespec time;
-    clock_gettime(CLOCK_MONOTONIC, &time);
-    return time.tv_sec * 1000000000 + time.tv_nsec;
+static struct timespec postpone(struct timespec time, int64_t ns) {
+    ns += time.tv_nsec;
+    if (__builtin_add_overflow(time.tv_sec, ns / NS_PER_S, &time.tv_sec)) time.tv_sec = LONG_MAX;
+    time.tv_nsec = ns % NS_PER_S;
+    return time;
+}
+
+// The standard library passes monotonic deadlines to the kernel, whose clock has not stood still. Without this
+// translation, every timed wait would expire early after a suspension.
+long syscall(long number, ...) {
+    // Other libraries may call this function before the constructor has run.
+    static long (*_Atomic real_syscall)(long, ...);
+    if (!real_syscall) real_syscall = dlsym(RTLD_NEXT, "syscall");
+    long words[6];
+    va_list arguments;
+    va_start(arguments, number);
+    for (int i = 0; i < 6; i++) words[i] = va_arg(arguments, long);
+    va_end(arguments);
+    bool has_deadline = number == SYS_futex && ((int)words[1] & ~FUTEX_PRIVATE_FLAG) == FUTEX_WAIT_BITSET && words[3];
+    if (!has_deadline) return real_syscall(number, words[0], words[1], words[2], words[3], words[4], words[5]);
+    for (;;) {
+        int64_t lag = monotonic_lag_ns();
+        struct timespec deadline = postpone(*(const struct timespec *)words[3], lag);
+        long result = real_syscall(number, words[0], words[1], words[2], &deadline, words[4], words[5]);
+        if (result >= 0 || errno != ETIMEDOUT || lag == monotonic_lag_ns()) return result;
+    }
 }
 
 // Paths. Each of these functions returns whether the file is under the root.
@@ -177,6 +239,35 @@ int execvp(const char *program, char *const arguments[]) {
     return result;
 }
 
+// Disk faults
+
+static bool is_affected(enum call call) { return control->disk != HEALTHY && (control->disk_calls & call); }
+
+static bool is_stalled(int64_t started) {
+    int64_t elapsed_ms = (monotonic_ns() - started) / 1000000;
+    return control->disk == HUNG || (control->disk == SLOW && elapsed_ms < control->disk_delay_ms);
+}
+
+// Waits for as long as the disk stalls a call, and returns whether the call may proceed.
+static bool access_disk(enum call call) {
+    int64_t started = monotonic_ns();
+    while (is_affected(call) && is_stalled(started)) usleep(POLL_INTERVAL_US);
+    return !is_affected(call) || control->disk != FAILING;
+}
+
+static bool may_read(int fd) {
+    struct file file;
+    return !is_affected(READS) || !resolve_fd(fd, &file) || access_disk(READS);
+}
+
+ssize_t read(int fd, void *data, size_t length) {
+    return may_read(fd) ? syscall(SYS_read, fd, data, length) : fail(EIO);
+}
+
+ssize_t pread64(int fd, void *data, size_t length, off64_t offset) {
+    return may_read(fd) ? syscall(SYS_pread64, fd, data, length, offset) : fail(EIO);
+}
+
 // Syncs
 
 static void cut_power_if_due(const struct file *file) {
@@ -186,18 +277,12 @@ static void cut_power_if_due(const struct file *file) {
     kill(getpid(), SIGKILL);
 }
 
-static bool is_stalled(int64_t started) {
-    int64_t elapsed_ms = (monotonic_ns() - started) / 1000000;
-    return control->disk == HUNG || (control->disk == SLOW && elapsed_ms < control->sync_delay_ms);
-}
-
 static int sync_file(long call, int fd) {
     struct file file;
     if (!resolve_fd(fd, &file)) return syscall(call, fd);
     int64_t started = monotonic_ns();
     cut_power_if_due(&file);
-    while (is_stalled(started)) usleep(POLL_INTERVAL_US);
-    if (control->disk == FAILING) return fail(EIO);
+    if (!access_disk(SYNCS)) return fail(EIO);
     int result = syscall(call, fd);
     if (result == 0 && file.status.st_nlink > 0) {
         begin_record();
@@ -226,6 +311,7 @@ static off64_t write_position(int fd, off64_t offset) {
 static ssize_t write_file(int fd, const void *data, size_t length, off64_t offset) {
     struct file file;
     if (!resolve_fd(fd, &file)) return real_write(fd, data, length, offset);
+    if (!access_disk(WRITES)) return fail(EIO);
     if (control->disk == FULL && write_position(fd, offset) + (off64_t)length > file.status.st_size) {
         return fail(ENOSPC);
     }

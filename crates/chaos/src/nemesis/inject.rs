@@ -9,7 +9,7 @@ use super::LEADER_TIMEOUT;
 use super::plan::{Fault, LEADER, Rank};
 use crate::cluster::{LocalCluster, Node};
 use crate::links::Change;
-use crate::machine::DiskFault;
+use crate::machine::{DiskCalls, DiskFault};
 
 /// What a node logs when it has received a snapshot.
 const SNAPSHOT_RECEIVED: &str = "snapshot received";
@@ -22,6 +22,8 @@ const CHECKPOINT_INTERVAL: Duration = Duration::from_millis(300);
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(20);
 /// How long to wait for a checkpoint on a full disk, which the node may keep retrying.
 const FULL_CHECKPOINT_TIMEOUT: Duration = Duration::from_secs(2);
+/// The clock error beyond which a node may consider its peers' certificates invalid.
+const CERTIFICATE_MARGIN: Duration = Duration::from_hours(24);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The nodes of a cluster, indexed by rank.
@@ -39,6 +41,10 @@ impl Roles {
         Self { successors: nodes.iter().map(|node| cluster.successor(*node).id).collect(), nodes }
     }
 
+    pub(super) fn count(&self) -> usize {
+        self.nodes.len()
+    }
+
     /// Returns the node IDs in ascending order.
     pub(super) fn ids(&self, ranks: &[Rank]) -> Vec<u64> {
         let mut ids: Vec<u64> = ranks.iter().map(|rank| self.nodes[*rank].id).collect();
@@ -48,15 +54,24 @@ impl Roles {
 
     pub(super) fn describe(&self, fault: &Fault) -> String {
         let detail = match fault {
-            Fault::Delay(node, delay) | Fault::Disk(node, DiskFault::Slow(delay)) => {
-                format!("{} by {} ms", self.list(&[*node]), delay.as_millis())
+            Fault::Delay(node, delay) => format!("{} by {} ms", self.list(&[*node]), delay.as_millis()),
+            Fault::Disk(node, fault, calls) => format!("{}: {}", self.list(&[*node]), fault.describe(*calls)),
+            Fault::DiskSlowAll { delay, successor } => {
+                let election = match successor {
+                    Some(to) => self.describe(&Fault::Transfer { to: *to }),
+                    None => self.describe(&Fault::Kill(vec![LEADER])),
+                };
+                format!("by {} ms, and {election}", delay.as_millis())
+            }
+            Fault::CorruptWithLag { node, lagging, .. } => {
+                format!("{}, ahead of {}", self.list(&[*node]), self.list(lagging))
             }
             Fault::Clock { node, seconds } => format!("{} by {seconds:+} s", self.list(&[*node])),
             Fault::Kill(_)
             | Fault::KillAll(_)
             | Fault::Power { .. }
             | Fault::PowerAll { .. }
-            | Fault::Disk(..)
+            | Fault::Suspend(_)
             | Fault::Corrupt { .. }
             | Fault::Stop(_)
             | Fault::Pause(_)
@@ -77,7 +92,7 @@ impl Roles {
         self.ids(ranks).into_iter().map(name).collect::<Vec<_>>().join(", ")
     }
 
-    fn select(&self, ranks: &[Rank]) -> Vec<Node> {
+    pub(super) fn select(&self, ranks: &[Rank]) -> Vec<Node> {
         ranks.iter().map(|rank| self.nodes[*rank]).collect()
     }
 
@@ -93,7 +108,8 @@ pub(super) async fn inject(cluster: &LocalCluster, fault: &Fault, roles: &Roles)
     let injected = match fault {
         Fault::Kill(nodes) | Fault::KillAll(nodes) => cluster.terminate(&roles.select(nodes), Signal::KILL).await,
         Fault::Stop(node) => cluster.terminate(&[roles.nodes[*node]], Signal::TERM).await,
-        Fault::Pause(node) => cluster.pause(roles.nodes[*node]),
+        Fault::Pause(node) => cluster.pause(roles.nodes[*node]).await,
+        Fault::Suspend(nodes) => cluster.suspend(&roles.select(nodes)).await,
         Fault::Partition { minority: left, majority: right } | Fault::Bridge { left, right, .. } => {
             change(Change::Partition(vec![roles.slots(left), roles.slots(right)]))
         }
@@ -102,7 +118,14 @@ pub(super) async fn inject(cluster: &LocalCluster, fault: &Fault, roles: &Roles)
         Fault::Transfer { to } => cluster.transfer_leadership(roles.nodes[LEADER], roles.nodes[*to]).await,
         Fault::Snapshot(node) => force_snapshot(cluster, roles.nodes[*node]).await,
         Fault::Replace(node) => cluster.replace(roles.nodes[*node]).await,
-        Fault::Disk(node, fault) => break_disk(cluster, roles.nodes[*node], *fault).await,
+        Fault::Disk(node, fault, calls) => break_disk(cluster, roles.nodes[*node], *fault, *calls).await,
+        Fault::DiskSlowAll { delay, successor } => {
+            let successor = successor.map(|rank| roles.nodes[rank]);
+            return elect_on_slow_disks(cluster, *delay, roles.nodes[LEADER], successor).await;
+        }
+        Fault::CorruptWithLag { node, lagging, seed } => {
+            return cluster.corrupt_with_lag(roles.nodes[*node], &roles.select(lagging), *seed).await.map(Some);
+        }
         Fault::Clock { node, seconds } => step_clock(cluster, roles.nodes[*node], *seconds).await,
         Fault::Corrupt { node, seed } => return cluster.corrupt(roles.nodes[*node], *seed).await.map(Some),
         Fault::Power { nodes, seed } | Fault::PowerAll { nodes, seed } => {
@@ -113,26 +136,51 @@ pub(super) async fn inject(cluster: &LocalCluster, fault: &Fault, roles: &Roles)
     injected.map(|()| None)
 }
 
-async fn break_disk(cluster: &LocalCluster, node: Node, fault: DiskFault) -> Result<()> {
-    if matches!(fault, DiskFault::Error | DiskFault::Full) {
-        cluster.tolerate_exit(node)?;
-    }
-    cluster.machine(node).set_disk_fault(fault)?;
+async fn break_disk(cluster: &LocalCluster, node: Node, fault: DiskFault, calls: DiskCalls) -> Result<()> {
+    let inject = || {
+        if matches!(fault, DiskFault::Error | DiskFault::Full) {
+            cluster.tolerate_exit(node)?;
+        }
+        cluster.machine(node).set_disk_fault_on(calls, fault)
+    };
     match fault {
-        DiskFault::Slow(_) | DiskFault::Hang => cluster.diagnose(node, fault.name(), &["disk", "node-down"]).await,
-        DiskFault::Error => cluster.diagnose(node, fault.name(), &["disk", "node-down", "audit-trail"]).await,
+        DiskFault::Slow(_) | DiskFault::Hang => cluster.diagnose(node, fault.name(), &["disk"], inject).await,
+        // A node that cannot write its log exits.
+        DiskFault::Error => cluster.diagnose(node, fault.name(), &["disk", "node-down", "audit-trail"], inject).await,
         // The logs are preallocated, so only a checkpoint needs space soon. The health check sees the real free space.
         DiskFault::Full => {
+            inject()?;
             let _out_of_space = tokio::time::timeout(FULL_CHECKPOINT_TIMEOUT, cluster.checkpoint(node)).await;
             Ok(())
         }
     }
 }
 
+/// Slows down every disk, and transfers leadership to `successor` or else kills the leader. An undisturbed leader would
+/// hide that none can be elected.
+async fn elect_on_slow_disks(
+    cluster: &LocalCluster,
+    delay: Duration,
+    leader: Node,
+    successor: Option<Node>,
+) -> Result<Option<String>> {
+    cluster.nodes().into_iter().try_for_each(|node| cluster.machine(node).set_disk_fault(DiskFault::Slow(delay)))?;
+    let details = match successor {
+        Some(successor) => match cluster.transfer_leadership(leader, successor).await {
+            Ok(()) => return Ok(None),
+            Err(error) => Some(format!("killed {} after the transfer failed ({error:#})", leader.id)),
+        },
+        None => None,
+    };
+    cluster.terminate(&[leader], Signal::KILL).await?;
+    Ok(details)
+}
+
 async fn step_clock(cluster: &LocalCluster, node: Node, seconds: i64) -> Result<()> {
-    cluster.machine(node).set_clock_offset(seconds)?;
-    // A node that considers its peers' certificates invalid is unreachable.
-    cluster.diagnose(node, "clock", &["clock", "node-down", "network"]).await
+    // A node that rejects its peers' certificates cannot tell them its time.
+    let may_be_unreachable = seconds.unsigned_abs() > CERTIFICATE_MARGIN.as_secs();
+    let checks: &[&str] = if may_be_unreachable { &["clock", "node-down", "network"] } else { &["clock"] };
+    cluster.diagnose(node, "clock", checks, || cluster.machine(node).set_clock_offset(seconds)).await
 }
 
 /// Kills a node, makes the others purge the entries that it misses, and restarts it.

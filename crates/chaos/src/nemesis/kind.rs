@@ -36,11 +36,11 @@ pub enum FaultKind {
     Power,
     /// Cuts the power of all nodes at once.
     PowerAll,
-    /// Delays the syncs of one node.
+    /// Slows down the disk of one node.
     DiskSlow,
-    /// Blocks the syncs of one node.
+    /// Blocks the disk of one node.
     DiskHang,
-    /// Makes the syncs of one node fail.
+    /// Makes the disk of one node return errors.
     DiskError,
     /// Keeps the files of one node from growing.
     DiskFull,
@@ -48,6 +48,10 @@ pub enum FaultKind {
     Clock,
     /// Damages one file of one node.
     Corrupt,
+    /// Pauses a minority of the nodes or all of them, and stops their monotonic clocks.
+    Suspend,
+    /// Delays the syncs of all nodes, and forces an election.
+    DiskSlowAll,
 }
 
 /// A name that is not a [`FaultKind`].
@@ -56,7 +60,7 @@ pub enum FaultKind {
 pub struct UnknownFault(String);
 
 impl FaultKind {
-    pub const ALL: [Self; 19] = [
+    pub const ALL: [Self; 21] = [
         Self::Kill,
         Self::KillAll,
         Self::Stop,
@@ -76,6 +80,8 @@ impl FaultKind {
         Self::DiskFull,
         Self::Clock,
         Self::Corrupt,
+        Self::Suspend,
+        Self::DiskSlowAll,
     ];
 
     /// Returns the kinds that a run injects unless told otherwise. Adding one would change what existing seeds mean.
@@ -86,7 +92,8 @@ impl FaultKind {
     /// Returns whether the nodes must run with the library of [`crate::machine`].
     pub(crate) fn needs_library(self) -> bool {
         self.cuts_power()
-            || matches!(self, Self::DiskSlow | Self::DiskHang | Self::DiskError | Self::DiskFull | Self::Clock)
+            || matches!(self, Self::DiskSlow | Self::DiskHang | Self::DiskError | Self::DiskFull | Self::DiskSlowAll)
+            || matches!(self, Self::Clock | Self::Suspend)
     }
 
     pub(crate) fn cuts_power(self) -> bool {
@@ -101,11 +108,13 @@ impl FaultKind {
     /// Returns what the fault affects. Reports use one color for each category.
     pub(crate) fn category(self) -> &'static str {
         match self {
-            Self::Kill | Self::KillAll | Self::Stop | Self::Pause => "process",
+            Self::Kill | Self::KillAll | Self::Stop | Self::Pause | Self::Suspend => "process",
             Self::Partition | Self::OneWay | Self::Bridge | Self::Delay => "network",
             Self::Transfer | Self::Snapshot | Self::Replace => "cluster",
             Self::Power | Self::PowerAll => "power",
-            Self::DiskSlow | Self::DiskHang | Self::DiskError | Self::DiskFull | Self::Corrupt => "disk",
+            Self::DiskSlow | Self::DiskHang | Self::DiskError | Self::DiskFull | Self::DiskSlowAll | Self::Corrupt => {
+                "disk"
+            }
             Self::Clock => "clock",
         }
     }
@@ -131,6 +140,8 @@ impl FaultKind {
             Self::DiskFull => "disk-full",
             Self::Clock => "clock",
             Self::Corrupt => "corrupt",
+            Self::Suspend => "suspend",
+            Self::DiskSlowAll => "disk-slow-all",
         }
     }
 }
@@ -175,7 +186,7 @@ mod tests {
         let names = "kill,kill-all,stop,pause,partition,one-way,bridge,delay,transfer,snapshot,replace";
         let parsed: Vec<FaultKind> = names.split(',').map(|name| name.parse().unwrap()).collect();
         assert_eq!(parsed, FaultKind::defaults());
-        let others = "power,power-all,disk-slow,disk-hang,disk-error,disk-full,clock,corrupt";
+        let others = "power,power-all,disk-slow,disk-hang,disk-error,disk-full,clock,corrupt,suspend,disk-slow-all";
         assert_eq!(FaultKind::ALL.map(FaultKind::name).join(","), format!("{names},{others}"));
         let error = "fire".parse::<FaultKind>().unwrap_err().to_string();
         assert!(error.contains("\"fire\"") && error.contains("kill-all"), "{error}");

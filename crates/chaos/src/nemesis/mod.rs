@@ -1,6 +1,7 @@
 //! The nemesis: injects a seeded sequence of faults into a [`LocalCluster`] and records what it did.
 //!
-//! Each step waits for a leader, injects one fault and sometimes a second, and then heals both.
+//! Each step waits for a leader, injects one fault and sometimes a second, and then heals both. Faults that
+//! the cluster must tolerate are held until the healthy nodes have served a write and a read.
 
 mod inject;
 mod kind;
@@ -15,8 +16,8 @@ pub use self::kind::{FaultKind, UnknownFault};
 pub use self::plan::Plan;
 
 use self::inject::Roles;
-use self::plan::{Fault, Step};
-use crate::cluster::LocalCluster;
+use self::plan::{Fault, Step, must_serve};
+use crate::cluster::{LocalCluster, Node};
 
 /// How long a step waits for a leader before it gives up on its fault.
 const LEADER_TIMEOUT: Duration = Duration::from_secs(10);
@@ -70,7 +71,8 @@ impl Outcome {
     }
 }
 
-/// Executes `plan` until its duration has elapsed or `cancel` is triggered, then heals the cluster.
+/// Executes `plan` until its duration has elapsed or `cancel` is triggered, then heals the cluster. A fault is held
+/// beyond that time while the healthy nodes have yet to serve.
 ///
 /// The `snapshot` fault needs clients that write in the meantime.
 pub async fn run(
@@ -80,18 +82,28 @@ pub async fn run(
     cancel: &CancellationToken,
     observe: &(dyn Fn(Event<'_>) + Sync),
 ) -> Outcome {
-    let mut nemesis =
-        Nemesis { cluster, origin, began: Instant::now(), duration: plan.duration(), observe, active: Vec::new() };
+    let mut nemesis = Nemesis {
+        cluster,
+        origin,
+        began: Instant::now(),
+        duration: plan.duration(),
+        observe,
+        active: Vec::new(),
+        awaited: Vec::new(),
+        is_healed: true,
+    };
     let mut faults = Vec::new();
     for step in plan.steps() {
         if nemesis.remaining() < step.quiet + FINAL_MARGIN {
             break;
         }
         if cancel.run_until_cancelled(Box::pin(nemesis.execute(&step))).await.is_none() {
+            // Otherwise, an outage that makes the user's command give up would go unreported.
+            Box::pin(nemesis.await_service()).await;
             break;
         }
         // Healing is idempotent, so the final attempt reports any error that persists.
-        let _retried = cancel.run_until_cancelled(Box::pin(cluster.heal())).await;
+        nemesis.is_healed = matches!(cancel.run_until_cancelled(Box::pin(cluster.heal())).await, Some(Ok(())));
         faults.extend(nemesis.end_active());
     }
     cancel.run_until_cancelled(tokio::time::sleep(nemesis.remaining())).await;
@@ -108,6 +120,10 @@ struct Nemesis<'a> {
     observe: &'a (dyn Fn(Event<'_>) + Sync),
     /// The faults of the current step.
     active: Vec<FaultRecord>,
+    /// The nodes that must serve before the active faults are healed.
+    awaited: Vec<Node>,
+    /// False if the previous step has left a node out of service, which may cost the cluster its majority.
+    is_healed: bool,
 }
 
 impl Nemesis<'_> {
@@ -130,11 +146,34 @@ impl Nemesis<'_> {
             }
         };
         self.inject(&step.fault, &roles).await;
-        self.sleep(step.hold / 2).await;
-        if let Some(second) = step.overlap.as_ref().filter(|_| !self.remaining().is_zero()) {
+        let healthy = |faults: &[&Fault]| roles.select(&must_serve(faults, roles.count()));
+        let Some(second) = &step.overlap else { return self.hold(step.hold, healthy(&[&step.fault])).await };
+        // If the cluster tolerates both faults, the second does not wait for it to recover from the first.
+        let during_both = healthy(&[&step.fault, second]);
+        let during_first = if during_both.is_empty() { healthy(&[&step.fault]) } else { Vec::new() };
+        self.hold(step.hold / 2, during_first).await;
+        if !self.remaining().is_zero() {
             self.inject(second, &roles).await;
         }
-        self.sleep(step.hold / 2).await;
+        self.hold(step.hold / 2, during_both).await;
+    }
+
+    /// Keeps the active faults in place for `duration`, and until the `healthy` nodes have served.
+    async fn hold(&mut self, duration: Duration, healthy: Vec<Node>) {
+        let elapsed = tokio::time::sleep(duration.min(self.remaining()));
+        if self.is_healed && self.active.iter().all(|fault| fault.error.is_none()) {
+            self.awaited = healthy;
+            Box::pin(self.await_service()).await;
+        }
+        elapsed.await;
+    }
+
+    async fn await_service(&mut self) {
+        if !self.awaited.is_empty() {
+            let faults: Vec<&str> = self.active.iter().map(|fault| fault.description.as_str()).collect();
+            self.cluster.probe(&self.awaited, faults.join(" and ")).await;
+            self.awaited.clear();
+        }
     }
 
     async fn inject(&mut self, fault: &Fault, roles: &Roles) {

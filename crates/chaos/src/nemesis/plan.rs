@@ -3,13 +3,14 @@
 //! A plan refers to nodes by rank, because the identity of the leader at the time of a fault depends on timing, not on
 //! the seed.
 
+use std::collections::BTreeSet;
 use std::ops::Range;
 use std::time::Duration;
 
 use fastrand::Rng;
 
 use super::FaultKind;
-use crate::machine::DiskFault;
+use crate::machine::{DiskCalls, DiskFault};
 
 /// How long a fault lasts, from about one election to several.
 const HOLD_MS: Range<u64> = 600..2_600;
@@ -17,8 +18,15 @@ const HOLD_MS: Range<u64> = 600..2_600;
 const QUIET_MS: Range<u64> = 400..1_100;
 /// The one-way latency of a delayed link. The upper end exceeds the default election timeout.
 const DELAY_MS: Range<u64> = 30..500;
-/// How much longer the syncs of a slow disk take.
-const SYNC_DELAY_MS: Range<u64> = 2_000..3_000;
+/// How long a suspension lasts: longer than the difference between two clocks that the nodes ignore.
+const SUSPENSION_MS: Range<u64> = 6_000..9_000;
+/// How often a suspension affects all nodes, as on a laptop.
+const SUSPEND_ALL_PERCENT: u8 = 30;
+/// How much longer the calls to one slow disk take.
+const DISK_DELAY_MS: Range<u64> = 2_000..3_000;
+/// How much longer syncs take if all disks are slow. Storing a vote then takes longer than the election timeout.
+const SHARED_DISK_DELAY_MS: Range<u64> = 350..500;
+const DISK_CALLS: [DiskCalls; 3] = [DiskCalls::Syncs, DiskCalls::Writes, DiskCalls::All];
 /// Clock steps in seconds: within the tolerance of signatures, beyond it, and beyond the validity of certificates. A
 /// step back stays within the 90 days that an audit search covers.
 const CLOCK_OFFSETS: [i64; 6] = [600, -600, 7_200, -7_200, 3_650 * 86_400, -30 * 86_400];
@@ -88,7 +96,7 @@ pub(super) struct Step {
     pub(super) fault: Fault,
     /// A second fault that starts halfway through the first.
     pub(super) overlap: Option<Fault>,
-    /// The time until both are healed.
+    /// The shortest time until both are healed.
     pub(super) hold: Duration,
 }
 
@@ -108,9 +116,12 @@ pub(super) enum Fault {
     Replace(Rank),
     Power { nodes: Vec<Rank>, seed: u64 },
     PowerAll { nodes: Vec<Rank>, seed: u64 },
-    Disk(Rank, DiskFault),
+    Disk(Rank, DiskFault, DiskCalls),
+    DiskSlowAll { delay: Duration, successor: Option<Rank> },
+    Suspend(Vec<Rank>),
     Clock { node: Rank, seconds: i64 },
     Corrupt { node: Rank, seed: u64 },
+    CorruptWithLag { node: Rank, lagging: Vec<Rank>, seed: u64 },
 }
 
 impl Fault {
@@ -129,17 +140,21 @@ impl Fault {
             Self::Replace(_) => FaultKind::Replace,
             Self::Power { .. } => FaultKind::Power,
             Self::PowerAll { .. } => FaultKind::PowerAll,
-            Self::Disk(_, fault) => (*fault).into(),
+            Self::Disk(_, fault, _) => (*fault).into(),
+            Self::DiskSlowAll { .. } => FaultKind::DiskSlowAll,
+            Self::Suspend(_) => FaultKind::Suspend,
             Self::Clock { .. } => FaultKind::Clock,
-            Self::Corrupt { .. } => FaultKind::Corrupt,
+            Self::Corrupt { .. } | Self::CorruptWithLag { .. } => FaultKind::Corrupt,
         }
     }
 
-    /// Returns the nodes that the fault is aimed at. For a network fault, these are the smaller side.
+    /// Returns the nodes that the fault is aimed at. For a network fault, these are the smaller side. If all
+    /// disks are slow, it is the leader.
     pub(super) fn targets(&self) -> Vec<Rank> {
         match self {
             Self::Kill(nodes)
             | Self::KillAll(nodes)
+            | Self::Suspend(nodes)
             | Self::Power { nodes, .. }
             | Self::PowerAll { nodes, .. }
             | Self::Partition { minority: nodes, .. } => nodes.clone(),
@@ -147,9 +162,10 @@ impl Fault {
             | Self::Pause(node)
             | Self::Delay(node, _)
             | Self::Snapshot(node)
-            | Self::Disk(node, _)
+            | Self::Disk(node, ..)
             | Self::Clock { node, .. }
             | Self::Corrupt { node, .. }
+            | Self::CorruptWithLag { node, .. }
             | Self::Replace(node) => {
                 vec![*node]
             }
@@ -157,8 +173,27 @@ impl Fault {
             Self::OneWay { from, to } => if from.len() < to.len() { from } else { to }.clone(),
             Self::Bridge { left, right, .. } => [left.as_slice(), right].concat(),
             Self::Transfer { to } => vec![LEADER, *to],
+            Self::DiskSlowAll { .. } => vec![LEADER],
         }
     }
+
+    /// Returns whether the fault runs to completion, so that there is nothing to hold.
+    fn is_procedure(&self) -> bool {
+        matches!(self, Self::Transfer { .. } | Self::Snapshot(_) | Self::Replace(_) | Self::CorruptWithLag { .. })
+    }
+}
+
+/// Returns the nodes that must serve while all of `faults` are in place. Empty if the cluster need not tolerate them.
+pub(super) fn must_serve(faults: &[&Fault], nodes: usize) -> Vec<Rank> {
+    let targets: BTreeSet<Rank> = faults.iter().flat_map(|fault| fault.targets()).collect();
+    let healthy: Vec<Rank> = (0..nodes).filter(|rank| !targets.contains(rank)).collect();
+    let is_tolerated = match faults {
+        [fault] if fault.is_procedure() => false,
+        // The targets only lose each other, so a majority is still connected. Any leader can reach the other nodes.
+        [Fault::Bridge { .. } | Fault::OneWay { .. }] => true,
+        _ => healthy.len() > nodes / 2,
+    };
+    if is_tolerated { healthy } else { Vec::new() }
 }
 
 struct Generator<'a> {
@@ -171,11 +206,15 @@ impl Generator<'_> {
     fn step(&mut self, kind: FaultKind) -> Step {
         let order = self.order();
         let fault = self.fault(kind, &order);
-        // These faults run a procedure to completion, so there is nothing to hold.
-        let is_procedure = matches!(kind, FaultKind::Transfer | FaultKind::Snapshot | FaultKind::Replace);
-        let hold = if is_procedure { Duration::ZERO } else { self.duration(HOLD_MS) };
-        let is_exclusive = matches!(kind, FaultKind::KillAll | FaultKind::PowerAll | FaultKind::Corrupt);
-        let overlaps = !is_procedure && !is_exclusive && self.chance(OVERLAP_PERCENT);
+        let hold = match kind {
+            _ if fault.is_procedure() => Duration::ZERO,
+            FaultKind::Suspend => self.duration(SUSPENSION_MS),
+            _ => self.duration(HOLD_MS),
+        };
+        let is_exclusive =
+            matches!(kind, FaultKind::KillAll | FaultKind::PowerAll | FaultKind::Corrupt | FaultKind::DiskSlowAll)
+                || matches!(&fault, Fault::Suspend(nodes) if nodes.len() == self.nodes);
+        let overlaps = !fault.is_procedure() && !is_exclusive && self.chance(OVERLAP_PERCENT);
         let overlap = if overlaps { self.overlap(kind, order) } else { None };
         Step { quiet: self.duration(QUIET_MS), fault, overlap, hold }
     }
@@ -214,12 +253,21 @@ impl Generator<'_> {
             FaultKind::Replace => Fault::Replace(target),
             FaultKind::Power => Fault::Power { nodes: minority.to_vec(), seed: self.random.u64(..) },
             FaultKind::PowerAll => Fault::PowerAll { nodes: (0..self.nodes).collect(), seed: self.random.u64(..) },
-            FaultKind::DiskSlow => Fault::Disk(target, DiskFault::Slow(self.duration(SYNC_DELAY_MS))),
-            FaultKind::DiskHang => Fault::Disk(target, DiskFault::Hang),
-            FaultKind::DiskError => Fault::Disk(target, DiskFault::Error),
-            FaultKind::DiskFull => Fault::Disk(target, DiskFault::Full),
+            FaultKind::DiskSlow => Fault::Disk(target, DiskFault::Slow(self.duration(DISK_DELAY_MS)), self.calls()),
+            FaultKind::DiskHang => Fault::Disk(target, DiskFault::Hang, self.calls()),
+            FaultKind::DiskError => Fault::Disk(target, DiskFault::Error, self.calls()),
+            FaultKind::DiskFull => Fault::Disk(target, DiskFault::Full, DiskCalls::Writes),
+            FaultKind::DiskSlowAll => {
+                let successor = self.random.bool().then(|| self.random.usize(1..self.nodes));
+                Fault::DiskSlowAll { delay: self.duration(SHARED_DISK_DELAY_MS), successor }
+            }
+            FaultKind::Suspend if self.chance(SUSPEND_ALL_PERCENT) => Fault::Suspend((0..self.nodes).collect()),
+            FaultKind::Suspend => Fault::Suspend(minority.to_vec()),
             FaultKind::Clock => {
                 Fault::Clock { node: target, seconds: CLOCK_OFFSETS[self.random.usize(..CLOCK_OFFSETS.len())] }
+            }
+            FaultKind::Corrupt if self.random.bool() => {
+                Fault::CorruptWithLag { node: target, lagging: order[1..=half].to_vec(), seed: self.random.u64(..) }
             }
             FaultKind::Corrupt => Fault::Corrupt { node: target, seed: self.random.u64(..) },
         }
@@ -234,6 +282,10 @@ impl Generator<'_> {
         order
     }
 
+    fn calls(&mut self) -> DiskCalls {
+        DISK_CALLS[self.random.usize(..DISK_CALLS.len())]
+    }
+
     fn chance(&mut self, percent: u8) -> bool {
         self.random.u8(..100) < percent
     }
@@ -245,8 +297,6 @@ impl Generator<'_> {
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeSet;
-
     use super::*;
 
     fn steps(seed: u64, nodes: usize, kinds: &[FaultKind], count: usize) -> Vec<Step> {
@@ -305,9 +355,35 @@ mod tests {
     }
 
     #[test]
+    fn healthy_nodes_must_serve_only_if_the_faults_are_tolerated() {
+        let (kill, pause) = (Fault::Kill(vec![0]), Fault::Pause(2));
+        assert_eq!(must_serve(&[&kill], 3), [1, 2]);
+        assert_eq!(must_serve(&[&kill, &pause], 5), [1, 3, 4]);
+        assert_eq!(must_serve(&[&Fault::DiskSlowAll { delay: Duration::MAX, successor: None }], 3), [1, 2]);
+        let bridge = Fault::Bridge { left: vec![0], bridge: 1, right: vec![2] };
+        assert_eq!(must_serve(&[&bridge], 3), [1]);
+        for nodes in [1, 2] {
+            assert!(must_serve(&[&kill], nodes).is_empty());
+        }
+        let (all, snapshot) = (Fault::Suspend(vec![0, 1, 2]), Fault::Snapshot(0));
+        for faults in [&[&kill, &pause][..], &[&bridge, &pause], &[&all], &[&snapshot]] {
+            assert!(must_serve(faults, 3).is_empty(), "{faults:?}");
+        }
+    }
+
+    #[test]
+    fn seed_chooses_the_calls_that_a_disk_fault_affects() {
+        let steps = steps(1, 3, &[FaultKind::DiskHang], 30);
+        for calls in DISK_CALLS {
+            assert!(steps.iter().any(|step| matches!(step.fault, Fault::Disk(_, _, chosen) if chosen == calls)));
+        }
+    }
+
+    #[test]
     fn fifteen_seconds_fit_several_faults() {
         for seed in 0..200 {
-            let planned: Duration = steps(seed, 3, &FaultKind::ALL, 4).iter().map(|step| step.quiet + step.hold).sum();
+            let planned: Duration =
+                steps(seed, 3, &FaultKind::defaults(), 4).iter().map(|step| step.quiet + step.hold).sum();
             assert!(planned < Duration::from_secs(15), "seed {seed}");
         }
     }

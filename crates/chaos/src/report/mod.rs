@@ -58,7 +58,7 @@ pub struct Run {
     pub skipped: Vec<String>,
     /// The selected kinds of faults that were never injected successfully.
     pub faults_not_injected: Vec<String>,
-    /// What else the verdict does not cover, as phrases for people.
+    /// What the verdict does not cover, as phrases for people.
     pub not_tested: Vec<String>,
 }
 

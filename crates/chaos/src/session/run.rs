@@ -28,7 +28,7 @@ const SETTLE_TIMEOUT: Duration = Duration::from_secs(60);
 const MEMBERSHIP_INTERVAL: Duration = Duration::from_millis(50);
 /// What no run tests. The manual has the details.
 const NEVER_TESTED: [&str; 3] = [
-    "real hardware: disks that ignore syncs, read errors, and lost or reordered packets",
+    "real hardware: disks that ignore syncs, unreadable sectors, and lost or reordered packets",
     "long outages, large states, heavy load, and malicious nodes or clients",
     "rotation, backup and restore, upgrades, sealing, certificate renewal, stale and lease reads",
 ];
@@ -111,15 +111,17 @@ async fn test(
         cluster.settle(SETTLE_TIMEOUT).await
     }
     .await;
-    let checks = record_incidents(&mut workload.observations(), cluster.take_incidents(), &injected.faults, origin);
+    record_incidents(&mut workload.observations(), cluster.take_incidents(), &injected.faults, origin);
     workload.finish().await;
 
     let crashes = cluster.crashes()?.iter().map(ToString::to_string).collect();
     let injected_count = injected.faults.iter().filter(|fault| fault.error.is_none()).count();
     workload.observations().progress.own_faults = Some(OwnFaults { injected: injected_count, failed_kinds, crashes });
     workload.observations().progress.obstacles.extend(settled.err().map(|error| format!("{error:#}")));
+    let checks = Check::ALL.into_iter().filter(|check| workload.observations().exercises(*check)).collect();
     let was_injected = |kind: &FaultKind| injected.faults.iter().any(|it| it.kind == *kind && it.error.is_none());
-    let not_injected = FaultKind::ALL.into_iter().filter(|kind| options.faults.contains(kind) && !was_injected(kind));
+    let is_missing = |kind: &FaultKind| options.faults.contains(kind) && !was_injected(kind);
+    let not_injected: Vec<&str> = FaultKind::ALL.into_iter().filter(is_missing).map(FaultKind::name).collect();
     let run = Run {
         mode: "run".to_owned(),
         version: options.version.clone(),
@@ -128,8 +130,8 @@ async fn test(
         seed: Some(seed),
         nodes: Some(options.nodes),
         replay: Some(options.replay.clone()),
-        faults_not_injected: not_injected.map(|kind| kind.name().to_owned()).collect(),
-        not_tested: not_tested(&options.faults, &checks),
+        faults_not_injected: not_injected.iter().map(|name| (*name).to_owned()).collect(),
+        not_tested: not_tested(&options.faults, not_injected, &checks),
         ..Run::default()
     };
     let faults = injected.faults.iter().map(report_fault).collect();
@@ -138,34 +140,29 @@ async fn test(
     Ok(outcome)
 }
 
-/// Adds what happened to the nodes to the observations, and returns the checks that the faults have exercised.
-fn record_incidents(
-    observations: &mut Observations,
-    incidents: Incidents,
-    faults: &[FaultRecord],
-    origin: Instant,
-) -> BTreeSet<Check> {
-    let Incidents { failures, refusals, obstacles, diagnoses, damaged_trails } = incidents;
-    let faults = faults.iter().filter(|fault| fault.kind.tests_recovery() && fault.error.is_none()).count();
-    let is_exercised = |check: &Check| match check {
-        Check::Recovery => faults > 0 || !failures.is_empty() || !obstacles.is_empty(),
-        Check::Health => !diagnoses.is_empty(),
-        _ => true,
-    };
-    let checks = Check::ALL.into_iter().filter(is_exercised).collect();
+/// Adds what happened to the nodes to the observations.
+fn record_incidents(observations: &mut Observations, incidents: Incidents, faults: &[FaultRecord], origin: Instant) {
+    let Incidents { failures, refusals, obstacles, diagnoses, probes, damaged_trails } = incidents;
+    let injected = || faults.iter().filter(|fault| fault.error.is_none());
+    let faults = injected().filter(|fault| fault.kind.tests_recovery()).count();
     observations.recovery = recovery::Observed { faults, failures, refusals, obstacles };
     observations.diagnoses = diagnoses;
+    observations.probes = probes;
+    let clock_faults = injected().filter(|fault| fault.kind == FaultKind::Clock);
+    observations.dates.clock_faults = clock_faults.map(|fault| fault.started..fault.ended).collect();
     observations.audit.damaged_trails = damaged_trails.into_iter().map(|(node, at)| (node, at - origin)).collect();
     observations.dates.origin = SystemTime::now().checked_sub(origin.elapsed());
-    checks
 }
 
-fn not_tested(selected: &[FaultKind], checks: &BTreeSet<Check>) -> Vec<String> {
+fn not_tested(selected: &[FaultKind], not_injected: Vec<&str>, checks: &BTreeSet<Check>) -> Vec<String> {
     let faults = FaultKind::ALL.into_iter().filter(|kind| !selected.contains(kind)).map(FaultKind::name);
     let checks = Check::ALL.into_iter().filter(|check| !checks.contains(check)).map(Check::name);
     let line = |label: &str, names: Vec<&str>| (!names.is_empty()).then(|| format!("{label}: {}", names.join(", ")));
-    let lines =
-        [line("faults not selected", faults.collect()), line("checks that no fault exercised", checks.collect())];
+    let lines = [
+        line("faults selected, but not injected", not_injected),
+        line("faults not selected", faults.collect()),
+        line("checks that no fault exercised", checks.collect()),
+    ];
     lines.into_iter().flatten().chain(NEVER_TESTED.map(str::to_owned)).collect()
 }
 

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::str::FromStr;
 use std::time::Duration;
 
-use clap::{Args, Subcommand};
+use clap::{Args, Subcommand, ValueEnum};
 
 use crate::parser::values::parse_duration;
 
@@ -84,7 +84,14 @@ pub enum FaultCommand {
         /// Node ID, or `leader`.
         node: FaultTarget,
     },
-    /// Resume a paused node.
+    /// Freeze a node and stop its monotonic clock, as when its machine sleeps.
+    ///
+    /// Its wall clock is correct when `fault resume` wakes it.
+    Suspend {
+        /// Node ID, or `leader`.
+        node: FaultTarget,
+    },
+    /// Resume a paused or suspended node.
     Resume {
         /// Node ID, or `leader` for the only paused node, which may have lost its leadership.
         node: FaultTarget,
@@ -124,23 +131,41 @@ pub enum FaultCommand {
         #[arg(long, value_name = "N")]
         seed: Option<u64>,
     },
-    /// Delay every sync of a node's disk.
+    /// Slow down a node's disk.
     DiskSlow {
         /// Node ID, or `leader`.
         node: FaultTarget,
-        /// Delay of each sync, such as 200ms; at most 60s.
+        /// Delay of each call, such as 200ms; at most 60s.
         #[arg(value_parser = parse_delay, default_value = "2s")]
         delay: Duration,
+        /// System calls to affect; `all` means reads, writes and syncs.
+        #[arg(long, value_enum, default_value = "syncs")]
+        calls: FaultCalls,
     },
-    /// Block every sync of a node's disk.
+    /// Slow down the disks of all nodes.
+    DiskSlowAll {
+        /// Delay of each call, such as 200ms; at most 60s.
+        #[arg(value_parser = parse_delay, default_value = "400ms")]
+        delay: Duration,
+        /// System calls to affect; `all` means reads, writes and syncs.
+        #[arg(long, value_enum, default_value = "syncs")]
+        calls: FaultCalls,
+    },
+    /// Make a node's disk hang.
     DiskHang {
         /// Node ID, or `leader`.
         node: FaultTarget,
+        /// System calls to affect; `all` means reads, writes and syncs.
+        #[arg(long, value_enum, default_value = "syncs")]
+        calls: FaultCalls,
     },
-    /// Fail every sync of a node's disk with an I/O error.
+    /// Make a node's disk return I/O errors.
     DiskError {
         /// Node ID, or `leader`.
         node: FaultTarget,
+        /// System calls to affect; `all` means reads, writes and syncs.
+        #[arg(long, value_enum, default_value = "syncs")]
+        calls: FaultCalls,
     },
     /// Fail every write that needs more space on a node's disk.
     DiskFull {
@@ -167,8 +192,16 @@ pub enum FaultCommand {
     },
     /// Show the state of each node and all faults.
     Status,
-    /// Remove all network, disk and clock faults, resume paused nodes and restart dead ones.
+    /// Remove all network, disk and clock faults, resume frozen nodes and restart dead ones.
     Heal,
+}
+
+/// The system calls that a disk fault affects.
+#[derive(Clone, Copy, Debug, ValueEnum)]
+pub enum FaultCalls {
+    Syncs,
+    Writes,
+    All,
 }
 
 /// The node that a fault is aimed at.

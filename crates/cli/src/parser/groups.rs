@@ -203,9 +203,9 @@ const ALARM: Groups = &[
 ];
 
 const FAULT: Groups = &[
-    ("Node faults", &["kill", "pause", "power", "power-all", "clock"]),
+    ("Node faults", &["kill", "pause", "suspend", "power", "power-all", "clock"]),
     ("Network faults", &["isolate", "partition", "delay"]),
-    ("Disk faults", &["disk-slow", "disk-hang", "disk-error", "disk-full", "corrupt"]),
+    ("Disk faults", &["disk-slow", "disk-slow-all", "disk-hang", "disk-error", "disk-full", "corrupt"]),
     ("Status and recovery", &["status", "resume", "heal"]),
 ];
 

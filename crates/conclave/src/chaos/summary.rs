@@ -89,12 +89,12 @@ fn print_faults(report: &Report, out: &mut dyn Write) -> io::Result<()> {
         kinds.entry(kind.as_str()).or_default().push(*downtime);
     }
     section(out, "Faults (downtime is the longest time without an acknowledged write)")?;
-    writeln!(out, "  {:<12}{:>6}{:>18}{:>10}", "kind", "count", "median downtime", "longest")?;
+    writeln!(out, "  {:<14}{:>6}{:>18}{:>10}", "kind", "count", "median downtime", "longest")?;
     for (kind, mut downtimes) in kinds {
         downtimes.sort_unstable();
         let count = downtimes.len();
         let [median, longest] = [downtimes[count / 2], downtimes[count - 1]].map(seconds);
-        writeln!(out, "  {kind:<12}{count:>6}{median:>18}{longest:>10}")?;
+        writeln!(out, "  {kind:<14}{count:>6}{median:>18}{longest:>10}")?;
     }
     Ok(())
 }

@@ -12,10 +12,10 @@ use anyhow::{Context, Result, ensure};
 use chaos::cluster::find_leader;
 use chaos::links::control::ControlClient;
 use chaos::links::{Change, Flow, LinkState};
-use chaos::machine::{DiskFault, Loss};
+use chaos::machine::{DiskCalls, DiskFault, Loss};
 use chaos::session::run::random_seed;
 use cli::output::Output;
-use cli::{FaultCommand, FaultGroup, FaultTarget};
+use cli::{FaultCalls, FaultCommand, FaultGroup, FaultTarget};
 use rustix::process::Signal;
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -38,16 +38,18 @@ pub(super) async fn run(dir: &Path, command: FaultCommand, output: Output) -> Re
     let (json, text) = match command {
         FaultCommand::Kill { node } => cluster.kill(node).await?,
         FaultCommand::Pause { node } => cluster.pause(node).await?,
+        FaultCommand::Suspend { node } => cluster.suspend(node).await?,
         FaultCommand::Resume { node } => cluster.resume(node).await?,
         FaultCommand::Isolate { node } => cluster.isolate(node).await?,
         FaultCommand::Partition { groups } => cluster.partition(&groups).await?,
         FaultCommand::Delay { node, delay } => cluster.delay(node, delay).await?,
         FaultCommand::Power { node, seed } => cluster.power(node, seed).await?,
         FaultCommand::PowerAll { seed } => cluster.power_all(seed).await?,
-        FaultCommand::DiskSlow { node, delay } => cluster.disk(node, DiskFault::Slow(delay)).await?,
-        FaultCommand::DiskHang { node } => cluster.disk(node, DiskFault::Hang).await?,
-        FaultCommand::DiskError { node } => cluster.disk(node, DiskFault::Error).await?,
-        FaultCommand::DiskFull { node } => cluster.disk(node, DiskFault::Full).await?,
+        FaultCommand::DiskSlow { node, delay, calls } => cluster.disk(node, DiskFault::Slow(delay), calls).await?,
+        FaultCommand::DiskSlowAll { delay, calls } => cluster.slow_all_disks(delay, calls)?,
+        FaultCommand::DiskHang { node, calls } => cluster.disk(node, DiskFault::Hang, calls).await?,
+        FaultCommand::DiskError { node, calls } => cluster.disk(node, DiskFault::Error, calls).await?,
+        FaultCommand::DiskFull { node } => cluster.disk(node, DiskFault::Full, FaultCalls::Writes).await?,
         FaultCommand::Clock { node, offset } => cluster.clock(node, offset).await?,
         FaultCommand::Corrupt { node, seed } => cluster.corrupt(node, seed.unwrap_or_else(random_seed)).await?,
         FaultCommand::Heal => cluster.heal().await?,
@@ -104,6 +106,16 @@ impl Cluster {
             tokio::time::sleep(POLL_INTERVAL).await;
         }
         Ok(signalled("pause", entry, changed, if changed { "paused" } else { "is already paused" }))
+    }
+
+    async fn suspend(&self, target: FaultTarget) -> Result<Done> {
+        let entry = self.resolve(target).await?;
+        let machine = self.layout.machine(entry);
+        machine.ensure_loaded()?;
+        let changed = !machine.is_suspended()?;
+        self.pause(FaultTarget::Id(entry.id)).await?;
+        machine.stop_monotonic_clock()?;
+        Ok(signalled("suspend", entry, changed, if changed { "suspended" } else { "is already suspended" }))
     }
 
     async fn resume(&self, target: FaultTarget) -> Result<Done> {
@@ -173,10 +185,18 @@ impl Cluster {
         })
     }
 
-    async fn disk(&self, target: FaultTarget, fault: DiskFault) -> Result<Done> {
-        let entry = self.resolve(target).await?;
-        self.layout.machine(entry).set_disk_fault(fault)?;
-        Ok((json!({ "fault": fault.name(), "node": entry.id }), format!("node {}: {fault}", entry.id)))
+    async fn disk(&self, target: FaultTarget, fault: DiskFault, calls: FaultCalls) -> Result<Done> {
+        let (entry, calls) = (self.resolve(target).await?, disk_calls(calls));
+        self.layout.machine(entry).set_disk_fault_on(calls, fault)?;
+        let text = format!("node {}: {}", entry.id, fault.describe(calls));
+        Ok((json!({ "fault": fault.name(), "node": entry.id }), text))
+    }
+
+    fn slow_all_disks(&self, delay: Duration, calls: FaultCalls) -> Result<Done> {
+        let (fault, calls) = (DiskFault::Slow(delay), disk_calls(calls));
+        self.nodes.iter().try_for_each(|entry| self.layout.machine(entry).set_disk_fault_on(calls, fault))?;
+        let ids: Vec<u64> = self.nodes.iter().map(|entry| entry.id).collect();
+        Ok((json!({ "fault": "disk-slow-all", "nodes": ids }), format!("all nodes: {}", fault.describe(calls))))
     }
 
     async fn clock(&self, target: FaultTarget, seconds: i64) -> Result<Done> {
@@ -246,12 +266,13 @@ impl Cluster {
     }
 
     fn node_state(&self, entry: &NodeEntry) -> Result<NodeState> {
+        let machine = self.layout.machine(entry);
         let state = match (node::is_alive(&self.layout, entry), node::is_paused(&self.layout, entry)) {
             (false, _) => "dead",
+            (true, true) if machine.is_suspended()? => "suspended",
             (true, true) => "paused",
             (true, false) => "running",
         };
-        let machine = self.layout.machine(entry);
         let (disk, offset) = (machine.disk_fault()?.map(DiskFault::name), machine.clock_offset()?);
         Ok(NodeState { id: entry.id, state, disk, clock_offset_s: (offset != 0).then_some(offset) })
     }
@@ -345,6 +366,14 @@ impl Status {
             writeln!(out, "no network faults")?;
         }
         Ok(())
+    }
+}
+
+fn disk_calls(calls: FaultCalls) -> DiskCalls {
+    match calls {
+        FaultCalls::Syncs => DiskCalls::Syncs,
+        FaultCalls::Writes => DiskCalls::Writes,
+        FaultCalls::All => DiskCalls::All,
     }
 }
 

@@ -55,7 +55,7 @@ pub(crate) fn is_alive(layout: &Layout, entry: &NodeEntry) -> bool {
 
 /// Returns whether the node is running but stopped by a signal.
 pub(crate) fn is_paused(layout: &Layout, entry: &NodeEntry) -> bool {
-    is_alive(layout, entry) && has_state(format!("/proc/{}/stat", entry.pid), &['T', 't'])
+    is_alive(layout, entry) && chaos::machine::is_stopped(entry.pid)
 }
 
 /// Kills a node if it is running, and waits until it has released its ports and locks.

@@ -23,7 +23,7 @@ pub struct RunArgs {
     pub seed: Option<u64>,
     /// Comma-separated faults to inject, or `all`. The default is kill, kill-all, stop, pause, partition, one-way,
     /// bridge, delay, transfer, snapshot and replace. The others are power, power-all, disk-slow, disk-hang,
-    /// disk-error, disk-full, clock and corrupt.
+    /// disk-error, disk-full, clock, corrupt, suspend and disk-slow-all.
     #[arg(long, value_name = "LIST", value_delimiter = ',')]
     pub faults: Vec<String>,
     /// Time without faults after each round, in which every selected fault occurs once [default: 0s].
