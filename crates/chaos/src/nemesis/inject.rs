@@ -55,6 +55,7 @@ impl Roles {
     pub(super) fn describe(&self, fault: &Fault) -> String {
         let detail = match fault {
             Fault::Delay(node, delay) => format!("{} by {} ms", self.list(&[*node]), delay.as_millis()),
+            Fault::Disk(node, DiskFault::Full, _) => self.list(&[*node]),
             Fault::Disk(node, fault, calls) => format!("{}: {}", self.list(&[*node]), fault.describe(*calls)),
             Fault::DiskSlowAll { delay, successor } => {
                 let election = match successor {
