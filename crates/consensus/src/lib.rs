@@ -26,7 +26,7 @@ mod replica;
 #[cfg(test)]
 mod tests;
 
-pub use base::clock::{Clock, ClockGuard};
+pub use base::clock::{Clock, ClockGuard, Cutoff};
 pub use base::config::{Custody, ReplicaConfig, Timeouts, Timing};
 pub use base::data_dir::incomplete_dir::{CreateDirError, IncompleteDirs, is_incomplete_dir};
 pub use base::data_dir::level::LevelReport;

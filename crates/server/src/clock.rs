@@ -1,10 +1,13 @@
 //! The wall clocks of this process.
 
 use std::sync::LazyLock;
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use consensus::{Clock, ClockGuard};
-use types::Timestamp;
+use tokio::time::{Instant, sleep};
+use types::{Timestamp, limits};
+
+const JUMP_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 static GUARD: LazyLock<ClockGuard> = LazyLock::new(|| ClockGuard::new(|| SystemClock.now()));
 
@@ -16,6 +19,17 @@ impl NodeClock {
     /// See [`ClockGuard::ignored_jump_ms`].
     pub(crate) fn ignored_jump_ms() -> i64 {
         GUARD.ignored_jump_ms()
+    }
+
+    /// Sleeps for `pause`, or until the time jumps.
+    pub(crate) async fn sleep_until_jump(pause: Duration) {
+        let began = Instant::now();
+        let date = Self.now();
+        while let Some(left) = pause.checked_sub(began.elapsed()).filter(|left| !left.is_zero())
+            && Self.now().abs_diff(date.plus(began.elapsed())) <= limits::PURGE_CLOCK_SKEW
+        {
+            sleep(left.min(JUMP_CHECK_INTERVAL)).await;
+        }
     }
 }
 

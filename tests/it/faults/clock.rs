@@ -2,8 +2,6 @@
 
 use std::fs;
 
-use rustix::process::Signal;
-use testkit::process::signal;
 use testkit::{Cluster, WAIT_TIMEOUT, until};
 
 const DAY: i64 = 86_400;
@@ -46,17 +44,15 @@ fn starts_with_wrong_clock_are_undone() {
 
 #[ignore = "needs `cargo xtask test`"]
 #[test]
-fn ignored_jump_renews_no_certificate() {
-    let cluster = Cluster::start_with_faults(1).unwrap();
-    let can_renew = || count_in_log(&cluster, "installed the CAs") > 0;
-    until("automatic renewal", WAIT_TIMEOUT, || Ok(can_renew().then_some(()))).unwrap();
+fn brief_jump_rejects_no_certificate() {
+    let cluster = Cluster::start_with_faults_and(1, &[("CONCLAVE_TLS_CERTIFICATE_LIFETIME_S", "10")]).unwrap();
+    let renewals = || count_in_log(&cluster, "certificate renewed certificate=\"server\"");
+    until("automatic renewal", WAIT_TIMEOUT, || Ok((renewals() > 0).then_some(()))).unwrap();
     cluster.machine(1).set_clock_offset(120 * DAY).unwrap();
-    // The node handles the second signal after it has finished the first check.
-    for checks in 1..=2 {
-        signal(cluster.node(1).unwrap().pid, Signal::HUP);
-        let has_begun = || count_in_log(&cluster, "reloading certificate files") >= checks;
-        until("a certificate check", WAIT_TIMEOUT, || Ok(has_begun().then_some(()))).unwrap();
-    }
-    assert_eq!(count_in_log(&cluster, "certificate renewed"), 0);
+    let before = renewals();
+    until("a renewal for the new time", WAIT_TIMEOUT, || Ok((renewals() > before + 1).then_some(()))).unwrap();
+    // The client's clock is right.
     succeed(&cluster, "secret create during-the-jump");
+    cluster.machine(1).set_clock_offset(0).unwrap();
+    succeed(&cluster, "secret get during-the-jump");
 }

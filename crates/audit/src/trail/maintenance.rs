@@ -121,9 +121,14 @@ impl TrailCore {
         Ok(true)
     }
 
+    /// Returns the time from which the retention period is counted back.
+    pub(super) fn retention_now(&self) -> Timestamp {
+        self.options.retention_now.unwrap_or(self.options.now)()
+    }
+
     /// Returns a predicate for whether a record time is past the retention period.
     pub(super) fn expiry(&self) -> impl Fn(Timestamp) -> bool + use<> {
-        let (days, now) = (self.retention().days, self.options.retention_now.unwrap_or(self.options.now)());
+        let (days, now) = (self.retention().days, self.retention_now());
         move |time| time.plus_days(days) < now
     }
 

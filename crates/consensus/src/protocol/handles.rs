@@ -29,6 +29,7 @@ use crate::base::transport::calls::PeerCalls;
 use crate::base::transport::client::Peers;
 use crate::protocol::audit_replication::AuditTrail;
 use crate::protocol::elections::Elections;
+use crate::protocol::voter_poll::VoterPoll;
 
 /// Each part's constructor clones the handles that the part uses. No part keeps the whole set.
 pub(crate) struct Handles {
@@ -43,6 +44,7 @@ pub(crate) struct Handles {
     pub(crate) leader_state: LeaderState,
     pub(crate) raft: Raft,
     pub(crate) elections: Arc<Elections>,
+    pub(crate) voter_poll: Arc<VoterPoll>,
     pub(crate) publisher: Publisher,
     pub(crate) vote: VoteReader,
     pub(crate) log: Arc<dyn LogStore>,

@@ -1,6 +1,6 @@
 //! Measures round-trip times between voters, which determine the pace of Raft's clock and the preferred leader.
 //!
-//! Twice a second, each node reads the clock of every other voter and times the response. A write waits for the nearest
+//! Twice a second, each node [polls](crate::protocol::voter_poll) every other voter. A write waits for the nearest
 //! voters that form a quorum with the leader, so a node's suitability as leader is one number: the round trip to the
 //! farthest of those voters. Nodes include this number in their responses. A leader transfers leadership only to a
 //! voter whose round trip to a quorum is less than a third of the leader's.
@@ -13,7 +13,6 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::future::join_all;
 use parking_lot::Mutex;
 use proto::raft::v1 as pb;
 use tasks::Ticker;
@@ -24,16 +23,13 @@ use crate::base::clock::Clock;
 use crate::base::config::Timing;
 use crate::base::raft::adaptive_clock;
 use crate::base::raft::view::RaftView;
-use crate::base::transport::calls::PeerCalls;
-use crate::base::transport::client::PeerClient;
-use crate::protocol::elections::Elections;
+use crate::protocol::elections::{ElectionBackoff, Elections};
 use crate::protocol::handles::Handles;
 use crate::protocol::membership::leader_transfer::Transfers;
+use crate::protocol::voter_poll::{Reading, VoterPoll};
 use crate::protocol::write::Writes;
 
 const MEASURE_INTERVAL: Duration = Duration::from_millis(500);
-/// Timeout for a measurement. A slower peer is treated as unavailable.
-const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 /// Interval for sampling this node's own scheduling delay.
 const TICK: Duration = Duration::from_millis(5);
 /// Number of samples used to choose the leader. The minimum is used, because load can only increase a sample.
@@ -131,6 +127,21 @@ struct ProbeResult {
     reported: Option<Duration>,
 }
 
+impl ProbeResult {
+    /// `own_delay` is this node's scheduling delay, which may have affected both the request and the response.
+    fn new(reading: &Reading, own_delay: Duration) -> Self {
+        let sample = Sample {
+            took: reading.round_trip,
+            distance: reading.round_trip.saturating_sub(own_delay * 2),
+            clock_ahead_ms: reading.clock_ahead_ms,
+            sync_delay: Duration::from_millis(reading.response.sync_delay_ms),
+            cannot_call: reading.response.cannot_call_you,
+        };
+        let reported = Some(reading.response.quorum_round_trip_us).filter(|micros| *micros > 0);
+        Self { sample, reported: reported.map(Duration::from_micros) }
+    }
+}
+
 impl Measurements {
     /// Records one round of probes to all other voters.
     fn record(&mut self, responses: Vec<(NodeId, Option<ProbeResult>)>) {
@@ -200,11 +211,11 @@ impl RoundTrips {
         look(&mut self.known.lock())
     }
 
-    /// Adjusts the pace of Raft's clock to the measurements.
-    fn adapt(&self) {
+    /// Adjusts the pace of Raft's clock to the measurements, but not to less than `floor`.
+    fn adapt(&self, floor: u32) {
         let Some(round_trip) = self.with_measurements(|known| known.recent) else { return };
         let before = adaptive_clock::current();
-        let needed = needed_pace(before, self.heartbeat, round_trip);
+        let needed = needed_pace(before, self.heartbeat, round_trip).max(floor);
         let pace = needed.min(adaptive_clock::MAX_PACE);
         if pace == before {
             return;
@@ -223,7 +234,7 @@ impl RoundTrips {
             tracing::info!(
                 ?round_trip,
                 ?heartbeat,
-                "adjusted the raft timeouts to match the round-trip time to a quorum"
+                "adjusted the raft timeouts to match the round trip to a quorum and the length of elections"
             );
         }
     }
@@ -231,9 +242,10 @@ impl RoundTrips {
 
 /// Measures round trips until the replica is dropped.
 pub(crate) async fn run(mut ticker: Ticker<LatencyMonitor>) {
+    let mut backoff = ElectionBackoff::default();
     while let Some(latency) = ticker.tick(MEASURE_INTERVAL).await {
         latency.measure().await;
-        latency.round_trips.adapt();
+        latency.round_trips.adapt(backoff.min_pace(&latency.elections));
         latency.transfer_if_unreachable().await;
         latency.transfer_to_closer_leader().await;
     }
@@ -247,7 +259,7 @@ pub(crate) struct LatencyMonitor {
     elections: Arc<Elections>,
     id: NodeId,
     view: RaftView,
-    calls: PeerCalls,
+    voter_poll: Arc<VoterPoll>,
     clock: Arc<dyn Clock>,
     writes: Arc<Writes>,
     transfers: Arc<Transfers>,
@@ -265,7 +277,7 @@ impl LatencyMonitor {
             elections: handles.elections.clone(),
             id: handles.id,
             view: handles.view.clone(),
-            calls: handles.calls.clone(),
+            voter_poll: handles.voter_poll.clone(),
             clock: handles.clock.clone(),
             writes: writes.clone(),
             transfers: transfers.clone(),
@@ -284,7 +296,7 @@ impl LatencyMonitor {
     pub(crate) fn probe_response(&self, caller: NodeId) -> pb::LocalClockResponse {
         pb::LocalClockResponse {
             now_ms: self.clock.system().as_millis(),
-            guarded_ms: Some(self.clock.now().as_millis()),
+            guarded_ms: Some(self.clock.settled().as_millis()),
             memory_bytes: self.writes.own_memory(),
             quorum_round_trip_us: self.round_trips.reported_micros(),
             sync_delay_ms: storage::log::sync_delay().latest.as_millis().try_into().unwrap_or(u64::MAX),
@@ -309,26 +321,13 @@ impl LatencyMonitor {
     }
 
     async fn measure(&self) {
-        let voters = self.view.voters();
-        let others = voters.into_iter().filter(|id| *id != self.id);
-        let calls = join_all(others.map(async |id| (id, self.measure_to(id).await)));
-        let (mut responses, delay) = with_delay(calls).await;
-        // Both the request and the response may have been delayed locally.
-        for sample in responses.iter_mut().filter_map(|(_, probe_outcome)| Some(&mut probe_outcome.as_mut()?.sample)) {
-            sample.distance = sample.took.saturating_sub(delay * 2);
+        let (readings, delay) = with_delay(self.voter_poll.round()).await;
+        let mut responses = Vec::new();
+        for (id, reading) in readings {
+            self.writes.record_memory(id, reading.as_ref().and_then(|reading| reading.response.memory_bytes));
+            responses.push((id, reading.map(|reading| ProbeResult::new(&reading, delay))));
         }
         self.round_trips.with_measurements(|known| known.record(responses));
-    }
-
-    async fn measure_to(&self, id: NodeId) -> Option<ProbeResult> {
-        let (began, sent_at) = (Instant::now(), self.clock.system());
-        let call = async |mut peer: PeerClient| peer.local_clock(pb::LocalClockRequest {}).await;
-        let response = self.calls.call_peer(id, PROBE_TIMEOUT, call).await.ok()?;
-        let reported = Some(response.quorum_round_trip_us).filter(|reported| *reported > 0).map(Duration::from_micros);
-        let took = began.elapsed();
-        let clock_ahead_ms = response.now_ms.wrapping_sub(sent_at.plus(took / 2).as_millis()).cast_signed();
-        let (sync_delay, cannot_call) = (Duration::from_millis(response.sync_delay_ms), response.cannot_call_you);
-        Some(ProbeResult { sample: Sample { took, distance: took, clock_ahead_ms, sync_delay, cannot_call }, reported })
     }
 
     /// Transfers leadership to a voter that is much closer to a quorum, if this node is the leader and has not

@@ -20,4 +20,5 @@ pub(crate) mod status;
 pub(crate) mod survey;
 pub(crate) mod trust;
 pub(crate) mod unseal;
+pub(crate) mod voter_poll;
 pub(crate) mod write;

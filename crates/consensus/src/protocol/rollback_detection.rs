@@ -102,7 +102,7 @@ impl BootTracker {
     }
 
     async fn maintain_boots(&self, turns: &mut BootTaskState) {
-        let now = self.clock.now();
+        let now = self.clock.settled();
         let mine = self.publisher.current().state.node_boot(self.id).map(|known| KnownBoot::from(&**known));
         if mine.is_some_and(|mine| self.boots.is_contradicted_by(mine)) {
             self.eviction.evict(EvictionReason::OlderCopy);

@@ -1,6 +1,6 @@
 //! Starts a replica's background tasks.
 
-use crate::base::clock::ProbationFile;
+use crate::base::clock::probation_file::{self, ProbationFile};
 use crate::base::data_dir::loss::Loss;
 use crate::base::raft::type_config::Membership;
 use crate::protocol::local_store::{checkpoint, log_end, scrub};
@@ -8,7 +8,7 @@ use crate::protocol::maintenance::{gc, purge, state_digests, upgrade};
 use crate::protocol::membership::{eviction, join, trail_failure};
 use crate::protocol::read::{quorum, read_index};
 use crate::protocol::restore::fencing;
-use crate::protocol::write::{queue, storage_quota, voter_poll};
+use crate::protocol::write::{queue, storage_quota};
 use crate::protocol::{elections, epoch_check, latency, refill, rollback_detection, status, trust};
 use crate::replica::ReplicaCore;
 
@@ -41,7 +41,7 @@ pub(super) fn spawn_loops(core: &ReplicaCore, file: ProbationFile, loss: Option<
     }
     member.spawn_loop("eviction check", &core.evictions, eviction::run);
     running.spawn_loop("join", &core.changes, join::run);
-    running.spawn_loop("voter poll", &core.writes, |ticker| voter_poll::run(ticker, file));
+    running.spawn_loop("clock record", &core.store, |ticker| probation_file::run(ticker, handles.clock.clone(), file));
     isolated.spawn_loop("storage count", &core.writes, storage_quota::run);
     isolated.until(is_evicted.clone()).spawn_loop("purge", &core.cleanup, purge::run);
     isolated.until(is_evicted).spawn_loop("garbage collection", &core.cleanup, gc::run);

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use proto::raft::v1 as pb;
-use types::{NodeId, Timestamp, limits};
+use types::{NodeId, Timestamp};
 
 use crate::base::transport::errors::PeerError;
 use crate::protocol::local_store::checkpoint::CheckpointError;
@@ -58,20 +58,10 @@ impl Replica {
         self.inner.handles.publisher.digests.differing.lock().clone()
     }
 
-    /// Returns the time that this node and a quorum agree on, if this node is the leader. Use it for actions that must
-    /// not be triggered by an incorrect clock.
-    pub async fn agreed_time(&self) -> Option<Timestamp> {
-        self.inner.cleanup.agreed_time().await
-    }
-
-    /// Returns the current time if this node's time agrees with its own system clock and with those of a quorum.
-    pub async fn quorum_time(&self) -> Option<Timestamp> {
-        let clock = &self.inner.handles.clock;
-        self.inner
-            .cleanup
-            .quorum_time()
-            .await
-            .filter(|_| clock.now().abs_diff(clock.system()) <= limits::PURGE_CLOCK_SKEW)
+    /// Returns the [settled](crate::Clock::settled) time if the clocks of a quorum agree with it.
+    /// Use it for actions that must not be triggered by an incorrect clock.
+    pub fn agreed_time(&self) -> Option<Timestamp> {
+        self.inner.handles.voter_poll.agreed_time()
     }
 
     /// Registers a callback for every secret and key that this node purges as the leader, except those that belong to

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use storage::LogCodec;
 
-use crate::base::clock::ProbationFile;
+use crate::base::clock::probation_file::ProbationFile;
 use crate::base::config::{ReplicaConfig, raft_config};
 use crate::base::data_dir::level::DataLevel;
 use crate::base::data_dir::loss::Refill;
@@ -45,6 +45,7 @@ use crate::protocol::restore::fencing::Fencing;
 use crate::protocol::rollback_detection::BootTracker;
 use crate::protocol::status::Reporter;
 use crate::protocol::trust::TrustUpdater;
+use crate::protocol::voter_poll::VoterPoll;
 use crate::protocol::write::Writes;
 use crate::protocol::write::queue::ProposalQueue;
 use crate::replica::{Replica, ReplicaCore, Tuning, background};
@@ -83,8 +84,9 @@ impl Replica {
         let boots = BootRecords::new(config.node, dir.clone(), publisher.clone());
         let boots = boots.ok_or_else(|| io::Error::other("this start was not recorded in the boot counter"))?;
         let silence = config.timing.election_max;
-        let (barrier, current) = (config.barrier.clone(), publisher.clone());
-        let peers = Arc::new(Peers::new(config.node, config.dialer, config.dial, barrier, current, silence, boots));
+        let (barrier, current, clock) = (config.barrier.clone(), publisher.clone(), config.clock.clone());
+        let peers = Peers::new(config.node, config.dialer, config.dial, barrier, current, silence, boots, clock);
+        let peers = Arc::new(peers);
         let raft =
             Raft::new(config.node, raft_config, Network(peers.clone()), Log::new(log.clone(), codec.clone()), machine);
         let failed = |error: String| by_level().unwrap_or(StartError::Raft(error));
@@ -111,6 +113,8 @@ impl Replica {
         peers.view.get_or_init(|| view.clone());
         let end_recorder = EndRecorder::new(config.data_dir.join(LOG), membership.as_ref());
         let calls = PeerCalls::new(peers.clone(), view.clone());
+        let voter_poll =
+            VoterPoll::new(config.node, view.clone(), calls.clone(), publisher.clone(), config.clock.clone());
         let handles = Handles {
             id: config.node,
             cluster: config.cluster,
@@ -121,6 +125,7 @@ impl Replica {
             view,
             leader_state: LeaderState::new(raft.clone()),
             elections: Elections::new(config.node, &raft, calls.clone(), config.timing, loss.is_none()),
+            voter_poll,
             raft,
             publisher: publisher.clone(),
             vote: VoteReader::new(log.clone()),

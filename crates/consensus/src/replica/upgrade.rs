@@ -95,7 +95,7 @@ impl Replica {
         }
         status.ensure_all_support(lower)?;
         if status.level == from {
-            let now = self.inner.handles.clock.now();
+            let now = self.inner.handles.clock.settled();
             self.inner.handles.publisher.current().state.check_downgrade(lower, now).map_err(UpgradeError::Refused)?;
             self.inner.upgrades.set_level(SetLevel { from, to: lower, held: true }, deadline).await?;
         }

@@ -1,20 +1,30 @@
 //! Wall clocks that follow virtual time.
 
+use std::cell::Cell;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
-use std::time::UNIX_EPOCH;
+use std::time::{Duration, UNIX_EPOCH};
 
 use tokio::time::Instant;
 use types::Timestamp;
 
 use crate::{Clock, ClockGuard};
 
+thread_local! {
+    static SKIPPED: Cell<Duration> = Cell::default();
+}
+
+/// Advances the correct time, but no monotonic clock. That is how a suspension looks to the processes that outlive it.
+pub(super) fn skip(duration: Duration) {
+    SKIPPED.set(SKIPPED.get() + duration);
+}
+
 /// Returns the correct time.
 pub(super) fn now() -> Timestamp {
     thread_local! {
         static START: (Timestamp, Instant) = (Timestamp::ZERO.plus(UNIX_EPOCH.elapsed().unwrap()), Instant::now());
     }
-    START.with(|(date, instant)| date.plus(instant.elapsed()))
+    START.with(|(date, instant)| date.plus(instant.elapsed() + SKIPPED.get()))
 }
 
 /// A machine's system clock.

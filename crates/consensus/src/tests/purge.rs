@@ -12,8 +12,7 @@ use state::{
 use types::{KeyId, Principal, ProposalId, Timestamp, limits};
 
 use super::harness::{Cluster, bootstrap, create, find, has, namespace, soon};
-use crate::protocol::maintenance::clock_agreement::{Agreement, CHECKS};
-use crate::protocol::maintenance::purge::{PurgePlan, plan};
+use crate::protocol::maintenance::purge::{CHECKS, PurgePlan, plan};
 use crate::{Purged, Replica};
 
 impl Cluster {
@@ -56,9 +55,10 @@ impl Cluster {
 }
 
 async fn run_purge_passes(node: &Replica, turns: u32) {
-    let mut agreement = Agreement::default();
+    Box::pin(node.inner.handles.voter_poll.round()).await;
+    let mut agreements = 0;
     for _ in 0..turns {
-        Box::pin(node.inner.cleanup.purge_due(&mut agreement)).await;
+        Box::pin(node.inner.cleanup.purge_due(&mut agreements)).await;
     }
 }
 

@@ -77,11 +77,11 @@ impl CertificateRenewer {
         spawner.spawn("certificate renewal", async move {
             loop {
                 tokio::select! {
-                    () = tokio::time::sleep(pause) => {}
+                    () = NodeClock::sleep_until_jump(pause) => {}
                     Some(()) = hangup.recv() => tracing::info!("received SIGHUP; reloading certificate files"),
                 }
                 let mut renewer = working.lock().await;
-                let now = renewer.now();
+                let now = renewer.time(Clock::now);
                 renewer.check(now).await;
             }
         });
@@ -97,11 +97,10 @@ impl CertificateRenewer {
         self.certificates.clone()
     }
 
-    /// Disregards a clock jump that the cluster has not accepted, because clients would reject a certificate with that
-    /// date. A node without a quorum cannot accept any jump, so it has to believe its system clock.
-    fn now(&self) -> SystemTime {
+    /// Reads the node's clock. A node without a quorum cannot compare its system clock, so it has to believe it.
+    fn time(&self, read: fn(&NodeClock) -> Timestamp) -> SystemTime {
         if self.replica.as_ref().is_some_and(Replica::has_quorum) {
-            SystemTime::UNIX_EPOCH + Duration::from_millis(NodeClock.now().as_millis())
+            SystemTime::UNIX_EPOCH + Duration::from_millis(read(&NodeClock).as_millis())
         } else {
             SystemTime::now()
         }
@@ -234,10 +233,14 @@ impl CertificateRenewer {
             AuthorityRole::Node => current.clone(),
         };
         let canonical = |hosts: &[String]| hosts.iter().map(|host| pki::canonical_host(host)).collect::<BTreeSet<_>>();
-        if !schedule.is_due(now) && canonical(&hosts) == canonical(&current) {
+        let settled = self.time(Clock::settled);
+        if !schedule.is_due(settled) && schedule.valid.contains(&now) && canonical(&hosts) == canonical(&current) {
             return Ok(None);
         }
-        Ok(Some(replica.issue_certificate(role, &hosts, self.config.tls.certificate_lifetime(), now)?))
+        // A jump that has not settled may be an error, so the certificate is valid at both times.
+        let start = now.min(settled);
+        let jump = Duration::from_secs(now.max(settled).duration_since(start).unwrap_or_default().as_secs());
+        Ok(Some(replica.issue_certificate(role, &hosts, self.config.tls.certificate_lifetime() + jump, start)?))
     }
 
     fn renew(&mut self, role: AuthorityRole, issued: CertificateAndKey) -> anyhow::Result<()> {

@@ -10,6 +10,10 @@ use net::pki::{self, CLOCK_SKEW_ALLOWANCE};
 use net::tls::KeyDigest;
 use state::{AuthorityRole, State};
 
+/// The longest configurable lifetime, plus a day. Only a clock error leaves a certificate with more, and some clients
+/// reject it.
+const MAX_REMAINING: Duration = Duration::from_hours(826 * 24);
+
 /// A certificate's validity period, issuer and renewal time.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct RenewalSchedule {
@@ -42,7 +46,8 @@ impl RenewalSchedule {
     }
 
     pub(crate) fn is_due(&self, now: SystemTime) -> bool {
-        self.renews.is_some_and(|at| at <= now || !self.valid.contains(&now))
+        let is_too_long = *self.valid.end() > now + MAX_REMAINING;
+        self.renews.is_some_and(|at| at <= now || !self.valid.contains(&now) || is_too_long)
     }
 }
 
@@ -102,5 +107,6 @@ mod tests {
         let due = [59, 60, 400].map(|days: u32| own.is_due(now + days * DAY));
         assert_eq!(due, [false, true, true]);
         assert!(own.is_due(now - DAY), "a clock was wrong");
+        assert!(RenewalSchedule { valid: now..=now + 3_650 * DAY, ..own }.is_due(now), "it spans a clock error");
     }
 }

@@ -220,7 +220,7 @@ impl TermMaintenance {
             move |keyring_editor| keyring_editor.terms(current.as_deref())
         });
         let (terms, members) = (terms.await?, pipeline.replicated.holdings().await);
-        let now = pipeline.clock.now();
+        let now = pipeline.clock.settled();
         // The age of a term that was created under a wrong clock is unknown, which makes it due.
         let created = terms.created.filter(|created| *created <= now.plus_days(1));
         if let Some(due) = self.bounds.due(created, records(&members, terms.newest), now) {
@@ -241,7 +241,7 @@ impl TermMaintenance {
             self.health.overdue.store(false, Ordering::Relaxed);
         }
         // Session tokens are encrypted under these terms too and cannot be enumerated, so wait for them to expire.
-        let is_settled = |grace| terms.created.is_none_or(|at| pipeline.clock.now().since(at) >= grace);
+        let is_settled = |grace| terms.created.is_none_or(|at| pipeline.clock.settled().since(at) >= grace);
         if !self.grace.is_some_and(is_settled) || terms.oldest == terms.newest {
             self.fence = None;
             return Ok(false);

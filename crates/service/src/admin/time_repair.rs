@@ -74,7 +74,7 @@ impl Administration for RepairTime {
         if request.caller_time.since(service.pipeline.clock.now()) > CALLER_SKEW {
             return Err(ApiError::new(ErrorCode::InvalidRequest, CLOCKS_BEHIND));
         }
-        Ok(RepairTimeOutput { moved_back_ms: repair(service.replica(), principal.clone()).await? })
+        Ok(RepairTimeOutput { moved_back_ms: repair(&service.pipeline, principal.clone()).await? })
     }
 }
 
@@ -84,7 +84,7 @@ pub(crate) async fn run(ticker: Ticker<Pipeline<Replica>>) {
     while let Some(pipeline) = ticker.after(pause).await {
         pause = POLL_INTERVAL;
         if is_repair_due(&pipeline) {
-            match Box::pin(repair(&pipeline.replicated, Principal::System)).await {
+            match Box::pin(repair(&pipeline, Principal::System)).await {
                 Ok(0) => {}
                 Ok(moved_back_ms) => pipeline.recording.time_repaired(moved_back_ms),
                 Err(error) => {
@@ -97,16 +97,19 @@ pub(crate) async fn run(ticker: Ticker<Pipeline<Replica>>) {
 }
 
 fn is_repair_due(pipeline: &Pipeline<Replica>) -> bool {
-    pipeline.replicated.local_state().state.time().since(pipeline.clock.latest()) > limits::LOG_TIME_LEAD
+    pipeline.replicated.local_state().state.time().since(pipeline.clock.settled().max(pipeline.clock.system()))
+        > limits::LOG_TIME_LEAD
         && pipeline.clock.guard().is_some_and(ClockGuard::is_consistent_with_history)
         && pipeline.replicated.leading_term().is_some()
 }
 
 /// Returns how many milliseconds log time was moved back.
-async fn repair(replica: &Replica, principal: Principal) -> Result<u64, ApiError> {
+async fn repair(pipeline: &Pipeline<Replica>, principal: Principal) -> Result<u64, ApiError> {
+    let replica = &pipeline.replicated;
     let disagreement = || ApiError::new(ErrorCode::InvalidRequest, CLOCKS_DISAGREE);
     let log_time = replica.local_state().state.time();
-    let agreed = replica.quorum_time().await.ok_or_else(disagreement)?;
+    let is_own = |agreed: &Timestamp| agreed.abs_diff(pipeline.clock.system()) <= limits::PURGE_CLOCK_SKEW;
+    let agreed = replica.agreed_time().filter(is_own).ok_or_else(disagreement)?;
     if log_time.since(agreed) <= limits::PURGE_CLOCK_SKEW {
         return Ok(0);
     }

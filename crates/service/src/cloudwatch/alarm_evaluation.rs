@@ -80,7 +80,7 @@ pub(super) async fn run(ticker: Ticker<Pipeline<Replica>>, rules: Arc<RuleCache>
             continue;
         }
         schedule.collect_finished();
-        let (published, now) = (pipeline.replicated.local_state(), pipeline.clock.now());
+        let (published, now) = (pipeline.replicated.local_state(), pipeline.clock.settled());
         let evaluated = schedule.evaluated.clone();
         let Ok(regions) = tasks::blocking(move || survey(&published.state, &evaluated, now)).await else { continue };
         schedule.start(regions, &evaluator, &pipeline.supervisor.isolated());
@@ -146,7 +146,7 @@ impl Evaluator {
     /// Evaluates a region's alarms that became due after `last`. Returns `None` if the evaluation must be retried.
     async fn evaluate_region(self: Arc<Self>, home: Namespace, last: Timestamp) -> Option<Evaluated> {
         let pipeline = self.ticker.owner()?;
-        let at = pipeline.clock.now();
+        let at = pipeline.clock.settled();
         let published = pipeline.replicated.read_barrier(Instant::now() + limits::REQUEST_DEADLINE).await.ok()?;
         let version = version(published.state.monitoring(), &home);
         drop(published);
@@ -155,7 +155,7 @@ impl Evaluator {
             let (node, rules, region) = (pipeline.clone(), self.rules.clone(), home.clone());
             // Each turn reads the current state, so that a slow region does not keep an old snapshot alive.
             let turn = self.workers.run(home.account, move || {
-                let (published, now) = (node.replicated.local_state(), node.clock.now());
+                let (published, now) = (node.replicated.local_state(), node.clock.settled());
                 take_turn(published.state.monitoring(), &rules, (&region, &name), last, now)
             });
             let Turn { changes, next } = turn.await.ok()?;

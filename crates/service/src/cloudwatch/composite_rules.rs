@@ -73,7 +73,7 @@ pub(super) fn changed_parents(
     walk(ctx, PARENT_STEPS, |rules, steps| {
         let graph = AlarmGraph::new(ctx.state().monitoring(), &ctx.namespace, rules, steps);
         let mut parents = Vec::new();
-        for found in graph.parents_after(child, (value, ctx.clock.now()), steps).take(MAX_PARENT_UPDATES) {
+        for found in graph.parents_after(child, (value, ctx.clock.settled()), steps).take(MAX_PARENT_UPDATES) {
             let Ok((parent, next)) = found else {
                 let account = ctx.namespace.account;
                 tracing::info!(%account, "SetAlarmState exceeded its step budget; the leader will update the remaining parents");

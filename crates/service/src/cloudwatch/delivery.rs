@@ -43,7 +43,7 @@ pub(super) async fn run(ticker: Ticker<Pipeline<Replica>>, receivers: Arc<Live<R
         let Some(pipeline) = ticker.owner() else { return };
         let local = pipeline.replicated.local_state();
         if !local.state.allows(Effect::Notification) {
-            resumed_at = pipeline.clock.now();
+            resumed_at = pipeline.clock.settled();
             continue;
         }
         let has_work = local.state.monitoring().notices().next().is_some();
@@ -165,7 +165,7 @@ impl Dispatcher {
             if counter == Gauge::UnfilteredMessages {
                 tracing::warn!(%account, count, "messages were delivered unfiltered: a filter policy exceeded its step budget");
             }
-            let data = vec![counter.reading(home, count, pipeline.clock.now())];
+            let data = vec![counter.reading(home, count, pipeline.clock.settled())];
             if !propose(pipeline, Command::PutPoints(PutPoints { account, data })).await {
                 tracing::warn!(%account, ?counter, count, "a delivery metric could not be recorded");
             }

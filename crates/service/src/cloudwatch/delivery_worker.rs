@@ -136,7 +136,7 @@ impl DeliveryWorkers {
             // Read the state after waiting, because the subscription may have been deleted in the meantime.
             let permit = pool.acquire(route.home.account).await;
             let next = self.pipeline.upgrade().map(|pipeline| {
-                let now = pipeline.clock.now();
+                let now = pipeline.clock.settled();
                 (progress.next(&route, &pipeline.replicated.local_state().state, self.resumed_at, now), now)
             });
             let (uid, outcome) = match next {

@@ -14,7 +14,7 @@ use types::{Decimal, Month, Namespace, Region, Timestamp};
 use super::{Monitor, propose};
 use crate::pipeline::Pipeline;
 use crate::pipeline::replicated::Replicated;
-use crate::rotation::rotate_secret::describe as describe_rotation;
+use crate::rotation::rotate_secret::is_overdue;
 
 const SAMPLE_INTERVAL: Duration = Duration::from_secs(60);
 /// Interval between estimates of the month's cost, as on AWS. Each estimate scans every secret.
@@ -26,7 +26,7 @@ const POINTS_PER_COMMAND: usize = 1_000;
 pub(super) async fn run(ticker: Ticker<Pipeline<Replica>>, sink_lag: impl Fn() -> u64) {
     let mut estimated = Timestamp::ZERO;
     while let Some(pipeline) = ticker.after(SAMPLE_INTERVAL).await {
-        let (published, now) = (pipeline.replicated.local_state(), pipeline.clock.now());
+        let (published, now) = (pipeline.replicated.local_state(), pipeline.clock.settled());
         let cluster = published.state.cluster().filter(|_| published.state.is_monitored());
         // Cluster-wide metrics belong to the first account, in the default region.
         let Some((cluster, region)) = cluster.zip(pipeline.regions().first().cloned()) else { continue };
@@ -74,9 +74,9 @@ pub(crate) fn state_gauges(state: &State, now: Timestamp) -> Gauges {
 
     let mut overdue: BTreeMap<&Namespace, u64> = BTreeMap::new();
     for secret in state.auto_rotating_from(SecretUid(0)).filter(|secret| !secret.is_scheduled_for_deletion()) {
-        let due = describe_rotation(secret).and_then(|rotation| rotation.next_rotation_date);
+        let is_overdue = is_overdue(secret, now);
         for copy in state.regional_copies(secret) {
-            *overdue.entry(&copy.namespace).or_default() += u64::from(due.is_some_and(|due| due < now));
+            *overdue.entry(&copy.namespace).or_default() += u64::from(is_overdue);
         }
     }
     gauges.measure(
@@ -122,11 +122,11 @@ async fn put(pipeline: &Pipeline<Replica>, data: &[Datum]) {
 }
 
 async fn expire_old_data(pipeline: &Pipeline<Replica>) {
-    let (published, now) = (pipeline.replicated.local_state(), pipeline.clock.now());
+    let (published, now) = (pipeline.replicated.local_state(), pipeline.clock.settled());
     // Expiry is irreversible and a single clock may be wrong, so use the time that the nodes agree on.
     if tasks::blocking(move || published.state.monitoring().needs_tidying(now)).await == Ok(true)
-        && let Some(not_after) = pipeline.replicated.agreed_time().await
+        && let Some(cutoff) = pipeline.agreed_cutoff()
     {
-        propose(pipeline, Command::TidyMonitoring(TidyMonitoring { not_after })).await;
+        propose(pipeline, Command::TidyMonitoring(TidyMonitoring { not_after: cutoff.for_deletion() })).await;
     }
 }

@@ -158,7 +158,7 @@ fn number(given: f64, member: &str) -> Result<Decimal, ApiError> {
 fn plan(request: &NewPoints, ctx: &RequestContext<'_>) -> Result<Option<Command>, ApiError> {
     let mut data = Vec::new();
     for (datum, at) in &request.data {
-        let now = ctx.clock.now();
+        let now = ctx.clock.settled();
         let at = at.unwrap_or(now);
         if at.plus_days(OLDEST_DAYS) < now || at.since(now).as_secs() > AHEAD_SECONDS {
             return Err(invalid("A Timestamp must be within the past two weeks, or at most two hours ahead."));

@@ -110,7 +110,7 @@ pub(super) fn state_edits(
     let steps = Steps::new(PLAN_STEPS);
     let affordable = changes.take_while(|_| !steps.is_exhausted());
     let all = ctx.state().monitoring();
-    let edits = affordable.map(|(alarm, next)| state_edit(all, &alarm, next, ctx.clock.now(), &steps)).collect();
+    let edits = affordable.map(|(alarm, next)| state_edit(all, &alarm, next, ctx.clock.settled(), &steps)).collect();
     ctx.work.steps.take(PLAN_STEPS - steps.left());
     edits
 }

@@ -102,7 +102,7 @@ impl<R: Replicated> Pipeline<R> {
             account: session.account,
             id: session.access_key.clone(),
             until,
-            not_after: own.clock.earliest(),
+            not_after: own.clock.cutoff().for_deletion(),
             holder: person.or(subject).or_else(|| session.identities().next().map(|(_, id)| id)),
             role: role.map(|(_, id)| id).filter(|_| own.state().level() >= TRACKS_ANCESTORS),
         };
@@ -127,7 +127,7 @@ pub(super) fn quota_holder(kind: &str, subject: &Federation) -> UniqueId {
 /// Returns the revocation of the session's subject, if it can be stored, and its scope for the audit record.
 fn subject_revocation(own: &RequestContext<'_>, session: &Session) -> Option<(ChangeIdentity, String)> {
     let (Federation { provider, subject, .. }, state) = (session.subject()?.clone(), own.state());
-    let (account, not_after) = (state.oidc_provider(&provider)?.account, own.clock.earliest());
+    let (account, not_after) = (state.oidc_provider(&provider)?.account, own.clock.cutoff().for_deletion());
     let fits = state.revoked_subject_count(account, not_after) < SIGNED_OUT_SUBJECTS
         && limits::REVOKED_SUBJECT_CHARS.contains(&subject.chars().count());
     let command = ChangeIdentity {

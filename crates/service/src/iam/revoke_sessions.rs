@@ -26,7 +26,7 @@ changes! {
     RevokeSubjectSessions(RevokeSubjectSessionsInput => IdentityRequest<SubjectName>) -> () = revoke_subject_sessions,
         change = |request, ctx| {
             let provider = current_or_deleted_provider(&request.entity, ctx)?;
-            let not_after = ctx.clock.earliest();
+            let not_after = ctx.clock.cutoff().for_deletion();
             Ok(IdentityChange::RevokeSubject(RevokeSubject { provider, subject: request.0.clone(), not_after }))
         };
     /// Revokes all existing sessions of a user, and those derived from the user. Access keys remain valid.

@@ -106,7 +106,7 @@ impl KeyMaintenance {
     async fn turn(&mut self, pipeline: &Arc<Pipeline<Replica>>) -> Turn {
         let published = pipeline.replicated.local_state();
         let (first, planner, planned_on) = (self.next_replica, pipeline.clone(), published.clone());
-        let plan = move || plan(&planned_on.state, planner.clock.now(), planner.vault(), planner.barrier(), first);
+        let plan = move || plan(&planned_on.state, planner.clock.settled(), planner.vault(), planner.barrier(), first);
         let Ok(planned) = tasks::blocking(plan).await else { return Turn::Failed };
         self.take(planned, &published, pipeline.as_ref()).await
     }
@@ -116,7 +116,7 @@ impl KeyMaintenance {
     pub(crate) async fn turn_inline<R: Replicated>(&mut self, pipeline: &Pipeline<R>) -> Turn {
         let published = pipeline.replicated.local_state();
         let planned =
-            plan(&published.state, pipeline.clock.now(), pipeline.vault(), pipeline.barrier(), self.next_replica);
+            plan(&published.state, pipeline.clock.settled(), pipeline.vault(), pipeline.barrier(), self.next_replica);
         self.take(planned, &published, pipeline).await
     }
 

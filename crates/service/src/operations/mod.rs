@@ -30,7 +30,7 @@ pub trait UseCases: Clone + Send + Sync + 'static {
     /// Returns the served regions. The first is the default for calls that do not specify a region.
     fn regions(&self) -> Arc<Vec<Region>>;
 
-    /// Returns this node's time, against which signatures are checked.
+    /// Returns the time against which signatures are checked.
     fn now(&self) -> Timestamp;
 
     /// Returns the memory budget for buffered requests, which all frontends share.
@@ -85,7 +85,7 @@ impl UseCases for Service {
     }
 
     fn now(&self) -> Timestamp {
-        self.pipeline.clock.system()
+        self.pipeline.clock.latest()
     }
 
     fn intake(&self) -> &Intake {

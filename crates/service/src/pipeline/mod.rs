@@ -33,7 +33,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use api::Operation;
-use consensus::{Clock, NoQuorum, Proposal, ProposeError, Published};
+use consensus::{Clock, Cutoff, NoQuorum, Proposal, ProposeError, Published};
 use key_service::Barrier;
 use state::{Command, Outcome, Refusal, State};
 use tasks::Supervisor;
@@ -123,6 +123,11 @@ impl<R: Replicated> Pipeline<R> {
             supervisor: Supervisor::default(),
             extensions: Extensions::default(),
         }
+    }
+
+    /// Returns the cutoff for irreversible actions, if the clocks of a quorum agree with this node's.
+    pub(crate) fn agreed_cutoff(&self) -> Option<Cutoff> {
+        Some(self.clock.cutoff().no_later_than(self.replicated.agreed_time()?))
     }
 
     /// Returns the regions that this node serves, starting with the default one.

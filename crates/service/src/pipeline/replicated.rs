@@ -50,8 +50,8 @@ pub(crate) trait Replicated: Send + Sync {
         deadline: Instant,
     ) -> impl Future<Output = Result<StaleState, NoQuorum>> + Send;
 
-    /// Returns the current time if this node is the leader and the clocks of a quorum agree with its own.
-    fn agreed_time(&self) -> impl Future<Output = Option<Timestamp>> + Send;
+    /// Returns the settled time if the clocks of a quorum agree with it.
+    fn agreed_time(&self) -> Option<Timestamp>;
 
     /// Proposes a command and waits for its outcome.
     fn propose(
@@ -126,7 +126,7 @@ impl Replicated for Replica {
         Self::read_stale(self, max_age, deadline)
     }
 
-    fn agreed_time(&self) -> impl Future<Output = Option<Timestamp>> + Send {
+    fn agreed_time(&self) -> Option<Timestamp> {
         Self::agreed_time(self)
     }
 

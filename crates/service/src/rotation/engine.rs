@@ -111,7 +111,7 @@ impl Leadership {
         }
         // Read the state after collecting the finished runs, so that it includes their writes.
         let state = &pipeline.replicated.local_state().state;
-        let now = pipeline.clock.now();
+        let now = pipeline.clock.settled();
         self.sync_with_state(pipeline, state, settings, now).await;
         for id in std::mem::take(&mut self.ended) {
             let Some(secret) = self.secrets.remove(&id) else { continue };

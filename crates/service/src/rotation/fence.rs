@@ -10,13 +10,12 @@
 
 use std::time::Duration;
 
+use consensus::Cutoff;
 use rotation::Step;
 use rotators::FENCE;
 use state::{Level, RotationJob, RotationResult, RotationTask, State};
 use tokio::time::Instant;
 use types::{Timestamp, limits};
-
-use crate::pipeline::replicated::Replicated;
 
 /// How far behind the quorum's clocks the leader that timestamped a job's end may have been. A node adopts the quorum's
 /// time once its own is five seconds off.
@@ -62,21 +61,17 @@ impl Fence {
     }
 
     /// Waits until no statement of an earlier job can take effect.
-    pub(super) async fn wait(self, replicated: &impl Replicated, leading_since: Instant) {
-        if self.delay(leading_since, None).is_zero() {
-            return;
-        }
-        // The leader's own clock could be ahead.
-        let now = replicated.agreed_time().await;
-        tokio::time::sleep(self.delay(leading_since, now)).await;
-    }
-
-    fn delay(&self, leading_since: Instant, now: Option<Timestamp>) -> Duration {
+    ///
+    /// A job that ended just after a suspension has a timestamp from before it. Only the cutoff disregards that jump,
+    /// and its lag costs at most the fence.
+    pub(super) async fn wait(self, cutoff: Option<Cutoff>, leading_since: Instant) {
         let delay = |earlier: &EarlierJob| {
             let by_timer = if earlier.is_clean { FENCE.saturating_sub(leading_since.elapsed()) } else { FENCE };
-            let since_end = now.map_or(Duration::ZERO, |now| now.since(earlier.ended));
+            let since_end = cutoff.map_or(Duration::ZERO, |cutoff| cutoff.min_age_of(earlier.ended));
             by_timer.min((FENCE + CLOCK_TOLERANCE).saturating_sub(since_end))
         };
-        self.0.iter().map(delay).max().unwrap_or_default()
+        if let Some(delay) = self.0.iter().map(delay).max().filter(|delay| !delay.is_zero()) {
+            tokio::time::sleep(delay).await;
+        }
     }
 }

@@ -64,7 +64,7 @@ impl<R: Replicated + 'static> Run<R> {
     async fn begin(&self, window: Window, counted_from: Timestamp) -> Result<(), Interrupted> {
         let published = self.current().await?;
         let Some(secret) = published.state.secret(self.secret) else { return Ok(()) };
-        if self.pipeline.replicated.agreed_time().await.is_none_or(|now| now < window.start) {
+        if self.pipeline.replicated.agreed_time().is_none_or(|now| now < window.start) {
             tracing::warn!(secret = self.secret.0, "rotation delayed: too few nodes' clocks agree with the leader's");
             return Err(Interrupted);
         }
@@ -114,7 +114,7 @@ impl<R: Replicated + 'static> Run<R> {
             let (state, index) = (&published.state, published.applied_index);
             let job = state.rotation_job(self.secret).filter(|job| job.is_in_progress());
             let (Some(job), Some(secret)) = (job, state.secret(self.secret)) else { return Ok(()) };
-            if self.settings.waits_until(job, self.pipeline.clock.now()).is_some() {
+            if self.settings.waits_until(job, self.pipeline.clock.settled()).is_some() {
                 return Ok(());
             }
             // The rotation was cancelled, then resumed by a node that had not seen the secret's newer value.
@@ -127,7 +127,7 @@ impl<R: Replicated + 'static> Run<R> {
             let fence = Fence::before(&job, state);
             // A step may take an hour, and holding this state would keep all its secrets in memory.
             drop(published);
-            fence.wait(&self.pipeline.replicated, self.leading_since).await;
+            fence.wait(self.pipeline.agreed_cutoff(), self.leading_since).await;
             published = match self.step(index, function, &secret, &job).await {
                 Ok(()) => self.change(index, &secret, &job.token, RotationChange::Done(job.step)).await?,
                 Err(failure) => {
@@ -156,7 +156,7 @@ impl<R: Replicated + 'static> Run<R> {
     }
 
     fn failed(&self, job: &RotationJob, failure: &Failure) -> RotationChange {
-        let now = self.pipeline.clock.now();
+        let now = self.pipeline.clock.settled();
         // Retry the step within this window if possible; otherwise retry all steps in the next window. Tests are not
         // retried.
         let is_test = job.task == RotationTask::Test;

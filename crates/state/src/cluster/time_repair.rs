@@ -11,7 +11,7 @@ use types::{ApiError, ErrorCode, Month, Timestamp, limits};
 
 use crate::cluster::joins::Join;
 use crate::iam::account::AccountState;
-use crate::iam::{MfaDevice, lockout_duration};
+use crate::iam::{MfaDevice, STEP_MS, lockout_duration};
 use crate::kms::{EncryptionKey, KeyState};
 use crate::outcome::{Applied, Outcome, Refusal};
 use crate::rotation::job::RotationJob;
@@ -20,7 +20,6 @@ use crate::state::State;
 use crate::store::builder::{StateBuilder, UnexpectedRecord};
 use crate::store::record::{Record, SecretRecord};
 
-const TOTP_STEP_MS: u64 = 30_000;
 /// A closed account does not record the length of its recovery window, so it gets the longest one.
 const LONGEST_ACCOUNT_WINDOW: Duration = Duration::from_hours(24 * limits::ACCOUNT_WINDOW_DAYS.end().unsigned_abs());
 
@@ -183,7 +182,7 @@ impl Present {
         self.cap(device.enabled.as_mut().map(|enabled| &mut enabled.at));
         self.end_frozen_lockout(&mut device.rests_until, device.failures);
         // The code of the next step is already valid, so it may have been used.
-        let next_step = (self.0.as_millis() / TOTP_STEP_MS + 1).saturating_add_signed(device.drift);
+        let next_step = (self.0.as_millis() / STEP_MS + 1).saturating_add_signed(device.drift);
         device.last_step = device.last_step.min(next_step);
     }
 

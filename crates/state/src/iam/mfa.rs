@@ -13,9 +13,15 @@ use types::{AccountId, Tag, Timestamp, UniqueId, limits};
 
 use super::error::IdentityRefusal;
 use super::tags;
+use crate::cluster::level::Level;
 use crate::outcome::Refusal;
 use crate::state::State;
 use crate::store::table::{Check, Stored, ensure};
+
+/// The length of a time step.
+pub(crate) const STEP_MS: u64 = 30_000;
+/// How many steps a valid code can be away from log time, allowing for the skew of devices and nodes.
+const NEAR_STEPS: u64 = 2;
 
 #[derive(Clone, PartialEq, Eq)]
 pub struct MfaDevice {
@@ -176,6 +182,7 @@ impl State {
 
     pub(super) fn change_mfa_device(&mut self, index: u64, serial: &str, change: MfaChange) -> Result<(), Refusal> {
         let device = self.mfa_device(serial).ok_or(Refusal::Conflict)?;
+        let device = &MfaDevice { last_step: self.last_step_before(device, change), ..device.as_ref().clone() };
         let next = match change {
             MfaChange::Enable { user, drift, step } => {
                 if device.enabled.is_some() {
@@ -187,7 +194,7 @@ impl State {
                 let enabled = Some(EnabledFor { user, at: self.time });
                 MfaDevice { enabled, changed_at: index, ..device.consume_code(drift, step)? }
             }
-            MfaChange::Deactivate => MfaDevice { enabled: None, changed_at: index, ..device.as_ref().clone() },
+            MfaChange::Deactivate => MfaDevice { enabled: None, changed_at: index, ..device.clone() },
             MfaChange::Resync { drift, step } => MfaDevice { changed_at: index, ..device.consume_code(drift, step)? },
             _ if self.time < device.rests_until => return Err(IdentityRefusal::MfaDeviceRests.into()),
             MfaChange::Use { step, .. } => device.consume_code(device.drift, step)?,
@@ -195,6 +202,15 @@ impl State {
         };
         self.identities.put_mfa_device(next);
         Ok(())
+    }
+
+    /// Returns the last step that counts as used. A code that was accepted during a brief clock error must not block
+    /// the device until that time comes, so a code of the present overrides it.
+    fn last_step_before(&self, device: &MfaDevice, change: MfaChange) -> u64 {
+        let MfaChange::Use { step, .. } = change else { return device.last_step };
+        let present = (self.time.as_millis() / STEP_MS).saturating_add_signed(device.drift);
+        let is_corrected = step.abs_diff(present) <= NEAR_STEPS && device.last_step > present + NEAR_STEPS;
+        if is_corrected && self.level() >= Level(5) { 0 } else { device.last_step }
     }
 }
 

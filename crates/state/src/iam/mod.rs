@@ -44,8 +44,8 @@ pub use command::{ChangeIdentity, IdentityApplied, IdentityChange, NewGroup, New
 pub use error::IdentityRefusal;
 pub use group::Group;
 pub use managed_policy::{ManagedPolicy, PolicyVersion};
-pub(crate) use mfa::lockout_duration;
 pub use mfa::{EnabledFor, MfaChange, MfaDevice, NewMfaDevice};
+pub(crate) use mfa::{STEP_MS, lockout_duration};
 pub use oidc_provider::{OidcProvider, ProviderFacts, TokenReview};
 pub use permissions::{InlinePolicy, LoadedPolicy, Permissions, PolicyRef};
 pub use policy_document::Document;

@@ -1,15 +1,18 @@
 //! The wall clock, guarded against temporary errors.
 //!
-//! A node has four notions of the present. They are equal unless a system clock has jumped:
+//! A node's notions of the present are equal unless a system clock has jumped:
 //!
-//! | Method | Use |
-//! |---|---|
-//! | [`Clock::now`] | Log time, dates and schedules |
-//! | [`Clock::latest`] | Issuing and checking credentials, which must not outlive their expiry |
-//! | [`Clock::earliest`] | Deleting data because of its age |
-//! | [`Clock::system`] | Comparisons with the system clocks of peers and clients |
+//! | Method | After a jump of most clocks | Use |
+//! |---|---|---|
+//! | [`Clock::now`] | Follows at once | Certificates, MFA codes, audit records, health |
+//! | [`Clock::latest`] | Follows at once | Signatures and sessions, which must not outlive their expiry |
+//! | [`Clock::settled`] | Follows after a minute | Log timestamps, and the jobs that are scheduled from them |
+//! | [`Clock::cutoff`] | Follows after up to 90 days | Irreversible actions |
+//!
+//! A job that compared [`Clock::now`] with the log timestamp of its last run would repeat throughout that minute.
 
-mod probation_file;
+mod cutoff;
+pub(crate) mod probation_file;
 mod timeline;
 
 use std::fmt;
@@ -18,12 +21,12 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 use types::Timestamp;
 
-pub(crate) use self::probation_file::ProbationFile;
+pub use self::cutoff::Cutoff;
 use self::timeline::{PeerOffsets, Probation, Timeline};
 
 /// A wall clock. Without a guard, all methods return the same time.
 pub trait Clock: Send + Sync {
-    /// Returns the best estimate of the current time.
+    /// Returns the time that the system clocks of a quorum share.
     fn now(&self) -> Timestamp;
 
     fn guard(&self) -> Option<&ClockGuard> {
@@ -35,14 +38,19 @@ pub trait Clock: Send + Sync {
         self.guard().map_or_else(|| self.now(), |guard| (guard.system)())
     }
 
-    /// Returns the latest time that it may be.
+    /// Like [`Self::now`], but believes a system clock that is ahead until a quorum has contradicted it.
     fn latest(&self) -> Timestamp {
         self.guard().map_or_else(|| self.now(), |guard| guard.read(Timeline::latest))
     }
 
-    /// Returns the earliest time that it may be. It disregards recent forward jumps, even those of all clocks.
-    fn earliest(&self) -> Timestamp {
-        self.guard().map_or_else(|| self.now(), |guard| guard.read(Timeline::earliest))
+    /// Like [`Self::now`], but disregards a jump until it has lasted a minute.
+    fn settled(&self) -> Timestamp {
+        self.guard().map_or_else(|| self.now(), |guard| guard.read(Timeline::settled))
+    }
+
+    /// Returns the earliest time that it may be.
+    fn cutoff(&self) -> Cutoff {
+        Cutoff(self.guard().map_or_else(|| self.now(), |guard| guard.read(Timeline::earliest)))
     }
 }
 
@@ -59,7 +67,7 @@ pub struct ClockGuard {
 pub(crate) struct PeerTime {
     pub(crate) at: Instant,
     pub(crate) system: Timestamp,
-    pub(crate) guarded: Timestamp,
+    pub(crate) settled: Timestamp,
 }
 
 impl fmt::Debug for ClockGuard {
@@ -75,15 +83,15 @@ impl ClockGuard {
     }
 
     pub fn now(&self) -> Timestamp {
-        self.read(Timeline::current)
+        self.read(Timeline::shared)
     }
 
-    /// Returns how far the system clock is ahead of [`Self::now`], in milliseconds.
+    /// Returns how far the system clock is ahead of [`Clock::settled`], in milliseconds.
     pub fn ignored_jump_ms(&self) -> i64 {
         self.update(|timeline, _| timeline.ignored_jump())
     }
 
-    /// Returns whether the current time is consistent with the log time at startup and the time elapsed since. If log
+    /// Returns whether the settled time is consistent with the log time at startup and the time elapsed since. If log
     /// time is ahead nevertheless, this node has seen it jump, so it is not the clocks that are wrong.
     pub fn is_consistent_with_history(&self) -> bool {
         self.update(|timeline, _| timeline.is_consistent_with_history())
@@ -109,13 +117,13 @@ impl ClockGuard {
     pub(crate) fn compare(&self, peers: &[Option<PeerTime>], log_time: Timestamp) {
         let offsets = |peer: PeerTime| {
             let uptime = self.uptime_at(peer.at);
-            PeerOffsets { system: offset(peer.system, uptime), guarded: offset(peer.guarded, uptime) }
+            PeerOffsets { system: offset(peer.system, uptime), settled: offset(peer.settled, uptime) }
         };
         let peers: Vec<_> = peers.iter().map(|peer| peer.map(offsets)).collect();
         let moved_ms = self.update(|timeline, uptime| {
-            let before = timeline.current();
+            let before = timeline.settled();
             timeline.compare(&peers, offset(log_time, uptime), uptime);
-            timeline.current().saturating_sub(before)
+            timeline.settled().saturating_sub(before)
         });
         if moved_ms != 0 {
             tracing::warn!(moved_ms, "adjusted this node's time to match the voters' clocks");

@@ -7,14 +7,33 @@ use std::fs::{self, OpenOptions};
 use std::io::{self, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Buf;
+use tasks::Ticker;
 
 use super::timeline::Probation;
+use super::{Clock, ClockGuard};
 use crate::base::data_dir::node_file;
 
 /// How outdated the file may be, in milliseconds. A restart extends the probation by at most this much.
 const MAX_LAG: u64 = 60_000;
+const UPDATE_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Keeps the file up to date until the ticker ends.
+pub(crate) async fn run<T>(ticker: Ticker<T>, clock: Arc<dyn Clock>, file: ProbationFile) {
+    let mut was_failing = false;
+    while ticker.after(UPDATE_INTERVAL).await.is_some() {
+        let Some(probation) = clock.guard().map(ClockGuard::probation) else { return };
+        let file = file.clone();
+        let failure = tasks::blocking(move || file.update(probation)).await.ok().and_then(Result::err);
+        if let Some(error) = failure.as_ref().filter(|_| !was_failing) {
+            tracing::warn!(%error, "cannot record a clock jump in the data directory; will retry");
+        }
+        was_failing = failure.is_some();
+    }
+}
 
 #[derive(Clone, Debug)]
 pub(crate) struct ProbationFile {
@@ -35,7 +54,7 @@ impl ProbationFile {
     }
 
     /// Rewrites the file if it is outdated or damaged, and removes it after the probation.
-    pub(crate) fn update(&self, probation: Option<Probation>) -> io::Result<()> {
+    fn update(&self, probation: Option<Probation>) -> io::Result<()> {
         let path = self.path();
         let Some(probation) = probation else { return if path.try_exists()? { fs::remove_file(path) } else { Ok(()) } };
         if self.read().is_some_and(|stored| stored.remaining.abs_diff(probation.remaining) < MAX_LAG) {

@@ -1,12 +1,13 @@
 //! Decides which time a node believes.
 //!
 //! A clock is represented by its *offset*: its time minus this node's monotonic uptime, in milliseconds. The offset of
-//! a steady clock is constant. The rules, in order of precedence:
+//! a steady clock is constant. The *shared* offset is that of a quorum of system clocks. The *settled* one obeys these
+//! rules, in order of precedence:
 //!
 //! 1. Small changes of the system clock are followed at once.
 //! 2. A jump is accepted after a quorum of system clocks has agreed on it for [`SETTLE`]. This covers a correction, and
 //!    a virtual machine that was suspended.
-//! 3. A node that disagrees with a quorum of guarded clocks takes their time. This covers a start with a wrong clock.
+//! 3. A node that disagrees with a quorum of settled clocks takes their time. This covers a start with a wrong clock.
 //!
 //! An accepted jump may still be an error. The previous offset therefore stays *trusted* during a probation, so that
 //! nothing is deleted early and a return to it is recognized.
@@ -27,11 +28,14 @@ const LONG_PROBATION: i64 = 90 * DAY;
 const SHORT_DOWNTIME: i64 = DAY;
 /// A clock that jumps back to at most this much after the trusted time has been corrected. It allows for a reboot.
 const RETURN_MARGIN: i64 = 10 * MINUTE;
+/// A time further than this before the trusted one is shared only once it has settled. Audit records with such a date
+/// could count as expired.
+const MAX_SHARED_SETBACK: i64 = DAY / 2;
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct PeerOffsets {
     pub(super) system: i64,
-    pub(super) guarded: i64,
+    pub(super) settled: i64,
 }
 
 /// A probation that delays deletions, in a form that survives a restart. Both fields are in milliseconds.
@@ -51,7 +55,11 @@ enum ClockStatus {
 
 #[derive(Debug)]
 pub(super) struct Timeline {
-    current: i64,
+    shared: i64,
+    /// This node's system clock when a quorum last shared a time.
+    judged_system: Option<i64>,
+    is_sole_voter: bool,
+    settled: i64,
     system: i64,
     trusted: i64,
     status: ClockStatus,
@@ -65,7 +73,10 @@ pub(super) struct Timeline {
 impl Timeline {
     pub(super) const fn new(system: i64) -> Self {
         Self {
-            current: system,
+            shared: system,
+            judged_system: None,
+            is_sole_voter: false,
+            settled: system,
             system,
             trusted: system,
             status: ClockStatus::Uncompared,
@@ -75,16 +86,21 @@ impl Timeline {
         }
     }
 
-    pub(super) const fn current(&self) -> i64 {
-        self.current
+    pub(super) const fn shared(&self) -> i64 {
+        self.shared
+    }
+
+    pub(super) const fn settled(&self) -> i64 {
+        self.settled
     }
 
     pub(super) fn latest(&self) -> i64 {
-        self.current.max(self.system)
+        let is_judged = self.judged_system.is_some_and(|judged| agree(judged, self.system));
+        if is_judged { self.shared } else { self.shared.max(self.system) }
     }
 
     pub(super) fn earliest(&self) -> i64 {
-        let earliest = self.current.min(self.system);
+        let earliest = self.settled.min(self.system);
         if self.delays_deletions || self.status != ClockStatus::Confirmed {
             earliest.min(self.trusted)
         } else {
@@ -93,7 +109,7 @@ impl Timeline {
     }
 
     pub(super) const fn ignored_jump(&self) -> i64 {
-        self.system.saturating_sub(self.current)
+        self.system.saturating_sub(self.settled)
     }
 
     pub(super) fn is_compared(&self) -> bool {
@@ -101,7 +117,7 @@ impl Timeline {
     }
 
     pub(super) fn is_consistent_with_history(&self) -> bool {
-        self.is_near_trusted(self.current)
+        self.is_near_trusted(self.settled)
     }
 
     pub(super) fn probation(&self, uptime: i64) -> Option<Probation> {
@@ -113,7 +129,7 @@ impl Timeline {
     pub(super) fn resume_from(&mut self, log_time: i64, unfinished: Option<Probation>, uptime: i64) {
         self.trusted = log_time;
         self.probation_ends = uptime + SHORT_PROBATION;
-        self.delays_deletions = self.current.saturating_sub(log_time) > SHORT_DOWNTIME;
+        self.delays_deletions = self.settled.saturating_sub(log_time) > SHORT_DOWNTIME;
         if let Some(Probation { trusted_time, remaining }) = unfinished {
             let min = if self.delays_deletions { SHORT_PROBATION } else { 0 };
             self.trusted = log_time.min(trusted_time.saturating_sub(uptime));
@@ -126,39 +142,55 @@ impl Timeline {
         if !agree(system, self.system) {
             self.supported_since = None;
         }
-        if agree(system, self.current) {
-            self.current = system;
+        if agree(system, self.settled) {
+            self.settled = system;
+        }
+        if agree(system, self.shared) || self.is_sole_voter && self.may_share(system) {
+            self.shared = system;
         }
         self.system = system;
     }
 
     pub(super) fn compare(&mut self, peers: &[Option<PeerOffsets>], log_time: i64, uptime: i64) {
-        let own = PeerOffsets { system: self.system, guarded: self.current };
+        let own = PeerOffsets { system: self.system, settled: self.settled };
         let clocks: Vec<_> = [own].into_iter().chain(peers.iter().flatten().copied()).collect();
         let voters = peers.len() + 1;
+        let systems = || clocks.iter().map(|clock| clock.system);
+        let is_shared = |offset: &i64| systems().filter(|other| agree(*other, *offset)).count() * 2 > voters;
         // Half of the voters can be enough to lead during a membership change.
-        if clocks.len() * 2 < voters || (clocks.len() == 1 && voters > 1) {
-            return;
+        if clocks.len() * 2 >= voters && (clocks.len() > 1 || voters == 1) {
+            self.settle(&clocks, voters, is_shared(&own.system), log_time, uptime);
         }
-        let is_supported = clocks.iter().filter(|clock| agree(clock.system, own.system)).count() * 2 > voters;
+        let shared = systems().find(is_shared).filter(|offset| self.may_share(*offset));
+        self.shared = shared.filter(|offset| !agree(*offset, self.settled)).unwrap_or(self.settled);
+        self.judged_system = shared.map(|_| self.system);
+        self.is_sole_voter = voters == 1;
+    }
+
+    const fn may_share(&self, offset: i64) -> bool {
+        offset >= self.trusted.saturating_sub(MAX_SHARED_SETBACK)
+    }
+
+    /// `is_supported` says whether a quorum agrees with this node's system clock.
+    fn settle(&mut self, clocks: &[PeerOffsets], voters: usize, is_supported: bool, log_time: i64, uptime: i64) {
         let since = if self.has_returned() { uptime - SETTLE } else { self.supported_since.unwrap_or(uptime) };
         self.supported_since = is_supported.then_some(since);
         let has_settled = is_supported && uptime - since >= SETTLE;
 
-        let guarded = || clocks.iter().map(|clock| clock.guarded);
-        let has_quorum = |offset: &i64| guarded().filter(|other| agree(*other, *offset)).count() * 2 > voters;
-        if let Some(agreed) = has_settled.then_some(own.system).or_else(|| guarded().find(has_quorum)) {
+        let settled = || clocks.iter().map(|clock| clock.settled);
+        let has_quorum = |offset: &i64| settled().filter(|other| agree(*other, *offset)).count() * 2 > voters;
+        if let Some(agreed) = has_settled.then_some(self.system).or_else(|| settled().find(has_quorum)) {
             self.accept(agreed, uptime);
             self.status = ClockStatus::Confirmed;
         } else if self.status != ClockStatus::Confirmed {
             // Too early a time only pauses log time, whereas too late a time would advance it.
-            let possible = guarded().filter(|offset| is_not_before(*offset, log_time));
-            self.accept(possible.min().unwrap_or(own.guarded), uptime);
+            let possible = settled().filter(|offset| is_not_before(*offset, log_time));
+            self.accept(possible.min().unwrap_or(self.settled), uptime);
             self.status = ClockStatus::Disputed;
         }
-        let is_over = uptime >= self.probation_ends || is_not_before(self.trusted, self.current);
-        if is_over && is_not_before(self.current, log_time) {
-            (self.trusted, self.delays_deletions) = (self.current, false);
+        let is_over = uptime >= self.probation_ends || is_not_before(self.trusted, self.settled);
+        if is_over && is_not_before(self.settled, log_time) {
+            (self.trusted, self.delays_deletions) = (self.settled, false);
         }
     }
 
@@ -172,13 +204,13 @@ impl Timeline {
     }
 
     fn accept(&mut self, offset: i64, uptime: i64) {
-        let jump = offset.saturating_sub(self.current);
+        let jump = offset.saturating_sub(self.settled);
         if jump > 0 {
             let probation = if jump > SMALL_JUMP { LONG_PROBATION } else { SHORT_PROBATION };
             self.probation_ends = self.probation_ends.max(uptime + probation);
             self.delays_deletions = true;
         }
-        self.current = offset;
+        self.settled = offset;
     }
 }
 
@@ -219,13 +251,13 @@ mod tests {
             for _ in 0..seconds {
                 self.uptime += 1_000;
                 (0..clocks.len()).for_each(|at| self.compare(at));
-                self.log_time = self.log_time.max(self.running[0].current + self.uptime);
+                self.log_time = self.log_time.max(self.running[0].settled + self.uptime);
             }
-            self.running.iter().map(Timeline::current).collect()
+            self.running.iter().map(Timeline::settled).collect()
         }
 
         fn compare(&mut self, at: usize) {
-            let offsets = |node: &Timeline| Some(PeerOffsets { system: node.system, guarded: node.current });
+            let offsets = |node: &Timeline| Some(PeerOffsets { system: node.system, settled: node.settled });
             let mut peers: Vec<_> = self.running.iter().map(offsets).chain(vec![None; self.down]).collect();
             peers.remove(at);
             self.running[at].compare(&peers, self.log_time - self.uptime, self.uptime);
@@ -240,8 +272,37 @@ mod tests {
             for _ in 0..3 {
                 assert_eq!(nodes.run(&right, 100), right);
                 assert_eq!(nodes.run(&wrong, 50), right);
-                assert_eq!((nodes.running[0].latest(), nodes.running[0].ignored_jump()), (jump.max(0), jump));
+                assert_eq!((nodes.running[0].earliest(), nodes.running[0].ignored_jump()), (jump.min(0), jump));
             }
+        }
+    }
+
+    #[test]
+    fn time_of_a_quorum_is_shared_at_once() {
+        let hours = 8 * 60 * MINUTE;
+        for (clocks, shared) in [
+            (vec![DECADE], DECADE),
+            (vec![hours; 3], hours),
+            (vec![0, -hours, -hours], -hours),
+            (vec![hours, 0, 0], 0),
+            (vec![-hours, 0, 0], 0),
+            (vec![-DECADE; 3], 0),
+        ] {
+            let right = vec![0; clocks.len()];
+            let mut nodes = Nodes::start(&right, 0);
+            nodes.run(&clocks, 1);
+            assert!(nodes.running.iter().all(|node| [node.shared, node.latest()] == [shared; 2]), "{clocks:?}");
+            nodes.run(&right, 1);
+            assert!(nodes.running.iter().all(|node| [node.shared, node.latest()] == [0; 2]), "{clocks:?}");
+        }
+    }
+
+    #[test]
+    fn woken_node_accepts_no_expired_credential() {
+        for (size, shared) in [(1, DAY), (3, 0)] {
+            let node = &mut Nodes::start(&vec![0; size], 0).running[0];
+            node.observe_system(DAY);
+            assert_eq!((node.shared, node.latest()), (shared, DAY));
         }
     }
 
@@ -300,7 +361,7 @@ mod tests {
     fn long_downtime_delays_deletions_by_a_day() {
         for (downtime, earliest) in [(DAY, DAY), (8 * DAY, 0), (DECADE, 0)] {
             let mut nodes = Nodes::start(&[downtime], 0);
-            assert_eq!((nodes.running[0].current, nodes.running[0].earliest()), (downtime, earliest));
+            assert_eq!((nodes.running[0].settled, nodes.running[0].earliest()), (downtime, earliest));
             nodes.uptime += DAY;
             nodes.run(&[downtime], 1);
             assert_eq!(nodes.running[0].earliest(), downtime);

@@ -210,7 +210,7 @@ impl Backups {
         let since = since.and_then(|index| self.remembered.at(index)).filter(|full| full.can_be_followed_by(&state));
         let full = since.clone().unwrap_or_else(|| FullBackup { index: head.last.index, state: state.clone() });
         self.remembered.retain(full, Duration::from_millis(remember_ms));
-        let (barrier, custody, at) = (self.barrier.clone(), self.custody.clone(), self.clock.now());
+        let (barrier, custody, at) = (self.barrier.clone(), self.custody.clone(), self.clock.settled());
         let started = tasks::blocking(move || {
             let keyring = keyring_of(&state, &*custody)?;
             BackupWriter::begin(&barrier, keyring, head, &state, since.as_ref(), at).map_err(io::Error::other)

@@ -38,7 +38,7 @@ impl Cleanup {
         while self.view.leader() == Some(self.id) {
             let published = self.publisher.current();
             let can_forget = published.state.level() >= MIN_GC_LEVEL;
-            if !can_forget || !published.state.needs_gc(results_through, self.clock.now()) {
+            if !can_forget || !published.state.needs_gc(results_through, self.clock.settled()) {
                 return;
             }
             let command = Command::Forget(Forget { results_through });

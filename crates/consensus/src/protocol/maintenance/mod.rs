@@ -2,7 +2,6 @@
 //! state digests, and upgrades.
 
 pub(crate) mod backup;
-pub(crate) mod clock_agreement;
 pub(crate) mod gc;
 pub(crate) mod purge;
 pub(crate) mod state_digests;
@@ -15,9 +14,9 @@ use types::NodeId;
 use crate::base::clock::Clock;
 use crate::base::raft::state_machine::Publisher;
 use crate::base::raft::view::RaftView;
-use crate::base::transport::calls::PeerCalls;
 use crate::protocol::handles::Handles;
 use crate::protocol::maintenance::purge::PurgeObserver;
+use crate::protocol::voter_poll::VoterPoll;
 use crate::protocol::write::Writes;
 
 /// Removes expired data from the replicated state while this node leads.
@@ -29,7 +28,7 @@ pub(crate) struct Cleanup {
     id: NodeId,
     view: RaftView,
     publisher: Publisher,
-    calls: PeerCalls,
+    voter_poll: Arc<VoterPoll>,
     clock: Arc<dyn Clock>,
     writes: Arc<Writes>,
 }
@@ -41,7 +40,7 @@ impl Cleanup {
             id: handles.id,
             view: handles.view.clone(),
             publisher: handles.publisher.clone(),
-            calls: handles.calls.clone(),
+            voter_poll: handles.voter_poll.clone(),
             clock: handles.clock.clone(),
             writes: writes.clone(),
         })

@@ -19,7 +19,6 @@ use tokio::time::Instant;
 use types::{AccountId, KeyId, Timestamp, limits};
 
 use crate::protocol::maintenance::Cleanup;
-use crate::protocol::maintenance::clock_agreement::Agreement;
 use crate::protocol::write::propose::ProposeError;
 
 /// How often the leader checks for expired windows.
@@ -27,6 +26,8 @@ const POLL_INTERVAL: Duration = Duration::from_secs(20);
 /// Delay between commands while more purges are due. Together with the command size, this bounds the log bandwidth and
 /// CPU that a purge uses.
 const PAUSE: Duration = Duration::from_millis(100);
+/// Number of consecutive passes in which the clocks of a quorum must agree with the leader's.
+pub(crate) const CHECKS: u32 = 3;
 
 /// A purged secret or key, as it was before the purge.
 #[derive(Clone, Copy, Debug)]
@@ -42,9 +43,9 @@ pub(crate) type PurgeObserver = Box<dyn Fn(Purged<'_>) + Send + Sync>;
 
 /// Runs purges periodically until the replica is dropped.
 pub(crate) async fn run(ticker: Ticker<Cleanup>) {
-    let (mut agreement, mut pause) = (Agreement::default(), POLL_INTERVAL);
+    let (mut agreements, mut pause) = (0, POLL_INTERVAL);
     while let Some(cleanup) = ticker.after(pause).await {
-        pause = if cleanup.purge_due(&mut agreement).await { PAUSE } else { POLL_INTERVAL };
+        pause = if cleanup.purge_due(&mut agreements).await { PAUSE } else { POLL_INTERVAL };
     }
 }
 
@@ -73,25 +74,23 @@ pub(crate) fn plan(state: &State, now: Timestamp) -> PurgePlan {
 
 impl Cleanup {
     /// Runs one purge pass, which does nothing unless this node is the leader. Returns whether more resources are due
-    /// and can be purged immediately.
-    pub(crate) async fn purge_due(&self, agreement: &mut Agreement) -> bool {
-        let published = self.publisher.current();
+    /// and can be purged immediately. `agreements` counts the consecutive passes in which the clocks agreed.
+    pub(crate) async fn purge_due(&self, agreements: &mut u32) -> bool {
+        let (published, cutoff) = (self.publisher.current(), self.clock.cutoff());
         let is_due =
-            !published.state.is_paused_after_restore() && !plan(&published.state, self.clock.earliest()).is_empty();
+            !published.state.is_paused_after_restore() && !plan(&published.state, cutoff.for_deletion()).is_empty();
+        let earlier = std::mem::take(agreements);
         if self.view.leader() != Some(self.id) || !is_due {
-            *agreement = Agreement::default();
             return false;
         }
-        let checked = self.agreed_time().await;
-        if checked.is_none() {
+        let Some(agreed) = self.voter_poll.agreed_time() else {
             tracing::warn!(
                 "too few nodes have clocks that agree with the leader's clock; not purging secrets or destroying keys"
             );
-        }
-        match agreement.record_check(checked) {
-            Some(now) => self.purge_until(now).await,
-            None => false,
-        }
+            return false;
+        };
+        *agreements = CHECKS.min(earlier + 1);
+        *agreements == CHECKS && self.purge_until(cutoff.no_later_than(agreed).for_deletion()).await
     }
 
     /// Purges everything that is due at `now`, stopping periodically so that the clocks are compared again. Returns

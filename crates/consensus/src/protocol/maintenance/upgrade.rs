@@ -308,7 +308,7 @@ impl Upgrades {
     pub(crate) async fn drain_in_flight_proposals(&self, deadline: Instant) -> Result<(), UpgradeError> {
         let now = self.publisher.current().applied_index;
         self.wait_applied_everywhere(now, deadline).await?;
-        let nothing = Command::Touch(Touch { day: self.clock.now(), entries: Vec::new() });
+        let nothing = Command::Touch(Touch { day: self.clock.settled(), entries: Vec::new() });
         let timeout = deadline.saturating_duration_since(Instant::now());
         let after = self.writes.propose_as_system(nothing, now, timeout).await?;
         self.wait_applied_everywhere(after.index, deadline).await

@@ -171,7 +171,7 @@ impl MembershipChanges {
     /// Rejects `add-node` for an ID that a join token has reserved.
     pub(crate) fn ensure_not_reserved(&self, id: NodeId) -> Result<(), MembershipError> {
         let published = self.publisher.current();
-        let is_reserved = |join: &Arc<Join>| join.stage.is_in_progress() || join.is_pending(self.clock.now());
+        let is_reserved = |join: &Arc<Join>| join.stage.is_in_progress() || join.is_pending(self.clock.settled());
         if self.view.voters().contains(&id) || !published.state.join(id).is_some_and(is_reserved) {
             return Ok(());
         }

@@ -14,7 +14,7 @@ use crate::protocol::write::queue::Queued;
 impl Writes {
     /// Timestamps, encrypts and appends proposals on this node, which is expected to be the leader.
     pub(super) async fn append(&self, proposals: Vec<Queued>) {
-        let may_append = self.may_timestamp().await && !self.reads.must_wait();
+        let may_append = self.voter_poll.may_timestamp().await && !self.reads.must_wait();
         let (mut commands, mut appended) = (Vec::with_capacity(proposals.len()), Vec::with_capacity(proposals.len()));
         for Queued { proposal, waiter, .. } in proposals {
             // If the level is too low, either the proposer or this node has not applied a level change yet. The proposer
@@ -23,7 +23,7 @@ impl Writes {
                 waiter.complete(Attempt::NotLeader);
                 continue;
             }
-            let envelope = Envelope { proposal, stamped: self.clock.now() };
+            let envelope = Envelope { proposal, stamped: self.clock.settled() };
             let sealed = self.codec.seal_command(&envelope);
             if sealed.len() > limits::LOG_PAYLOAD_BYTES {
                 let kind = envelope.proposal.command.kind();

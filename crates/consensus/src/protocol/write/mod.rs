@@ -3,11 +3,10 @@
 mod append;
 pub(crate) mod batch;
 pub(crate) mod forward;
-mod memory_limit;
+pub(crate) mod memory_limit;
 pub(crate) mod propose;
 pub(crate) mod queue;
 pub(crate) mod storage_quota;
-pub(crate) mod voter_poll;
 
 use std::sync::Arc;
 
@@ -24,6 +23,7 @@ use crate::base::transport::stream::ProposeStream;
 use crate::protocol::audit_replication::AuditTrail;
 use crate::protocol::handles::Handles;
 use crate::protocol::read::Reads;
+use crate::protocol::voter_poll::VoterPoll;
 use crate::protocol::write::queue::ProposalQueue;
 use crate::protocol::write::storage_quota::StorageMeter;
 
@@ -46,6 +46,7 @@ pub(crate) struct Writes {
     eviction: Arc<EvictionState>,
     barrier: Arc<Barrier>,
     clock: Arc<dyn Clock>,
+    voter_poll: Arc<VoterPoll>,
     trail: Arc<AuditTrail>,
     reads: Arc<Reads>,
 }
@@ -67,6 +68,7 @@ impl Writes {
             eviction: handles.eviction.clone(),
             barrier: handles.barrier.clone(),
             clock: handles.clock.clone(),
+            voter_poll: handles.voter_poll.clone(),
             trail: handles.trail.clone(),
             reads: reads.clone(),
         })

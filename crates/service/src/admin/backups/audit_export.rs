@@ -21,8 +21,8 @@ pub(super) struct Request<'a> {
     /// The barrier key terms of the accompanying backup.
     pub(super) barrier: &'a Barrier,
     pub(super) position: Position,
-    /// The time that a quorum agrees on. If `None`, no audit records expire.
-    pub(super) agreed_time: Option<Timestamp>,
+    /// The time from which the retention period is counted back. If `None`, no audit records expire.
+    pub(super) cutoff: Option<Timestamp>,
     /// The log index of the oldest retained backup, if known.
     pub(super) oldest_backup: Option<u64>,
 }
@@ -43,7 +43,7 @@ impl AuditCopier {
     /// # Errors
     /// Returns why records were not copied, or why obsolete files remain.
     pub(super) async fn copy(&mut self, request: Request<'_>) -> Result<(), String> {
-        let Request { destination, trail, barrier, position, agreed_time, oldest_backup } = request;
+        let Request { destination, trail, barrier, position, cutoff, oldest_backup } = request;
         let source = trail.export().await.map_err(|reason| format!("the leader cannot read it: {reason}"))?;
         let files = destination.audit_files().await.map_err(|error| error.with_causes())?;
         let manifests = ManifestName::all_in(files.keys(), barrier.cluster());
@@ -57,7 +57,7 @@ impl AuditCopier {
         self.faults.extend(faults);
         let (base, series) = self.current.insert((newest, series));
         stored?;
-        if let Some(now) = agreed_time {
+        if let Some(now) = cutoff {
             series.expire(now);
         }
         let (name, manifest) = series.manifest(barrier, &position);
@@ -193,7 +193,7 @@ mod tests {
             Self { trail, barrier, destination, dir, copier: AuditCopier::default(), index: 0 }
         }
 
-        async fn copy(&mut self, records: u64, agreed_time: Timestamp) -> Result<(), String> {
+        async fn copy(&mut self, records: u64, cutoff: Timestamp) -> Result<(), String> {
             for _ in 0..records {
                 let noise = key_service::random::<1_024>().iter().map(|byte| char::from(b' ' + byte % 94)).collect();
                 let record = Record::new(NOW, Kind::Call, "secretsmanager:GetSecretValue".to_owned());
@@ -202,8 +202,8 @@ mod tests {
             self.index += 1;
             let position = Position { epoch: 1, lineage: [7; 16], index: self.index, at: NOW };
             let Self { destination, trail, barrier, copier, .. } = self;
-            let agreed_time = Some(agreed_time);
-            copier.copy(Request { destination, trail, barrier, position, agreed_time, oldest_backup: None }).await
+            let cutoff = Some(cutoff);
+            copier.copy(Request { destination, trail, barrier, position, cutoff, oldest_backup: None }).await
         }
 
         async fn segments(&self) -> Vec<String> {

@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 
 use ::audit::backup::Position;
 use ::backup_store::{BackupDestination, MIN_FULL_BACKUPS, StoredBackup, describe_providers, provider_id};
-use consensus::{Proposal, Replica};
+use consensus::{Cutoff, Proposal, Replica};
 use futures_util::StreamExt;
 use key_service::Keyring;
 use state::{
@@ -51,7 +51,7 @@ pub(super) async fn run(ticker: Ticker<Pipeline<Replica>>) {
         let published = pipeline.replicated.local_state();
         let (schedule, progress) =
             (published.state.backup_schedule().cloned(), published.state.backup_progress().cloned());
-        let now = pipeline.clock.now();
+        let now = pipeline.clock.settled();
         let is_due_early =
             is_due_for_new_provider(&published.state, now) || is_due_for_new_epoch(&published.state, now);
         let is_active = published.state.allows(Effect::ScheduledBackup) && pipeline.replicated.leading_term().is_some();
@@ -167,10 +167,10 @@ async fn copy_audit(
     let position = {
         let published = pipeline.replicated.local_state();
         let ClusterEpoch { epoch, lineage } = ClusterEpoch::of(&published.state, barrier.cluster());
-        Position { epoch, lineage, index: published.applied_index, at: pipeline.clock.now() }
+        Position { epoch, lineage, index: published.applied_index, at: pipeline.clock.settled() }
     };
-    let (trail, agreed_time) = (&*pipeline.recording.trail, pipeline.replicated.agreed_time().await);
-    copier.copy(Request { destination, trail, barrier: &barrier, position, agreed_time, oldest_backup }).await
+    let (trail, cutoff) = (&*pipeline.recording.trail, pipeline.agreed_cutoff().map(Cutoff::for_deletion));
+    copier.copy(Request { destination, trail, barrier: &barrier, position, cutoff, oldest_backup }).await
 }
 
 fn audit_failure(copied: Result<(), String>, copier: &mut AuditCopier, now: Timestamp) -> Option<BackupFailure> {
@@ -216,7 +216,7 @@ async fn apply_retention(
 ) -> Result<Vec<u64>, String> {
     let cluster = pipeline.replicated.cluster();
     // Deletion is permanent, so do not trust a single node's clock.
-    let left = match pipeline.replicated.agreed_time().await {
+    let left = match pipeline.agreed_cutoff().map(Cutoff::for_deletion) {
         Some(now) => destination.prune(&history(pipeline), retention_period(&schedule.terms), verified, now).await,
         None => {
             tracing::warn!("skipping backup retention: too few nodes' clocks agree with the leader's");

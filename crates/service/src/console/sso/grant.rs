@@ -209,7 +209,7 @@ impl<R: Replicated> Pipeline<R> {
             account: provider.account,
             id: grant.key_id()?,
             until: Timestamp::from_millis(grant.expires_ms),
-            not_after: own.clock.earliest(),
+            not_after: own.clock.cutoff().for_deletion(),
             // Counted apart from sign-outs, so that a stolen session cannot keep its owner from signing in.
             holder: Some(quota_holder("sign-in", &federation)),
             role: (own.state().level() >= TRACKS_ANCESTORS).then_some(role.id),

@@ -241,7 +241,7 @@ impl Replicated for Arc<Backend> {
         Ok(StaleState { published: self.read_barrier(deadline).await?, age: Duration::ZERO })
     }
 
-    async fn agreed_time(&self) -> Option<Timestamp> {
+    fn agreed_time(&self) -> Option<Timestamp> {
         Some(self.now())
     }
 

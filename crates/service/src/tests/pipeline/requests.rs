@@ -332,8 +332,8 @@ impl crate::pipeline::replicated::Replicated for Stalled {
         std::future::pending()
     }
 
-    fn agreed_time(&self) -> impl Future<Output = Option<types::Timestamp>> + Send {
-        std::future::pending()
+    fn agreed_time(&self) -> Option<types::Timestamp> {
+        None
     }
 
     fn propose(

@@ -61,8 +61,8 @@ impl Replicated for Member {
         self.cluster.read_stale(max_age, deadline).await
     }
 
-    async fn agreed_time(&self) -> Option<Timestamp> {
-        self.cluster.agreed_time().await
+    fn agreed_time(&self) -> Option<Timestamp> {
+        self.cluster.agreed_time()
     }
 
     async fn propose(&self, proposal: Proposal, deadline: Instant) -> Result<Receipt, ProposeError> {

@@ -239,7 +239,7 @@ impl Replicated for Arc<Cluster> {
         Ok(StaleState { published, age: Duration::ZERO })
     }
 
-    async fn agreed_time(&self) -> Option<Timestamp> {
+    fn agreed_time(&self) -> Option<Timestamp> {
         Some(Timestamp::from_millis(START.as_millis() + self.lock().elapsed_ms))
     }
 

@@ -109,6 +109,23 @@ fn limited_session_decisions_depend_on_session_policies() {
 }
 
 #[test]
+fn code_accepted_during_a_clock_error_does_not_block_the_device() {
+    for (mut node, recovers) in [(Node::at_level(state::Level(4)), false), (Node::at_newest_level(), true)] {
+        let anna = user(&mut node, "anna");
+        device(&mut node, SERIAL);
+        let present = node.now.as_millis() / 30_000;
+        node.change_identity(of_device(MfaChange::Enable { user: anna, drift: 0, step: present - 9 })).unwrap();
+        // Log time ignores the jump at first, whether it is an error or a suspension.
+        node.change_identity(used(present + 1_000)).unwrap();
+        for step in [present + 1_000, present + 999, present - 5] {
+            assert_eq!(refusal(&node.change_identity(used(step))), R::MfaCodeUsed);
+        }
+        assert_eq!(node.change_identity(used(present)).is_ok(), recovers);
+        assert_eq!(refusal(&node.change_identity(used(present))), R::MfaCodeUsed);
+    }
+}
+
+#[test]
 fn mfa_codes_are_single_use_and_ordered() {
     let mut node = Node::new();
     let anna = user(&mut node, "anna");
