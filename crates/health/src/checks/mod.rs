@@ -72,6 +72,7 @@ const CHECKS: &[fn(&ClusterFacts) -> Vec<Finding>] = &[
     backups::schedule,
     backups::destination,
     rotations::failing,
+    rotations::overdue,
     alarms::undelivered,
 ];
 

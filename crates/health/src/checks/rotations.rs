@@ -10,7 +10,7 @@ use crate::facts::{ClusterFacts, RotationFacts};
 use crate::finding::{Check, Finding};
 
 pub(super) fn failing(facts: &ClusterFacts) -> Vec<Finding> {
-    let RotationFacts { failed, failed_tests, retrying, tenants } = &facts.rotations;
+    let RotationFacts { failed, failed_tests, retrying, tenants, .. } = &facts.rotations;
     let failed = failed.iter().map(|(region, secrets)| {
         let message = format!("the latest rotation of {} in {region} failed", counted(*secrets, "secret"));
         let region = quoted(region);
@@ -42,6 +42,25 @@ pub(super) fn failing(facts: &ClusterFacts) -> Vec<Finding> {
     failed.chain(failed_tests).chain(retrying).chain(tenants).collect()
 }
 
+pub(super) fn overdue(facts: &ClusterFacts) -> Vec<Finding> {
+    let RotationFacts { overdue, overdue_tenants, .. } = &facts.rotations;
+    let own = overdue.iter().map(|(region, secrets)| {
+        let message = format!("the rotation of {} in {region} is overdue", counted(*secrets, "secret"));
+        let region = quoted(region);
+        let action = format!(
+            "A rotation window has passed, for example while the cluster was down. Find each secret by its next \
+             rotation date in `conclave secret list --output json --region {region}`. Wait for its next window, or \
+             rotate it now"
+        );
+        Finding::problem(Check::Rotation, message, action).run(format!("conclave secret rotate NAME --region {region}"))
+    });
+    let tenants = (*overdue_tenants > 0).then(|| {
+        let message = format!("the rotation of {} in other accounts is overdue", counted(*overdue_tenants, "secret"));
+        Finding::warning(Check::Rotation, message, "They rotate in their next window. If not, check the leader's log")
+    });
+    own.chain(tenants).collect()
+}
+
 #[cfg(test)]
 mod tests {
     use crate::checks::testing::{cluster, found};
@@ -53,5 +72,14 @@ mod tests {
         assert_eq!(found(&facts), ["warning rotation", "warning rotation"]);
         facts.rotations.failed.insert("eu-west-1".to_owned(), 1);
         assert_eq!(found(&facts)[0], "problem rotation");
+    }
+
+    #[test]
+    fn overdue_rotation_is_a_problem_only_in_the_first_account() {
+        let mut facts = cluster(3);
+        facts.rotations.overdue_tenants = 2;
+        assert_eq!(found(&facts), ["warning rotation"]);
+        facts.rotations.overdue.insert("eu-west-1".to_owned(), 1);
+        assert_eq!(found(&facts), ["problem rotation", "warning rotation"]);
     }
 }

@@ -39,8 +39,8 @@ pub(super) fn jumps(facts: &ClusterFacts) -> Vec<Finding> {
         let direction = if jump > 0 { "ahead" } else { "back" };
         let distance = rounded_duration(Duration::from_millis(jump.unsigned_abs()));
         let message = format!("the clock of node {id} has jumped {distance} {direction}");
-        let action = "Correct it if it is wrong. The cluster adopts the new time once most voters have agreed on it \
-            for a minute";
+        let action = "Correct it if it is wrong. Dates and schedules adopt the new time once most voters have agreed \
+            on it for a minute";
         Some(Finding::problem(Check::Clock, message, action).on(id))
     });
     findings.collect()

@@ -4,7 +4,7 @@
 //! both from the state and performs the rotation.
 
 use state::{Applied, Command, Effect, Secret};
-use types::{ApiError, ErrorCode, VersionId};
+use types::{ApiError, ErrorCode, Timestamp, VersionId};
 
 use super::messages::{RotationDescription, RotationOutput, RotationRulesDescription};
 use super::progress::resume_command;
@@ -115,6 +115,11 @@ pub(crate) fn describe(secret: &Secret) -> Option<RotationDescription> {
         last_rotated_date: rotation.last_rotated.filter(|_| rotation.enabled),
         next_rotation_date: next.map(|window| window.last_second()),
     })
+}
+
+/// Returns whether a window has closed without a rotation.
+pub(crate) fn is_overdue(secret: &Secret, now: Timestamp) -> bool {
+    describe(secret).and_then(|rotation| rotation.next_rotation_date).is_some_and(|due| due < now)
 }
 
 fn invalid_function_arn(ctx: &RequestContext<'_>) -> ApiError {
