@@ -12,6 +12,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use openraft::async_runtime::watch::WatchReceiver;
 use openraft::{Instant as _, RaftState};
 use proto::raft::v1 as pb;
 use tasks::Ticker;
@@ -19,7 +20,7 @@ use tokio::time::{sleep, timeout};
 use types::NodeId;
 
 use crate::base::config::Timing;
-use crate::base::raft::adaptive_clock::{RaftInstant, stretch};
+use crate::base::raft::adaptive_clock::{self, RaftInstant, stretch};
 use crate::base::raft::type_config::Raft;
 use crate::base::raft::view::RaftView;
 use crate::base::transport::calls::PeerCalls;
@@ -80,6 +81,38 @@ impl Elections {
         if self.is_enabled.load(Ordering::Relaxed) && self.last_contact().await == Some(contact) {
             let _stopped = self.raft.trigger().elect(true).await;
         }
+    }
+}
+
+/// Slows Raft's clock while elections fail. Votes are synced, so on slow disks each election would otherwise be cancelled
+/// by the next one. A node without a quorum fails its pre-votes, which start no Raft term and therefore do not count.
+#[derive(Default)]
+pub(crate) struct ElectionBackoff {
+    term: Option<u64>,
+    /// Whether that term has not committed anything yet.
+    is_undecided: bool,
+    /// The minimum pace and when it was set, while it is raised.
+    raised: Option<(u32, RaftInstant)>,
+}
+
+impl ElectionBackoff {
+    /// Observes the current Raft term, and returns the minimum pace.
+    pub(crate) fn min_pace(&mut self, elections: &Elections) -> u32 {
+        let metrics = elections.raft.metrics();
+        let metrics = metrics.borrow_watched();
+        let (term, now) = (metrics.current_term, RaftInstant::now());
+        let is_new = self.term.replace(term).is_some_and(|before| before != term);
+        if metrics.last_applied.is_some_and(|applied| applied.leader_id.term == term) {
+            self.is_undecided = false;
+            // A follower that sped up much sooner than its leader would miss the heartbeats.
+            if let Some((pace, _)) = self.raised.filter(|(_, since)| now - *since >= elections.timing.election_max) {
+                self.raised = (pace > 2).then_some((pace / 2, now));
+            }
+        } else if is_new && std::mem::replace(&mut self.is_undecided, true) {
+            tracing::info!(term, "an election has failed; allowing the next one more time");
+            self.raised = Some(((adaptive_clock::current() * 2).min(adaptive_clock::MAX_PACE), now));
+        }
+        self.raised.map_or(1, |(pace, _)| pace)
     }
 }
 

@@ -1,12 +1,13 @@
-//! Tests of elections that skip the random wait.
+//! Tests of elections that skip the random wait, and of elections on slow disks.
 
 use std::time::Duration;
 
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 use types::NodeId;
 
-use super::harness::Cluster;
+use super::harness::{Cluster, create, soon, until};
 use crate::Timing;
+use crate::base::raft::adaptive_clock;
 use crate::replica::Tuning;
 
 /// openraft starts no election until 19 seconds after the last heartbeat.
@@ -66,4 +67,52 @@ async fn restarted_nodes_elect_a_leader_when_their_leases_expire() {
     }
     sleep(BEFORE_TIMER).await;
     assert!(matches!(leader_of(&cluster, 3), Some(NodeId(2 | 3))));
+}
+
+#[tokio::test(start_paused = true)]
+async fn slow_disks_elect_a_leader_and_then_restore_the_timeouts() {
+    for slowest_ms in [700, 3_000] {
+        let mut cluster = Cluster::start().await;
+        cluster.converge().await;
+        cluster.disks.values().for_each(|disk| disk.slow_down(slowest_ms));
+        cluster.crash(1);
+        let deadline = Instant::now() + Duration::from_mins(1);
+        while cluster.node(2).read_barrier(soon()).await.is_err() {
+            assert!(Instant::now() < deadline, "no leader with syncs of up to {slowest_ms} ms");
+            sleep(Duration::from_millis(100)).await;
+        }
+        let term = cluster.node(2).status().term;
+        sleep(Duration::from_mins(1)).await;
+        cluster.write(2, "slowly").await;
+        assert_eq!(cluster.node(2).status().term, term, "the leader was deposed when the timeouts shrank");
+        for id in [2, 3] {
+            assert_eq!(cluster.host(id).spawn(async { adaptive_clock::current() }).await.unwrap(), 1);
+            cluster.crash(id);
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn lost_quorum_does_not_slow_the_next_election() {
+    let mut cluster = Cluster::start().await;
+    cluster.crash(1);
+    cluster.crash(2);
+    sleep(Duration::from_mins(1)).await;
+    cluster.start_node(2).await;
+    until("there is a leader", || matches!(leader_of(&cluster, 3), Some(NodeId(2 | 3)))).await;
+    assert_eq!(cluster.host(3).spawn(async { adaptive_clock::current() }).await.unwrap(), 1);
+}
+
+/// This is why a leader does not resign because of a slow disk.
+#[tokio::test(start_paused = true)]
+async fn followers_do_not_wait_for_the_leaders_syncs() {
+    let cluster = Cluster::start().await;
+    cluster.converge().await;
+    let _unsynced = cluster.hold_disk(1).await;
+    for number in 0..20 {
+        let deadline = Instant::now() + Duration::from_millis(200);
+        cluster.node(2).propose(create(&format!("secret-{number}")), deadline).await.unwrap();
+        cluster.node(3).read_barrier(deadline).await.unwrap();
+    }
+    assert_eq!(leader_of(&cluster, 2), Some(NodeId(1)));
 }

@@ -1,4 +1,4 @@
-//! Scales Raft's clock to match network latency.
+//! Scales Raft's clock to match network latency and the length of elections.
 //!
 //! openraft reads its intervals (heartbeats, response timeouts, leases and elections) once at startup. All of them must
 //! exceed a round trip and keep their proportions, so on a slow network the clock is slowed instead of the intervals
