@@ -116,3 +116,17 @@ async fn writes_continue_during_compaction() {
     }
     cluster.converge().await;
 }
+
+#[tokio::test(start_paused = true)]
+async fn hung_follower_does_not_pin_the_log() {
+    let retention = crate::Retention { retained_entries: 0, ..crate::Retention::default() };
+    let cluster = Cluster::start_with(FAST, crate::Tuning { retention, ..crate::Tuning::default() }).await;
+    cluster.converge().await;
+    let hung = cluster.hold_disk(3).await;
+    let index = cluster.write(1, "unacknowledged").await.index;
+    cluster.node(1).checkpoint().await.unwrap();
+    tokio::time::sleep(LIMIT).await;
+    wait(&cluster.node(1), "the log is purged", |metrics| metrics.purged.is_some_and(|id| id.index >= index)).await;
+    drop(hung);
+    cluster.converge().await;
+}

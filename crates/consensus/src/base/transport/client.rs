@@ -32,6 +32,7 @@ use tonic::service::Interceptor;
 use tonic::transport::Channel;
 use types::{NodeId, limits};
 
+use crate::base::clock::Clock;
 use crate::base::data_dir::node_file::DataId;
 use crate::base::eligibility::boot_records::{BOOTS_METADATA, BootRecords, KNOWN_METADATA};
 use crate::base::eligibility::epoch_lease::EpochLease;
@@ -47,6 +48,7 @@ use crate::base::transport::acked_index::{Acknowledged, AppendResponseFilter, Wi
 use crate::base::transport::audit_trail::{TrailNote, TrailSource};
 use crate::base::transport::errors;
 use crate::base::transport::handshake::UnsealedHandshake;
+use crate::base::transport::reply_timeout::Unanswered;
 use crate::base::transport::stub::PeerRpcClient;
 
 /// Delay before retrying an unreachable peer.
@@ -55,6 +57,8 @@ const PEER_RETRY_PAUSE: Duration = Duration::from_millis(200);
 const SNAPSHOT_CHUNKS_AHEAD: usize = 4;
 /// Timeout for opening an append stream, including the time to connect.
 const STREAM_OPEN_TIMEOUT: Duration = Duration::from_secs(2);
+/// Timeout for a vote. It is synced before the response, and still counts if it arrives after openraft's own timeout.
+const VOTE_TIMEOUT: Duration = Duration::from_secs(10);
 /// A snapshot transfer is aborted if no chunk is consumed for this long, or if the response takes this long after the
 /// last chunk. The receiver writes a whole checkpoint before responding. Keepalive pings detect a dead connection much
 /// sooner.
@@ -153,6 +157,7 @@ pub(crate) struct Peers {
 }
 
 impl Peers {
+    #[expect(clippy::too_many_arguments, reason = "the arguments have distinct types, and there is one caller")]
     pub(crate) fn new(
         this: NodeId,
         tls: net::tls::PeerDialer,
@@ -161,10 +166,11 @@ impl Peers {
         publisher: Publisher,
         silence: Duration,
         boots: BootRecords,
+        clock: Arc<dyn Clock>,
     ) -> Self {
         let (eviction, acknowledged) = (Arc::new(EvictionState::new(boots.waker())), Acknowledged::default());
         let (dialled, trail) = (ArcSwap::default(), OnceLock::new());
-        let lease = Arc::new(EpochLease::new(silence));
+        let lease = Arc::new(EpochLease::new(silence, clock));
         Self {
             this,
             tls,
@@ -353,14 +359,13 @@ impl Connection {
             .map_err(|error| RpcError::Unreachable(Unreachable::new(&error)))
     }
 
-    /// Runs an RPC with the timeout that openraft specifies.
+    /// Runs an RPC with a timeout.
     async fn call<T>(
         &self,
         action: RPCTypes,
-        option: &RPCOption,
+        timeout: Duration,
         call: impl Future<Output = Result<tonic::Response<T>, tonic::Status>>,
     ) -> Result<T, RpcError> {
-        let timeout = adaptive_clock::stretch(option.soft_ttl());
         match tokio::time::timeout(timeout, call).await {
             Ok(Ok(response)) => self.inspect_response(response),
             Ok(Err(status)) => {
@@ -431,11 +436,12 @@ impl RaftNetworkV2<Config> for Connection {
         let mut client = self.client(Traffic::Control)?;
         let responses = self.response_filter(&rpc.vote);
         let (trail_note, on_response) = TrailNote::of(self.peers.trail().as_deref());
+        let wakeups = self.peers.lease.uptime.wakeups();
         let call = client.heartbeat(pb::AppendRequest { trail_note, ..wire::append_to(rpc) });
-        let response = self.call(RPCTypes::AppendEntries, &option, call).await;
+        let response = self.call(RPCTypes::AppendEntries, adaptive_clock::stretch(option.soft_ttl()), call).await;
         self.log_change(response.as_ref().err());
         let response = response?;
-        self.peers.lease.renew();
+        self.peers.lease.renew(wakeups);
         on_response(response.is_witness);
         if !response.trail_note.is_empty()
             && let Some(trail) = self.peers.trail()
@@ -469,7 +475,8 @@ impl RaftNetworkV2<Config> for Connection {
             let Some(first) = input.next().await else { return Ok(Box::pin(stream::empty()) as BoxStream<'s, _>) };
             let replies = self.response_filter(&first.vote);
             let requests = stream::iter([first]).chain(input).map(wire::append_to);
-            let requests = self.peers.commit_delay.apply(self.target, requests);
+            let unanswered = Unanswered::default();
+            let requests = unanswered.clone().count(self.peers.commit_delay.apply(self.target, requests));
             let mut client = self.client(Traffic::Replication)?;
             let open = tokio::time::timeout(adaptive_clock::stretch(STREAM_OPEN_TIMEOUT), client.append(requests));
             let response = match open.await {
@@ -480,7 +487,7 @@ impl RaftNetworkV2<Config> for Connection {
                 }
                 Err(elapsed) => return Err(RpcError::Unreachable(Unreachable::new(&elapsed))),
             };
-            let responses = self.inspect_response(response)?;
+            let responses = unanswered.watch(self.inspect_response(response)?);
             let (mut replies, peers, target) = (replies.with_data_dir(self.data()), self.peers.clone(), self.target);
             let oldest_term = peers.barrier.oldest_term();
             let results = responses.map(move |item| match item {
@@ -497,10 +504,10 @@ impl RaftNetworkV2<Config> for Connection {
         })
     }
 
-    async fn vote(&mut self, rpc: VoteRequest<Config>, option: RPCOption) -> Result<VoteResponse<Config>, RpcError> {
+    async fn vote(&mut self, rpc: VoteRequest<Config>, _: RPCOption) -> Result<VoteResponse<Config>, RpcError> {
         let mut client = self.client(Traffic::Control)?;
         let call = client.vote(wire::vote_request_to(&rpc));
-        let response = self.call(RPCTypes::Vote, &option, call).await?;
+        let response = self.call(RPCTypes::Vote, VOTE_TIMEOUT, call).await?;
         wire::vote_response_from(response).map_err(malformed)
     }
 
@@ -511,7 +518,7 @@ impl RaftNetworkV2<Config> for Connection {
     ) -> Result<VoteResponse<Config>, RpcError> {
         let mut client = self.client(Traffic::Control)?;
         let call = client.pre_vote(wire::vote_request_to(&rpc));
-        let response = self.call(RPCTypes::Vote, &option, call).await?;
+        let response = self.call(RPCTypes::Vote, adaptive_clock::stretch(option.soft_ttl()), call).await?;
         wire::vote_response_from(response).map_err(malformed)
     }
 
@@ -557,7 +564,7 @@ impl RaftNetworkV2<Config> for Connection {
     ) -> Result<TransferLeaderResponse<Config>, RpcError> {
         let mut client = self.client(Traffic::Control)?;
         let call = client.transfer_leader(wire::transfer_to(&request));
-        let response = self.call(RPCTypes::TransferLeader, &option, call).await?;
+        let response = self.call(RPCTypes::TransferLeader, adaptive_clock::stretch(option.soft_ttl()), call).await?;
         wire::transfer_response_from(response).map_err(malformed)
     }
 

@@ -8,6 +8,7 @@ pub(crate) mod client;
 pub(crate) mod errors;
 pub(crate) mod handshake;
 pub(crate) mod known_peers;
+mod reply_timeout;
 pub(crate) mod status;
 pub(crate) mod stream;
 pub(crate) mod stub;
