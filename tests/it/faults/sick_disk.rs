@@ -1,11 +1,12 @@
-//! A leader whose disk hangs or is slow steps aside and says so, unless all disks are equally slow.
+//! A node whose disk hangs or is slow steps aside and says so, unless all disks are equally slow. It gives up its
+//! leadership only if the disk hangs.
 
 use std::process::Stdio;
 use std::time::Duration;
 
 use client::raw::call_once;
 use proto::cluster::v1::CheckHealthRequest;
-use testkit::{Cluster, DiskFault, WAIT_TIMEOUT, requests, until, until_async};
+use testkit::{Cluster, DiskCalls, DiskFault, WAIT_TIMEOUT, requests, until, until_async};
 use uuid::Uuid;
 
 const SLOW: DiskFault = DiskFault::Slow(Duration::from_secs(2));
@@ -44,7 +45,6 @@ async fn wait_for_finding(cluster: &Cluster, observer: u64, sick: u64) {
 async fn assert_steps_aside_until_healed(cluster: &Cluster, sick: u64) {
     let healthy = sick % 3 + 1;
     wait_for_finding(cluster, healthy, sick).await;
-    cluster.leader(Some(sick)).await.unwrap();
     wait_for_readiness(cluster, sick, false).await;
     wait_for_write(cluster, healthy).await;
 
@@ -64,10 +64,22 @@ async fn hung_leader_steps_aside_during_key_rotation() {
     let rotation = cluster.conclave(["operator", "rotate-barrier"]).envs([("CONCLAVE_ENDPOINTS", follower)]);
     let mut rotation = rotation.command().stdin(Stdio::null()).stdout(Stdio::null()).spawn().unwrap();
 
+    cluster.leader(Some(leader)).await.unwrap();
     Box::pin(assert_steps_aside_until_healed(&cluster, leader)).await;
     // The command may have timed out, but the nodes must agree on its outcome.
     rotation.wait().unwrap();
     cluster.common_digest().await.unwrap();
+}
+
+#[ignore = "needs `cargo xtask test`"]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn leader_whose_writes_block_resigns() {
+    let cluster = Cluster::start_with_faults(3).unwrap();
+    let leader = cluster.leader(None).await.unwrap();
+    cluster.machine(leader).set_disk_fault_on(DiskCalls::Writes, DiskFault::Hang).unwrap();
+    wait_for_write(&cluster, leader % 3 + 1).await;
+    cluster.leader(Some(leader)).await.unwrap();
+    Box::pin(assert_steps_aside_until_healed(&cluster, leader)).await;
 }
 
 #[ignore = "needs `cargo xtask test`"]

@@ -352,6 +352,11 @@ impl NodeTrail {
         *self.inner.stalled.write() = reason;
     }
 
+    /// Returns whether the trail rejects records. Unlike [`Trail::ready`], this ignores [`Self::set_stalled`].
+    pub fn has_failed(&self) -> bool {
+        self.inner.committer.ready().is_err()
+    }
+
     /// Starts a sync of the log without adding a record.
     pub fn probe_disk(&self) {
         self.inner.committer.probe_disk();
@@ -528,7 +533,7 @@ impl Trail for NodeTrail {
                 cluster_term: inner.cluster.active_term(),
                 days: inner.retention().days,
                 capacity: inner.retention().archive_bytes,
-                now: (inner.options.now)(),
+                now: inner.retention_now(),
             })
         })
     }

@@ -12,7 +12,7 @@ const EVICTIONS: &str = "conclave audit lookup --all-accounts --event AuditEvict
 
 pub(super) fn trails(facts: &ClusterFacts) -> Vec<Finding> {
     // A slow disk has its own finding.
-    let reports = facts.reports().filter(|(_, report)| report.slow_sync_ms.is_none());
+    let reports = facts.reports().filter(|(_, report)| !report.has_sick_disk());
     reports.filter_map(|(id, report)| Some(trail(id, &report.audit)?.on(id))).collect()
 }
 

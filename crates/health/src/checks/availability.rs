@@ -30,7 +30,11 @@ pub(super) fn quorum(facts: &ClusterFacts) -> Vec<Finding> {
         Finding::problem(Check::Quorum, message, action)
             .run("conclave cluster recover --config /etc/conclave/conclave.toml")
     } else if !has_quorum(facts) {
-        let action = "An election takes a few seconds. If this persists, check the network between the peer ports";
+        let action = if facts.reports().any(|(_, report)| report.slow_sync_ms.is_some()) {
+            "Slow disks prolong an election. If this persists, repair the disks"
+        } else {
+            "An election takes a few seconds. If this persists, check the disks and the network between the peer ports"
+        };
         Finding::problem(Check::Quorum, "the cluster has no leader, so it cannot serve requests", action)
     } else if serving < voters && serving <= needed {
         let message = format!("only {serving} of {voters} voters are available: one more failure stops the cluster");

@@ -66,9 +66,11 @@ fn disk(id: NodeId, disk: Option<Disk>) -> Option<Finding> {
 pub(super) fn slow_disks(facts: &ClusterFacts) -> Vec<Finding> {
     let slow = facts.reports().filter_map(|(id, report)| {
         let delay = rounded_duration(Duration::from_millis(report.slow_sync_ms?));
-        let effect = if report.audit.failure.is_some() { ", so the node rejects requests" } else { "" };
+        let is_sick = report.has_sick_disk();
+        let effect = if is_sick && report.audit.failure.is_some() { ", so the node rejects requests" } else { "" };
+        let severity = if is_sick { Severity::Problem } else { Severity::Warning };
         let message = format!("the disk of node {id} takes {delay} or longer to sync{effect}");
-        Some(Finding::problem(Check::Disk, message, "Check the disk for errors and for competing load").on(id))
+        Some(Finding::new(Check::Disk, severity, message, "Check the disk for errors and for competing load").on(id))
     });
     slow.collect()
 }

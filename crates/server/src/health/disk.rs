@@ -1,7 +1,8 @@
 //! Takes a node out of service while its disk is hung, or much slower than the disks of a quorum.
 //!
-//! Such a node reports that it cannot record requests. It therefore fails its readiness check, rejects requests at once,
-//! and transfers its leadership. If the other disks are slow too, moving the load would not help, so nothing changes.
+//! Such a node reports that it cannot record requests. It therefore fails its readiness check and rejects requests at
+//! once. If the other disks are slow too, moving the load would not help, so nothing changes. A leader resigns only if
+//! its disk [hangs](is_hung), because an election on slow disks interrupts service for longer than it helps.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,6 +15,20 @@ use types::limits::REQUEST_DEADLINE;
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 /// How many times faster another disk must be to count as better.
 const FASTER_BY: u32 = 4;
+
+/// The sync delay from which the health check mentions the disk. It already prolongs elections.
+const NOTABLE_DELAY: Duration = Duration::from_millis(250);
+/// The sync delay from which a disk counts as hung. A write, which needs two syncs, would miss its deadline.
+const HUNG_DELAY: Duration = Duration::from_secs(5);
+
+pub(crate) fn is_hung() -> bool {
+    sync_delay().sustained >= HUNG_DELAY
+}
+
+/// Returns the time that this node's syncs take, if an operator should know.
+pub(crate) fn notable_delay() -> Option<Duration> {
+    Some(sync_delay().sustained).filter(|delay| *delay >= NOTABLE_DELAY)
+}
 
 /// Returns the time that this node's syncs take, if that is too long.
 pub(crate) fn slow_sync() -> Option<Duration> {

@@ -19,7 +19,7 @@ use consensus::{Replica, Role};
 use http::StatusCode;
 use parking_lot::Mutex;
 use service::Service;
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 use types::limits::REQUEST_DEADLINE;
 
@@ -97,8 +97,7 @@ impl Readiness {
         Some(reason.into())
     }
 
-    /// Detects stalls that no status flag reflects, such as a hung disk or a node that has fallen behind since it
-    /// started.
+    /// Detects that the node has fallen behind since it started, which no status flag reflects.
     async fn watch(self: Arc<Self>) {
         loop {
             let stalled = if self.known_failure().is_some() { None } else { self.probe().await };
@@ -109,12 +108,9 @@ impl Readiness {
         }
     }
 
-    /// Waits for the read barrier and an audit flush, as every read does, with the same deadline as a request.
+    /// Waits for the read barrier, as every read does, with the same deadline as a request.
     async fn probe(&self) -> Option<&'static str> {
-        if self.service.replica().read_barrier(Instant::now() + REQUEST_DEADLINE).await.is_err() {
-            return Some("behind the leader");
-        }
-        let flushed = timeout(REQUEST_DEADLINE, self.trail.flush().durable()).await;
-        flushed.is_err().then_some("cannot record requests: the audit trail's disk is not responding")
+        let passed = self.service.replica().read_barrier(Instant::now() + REQUEST_DEADLINE).await;
+        passed.is_err().then_some("behind the leader")
     }
 }

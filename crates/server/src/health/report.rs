@@ -16,7 +16,7 @@ use parking_lot::Mutex;
 use tokio::sync::watch::Receiver;
 
 use super::Readiness;
-use super::disk::slow_sync;
+use super::disk::notable_delay;
 use crate::clock::NodeClock;
 use crate::metrics::{MetricSources, Metrics};
 
@@ -88,7 +88,7 @@ impl Reporter {
         let unreachable = replica.links().into_iter().filter(|(_, link)| link.is_none());
         NodeReport {
             disk: sampled.disk.filter(|_| is_fresh),
-            slow_sync_ms: slow_sync().and_then(|delay| delay.as_millis().try_into().ok()),
+            slow_sync_ms: notable_delay().and_then(|delay| delay.as_millis().try_into().ok()),
             repairs: recent_repairs(),
             stall: self.readiness.stall().map(str::to_owned),
             unreachable_peers: unreachable.map(|(id, _)| id.0).collect(),

@@ -43,7 +43,7 @@ pub fn sync_delay() -> SyncDelay {
     histories().iter().fold(SyncDelay::default(), delays)
 }
 
-/// Runs a disk write that requests wait for, and includes it in [`sync_delay`]. Calls must not be nested.
+/// Runs a disk write that requests wait for, including its sync, and includes it in [`sync_delay`]. Calls must not be nested.
 pub fn watch_sync<T>(write: impl FnOnce() -> T) -> T {
     update_history(History::begin);
     let result = write();
@@ -54,7 +54,7 @@ pub fn watch_sync<T>(write: impl FnOnce() -> T) -> T {
 /// Runs the sync of a batch and reports its duration.
 pub(super) fn timed<T>(sync: impl FnOnce() -> T) -> T {
     let began = Instant::now();
-    let result = watch_sync(sync);
+    let result = sync();
     if let Some(observer) = OBSERVER.get() {
         observer(began.elapsed());
     }

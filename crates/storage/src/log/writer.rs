@@ -61,10 +61,11 @@ impl Writer {
 
     fn write(&mut self, changes: &[Change], committed: Option<LogId>) -> Result<(), LogError> {
         if changes.first().is_some_and(|change| matches!(change.work, Work::Roll)) {
-            self.roll()?;
+            watch_sync(|| self.roll())?;
         }
         if changes.iter().any(|change| matches!(change.work, Work::Write { .. })) {
-            self.write_batch(changes, committed)?;
+            // A file system can stall in any call, not only in the sync.
+            watch_sync(|| self.write_batch(changes, committed))?;
         }
         Ok(())
     }
@@ -149,7 +150,7 @@ impl Writer {
 
     fn spare(&self) -> Result<File, LogError> {
         static NEVER: AtomicBool = AtomicBool::new(false);
-        match watch_sync(|| self.housekeeper.take_spare()).filter(|_| self.directory.has_spare(self.segment_bytes)) {
+        match self.housekeeper.take_spare().filter(|_| self.directory.has_spare(self.segment_bytes)) {
             Some(spare) => Ok(spare),
             // Retry here, because disk space may have been freed in the meantime.
             None => self.directory.preallocate_spare(self.segment_bytes, &NEVER),
@@ -158,7 +159,7 @@ impl Writer {
 
     fn start_segment_on(&mut self, spare: File) -> Result<(), LogError> {
         let number = self.segment.number + 1;
-        let segment = watch_sync(|| self.directory.start_segment(spare, number, self.next_sequence, self.written))?;
+        let segment = self.directory.start_segment(spare, number, self.next_sequence, self.written)?;
         self.segment = Arc::new(segment);
         self.next_sequence += 1;
         self.next_sector = SECOND_BATCH;

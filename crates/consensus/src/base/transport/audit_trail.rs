@@ -55,7 +55,7 @@ impl std::fmt::Debug for TrailNote {
 /// The interface through which consensus and peers access this node's audit trail. Methods that return an `io::Result`
 /// directly may block.
 pub trait TrailSource: Send + Sync {
-    /// Returns whether the trail is accepting records.
+    /// Returns whether the trail is accepting records, however slowly. Otherwise this node should not lead.
     fn is_ready(&self) -> bool;
 
     /// Starts writing pending intent records without waiting for completion. Called once for each round of reads, so

@@ -20,6 +20,7 @@ use types::{NodeId, TrailChain};
 
 use crate::clock::NodeClock;
 use crate::config::{Config, Durable};
+use crate::health::disk;
 
 /// The audit trail's subdirectory in the data directory.
 pub const AUDIT_DIR: &str = "audit";
@@ -48,7 +49,7 @@ pub(crate) async fn open(
         archive_bytes,
         region: config.cluster.regions.first().map(ToString::to_string).unwrap_or_default(),
         now: || NodeClock.now(),
-        retention_now: Some(|| NodeClock.earliest()),
+        retention_now: Some(|| NodeClock.cutoff().for_deletion()),
         supervisor,
         ..config.audit.options(&config.storage)
     };
@@ -96,7 +97,8 @@ pub fn anchors(state: &State) -> Vec<Anchor> {
 
 impl TrailSource for PeerTrailSource {
     fn is_ready(&self) -> bool {
-        self.trail.ready().is_ok()
+        // A leader with a merely slow disk stays in office, because its followers commit without it.
+        !self.trail.has_failed() && !disk::is_hung()
     }
 
     fn flush_soon(&self) {
