@@ -363,6 +363,8 @@ async fn node_without_log_does_not_start() {
 async fn unreachable_node_is_not_added() {
     let mut cluster = Cluster::start_with_short_timeouts().await;
     let (leader, followers) = cluster.leader_and_followers().await;
+    let has_default_quota = || cluster.node(leader).local_state().state.default_stored_bytes().is_some();
+    until("the leader has finished its own writes", has_default_quota).await;
     let before = cluster.node(leader).status().last_log;
     let target = [leader, followers[0]].map(|target| cluster.node(target));
     for rejected in join_all(target.iter().map(|target| target.add_node(NodeId(4), member(4)))).await {

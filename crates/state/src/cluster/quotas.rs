@@ -91,7 +91,7 @@ quotas! {
     OnDemandRotationsPerKey = "on-demand-rotations-per-key": limits::ON_DEMAND_ROTATIONS, 0..=500;
     #[doc = " Key policy size in bytes (AWS: 32,768)."]
     KeyPolicyBytes = "key-policy-bytes": limits::KEY_POLICY_BYTES, 1_024..=limits::KEY_POLICY_BYTES;
-    #[doc = " Bytes stored in the cluster. Set 0 to follow the smallest voter's memory (AWS: no limit)."]
+    #[doc = " Bytes stored in the cluster. Set 0 to follow the voters' memory (AWS: no limit)."]
     StoredBytes = "stored-bytes": 0, 0..=MAX_STORED_BYTES;
     #[doc = " Bytes stored by each account. Set 0 to follow the cluster's quota (AWS: no limit)."]
     StoredBytesPerAccount = "stored-bytes-per-account": 0, 0..=MAX_STORED_BYTES;
@@ -115,8 +115,10 @@ impl Quota {
 /// The quotas that were set explicitly. All others have their default values.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Quotas {
-    /// Never empty. A value may equal the default.
+    /// A value may equal the default.
     pub set: BTreeMap<Quota, usize>,
+    /// The default of [`Quota::StoredBytes`], which the leader derives from the voters' memory. A downgrade drops it.
+    pub default_stored_bytes: Option<u64>,
 }
 
 /// Sets a quota.
@@ -130,6 +132,17 @@ impl SetQuota {
     pub(crate) const fn level(&self) -> Level {
         self.quota.level()
     }
+}
+
+/// Sets [`Quotas::default_stored_bytes`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct SetDefaultQuota {
+    pub stored_bytes: u64,
+}
+
+impl SetDefaultQuota {
+    /// The level that introduced the command.
+    pub const SINCE: Level = Level(5);
 }
 
 impl State {
@@ -148,15 +161,41 @@ impl State {
         if !quota.bounds().contains(&value) {
             return Err(self.errors().quota_out_of_bounds(quota).into());
         }
-        let Quotas { mut set } = self.quotas.take().map(Arc::unwrap_or_clone).unwrap_or_default();
-        if quota.is_on_stored_bytes() && value == 0 {
-            // An entry would block a downgrade.
-            set.remove(&quota);
-        } else {
-            set.insert(quota, value);
-        }
-        self.quotas = (!set.is_empty()).then(|| Arc::new(Quotas { set }));
+        self.edit_quotas(|quotas| {
+            if quota.is_on_stored_bytes() && value == 0 {
+                // An entry would block a downgrade.
+                quotas.set.remove(&quota);
+            } else {
+                quotas.set.insert(quota, value);
+            }
+        });
         Ok(Applied::QuotaSet)
+    }
+
+    /// Returns [`Quotas::default_stored_bytes`].
+    pub fn default_stored_bytes(&self) -> Option<u64> {
+        self.quotas.as_ref()?.default_stored_bytes
+    }
+
+    pub(crate) fn set_default_quota(&mut self, command: SetDefaultQuota) -> Outcome {
+        if self.cluster.is_none() {
+            return Err(Refusal::Conflict);
+        }
+        self.edit_quotas(|quotas| quotas.default_stored_bytes = Some(command.stored_bytes));
+        Ok(Applied::QuotaSet)
+    }
+
+    /// Drops the default quota if `level` cannot store it.
+    pub(crate) fn downgrade_quotas(&mut self, level: Level) {
+        if level < SetDefaultQuota::SINCE && self.default_stored_bytes().is_some() {
+            self.edit_quotas(|quotas| quotas.default_stored_bytes = None);
+        }
+    }
+
+    fn edit_quotas(&mut self, edit: impl FnOnce(&mut Quotas)) {
+        let mut quotas = self.quotas.take().map(Arc::unwrap_or_clone).unwrap_or_default();
+        edit(&mut quotas);
+        self.quotas = (quotas != Quotas::default()).then(|| Arc::new(quotas));
     }
 }
 
@@ -170,7 +209,7 @@ impl Stored for Quotas {
     }
 
     fn check(&self, _: &State) -> Check {
-        ensure(!self.set.is_empty(), "contains no quotas")
+        ensure(*self != Self::default(), "contains no quotas")
     }
 }
 

@@ -1,13 +1,14 @@
 //! Decides whether a command fits the quotas on stored bytes.
 //!
-//! The decision is made before a command is appended, and not by `apply`, because the default quota depends on the
-//! nodes' memory. It therefore works at every level and stores nothing. In exchange, commands that are in flight
-//! together can exceed a quota by their own size.
+//! The decision is made before a command is appended, and not by `apply`, which does not count bytes. It therefore
+//! works at every level. In exchange, commands that are in flight together can exceed a quota by their own size.
 //!
 //! Near a quota, the command is applied to a copy of the state to measure its effect. A command that does not grow the
 //! state, such as an idempotent retry, always fits.
 
-use types::{AccountId, ApiError, ErrorCode, Principal};
+use imbl::OrdMap;
+use imbl::ordmap::DiffItem;
+use types::{AccountId, ApiError, ErrorCode, Principal, limits};
 
 use crate::cloudwatch::AlarmChange;
 use crate::cluster::quotas::Quota;
@@ -19,10 +20,14 @@ use crate::store::stored_bytes::{EncodedLen, StoredBytes};
 
 /// A generous estimate of what one command adds: twice the largest value.
 const BYTES_PER_COMMAND: u64 = 128 << 10;
-/// The reserve for access control is this fraction of a quota, within the bounds below.
+/// Each account's reserve for access control is this fraction of a quota, within the bounds below.
 const RESERVE_DIVISOR: u64 = 16;
 const MIN_RESERVE: u64 = 512 << 10;
 const MAX_RESERVE: u64 = 16 << 20;
+/// The memory that is assumed if no voter's is known.
+const ASSUMED_MEMORY: u64 = 4 << 30;
+/// A default quota that falls stays above the usage by this fraction of it.
+const HEADROOM_DIVISOR: u64 = 4;
 
 /// The quotas on stored bytes that are in effect.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -31,16 +36,66 @@ pub struct StorageQuotas {
     pub per_account: u64,
 }
 
+/// How much each account's access control records have grown since it went above a quota.
+///
+/// The state does not show which account grew last, so this is derived from successive counts, and a restart resets it.
+#[derive(Clone, Debug, Default)]
+pub struct ReserveUsage {
+    /// The quotas at the time of the last count.
+    quotas: StorageQuotas,
+    used: OrdMap<AccountId, u64>,
+}
+
+impl ReserveUsage {
+    /// Accounts for the changes between two successive counts. `quotas` are those of `after`.
+    #[must_use]
+    pub fn advance(&self, before: &StoredBytes, after: &StoredBytes, quotas: StorageQuotas) -> Self {
+        let stays_above = |account| before.exceeds(account, self.quotas) && after.exceeds(account, quotas);
+        let mut used: OrdMap<AccountId, u64> =
+            self.used.clone().into_iter().filter(|(id, _)| stays_above(*id)).collect();
+        for item in before.accounts.diff(&after.accounts) {
+            let (DiffItem::Add(&id, _) | DiffItem::Update { new: (&id, _), .. } | DiffItem::Remove(&id, _)) = item;
+            if stays_above(id) {
+                used.insert(id, self.after_change(id, before, after));
+            }
+        }
+        Self { quotas, used }
+    }
+
+    fn after_change(&self, account: AccountId, before: &StoredBytes, after: &StoredBytes) -> u64 {
+        let used = self.used.get(&account).copied().unwrap_or_default();
+        (used + after.access_control_of(account)).saturating_sub(before.access_control_of(account))
+    }
+}
+
 impl State {
-    /// Returns the quotas on stored bytes. `default` applies unless an operator has set the cluster's quota.
-    pub fn storage_quotas(&self, default: u64) -> StorageQuotas {
+    /// Returns the quotas on stored bytes. `fallback` applies if the state has neither a quota nor a default.
+    pub fn storage_quotas(&self, fallback: u64) -> StorageQuotas {
         let explicit = |quota| Some(self.quota(quota) as u64).filter(|bytes| *bytes > 0);
-        let cluster = explicit(Quota::StoredBytes).unwrap_or(default);
+        let cluster = explicit(Quota::StoredBytes).or(self.default_stored_bytes()).unwrap_or(fallback);
         StorageQuotas { cluster, per_account: explicit(Quota::StoredBytesPerAccount).unwrap_or(cluster) }
     }
 }
 
 impl StoredBytes {
+    /// Returns the next default quota, given the `current` one and the memory of each voter, if it is known.
+    ///
+    /// The default fits a majority, so that a minority of small voters cannot block writes. It changes only as far as
+    /// the known voters justify, and never falls to the usage.
+    pub fn default_quota(&self, current: Option<u64>, voters: &[Option<u64>]) -> u64 {
+        let fitting = |assumed: u64| {
+            let mut memory: Vec<_> = voters.iter().map(|memory| memory.unwrap_or(assumed)).collect();
+            memory.sort_unstable();
+            limits::storable_bytes(memory.get(voters.len().saturating_sub(1) / 2).copied().unwrap_or(assumed))
+        };
+        let with_headroom = self.total() + self.total() / HEADROOM_DIVISOR;
+        let current = current.unwrap_or_else(|| {
+            let likely = fitting(voters.iter().flatten().max().copied().unwrap_or(ASSUMED_MEMORY));
+            if self.total() > likely { with_headroom } else { likely }
+        });
+        current.min(fitting(u64::MAX).max(with_headroom)).max(fitting(0))
+    }
+
     /// Returns whether a proposal needs no [check](Self::check), given that `uncounted` log entries have been applied
     /// since this count.
     pub fn clearly_fits(&self, proposal: &Proposal, uncounted: u64, quotas: StorageQuotas) -> bool {
@@ -56,7 +111,13 @@ impl StoredBytes {
     ///
     /// # Errors
     /// LimitExceeded if the command would grow the cluster or an account beyond its quota.
-    pub fn check(&self, envelope: Envelope, quotas: StorageQuotas, encoded_len: EncodedLen) -> Result<(), ApiError> {
+    pub fn check(
+        &self,
+        envelope: Envelope,
+        quotas: StorageQuotas,
+        reserves: &ReserveUsage,
+        encoded_len: EncodedLen,
+    ) -> Result<(), ApiError> {
         let (class, mut state) = (class(&envelope.proposal), self.state.clone());
         if class == Class::Exempt || state.apply(self.state.last_index() + 1, envelope).is_err() {
             return Ok(());
@@ -71,9 +132,7 @@ impl StoredBytes {
         for (account, bytes) in after.accounts.iter().filter(|(id, bytes)| bytes.total > self.of_account(**id)) {
             let fits = |used: u64, quota: u64| {
                 let reserve = (quota / RESERVE_DIVISOR).clamp(MIN_RESERVE, MAX_RESERVE);
-                // The last condition lets an account revoke access even if others have used up the reserve, or if the
-                // quota is far below what is already stored.
-                used <= quota || (may_use_reserve && (used - quota <= reserve || bytes.access_control <= reserve))
+                used <= quota || (may_use_reserve && reserves.after_change(*account, self, &after) <= reserve)
             };
             if !fits(after.total(), quotas.cluster) {
                 return Err(exceeded("The cluster", Quota::StoredBytes, quotas.cluster));
@@ -83,6 +142,14 @@ impl StoredBytes {
             }
         }
         Ok(())
+    }
+
+    fn exceeds(&self, account: AccountId, quotas: StorageQuotas) -> bool {
+        self.total() > quotas.cluster || self.of_account(account) > quotas.per_account
+    }
+
+    fn access_control_of(&self, account: AccountId) -> u64 {
+        self.accounts.get(&account).map_or(0, |bytes| bytes.access_control)
     }
 }
 
@@ -162,6 +229,7 @@ fn class(proposal: &Proposal) -> Class {
         | Command::Reseal(_)
         | Command::KeysUsed(_)
         | Command::SetQuota(_)
+        | Command::SetDefaultQuota(_)
         | Command::ChangeAccount(_)
         | Command::PurgeAccount(_)
         | Command::ChangeRotation(_)

@@ -4,7 +4,8 @@
 //! is not part of the state, and `apply` does not depend on it: a release may change the sizes without a new level.
 //!
 //! A record counts as its contents plus an allowance for allocations and index entries, so that the count approximates
-//! memory use even if the records are tiny.
+//! memory use even if the records are tiny. The cluster's bookkeeping, such as tombstones, does not count: nobody can
+//! delete it to free space, and it has its own limits.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -59,13 +60,17 @@ impl StoredBytes {
             };
             next.adjust(Payer::Data(secret.namespace.account), added, removed);
         }
-        // Proposal results have their own limit and expire within minutes. Counting them would make a deletion grow.
+        // Proposal results do not count, and every command adds one.
         for kind in RecordKind::all().filter(|kind| *kind != RecordKind::Proposal) {
             for record in state.row_changes(&self.state, kind).filter_map(written) {
-                next.adjust(payer(state, &record), row_size(&record, encoded_len), 0);
+                if let Some(payer) = payer(state, &record) {
+                    next.adjust(payer, row_size(&record, encoded_len), 0);
+                }
             }
             for record in self.state.row_changes(state, kind).filter_map(written) {
-                next.adjust(payer(&self.state, &record), 0, row_size(&record, encoded_len));
+                if let Some(payer) = payer(&self.state, &record) {
+                    next.adjust(payer, 0, row_size(&record, encoded_len));
+                }
             }
         }
         next
@@ -86,8 +91,8 @@ impl StoredBytes {
 
     fn adjust(&mut self, payer: Payer, added: usize, removed: usize) {
         let adjust = |bytes: &mut u64| *bytes = (*bytes + added as u64).saturating_sub(removed as u64);
+        let (Payer::Data(account) | Payer::AccessControl(account)) = payer;
         adjust(&mut self.total);
-        let (Payer::Data(account) | Payer::AccessControl(account)) = payer else { return };
         let bytes = self.accounts.entry(account).or_default();
         adjust(&mut bytes.total);
         if matches!(payer, Payer::AccessControl(_)) {
@@ -99,10 +104,9 @@ impl StoredBytes {
     }
 }
 
-/// Whose usage a record counts toward, in addition to the cluster's.
+/// Whose usage a record counts toward. The cluster's usage is the sum over all accounts.
 #[derive(Clone, Copy)]
 enum Payer {
-    Nobody,
     Data(AccountId),
     AccessControl(AccountId),
 }
@@ -114,11 +118,12 @@ fn written(change: Change) -> Option<Record> {
     }
 }
 
-/// The result must not change during the record's lifetime, or its removal would be credited to someone else.
-fn payer(state: &State, record: &Record) -> Payer {
-    use Payer::{AccessControl, Data, Nobody};
+/// Returns `None` for a record that does not count. The result must not change during the record's lifetime, or its
+/// removal would be credited to someone else.
+fn payer(state: &State, record: &Record) -> Option<Payer> {
+    use Payer::{AccessControl, Data};
     let of_secret = |uid: SecretUid| state.secrets.get(&uid).map(|secret| secret.namespace.account);
-    match record {
+    let payer = match record {
         Record::User(user) => AccessControl(user.account),
         Record::Group(group) => AccessControl(group.account),
         Record::Role(role) => AccessControl(role.account),
@@ -128,29 +133,27 @@ fn payer(state: &State, record: &Record) -> Payer {
         Record::LoginProfile(profile) => AccessControl(profile.account),
         Record::EncryptionKey(key) => AccessControl(key.account),
         Record::Topic(topic) => AccessControl(topic.home.account),
-        Record::ResourcePolicy(policy) => of_secret(policy.secret).map_or(Nobody, AccessControl),
+        Record::ResourcePolicy(policy) => AccessControl(of_secret(policy.secret)?),
         Record::AccessKey(key) => match &key.owner {
             Owner::Root(account) => AccessControl(*account),
-            Owner::User(user) => state.user(user).map_or(Nobody, |user| AccessControl(user.account)),
+            Owner::User(user) => AccessControl(state.user(user)?.account),
         },
         Record::Binding(binding) => match &binding.holder {
             Holder::Root(account) => AccessControl(*account),
-            Holder::User(user) => state.user(user).map_or(Nobody, |user| AccessControl(user.account)),
-            Holder::Role { role, .. } => state.role(role).map_or(Nobody, |role| AccessControl(role.account)),
+            Holder::User(user) => AccessControl(state.user(user)?.account),
+            Holder::Role { role, .. } => AccessControl(state.role(role)?.account),
         },
         Record::Grant(grant) => {
             let live = state.encryption_key(&grant.key).map(|key| key.account);
-            live.or_else(|| state.destroyed_key(&grant.key).map(|key| key.account)).map_or(Nobody, Data)
+            Data(live.or_else(|| state.destroyed_key(&grant.key).map(|key| key.account))?)
         }
         Record::Secret(record) => Data(record.secret.namespace.account),
-        Record::Replica(replica) => of_secret(replica.primary).map_or(Nobody, Data),
-        Record::RotationJob(job) => of_secret(job.secret).map_or(Nobody, Data),
-        Record::PastRotations(past) => of_secret(past.secret).map_or(Nobody, Data),
+        Record::Replica(replica) => Data(of_secret(replica.primary)?),
+        Record::RotationJob(job) => Data(of_secret(job.secret)?),
+        Record::PastRotations(past) => Data(of_secret(past.secret)?),
         Record::Alias(alias) => Data(alias.namespace.account),
-        Record::DestroyedKey(key) => Data(key.account),
         Record::Rotator(rotator) => Data(rotator.namespace.account),
         Record::Alarm(alarm) => Data(alarm.home.account),
-        Record::AlarmEvent(event) => Data(event.home.account),
         Record::Notice(notice) => Data(notice.home.account),
         Record::MetricFilter(filter) => Data(filter.home.account),
         Record::Series(series) => Data(series.home.account),
@@ -169,6 +172,8 @@ fn payer(state: &State, record: &Record) -> Payer {
         | Record::TrailAnchors(_)
         | Record::History(_)
         | Record::GoneSecret(_)
+        | Record::DestroyedKey(_)
+        | Record::AlarmEvent(_)
         | Record::Upgrade(_)
         | Record::Authority(_)
         | Record::NodeCertificates(_)
@@ -185,14 +190,14 @@ fn payer(state: &State, record: &Record) -> Payer {
         | Record::EndedSession(_)
         | Record::RevokedSubject(_)
         | Record::DeletedIdentity(_)
-        | Record::DeviceApproval(_) => Nobody,
-    }
+        | Record::DeviceApproval(_) => return None,
+    };
+    Some(payer)
 }
 
 fn row_size(record: &Record, encoded_len: EncodedLen) -> usize {
     let policies = |permissions: &Permissions| permissions.inline.len() + permissions.attached.len();
     let entries = match record {
-        Record::Points(_) | Record::Stretch(_) => return ENTRY_OVERHEAD,
         Record::Series(series) => usize::try_from(series.weight).unwrap_or_default() + series.metric.dimensions.len(),
         Record::User(user) => user.tags.len() + policies(&user.permissions),
         Record::Role(role) => role.tags.len() + policies(&role.permissions),
@@ -202,7 +207,6 @@ fn row_size(record: &Record, encoded_len: EncodedLen) -> usize {
         Record::EncryptionKey(key) => key.tags.len(),
         Record::Alarm(alarm) => alarm.tags.len(),
         Record::Topic(topic) => topic.terms.tags.len() + topic.terms.subscriptions.len(),
-        Record::Usage(usage) => usage.rows.len(),
         Record::Grant(grant) => {
             let constraints = &grant.terms.constraints;
             constraints.subset.iter().chain(&constraints.equals).map(BTreeMap::len).sum()

@@ -12,6 +12,7 @@ impl InSchema<pb::Quotas> for Quotas {
     fn to_schema(&self) -> pb::Quotas {
         pb::Quotas {
             set: self.set.iter().map(|(quota, value)| SetQuota { quota: *quota, value: *value }.to_schema()).collect(),
+            default_stored_bytes: self.default_stored_bytes,
         }
     }
 
@@ -21,6 +22,7 @@ impl InSchema<pb::Quotas> for Quotas {
         if !set.is_sorted_by(|one, next| one.quota < next.quota) {
             return Err(DecodeError::Invalid("Quotas.set"));
         }
-        Ok(Self { set: set.into_iter().map(|one| (one.quota, one.value)).collect::<BTreeMap<_, _>>() })
+        let set: BTreeMap<_, _> = set.into_iter().map(|one| (one.quota, one.value)).collect();
+        Ok(Self { set, default_stored_bytes: form.default_stored_bytes })
     }
 }

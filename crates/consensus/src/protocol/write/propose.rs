@@ -46,6 +46,8 @@ pub enum ProposeError {
 /// The result of one attempt.
 pub(crate) enum Attempt {
     Applied(Receipt),
+    /// The leader found that the proposal exceeds a quota. Nothing was appended.
+    Refused(Receipt),
     /// The target is not the leader or was unreachable. Nothing was appended.
     NotLeader,
     /// The leader has too many proposals in flight, or the proposal is too large. Nothing was appended.
@@ -89,6 +91,8 @@ impl Writes {
                     let forgotten = matches!(receipt.outcome, Err(Refusal::Forgotten));
                     return if forgotten && perhaps_appended { Err(ProposeError::Unknown) } else { Ok(receipt) };
                 }
+                Ok(Attempt::Refused(_)) if perhaps_appended => return Err(ProposeError::Unknown),
+                Ok(Attempt::Refused(receipt)) => return Ok(receipt),
                 Ok(Attempt::Unknown) => perhaps_appended = true,
                 Ok(Attempt::NotLeader) => {}
                 Ok(Attempt::Busy) => return Err(give_up_error(perhaps_appended)),
@@ -122,9 +126,9 @@ impl Writes {
 
     async fn append_decrypted(&self, follower: NodeId, proposal: Result<Proposal, DecryptError>) -> pb::ProposeResult {
         let attempt = match proposal {
-            Ok(proposal) => match self.quota_error(&proposal).await {
-                // The follower lags. It checks again, because only it knows whether an earlier attempt may be applied.
-                Some(_) => Attempt::NotLeader,
+            Ok(proposal) => match self.quota_rejection(&proposal, Instant::now() + limits::FORWARD_TIMEOUT / 2).await {
+                Some(_) if self.view.leader() != Some(self.id) => Attempt::NotLeader,
+                Some(receipt) => Attempt::Refused(receipt),
                 None => self.queue.submit(proposal, Origin::Follower).await,
             },
             // The follower has applied a keyring change that this node has not applied yet. It will retry.
@@ -138,41 +142,43 @@ impl Writes {
                 Attempt::Busy
             }
         };
-        self.encode_attempt(attempt)
+        self.encode_attempt(&attempt)
     }
 
-    fn encode_attempt(&self, attempt: Attempt) -> pb::ProposeResult {
+    fn encode_attempt(&self, attempt: &Attempt) -> pb::ProposeResult {
+        let encode = |receipt: &Receipt| pb::Applied {
+            index: receipt.index,
+            outcome: codec::encode_outcome(&receipt.outcome).into(),
+        };
         let result = match attempt {
-            Attempt::Applied(receipt) => WireResult::Applied(pb::Applied {
-                index: receipt.index,
-                outcome: codec::encode_outcome(&receipt.outcome).into(),
-            }),
-            Attempt::NotLeader => WireResult::NotLeader(wire::not_leader_to(self.view.leader())),
+            Attempt::Applied(receipt) => WireResult::Applied(encode(receipt)),
+            Attempt::NotLeader | Attempt::Refused(_) => WireResult::NotLeader(wire::not_leader_to(self.view.leader())),
             Attempt::Busy => WireResult::Busy(pb::Busy {}),
             Attempt::Unknown => WireResult::Unknown(pb::Unknown {}),
         };
-        pb::ProposeResult { result: Some(result) }
+        let refusal = if let Attempt::Refused(receipt) = attempt { Some(encode(receipt)) } else { None };
+        pb::ProposeResult { result: Some(result), refusal }
     }
 }
 
 impl From<pb::ProposeResult> for Attempt {
     fn from(result: pb::ProposeResult) -> Self {
         match result.result {
-            Some(WireResult::Applied(applied)) => match codec::decode_outcome(&applied.outcome) {
-                Ok(outcome) => Self::Applied(Receipt { index: applied.index, outcome }),
-                Err(error) => {
-                    tracing::error!(
-                        %error,
-                        "cannot decode the leader's response, so a write's outcome is unknown; report this as a bug"
-                    );
-                    Self::Unknown
-                }
-            },
-            Some(WireResult::NotLeader(_)) => Self::NotLeader,
+            Some(WireResult::Applied(applied)) => decode_receipt(&applied).map_or(Self::Unknown, Self::Applied),
+            Some(WireResult::NotLeader(_)) => {
+                result.refusal.as_ref().and_then(decode_receipt).map_or(Self::NotLeader, Self::Refused)
+            }
             Some(WireResult::Busy(_)) => Self::Busy,
             Some(WireResult::Unknown(_)) | None => Self::Unknown,
         }
     }
+}
+
+fn decode_receipt(applied: &pb::Applied) -> Option<Receipt> {
+    let outcome = codec::decode_outcome(&applied.outcome).inspect_err(|error| {
+        tracing::error!(%error, "cannot decode the leader's response to a write; report this as a bug");
+    });
+    Some(Receipt { index: applied.index, outcome: outcome.ok()? })
 }
 
 fn give_up_error(perhaps_appended: bool) -> ProposeError {

@@ -1,13 +1,14 @@
 //! Counting stored bytes, and the quotas on them.
 
 use state::{
-    Command, DeleteMode, DeleteSecret, IdentityChange, Level, Owner, PolicyRef, PutResourcePolicy, Quota, Record,
-    SetQuota, StorageQuotas, StoredBytes,
+    AccountChange, BeginHistory, ChangeAccount, ChangeIdentity, Command, DeleteMode, DeleteSecret, IdentityChange,
+    Level, NewAccount, Owner, PolicyRef, Proposal, PutResourcePolicy, Quota, Record, ReserveUsage, SetDefaultQuota,
+    SetLevel, SetQuota, StorageQuotas, StoredBytes,
 };
-use types::{ErrorCode, IdentityKind};
+use types::{AccountId, ErrorCode, IdentityKind, Principal, limits};
 
 use crate::records::rebuilt;
-use crate::support::iam::{command, document, id, new_policy, new_user, policy_name};
+use crate::support::iam::{command, document, id, key, new_policy, new_user, policy_name};
 use crate::support::node::{HOUR_MS, Node, account};
 
 const DENY: &str = r#"{"Statement":{"Effect":"Deny","Action":"*","Resource":"*"}}"#;
@@ -26,7 +27,9 @@ fn count(node: &Node) -> StoredBytes {
 fn fits(node: &Node, command: Command, quotas: StorageQuotas) -> bool {
     let (bytes, proposal) = (count(node), node.proposal(command));
     let is_clear = bytes.clearly_fits(&proposal, 0, quotas);
-    let Err(error) = bytes.check(node.appended(proposal), quotas, encoded_len) else { return true };
+    let Err(error) = bytes.check(node.appended(proposal), quotas, &ReserveUsage::default(), encoded_len) else {
+        return true;
+    };
     assert_eq!((error.code, is_clear), (ErrorCode::LimitExceeded, false));
     false
 }
@@ -80,16 +83,130 @@ fn full_quota_rejects_only_growth() {
     }
 }
 
-#[test]
-fn reserve_for_deny_policies_is_bounded() {
-    let mut node = Node::at_newest_level();
-    for number in 0..6 {
-        let mut policy = new_policy(id(IdentityKind::Policy, 100 + number), &format!("p{number}"), "*");
-        policy.document = DENY.into();
-        let create = command(IdentityChange::CreatePolicy(policy));
-        assert_eq!(FULL.map(|quotas| fits(&node, create.clone(), quotas)), [number < 5; 2]);
-        node.run(create).unwrap();
+/// Checks commands against successive counts, as a node does.
+#[derive(Default)]
+struct Meter {
+    bytes: StoredBytes,
+    reserves: ReserveUsage,
+}
+
+impl Meter {
+    /// Creates Deny policies in an account until one is rejected, and returns how many fit.
+    fn fill(&mut self, node: &mut Node, account: AccountId, quotas: StorageQuotas) -> usize {
+        for created in 0..50 {
+            self.count(node, quotas);
+            let create = deny(node, account);
+            let envelope = node.appended(create.clone());
+            if self.bytes.check(envelope, quotas, &self.reserves, encoded_len).is_err() {
+                return created;
+            }
+            node.apply(create).unwrap();
+        }
+        panic!("the reserve is not bounded");
     }
+
+    fn count(&mut self, node: &Node, quotas: StorageQuotas) {
+        let bytes = self.bytes.advance(&node.state, encoded_len);
+        self.reserves = self.reserves.advance(&self.bytes, &bytes, quotas);
+        self.bytes = bytes;
+    }
+}
+
+fn create_tenant(node: &mut Node) -> AccountId {
+    let account = "210987654321".parse().unwrap();
+    let change = AccountChange::Create(NewAccount {
+        name: "tenant".into(),
+        access_key_id: key("AKIATENANT"),
+        access_key_secret: b"sealed"[..].into(),
+        root_certificate_uri: "conclave://cluster/tenant".into(),
+    });
+    node.run(Command::ChangeAccount(ChangeAccount { account, change })).unwrap();
+    account
+}
+
+fn deny(node: &Node, account: AccountId) -> Proposal {
+    let mut policy = new_policy(id(IdentityKind::Policy, 100 + node.index), &format!("p{}", node.index), "*");
+    policy.document = DENY.into();
+    let command = Command::ChangeIdentity(ChangeIdentity { account, change: IdentityChange::CreatePolicy(policy) });
+    Proposal { principal: Principal::Root(account), ..node.proposal(command) }
+}
+
+#[test]
+fn each_account_has_its_own_bounded_reserve() {
+    for quotas in FULL {
+        let (mut node, mut meter) = (Node::at_newest_level(), Meter::default());
+        let tenant = create_tenant(&mut node);
+        for owner in [account(), tenant].repeat(6) {
+            node.apply(deny(&node, owner)).unwrap();
+        }
+        for owner in [tenant, account()] {
+            assert_eq!([(); 2].map(|()| meter.fill(&mut node, owner, quotas)), [5, 0]);
+        }
+        // Falling below the quota replenishes the reserve.
+        meter.count(&node, StorageQuotas { cluster: u64::MAX, per_account: u64::MAX });
+        assert_eq!(meter.fill(&mut node, tenant, quotas), 5);
+    }
+}
+
+#[test]
+fn tombstones_do_not_count() {
+    let mut node = Node::at_newest_level();
+    node.run(Command::BeginHistory(BeginHistory { id: [1; 16] })).unwrap();
+    let before = count(&node).total();
+    node.create("a", "1", Some("v")).unwrap();
+    let uid = node.secret("a").uid;
+    node.delete("a", DeleteMode::Force).unwrap();
+    assert!(node.state.gone(uid).is_some());
+    assert_eq!(count(&node).total(), before);
+}
+
+#[test]
+fn default_quota_follows_a_majority() {
+    let [small, large, huge] = [1 << 30, 4 << 30, 16 << 30].map(Some);
+    let fitting = |memory: Option<u64>| memory.map(limits::storable_bytes);
+    for (current, voters, expected) in [
+        (None, &[small][..], small),
+        (None, &[small, large], small),
+        (None, &[small, large, huge], large),
+        (None, &[small, None, huge], huge),
+        (None, &[None], large),
+        (small, &[small, large, large], large),
+        (large, &[large, small, large], large),
+        (large, &[large, small, small], small),
+        (large, &[small, small, huge, huge, huge], huge),
+        // A voter whose memory is unknown changes nothing, in either direction.
+        (large, &[large, small, None], large),
+        (small, &[large, small, None], small),
+        (huge, &[], huge),
+    ] {
+        let next = StoredBytes::default().default_quota(fitting(current), voters);
+        assert_eq!(Some(next), fitting(expected), "{current:?} {voters:?}");
+    }
+}
+
+#[test]
+fn default_quota_leaves_room_above_the_usage_but_never_follows_it_up() {
+    let mut node = Node::at_newest_level();
+    node.create_policy("p", "*");
+    let (bytes, tiny) = (count(&node), [Some(16)]);
+    let lowered = bytes.default_quota(Some(1 << 30), &tiny);
+    assert_eq!((lowered, bytes.default_quota(None, &tiny)), (bytes.total() * 5 / 4, lowered));
+    node.create_policy("q", "*");
+    assert_eq!(count(&node).default_quota(Some(lowered), &tiny), lowered);
+}
+
+#[test]
+fn stored_default_yields_to_an_operator_and_to_a_downgrade() {
+    let default = Command::SetDefaultQuota(SetDefaultQuota { stored_bytes: 7 });
+    assert!(Node::at_level(Level(4)).run(default.clone()).is_err());
+    let mut node = Node::at_level(Level(5));
+    node.run(default).unwrap();
+    for (value, effective) in [(5, 5), (0, 7)] {
+        node.run(Command::SetQuota(SetQuota { quota: Quota::StoredBytes, value })).unwrap();
+        assert_eq!(node.state.storage_quotas(9).cluster, effective);
+    }
+    node.run(Command::SetLevel(SetLevel { from: Level(5), to: Level(4), held: true })).unwrap();
+    assert_eq!(node.state.storage_quotas(9).cluster, 9);
 }
 
 #[test]
