@@ -46,6 +46,11 @@ pub struct RotationTrial {
     pub tried: u64,
     /// The ARN and failure reason of each secret whose value was not accepted.
     pub failures: Vec<(String, String)>,
+    /// The ARNs in `failures` whose database rejected the password. The other passwords may be correct. Nodes before
+    /// release 0.5.0 report none.
+    pub rejected: Vec<String>,
+    /// The ARNs of the rotating secrets that cannot be tested, because they have no value or no built-in rotator.
+    pub skipped: Vec<String>,
 }
 
 impl Client {
@@ -67,6 +72,9 @@ impl Client {
         loop {
             let response = self.cluster.call_admin(RetryPolicy::Read, pb::TryRotationsRequest { from }).await?;
             trial.tried += response.tried;
+            trial.skipped.extend(response.skipped);
+            let rejected = response.failures.iter().filter(|failed| failed.password_rejected);
+            trial.rejected.extend(rejected.map(|failed| failed.secret.clone()));
             trial.failures.extend(response.failures.into_iter().map(|failed| (failed.secret, failed.why)));
             match response.next {
                 Some(next) if next > from => from = next,
@@ -76,7 +84,8 @@ impl Client {
     }
 
     /// Resumes rotations and scheduled deletions after a restore. The secrets whose ARNs are in `rotate` (at most 100)
-    /// are rotated immediately, and the call waits up to 45 seconds for them. This operation is idempotent.
+    /// are rotated immediately, and the call waits up to 45 seconds for them. A secret with a built-in rotator is
+    /// rotated only if its database rejects the password. This operation is idempotent.
     ///
     /// # Errors
     /// Returns an [`Error`] if the request fails. It is rejected if `epoch` is not the current epoch, or while a node

@@ -47,11 +47,18 @@ pub enum Purpose {
 #[error("{message}")]
 pub struct Failure {
     pub message: String,
+    /// True if a database checked a password and rejected it.
+    pub is_password_rejected: bool,
 }
 
 impl Failure {
     pub fn new(message: impl fmt::Display) -> Self {
-        Self { message: message.to_string() }
+        Self { message: message.to_string(), is_password_rejected: false }
+    }
+
+    /// Reports that a database checked a password and rejected it.
+    pub fn password_rejected(message: impl fmt::Display) -> Self {
+        Self { is_password_rejected: true, ..Self::new(message) }
     }
 
     /// Reports a step that exceeded its timeout.

@@ -67,9 +67,8 @@ const INVALID_HOST: &str = "cannot connect to the database: \"host\" in the secr
 /// The reason why a login failed.
 #[derive(Debug)]
 pub(crate) enum LoginError {
-    /// The server rejected the login. The password is not necessarily wrong: servers hide whether a user exists, and
-    /// connection poolers have their own error codes.
-    Refused(String),
+    /// The server rejected the login. It may not have checked the password, for example if it has too many connections.
+    Refused(Failure),
     /// The server is unreachable or untrusted. This says nothing about the credentials.
     Failed(Failure),
     /// The server does not accept writes. Holds the replica set's primary, if there is one.
@@ -289,7 +288,8 @@ impl<S: Server> BuiltIn<S> {
 
         match self.log_in(before).await {
             Ok(session) => session.run_test(None).await?,
-            Err(LoginError::Refused(_)) if invocation.may_reset && old.which == SecretStage::Current => {}
+            Err(LoginError::Refused(why))
+                if why.is_password_rejected && invocation.may_reset && old.which == SecretStage::Current => {}
             Err(denied) => return Err(denied.into_failure(name)),
         }
         self.granted.check_master_secret(master)?;
@@ -413,9 +413,13 @@ impl<S: Server> BuiltIn<S> {
 }
 
 impl LoginError {
+    fn refused(message: String, is_password_rejected: bool) -> Self {
+        Self::Refused(Failure { message, is_password_rejected })
+    }
+
     fn into_failure(self, login: &str) -> Failure {
         match self {
-            Self::Refused(why) => Failure::new(format_args!("cannot log in with {login}: {why}")),
+            Self::Refused(why) => Failure { message: format!("cannot log in with {login}: {why}"), ..why },
             Self::Failed(failure) => failure,
             Self::NotPrimary(_) => Failure::new(NO_PRIMARY),
         }

@@ -25,7 +25,7 @@ use crate::cluster::certificates::{ChangeClientAuthority, NoteCertificates};
 use crate::cluster::joins::{AdvanceJoin, CreateJoin, RedeemJoin, RevokeJoin};
 use crate::cluster::keyring::{Reseal, SetKeyring};
 use crate::cluster::level::{Level, SetLevel};
-use crate::cluster::quotas::SetQuota;
+use crate::cluster::quotas::{SetDefaultQuota, SetQuota};
 use crate::cluster::regions::RecordRegions;
 use crate::cluster::settings::SetSettings;
 use crate::cluster::time_repair::RepairTime;
@@ -236,7 +236,7 @@ commands! {
         /// Removes the data of closed accounts whose recovery windows have expired.
         PurgeAccount: |state, by, command| Ok(state.purge_account(by.index, &command));
         /// Updates a rotation that is in progress.
-        ChangeRotation on target: |state, _, command| state.change_rotation(command);
+        ChangeRotation on target from level: |state, _, command| state.change_rotation(command);
         CreateRotator: |state, _, command| state.create_rotator(command);
         DeleteRotator: |state, _, command| state.delete_rotator(command);
         /// Records the head of a node's audit trail.
@@ -297,6 +297,8 @@ commands! {
         CollectDevice from 3: |state, _, command| state.collect_device(&command);
         /// Moves log time back to the present.
         RepairTime from 4: |state, _, command| state.repair_time(command);
+        /// Sets the default quota on stored bytes.
+        SetDefaultQuota from 5: |state, _, command| state.set_default_quota(command);
     }
 }
 

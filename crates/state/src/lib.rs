@@ -104,11 +104,11 @@ pub use cluster::joins::{
 pub use cluster::key_scope::KeyScope;
 pub use cluster::keyring::{Keyring, Reseal, Resealed, SealedKey, SetKeyring};
 pub use cluster::level::{Level, Levels, SetLevel, UnknownLevel, Upgrade};
-pub use cluster::quotas::{Quota, Quotas, SetQuota};
+pub use cluster::quotas::{Quota, Quotas, SetDefaultQuota, SetQuota};
 pub use cluster::regions::RecordRegions;
 pub use cluster::setting_keys::{SettingKey, SettingKind};
 pub use cluster::settings::{SealedSetting, SetSettings, Setting, Settings};
-pub use cluster::storage_quota::StorageQuotas;
+pub use cluster::storage_quota::{ReserveUsage, StorageQuotas};
 pub use cluster::time_repair::RepairTime;
 pub use command::{
     Access, Bootstrap, Command, CreateSecret, DeleteMode, DeleteSecret, Envelope, Proposal, Purge, PutSecretValue,

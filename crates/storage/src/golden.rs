@@ -302,7 +302,7 @@ fn quotas_record() -> (&'static str, RecordKey, Record) {
     let original = Quota::ALL.iter().filter(|quota| quota.level() == Level::FIRST);
     let set = (1..).zip(original).map(|(value, quota)| (*quota, value)).collect();
     let key = RecordKey { kind: RecordKind::Quotas, id: 0, part: 0 };
-    ("quotas", key, Record::Quotas(Arc::new(Quotas { set })))
+    ("quotas", key, Record::Quotas(Arc::new(Quotas { set, default_stored_bytes: None })))
 }
 
 fn rotation_function() -> Arc<str> {
@@ -322,6 +322,8 @@ fn rotated_secrets() -> [SecretRecord; 2] {
         rules,
         counted_from: at(1),
         last_rotated,
+        function_since: None,
+        reset_token: None,
     };
     let days = RotationRules { schedule: RotationSchedule::AfterDays(30), duration: None };
     [rotation(true, Some(rotation_rules()), Some(at(2))), rotation(false, Some(days), None)].map(|rotation| {

@@ -94,7 +94,7 @@ impl Site {
         site
     }
 
-    /// Creates two rotated secrets. The value of `forged` is then replaced by one that names another user.
+    /// Creates three rotated secrets. The value of `forged` is then replaced by one that names another user.
     async fn set_up_rotation(&self) {
         self.create(1, "master", &self.database.secret(MASTER, MASTER_PASSWORD).to_string());
         let master = self.json(1, "secret describe master")["ARN"].as_str().unwrap().to_owned();
@@ -107,7 +107,7 @@ impl Site {
             value["masterarn"] = master.as_str().into();
             value.to_string()
         };
-        for (secret, user) in [("app", "app_shop"), ("forged", "app_guest")] {
+        for (secret, user) in [("app", "app_shop"), ("forged", "app_guest"), ("full", "app_full")] {
             self.database.create_user(user, FIRST_PASSWORD).await.unwrap();
             self.create(1, secret, &value(user, FIRST_PASSWORD));
             self.rotate(secret);
@@ -206,6 +206,9 @@ impl Site {
     async fn resume_production(&self) {
         let backups = || super::backup::files(&self.backups, "backup").unwrap().len();
         let before = backups();
+        let versions = || self.json(RESTORED, "secret describe full")["VersionIdsToStages"].clone();
+        let correct = versions();
+        self.database.query("ALTER ROLE app_full_clone CONNECTION LIMIT 0").await.unwrap();
         let resumed = self.at(RESTORED, "cluster resume --yes").run().unwrap();
         let errors = &resumed.stderr;
         assert!(
@@ -221,7 +224,12 @@ impl Site {
         wait("the deferred backup", || backups() > before);
 
         self.database.set_password("app_other", "a guess").await.unwrap();
+        let resumed = self.at(RESTORED, "cluster resume").run().unwrap();
+        let untested = resumed.stderr.split_once("are untested").map(|(_, list)| list);
+        assert!(resumed.code == Some(1) && untested.is_some_and(|list| list.contains("secret:full-")), "{resumed:?}");
+        self.database.query("ALTER ROLE app_full_clone CONNECTION LIMIT -1").await.unwrap();
         succeed(&self.at(RESTORED, "cluster resume"));
+        assert!(correct.is_object() && versions() == correct, "a correct password was rotated");
     }
 
     /// Restores to a new machine and starts its node. Returns the command's output.

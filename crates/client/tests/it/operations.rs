@@ -262,6 +262,7 @@ async fn cluster_status_includes_unreachable_members() {
     assert_eq!((hold.held, hold.epoch, hold.due[0].name.as_str(), hold.due_count), (true, 2, "k", 5));
     let trial = client.try_rotations().await.unwrap();
     let failed = |secret: &str| (secret.to_owned(), "no".to_owned());
+    assert_eq!(trial.rejected, ["arn-17"]);
     assert_eq!((trial.tried, trial.failures), (4, vec![failed("arn-0"), failed("arn-17")]));
     let resumed = client.resume_cluster(2, vec!["arn-0".to_owned()]).await.unwrap();
     assert_eq!((resumed.held, resumed.epoch, resumed.rotating), (false, 2, 1));

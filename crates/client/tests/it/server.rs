@@ -740,9 +740,13 @@ impl Cluster for Script {
     ) -> Result<Response<cluster_pb::TryRotationsResponse>, Status> {
         self.next(&request, Call::default()).await?;
         let from = request.get_ref().from;
-        let failures = vec![cluster_pb::FailedTrial { secret: format!("arn-{from}"), why: "no".to_owned() }];
+        let failures = vec![cluster_pb::FailedTrial {
+            secret: format!("arn-{from}"),
+            why: "no".to_owned(),
+            password_rejected: from > 0,
+        }];
         let next = (from == 0).then_some(17);
-        Ok(Response::new(cluster_pb::TryRotationsResponse { tried: 2, failures, next }))
+        Ok(Response::new(cluster_pb::TryRotationsResponse { tried: 2, failures, next, skipped: Vec::new() }))
     }
 
     async fn resume(

@@ -72,8 +72,14 @@ pub(super) fn output(input: &dyn Any) -> Option<Box<dyn Output>> {
         let restored = Some(Timestamp::from_millis(8));
         Box::new(HoldOutput { held: true, epoch: 2, restored, rival: None, due, due_count: 5, rotating: 7 })
     } else if input.is::<TryRotationsInput>() {
-        let failed = FailedTrial { secret: SecretArn::from_stored("arn"), why: "no".to_owned() };
-        Box::new(TryRotationsOutput { tried: 3, failures: vec![failed], next: Some(4) })
+        let failed =
+            FailedTrial { secret: SecretArn::from_stored("arn"), why: "no".to_owned(), password_rejected: true };
+        Box::new(TryRotationsOutput {
+            tried: 3,
+            failures: vec![failed],
+            skipped: vec![SecretArn::from_stored("other")],
+            next: Some(4),
+        })
     } else if input.is::<ListQuotasInput>() {
         Box::new(ListQuotasOutput { quotas: vec![QUOTA] })
     } else if input.is::<SetQuotaInput>() {
@@ -173,6 +179,7 @@ async fn restore_hold_is_reported_and_released() {
     assert_eq!(response, waits);
     let trial = cluster(&fake).try_rotations(cluster_pb::TryRotationsRequest { from: 3 }).await.unwrap().into_inner();
     assert_eq!((trial.tried, trial.failures[0].secret.as_str(), trial.next), (3, "arn", Some(4)));
+    assert!(trial.failures[0].password_rejected && trial.skipped == ["other"]);
     let request = cluster_pb::ResumeRequest { epoch: 2, rotate: vec!["arn".to_owned()] };
     assert_eq!(cluster(&fake).resume(request).await.unwrap().into_inner(), waits);
 }

@@ -32,7 +32,7 @@ use crate::relay::{Protocol, Relay, Upstream};
 use crate::tls::Tls;
 use crate::{SESSION_IDLE_LIMIT, STATEMENT_LIMIT};
 use auth_method::Method;
-use errors::{EXPIRED, MISSING_CURRENT_PASSWORD, describe_error, failure, failure_with_privilege_hint};
+use errors::{EXPIRED, MISSING_CURRENT_PASSWORD, failure, failure_with_privilege_hint, login_error};
 use quoting::{account, hash, literal};
 use settings::{Settings, common_host};
 
@@ -94,10 +94,10 @@ impl Server for MySql {
             Ok(connection) => {
                 Ok(MySqlSession { connection, relay, password: Zeroizing::new(login.password().to_owned()) })
             }
-            Err(Error::Server(server_error)) => Err(LoginError::Refused(describe_error(&server_error))),
+            Err(Error::Server(server_error)) => Err(login_error(&server_error)),
             Err(_) => Err(match relay.refusal() {
                 // MySQL requests a random authentication plugin for an unknown user.
-                Some((ErrorKind::PermissionDenied, refusal)) => LoginError::Refused(refusal.message),
+                Some((ErrorKind::PermissionDenied, refusal)) => LoginError::Refused(refusal),
                 Some((_, refusal)) => LoginError::Failed(refusal),
                 None => LoginError::Failed(Cause::Unexpected.for_database()),
             }),

@@ -73,11 +73,13 @@ impl Server for Postgres {
         let socket = timeout(CONNECT_TIMEOUT, TcpStream::connect(address)).await.map_err(timed_out)?;
         let socket = socket.map_err(|error| LoginError::Failed(connection_failure(&error)))?;
         let socket = Guard::new(metered(socket, MAX_RESPONSE_BYTES), tls.mode);
+        let last_request = socket.last_request();
         let (client, trust) = tls.client().map_err(|error| LoginError::Failed(Failure::internal(error)))?;
         let Ok(tls) = MakeTlsConnect::<Metered>::make_tls_connect(&mut MakeRustlsConnect::new(client), login.host());
         let connected = timeout(CONNECT_TIMEOUT, config.connect_raw(socket, Connector { tls, trust })).await;
         let silent = |_| LoginError::Failed(Cause::Silent.for_database());
-        let (client, connection) = connected.map_err(silent)?.map_err(|error| login_error(&error))?;
+        let denied = |error| login_error(&error, last_request.is_scram_challenge());
+        let (client, connection) = connected.map_err(silent)?.map_err(denied)?;
         // The task ends when the client is dropped, but needs a timeout because the server may never read the final
         // message.
         tokio::spawn(timeout(SESSION_LIMIT, connection));

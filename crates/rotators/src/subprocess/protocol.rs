@@ -122,6 +122,7 @@ impl ChildMessage {
             Self::StoreRequest(StoreRequest::PutPending(value)) => frame(4, value.expose_secret()),
             Self::StoreRequest(StoreRequest::ConfirmLeadership) => frame(5, &[]),
             Self::Done(Ok(())) => frame(6, &[]),
+            Self::Done(Err(failure)) if failure.is_password_rejected => frame(8, shortened(&failure.message)),
             Self::Done(Err(failure)) => frame(7, shortened(&failure.message)),
         }
     }
@@ -144,6 +145,7 @@ impl ChildMessage {
             6 if body.is_empty() => Self::Done(Ok(())),
             // Sanitize the message, because it is stored, displayed and logged.
             7 => Self::Done(Err(Failure::new(printable(shortened(&text()?))))),
+            8 => Self::Done(Err(Failure::password_rejected(printable(shortened(&text()?))))),
             _ => return None,
         })
     }
@@ -296,6 +298,7 @@ mod tests {
             ChildMessage::StoreRequest(StoreRequest::PutPending(value())),
             ChildMessage::StoreRequest(StoreRequest::ConfirmLeadership),
             ChildMessage::Done(Ok(())),
+            ChildMessage::Done(Err(Failure::password_rejected("no"))),
             ChildMessage::Done(Err(Failure::new("no login"))),
         ] {
             let frame = message.encode();
@@ -310,7 +313,7 @@ mod tests {
             let frame = response.encode();
             assert_eq!(StoreResponse::decode(&frame).unwrap().encode(), frame, "{response:?}");
         }
-        for wrong in [&b""[..], b"\0", b"\x01", b"\x01\x09", b"\x01\0\0", b"\x05x", b"\x08"] {
+        for wrong in [&b""[..], b"\0", b"\x01", b"\x01\x09", b"\x01\0\0", b"\x05x", b"\x09"] {
             assert!(ChildMessage::decode(wrong).is_none(), "{wrong:?}");
         }
         assert!(StoreResponse::decode(b"").is_none() && StoreResponse::decode(b"\x05").is_none());

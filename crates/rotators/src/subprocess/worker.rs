@@ -110,7 +110,7 @@ impl Parent {
         let mut responses = self.responses.lock().await;
         send_to_parent(&ChildMessage::StoreRequest(request)).map_err(|_| gone())?;
         match responses.recv().await.ok_or_else(gone)? {
-            StoreResponse::Failed(message) => Err(Failure { message }),
+            StoreResponse::Failed(message) => Err(Failure::new(message)),
             response => Ok(response),
         }
     }

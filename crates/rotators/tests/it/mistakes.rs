@@ -44,6 +44,17 @@ async fn explains_mistakes(software: DatabaseKind, wrong_password: &str, no_priv
     let untrusted = Secret::new(valid.clone(), Value::Null).refused(&*other_ca).await;
     assert_explains(&untrusted, &["certificate", "trusted CA", "--rotator-ca"]);
 
+    for (secret, rotator, is_rejected) in [
+        (mistyped, &rotator, true),
+        (with("port", json!(unused)), &rotator, false),
+        (with("host", json!("127.0.0.2")), &rotator, false),
+        (with("testquery", json!("not a query")), &rotator, false),
+        (Secret::new(valid.clone(), Value::Null), &other_ca, false),
+    ] {
+        let failure = secret.rotation(1).step(&**rotator, Step::TestSecret).await.unwrap_err();
+        assert_eq!(failure.is_password_rejected, is_rejected, "{failure}");
+    }
+
     let alternating = served.secret("canary", true).value(1);
     let wrong_master = Secret::new(alternating.clone(), served.server.secret(MASTER, "canary-mistyped"));
     assert_explains(&wrong_master.refused(&*rotator).await, &["cannot log in with the master secret", wrong_password]);

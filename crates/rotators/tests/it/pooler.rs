@@ -6,6 +6,7 @@ use testkit::databases::Pooler;
 
 use crate::application::Application;
 use crate::fixture::TestDatabase;
+use crate::mock_store::Secret;
 use crate::rotations::rotations;
 
 #[ignore = "needs `cargo xtask test --all`"]
@@ -28,12 +29,17 @@ async fn rotates_behind_pooler_under_load() {
             single.rotate(&*rotator).await;
             assert!(served.accepts_login(&single.current().1).await, "{mode}");
         }
+        let mut value = single.current().1;
+        value["dbname"] = "missing".into();
+        let misnamed = Secret::new(value, serde_json::Value::Null);
+        let untested = misnamed.rotation(1).step(&*rotator, Step::TestSecret).await.unwrap_err();
+        assert!(!untested.is_password_rejected, "{untested}");
         for secret in [single, turns.clone()] {
             let (version, mut value) = secret.current();
             value["password"] = "another".into();
             secret.put(version + 1, value);
-            let rejected = secret.rotation(version + 1).step(&*rotator, Step::TestSecret).await.unwrap_err().message;
-            assert!(rejected.contains("PgBouncer rejected"), "{rejected}");
+            let rejected = secret.rotation(version + 1).step(&*rotator, Step::TestSecret).await.unwrap_err();
+            assert!(rejected.message.contains("PgBouncer rejected") && rejected.is_password_rejected, "{rejected:?}");
         }
     }
 }

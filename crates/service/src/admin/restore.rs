@@ -16,7 +16,7 @@ use state::{
     RotationTask, Secret, SecretUid, State,
 };
 use types::{
-    ApiError, ErrorCode, KeyId, Namespace, Principal, ProposalId, SecretArn, StagingLabel, Timestamp, VersionId,
+    ApiError, ErrorCode, KeyId, Namespace, Principal, ProposalId, SecretArn, StagingLabel, Timestamp, VersionId, limits,
 };
 
 use super::cluster::ClusterWide;
@@ -68,11 +68,13 @@ pub struct DueDeletion {
 }
 
 /// The result of testing current secret values against their databases.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct TryRotationsOutput {
     /// Number of secrets tested. Only those with a built-in rotator can be tested.
     pub tried: usize,
     pub failures: Vec<FailedTrial>,
+    /// The secrets that cannot be tested, because they have no value or no built-in rotator.
+    pub skipped: Vec<SecretArn>,
     /// Cursor for the next call. `None` after the last batch.
     pub next: Option<u64>,
 }
@@ -83,6 +85,8 @@ pub struct FailedTrial {
     pub secret: SecretArn,
     /// The reason. Never contains a secret value.
     pub why: String,
+    /// False if the password may be correct, for example because the database is down.
+    pub password_rejected: bool,
 }
 
 responses! {
@@ -104,10 +108,12 @@ responses! {
         "Tried": trial.tried,
         "Failures": trial.failures,
         "Next": trial.next,
+        "Skipped": trial.skipped,
     }
     FailedTrial: |failed| {
         "Secret": failed.secret,
         "Why": failed.why,
+        "PasswordRejected": failed.password_rejected,
     }
 }
 
@@ -193,7 +199,7 @@ impl Administration for TryRotations {
         let published = service.replica().local_state();
         let state = &published.state;
         if !state.allows(Effect::RotatorTest) {
-            return Ok(TryRotationsOutput { tried: 0, failures: Vec::new(), next: None });
+            return Ok(TryRotationsOutput::default());
         }
         // Secrets that are rotated only on demand can be outdated too.
         let rotated = state.secrets_from(request.from).filter(|secret| {
@@ -202,14 +208,31 @@ impl Administration for TryRotations {
         });
         let mut secrets: Vec<_> = rotated.take(TEST_BATCH_SIZE + 1).collect();
         let next = if secrets.len() > TEST_BATCH_SIZE { secrets.pop().map(|secret| secret.uid.0) } else { None };
-        let mut trials = Vec::with_capacity(secrets.len());
-        for secret in secrets {
-            trials.push(test_current_value(&service.pipeline, state, secret));
+        let mut output = TryRotationsOutput { next, ..TryRotationsOutput::default() };
+        for (secret, trial) in test_batch(&service.pipeline, state, &secrets).await {
+            match trial {
+                None => output.skipped.push(secret),
+                Some(result) => {
+                    output.tried += 1;
+                    output.failures.extend(result.err());
+                }
+            }
         }
-        let trials: Vec<_> = join_all(trials).await.into_iter().flatten().collect();
-        let tried = trials.len();
-        Ok(TryRotationsOutput { tried, failures: trials.into_iter().filter_map(Result::err).collect(), next })
+        Ok(output)
     }
+}
+
+async fn test_batch(
+    pipeline: &Arc<Pipeline<Replica>>,
+    state: &State,
+    secrets: &[&Arc<Secret>],
+) -> Vec<(SecretArn, Option<Result<(), FailedTrial>>)> {
+    let mut trials = Vec::with_capacity(secrets.len());
+    for secret in secrets {
+        trials.push(test_current_value(pipeline, state, secret));
+    }
+    let trials = join_all(trials).await;
+    secrets.iter().map(|secret| secret.arn.clone()).zip(trials).collect()
 }
 
 /// Tests a secret's current value. Returns `None` if it has no current version or no built-in rotator.
@@ -221,11 +244,16 @@ async fn test_current_value(
     let function = function_of(pipeline, state, secret).ok().filter(|function| function.is_built_in)?;
     let current = secret.version_with_label(&StagingLabel::Current)?;
     let tried = try_function(pipeline, &function, secret, current).await;
-    Some(tried.map_err(|why| FailedTrial { secret: secret.arn.clone(), why }))
+    Some(tried.map_err(|failure| FailedTrial {
+        secret: secret.arn.clone(),
+        why: failure.message,
+        password_rejected: failure.is_password_rejected,
+    }))
 }
 
 use_case! {
-    /// Lifts the hold, rotates the specified secrets, and waits a limited time for the first attempt of each.
+    /// Lifts the hold, rotates the specified secrets, and waits a limited time for the first attempt of each. A secret
+    /// that can be tested is rotated only if its database rejects the password.
     ///
     /// Fails with InvalidRequest if a node of the old cluster is still serving.
     ResumeCluster(ResumeInput => ResumeRequest) -> HoldOutput = parse_resume_cluster;
@@ -259,38 +287,71 @@ impl Administration for ResumeCluster {
         if !request.rotate.is_empty() {
             replica.local_state().state.check_effect(Effect::RotationRequest)?;
         }
-        let command = Command::Resume(Resume { epoch: request.epoch });
-        match propose(replica, principal.clone(), command, deadline).await? {
-            Ok(_) => {}
-            Err(Refusal::Api(error)) => return Err(error),
-            Err(_) => return Err(ApiError::new(ErrorCode::InvalidRequest, NOT_RESTORED)),
+        // The first epoch has no hold, but a discarded copy of the cluster may have changed its passwords.
+        let only_rotates = request.epoch == 1 && replica.local_state().state.epoch() == 1 && !request.rotate.is_empty();
+        if !only_rotates {
+            let command = Command::Resume(Resume { epoch: request.epoch });
+            match propose(replica, principal.clone(), command, deadline).await? {
+                Ok(_) => {}
+                Err(Refusal::Api(error)) => return Err(error),
+                Err(_) => return Err(ApiError::new(ErrorCode::InvalidRequest, NOT_RESTORED)),
+            }
         }
-        for target in &request.rotate {
-            let Some(command) = rotation_command(&replica.local_state().state, target) else { continue };
+        let mut rotating = Vec::new();
+        for batch in request.rotate.chunks(TEST_BATCH_SIZE) {
             // The caller tests the secrets again, and so learns of any that was not repaired.
-            if let Err(refusal) = propose(replica, Principal::System, command, deadline).await? {
-                tracing::debug!(?refusal, "skipped rotation on resume");
+            if Instant::now() + limits::REQUEST_DEADLINE >= deadline {
+                break;
+            }
+            for target in needing_rotation(service, batch).await {
+                rotate(replica, &target, deadline).await?;
+                rotating.push(target);
             }
         }
         replica.read_barrier(deadline).await.map_err(crate::pipeline::no_quorum)?;
-        while Instant::now() < deadline && is_any_rotating(&replica.local_state().state, &request.rotate) {
+        while Instant::now() < deadline && is_any_rotating(&replica.local_state().state, &rotating) {
             tokio::time::sleep(ROTATION_POLL_INTERVAL).await;
         }
         Ok(hold_of(replica, &replica.local_state().state, service.pipeline.clock.now()))
     }
 }
 
-/// Returns the command that starts a rotation of `target`, or retries its unfinished one.
-fn rotation_command(state: &State, target: &SecretArn) -> Option<Command> {
+/// Drops the secrets whose test does not end in a rejected password. Clients before release 0.5.0 ask to rotate every
+/// secret that failed its test, whatever the reason.
+async fn needing_rotation(service: &Service, targets: &[SecretArn]) -> Vec<SecretArn> {
+    let published = service.replica().local_state();
+    let secrets: Vec<_> = targets.iter().filter_map(|arn| published.state.secret_by_arn(arn)).collect();
+    let mut trials = test_batch(&service.pipeline, &published.state, &secrets).await;
+    trials.retain(|(_, trial)| matches!(trial, None | Some(Err(FailedTrial { password_rejected: true, .. }))));
+    trials.into_iter().map(|(secret, _)| secret).collect()
+}
+
+/// Starts a rotation that may reset the password.
+async fn rotate(replica: &Replica, target: &SecretArn, deadline: Instant) -> Result<(), ApiError> {
+    let Some((token, start)) = rotation_command(&replica.local_state().state, target) else { return Ok(()) };
+    let allow = ChangeRotation { target: target.clone(), token, change: RotationChange::AllowReset };
+    // A level that refuses the permission does not require it.
+    for command in [Command::ChangeRotation(allow), start] {
+        if let Err(refusal) = propose(replica, Principal::System, command, deadline).await? {
+            tracing::debug!(?refusal, "a command to rotate on resume was refused");
+        }
+    }
+    Ok(())
+}
+
+/// Returns the command that starts a rotation of `target` or retries its unfinished one, and the rotation's version.
+fn rotation_command(state: &State, target: &SecretArn) -> Option<(VersionId, Command)> {
     let (secret, target) = (state.secret_by_arn(target)?, target.clone());
     let job = state.rotation_job(secret.uid).filter(|job| secret.pending_rotation() == Some(&job.token));
     if let Some(job) = job.filter(|job| matches!(job.ended, None | Some((_, RotationResult::Failed)))) {
         let is_failed_rollback = job.task == RotationTask::RollBack && !job.is_in_progress();
         let change = if is_failed_rollback { RotationChange::RollBack } else { RotationChange::Retry };
-        return Some(Command::ChangeRotation(ChangeRotation { target, token: job.token.clone(), change }));
+        let retry = ChangeRotation { target, token: job.token.clone(), change };
+        return Some((job.token.clone(), Command::ChangeRotation(retry)));
     }
     let token = VersionId::parse(&KeyId(crate::pipeline::request_id::new_uuid()).to_string()).ok()?;
-    Some(Command::RotateSecret(RotateSecret { target, token, function: None, rules: None, immediately: true }))
+    let start = RotateSecret { target, token: token.clone(), function: None, rules: None, immediately: true };
+    Some((token, Command::RotateSecret(start)))
 }
 
 /// Returns whether one of the secrets has a rotation that has neither finished nor failed an attempt.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use rotation::{Invocation, Purpose, Step};
+use rotation::{Failure, Invocation, Purpose, Step};
 use rotators::{Config, Database, InvalidConfig, Kind, RotatorAllowlist};
 use state::{Applied, Command, Effect, RegisteredRotator, RotatorKind, RotatorSettings, Secret};
 use types::{AccountId, ApiError, ErrorCode, Namespace, SecretArn, StagingLabel, TlsMode, VersionId, limits};
@@ -185,7 +185,7 @@ pub(crate) async fn try_rotator<R: Replicated + 'static>(
         let Some(current) = secret.version_with_label(&StagingLabel::Current) else {
             return Ok(Err(NO_VALUE.to_owned()));
         };
-        Ok(try_function(pipeline, &function, secret, current).await)
+        Ok(try_function(pipeline, &function, secret, current).await.map_err(|failure| failure.message))
     }
     .await;
     record.end(result).await
@@ -197,8 +197,8 @@ pub(crate) async fn try_function<R: Replicated + 'static>(
     function: &Function,
     secret: &Secret,
     current: &VersionId,
-) -> Result<(), String> {
-    pipeline.replicated.local_state().state.check_effect(Effect::RotatorTest).map_err(|reason| reason.to_string())?;
+) -> Result<(), Failure> {
+    pipeline.replicated.local_state().state.check_effect(Effect::RotatorTest).map_err(Failure::new)?;
     // A response is useless once the client has given up.
     let timeout = function.timeout.min(limits::REQUEST_DEADLINE);
     let store = SecretStore::for_trial(pipeline.clone(), secret, current, function);
@@ -211,10 +211,10 @@ pub(crate) async fn try_function<R: Replicated + 'static>(
         purpose: Purpose::Test,
     };
     match tokio::time::timeout(timeout, function.rotator.invoke(&invocation, &store)).await {
-        Ok(response) => response.map_err(|failure| failure.message),
-        Err(_) => Err(format!(
+        Ok(response) => response,
+        Err(_) => Err(Failure::new(format_args!(
             "the test timed out after {timeout:?}; check that the database or service is reachable and not overloaded"
-        )),
+        ))),
     }
 }
 

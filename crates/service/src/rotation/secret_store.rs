@@ -61,7 +61,7 @@ impl<R: Replicated + 'static> SecretStore<R> {
     ) -> Self {
         let goes_back = job.task == RotationTask::RollBack;
         let may_reset = (job.task, job.step) == (RotationTask::Rotate, Step::SetSecret)
-            && pipeline.replicated.local_state().state.may_reset_password(secret);
+            && pipeline.replicated.local_state().state.may_reset_password(secret, &job.token);
         let resettable = secret.version_with_label(&StagingLabel::Current).filter(|_| may_reset).cloned();
         Self { term: Some(term), goes_back, resettable, ..Self::for_trial(pipeline, secret, &job.token, function) }
     }

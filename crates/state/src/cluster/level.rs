@@ -293,6 +293,8 @@ impl State {
             self.downgrade_certificates(to);
             self.downgrade_credentials(to);
             self.downgrade_last_restore(to);
+            self.downgrade_password_resets(to);
+            self.downgrade_quotas(to);
             self.downgrade_settings(to);
             self.downgrade_sso(to);
         }

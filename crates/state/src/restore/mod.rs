@@ -4,5 +4,5 @@
 pub(crate) mod clone;
 pub(crate) mod effects;
 pub(crate) mod epoch;
-mod passwords;
+pub(crate) mod passwords;
 pub(crate) mod revocations;

@@ -15,6 +15,7 @@ use types::{SecretArn, StagingLabel, Timestamp, VersionId};
 use crate::apply::written;
 use crate::outcome::{Applied, Outcome};
 use crate::refusals::{no_rotation_function, rotation_is_incomplete, rotation_token_in_use};
+use crate::restore::passwords;
 use crate::rotation::job::{RotationJob, RotationTask};
 use crate::secrets::labels::{self, Labels};
 use crate::secrets::secret::Secret;
@@ -34,6 +35,11 @@ pub struct Rotation {
     pub counted_from: Timestamp,
     /// When a rotation last succeeded.
     pub last_rotated: Option<Timestamp>,
+    /// The [part](crate::Version::part) of the first version created since `function` last changed, or `None` if no
+    /// change is on record.
+    pub function_since: Option<u64>,
+    /// The version whose rotation [may reset the password](State::may_reset_password).
+    pub reset_token: Option<VersionId>,
 }
 
 /// A rotation schedule, already validated by the proposer.
@@ -156,9 +162,17 @@ impl State {
         let function = function.or_else(|| before.map(|rotation| rotation.function.clone()));
         let rules = rules.or_else(|| before.and_then(|rotation| rotation.rules.clone()));
         let goes_on = before.filter(|rotation| rotation.enabled && rotation.rules == rules);
+        let function = function.ok_or_else(no_rotation_function)?;
+        let (function_since, reset_token) = match before {
+            Some(before) if before.function == function => (before.function_since, before.reset_token.clone()),
+            Some(_) if self.level() >= passwords::SINCE => (Some(secret.next_part), None),
+            _ => (None, None),
+        };
         let rotation = Rotation {
             enabled: true,
-            function: function.ok_or_else(no_rotation_function)?,
+            function,
+            function_since,
+            reset_token,
             counted_from: goes_on.map_or(self.stamped, |rotation| rotation.counted_from),
             last_rotated: before.and_then(|rotation| rotation.last_rotated),
             rules,

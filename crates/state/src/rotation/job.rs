@@ -15,9 +15,11 @@ use imbl::ordmap::DiffItem;
 use types::{RotationStep, SecretArn, StagingLabel, Timestamp, VersionId};
 
 use crate::apply::written;
+use crate::cluster::level::Level;
 use crate::invariants::{BrokenInvariant, require};
 use crate::outcome::{Outcome, Refusal};
 use crate::restore::effects::Effect;
+use crate::restore::passwords;
 use crate::rotation::config::Rotation;
 use crate::rotation::rotator::RegisteredRotator;
 use crate::secrets::labels;
@@ -215,9 +217,17 @@ pub enum RotationChange {
     Retry,
     /// A caller requested a rollback to the AWSCURRENT value.
     RollBack,
+    /// An operator [allows the rotation to reset the password](State::may_reset_password). It need not have begun.
+    AllowReset,
 }
 
 debug_as_name!(ChangeRotation);
+
+impl ChangeRotation {
+    pub(crate) const fn level(&self) -> Level {
+        if matches!(self.change, RotationChange::AllowReset) { passwords::SINCE } else { Level::FIRST }
+    }
+}
 
 /// The part of the state that determines when secrets rotate. Cheap to clone.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -307,6 +317,7 @@ impl State {
             }
             RotationChange::Retry => self.retry(&secret, token),
             RotationChange::RollBack => self.roll_back(&secret, token),
+            RotationChange::AllowReset => self.allow_password_reset(&secret, token),
         }
     }
 

@@ -13,6 +13,9 @@ use crate::secrets::secret::{Secret, SecretUid, Version, VersionEntry};
 use crate::state::State;
 use crate::store::table::{Stored, Table};
 
+/// The author of the versions that the cluster writes itself. A rotation function writes under its own identity.
+pub(crate) const CLUSTER_AUTHOR: &str = "rotation";
+
 /// A secret's rotations before the most recent one.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PastRotations {
@@ -30,11 +33,11 @@ impl State {
     /// Returns the name to record for `principal` as the author of a version in `account`, or `None` at level 1.
     pub(crate) fn author(&self, principal: &Principal, account: AccountId) -> Option<ArcStr> {
         (self.level() > Level::FIRST).then(|| match principal {
-            Principal::System => "rotation".into(),
+            Principal::System => CLUSTER_AUTHOR.into(),
             _ if principal.account() != Some(account) => principal.arn().into(),
             Principal::Root(_) => "root".into(),
             // Disambiguate users who have the same name as a built-in author.
-            Principal::User(user) if ["root", "rotation"].contains(&user.name.as_str()) => {
+            Principal::User(user) if ["root", CLUSTER_AUTHOR].contains(&user.name.as_str()) => {
                 format!("user/{}", user.name).into()
             }
             Principal::User(user) => user.name.as_str().into(),

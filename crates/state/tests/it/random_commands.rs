@@ -198,6 +198,7 @@ fn rotation_change() -> impl Strategy<Value = RotationChange> {
             .prop_map(|(step, retry_at)| RotationChange::Failed { step, reason: "why".into(), retry_at }),
         1 => Just(RotationChange::Retry),
         1 => Just(RotationChange::RollBack),
+        1 => Just(RotationChange::AllowReset),
     ]
 }
 

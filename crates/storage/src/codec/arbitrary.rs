@@ -32,7 +32,7 @@ use state::{
     TagResource, Touch, UntagResource, UpdateAlias, UpdateSecret, UpdateSecretVersionStage, Version, VersionPart,
     VersionWrap, VersionWraps, Versions, WrapForReplica,
 };
-use state::{Quota, Quotas, SetQuota};
+use state::{Quota, Quotas, SetDefaultQuota, SetQuota};
 use types::{
     AccessKeyId, AccountId, AliasName, ApiError, ErrorCode, KeyId, Namespace, NodeId, ProposalId, Region, SecretArn,
     SecretName, StagingLabel, Tag, Timestamp, ValueKind, VersionId,
@@ -398,6 +398,7 @@ fn key_command() -> impl Strategy<Value = Command> {
         }),
         vec(resealed(), 0..4).prop_map(|keys| Command::Reseal(Reseal { keys })),
         set_quota().prop_map(Command::SetQuota),
+        any::<u64>().prop_map(|stored_bytes| Command::SetDefaultQuota(SetDefaultQuota { stored_bytes })),
         timestamp().prop_map(|agreed| Command::RepairTime(state::RepairTime { agreed })),
         accounts::command(),
         rotations::commands(),
@@ -479,9 +480,11 @@ fn rotate_secret() -> impl Strategy<Value = RotateSecret> {
 
 fn rotation() -> impl Strategy<Value = Arc<Rotation>> {
     let dates = (timestamp(), option::of(timestamp()));
-    (any::<bool>(), "\\PC{0,100}", option::of(rotation_rules()), dates).prop_map(
-        |(enabled, function, rules, (counted_from, last_rotated))| {
-            Arc::new(Rotation { enabled, function: function.into(), rules, counted_from, last_rotated })
+    let resets = (any::<Option<u64>>(), option::of(version_id()));
+    (any::<bool>(), "\\PC{0,100}", option::of(rotation_rules()), dates, resets).prop_map(
+        |(enabled, function, rules, (counted_from, last_rotated), (function_since, reset_token))| {
+            let function = function.into();
+            Arc::new(Rotation { enabled, function, rules, counted_from, last_rotated, function_since, reset_token })
         },
     )
 }
@@ -774,8 +777,11 @@ pub(crate) fn record() -> impl Strategy<Value = (RecordKey, Record)> {
                 (key(RecordKind::Keyring, 0, 0), Record::Keyring(Arc::new(keyring)))
             }
         ),
-        btree_map(quota(), any::<usize>(), 0..4)
-            .prop_map(move |set| { (key(RecordKind::Quotas, 0, 0), Record::Quotas(Arc::new(Quotas { set }))) }),
+        (btree_map(quota(), any::<usize>(), 0..4), any::<Option<u64>>()).prop_map(
+            move |(set, default_stored_bytes)| {
+                (key(RecordKind::Quotas, 0, 0), Record::Quotas(Arc::new(Quotas { set, default_stored_bytes })))
+            }
+        ),
         accounts::account().prop_map(move |account| {
             (key(RecordKind::Account, account.uid, 0), Record::Account(Arc::new(account)))
         }),

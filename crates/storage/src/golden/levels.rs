@@ -3,13 +3,13 @@
 use std::sync::Arc;
 
 use state::{
-    Bootstrap, Command, CreateKey, EncryptionKey, KeyKind, Level, Quota, Record, RecordKey, RecordKind, RepairTime,
-    SetLevel, SetQuota, Upgrade,
+    Bootstrap, ChangeRotation, Command, CreateKey, EncryptionKey, KeyKind, Level, Quota, Quotas, Record, RecordKey,
+    RecordKind, RepairTime, RotationChange, SetDefaultQuota, SetLevel, SetQuota, Upgrade,
 };
 use types::{HmacSpec, SigningSpec, Timestamp};
 
 use super::keys::{key_commands, key_records};
-use super::{Golden, commands, envelope_of};
+use super::{Golden, arn, commands, envelope_of, version_id};
 use crate::codec::{decode_envelope, decode_record, encode_envelope, encode_record};
 
 #[test]
@@ -49,6 +49,25 @@ fn level_4_commands_match_golden() {
         golden.check(name, &encode_envelope(&envelope));
         assert_eq!(decode_envelope(golden.bytes(name)), Ok(envelope), "{name}");
     }
+}
+
+#[test]
+fn level_5_matches_golden() {
+    let golden = Golden::parse(include_str!("../../../../tests/golden/storage/level-5.txt"));
+    let allow = ChangeRotation { target: arn(), token: version_id('d'), change: RotationChange::AllowReset };
+    for (name, command) in [
+        ("set-default-quota", Command::SetDefaultQuota(SetDefaultQuota { stored_bytes: 300 })),
+        ("allow-password-reset", Command::ChangeRotation(allow)),
+    ] {
+        let envelope = envelope_of(command);
+        golden.check(name, &encode_envelope(&envelope));
+        assert_eq!(decode_envelope(golden.bytes(name)), Ok(envelope), "{name}");
+    }
+
+    let record = Record::Quotas(Arc::new(Quotas { default_stored_bytes: Some(300), ..Quotas::default() }));
+    golden.check("default-quota", &encode_record(&record));
+    let key = RecordKey { kind: RecordKind::Quotas, id: 0, part: 0 };
+    assert_eq!(decode_record(key, golden.bytes("default-quota")), Ok(record));
 }
 
 #[test]

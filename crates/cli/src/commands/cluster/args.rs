@@ -104,8 +104,8 @@ pub(crate) enum ClusterCommand {
     },
     /// Resume backups, deliveries, rotations and scheduled deletions after a restore or a recovery.
     ///
-    /// Also rotates any secret whose password the database no longer accepts, through its master secret if it has one.
-    /// Exits 1 with the manual steps if a password still does not work.
+    /// Also rotates any secret whose password the database rejects, through its master secret if it has one. Exits 1
+    /// with the manual steps if a password still does not work or could not be tested.
     Resume {
         /// Skip the confirmation prompt. The prompt appears on a terminal if any scheduled deletions are due.
         #[arg(long)]

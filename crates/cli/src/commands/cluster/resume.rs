@@ -25,11 +25,17 @@ For each of them, starting with master secrets:
   2. As a database administrator, set the user's password to the one in `conclave secret get ARN`. If you know the
      password that works, store it with `conclave secret put ARN` instead.
   3. Run `conclave cluster resume` again";
+const RETEST_STEPS: &str = "\
+Their passwords were not changed. Fix the cause, and run `conclave cluster resume` again. A node of release 0.4.0 does
+not report whether a password was rejected, so send the command to an upgraded node";
 
-/// Confirms due deletions, releases the restored cluster's hold and repairs outdated passwords.
+/// The ARN and error of each secret that failed its test.
+type Failures = Vec<(String, String)>;
+
+/// Confirms due deletions, releases the restored cluster's hold and repairs the passwords that databases reject.
 ///
 /// # Errors
-/// Fails if a password still does not work. Running the command again repeats the repair.
+/// Fails if a password still does not work or could not be tested. Running the command again repeats the repair.
 pub(crate) async fn run(yes: bool, connection: &Connection, output: Output) -> anyhow::Result<()> {
     let client = connect(connection)?;
     let hold = client.cluster_hold().await?;
@@ -37,41 +43,26 @@ pub(crate) async fn run(yes: bool, connection: &Connection, output: Output) -> a
         prompt::confirm(&question, "resume")?;
     }
     let is_drill = client.cluster_health().await?.drill;
-    let trial = if hold.epoch > 1 { client.try_rotations().await? } else { RotationTrial::default() };
-    if !hold.held && trial.failures.is_empty() {
-        return output.print(&json!({ "held": false, "epoch": hold.epoch, "drill": is_drill }), |out| {
-            let running = if is_drill { DRILL_NOTICE } else { "rotations and deletions are running normally" };
-            writeln!(out, "the cluster is not on hold: {running}")
-        });
+    let RotationTrial { tried, failures, rejected, skipped, .. } = client.try_rotations().await?;
+    if hold.held && rejected.is_empty() {
+        client.resume_cluster(hold.epoch, Vec::new()).await?;
     }
-    resume(&client, hold.epoch, &trial).await?;
-    let unrepaired = unrepaired(&client, &trial).await?;
-    let report = Report { hold, trial, unrepaired, is_drill };
+    for batch in rejected.chunks(ROTATION_BATCH_SIZE) {
+        client.resume_cluster(hold.epoch, batch.to_vec()).await?;
+    }
+    let outdated: BTreeSet<_> = rejected.into_iter().collect();
+    let unrepaired = unrepaired(&client, &outdated).await?;
+    let (rejected, untested) = failures.into_iter().partition(|(secret, _)| outdated.contains(secret));
+    let report = Report { hold, tried, rejected, unrepaired, untested, skipped, is_drill };
     output.print(&report.json(), |out| report.write(out))?;
-    let failed: Vec<_> = report.unrepaired.iter().map(|(secret, why)| format!("  {secret}: {why}\n")).collect();
-    anyhow::ensure!(
-        failed.is_empty(),
-        "the cluster has resumed, but these secrets still cannot log in:\n{}{REPAIR_STEPS}",
-        failed.concat()
-    );
-    Ok(())
+    report.check()
 }
 
-/// Returns the secrets that failed in `before` and still fail. Others may fail briefly while they rotate on schedule.
-async fn unrepaired(client: &Client, before: &RotationTrial) -> anyhow::Result<Vec<(String, String)>> {
-    let outdated: BTreeSet<_> = before.failures.iter().map(|(secret, _)| secret).collect();
+/// Returns the `outdated` secrets that still fail. Others may fail briefly while they rotate on schedule.
+async fn unrepaired(client: &Client, outdated: &BTreeSet<String>) -> anyhow::Result<Failures> {
     let mut failures = if outdated.is_empty() { Vec::new() } else { client.try_rotations().await?.failures };
     failures.retain(|(secret, _)| outdated.contains(secret));
     Ok(failures)
-}
-
-async fn resume(client: &Client, epoch: u64, trial: &RotationTrial) -> anyhow::Result<()> {
-    let failed: Vec<String> = trial.failures.iter().map(|(secret, _)| secret.clone()).collect();
-    client.resume_cluster(epoch, failed.iter().take(ROTATION_BATCH_SIZE).cloned().collect()).await?;
-    for more in failed.chunks(ROTATION_BATCH_SIZE).skip(1) {
-        client.resume_cluster(epoch, more.to_vec()).await?;
-    }
-    Ok(())
 }
 
 /// Returns the confirmation prompt, if anything would be permanently deleted.
@@ -96,15 +87,21 @@ pub(crate) fn format_minute(ms: u64) -> String {
 
 struct Report {
     hold: ClusterHold,
-    trial: RotationTrial,
-    /// The ARN and error of each secret that still cannot log in.
-    unrepaired: Vec<(String, String)>,
+    tried: u64,
+    /// The secrets whose database rejected the password, and which were therefore rotated.
+    rejected: Failures,
+    /// Those of `rejected` that still cannot log in.
+    unrepaired: Failures,
+    /// The secrets whose test failed for another reason.
+    untested: Failures,
+    /// The secrets that have no built-in rotator.
+    skipped: Vec<String>,
     is_drill: bool,
 }
 
 impl Report {
     fn json(&self) -> Value {
-        let list = |failures: &[(String, String)]| -> Value {
+        let list = |failures: &Failures| -> Value {
             failures.iter().map(|(secret, why)| json!({ "secret": secret, "why": why })).collect()
         };
         json!({
@@ -112,24 +109,51 @@ impl Report {
             "epoch": self.hold.epoch,
             "drill": self.is_drill,
             "deletions": self.hold.due_count,
-            "tried": self.trial.tried,
-            "rotated_anew": list(&self.trial.failures),
+            "tried": self.tried,
+            "rotated_anew": list(&self.rejected),
             "unrepaired": list(&self.unrepaired),
+            "untested": list(&self.untested),
+            "skipped": self.skipped,
         })
     }
 
     fn write(&self, out: &mut dyn Write) -> io::Result<()> {
-        let Self { hold, trial, unrepaired, is_drill } = self;
+        let Self { hold, tried, rejected, unrepaired, untested, skipped, is_drill } = self;
         let (deletions, secrets) = (counted(hold.due_count, "deletion"), counted(hold.rotating, "secret"));
-        if *is_drill {
-            writeln!(out, "resumed: {deletions} due")?;
-            return writeln!(out, "{DRILL_NOTICE}");
+        match (hold.held, is_drill) {
+            (true, true) => return writeln!(out, "resumed: {deletions} due\n{DRILL_NOTICE}"),
+            (false, true) => return writeln!(out, "the cluster is not on hold: {DRILL_NOTICE}"),
+            (true, false) => {
+                writeln!(out, "resumed: backups and deliveries, {deletions} due, {secrets} with a rotation schedule")?;
+            }
+            (false, false) => {
+                writeln!(out, "the cluster is not on hold: rotations and deletions are running normally")?
+            }
         }
-        writeln!(out, "resumed: backups and deliveries, {deletions} due, {secrets} with a rotation schedule")?;
-        let accepted = trial.tried.saturating_sub(u64::try_from(trial.failures.len()).unwrap_or(u64::MAX));
-        writeln!(out, "the databases accepted {accepted} of {}", counted(trial.tried, "secret"))?;
-        let mut repaired = trial.failures.iter().filter(|(secret, _)| unrepaired.iter().all(|(it, _)| it != secret));
+        if *tried > 0 {
+            let accepted = tried.saturating_sub(u64::try_from(rejected.len() + untested.len()).unwrap_or(u64::MAX));
+            writeln!(out, "the databases accepted {accepted} of {}", counted(*tried, "secret"))?;
+        }
+        for secret in skipped {
+            writeln!(out, "skipped {secret}: only a built-in rotator can test it; try `conclave rotator test`")?;
+        }
+        let mut repaired = rejected.iter().filter(|(secret, _)| unrepaired.iter().all(|(it, _)| it != secret));
         repaired.try_for_each(|(secret, _)| writeln!(out, "rotated {secret}: its new password works"))
+    }
+
+    /// Fails if the operator has work left.
+    fn check(&self) -> anyhow::Result<()> {
+        let mut problems = Vec::new();
+        for (failures, problem, steps) in
+            [(&self.unrepaired, "still cannot log in", REPAIR_STEPS), (&self.untested, "are untested", RETEST_STEPS)]
+        {
+            if !failures.is_empty() {
+                let lines: Vec<_> = failures.iter().map(|(secret, why)| format!("  {secret}: {why}\n")).collect();
+                problems.push(format!("these secrets {problem}:\n{}{steps}", lines.concat()));
+            }
+        }
+        anyhow::ensure!(problems.is_empty(), "the cluster has resumed, but {}", problems.join(".\nIn addition, "));
+        Ok(())
     }
 }
 

@@ -18,8 +18,10 @@ const NO_SERVER: &str = "cannot connect to the database: the server did not resp
 
 pub(super) fn login_error(error: &Error) -> LoginError {
     match &*error.kind {
-        ErrorKind::Authentication { .. } => LoginError::Refused(describe_error(AUTHENTICATION_FAILED)),
-        ErrorKind::Command(error) => LoginError::Refused(describe_error(error.code)),
+        ErrorKind::Authentication { .. } => LoginError::refused(describe_error(AUTHENTICATION_FAILED), true),
+        ErrorKind::Command(error) => {
+            LoginError::refused(describe_error(error.code), error.code == AUTHENTICATION_FAILED)
+        }
         _ => LoginError::Failed(Failure::new(NO_SERVER)),
     }
 }

@@ -3,6 +3,7 @@
 use mysql_async::{Error, ServerError};
 use rotation::Failure;
 
+use crate::built_in::LoginError;
 use crate::diagnosis::connection_lost;
 
 /// ER_MUST_CHANGE_PASSWORD.
@@ -13,9 +14,13 @@ pub(super) const MISSING_CURRENT_PASSWORD: u16 = 3892;
 /// The errors that report a missing privilege.
 const ACCESS_DENIED: [u16; 7] = [1044, 1045, 1142, 1143, 1227, 1370, 1410];
 
+pub(super) fn login_error(error: &ServerError) -> LoginError {
+    LoginError::refused(describe_error(error), matches!(error.code, 1045 | 1698))
+}
+
 /// Describes a rejected login without the server's message. That message includes user and host names or echoes the
 /// statement, and must not be revealed to callers who can see a rotation failure.
-pub(super) fn describe_error(error: &ServerError) -> String {
+fn describe_error(error: &ServerError) -> String {
     let (cause, remedy) = meaning(error.code);
     format!("{cause} (error {}); {remedy}", error.code)
 }
@@ -91,6 +96,14 @@ const fn meaning(code: u16) -> (&'static str, &'static str) {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_access_denied_rejects_the_password() {
+        for code in [1040, 1045, 1129, 1130, 1203, 1226, 3118, 3159] {
+            let error = login_error(&ServerError { code, message: String::new(), state: String::new() });
+            assert!(matches!(error, LoginError::Refused(why) if why.is_password_rejected == (code == 1045)), "{code}");
+        }
+    }
 
     #[test]
     fn errors_are_explained_without_server_message() {

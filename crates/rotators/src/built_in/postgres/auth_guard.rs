@@ -6,6 +6,8 @@
 use std::future::Future;
 use std::io;
 use std::pin::Pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::task::{Context, Poll, ready};
 
 use rotation::Failure;
@@ -18,11 +20,12 @@ use crate::connection::{CLEARTEXT_PASSWORD_ERROR, Metered};
 use crate::diagnosis::Cause;
 use crate::tls::ServerTrust;
 
-/// The type byte of authentication messages, followed by the codes of AuthenticationOk and
-/// AuthenticationCleartextPassword.
+/// The type byte of authentication messages, followed by the codes of AuthenticationOk,
+/// AuthenticationCleartextPassword and AuthenticationSASLContinue.
 const AUTHENTICATION: u8 = b'R';
 const OK: u32 = 0;
 const CLEARTEXT_PASSWORD: u32 = 3;
+const SASL_CONTINUE: u32 = 11;
 /// The response to an SSLRequest from a server without TLS.
 const TLS_DECLINED: u8 = b'N';
 /// The message type, the length and the authentication code.
@@ -43,6 +46,21 @@ impl<S> Guard<S> {
         let requires_tls = mode >= TlsMode::Require;
         Self { socket, login: Some(LoginParser { skipped, requires_tls, ..LoginParser::default() }) }
     }
+
+    /// Returns a handle that follows the login after the driver has taken the stream.
+    pub(super) fn last_request(&self) -> LastRequest {
+        self.login.as_ref().map(|login| login.last_request.clone()).unwrap_or_default()
+    }
+}
+
+/// The code of the server's most recent authentication message.
+#[derive(Clone, Default)]
+pub(super) struct LastRequest(Arc<AtomicU32>);
+
+impl LastRequest {
+    pub(super) fn is_scram_challenge(&self) -> bool {
+        self.0.load(Ordering::Relaxed) == SASL_CONTINUE
+    }
 }
 
 /// The state of the login message parser.
@@ -54,6 +72,8 @@ struct LoginParser {
     /// Whether the next byte responds to an SSLRequest that must not be declined. The driver enforces this too, but
     /// its error cannot be told apart from others.
     requires_tls: bool,
+    allows_cleartext_password: bool,
+    last_request: LastRequest,
 }
 
 impl LoginParser {
@@ -85,9 +105,13 @@ impl LoginParser {
                 self.skipped = body;
                 self.head.clear();
             } else if self.head.len() == HEADER_BYTES {
-                match self.head.get(5..).and_then(|number| number.try_into().ok()).map(u32::from_be_bytes) {
+                let code = self.head.get(5..).and_then(|number| number.try_into().ok()).map(u32::from_be_bytes);
+                self.last_request.0.store(code.unwrap_or_default(), Ordering::Relaxed);
+                match code {
                     Some(OK) => return Ok(true),
-                    Some(CLEARTEXT_PASSWORD) => return Err(io::Error::other(Failure::new(CLEARTEXT_PASSWORD_ERROR))),
+                    Some(CLEARTEXT_PASSWORD) if !self.allows_cleartext_password => {
+                        return Err(io::Error::other(Failure::new(CLEARTEXT_PASSWORD_ERROR)));
+                    }
                     _ => self.skipped = body - 4,
                 }
                 self.head.clear();
@@ -145,10 +169,12 @@ impl TlsConnect<Guard<Metered>> for Connector {
     type Future = Pin<Box<dyn Future<Output = io::Result<Guard<Encrypted>>> + Send>>;
 
     fn connect(self, guard: Guard<Metered>) -> Self::Future {
+        let last_request = guard.last_request();
         let connecting = self.tls.connect(guard.socket);
         Box::pin(async move {
             let socket = connecting.await?;
-            let login = (!self.trust.allows_cleartext_password()).then(LoginParser::default);
+            let allows_cleartext_password = self.trust.allows_cleartext_password();
+            let login = Some(LoginParser { allows_cleartext_password, last_request, ..LoginParser::default() });
             Ok(Guard { socket, login })
         })
     }

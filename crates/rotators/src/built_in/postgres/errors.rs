@@ -18,11 +18,13 @@ const CHECK_CREDENTIALS: &str = r#"check the stored "username" and "password""#;
 /// A cause and its remedy.
 type Explanation = (&'static str, &'static str);
 
-pub(super) fn login_error(error: &Error) -> LoginError {
-    match error.as_db_error() {
-        Some(error) => LoginError::Refused(describe_error(error.code(), explain_login(error))),
-        None => LoginError::Failed(connection_failure(error)),
-    }
+/// `answers_proof` is true if the error is the server's response to the client's SCRAM proof. Only that shows a wrong
+/// password behind PgBouncer, which has one code for all its errors.
+pub(super) fn login_error(error: &Error, answers_proof: bool) -> LoginError {
+    let Some(error) = error.as_db_error() else { return LoginError::Failed(connection_failure(error)) };
+    let code = error.code();
+    let is_rejected = *code == SqlState::INVALID_PASSWORD || (*code == SqlState::PROTOCOL_VIOLATION && answers_proof);
+    LoginError::refused(describe_error(code, explain_login(error)), is_rejected)
 }
 
 /// Describes a failed statement.

@@ -69,6 +69,8 @@ fn rotation_starts_with_placeholder() {
         rules: days(30),
         counted_from: secret.last_changed,
         last_rotated: None,
+        function_since: None,
+        reset_token: None,
     };
     assert_eq!(rotation(&node), expected);
 }

@@ -35,6 +35,7 @@ fn change() -> impl Strategy<Value = RotationChange> {
         }),
         Just(RotationChange::Retry),
         Just(RotationChange::RollBack),
+        Just(RotationChange::AllowReset),
     ]
 }
 
