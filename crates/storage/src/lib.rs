@@ -30,6 +30,7 @@ mod digest;
 mod head;
 pub mod log;
 mod log_codec;
+pub mod media;
 pub mod repairs;
 mod schema;
 #[cfg(any(test, feature = "testing"))]

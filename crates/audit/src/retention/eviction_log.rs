@@ -3,7 +3,6 @@
 //! The file is a magic number followed by the encrypted list. It is created by the first eviction.
 
 use std::collections::BTreeMap;
-use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
@@ -67,7 +66,7 @@ impl Evictions {
     pub(crate) const FILE: &str = "evictions";
 
     pub(crate) fn open(dir: &Path, barrier: &Barrier) -> io::Result<Self> {
-        let list = match fs::read(dir.join(Self::FILE)) {
+        let list = match storage::media::read(&dir.join(Self::FILE)) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Some(EvictionList::default()),
             content => content?.strip_prefix(MAGIC).and_then(|sealed| {
                 EvictionList::decode(barrier.open(SealedKind::AuditTable, MAGIC, sealed).ok()?.as_slice()).ok()

@@ -20,6 +20,7 @@ use std::path::{Path, PathBuf};
 use atomic_file::{PRIVATE, Replacement};
 use key_service::{Barrier, SealedKind};
 use prost::Message;
+use storage::media;
 use types::{NodeId, Timestamp};
 
 use crate::retention::fair_share::{Owner, Usage};
@@ -125,14 +126,15 @@ impl Retained {
             entries => entries?,
         };
         for entry in entries {
-            let name = entry?.file_name();
+            let entry = entry?;
+            let name = entry.file_name();
             let Some(number) = name.to_str().and_then(|name| name.strip_suffix(EXTENSION)?.parse().ok()) else {
                 continue;
             };
             retained.newest = retained.newest.max(number);
-            let mut file = File::open(dir.join(&name))?;
+            let mut file = media::Reader::open(&dir.join(&name))?;
             match read_header(&mut file, barrier, number) {
-                Ok(header) => _ = retained.files.insert(number, header.into_file(number, file.metadata()?.len())),
+                Ok(header) => _ = retained.files.insert(number, header.into_file(number, entry.metadata()?.len())),
                 Err(error) if is_damage(&error) => {
                     tracing::error!(%error, number, "a retained audit file is damaged");
                     retained.damaged.push(name_of(number));
@@ -152,7 +154,7 @@ impl Retained {
     }
 
     pub(crate) fn read(&self, barrier: &Barrier, number: u64) -> io::Result<Records> {
-        let mut file = File::open(self.dir.join(name_of(number)))?;
+        let mut file = media::Reader::open(&self.dir.join(name_of(number)))?;
         read_header(&mut file, barrier, number)?;
         let mut sealed = Vec::new();
         file.take(PART_BYTES_LIMIT as u64).read_to_end(&mut sealed)?;
@@ -230,7 +232,7 @@ fn damaged(error: impl Into<Box<dyn std::error::Error + Send + Sync>>) -> io::Er
     io::Error::new(io::ErrorKind::InvalidData, error)
 }
 
-fn read_header(file: &mut File, barrier: &Barrier, number: u64) -> io::Result<Header> {
+fn read_header(file: &mut media::Reader, barrier: &Barrier, number: u64) -> io::Result<Header> {
     let (mut magic, mut length) = ([0; MAGIC.len()], [0; 4]);
     file.read_exact(&mut magic)?;
     file.read_exact(&mut length)?;

@@ -73,7 +73,13 @@ impl HeadFile {
         let Some(head) = state.head else { return Ok(()) };
         let open = || OpenOptions::new().write(true).create(true).truncate(false).mode(0o600).open(&self.path);
         let file = state.file.take().map_or_else(|| open().map(Arc::new), Ok)?;
-        file.write_all_at(&self.encode(head), 0)?;
+        match file.write_all_at(&self.encode(head), 0) {
+            // The kernel cannot modify a page that it cannot read.
+            Err(error) if storage::media::is_media_error(&error) => {
+                return atomic_file::replace(&self.path, &self.encode(head));
+            }
+            written => written?,
+        }
         (state.file, state.needs_sync) = (Some(file), true);
         Ok(())
     }

@@ -115,7 +115,7 @@ fn name(node: NodeId) -> [u8; 8] {
 fn read(path: &Path) -> io::Result<Option<(NodeId, Vec<u8>)>> {
     let bytes = match fs::metadata(path) {
         Ok(metadata) if metadata.len() > MAX_KEY_FILE_BYTES => return Err(io::Error::other("the file is too large")),
-        Ok(_) => fs::read(path)?,
+        Ok(_) => storage::media::read(path)?,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
         Err(error) => return Err(error),
     };

@@ -5,6 +5,8 @@ use std::fs;
 use std::os::unix::fs::FileExt;
 use std::path::PathBuf;
 
+use storage::media::BadSector;
+
 use super::{SEGMENT_BYTES, TrailFixture, add, add_long, anchor, copy, damage_log, found, until, with};
 use crate::fixtures::read;
 use crate::{Attribute, NodeTrail, Trail};
@@ -80,6 +82,25 @@ async fn records_lost_from_the_log_are_fetched() {
         damage(&home, &earlier);
         let trail = home.open();
         assert_eq!(count(&trail, "AuditGap").await, 1);
+        assert_repaired_by(&peer, &home, trail, 45).await;
+    }
+}
+
+#[tokio::test]
+async fn records_in_an_unreadable_sector_are_fetched() {
+    for (file, offset) in [("log/0000000001.log", 2_048), ("terms", 0), ("archive/0000000001.trail", 0)] {
+        let home = TrailFixture::new();
+        let other = home.of_peer();
+        let (trail, peer) = (home.open(), other.open());
+        add_long(&trail, NOW..NOW + 45).await;
+        if file.starts_with("archive") {
+            trail.settle().await;
+        }
+        copy(&trail, &peer).await;
+        drop(trail);
+        let _bad = BadSector::new(&home.audit().join(file), offset).unwrap();
+        let trail = home.open();
+        trail.scrub().await;
         assert_repaired_by(&peer, &home, trail, 45).await;
     }
 }

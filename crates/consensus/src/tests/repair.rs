@@ -7,13 +7,15 @@ use std::path::PathBuf;
 
 use proto::raft::v1 as pb;
 use storage::log::EndRecord;
+use storage::media::BadSector;
+use storage::scratch;
 use tonic::Code;
 
 use super::harness::{Cluster, FAST, has, until};
 use super::peer_auth::{client, code};
 use crate::base::raft::log_store::from_store;
 use crate::base::raft::wire;
-use crate::{CheckpointError, Tuning, ensure_not_in_use};
+use crate::{CheckpointError, StoredNode, Tuning, ensure_not_in_use};
 
 fn first_segment(cluster: &Cluster, id: u64) -> PathBuf {
     cluster.data_dir(id).join("log/0000000001.log")
@@ -110,6 +112,24 @@ async fn follower_is_refilled_while_its_leader_runs() {
     fs::remove_dir_all(cluster.data_dir(id).join("state")).unwrap();
     Box::pin(cluster.start_node(id)).await;
     assert_refilled(&cluster, id, "kept").await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn unreadable_sector_is_salvaged_and_repaired() {
+    let mut cluster = Box::pin(cluster_with_a_write()).await;
+    cluster.node(2).checkpoint().await.unwrap();
+    let dir = cluster.data_dir(2);
+    let small_files = ["node", "log/node", "log/end", "state/marker", "state/sled-mirror/marker"];
+    let log = [("log/0000000001.log", 500_000), ("log/0000000002.log", 0), ("log/0000000003.log", 512)];
+    for (file, offset) in log.into_iter().chain(small_files.map(|file| (file, 0))) {
+        cluster.stop_node(2).await;
+        until("the log is closed", || ensure_not_in_use(&dir).is_ok()).await;
+        let _bad = BadSector::new(&dir.join(file), offset).unwrap();
+        let stored = StoredNode::read(&dir, &cluster.barrier, scratch::directory().path()).unwrap();
+        assert!(has(&stored.state, "kept"), "{file}");
+        Box::pin(cluster.start_node(2)).await;
+        assert_refilled(&cluster, 2, "kept").await;
+    }
 }
 
 #[tokio::test(start_paused = true)]

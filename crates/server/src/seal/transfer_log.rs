@@ -5,7 +5,7 @@
 //! and the count for the last hour must survive a restart even without one.
 
 use std::fs::{File, OpenOptions};
-use std::io::{self, Read, Seek, SeekFrom, Write};
+use std::io::{self, Write};
 use std::net::SocketAddr;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
@@ -49,13 +49,16 @@ impl TransferLog {
         let lately = |line: &TransferRecord| {
             line.node == node.0 && line.at.parse::<Timestamp>().is_ok_and(|at| now.duration_since(at) < WINDOW)
         };
-        if tail(&mut file)?.iter().filter(|line| lately(line)).count() >= MAX_TRANSFERS {
+        let tail = tail(&file)?;
+        // A line truncated by a crash is skipped: it was never synced, so no transfer took place.
+        let lines = tail.split(|byte| *byte == b'\n').filter_map(|line| serde_json::from_slice(line).ok());
+        if lines.filter(lately).count() >= MAX_TRANSFERS {
             return Ok(false);
         }
         let line =
             serde_json::to_string(&TransferRecord { at: now.to_string(), node: node.0, address: address.to_string() })?;
         // A crash may have truncated the previous line. Terminate it so that the new line is parsed separately.
-        let end = if ends_mid_line(&mut file)? { "\n" } else { "" };
+        let end = if tail.last().is_some_and(|byte| *byte != b'\n') { "\n" } else { "" };
         file.write_all(format!("{end}{line}\n").as_bytes())?;
         file.sync_all()?;
         File::open(self.path.parent().unwrap_or(Path::new(".")))?.sync_all()?;
@@ -63,23 +66,13 @@ impl TransferLog {
     }
 }
 
-/// Reads the last lines. A line truncated by a crash is skipped: it was never synced, so no transfer took place.
-fn tail(file: &mut File) -> io::Result<Vec<TransferRecord>> {
+/// Reads the last lines.
+fn tail(file: &File) -> io::Result<Vec<u8>> {
     let length = file.metadata()?.len();
-    file.seek(SeekFrom::Start(length.saturating_sub(TAIL_BYTES)))?;
-    let mut bytes = Vec::new();
-    file.take(TAIL_BYTES).read_to_end(&mut bytes)?;
-    let lines = bytes.split(|byte| *byte == b'\n');
-    Ok(lines.filter_map(|line| serde_json::from_slice(line).ok()).collect())
-}
-
-fn ends_mid_line(file: &mut File) -> io::Result<bool> {
-    let length = file.metadata()?.len();
-    let Some(last) = length.checked_sub(1) else { return Ok(false) };
-    let mut byte = [0];
-    file.seek(SeekFrom::Start(last))?;
-    file.read_exact(&mut byte)?;
-    Ok(byte != *b"\n")
+    let start = length.saturating_sub(TAIL_BYTES);
+    let mut bytes = vec![0; usize::try_from(length - start).map_err(io::Error::other)?];
+    storage::media::read_exact_at(file, &mut bytes, start)?;
+    Ok(bytes)
 }
 
 #[cfg(test)]

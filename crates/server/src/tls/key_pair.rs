@@ -145,7 +145,7 @@ impl ActiveKeyPair {
                 let stored = self.files.renewed(&self.configured);
                 stored.is_none_or(|stored| stored.certificate.trim_end() != used.certificate.trim_end())
             }
-            None => std::fs::read(&self.files.renewed).is_ok_and(|bytes| {
+            None => storage::media::read(&self.files.renewed).is_ok_and(|bytes| {
                 let digest = self.configured.digest();
                 let first = bytes.get(..digest.len()).filter(|first| first.iter().all(u8::is_ascii_hexdigit));
                 first.is_none_or(|first| first == digest.as_bytes())

@@ -8,6 +8,7 @@ use state::{RecordKey, UnexpectedRecord};
 
 use super::engine::is_lock_held;
 use crate::codec::DecodeError;
+use crate::media::is_media_error;
 
 /// An error opening or writing a state store.
 #[derive(Debug, thiserror::Error)]
@@ -116,8 +117,9 @@ pub enum Damage {
 impl StateStoreError {
     /// Returns whether the files differ from what was written, so that replacing them loses nothing.
     ///
-    /// This excludes a wrong key, another cluster's data, an unknown format and operating system errors. sled checksums
-    /// its values, so a head that it returns but that cannot be decrypted indicates a wrong key.
+    /// This excludes a wrong key, another cluster's data, an unknown format and operating system errors other than an
+    /// unreadable sector. sled checksums its values, so a head that it returns but that cannot be decrypted indicates a
+    /// wrong key.
     pub fn is_damage(&self) -> bool {
         use io::ErrorKind::{InvalidData, InvalidInput, NotFound, Other, UnexpectedEof};
         match self {
@@ -132,21 +134,15 @@ impl StateStoreError {
             ),
             Self::Engine { source, .. } => match source.downcast_ref::<sled::Error>() {
                 Some(sled::Error::Io(error)) => {
-                    matches!(error.kind(), InvalidData | InvalidInput | NotFound | Other | UnexpectedEof)
-                        && !is_lock_held(self)
+                    let is_malformed =
+                        matches!(error.kind(), InvalidData | InvalidInput | NotFound | Other | UnexpectedEof);
+                    is_media_error(error) || is_malformed && !is_lock_held(self)
                 }
                 _ => true,
             },
             Self::EnginePanicked { .. } => true,
             _ => false,
         }
-    }
-
-    /// Returns whether the engine failed with `EIO`, as it does on an unreadable sector.
-    pub(super) fn is_media_error(&self) -> bool {
-        let Self::Engine { source, .. } = self else { return false };
-        let Some(sled::Error::Io(error)) = source.downcast_ref::<sled::Error>() else { return false };
-        error.raw_os_error() == Some(rustix::io::Errno::IO.raw_os_error())
     }
 
     pub(super) fn io(action: &'static str, path: &Path) -> impl FnOnce(io::Error) -> Self {

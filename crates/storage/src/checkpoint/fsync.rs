@@ -87,19 +87,19 @@ pub(super) fn probe(directory: &Path) -> io::Result<()> {
     written.and(fs::remove_file(&path)).and_then(|()| sync_parent(&path))
 }
 
-/// Durably copies a directory. Sparse files stay sparse.
-pub(super) fn copy_tree(from: &Path, to: &Path) -> io::Result<()> {
+/// Durably copies a directory, whose files it reads through `open`. Sparse files stay sparse.
+pub(super) fn copy_tree<R: Read>(from: &Path, to: &Path, open: fn(&Path) -> io::Result<R>) -> io::Result<()> {
     static ZEROS: [u8; CHUNK_BYTES] = [0; CHUNK_BYTES];
     create_directory(to)?;
     for entry in fs::read_dir(from)? {
         let entry = entry?;
         let (from, to) = (entry.path(), to.join(entry.file_name()));
         if entry.file_type()?.is_dir() {
-            copy_tree(&from, &to)?;
+            copy_tree(&from, &to, open)?;
             continue;
         }
         let (copy, mut offset) = (create_file(&to)?, 0);
-        read_chunks(&from, |chunk| {
+        read_chunks(open(&from)?, |chunk| {
             if *chunk != ZEROS[..chunk.len()] {
                 copy.write_all_at(chunk, offset)?;
             }
@@ -138,7 +138,7 @@ pub(super) fn checksum_tree(directory: &Path, before_read: fn(&Path)) -> io::Res
             continue;
         }
         before_read(&path);
-        read_chunks(&path, |chunk| {
+        read_chunks(File::open(&path)?, |chunk| {
             checksum = crc32c::crc32c_append(checksum, chunk);
             Ok(())
         })?;
@@ -161,8 +161,8 @@ fn create_file(path: &Path) -> io::Result<File> {
     OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(path)
 }
 
-fn read_chunks(path: &Path, mut take: impl FnMut(&[u8]) -> io::Result<()>) -> io::Result<()> {
-    let (mut file, mut buffer) = (File::open(path)?, vec![0; CHUNK_BYTES]);
+fn read_chunks(mut file: impl Read, mut take: impl FnMut(&[u8]) -> io::Result<()>) -> io::Result<()> {
+    let mut buffer = vec![0; CHUNK_BYTES];
     loop {
         match file.read(&mut buffer)? {
             0 => return Ok(()),

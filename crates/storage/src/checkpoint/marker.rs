@@ -14,6 +14,7 @@ use std::path::{Path, PathBuf};
 use types::ClusterId;
 
 use super::{StateStoreError, fsync};
+use crate::media;
 
 const FORMAT_LINE: &str = "conclave state store, format 2";
 const MAX_MARKER_BYTES: u64 = 4096;
@@ -82,7 +83,7 @@ impl Marker {
         if length > MAX_MARKER_BYTES {
             return Err(unknown());
         }
-        let text = fs::read(&path).map_err(StateStoreError::io("read", &path))?;
+        let text = media::read(&path).map_err(StateStoreError::io("read", &path))?;
         let marker = std::str::from_utf8(&text).ok().and_then(Self::parse);
         // Accept only the canonical encoding, so that a corrupt byte cannot be mistaken for an alternative way of
         // writing a number.

@@ -29,6 +29,7 @@ use super::sled_store::Writer;
 use super::{Damage, LoadedCheckpoint, RetainedData, StateStore, StateStoreError, fsync};
 use crate::head::Head;
 use crate::log::LogId;
+use crate::media;
 use crate::repairs::{self, Component};
 
 const DAMAGED_DIR_NAME: &str = "damaged";
@@ -64,11 +65,12 @@ impl MirroredStateStore {
         let mirror = directory.join(MIRROR_DIR_NAME);
         let mirrored = read_marker(&mirror, barrier.cluster())?;
         let (mut primary, loaded) = match open_primary(directory, barrier, mirrored) {
-            Err(error) if error.is_damage() || error.is_media_error() => {
+            Err(error) if error.is_damage() => {
                 // sled also panics on intact files if it cannot write.
                 ensure_writable(directory)?;
                 let Some(marker) = mirrored else { return Err(error) };
-                copy(&mirror, directory, marker)?;
+                // Opening the copy verifies it, and an unreadable sector may hold nothing that is needed.
+                copy(&mirror, directory, marker, media::Reader::open)?;
                 let opened = Writer::open(directory, barrier.clone(), MemoryLimits::default())?;
                 repairs::record(Component::Checkpoint, format!("restored the checkpoint from its mirror ({error})"));
                 opened
@@ -178,13 +180,13 @@ impl Copies {
             });
             match updated {
                 Err(error) if error.is_damage() => {
-                    copy(&self.directory, &mirror, marker)?;
+                    copy(&self.directory, &mirror, marker, open_strictly)?;
                     repairs::record(Component::Checkpoint, format!("replaced the checkpoint's mirror ({error})"));
                 }
                 updated => updated?,
             }
         } else {
-            copy(&self.directory, &mirror, marker)?;
+            copy(&self.directory, &mirror, marker, open_strictly)?;
             self.verified = fsync::checksum_tree(&self.directory, |_| {}).ok();
         }
         (self.retained, self.last, self.is_suspect) = (self.primary.retained_data(), Some(last), false);
@@ -267,14 +269,19 @@ fn with_mirror(
 /// Replaces the mirror, or else deletes it. A node must be able to start on a full disk.
 fn try_to_mirror(directory: &Path, marker: Marker) -> Result<(), StateStoreError> {
     let mirror = directory.join(MIRROR_DIR_NAME);
-    copy(directory, &mirror, marker).or_else(|error| {
+    copy(directory, &mirror, marker, open_strictly).or_else(|error| {
         tracing::warn!(error = &error as &dyn std::error::Error, "cannot mirror the checkpoint; will retry later");
         if mirror.exists() { clear(&mirror) } else { Ok(()) }
     })
 }
 
 /// Replaces one copy with the files of the other, which must be closed.
-fn copy(from: &Path, to: &Path, marker: Marker) -> Result<(), StateStoreError> {
+fn copy<R: io::Read>(
+    from: &Path,
+    to: &Path,
+    marker: Marker,
+    open: fn(&Path) -> io::Result<R>,
+) -> Result<(), StateStoreError> {
     let (source, target) = (marker.files.directory(from), marker.files.directory(to));
     if !source.try_exists().map_err(StateStoreError::io("read", &source))? {
         return Err(Damage::NoHead.into());
@@ -282,9 +289,14 @@ fn copy(from: &Path, to: &Path, marker: Marker) -> Result<(), StateStoreError> {
     clear(to)?;
     fsync::disk_usage(&source)
         .and_then(|bytes| fsync::ensure_space(to, bytes))
-        .and_then(|()| fsync::copy_tree(&source, &target))
+        .and_then(|()| fsync::copy_tree(&source, &target, open))
         .map_err(StateStoreError::io("copy the checkpoint to", &target))?;
     marker.write(to)
+}
+
+/// A new mirror is not verified, so an unreadable sector in its source must fail the copy.
+fn open_strictly(path: &Path) -> io::Result<fs::File> {
+    fs::File::open(path)
 }
 
 /// Durably empties one copy.

@@ -7,15 +7,14 @@
 //! The file is overwritten in place, which also works on a full disk. The position fits in the first sector, so it is
 //! replaced atomically. The membership can be longer, and has its own checksum.
 
-use std::fs::{self, File, OpenOptions};
-use std::io::{self, Write};
-use std::os::unix::fs::OpenOptionsExt;
+use std::io;
 use std::path::{Path, PathBuf};
 
 use bytes::{Buf, BufMut};
 use types::NodeId;
 
 use super::{LogError, LogId, Vote};
+use crate::media;
 
 /// The magic number and the format version.
 const MAGIC: &[u8] = b"concend\n\x01\0\0\0";
@@ -50,7 +49,7 @@ impl EndRecord {
     /// Returns `None` if the file is missing or damaged.
     pub fn read(directory: &Path) -> Result<Option<Self>, LogError> {
         let path = Self::path(directory);
-        match fs::read(&path) {
+        match media::read(&path) {
             Ok(bytes) => Ok(Self::decode(&bytes)),
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
             Err(error) => Err(LogError::io("read", &path)(error)),
@@ -60,14 +59,7 @@ impl EndRecord {
     /// Writes the record durably.
     pub fn write(&self, directory: &Path) -> Result<(), LogError> {
         let path = Self::path(directory);
-        let write = || -> io::Result<()> {
-            let mut file = OpenOptions::new().write(true).create(true).truncate(false).mode(0o600).open(&path)?;
-            let is_new = file.metadata()?.len() == 0;
-            file.write_all(&self.encode())?;
-            file.sync_data()?;
-            if is_new { File::open(directory)?.sync_all() } else { Ok(()) }
-        };
-        write().map_err(LogError::io("write", &path))
+        media::overwrite(&path, &self.encode()).map_err(LogError::io("write", &path))
     }
 
     fn encode(&self) -> Vec<u8> {

@@ -15,6 +15,7 @@ use types::{ClusterId, NodeId};
 use super::LogError;
 use super::frame::{LogRecord, Preamble};
 use super::sector::{Batch, SECTOR_BYTES, SectorAddress};
+use crate::media;
 
 /// The sector of a segment's first batch, which is the preamble.
 pub(super) const FIRST_BATCH: usize = 1;
@@ -80,13 +81,13 @@ impl Segment {
 
     pub(super) fn read(&self, first_sector: usize, count: usize) -> io::Result<Vec<u8>> {
         let mut sectors = vec![0; count * SECTOR_BYTES];
-        self.file.read_exact_at(&mut sectors, sector_offset(first_sector))?;
+        media::read_exact_at(&self.file, &mut sectors, sector_offset(first_sector))?;
         Ok(sectors)
     }
 
     /// Like [`Self::read`], but fills an existing buffer.
     pub(super) fn read_into(&self, first_sector: usize, sectors: &mut [u8]) -> Result<(), LogError> {
-        let read = self.file.read_exact_at(sectors, sector_offset(first_sector));
+        let read = media::read_exact_at(&self.file, sectors, sector_offset(first_sector));
         read.map_err(LogError::io("read", &self.path))
     }
 }
@@ -157,7 +158,7 @@ impl Directory {
             return Err(corrupt("the file has no header"));
         }
         let mut header = [0; SECTOR_BYTES];
-        file.read_exact_at(&mut header, 0).map_err(LogError::io("read", &path))?;
+        media::read_exact_at(&file, &mut header, 0).map_err(LogError::io("read", &path))?;
         let header = Header::decode(&header, number).map_err(|problem| match problem {
             HeaderError::Corrupt(what) => corrupt(what),
             HeaderError::Version(version) => LogError::Version { segment: number, version },
@@ -175,7 +176,7 @@ impl Directory {
     /// Reads a segment that may be damaged. Returns `None` if it belongs to another log.
     pub(super) fn read_damaged(&self, number: u32) -> Result<Option<Vec<u8>>, LogError> {
         let (path, mut sectors) = (self.path.join(file_name(number)), Vec::new());
-        let file = File::open(&path).map_err(LogError::io("open", &path))?;
+        let file = media::Reader::open(&path).map_err(LogError::io("open", &path))?;
         file.take(SEGMENT_BYTES_LIMIT).read_to_end(&mut sectors).map_err(LogError::io("read", &path))?;
         match sectors.first_chunk().map(|header| Header::decode(header, number)) {
             Some(Err(HeaderError::Version(version))) => Err(LogError::Version { segment: number, version }),

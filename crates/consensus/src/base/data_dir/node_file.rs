@@ -18,14 +18,15 @@
 //! effect. Releases up to 0.3.0 do not update the copy, but peers reject its outdated boots like those of any stale
 //! copy.
 
-use std::fs::{self, DirBuilder, File, OpenOptions};
-use std::io::{self, Write};
-use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
+use std::fs::{self, DirBuilder, File};
+use std::io;
+use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 
 use rustix::fs::{FlockOperation, flock};
 use state::{Boot, Boots, Level, Levels, UnknownLevel};
 use storage::log::EndRecord;
+use storage::media;
 use storage::repairs::{self, Component};
 use types::{ClusterId, NodeId};
 
@@ -205,15 +206,7 @@ impl Marker {
         atomic_file::replace(&path, self.encode().as_bytes()).map_err(failed("write", &path))?;
         let copy = dir.join(LOG).join(MARKER);
         // The marker itself is intact if this write is torn.
-        let write_copy = || {
-            let text = self.encode();
-            let mut file = OpenOptions::new().write(true).create(true).truncate(false).mode(0o600).open(&copy)?;
-            file.write_all(text.as_bytes())?;
-            file.set_len(text.len() as u64)?;
-            file.sync_all()?;
-            sync(&dir.join(LOG))
-        };
-        write_copy().map_err(failed("write", &copy))
+        media::overwrite(&copy, self.encode().as_bytes()).map_err(failed("write", &copy))
     }
 }
 
@@ -246,7 +239,7 @@ fn read_file(dir: &Path) -> Result<Option<String>, DataDirError> {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
         Err(error) => return Err(failed("read", &path)(error)),
     };
-    let bytes = if length > MARKER_BYTES { Vec::new() } else { fs::read(&path).map_err(failed("read", &path))? };
+    let bytes = if length > MARKER_BYTES { Vec::new() } else { media::read(&path).map_err(failed("read", &path))? };
     Ok(Some(String::from_utf8(bytes).unwrap_or_default()))
 }
 

@@ -12,7 +12,7 @@ use std::{fmt, fs, io};
 
 use state::{Levels, State};
 use storage::log::{LogEntry, LogId, LogOptions, LogStore, Payload, SegmentLog};
-use storage::{Barrier, Head, LogCodec};
+use storage::{Barrier, Head, LogCodec, media};
 use types::{NodeId, limits};
 
 use crate::base::data_dir::loss::Loss;
@@ -227,7 +227,8 @@ impl Replay {
     }
 }
 
-/// Copies a directory, if it exists. The copies are writable even if the originals are not.
+/// Copies a directory, if it exists. The copies are writable even if the originals are not, and an unreadable sector
+/// becomes ordinary damage in them.
 fn copy_tree(from: &Path, to: &Path) -> Result<(), DataDirError> {
     let entries = match fs::read_dir(from) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
@@ -241,7 +242,7 @@ fn copy_tree(from: &Path, to: &Path) -> Result<(), DataDirError> {
             copy_tree(&from, &to)?;
             continue;
         }
-        let mut source = fs::File::open(&from).map_err(failed("read", &from))?;
+        let mut source = media::Reader::open(&from).map_err(failed("read", &from))?;
         let copied = fs::File::create_new(&to).and_then(|mut copy| io::copy(&mut source, &mut copy));
         copied.map_err(failed("copy the node's data to", &to))?;
     }

@@ -103,7 +103,10 @@ pub(crate) fn needs_an_operator(config: &Config) -> anyhow::Result<bool> {
 /// Loads the keyring file and checks that it belongs to this cluster.
 pub(crate) fn keyring(config: &Config) -> anyhow::Result<Keyring> {
     let keyring = Keyring::load(&config.keys.keyring).map_err(|error| {
-        let is_corrupt = matches!(error, key_service::KeyringError::Corrupt { .. });
+        let is_corrupt = match &error {
+            key_service::KeyringError::Io { source, .. } => storage::media::is_media_error(source),
+            error => matches!(error, key_service::KeyringError::Corrupt { .. }),
+        };
         let remedy = if is_corrupt { " until you copy the keyring from another node" } else { "" };
         anyhow::Error::new(error).context(format!("the node cannot be unsealed{remedy}"))
     })?;

@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::log::{LogEnd, SalvagedLog};
+use crate::media::BadSector;
 
 /// Writes a vote and entries 0 to 19, each in its own sector, to two segments.
 fn written() -> (TempDir, SegmentLog) {
@@ -42,6 +43,21 @@ fn only_needed_sectors_count_as_lost() {
         assert_eq!(content(&log).1, expected);
         assert!(log.end().sequence >= end.sequence && log.end().vote == end.vote);
         log.verify().unwrap();
+    }
+}
+
+#[test]
+fn unreadable_sector_is_never_taken_for_the_end_of_the_log() {
+    let (directory, log) = written();
+    let end = log.end();
+    drop(log);
+    let last_segment = directory.path().join(&files(directory.path())[1].0);
+    // The last entry is in sector 8. Nothing shows whether sector 9 was written.
+    for (sector, last, is_exact) in [(0, 19, true), (8, 18, false), (9, 19, false), (14, 19, true)] {
+        let _bad = BadSector::new(&last_segment, sector * SECTOR_BYTES as u64).unwrap();
+        assert!(matches!(open(&directory, sectors(16)), Err(LogError::Corrupt { .. })), "{sector}");
+        let found = read(&directory, end);
+        assert_eq!((found.last(), found.is_exact()), (Some(id(1, last)), is_exact), "{sector}");
     }
 }
 
