@@ -505,7 +505,7 @@ fn requested_revocation_is_never_skipped() {
 
 #[ignore = "needs `cargo xtask test`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn mistaken_recovery_is_reported_and_can_be_undone() {
+async fn mistaken_recovery_can_be_undone() {
     let cluster = Cluster::start(3).unwrap();
     create(&cluster, "before");
     cluster.settled().await.unwrap();
@@ -528,17 +528,24 @@ async fn mistaken_recovery_is_reported_and_can_be_undone() {
     create(&cluster, "only-in-the-original");
 
     start(&cluster, 3).await;
+    // The recovery has been resumed, so newer writes do not protect the original nodes.
+    for id in 1..=2 {
+        let config = node_dir(&cluster, id).join("conclave.toml");
+        let check = cluster.conclave(["server", "--check", "--config"]).args([&config]);
+        let is_fenced = || Ok(check.run()?.stderr.contains("conclave cluster unfence").then_some(()));
+        until("the original node to be fenced", WAIT_TIMEOUT, is_fenced).unwrap();
+    }
+    cluster.kill_9(&[3]).unwrap();
+    for id in 1..=2 {
+        let config = node_dir(&cluster, id).join("conclave.toml");
+        let unfence = cluster.conclave(["cluster", "unfence", "--config"]).args([config]);
+        until("the fenced node to exit", WAIT_TIMEOUT, || Ok((unfence.run()?.code == Some(0)).then_some(()))).unwrap();
+        cluster.restart(id).unwrap();
+    }
     let at = |id, arguments: &[&str]| {
         let endpoint = cluster.node(id).unwrap().client_addr.to_string();
         cluster.conclave(arguments).args(["--endpoints", &endpoint]).run().unwrap()
     };
-    for id in 1..=3 {
-        let reports = || Ok(at(id, &["cluster", "health"]).stdout.contains("history conflict").then_some(()));
-        until("the conflict to be reported", WAIT_TIMEOUT, reports).unwrap();
-        assert_eq!(cluster.get(id, "/readyz").await.unwrap().0.is_success(), id == 3);
-    }
-    assert_refused(&at(1, &["secret", "get", "before"]), "Another history");
-    cluster.kill_9(&[3]).unwrap();
     let serves = || Ok((at(1, &["secret", "get", "only-in-the-original"]).code == Some(0)).then_some(()));
     until("the original cluster to serve", WAIT_TIMEOUT * 2, serves).unwrap();
 }

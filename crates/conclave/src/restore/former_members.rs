@@ -69,7 +69,7 @@ pub(super) async fn survey(states: &RestoreInputs, remains: &PriorMembership, mu
                     survivor.node, survivor.last.index
                 )
             }
-            Finding::LaterEpoch { epoch, is_proven } => {
+            Finding::LaterEpoch { epoch, is_proven, .. } => {
                 last.0 = if is_proven { last.0.max(epoch.epoch) } else { last.0 };
                 format!("the node at {at} belongs to a later cluster epoch than the backup ({epoch})")
             }

@@ -9,7 +9,12 @@
 //! * If no node of a later epoch responds, the lease is renewed. An unreachable address is no objection.
 //! * If a node proves that it belongs to a later epoch, this node is evicted.
 //! * If the claim is unproven, or this node has applied commands since that epoch began, this node *waits*: it rejects
-//!   requests and Raft messages for as long as the other node responds, but keeps its data usable.
+//!   requests and Raft messages for as long as the other node responds, but keeps its data usable. A resumed recovery
+//!   evicts it nevertheless.
+//!
+//! A [suspension](crate::base::eligibility::uptime) voids the lease, and a clock step looks the same. A node that was in
+//! contact until then ignores an epoch that it has already been running beside, unless that epoch has been resumed.
+//! Otherwise a clock step would hand production over to a forgotten copy.
 //!
 //! # Correctness
 //! Every quorum of two or more voters includes a node that receives the candidate's or the leader's message, so only
@@ -28,10 +33,12 @@ use openraft::async_runtime::watch::WatchReceiver;
 use state::{INDEXES_PER_EPOCH, State};
 use storage::Barrier;
 use tasks::Ticker;
+use tokio::time::Instant;
 use tonic::Status;
 use types::{NodeId, Timestamp};
 
 use crate::base::clock::Clock;
+use crate::base::data_dir::tombstone::NextEpoch;
 use crate::base::eligibility::conflict::{Conflict, Evidence};
 use crate::base::eligibility::epoch_lease::EpochLease;
 use crate::base::eligibility::eviction::{EvictionReason, EvictionState};
@@ -43,6 +50,8 @@ use crate::protocol::survey::{Finding, Surveyor};
 
 /// Interval between surveys by a node that has no lease and receives no Raft messages.
 const SURVEY_INTERVAL: Duration = Duration::from_secs(5);
+/// Interval between checks of the lease. They also bound how much uptime before a suspension goes unrecorded.
+const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
 /// One survey of the members' addresses. It does not keep the replica alive.
 struct Round {
@@ -54,6 +63,7 @@ struct Round {
     /// The time of the last command that this node has applied.
     applied_at: Timestamp,
     now: Timestamp,
+    was_in_contact: bool,
 }
 
 impl Round {
@@ -64,11 +74,14 @@ impl Round {
             surveys.push(self.ask(*id, address));
         }
         while let Some((address, finding)) = surveys.next().await {
-            let Finding::LaterEpoch { epoch, is_proven } = finding else { continue };
+            let Finding::LaterEpoch { epoch, is_proven, is_resumed, is_recovered } = finding else { continue };
+            if !is_resumed && self.has_run_beside(epoch) {
+                continue;
+            }
             if wrote_after(self.applied_at, epoch.at, self.now) {
                 self.activity.record_outlived(epoch);
             }
-            if is_proven && !self.activity.has_outlived(epoch, self.now) {
+            if is_proven && (is_resumed && is_recovered || !self.activity.has_outlived(epoch, self.now)) {
                 self.eviction.evict(EvictionReason::Superseded(epoch));
                 return false;
             }
@@ -79,6 +92,14 @@ impl Round {
         is_current
     }
 
+    /// Returns whether this node has been in contact all along, and either was running when `epoch` began or has
+    /// prevailed against it since.
+    fn has_run_beside(&self, epoch: NextEpoch) -> bool {
+        let was_running = self.lease.uptime.periods().iter().any(|period| period.contains(epoch.at));
+        let has_prevailed = self.lease.conflicts.current().is_some() && self.activity.has_outlived(epoch, self.now);
+        self.was_in_contact && (was_running || has_prevailed)
+    }
+
     async fn ask<'a>(&self, id: NodeId, address: &'a str) -> (&'a str, Finding) {
         (address, self.surveyor.ask(id, address, false).await)
     }
@@ -87,11 +108,13 @@ impl Round {
 /// Surveys the members' addresses while this node has no lease, so that a node that comes back alone also finds out.
 /// Runs until the replica is dropped.
 pub(crate) async fn run(mut ticker: Ticker<EpochCheck>) {
-    while let Some(epoch_check) = ticker.tick(SURVEY_INTERVAL).await.filter(|check| !check.eviction.is_superseded()) {
-        let round = (!epoch_check.lease.has_lease()).then(|| epoch_check.epoch_round());
+    let mut due = Instant::now() + SURVEY_INTERVAL;
+    while let Some(epoch_check) = ticker.tick(CHECK_INTERVAL).await.filter(|check| !check.eviction.is_superseded()) {
+        let round = (!epoch_check.lease.has_lease() && Instant::now() >= due).then(|| epoch_check.epoch_round());
         drop(epoch_check);
         if let Some(round) = round {
             round.run().await;
+            due = Instant::now() + SURVEY_INTERVAL;
         }
     }
 }
@@ -134,6 +157,11 @@ impl EpochCheck {
         self.lease.conflicts.must_wait()
     }
 
+    /// Returns how long this node has been running without a suspension.
+    pub(crate) fn time_awake(&self) -> Duration {
+        self.lease.uptime.current().length()
+    }
+
     pub(super) fn surveyor(&self, state: &State) -> Surveyor {
         Surveyor::new(self.barrier.clone(), self.dialer.clone(), state)
     }
@@ -153,10 +181,10 @@ impl EpochCheck {
         }
         // The survey runs in its own task, because it can outlast the request that triggered it.
         if let Ok(surveying) = check.surveying.clone().try_lock_owned() {
-            let round = self.epoch_round();
+            let (wakeups, round) = (check.uptime.wakeups(), self.epoch_round());
             tasks::spawn(async move {
                 if round.run().await {
-                    round.lease.renew();
+                    round.lease.renew(wakeups);
                 }
                 drop(surveying);
             });
@@ -194,6 +222,7 @@ impl EpochCheck {
             addresses,
             applied_at: published.state.time(),
             now: self.clock.latest(),
+            was_in_contact: self.lease.was_in_contact(),
         }
     }
 }

@@ -136,7 +136,8 @@ impl Reporter {
     }
 
     pub(crate) async fn handle_survey(&self, request: pb::SurveyRequest) -> pb::SurveyResponse {
-        if request.drill != self.publisher.current().state.is_drill() {
+        let published = self.publisher.current();
+        if request.drill != published.state.is_drill() {
             return pb::SurveyResponse::default();
         }
         let former_last = self.refill.former_last().map(|last| wire::log_id_to(from_store(last)));
@@ -148,7 +149,10 @@ impl Reporter {
             && self.reads.read_barrier(Instant::now() + QUORUM_TIMEOUT).await.is_ok();
         let last = self.log.state().last.map(|last| wire::log_id_to(from_store(last)));
         let membership = wire::membership_to(self.view.server.borrow_watched().membership_config.membership());
+        let restore = published.state.last_restore();
         pb::SurveyResponse {
+            resumed: restore.is_some_and(|restore| !restore.held),
+            recovered: restore.is_some_and(|restore| restore.recovered),
             last,
             membership: Some(membership),
             quorum,

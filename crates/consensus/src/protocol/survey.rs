@@ -44,6 +44,10 @@ pub enum Finding {
     LaterEpoch {
         epoch: NextEpoch,
         is_proven: bool,
+        /// False also if the node does not say, because it is sealed or runs release 0.4.0 or earlier.
+        is_resumed: bool,
+        /// Whether the epoch is known to have begun with a recovery and not with a restore.
+        is_recovered: bool,
     },
     Sealed,
     /// The node has no log from the caller's epoch, or no longer belongs to the cluster.
@@ -138,8 +142,9 @@ impl Surveyor {
         let response = response.unwrap_or_else(|_| Err(Status::deadline_exceeded("timed out")));
         let greeting = *handshake.greeting.lock();
         match (greeting, response) {
-            (Some(Greeting { epoch: Some(epoch), is_proven, .. }), _) if Some(epoch) > self.epoch => {
-                Finding::LaterEpoch { epoch, is_proven }
+            (Some(Greeting { epoch: Some(epoch), is_proven, .. }), response) if Some(epoch) > self.epoch => {
+                let pb::SurveyResponse { resumed, recovered, .. } = response.unwrap_or_default();
+                Finding::LaterEpoch { epoch, is_proven, is_resumed: resumed, is_recovered: recovered }
             }
             (Some(Greeting { is_sealed: true, .. }), _) => Finding::Sealed,
             // An older release reports no epoch.

@@ -8,6 +8,7 @@ mod compaction;
 mod conformance;
 mod disk;
 mod elections;
+mod epoch_lease;
 mod harness;
 mod intercepted_log;
 mod join;

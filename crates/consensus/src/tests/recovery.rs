@@ -11,6 +11,7 @@ use types::{NodeId, Timestamp};
 
 use super::clock::now;
 use super::harness::{CLUSTER, Cluster, FAST, create, has, member, soon};
+use super::restore::{HOUR_MS, resume};
 use crate::{DataDirError, EvictionReason, RecoveryDir, StoredNode, Tuning, check_data_dir};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
@@ -49,7 +50,7 @@ async fn stage(cluster: &Cluster, id: u64, at: Timestamp) -> RecoveryDir {
         former: Vec::new(),
         keyring: None,
     };
-    let state = stored.state.clone().start_epoch(params).unwrap();
+    let state = stored.state.clone().start_recovered_epoch(params).unwrap();
     dir.stage(&stored, member(id), &cluster.barrier, &state, "note").unwrap();
     dir
 }
@@ -125,6 +126,59 @@ async fn partitioned_majority_is_fenced_when_the_network_heals() {
     Box::pin(recover(&mut cluster, 3, now())).await;
     (1..=2).for_each(|id| cluster.isolate(id, false));
     tokio::join!(assert_fenced(&cluster, 1, 2), assert_fenced(&cluster, 2, 2));
+}
+
+/// Recovers node 3 while the others keep serving out of its reach.
+async fn cluster_beside_recovery(at: impl FnOnce() -> Timestamp) -> Cluster {
+    let mut cluster = Cluster::start_with(FAST, Tuning::default()).await;
+    cluster.converge().await;
+    Box::pin(cluster.stop_node(3)).await;
+    cluster.isolate(3, true);
+    cluster.node(1).read_barrier(soon()).await.unwrap();
+    Box::pin(recover(&mut cluster, 3, at())).await;
+    cluster.node(1).read_barrier(soon()).await.unwrap();
+    tokio::time::sleep(2 * FAST.heartbeat).await;
+    cluster
+}
+
+/// To nodes 1 and 2, this looks like the end of an hour's suspension.
+fn jump_and_reconnect(cluster: &Cluster) {
+    cluster.isolate(3, false);
+    (1..=2).for_each(|id| cluster.clocks[&id].set_ahead_ms(HOUR_MS));
+}
+
+#[tokio::test(start_paused = true)]
+async fn suspended_majority_is_fenced_when_it_wakes() {
+    let cluster = Box::pin(cluster_beside_recovery(|| now().plus(Duration::from_mins(30)))).await;
+    jump_and_reconnect(&cluster);
+    for id in 1..=2 {
+        cluster.node(id).read_barrier(Instant::now() + FAST.election_max).await.unwrap_err();
+    }
+    tokio::join!(assert_fenced(&cluster, 1, 2), assert_fenced(&cluster, 2, 2));
+}
+
+#[tokio::test(start_paused = true)]
+async fn clock_step_does_not_hand_production_to_a_copy() {
+    let cluster = Box::pin(cluster_beside_recovery(now)).await;
+    let term = cluster.node(1).status().term;
+    jump_and_reconnect(&cluster);
+    for _ in 0..10 {
+        for node in [1, 2].map(|id| cluster.node(id)) {
+            node.read_barrier(Instant::now() + FAST.election_min).await.unwrap();
+        }
+        tokio::time::sleep(FAST.election_max).await;
+    }
+    assert_eq!(cluster.node(1).status().term, term);
+}
+
+#[tokio::test(start_paused = true)]
+async fn node_that_finds_a_resumed_recovery_is_fenced_despite_newer_writes() {
+    let mut cluster = Box::pin(cluster_beside_recovery(now)).await;
+    resume(&cluster.node(3)).await;
+    cluster.write(1, "newer").await;
+    Box::pin(cluster.stop_node(2)).await;
+    cluster.isolate(3, false);
+    until("the fence", || matches!(cluster.node(1).eviction_reason(), Some(EvictionReason::Superseded(_)))).await;
 }
 
 #[tokio::test(start_paused = true)]

@@ -1,21 +1,23 @@
 //! Tests of bootstrapping a cluster from another cluster's state, and of fencing the original nodes.
 
 use std::path::Path;
+use std::sync::Arc;
 use std::time::Duration;
 
 use openraft::async_runtime::watch::WatchReceiver;
-use state::{Level, Lineage, RestoreParams, State};
+use state::{Command, Level, Lineage, RestoreParams, Resume, State};
 use storage::{Head, log, scratch};
-use types::NodeId;
+use types::{NodeId, Timestamp};
 
-use super::clock::now;
-use super::harness::{Cluster, FAST, config, create, has, member, soon, until, wait};
+use super::clock::{TestClock, now};
+use super::harness::{Cluster, FAST, LIMIT, config, create, has, member, soon, until, wait};
 use crate::base::raft::membership_codec;
 use crate::{
-    DataDirError, EvictionReason, PriorMembership, Replica, ReplicaConfig, StartError, Tuning, create_first_node,
+    Clock, DataDirError, EvictionReason, PriorMembership, Replica, ReplicaConfig, StartError, Tuning, create_first_node,
 };
 
 const FIRST: u64 = 101;
+pub(super) const HOUR_MS: i64 = 3_600_000;
 
 /// Returns the cluster's membership as a backup would record it.
 pub(super) fn prior_membership(replica: &Replica) -> PriorMembership {
@@ -25,18 +27,26 @@ pub(super) fn prior_membership(replica: &Replica) -> PriorMembership {
     PriorMembership::from_head(&Head { last, membership_log_id: None, membership }).unwrap()
 }
 
-fn restore_first_node(cluster: &Cluster, state: State, remains: &PriorMembership, dir: &Path) {
-    let found = RestoreParams {
+pub(super) async fn resume(replica: &Replica) {
+    let command = Command::Resume(Resume { epoch: 2 });
+    replica.propose_as_system(command, LIMIT).await.unwrap().outcome.unwrap();
+}
+
+fn params(at: Timestamp, remains: &PriorMembership) -> RestoreParams {
+    RestoreParams {
         lineage: Lineage([1; 16]),
-        at: now(),
+        at,
         from_index: 0,
         last_epoch: 0,
         last_index: 0,
         level: Level::FIRST,
         former: remains.former(),
         keyring: None,
-    };
-    let state = state.start_epoch(found).unwrap();
+    }
+}
+
+fn restore_first_node(cluster: &Cluster, state: State, remains: &PriorMembership, dir: &Path) {
+    let state = state.start_epoch(params(now(), remains)).unwrap();
     let node = create_first_node(dir, &cluster.barrier, &state, member(FIRST), remains).unwrap();
     assert_eq!(node, NodeId(FIRST));
 }
@@ -168,4 +178,126 @@ async fn restarts_alone_do_not_outrank_a_restored_cluster_in_use() {
     assert!(cluster.all().iter().all(|node| node.history_conflict().is_some_and(|conflict| conflict.must_wait)));
     restored.read_barrier(soon()).await.unwrap();
     restored.stop().await;
+}
+
+/// How a later epoch began, and what has happened in it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Later {
+    UnusedRestore,
+    ChangedRestore,
+    ResumedRestore,
+    Recovery,
+    ResumedRecovery,
+}
+
+/// What the original cluster did after the later epoch began.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Original {
+    /// It was suspended at that moment, or its clocks were an hour behind and have been corrected.
+    Woke,
+    /// It served only reads, and its clocks were stepped by this many milliseconds.
+    Stepped(i64),
+    Wrote,
+}
+
+#[derive(Debug, PartialEq, Eq)]
+enum Verdict {
+    Fenced,
+    Waits,
+    Serves,
+}
+
+/// Starts a later epoch out of the original cluster's reach, and returns what its notifications do to that cluster.
+async fn meet(later: Later, original: Original) -> Verdict {
+    let mut cluster = Cluster::start_with(FAST, Tuning::default()).await;
+    // The original cluster's uptime exceeds the later epoch's age.
+    tokio::time::sleep(Duration::from_secs(10)).await;
+    let (clock, dir) = (Arc::new(TestClock::default()), scratch::directory());
+    clock.set_ahead_ms(if original == Original::Woke { HOUR_MS } else { 0 });
+    let state = cluster.node(1).read_barrier(soon()).await.unwrap().state.clone();
+    let remains = prior_membership(&cluster.node(1));
+    let state = match later {
+        Later::Recovery | Later::ResumedRecovery => state.start_recovered_epoch(params(clock.now(), &remains)),
+        _ => state.start_epoch(params(clock.now(), &remains)),
+    };
+    create_first_node(dir.path(), &cluster.barrier, &state.unwrap(), member(FIRST), &remains).unwrap();
+    // The new node uses the links of node 4.
+    cluster.isolate(4, true);
+    let dial = (1..=3).map(|id| (NodeId(id), cluster.address_of(id))).collect();
+    let own = config(FIRST, dir.path().to_owned(), cluster.barrier.clone(), &cluster.authority);
+    let first = cluster.start_alone(ReplicaConfig { dial, clock, timing: FAST, ..own }).await;
+    let decided_at = first.read_barrier(soon()).await.unwrap().applied_index;
+    match later {
+        Later::ResumedRestore | Later::ResumedRecovery => resume(&first).await,
+        Later::ChangedRestore => {
+            first.propose(crate::Proposal { decided_at, ..create("new") }, soon()).await.unwrap().outcome.unwrap();
+        }
+        Later::UnusedRestore | Later::Recovery => {}
+    }
+    // Whatever follows is dated after the start of the later epoch.
+    tokio::time::sleep(FAST.heartbeat).await;
+    if original == Original::Wrote {
+        cluster.write(1, "newer").await;
+        cluster.converge().await;
+    }
+    // Without newer writes, this node depends on the uptime that its peers report.
+    Box::pin(cluster.stop_node(3)).await;
+    Box::pin(cluster.start_node(3)).await;
+    cluster.converge().await;
+    match original {
+        Original::Woke => (1..=3).for_each(|id| cluster.clocks[&id].set_ahead_ms(HOUR_MS)),
+        Original::Stepped(by_ms) => (1..=3).for_each(|id| cluster.clocks[&id].set_ahead_ms(by_ms)),
+        Original::Wrote => {}
+    }
+
+    cluster.isolate(4, false);
+    for _ in 0..2 {
+        first.inner.fencing.fence_former_members().await;
+    }
+    let verdict = |node: Replica| match (node.eviction_reason(), node.history_conflict()) {
+        (Some(_), _) => Verdict::Fenced,
+        (None, conflict) if conflict.as_ref().unwrap().must_wait => Verdict::Waits,
+        (None, _) => Verdict::Serves,
+    };
+    let mut verdicts: Vec<_> = cluster.all().into_iter().map(verdict).collect();
+    verdicts.dedup();
+    assert_eq!(verdicts.len(), 1, "{verdicts:?}");
+    assert_eq!(first.read_barrier(soon()).await.is_err(), verdicts[0] == Verdict::Serves);
+    first.stop().await;
+    verdicts.remove(0)
+}
+
+#[tokio::test(start_paused = true)]
+async fn resumed_recovery_fences_nodes_with_newer_writes() {
+    assert_eq!(Box::pin(meet(Later::ResumedRecovery, Original::Wrote)).await, Verdict::Fenced);
+}
+
+#[tokio::test(start_paused = true)]
+async fn resumed_restore_makes_nodes_with_newer_writes_wait() {
+    assert_eq!(Box::pin(meet(Later::ResumedRestore, Original::Wrote)).await, Verdict::Waits);
+}
+
+#[tokio::test(start_paused = true)]
+async fn uptime_before_a_suspension_does_not_outrank_a_recovery() {
+    assert_eq!(Box::pin(meet(Later::Recovery, Original::Woke)).await, Verdict::Fenced);
+}
+
+#[tokio::test(start_paused = true)]
+async fn uptime_before_a_suspension_does_not_outrank_a_restore_in_use() {
+    assert_eq!(Box::pin(meet(Later::ChangedRestore, Original::Woke)).await, Verdict::Fenced);
+}
+
+#[tokio::test(start_paused = true)]
+async fn corrected_clock_does_not_lose_against_an_unused_restore() {
+    assert_eq!(Box::pin(meet(Later::UnusedRestore, Original::Woke)).await, Verdict::Serves);
+}
+
+#[tokio::test(start_paused = true)]
+async fn step_ahead_does_not_lose_against_an_earlier_restore() {
+    assert_eq!(Box::pin(meet(Later::ChangedRestore, Original::Stepped(HOUR_MS))).await, Verdict::Serves);
+}
+
+#[tokio::test(start_paused = true)]
+async fn step_back_does_not_lose_against_an_earlier_restore() {
+    assert_eq!(Box::pin(meet(Later::ChangedRestore, Original::Stepped(-HOUR_MS))).await, Verdict::Serves);
 }

@@ -48,6 +48,22 @@ async fn lagging_node_serves_only_stale_reads() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn data_from_before_a_suspension_is_not_recent() {
+    let cluster = Cluster::start().await;
+    let (leader, followers) = cluster.leader_and_followers().await;
+    let node = cluster.node(followers[0]);
+    node.read_barrier(soon()).await.unwrap();
+    cluster.hold_state(followers[0], true);
+    cluster.write(leader, "after").await;
+    assert!(!sees_at_once(&node, "after").await);
+
+    cluster.set_days_ahead(followers[0], 1);
+    assert_eq!(node.read_stale(LIMIT, brief()).await.unwrap_err(), NoQuorum);
+    cluster.hold_state(followers[0], false);
+    assert!(sees_at_once(&node, "after").await);
+}
+
+#[tokio::test(start_paused = true)]
 async fn stale_read_waits_for_identity_and_key_changes() {
     let cluster = Cluster::start_empty(Timing::default(), Tuning::default()).await;
     let (leader, followers) = cluster.leader_and_followers().await;

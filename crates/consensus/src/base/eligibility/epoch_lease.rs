@@ -6,7 +6,9 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
+use crate::base::clock::Clock;
 use crate::base::eligibility::conflict::Conflicts;
+use crate::base::eligibility::uptime::Uptime;
 use crate::base::raft::adaptive_clock;
 
 /// The length of a lease in maximum election timeouts. An ordinary failover takes two, and therefore needs no survey.
@@ -16,54 +18,53 @@ const MIN_LEASE: Duration = Duration::from_secs(3);
 /// This node's lease.
 pub(crate) struct EpochLease {
     length: Duration,
-    /// When the lease was last renewed.
-    renewed: Mutex<Option<Instant>>,
+    renewed: Mutex<Option<Renewal>>,
     /// Held during a survey that can grant the lease.
     pub(crate) surveying: Arc<tokio::sync::Mutex<()>>,
     /// The lease is void while this node must wait for another history.
     pub(crate) conflicts: Conflicts,
+    /// The lease is void after a suspension, which the monotonic clock does not count.
+    pub(crate) uptime: Uptime,
+}
+
+#[derive(Clone, Copy)]
+struct Renewal {
+    at: Instant,
+    wakeups: u64,
 }
 
 impl EpochLease {
-    pub(crate) fn new(election_max: Duration) -> Self {
-        let length = (election_max * LEASE_ELECTIONS).max(MIN_LEASE);
-        Self { length, renewed: Mutex::default(), surveying: Arc::default(), conflicts: Conflicts::default() }
+    pub(crate) fn new(election_max: Duration, clock: Arc<dyn Clock>) -> Self {
+        let (length, uptime) = ((election_max * LEASE_ELECTIONS).max(MIN_LEASE), Uptime::new(clock));
+        Self { length, renewed: Mutex::default(), surveying: Arc::default(), conflicts: Conflicts::default(), uptime }
     }
 
     /// Renews the lease even if it has expired. A leader calls this when a follower, which has a lease, responds.
-    pub(crate) fn renew(&self) {
-        *self.renewed.lock() = Some(Instant::now());
+    ///
+    /// `wakeups` is [`Uptime::wakeups`] from before the request, because a response can predate a suspension.
+    pub(crate) fn renew(&self, wakeups: u64) {
+        *self.renewed.lock() = Some(Renewal { at: Instant::now(), wakeups });
     }
 
-    /// Extends the lease and returns `true`, unless it has expired.
+    /// Extends the lease and returns `true`, unless it has expired or is void.
     pub(crate) fn extend(&self) -> bool {
-        let (mut renewed, now) = (self.renewed.lock(), Instant::now());
-        let is_valid = self.is_valid_at(*renewed, now);
-        *renewed = is_valid.then_some(now);
-        is_valid
+        let mut renewed = self.renewed.lock();
+        *renewed = renewed.filter(|renewal| self.is_recent(*renewal));
+        let valid = renewed.as_mut().filter(|renewal| renewal.wakeups == self.uptime.wakeups());
+        valid.map(|renewal| renewal.at = Instant::now()).is_some()
     }
 
     pub(crate) fn has_lease(&self) -> bool {
-        self.is_valid_at(*self.renewed.lock(), Instant::now())
+        let wakeups = self.uptime.wakeups();
+        self.renewed.lock().is_some_and(|renewal| self.is_recent(renewal) && renewal.wakeups == wakeups)
     }
 
-    fn is_valid_at(&self, renewed: Option<Instant>, now: Instant) -> bool {
-        !self.conflicts.must_wait()
-            && renewed.is_some_and(|at| now.saturating_duration_since(at) < adaptive_clock::stretch(self.length))
+    /// Returns whether the lease is valid, or void only because of a suspension or a clock step.
+    pub(crate) fn was_in_contact(&self) -> bool {
+        self.renewed.lock().is_some_and(|renewal| self.is_recent(renewal))
     }
-}
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn expired_lease_cannot_be_extended() {
-        let check = EpochLease::new(Duration::from_secs(60));
-        assert!(!check.extend() && !check.has_lease());
-        check.renew();
-        assert!(check.extend() && check.has_lease());
-        let now = Instant::now();
-        assert!(!check.is_valid_at(Some(now), now + Duration::from_hours(24)));
+    fn is_recent(&self, renewal: Renewal) -> bool {
+        !self.conflicts.must_wait() && renewal.at.elapsed() < adaptive_clock::stretch(self.length)
     }
 }

@@ -5,3 +5,4 @@ pub(crate) mod boot_records;
 pub(crate) mod conflict;
 pub(crate) mod epoch_lease;
 pub(crate) mod eviction;
+pub(crate) mod uptime;

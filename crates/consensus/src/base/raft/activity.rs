@@ -1,4 +1,5 @@
-//! Decides whether this node's history was still in use after a later epoch began. Such a node is never fenced.
+//! Decides whether this node's history was still in use after a later epoch began. Only a resumed recovery
+//! fences such a node.
 
 use parking_lot::Mutex;
 use state::{SecretUid, State};

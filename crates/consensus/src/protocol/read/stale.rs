@@ -17,7 +17,8 @@
 //! * A state at or above a round's read index contains every write acknowledged before the round began, whatever has
 //!   happened to the leader since. The state's age is measured from the start of that round to the start of the read's
 //!   own round.
-//! * Ages use the monotonic clock, which does not advance while the machine is suspended.
+//! * Ages use the monotonic clock, which does not advance while the machine is suspended. Rounds from before a
+//!   suspension therefore do not count.
 //!
 //! # No lease reads
 //! A leader picks the read index before confirming leadership, and a lease would yield the same index. The access index
@@ -54,6 +55,7 @@ pub struct StaleState {
 
 impl Reads {
     pub(crate) async fn read_stale(&self, max_age: Duration, deadline: Instant) -> Result<StaleState, NoQuorum> {
+        let max_age = max_age.min(self.epoch_check.time_awake());
         let round = self.rounds.round(deadline).await?;
         let needed = self.rounds.marks(|marks| marks.needed(round, max_age));
         let applied = self.publisher.applied_at_least(needed.index.max(round.access_index));

@@ -8,18 +8,20 @@
 //! themselves.
 //!
 //! # Two live histories
-//! The original cluster may only have been unreachable. A node whose history has
+//! The original cluster may only have been unreachable. A resumed recovery fences its nodes regardless, because a node
+//! that merely waits serves again when the link drops. In every other case, a node whose history has
 //! [outlived](crate::base::raft::activity) the start of the later epoch is not fenced. Both sides report a [`Conflict`]
 //! instead, and one of them waits:
 //!
-//! * If an operator has resumed the later epoch, and so declared it to be production, the earlier one waits.
+//! * If an operator has resumed a restore, and so declared it to be production, the earlier epoch waits.
 //! * If only the later epoch has been changed by clients, the earlier one waits unless it has been running all along.
 //! * Otherwise the later epoch waits while the earlier one serves, so a forgotten copy does not stop production.
 //!
 //! A drill neither sends nor obeys notifications.
 //!
 //! # Limitations
-//! A majority of former nodes that cannot reach the new epoch, and is not reached by it, serves its own clients.
+//! A majority of former nodes that cannot reach the new epoch, and is not reached by it, serves its own clients. Release
+//! 0.4.0 does not tell a recovery from a restore, whether it sends or receives the notification.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -33,18 +35,19 @@ use tasks::Ticker;
 use tokio::time::Instant;
 use tonic::Status;
 use tonic::metadata::MetadataMap;
-use types::NodeId;
+use types::{NodeId, Timestamp};
 
 use crate::base::clock::Clock;
 use crate::base::data_dir::tombstone::NextEpoch;
 use crate::base::eligibility::conflict::{Conflict, Evidence};
 use crate::base::eligibility::epoch_lease::EpochLease;
 use crate::base::eligibility::eviction::{EvictionReason, EvictionState};
+use crate::base::eligibility::uptime::Period;
 use crate::base::raft::state_machine::Publisher;
 use crate::base::raft::view::RaftView;
 use crate::base::raft::wire;
 use crate::base::transport::calls::PeerCalls;
-use crate::base::transport::client::LINEAGE_METADATA;
+use crate::base::transport::client::{LINEAGE_METADATA, PeerClient};
 use crate::base::transport::status::STATUS_TIMEOUT;
 use crate::protocol::epoch_check::EpochCheck;
 use crate::protocol::handles::Handles;
@@ -145,6 +148,7 @@ impl Fencing {
             age_ms: u64::try_from(self.clock.now().since(restore.at).as_millis()).unwrap_or(u64::MAX),
             client_address: self.client_address(),
             resumed: !restore.held,
+            recovered: restore.recovered,
             has_changes: restore.held && has_changes.await,
             serves: self.serves(),
         };
@@ -181,11 +185,10 @@ impl Fencing {
             return pb::SupersedeResponse::default();
         };
         let (is_conflict, must_wait) = if Some(other) > NextEpoch::of(state) {
-            let age = Duration::from_millis(request.age_ms);
             let has_changes = self.publisher.activity.has_changes_since(other.at, state, self.clock.latest());
             let is_outranked =
-                request.resumed || request.has_changes && !has_changes.await && !self.has_run_for(age).await;
-            (self.outlives_or_evicts(other, age).await, is_outranked)
+                request.resumed || request.has_changes && !has_changes.await && !self.has_run_since(request).await;
+            (self.outlives_or_evicts(other, request).await, is_outranked)
         } else {
             let is_paused = state.is_paused_after_restore();
             (request.serves || !is_paused, is_paused)
@@ -209,14 +212,19 @@ impl Fencing {
         }
     }
 
-    /// Returns `true` if this history was in use after `later` began, `age` ago. Evicts this node if it was not.
-    async fn outlives_or_evicts(&self, later: NextEpoch, age: Duration) -> bool {
+    /// Returns `true` if this history may go on beside `later`, which sent `request`. Evicts this node if it may not.
+    async fn outlives_or_evicts(&self, later: NextEpoch, request: &pb::SupersedeRequest) -> bool {
+        if request.resumed && request.recovered {
+            self.eviction.evict(EvictionReason::Superseded(later));
+            return false;
+        }
+        let age = Duration::from_millis(request.age_ms);
         let (activity, now) = (&self.publisher.activity, self.clock.latest().max(later.at.plus(age)));
         if activity.has_outlived(later, now) {
             return true;
         }
-        if self.has_run_for(age).await {
-            // Nodes that were suspended still believe that they have a quorum.
+        if self.has_run_since(request).await {
+            // Nodes that were paused still believe that they have a quorum.
             if self.reads.read_barrier(Instant::now() + STATUS_TIMEOUT).await.is_ok() {
                 activity.record_outlived(later);
             }
@@ -234,17 +242,40 @@ impl Fencing {
         self.view.members().remove(&self.id).unwrap_or_default().client_address
     }
 
-    /// Returns whether this node or a reachable voter has a quorum and has been running for at least `age`.
-    async fn has_run_for(&self, age: Duration) -> bool {
+    /// Returns whether this node or a reachable voter has a quorum, and was running when the sender's epoch began.
+    async fn has_run_since(&self, request: &pb::SupersedeRequest) -> bool {
         let own = self.reporter.status();
         if !own.quorum {
             return false;
         }
-        let others = self.view.voters().into_iter().filter(|id| *id != self.id);
-        let others = join_all(others.map(|id| self.calls.peer_status_of(id))).await;
-        let others = others.into_iter().flatten().map(|peer| peer.status);
-        others.chain([own]).any(|status| status.quorum && status.levels.steady >= age)
+        if was_running(&self.lease.uptime.periods(), own.levels.steady, request) {
+            return true;
+        }
+        let status_of = |id| {
+            let call = async move |mut peer: PeerClient| peer.local_status(pb::LocalStatusRequest {}).await;
+            self.calls.call_peer(id, STATUS_TIMEOUT, call)
+        };
+        let others = join_all(self.view.voters().into_iter().filter(|id| *id != self.id).map(status_of)).await;
+        others.into_iter().flatten().any(|peer| {
+            let periods: Vec<_> = peer.uptime.into_iter().map(Period::from).collect();
+            peer.quorum && was_running(&periods, Duration::from_millis(peer.steady_ms), request)
+        })
     }
+}
+
+/// Returns whether a node was running when the sender's epoch began. `uptime` is the total on its monotonic clock.
+fn was_running(periods: &[Period], uptime: Duration, request: &pb::SupersedeRequest) -> bool {
+    let (began, age) = (Timestamp::from_millis(request.founded_ms), Duration::from_millis(request.age_ms));
+    // Releases up to 0.4.0 report no periods.
+    let Some(current) = periods.last() else { return uptime >= age };
+    if periods.iter().any(|period| period.contains(began)) {
+        return true;
+    }
+    // The node was either suspended, or its clock disagreed with the sender's. A recovery is never a test, so it gets
+    // the benefit of the doubt. A restore that nobody has used loses nothing by waiting.
+    let is_used = request.resumed || request.has_changes;
+    let counted = if is_used { current.length() } else { uptime };
+    !request.recovered && counted >= age
 }
 
 fn members_in(response: &pb::SupersedeResponse) -> Vec<(NodeId, String)> {

@@ -384,6 +384,8 @@ impl Raft for PeerService {
         let stopping = stopping || self.inner.handles.refill.is_pending();
         let health_report = self.inner.reporter.health_report.encode();
         let access_index = Some(self.inner.handles.publisher.current().access_index);
+        let uptime = self.inner.handles.lease.uptime.periods().into_iter().map(Into::into).collect();
+        let status = pb::LocalStatusResponse { uptime, ..status };
         Ok(self.respond(pb::LocalStatusResponse { stopping, without_trail, health_report, access_index, ..status }))
     }
 
