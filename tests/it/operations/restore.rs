@@ -121,7 +121,9 @@ async fn restore_keeps_credentials_revoked() {
     let mut node = Restored::new(&cluster);
     rejects_unreadable_backups(&node, &first, directory.path());
     killed_restores_leave_no_node(&node, &first);
-    let output = node.restore(&first, &node.keyfile()).run().unwrap().success().unwrap();
+    let restored = node.restore(&first, &node.keyfile()).run().unwrap();
+    assert!(restored.stderr.contains("can stop") && restored.stderr.contains("--drill"), "{restored:?}");
+    let output = restored.success().unwrap();
     assert!(output.contains("they stay revoked") && output.contains("To revoke all: --revoke-credentials"), "{output}");
     node.start();
 

@@ -155,6 +155,12 @@ fn print_result(
 ) -> anyhow::Result<()> {
     let new_ca = restored.has_new_authority.then(|| args.dir.join("tls/client-ca.pem"));
     let new_keyfile = args.as_new_cluster.then(|| args.dir.join("root.keyfile"));
+    if !args.as_new_cluster && !restored.state.is_drill() {
+        warn(
+            "once started, this node replaces the original cluster and can stop every node of it that it reaches, even \
+             months later. To test a backup, do not start this node: erase it, and restore again with --drill",
+        );
+    }
     let mut json = summary.json();
     json["restored"] = json!({
         "cluster_id": restored.cluster.to_string(),
