@@ -22,6 +22,7 @@ use types::{AccountId, ApiError, ErrorCode, limits};
 
 use super::code_flow::DiscoveryCache;
 use super::jwks::Keys;
+use super::stopwatch::Stopwatch;
 use super::token_review::{ApiServer, Reviews};
 use crate::pipeline::egress::{DNS_TIMEOUT, EgressPolicy};
 use crate::pipeline::live::Live;
@@ -86,9 +87,9 @@ struct CachedKeys {
     /// The log index of the provider configuration that these keys belong to.
     changed_at: u64,
     keys: Option<Arc<Keys>>,
-    fetched: Option<Instant>,
+    fetched: Option<Stopwatch>,
     failed: Option<Instant>,
-    fetch_started: Option<Instant>,
+    fetch_started: Option<Stopwatch>,
     is_fetch_finished: bool,
 }
 
@@ -149,7 +150,7 @@ impl IdentityProviders {
             let rests = known.fetch_started.is_some_and(|at| at.elapsed() < limits::IDENTITY_KEYS_MIN_INTERVAL);
             let should_fetch = !(is_fresh && has_key || rests);
             if should_fetch {
-                (known.fetch_started, known.is_fetch_finished) = (Some(Instant::now()), false);
+                (known.fetch_started, known.is_fetch_finished) = (Some(Stopwatch::start()), false);
             }
             if !should_fetch && (has_key || !known.is_fetch_in_flight()) {
                 return known.usable().ok_or_else(unavailable);
@@ -262,7 +263,7 @@ impl Provider {
         if known.changed_at == provider.changed_at {
             (known.is_fetch_finished, known.failed) = (true, keys.is_err().then(Instant::now));
             match keys {
-                Ok(keys) => (known.keys, known.fetched) = (Some(Arc::new(keys)), Some(Instant::now())),
+                Ok(keys) => (known.keys, known.fetched) = (Some(Arc::new(keys)), Some(Stopwatch::start())),
                 // Keep the cached keys, so that a provider outage does not lock out its users.
                 Err(error) => {
                     let url = &*provider.facts.url;
@@ -434,7 +435,7 @@ mod tests {
         let providers = providers();
         let jwks =
             r#"{"keys":[{"kty":"OKP","kid":"old","crv":"Ed25519","x":"11qYAYKxCrfVS_7TyWQHOg7hcvPapiMlrwIaaPcHURo"}]}"#;
-        let (keys, fetched) = (Some(Arc::new(Keys::parse(jwks.as_bytes()).unwrap())), Some(Instant::now()));
+        let (keys, fetched) = (Some(Arc::new(Keys::parse(jwks.as_bytes()).unwrap())), Some(Stopwatch::start()));
         *providers.provider_entry(&provider).known() =
             CachedKeys { changed_at: 7, keys, fetched, ..CachedKeys::default() };
         let lookup = async || providers.keys(&provider, Some("old"), true, &slot(1)).await.is_ok();

@@ -12,6 +12,7 @@ mod jwks;
 mod jwks_cache;
 pub(crate) mod jwt;
 mod session_claims;
+mod stopwatch;
 #[cfg(test)]
 mod tests;
 mod token_review;

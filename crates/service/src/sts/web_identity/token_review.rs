@@ -5,7 +5,7 @@
 //! submitted, and the result is cached for a few seconds.
 
 use std::collections::HashMap;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use aws_lc_rs::digest::{Context, SHA256};
 use key_service::{Barrier, SealedKind};
@@ -18,6 +18,7 @@ use zeroize::Zeroizing;
 
 use super::jwks_cache::{IdentityProviders, ProviderClient, WaiterSlot, describe_fetch_error, get_request};
 use super::jwt::{VerifiedIdentity, invalid};
+use super::stopwatch::Stopwatch;
 
 /// The minimum interval between log messages about the same server.
 const FAILURE_LOG_INTERVAL: Duration = Duration::from_mins(1);
@@ -31,10 +32,10 @@ const API_SERVER_UNAVAILABLE: &str =
 
 /// Recent review results, keyed by a digest of the provider and the token.
 #[derive(Default)]
-pub(super) struct Reviews(Mutex<HashMap<[u8; 32], (Instant, bool)>>);
+pub(super) struct Reviews(Mutex<HashMap<[u8; 32], (Stopwatch, bool)>>);
 
 impl Reviews {
-    fn lock_results(&self) -> MutexGuard<'_, HashMap<[u8; 32], (Instant, bool)>> {
+    fn lock_results(&self) -> MutexGuard<'_, HashMap<[u8; 32], (Stopwatch, bool)>> {
         self.0.lock()
     }
 
@@ -50,7 +51,7 @@ impl Reviews {
         }
         // If the cache is still full, drop the result. The token will be reviewed again.
         if responses.len() < limits::IDENTITY_REVIEWS {
-            responses.insert(name, (Instant::now(), response));
+            responses.insert(name, (Stopwatch::start(), response));
         }
     }
 }
