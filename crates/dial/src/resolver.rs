@@ -109,21 +109,16 @@ impl Host {
         self.outcome.borrow().is_none()
     }
 
-    /// Returns the best known addresses. A name that no longer exists has none.
+    /// Returns the result of the last successful lookup. No error shows that a name has ceased to exist, because glibc
+    /// reports that of the last source in `nsswitch.conf`, even if the name servers before it did not respond.
     fn addresses(&self) -> io::Result<Addresses> {
         let error = match &*self.outcome.borrow() {
             Some(Ok(addresses)) => return Ok(addresses.clone()),
             Some(Err(error)) => io::Error::new(error.kind(), error.clone()),
             None => io::Error::new(io::ErrorKind::TimedOut, "the DNS lookup timed out"),
         };
-        self.previous.clone().filter(|_| is_temporary(&error)).ok_or(error)
+        self.previous.clone().ok_or(error)
     }
-}
-
-/// The standard library reports `EAI_AGAIN` only as the text of glibc or musl.
-fn is_temporary(error: &io::Error) -> bool {
-    let text = error.to_string();
-    error.kind() == io::ErrorKind::TimedOut || text.contains("Temporary failure") || text.contains("Try again")
 }
 
 fn system_lookup(host: &str) -> io::Result<Addresses> {
@@ -151,7 +146,7 @@ mod tests {
         });
 
     #[tokio::test(start_paused = true)]
-    async fn late_answer_is_used_until_the_name_changes_or_disappears() {
+    async fn late_answer_is_used_until_a_lookup_succeeds() {
         let resolver = Resolver::new(|_| LOOKUP_RESULTS.1.lock().recv().unwrap());
         let resolve = async || resolver.resolve_address("node:7401").await.ok().map(|found| found[0].to_string());
         assert_eq!(resolve().await, None);
@@ -159,7 +154,7 @@ mod tests {
             (Ok(1), Some("192.0.2.1:7401")),
             (Err("Temporary failure in name resolution"), Some("192.0.2.1:7401")),
             (Ok(2), Some("192.0.2.2:7401")),
-            (Err("Name or service not known"), None),
+            (Err("Name or service not known"), Some("192.0.2.2:7401")),
         ] {
             let mut outcome = resolver.hosts()["node"].outcome.clone();
             let response = response.map(|last| Addresses::from([SocketAddr::from(([192, 0, 2, last], 0))]));
