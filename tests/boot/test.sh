@@ -110,6 +110,9 @@ check_failed_start() {
     if systemctl start conclave; then
         return 1
     fi
+    # Without a start limit, systemd retries until the node is stopped.
+    test "$(unit StartLimitIntervalUSec)" = 0
+    systemctl stop conclave
 }
 
 if [ -e operator ]; then
