@@ -17,7 +17,8 @@ pub(super) fn lost_data(facts: &ClusterFacts) -> Vec<Finding> {
         }
         if report.is_refilling {
             let message = format!("node {id} has lost synced data, and is waiting to be refilled by a leader");
-            let action = "Start all other nodes, and check this node's disk";
+            let action = "Check this node's disk, and start all other nodes. If they still elect no leader, none can prove \
+                          that it has every write: run `conclave cluster recover`";
             findings.push(Finding::problem(Check::DataLoss, message, action).on(id));
         }
     }
@@ -50,6 +51,13 @@ mod tests {
         node(&mut facts, 2).applied = 1;
         report(&mut facts, 2).has_writes_leader_lost = true;
         assert_eq!(found(&facts), ["problem data-loss 2"]);
+    }
+
+    #[test]
+    fn refill_without_a_candidate_names_the_recovery() {
+        let mut facts = cluster(3);
+        (1..=3).for_each(|id| report(&mut facts, id).is_refilling = true);
+        assert!(super::lost_data(&facts)[0].action.contains("conclave cluster recover"));
     }
 
     #[test]

@@ -354,7 +354,9 @@ async fn snapshot(client: &Client, output: Output) -> anyhow::Result<()> {
             Err(error) => writeln!(out, "node {id}: {error}"),
         })
     })?;
-    ensure_all_responded(nodes.iter().filter(|node| node.result.is_err()).count())
+    let failed = nodes.iter().filter(|node| node.result.is_err()).count();
+    anyhow::ensure!(failed == 0, "{failed} of the nodes did not confirm a checkpoint: see `conclave cluster health`");
+    Ok(())
 }
 
 async fn digest(client: &Client, output: Output) -> anyhow::Result<()> {
@@ -409,15 +411,6 @@ fn quota_json(quota: &Quota) -> Value {
         "lowest": lowest,
         "highest": highest,
     })
-}
-
-fn ensure_all_responded(silent: usize) -> anyhow::Result<()> {
-    anyhow::ensure!(
-        silent == 0,
-        "{silent} of the nodes did not respond: run `conclave cluster health` to find out \
-        why"
-    );
-    Ok(())
 }
 
 #[cfg(test)]
