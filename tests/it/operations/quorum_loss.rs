@@ -452,14 +452,20 @@ fn sealed_nodes_block_the_plan_and_hold_back_old_nodes() {
         chown("0:0");
     }
 
-    cluster.start(&[1, 2, 3]);
-    cluster.until_sealed(&[1, 2, 3]);
-    let unseal =
-        |ids: &[u64]| cluster.at(ids, ["operator", "unseal", "--with-passphrase"]).stdin(PASSPHRASE).run().unwrap();
-    unseal(&[1, 2]);
+    // `operator unseal` discovers the other members, so node 3 stays sealed only on another client port.
+    let elsewhere = format!("127.0.0.1:{}", testkit::free_port().unwrap());
+    let hidden = cluster.server(3, &[]).envs([("CONCLAVE_CLIENT_LISTEN", elsewhere)]);
+    let hidden = Running::start(&hidden, &cluster.node_dir(3));
+    until("node 3 to start", WAIT_TIMEOUT, || Ok(hidden.log().contains("the node is sealed").then_some(()))).unwrap();
+    cluster.start(&[1, 2]);
+    cluster.until_sealed(&[1, 2]);
+    cluster.unseal("--with-passphrase", PASSPHRASE);
     let is_waiting = |id| cluster.logged(id).contains("history conflict");
     until("the old nodes to wait", WAIT_TIMEOUT, || Ok((is_waiting(1) && is_waiting(2)).then_some(()))).unwrap();
-    unseal(&[3]);
+    drop(hidden);
+    cluster.start(&[3]);
+    cluster.until_sealed(&[3]);
+    cluster.at(&[3], ["operator", "unseal", "--with-passphrase"]).stdin(PASSPHRASE).run().unwrap();
     cluster.assert_readable(3, "before", VALUE);
 }
 
