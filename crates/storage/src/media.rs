@@ -2,7 +2,7 @@
 //!
 //! Disks usually report damage with `EIO`, and file systems with checksums always do. The readers here return such a
 //! sector as filler bytes, so that it is repaired or salvaged like any other corruption. Use them only for contents that
-//! the caller verifies. Every other error is returned as it is.
+//! the caller verifies. Every other error is returned as it is, and so is the failure of a whole disk.
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, Read, Write};
@@ -81,13 +81,13 @@ pub fn is_media_error(error: &io::Error) -> bool {
 
 fn read_or_fill(file: &File, buffer: &mut [u8], offset: u64) -> io::Result<usize> {
     match read_at(file, buffer, offset) {
-        Err(error) if is_media_error(&error) => read_sectors(file, buffer, offset),
+        Err(error) if is_media_error(&error) => read_sectors(file, buffer, offset, File::sync_data),
         read => read,
     }
 }
 
 /// Reads one sector at a time, up to the end of the buffer or the file. Returns the number of bytes.
-fn read_sectors(file: &File, buffer: &mut [u8], offset: u64) -> io::Result<usize> {
+fn read_sectors(file: &File, buffer: &mut [u8], offset: u64, sync: fn(&File) -> io::Result<()>) -> io::Result<usize> {
     let remaining = usize::try_from(file.metadata()?.len().saturating_sub(offset)).unwrap_or(usize::MAX);
     let length = buffer.len().min(remaining);
     let (mut done, mut sectors) = (0, 0_usize);
@@ -107,6 +107,10 @@ fn read_sectors(file: &File, buffer: &mut [u8], offset: u64) -> io::Result<usize
         };
     }
     if sectors > 0 {
+        // A disk that is briefly detached fails every call. Its data is intact, and a repair would discard it.
+        if let Some(error) = sync(file).err().filter(is_media_error) {
+            return Err(error);
+        }
         tracing::warn!(?file, offset, sectors, "the disk cannot read some sectors; treating them as damaged");
     }
     Ok(done)
@@ -222,6 +226,16 @@ mod tests {
         let _bad = BadSector::transient(&path, 512, ATTEMPTS).unwrap();
         assert_eq!(read(&path).unwrap(), CONTENTS);
         assert_eq!(read(directory.path()).unwrap_err().kind(), io::ErrorKind::IsADirectory);
+    }
+
+    #[test]
+    fn failure_of_the_whole_disk_is_not_damage() {
+        let directory = crate::scratch::directory();
+        let path = directory.path().join("file");
+        fs::write(&path, CONTENTS).unwrap();
+        let _bad = BadSector::new(&path, 0).unwrap();
+        let read = read_sectors(&File::open(&path).unwrap(), &mut [0; 512], 0, |_| Err(Errno::IO.into()));
+        assert!(is_media_error(&read.unwrap_err()));
     }
 
     #[test]
