@@ -44,13 +44,15 @@ pub struct HistoryConflict {
 }
 
 /// The stored bytes and their quotas.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub struct StorageFacts {
     pub used: u64,
     pub quota: u64,
     /// The account that stores the most, and how much it stores.
     pub largest_account: Option<(AccountId, u64)>,
     pub account_quota: u64,
+    /// The last known memory of the nodes, including those that are down.
+    pub memory: Vec<(NodeId, u64)>,
 }
 
 /// The result of comparing the nodes' settings. It omits nodes that report none.
@@ -114,7 +116,7 @@ pub struct ClockOffset {
 pub struct NodeReport {
     /// The file system of the data directory, or `None` if it could not be measured.
     pub disk: Option<Disk>,
-    /// How long the node's syncs take, or how long one has hung, if that is a second or more.
+    /// How long the node's syncs take, or how long one has hung, if that is a quarter of a second or more.
     pub slow_sync_ms: Option<u64>,
     /// The recent repairs, grouped by the part of the data directory that was damaged.
     #[serde(default)]
@@ -169,6 +171,11 @@ pub struct NodeReport {
 }
 
 impl NodeReport {
+    /// Returns whether syncs take a second or more, which can take the node out of service.
+    pub(crate) fn has_sick_disk(&self) -> bool {
+        self.slow_sync_ms.is_some_and(|millis| millis >= 1_000)
+    }
+
     pub fn encode(&self) -> Vec<u8> {
         // Serialization cannot fail for these types. A peer would report an empty encoding as unknown.
         serde_json::to_vec(self).unwrap_or_default()
@@ -334,7 +341,7 @@ pub struct AlarmFacts {
     pub tenants: u64,
 }
 
-/// The numbers of secrets whose latest rotation is failing.
+/// The numbers of secrets whose rotation is failing or overdue.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RotationFacts {
     /// Those without retries left in the account that administers the cluster, by region.
@@ -345,6 +352,10 @@ pub struct RotationFacts {
     pub retrying: u64,
     /// Those without retries left in all other accounts together.
     pub tenants: u64,
+    /// Those in the administering account that have missed a window without a failure, by region.
+    pub overdue: BTreeMap<String, u64>,
+    /// The same for all other accounts together.
+    pub overdue_tenants: u64,
 }
 
 /// A sealed node's own explanation, which it gives only to root.

@@ -557,7 +557,7 @@ pub(crate) fn facts(keyring: &Keyring, name: &ProviderName) -> ProviderFacts {
 }
 
 fn now() -> Timestamp {
-    consensus::Clock::now(&crate::clock::NodeClock)
+    consensus::Clock::settled(&crate::clock::NodeClock)
 }
 
 #[cfg(test)]

@@ -86,7 +86,8 @@ impl Service {
         let members = members?;
         let (published, now) = (replica.local_state(), self.pipeline.clock.now());
         let state = published.state.clone();
-        let counted = tasks::blocking(move || (alarms::undelivered(&state, now), rotations::failing(&state))).await;
+        let counted =
+            tasks::blocking(move || (alarms::undelivered(&state, now), rotations::failing(&state, now))).await;
         let (alarms, rotations) = counted.map_err(|_| ErrorCode::InternalService)?;
         let facts = ClusterFacts {
             now,
@@ -146,12 +147,13 @@ fn endpoints(replica: &Replica, state: &state::State) -> Vec<(NodeId, String)> {
 }
 
 fn storage_facts(replica: &Replica) -> StorageFacts {
-    let StorageStatus { bytes, quotas, .. } = replica.storage_status();
+    let StorageStatus { bytes, quotas, memory, .. } = replica.storage_status();
     StorageFacts {
         used: bytes.total(),
         quota: quotas.cluster,
         largest_account: bytes.largest_account(),
         account_quota: quotas.per_account,
+        memory: memory.into_iter().collect(),
     }
 }
 
