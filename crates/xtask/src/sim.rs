@@ -13,6 +13,9 @@ use crate::debug_build;
 use crate::step::Step;
 
 const DEFAULT_SEEDS: u64 = 100;
+/// Optimizes the crates in which a long run spends its time, and keeps their assertions. A separate Cargo profile would
+/// compile all dependencies again.
+const OPTIMIZED_PROFILE: [&str; 1] = ["--config=profile.dev.package.consensus.opt-level=2"];
 
 #[derive(Debug, Args)]
 pub(crate) struct SimArgs {
@@ -26,7 +29,11 @@ pub(crate) struct SimArgs {
 
 pub(crate) fn run(args: &SimArgs) -> Result<()> {
     let count = args.seeds.unwrap_or(if args.seed.is_some() { 1 } else { DEFAULT_SEEDS });
-    let binary = build(debug_build::test_targets(&["consensus".to_owned()])?)?;
+    let mut arguments = debug_build::test_targets(&["consensus".to_owned()])?;
+    if count > 1 {
+        arguments.extend(OPTIMIZED_PROFILE.map(String::from));
+    }
+    let binary = build(arguments)?;
     let status = command(&binary, args.seed.unwrap_or(1), count).stderr(io::stdout()).status()?;
     // The simulator's verdict must remain the last line.
     exit(i32::from(!status.success()))

@@ -19,6 +19,7 @@ pub(super) struct Disk {
 }
 
 impl Disk {
+    /// Makes each operation take between half of this time and all of it.
     pub(super) fn slow_down(&self, slowest_ms: u64) {
         self.slowest_ms.store(slowest_ms, Ordering::Relaxed);
     }
@@ -34,7 +35,8 @@ impl Disk {
 
     /// Returns how long the next operation takes.
     pub(super) fn latency(&self) -> Duration {
-        Duration::from_millis(fastrand::u64(1..=3 + self.slowest_ms.load(Ordering::Relaxed)))
+        let slowest_ms = self.slowest_ms.load(Ordering::Relaxed);
+        Duration::from_millis(fastrand::u64(1 + slowest_ms / 2..=3 + slowest_ms))
     }
 }
 

@@ -34,6 +34,7 @@ use super::network::{Network, node_address};
 use super::panic_check::PanicCheck;
 use crate::base::raft::type_config::Config;
 use crate::base::repair::Stores;
+use crate::protocol::write::memory_limit::SimulatedLimit;
 use crate::replica::Tuning;
 use crate::{
     Custody, Member, Proposal, ProposeError, Receipt, Replica, ReplicaConfig, Retention, Role, StartError, Timeouts,
@@ -374,6 +375,11 @@ impl Cluster {
         if log.unsynced_changes() > 1 {
             tracing::info!(node = id, "a crash lost unsynced changes");
         }
+    }
+
+    /// Limits the memory of a running node, which notices within seconds.
+    pub(super) fn limit_memory(&self, id: u64, bytes: Option<u64>) {
+        *self.host(id).local(SimulatedLimit::default).0.lock() = bytes;
     }
 
     pub(super) fn set_days_ahead(&self, id: u64, days: u64) {

@@ -14,7 +14,7 @@ use types::NodeId;
 const WINDOW: usize = 1_024;
 
 /// The condition of the connections that one node opens to another.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Link {
     /// Connections are closed, and new ones are refused.
     pub(super) is_cut: bool,
@@ -49,6 +49,10 @@ impl Network {
     /// Returns the addresses at which `from` reaches the other nodes.
     pub(super) fn addresses_for(&self, from: u64) -> BTreeMap<NodeId, String> {
         self.0.keys().filter(|link| link.0 == from).map(|&(_, to)| (NodeId(to), link_address(from, to))).collect()
+    }
+
+    pub(super) fn is_sound(&self, from: u64, to: u64) -> bool {
+        *self.0[&(from, to)].borrow() == Link::default()
     }
 
     /// Changes each link for which `selects(from, to)` is true.

@@ -34,12 +34,13 @@ struct Proof {
 }
 
 /// Ordered by the patched crate, from the bottom of the dependency graph up, to minimize rebuilding.
-const PROOFS: [Proof; 11] = [
+const PROOFS: [Proof; 12] = [
     Proof { name: "lost-write", guarantees: &["durability"], faults: "kill-all" },
     // Nodes that notice the loss refuse to serve, so that their data cannot be inspected.
     Proof { name: "missing-sync", guarantees: &["durability", "recovery"], faults: "power-all" },
     Proof { name: "diverging-state", guarantees: &["digest"], faults: "delay,transfer" },
     Proof { name: "unconfirmed-leader", guarantees: &["linearizability"], faults: "partition" },
+    Proof { name: "cancelled-election", guarantees: &["availability"], faults: "disk-slow-all" },
     Proof { name: "stale-read", guarantees: &["linearizability"], faults: "partition,delay" },
     Proof { name: "ignored-condition", guarantees: &["linearizability"], faults: "delay,transfer" },
     Proof { name: "cached-permission", guarantees: &["revocation"], faults: "transfer" },

@@ -8,8 +8,18 @@ use super::patched_copy;
 use crate::sim;
 
 /// The patches of `consensus`. The simulator does not run the log's writer or the service.
-pub(super) const BUGS: [&str; 5] =
-    ["diverging-state", "unconfirmed-leader", "early-acknowledgement", "skipped-epoch-check", "ignored-rollback"];
+pub(super) const BUGS: [&str; 10] = [
+    "diverging-state",
+    "unconfirmed-leader",
+    "early-acknowledgement",
+    "skipped-epoch-check",
+    "ignored-rollback",
+    "cancelled-election",
+    "unnoticed-suspension",
+    "pinned-log",
+    "smallest-voter-quota",
+    "unrestricted-refill-vote",
+];
 const MAX_SEEDS: usize = 300;
 
 /// Builds the simulator with a bug, and returns the first violation that it finds.

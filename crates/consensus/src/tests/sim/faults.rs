@@ -2,10 +2,14 @@
 
 use std::time::Duration;
 
+use openraft::async_runtime::watch::WatchReceiver;
+use tasks::simulation::Host;
 use tokio::time::sleep;
 use types::NodeId;
 
+use super::operator::FAILOVER;
 use super::scenario::{Nodes, Simulation, await_moment};
+use crate::tests::clock;
 use crate::tests::network::Link;
 
 #[derive(Clone, Copy, Debug)]
@@ -13,6 +17,8 @@ pub(super) enum Fault {
     Crash,
     CrashAll,
     Pause,
+    /// All machines sleep without their monotonic clocks advancing, and wake one by one.
+    Suspend,
     Isolate,
     Partition,
     /// Connections can be opened in one direction only.
@@ -20,7 +26,11 @@ pub(super) enum Fault {
     Delay,
     BrokenConnections,
     SlowDisk,
+    SlowDisks,
     HungDisk,
+    /// A node loses the end of its log, and must be refilled.
+    LostLog,
+    LittleMemory,
     ClockStep,
     Checkpoint,
     Transfer,
@@ -29,17 +39,21 @@ pub(super) enum Fault {
 }
 
 impl Fault {
-    pub(super) const ALL: [Self; 15] = [
+    pub(super) const ALL: [Self; 19] = [
         Self::Crash,
         Self::CrashAll,
         Self::Pause,
+        Self::Suspend,
         Self::Isolate,
         Self::Partition,
         Self::OneWay,
         Self::Delay,
         Self::BrokenConnections,
         Self::SlowDisk,
+        Self::SlowDisks,
         Self::HungDisk,
+        Self::LostLog,
+        Self::LittleMemory,
         Self::ClockStep,
         Self::Checkpoint,
         Self::Transfer,
@@ -69,7 +83,11 @@ impl Simulation {
         match fault {
             Fault::Crash => self.cluster.crash(id),
             Fault::CrashAll => running.into_iter().for_each(|id| self.cluster.crash(id)),
-            Fault::Pause => host.pause(),
+            Fault::Pause => {
+                host.pause();
+                self.paused.insert(id);
+            }
+            Fault::Suspend => self.suspend(&running).await,
             Fault::Isolate => self.disconnect(touches),
             Fault::Partition => {
                 // Nodes on side 2 reach both other sides.
@@ -94,6 +112,13 @@ impl Simulation {
                 self.cluster.isolate(id, false);
             }
             Fault::SlowDisk => self.cluster.disks[&id].slow_down(fastrand::choice([30, 300, 1_500]).unwrap()),
+            Fault::SlowDisks => {
+                let slowest_ms = fastrand::choice([100, 600, 2_000]).unwrap();
+                tracing::info!(slowest_ms);
+                self.machines.iter().for_each(|id| self.cluster.disks[id].slow_down(slowest_ms));
+            }
+            Fault::LostLog => self.lose_log().await,
+            Fault::LittleMemory => self.shrink_memory().await,
             Fault::HungDisk if self.hung_disks.contains_key(&id) => {}
             Fault::HungDisk => drop(self.hung_disks.insert(id, self.cluster.hold_disk(id).await)),
             Fault::ClockStep => {
@@ -110,6 +135,63 @@ impl Simulation {
             Fault::Membership => self.start_change().await,
             Fault::StaleDataDirectory => self.restore_stale_directory().await,
         }
+    }
+
+    async fn suspend(&self, running: &[u64]) {
+        let hosts: Vec<_> =
+            running.iter().filter(|id| !self.paused.contains(id)).map(|id| self.cluster.host(*id)).collect();
+        hosts.iter().for_each(Host::pause);
+        clock::skip(Duration::from_secs(fastrand::choice([10, 4 * 3_600, 3 * 86_400]).unwrap()));
+        for host in hosts {
+            sleep(Duration::from_millis(fastrand::choice([0, 20, 700]).unwrap())).await;
+            host.resume();
+        }
+    }
+
+    /// Returns a voter whose impairment the cluster can tolerate.
+    async fn choose_impaired(&mut self) -> Option<u64> {
+        if self.change.is_some() || self.impaired.is_some() {
+            self.settle().await;
+        }
+        let id = self.any_voter();
+        self.impaired = (self.voters.len() >= 3 && self.cluster.is_running(id)).then_some(id);
+        self.impaired
+    }
+
+    async fn shrink_memory(&mut self) {
+        let Some(id) = self.choose_impaired().await else { return };
+        self.cluster.limit_memory(id, Some(1_000));
+        // Nodes read their limits every five seconds.
+        sleep(Duration::from_secs(6)).await;
+    }
+
+    /// Damages a node's log. Sometimes it holds writes that only a bare majority has, and returns to the nodes that
+    /// lack them.
+    async fn lose_log(&mut self) {
+        // Only a settled cluster is sure to have recorded its membership on every node.
+        self.settle().await;
+        let Some(id) = self.choose_impaired().await else { return };
+        let followers = self.voters.iter().copied().filter(|other| *other != id && Some(*other) != self.leader());
+        let behind = fastrand::choose_multiple(followers, fastrand::usize(..=(self.voters.len() - 1) / 2));
+        tracing::info!(node = id, ?behind, "damaging the log");
+        behind.iter().for_each(|id| self.cluster.isolate(*id, true));
+        self.wait_until_one_serves(&Nodes::from([id])).await;
+        let membership = self.cluster.node(id).inner.handles.view.server.borrow_watched().membership_config.clone();
+        self.cluster.crash(id);
+        let damaged = self.cluster.memory[&id].damaged(id, membership.membership().clone());
+        self.cluster.memory.insert(id, damaged);
+        if !behind.is_empty() {
+            self.reunite_with(id, &behind).await;
+        }
+        self.boot(id).await;
+    }
+
+    /// Starts a node where it can reach only `others`, and gives them time to elect a leader.
+    pub(super) async fn reunite_with(&mut self, id: u64, others: &[u64]) {
+        let side: Nodes = others.iter().copied().chain([id]).collect();
+        self.cluster.network.change(|from, to| side.contains(&from) != side.contains(&to), |link| link.is_cut = true);
+        self.heal(&side).await;
+        sleep(FAILOVER).await;
     }
 
     /// Makes the selected links refuse connections, or drop packets in one or both directions.
@@ -131,6 +213,8 @@ impl Simulation {
             self.cluster.clocks[id].set_ahead_ms(0);
             self.boot(*id).await;
             self.cluster.host(*id).resume();
+            self.paused.remove(id);
+            self.cluster.limit_memory(*id, None);
         }
     }
 }

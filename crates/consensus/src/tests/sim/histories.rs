@@ -1,4 +1,4 @@
-//! The end of some runs: a restore or a recovery, deliberate or mistaken, after which both histories meet.
+//! The end of a run: a restore or a recovery, deliberate or mistaken, after which both histories meet.
 
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use types::{NodeId, Timestamp};
 use super::operator::FAILOVER;
 use super::scenario::{ATTEMPT_TIMEOUT, Nodes, Simulation, pause};
 use crate::Replica;
-use crate::tests::clock::now;
+use crate::tests::clock::{now, skip};
 use crate::tests::harness::{SIMULATED_NODES, until};
 use crate::tests::network::Link;
 use crate::tests::restore::prior_membership;
@@ -18,8 +18,8 @@ use crate::tests::restore::prior_membership;
 const CONTACT: Duration = Duration::from_secs(16);
 
 impl Simulation {
-    /// Recovers the cluster on one node while the others are stopped or unreachable. When they return together, they
-    /// must not serve, because their writes would be lost.
+    /// Recovers the cluster on one node while the others are stopped, suspended or unreachable. When they return
+    /// together, they must not serve, because their writes would be lost.
     pub(super) async fn recover_and_let_old_nodes_return(&mut self) {
         // Leases are longer until the nodes have noticed that the network is fast again.
         sleep(FAILOVER).await;
@@ -27,16 +27,28 @@ impl Simulation {
         self.wait_until_one_serves(&Nodes::from([survivor])).await;
         self.cluster.network.change(|_, _| true, |link| link.is_cut = true);
         let old = &self.voters - &Nodes::from([survivor]);
-        until("the quorum is lost", || self.voters.iter().all(|id| !self.cluster.node(*id).has_quorum())).await;
-        old.iter().filter(|_| fastrand::bool()).for_each(|id| self.cluster.crash(*id));
+        // The old nodes must not notice how long a suspension lasts, so it takes almost no virtual time.
+        let is_suspended = fastrand::bool();
+        if is_suspended {
+            tracing::info!("suspending the old nodes");
+            old.iter().for_each(|id| self.cluster.host(*id).pause());
+            skip(Duration::from_secs(fastrand::choice([5, 3_600]).unwrap()));
+        } else {
+            until("the quorum is lost", || self.voters.iter().all(|id| !self.cluster.node(*id).has_quorum())).await;
+            old.iter().filter(|_| fastrand::bool()).for_each(|id| self.cluster.crash(*id));
+        }
         // An operator's clock may be behind, which makes the old nodes look newer.
         let at = if fastrand::u8(..4) == 0 { Timestamp::from_millis(1) } else { now() };
         self.start_epoch(survivor, survivor, at).await;
-        pause().await;
+        if !is_suspended {
+            sleep(FAILOVER).await;
+            pause().await;
+        }
 
         self.cluster.network.change(|_, _| true, |link| *link = Link::default());
         for id in &old {
             self.boot(*id).await;
+            self.cluster.host(*id).resume();
         }
         let end = Instant::now() + 2 * FAILOVER;
         for id in old.iter().cycle().take_while(|_| Instant::now() < end) {
@@ -59,6 +71,7 @@ impl Simulation {
 
     /// Recovers a partitioned node, or restores on a spare machine, while the cluster goes on. When the two meet, both
     /// must report it and exactly one must serve. Stopping either must leave the other serving all of its writes.
+    /// A resumed recovery fences the old nodes instead.
     pub(super) async fn fork_beside_live_cluster(&mut self) {
         let source = self.any_voter();
         let copy = if self.voters.len() >= 3 && fastrand::bool() { source } else { self.last_id + 1 };
@@ -69,6 +82,7 @@ impl Simulation {
         self.cluster.network.change(|_, _| true, |link| *link = Link::default());
         self.cluster.isolate(copy, true);
         self.start_epoch(source, copy, now()).await;
+        sleep(FAILOVER).await;
         if is_resumed {
             let resume = async |node: Replica| {
                 node.propose_as_system(Command::Resume(Resume { epoch: 2 }), ATTEMPT_TIMEOUT).await
@@ -82,6 +96,11 @@ impl Simulation {
 
         tracing::info!(is_resumed, "the histories meet");
         self.cluster.isolate(copy, false);
+        if is_resumed && copy == source {
+            let is_fenced = |id: &u64| self.cluster.node(*id).eviction_reason().is_some();
+            until("a resumed recovery has fenced the old nodes", || old.iter().all(is_fenced)).await;
+            return self.wait_until_one_serves(&Nodes::from([copy])).await;
+        }
         if fastrand::bool() {
             self.power_cycle(&old).await;
         }
@@ -132,11 +151,11 @@ impl Simulation {
         if first == source {
             self.cluster.crash(first);
         }
-        let state = published.state.clone().start_epoch(params).unwrap();
+        let start = if first == source { state::State::start_recovered_epoch } else { state::State::start_epoch };
+        let state = start(published.state.clone(), params).unwrap();
         let stores = self.cluster.memory[&first].recovered(first, &state, &prior);
         self.cluster.memory.insert(first, stores);
         self.cluster.start_node(first).await;
-        sleep(FAILOVER).await;
     }
 
     /// Crashes the nodes together, and starts them one by one.

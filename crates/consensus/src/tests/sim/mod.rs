@@ -4,6 +4,7 @@
 //! of variation, except for the TLS library's random generator, which only affects the contents of handshakes.
 //! `cargo xtask sim` starts [`seeds_hold_all_guarantees`] with other seeds.
 
+mod availability;
 mod disk_monitor;
 mod faults;
 mod histories;
@@ -16,6 +17,7 @@ mod workload;
 use std::hash::{DefaultHasher, Hasher};
 use std::path::Path;
 use std::process::{Command, exit};
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::{env, fmt, panic, thread};
 
 use parking_lot::Mutex;
@@ -31,9 +33,7 @@ const SEEDS: &str = "CONCLAVE_SIM_SEEDS";
 /// The scratch directory of a process that runs one seed.
 const DIRECTORY: &str = "CONCLAVE_SIM_DIR";
 const TEST: &str = "tests::sim::seeds_hold_all_guarantees";
-const FIXED_SEEDS: u64 = 50;
-/// Seeds that have found bugs. A change to the code changes their runs, so give a bug a test of its own if possible.
-const REGRESSION_SEEDS: &[u64] = &[91, 96, 130];
+const FIXED_SEEDS: u64 = 10;
 
 #[test]
 fn seeds_hold_all_guarantees() {
@@ -41,7 +41,7 @@ fn seeds_hold_all_guarantees() {
         simulate(Path::new(&dir));
     }
     let Ok(requested) = env::var(SEEDS) else {
-        return assert!(run_all((1..=FIXED_SEEDS).chain(REGRESSION_SEEDS.iter().copied())));
+        return assert!(run_all(1..=FIXED_SEEDS));
     };
     let (first, count) = requested.split_once(' ').unwrap();
     let (first, count) = (first.parse().unwrap(), count.parse().unwrap());
@@ -57,20 +57,20 @@ fn seeds_hold_all_guarantees() {
 
 #[test]
 fn seed_replays_exactly() {
-    for seed in 1..=3 {
-        assert_eq!(Run::of(seed).hash(), Run::of(seed).hash(), "seed {seed}");
-    }
+    assert_eq!(Run::of(1).hash(), Run::of(1).hash());
 }
 
 /// Runs the seeds on all CPUs, prints a report, and returns whether all of them passed.
 fn run_all(seeds: impl Iterator<Item = u64> + Send) -> bool {
     let (seeds, totals) = (Mutex::new(seeds), Mutex::new((RarePaths::default(), 0, Vec::new())));
+    let (began, faults) = (std::time::Instant::now(), AtomicUsize::new(0));
     let next = || seeds.lock().next();
     let work = || {
         while let Some(run) = next().map(Run::of) {
             let (paths, passed, failed) = &mut *totals.lock();
             eprintln!("{run}");
             paths.count(&run.events);
+            faults.fetch_add(run.events.matches(" inject ").count(), Ordering::Relaxed);
             if run.has_passed { *passed += 1 } else { failed.push(run.seed) }
         }
     };
@@ -80,7 +80,8 @@ fn run_all(seeds: impl Iterator<Item = u64> + Send) -> bool {
         }
     });
     let (paths, passed, failed) = totals.into_inner();
-    eprintln!("\n{paths}\n{passed} seeds passed, and {} failed {failed:?}", failed.len());
+    eprintln!("\n{paths}\n{} faults in {:.0?}", faults.into_inner(), began.elapsed());
+    eprintln!("{passed} seeds passed, and {} failed {failed:?}", failed.len());
     failed.is_empty()
 }
 

@@ -58,7 +58,7 @@ impl Change {
 impl Simulation {
     /// Requests a membership change, which runs while the next faults are injected.
     pub(super) async fn start_change(&mut self) {
-        if self.change.is_some() {
+        if self.change.is_some() || self.impaired.is_some() {
             self.settle().await;
         }
         let (old, new) = (self.any_voter(), self.last_id + 1);
@@ -105,6 +105,9 @@ impl Simulation {
         for id in &self.voters {
             self.wait_until_one_serves(&Nodes::from([*id])).await;
         }
+        if let Some(id) = self.impaired.take() {
+            until("progress: the node is refilled", || !self.cluster.node(id).is_refilling()).await;
+        }
         let expected = [self.voters.iter().copied().map(NodeId).collect()];
         let has_voters = |id: &u64| self.cluster.node(*id).inner.handles.view.voter_sets() == expected;
         until("progress: the membership is as requested", || self.voters.iter().all(has_voters)).await;
@@ -138,10 +141,7 @@ impl Simulation {
         self.wait_until_one_serves(&Nodes::from([stale])).await;
         self.cluster.crash(stale);
         self.cluster.memory.insert(stale, copy);
-        let side: Nodes = behind.iter().copied().chain([stale]).collect();
-        self.cluster.network.change(|from, to| side.contains(&from) != side.contains(&to), |link| link.is_cut = true);
-        self.heal(&side).await;
-        sleep(FAILOVER).await;
+        self.reunite_with(stale, behind).await;
 
         self.heal(&self.machines.clone()).await;
         let is_evicted = || self.cluster.node(stale).eviction_reason() == Some(EvictionReason::OlderCopy);

@@ -3,7 +3,7 @@
 use std::fmt;
 
 /// Each path is recognized by the event that it logs. If an event is reworded, its path is reported as never reached.
-const PATHS: [&str; 24] = [
+const PATHS: [&str; 29] = [
     "a crash lost unsynced changes",
     "truncating conflicting entries",
     "snapshot received",
@@ -19,6 +19,11 @@ const PATHS: [&str; 24] = [
     "a voter with much lower latency",
     "transferred leadership because this node's audit trail",
     "adjusted the raft timeouts",
+    "an election has failed",
+    "closing an append stream that gets no replies",
+    "this node has been refilled",
+    "requiring service during the faults",
+    "suspending the old nodes",
     "adjusted this node's time",
     "This node was removed from the cluster",
     "rejecting a peer whose data directory is a stale copy",

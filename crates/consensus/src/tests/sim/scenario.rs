@@ -1,4 +1,4 @@
-//! The course of one run: start a cluster, inject faults, heal a majority, and check the guarantees.
+//! The course of one run: start a cluster, inject rounds of faults, and check the guarantees.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use tokio::sync::OwnedMutexGuard;
 use tokio::time::{Instant, sleep, timeout};
+use types::limits::REQUEST_DEADLINE;
 
 use super::disk_monitor::DiskMonitor;
 use super::faults::Fault;
@@ -18,7 +19,7 @@ use crate::{Replica, Retention, Role, Tuning};
 
 /// How long a cluster may take to recover. After a slow network, Raft's clock can run 16 times slower.
 pub(super) const RECOVERY_TIMEOUT: Duration = Duration::from_secs(90);
-const RUN_TIMEOUT: Duration = Duration::from_mins(10);
+const RUN_TIMEOUT: Duration = Duration::from_mins(60);
 pub(super) const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(2);
 
 pub(super) type Nodes = BTreeSet<u64>;
@@ -35,30 +36,28 @@ pub(super) struct Simulation {
     /// The membership change that was requested last, until it is known to be complete.
     pub(super) change: Option<Change>,
     pub(super) hung_disks: BTreeMap<u64, OwnedMutexGuard<()>>,
+    pub(super) paused: Nodes,
+    /// The node that may be refilling or short of memory. Only one is at a time, and not during a membership change.
+    pub(super) impaired: Option<u64>,
+    pub(super) retained_entries: u64,
 }
 
 pub(super) async fn run(dir: &Path) {
     enter_simulation();
     let run = async {
         let mut simulation = Simulation::start(dir).await;
-        // A few kinds of faults at a time reach deeper than all of them together.
-        let mut faults = Fault::ALL.to_vec();
-        fastrand::shuffle(&mut faults);
-        faults.truncate(fastrand::usize(2..=7));
-        simulation.inject_some(&faults, fastrand::u8(4..=10)).await;
-        if simulation.change.is_some() {
-            // A majority is well defined only once the membership is.
-            simulation.settle().await;
-            faults.retain(|fault| !fault.changes_membership());
-            simulation.inject_some(&faults, 2).await;
+        for _ in 0..fastrand::u8(2..=8) {
+            simulation.run_round().await;
         }
-        simulation.check_progress_of_majority().await;
         simulation.settle().await;
         simulation.check_data().await;
-        match fastrand::u8(..8) {
-            0 | 1 if simulation.voters.len() >= 3 => simulation.recover_and_let_old_nodes_return().await,
-            2 | 3 => simulation.fork_beside_live_cluster().await,
-            _ => {}
+        if fastrand::u8(..4) == 0 {
+            simulation.check_time().await;
+        }
+        if simulation.voters.len() >= 3 && fastrand::bool() {
+            simulation.recover_and_let_old_nodes_return().await;
+        } else {
+            simulation.fork_beside_live_cluster().await;
         }
     };
     timeout(RUN_TIMEOUT, Box::pin(run)).await.expect("progress: the run did not finish");
@@ -83,6 +82,9 @@ impl Simulation {
             last_id: size,
             change: None,
             hung_disks: BTreeMap::new(),
+            paused: Nodes::new(),
+            impaired: None,
+            retained_entries,
         };
         (1..=size).for_each(|id| simulation.observe(id));
         simulation
@@ -119,6 +121,21 @@ impl Simulation {
         self.cluster.host(id).spawn(call(self.cluster.node(id))).await.unwrap()
     }
 
+    async fn run_round(&mut self) {
+        // A few kinds of faults at a time reach deeper than all of them together.
+        let mut faults = Fault::ALL.to_vec();
+        fastrand::shuffle(&mut faults);
+        faults.truncate(fastrand::usize(2..=7));
+        self.inject_some(&faults, fastrand::u8(4..=10)).await;
+        if self.change.is_some() {
+            // A majority is well defined only once the membership is.
+            self.settle().await;
+            faults.retain(|fault| !fault.changes_membership());
+            self.inject_some(&faults, 2).await;
+        }
+        self.check_progress_of_majority().await;
+    }
+
     async fn inject_some(&mut self, faults: &[Fault], count: u8) {
         for fault in (0..count).filter_map(|_| fastrand::choice(faults)) {
             let healed = self.machines.iter().copied().filter(|_| fastrand::u8(..3) > 0).collect();
@@ -127,30 +144,36 @@ impl Simulation {
                 pause().await;
             }
             Box::pin(self.inject(*fault)).await;
-            pause().await;
+            // The next fault must also be able to strike before the cluster has recovered.
+            if fastrand::bool() { self.check_availability().await } else { pause().await }
         }
     }
 
     /// Heals a bare majority. The other nodes keep their faults.
     async fn check_progress_of_majority(&mut self) {
-        let majority = fastrand::choose_multiple(self.voters.iter().copied(), self.voters.len() / 2 + 1);
+        let voters = self.voters.iter().copied().filter(|id| self.impaired != Some(*id));
+        let majority = fastrand::choose_multiple(voters, self.voters.len() / 2 + 1);
         let majority = majority.into_iter().collect();
         self.heal(&majority).await;
         self.wait_until_one_serves(&majority).await;
     }
 
     pub(super) async fn wait_until_one_serves(&self, nodes: &Nodes) {
+        self.require_service("progress", nodes).await;
+    }
+
+    pub(super) async fn require_service(&self, guarantee: &str, nodes: &Nodes) {
         let deadline = Instant::now() + RECOVERY_TIMEOUT;
         for id in nodes.iter().cycle() {
             let workload = self.workload.clone();
             let serves = async move |node: Replica| {
                 node.read_barrier(Instant::now() + ATTEMPT_TIMEOUT).await.is_ok()
-                    && workload.create_secret(&node, ATTEMPT_TIMEOUT).await
+                    && workload.create_secret(&node, REQUEST_DEADLINE).await
             };
             if self.call(*id, serves).await {
                 return;
             }
-            assert!(Instant::now() < deadline, "progress: none of the healthy nodes {nodes:?} serves requests");
+            assert!(Instant::now() < deadline, "{guarantee}: none of the healthy nodes {nodes:?} serves requests");
             sleep(Duration::from_millis(100)).await;
         }
     }
