@@ -15,5 +15,6 @@ mod nemesis;
 mod partition;
 mod power_cuts;
 mod quorum_loss;
+mod scheduled_jobs;
 mod sick_disk;
 mod stale_data_dir;
