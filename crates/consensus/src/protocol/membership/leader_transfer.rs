@@ -258,9 +258,10 @@ impl Transfers {
 
     /// Asks a peer whether it can take over as leader.
     async fn readiness(&self, id: NodeId) -> Readiness {
-        let status = self
-            .calls
-            .call_peer(id, STATUS_TIMEOUT, async move |mut peer| peer.local_status(pb::LocalStatusRequest {}).await);
+        // A leader behind a slow link must be able to hand over.
+        let timeout = adaptive_clock::stretch(STATUS_TIMEOUT);
+        let status =
+            self.calls.call_peer(id, timeout, async move |mut peer| peer.local_status(pb::LocalStatusRequest {}).await);
         match status.await {
             Ok(status) if status.stopping => Readiness::Stopping,
             Ok(status) if status.sealed => Readiness::Sealed,
