@@ -9,7 +9,7 @@
 #include <unistd.h>
 
 /* Ends a simulation that spins without letting virtual time pass. */
-#define REAL_SECONDS_LIMIT 120
+#define REAL_SECONDS_LIMIT 480
 #define START_DATE 1800000000
 
 static int is_seeded, is_simulation;

@@ -51,12 +51,11 @@ pub(super) async fn run(dir: &Path) {
         }
         simulation.settle().await;
         simulation.check_data().await;
-        if fastrand::u8(..4) == 0 {
-            simulation.check_time().await;
-        }
         if simulation.voters.len() >= 3 && fastrand::bool() {
             simulation.recover_and_let_old_nodes_return().await;
         } else {
+            // Until a clock jump has settled, the old nodes' writes seem to predate the new epoch.
+            simulation.check_time().await;
             simulation.fork_beside_live_cluster().await;
         }
     };
