@@ -46,7 +46,7 @@ pub(super) async fn run(dir: &Path) {
     enter_simulation();
     let run = async {
         let mut simulation = Simulation::start(dir).await;
-        for _ in 0..fastrand::u8(2..=8) {
+        for _ in 0..simulation.workload.choose_rounds() {
             simulation.run_round().await;
         }
         simulation.settle().await;

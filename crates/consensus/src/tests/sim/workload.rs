@@ -35,6 +35,11 @@ impl Workload {
         Self { clients_per_node, max_pause_ms, read_percent, history: Recorder::default(), created: Arc::default() }
     }
 
+    /// Chooses the number of rounds of faults. Busy clients dominate a run's cost, so they get few.
+    pub(super) fn choose_rounds(&self) -> u8 {
+        if self.max_pause_ms < 400 { 1 } else { fastrand::u8(2..=8) }
+    }
+
     /// Runs one client on its node's host, so a crash leaves its operation without an outcome.
     pub(super) async fn run_client(self, replica: Replica) {
         let mut client = self.history.client(&format!("node {}", replica.id()));
