@@ -197,14 +197,14 @@ fn class(proposal: &Proposal) -> Class {
         Command::EditAlarms(command) => {
             exempt_if(is_system || command.edits.iter().all(|edit| matches!(edit.change, AlarmChange::Delete)))
         }
-        Command::PutPoints(_) | Command::Publish(_) => exempt_if(is_system),
+        // A rotation that the cluster requests starts like a scheduled one, so that its failure names the quota.
+        Command::PutPoints(_) | Command::Publish(_) | Command::RotateSecret(_) => exempt_if(is_system),
         Command::CreateSecret(_)
         | Command::PutSecretValue(_)
         | Command::UpdateSecret(_)
         | Command::TagResource(_)
         | Command::ReplicateSecretToRegions(_)
         | Command::StopReplicationToReplica(_)
-        | Command::RotateSecret(_)
         | Command::CreateKey(_)
         | Command::CreateAlias(_)
         | Command::PutTopic(_)

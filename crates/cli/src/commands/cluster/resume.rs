@@ -26,8 +26,8 @@ For each of them, starting with master secrets:
      password that works, store it with `conclave secret put ARN` instead.
   3. Run `conclave cluster resume` again";
 const RETEST_STEPS: &str = "\
-Their passwords were not changed. Fix the cause, and run `conclave cluster resume` again. A node of release 0.4.0 does
-not report whether a password was rejected, so send the command to an upgraded node";
+Their passwords were not changed. Fix the cause, and run `conclave cluster resume` again. During an upgrade from
+release 0.4.0, send it to an upgraded node";
 
 /// The ARN and error of each secret that failed its test.
 type Failures = Vec<(String, String)>;
@@ -135,7 +135,10 @@ impl Report {
             writeln!(out, "the databases accepted {accepted} of {}", counted(*tried, "secret"))?;
         }
         for secret in skipped {
-            writeln!(out, "skipped {secret}: only a built-in rotator can test it; try `conclave rotator test`")?;
+            writeln!(
+                out,
+                "skipped {secret}: only a built-in rotator can test it; its owner can run `conclave rotator test ROTATOR ARN`"
+            )?;
         }
         let mut repaired = rejected.iter().filter(|(secret, _)| unrepaired.iter().all(|(it, _)| it != secret));
         repaired.try_for_each(|(secret, _)| writeln!(out, "rotated {secret}: its new password works"))

@@ -149,6 +149,18 @@ fn each_account_has_its_own_bounded_reserve() {
 }
 
 #[test]
+fn only_the_cluster_starts_a_rotation_above_the_quota() {
+    let mut node = Node::new();
+    node.create("a", "0", Some("v")).unwrap();
+    let (target, token) = (node.secret("a").arn.clone(), crate::support::node::token("1"));
+    let rotate = state::RotateSecret { target, token, function: None, rules: None, immediately: true };
+    let of_user = node.proposal(Command::RotateSecret(rotate));
+    let of_cluster = Proposal { principal: Principal::System, ..of_user.clone() };
+    let fits = [of_user, of_cluster].map(|it| count(&node).clearly_fits(&it, 0, StorageQuotas::default()));
+    assert_eq!(fits, [false, true]);
+}
+
+#[test]
 fn tombstones_do_not_count() {
     let mut node = Node::at_newest_level();
     node.run(Command::BeginHistory(BeginHistory { id: [1; 16] })).unwrap();
