@@ -65,8 +65,8 @@ fn disk(id: NodeId, disk: Option<Disk>) -> Option<Finding> {
 
 pub(super) fn slow_disks(facts: &ClusterFacts) -> Vec<Finding> {
     let slow = facts.reports().filter_map(|(id, report)| {
-        let delay = rounded_duration(Duration::from_millis(report.slow_sync_ms?));
-        let is_sick = report.has_sick_disk();
+        let (millis, is_sick) = (report.slow_sync_ms?, report.has_sick_disk());
+        let delay = if is_sick { rounded_duration(Duration::from_millis(millis)) } else { format!("{millis} ms") };
         let effect = if is_sick && report.audit.failure.is_some() { ", so the node rejects requests" } else { "" };
         let severity = if is_sick { Severity::Problem } else { Severity::Warning };
         let message = format!("the disk of node {id} takes {delay} or longer to sync{effect}");
@@ -173,6 +173,12 @@ mod tests {
         report(&mut facts, 2).slow_sync_ms = Some(2_000);
         report(&mut facts, 2).audit.failure = Some("its disk is too slow".to_owned());
         assert_eq!(found(&facts), ["problem disk 2", "warning repair 1"]);
+        report(&mut facts, 3).slow_sync_ms = Some(400);
+        let mild = slow_disks(&facts).remove(1);
+        assert_eq!(
+            (mild.severity, &*mild.message),
+            (Severity::Warning, "the disk of node 3 takes 400 ms or longer to sync")
+        );
     }
 
     #[test]

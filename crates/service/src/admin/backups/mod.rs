@@ -138,7 +138,7 @@ impl Service {
 
     /// Returns the status of scheduled backups from this node's local state.
     pub fn backup_status(&self) -> Option<BackupStatus> {
-        status(&self.replica().local_state().state, self.pipeline.clock.now())
+        status(&self.replica().local_state().state, self.pipeline.clock.settled())
     }
 }
 

@@ -86,8 +86,10 @@ impl Service {
         let members = members?;
         let (published, now) = (replica.local_state(), self.pipeline.clock.now());
         let state = published.state.clone();
+        // Jobs are judged by the time that they follow.
+        let settled = self.pipeline.clock.settled();
         let counted =
-            tasks::blocking(move || (alarms::undelivered(&state, now), rotations::failing(&state, now))).await;
+            tasks::blocking(move || (alarms::undelivered(&state, settled), rotations::failing(&state, settled))).await;
         let (alarms, rotations) = counted.map_err(|_| ErrorCode::InternalService)?;
         let facts = ClusterFacts {
             now,
@@ -100,7 +102,7 @@ impl Service {
             conflict: replica.history_conflict().map(|consensus::Conflict { address, other_serves, must_wait }| {
                 ::health::HistoryConflict { address, other_serves, must_wait }
             }),
-            backups: backups::status(&published.state, now).map(|status| BackupFacts {
+            backups: backups::status(&published.state, settled).map(|status| BackupFacts {
                 last: status.last.map(|last| last.at),
                 failure: status.failure.map(|failure| failure.to_string()),
                 is_overdue: status.overdue,
