@@ -364,6 +364,34 @@ async fn failed_rotation_is_a_health_problem_until_retried() {
 
 #[ignore = "needs `cargo xtask test`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn missed_window_is_a_health_problem_until_rotated() {
+    const DAY: u64 = 86_400;
+    let cluster = Cluster::start_with_faults(1).unwrap();
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let url = format!("http://{}", listener.local_addr().unwrap());
+    let router = tonic::transport::Server::builder().add_service(RotatorServer::new(CustomRotator::quick(&cluster)));
+    tokio::spawn(router.serve_with_incoming(TcpListenerStream::new(listener)));
+    succeed(cluster.conclave(["rotator", "create", "own", "--grpc-url", &url]));
+    succeed(cluster.conclave(["secret", "create", "private"]).stdin("first"));
+    let schedule = ["--automatically-after-days", "1", "--duration", "1h", "--wait"];
+    succeed(cluster.conclave(["secret", "rotate", "private", "--rotator", "own"]).args(schedule));
+
+    // The window is the first hour of each day, and the node returns at noon.
+    cluster.kill_9(&[1]).unwrap();
+    let time_of_day = std::time::UNIX_EPOCH.elapsed().unwrap().as_secs() % DAY;
+    cluster.machine(1).set_clock_offset((2 * DAY + DAY / 2 - time_of_day).cast_signed()).unwrap();
+    cluster.restart(1).unwrap();
+
+    let overdue = Health::of(&cluster).expect("rotation", "is overdue");
+    assert!(overdue.json["severity"] == "problem" && !overdue.json.to_string().contains("private"), "{}", overdue.json);
+    let listed = overdue.printed("rotations", "conclave secret list --output json --region {}").run();
+    assert!(listed.contains("NextRotationDate"), "{listed}");
+    overdue.printed("rotations", "conclave secret rotate NAME --region {}").with("NAME", "private").run();
+    overdue.clears();
+}
+
+#[ignore = "needs `cargo xtask test`"]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn failed_connection_test_is_a_health_warning_until_repeated() {
     let cluster = Cluster::start(1).unwrap();
     let address = format!("127.0.0.1:{}", testkit::free_port().unwrap());
