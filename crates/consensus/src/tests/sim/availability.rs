@@ -14,7 +14,7 @@ impl Simulation {
         let Some(majority) = self.healthy_majority() else { return };
         tracing::info!(?majority, "requiring service during the faults");
         self.require_service("availability", &majority).await;
-        if fastrand::u8(..4) == 0 {
+        if fastrand::u8(..4) == 0 || !self.hung_disks.is_empty() {
             self.check_log_is_purged(&majority).await;
         }
     }
