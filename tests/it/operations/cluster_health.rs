@@ -429,8 +429,11 @@ async fn hanging_follower() {
     let cluster = Cluster::start(3).unwrap();
     let [leader, slow, _] = leader_and_followers(&cluster).await;
     let (strace, pid) = (cluster.provision().strace().unwrap(), cluster.node(slow).unwrap().pid);
-    let hang = Strace::attach(strace, pid, &["fdatasync"], &["-e", "inject=fdatasync:delay_enter=600s"]).unwrap();
+    let hang = Strace::attach(strace, pid, &["fdatasync", "fsync"], &["-e", "inject=fdatasync,fsync:delay_enter=600s"])
+        .unwrap();
     let endpoint = [("CONCLAVE_ENDPOINTS", cluster.node(leader).unwrap().client_addr)];
+    // A node applies entries before they are synced, except for a new keyring, which then blocks all later ones.
+    cluster.conclave(["operator", "rotate-barrier"]).envs(endpoint.clone()).run().unwrap();
     for name in ["a", "b"] {
         succeed(cluster.conclave(["secret", "create", name]).envs(endpoint.clone()).stdin("value"));
     }
