@@ -17,8 +17,7 @@ use super::targets::NewKey;
 use super::validate::{
     self as shape, CreateKeyRequest, KeyRequest, ScheduleKeyDeletionRequest, UpdateKeyDescriptionRequest,
 };
-use super::{SYMMETRIC_DEFAULT, arn_of, change, lockout, material_id, policies, refusal, refusal_of};
-use crate::iam::principals::missing_principal;
+use super::{SYMMETRIC_DEFAULT, arn_of, change, material_id, policies, refusal, refusal_of};
 use crate::pipeline::authorize::{Action, Authorized, may_tag};
 use crate::pipeline::macros::{changes, use_case};
 use crate::pipeline::request_id::new_uuid;
@@ -44,13 +43,7 @@ impl Write for CreateKey {
         may_tag(ctx, Action::TagKey, &request.tags, &NewKey { request, id: key })?;
         let policy = match &request.policy {
             Some(read) => {
-                policies::check_no_deleted_principals(&read.policy, ctx)?;
-                if !request.bypass_lockout_check {
-                    lockout::check_lockout(&read.policy, &arn_of(key, &ctx.namespace), &ctx.principal)?;
-                }
-                if let Some(missing) = missing_principal(&read.text, &read.policy, ctx) {
-                    return Err(shape::malformed(&missing));
-                }
+                policies::check_new_policy(&preview(key, request, ctx), read, request.bypass_lockout_check, ctx)?;
                 read.text.clone()
             }
             None => policies::default_policy(ctx.namespace.account).into(),
@@ -98,6 +91,34 @@ impl Write for CreateKey {
     fn refused_by_key(what: KeyRefusal, _: &Self::Request, ctx: &RequestContext<'_>) -> ApiError {
         // Errors for a key that was never created do not include its ID.
         refusal(what, KeyId::default(), Self::ACTION, ctx)
+    }
+}
+
+/// Returns the key that a request would create, without its policy or key material, for evaluating a policy against it.
+fn preview(id: KeyId, request: &CreateKeyRequest, ctx: &RequestContext<'_>) -> EncryptionKey {
+    EncryptionKey {
+        uid: 0,
+        id,
+        account: ctx.namespace.account,
+        region: Some(ctx.namespace.region.clone()),
+        manager: KeyManager::Customer,
+        kind: match request.spec {
+            KeySpec::Symmetric => KeyKind::Symmetric,
+            KeySpec::Hmac(spec) => KeyKind::Hmac(spec),
+            KeySpec::Signing(spec) => KeyKind::Signing { spec, public_key: Arc::default() },
+        },
+        state: KeyState::Enabled,
+        created: ctx.now,
+        description: request.description.clone(),
+        policy: None,
+        tags: request.tags.clone(),
+        rotation: None,
+        material: Vec::new(),
+        rotations: Vec::new(),
+        changed_at: 0,
+        narrowed_at: 0,
+        tagged_at: 0,
+        ended_grants: Vec::new(),
     }
 }
 

@@ -9,7 +9,6 @@ mod crypto;
 mod grants;
 mod lifecycle;
 mod list;
-mod lockout;
 mod mac;
 pub(crate) mod maintenance;
 pub(crate) mod messages;

@@ -1,20 +1,20 @@
 //! KMS key policies. A policy is stored and returned as text.
 
-use policy::Policy;
-use state::KeyChange;
+use state::{EncryptionKey, KeyChange};
 use types::{AccountId, ApiError, ErrorCode, Namespace};
 
 use super::messages::{GetKeyPolicyInput, GetKeyPolicyOutput, PutKeyPolicyInput};
-use super::validate::{self as shape, GetKeyPolicyRequest, PutKeyPolicyRequest};
-use super::{arn_of, change, lockout, refusal_of};
+use super::validate::{self as shape, GetKeyPolicyRequest, ParsedPolicy, PutKeyPolicyRequest};
+use super::{change, refusal_of};
 use crate::iam::principals::missing_principal;
-use crate::pipeline::authorize::Authorized;
+use crate::pipeline::authorize::{Authorized, locks_out_of_key};
 use crate::pipeline::macros::use_case;
 use crate::pipeline::resource_id::find;
 use crate::pipeline::{Plan, Read, RequestContext, UseCase, Write};
 
 /// The only valid key policy name.
 pub(super) const DEFAULT_NAME: &str = "default";
+const LOCKS_OUT: &str = "The new key policy will not allow you to update the key policy in the future.";
 
 use_case! {
     PutKeyPolicy(PutKeyPolicyInput => PutKeyPolicyRequest) -> () = shape::put_key_policy;
@@ -24,13 +24,7 @@ impl Write for PutKeyPolicy {
     fn plan(request: &Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Plan<Self::Output>, ApiError> {
         let key = find(&request.key, ctx)?;
         let read = request.policy.as_ref().map_err(ApiError::clone)?;
-        check_no_deleted_principals(&read.policy, ctx)?;
-        if !request.bypass_lockout_check {
-            lockout::check_lockout(&read.policy, &arn_of(key.id, &ctx.namespace), &ctx.principal)?;
-        }
-        if let Some(missing) = missing_principal(&read.text, &read.policy, ctx) {
-            return Err(shape::malformed(&missing));
-        }
+        check_new_policy(key, read, request.bypass_lockout_check, ctx)?;
         Ok(change(key, KeyChange::Policy(read.text.clone())))
     }
 
@@ -43,11 +37,27 @@ impl Write for PutKeyPolicy {
     }
 }
 
-/// Rejects a policy that names a deleted user or role by its unique ID, with `MalformedPolicyDocument`.
-pub(super) fn check_no_deleted_principals(policy: &Policy, ctx: &RequestContext<'_>) -> Result<(), ApiError> {
-    let Some(id) = ctx.state().unknown_principal_id(policy) else { return Ok(()) };
-    let text = format!("Policy contains a statement with one or more invalid principals. {id} no longer exists.");
-    Err(ApiError::new(ErrorCode::MalformedPolicyDocument, text))
+/// Checks a policy that the caller wants to set on `key`.
+///
+/// # Errors
+/// `MalformedPolicyDocument` if it names a user or role that does not exist, or if the caller could not replace it.
+pub(super) fn check_new_policy(
+    key: &EncryptionKey,
+    new: &ParsedPolicy,
+    bypass_lockout_check: bool,
+    ctx: &RequestContext<'_>,
+) -> Result<(), ApiError> {
+    if let Some(id) = ctx.state().unknown_principal_id(&new.policy) {
+        let text = format!("Policy contains a statement with one or more invalid principals. {id} no longer exists.");
+        return Err(ApiError::new(ErrorCode::MalformedPolicyDocument, text));
+    }
+    if !bypass_lockout_check && locks_out_of_key(ctx, key, &new.policy)? {
+        return Err(ApiError::new(ErrorCode::MalformedPolicyDocument, LOCKS_OUT));
+    }
+    match missing_principal(&new.text, &new.policy, ctx) {
+        Some(missing) => Err(shape::malformed(&missing)),
+        None => Ok(()),
+    }
 }
 
 use_case! {
@@ -124,7 +134,7 @@ fn service_key_policy(namespace: &Namespace) -> String {
 
 #[cfg(test)]
 mod tests {
-    use policy::Kind;
+    use policy::{Kind, Policy};
     use types::Region;
 
     use super::*;

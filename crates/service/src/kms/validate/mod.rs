@@ -42,8 +42,8 @@ pub(crate) use lifecycle::{
     schedule_key_deletion, tag_key, untag_key, update_key_description,
 };
 pub(crate) use policies::{
-    GetKeyPolicyRequest, ListKeyPoliciesRequest, PutKeyPolicyRequest, get_key_policy, list_key_policies, malformed,
-    put_key_policy,
+    GetKeyPolicyRequest, ListKeyPoliciesRequest, ParsedPolicy, PutKeyPolicyRequest, get_key_policy, list_key_policies,
+    malformed, put_key_policy,
 };
 pub(crate) use signing::{
     GenerateMacRequest, Message, SignRequest, VerifyMacRequest, VerifyRequest, generate_mac, get_public_key, sign,

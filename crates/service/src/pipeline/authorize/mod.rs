@@ -266,6 +266,29 @@ pub(crate) fn locks_out(ctx: &RequestContext<'_>, target: &SecretTarget, policy:
     decide(ctx, Action::PutResourcePolicy, &object, None, &blocks).is_err()
 }
 
+/// Returns whether `policy`, as the policy of `key`, would prevent the caller from replacing it. Conditions are evaluated
+/// for the current request, except that the caller is free to choose the bypass flag of the next one.
+///
+/// # Errors
+/// Fails if the evaluation exhausts the request's budget.
+pub(crate) fn locks_out_of_key(
+    ctx: &RequestContext<'_>,
+    key: &EncryptionKey,
+    policy: &Policy,
+) -> Result<bool, ApiError> {
+    let policy = Arc::new(policy.clone().resolve(|arn| ctx.state().id_of_arn(arn)));
+    let object = Object::Key(KeyObject { policy: Some(&policy), ..KeyObject::found(key, ctx) });
+    for bypass in [false, true] {
+        let conditions = |keys: &mut Conditions<'_, '_>| keys.flag("kms:BypassPolicyLockoutSafetyCheck", bypass);
+        match decide(ctx, Action::PutKeyPolicy, &object, None, &conditions) {
+            Ok(_) => return Ok(false),
+            Err(denied) if denied.error.code == ErrorCode::AccessDenied => {}
+            Err(denied) => return Err(denied.error),
+        }
+    }
+    Ok(true)
+}
+
 /// Authorizes an additional action for an already authorized request.
 ///
 /// # Errors
@@ -519,8 +542,8 @@ fn resource_layer(ctx: &RequestContext<'_>, object: &Object<'_>) -> Option<Owned
         }
         // A service-managed key has no key policy. It is used only through the service, and any caller that may
         // describe keys may describe it.
-        Object::Key(KeyObject { key: Some(key), .. }) if key.manager == KeyManager::Customer => {
-            let policy = key.policy.as_ref().map(Document::parsed);
+        Object::Key(KeyObject { key: Some(key), policy, .. }) if key.manager == KeyManager::Customer => {
+            let policy = policy.cloned().or_else(|| key.policy.as_ref().map(Document::parsed));
             Some(OwnedResourceLayer { owner: key.account, rule: Rule::KeyPolicy, name: KEY_POLICY, policy })
         }
         Object::Role(object) => {

@@ -97,6 +97,8 @@ pub(crate) struct KeyObject<'v> {
     pub(crate) arn: String,
     /// `None` if the key does not exist.
     pub(crate) key: Option<&'v EncryptionKey>,
+    /// Overrides the key's stored policy.
+    pub(crate) policy: Option<&'v Arc<Policy>>,
     /// The alias by which the request refers to the key.
     pub(crate) alias: Option<&'v AliasName>,
     /// The encryption context.
@@ -142,7 +144,16 @@ impl<'v> KeyObject<'v> {
     }
 
     const fn new(arn: String, key: Option<&'v EncryptionKey>) -> Self {
-        Self { arn, key, alias: None, context: None, granting: None, retired: None, is_via_secrets: false }
+        Self {
+            arn,
+            key,
+            policy: None,
+            alias: None,
+            context: None,
+            granting: None,
+            retired: None,
+            is_via_secrets: false,
+        }
     }
 
     pub(crate) fn with_context(self, context: &'v BTreeMap<String, String>) -> Self {

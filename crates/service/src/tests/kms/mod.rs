@@ -3,6 +3,7 @@
 mod crypto;
 mod grants;
 mod list;
+mod lockout;
 mod policies;
 mod regions;
 mod rotation;
