@@ -3,7 +3,10 @@
 use std::collections::BTreeSet;
 
 use serde::Serialize;
+use types::Steps;
 
+use crate::action::Action;
+use crate::analysis_limits::TooComplex;
 use crate::compiled::{Compiled, CompiledStatement};
 use crate::condition::Condition;
 use crate::parser::{self, Malformed};
@@ -94,6 +97,19 @@ impl Policy {
             }
         }
         keys
+    }
+
+    /// Returns whether an Allow statement covers one of these actions, whatever its resources and conditions.
+    ///
+    /// # Errors
+    /// [`TooComplex`] if `steps` is exhausted.
+    pub fn has_allow_for_any(&self, steps: &Steps, actions: &[Action]) -> Result<bool, TooComplex> {
+        for statement in self.compiled.statements().iter().filter(|statement| statement.effect == Effect::Allow) {
+            if statement.actions.find(steps, actions.iter().map(|action| action.name()))?.is_some() {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 
     /// Returns whether the policy depends on a secret's mutable attributes: its tags or its rotation function.

@@ -3,7 +3,7 @@
 //! An administrator is a principal whose policies allow it to change the cluster or to grant permissions. Conditions,
 //! resources and permissions boundaries are ignored, since an extra log line is better than a missing one.
 
-use policy::{ActionPattern, Actions, Effect, Kind, Policy};
+use policy::{ANALYSIS_STEPS, Kind, Policy, Steps};
 use state::{CertificateName, Holder, IdentityChange, Owner, State};
 use types::{IdentityKind, Principal, UniqueId};
 
@@ -173,34 +173,8 @@ fn document_grants_admin(document: &str) -> bool {
 }
 
 fn grants_admin(policy: &Policy) -> bool {
-    let allows = |actions: &Actions, power: &Action| match actions {
-        Actions::Are(patterns) => patterns.iter().any(|pattern| may_match(pattern, power.name())),
-        Actions::AreNot(patterns) => !patterns.iter().any(|pattern| surely_matches(pattern, power.name())),
-    };
-    let mut allowing = policy.statements().iter().filter(|statement| statement.effect == Effect::Allow);
-    allowing.any(|statement| ADMIN_ACTIONS.iter().any(|power| allows(&statement.actions, power)))
-}
-
-/// Returns whether an action matches the part of a pattern before the first wildcard.
-fn may_match(pattern: &ActionPattern, action: &str) -> bool {
-    let Some(name) = name_in(pattern, action) else { return false };
-    match pattern.name.find(['*', '?']) {
-        Some(at) => name.get(..at).is_some_and(|start| start.eq_ignore_ascii_case(&pattern.name[..at])),
-        None => name.eq_ignore_ascii_case(&pattern.name),
-    }
-}
-
-/// Returns whether a pattern definitely matches an action. Only patterns with no wildcard or a trailing `*` are
-/// evaluated; all others count as no match.
-fn surely_matches(pattern: &ActionPattern, action: &str) -> bool {
-    let wildcard = pattern.name.find(['*', '?']);
-    wildcard.is_none_or(|at| &pattern.name[at..] == "*") && may_match(pattern, action)
-}
-
-/// Returns an action's name without its service prefix, if the pattern covers that service.
-fn name_in<'a>(pattern: &ActionPattern, action: &'a str) -> Option<&'a str> {
-    let (service, name) = action.split_once(':')?;
-    pattern.service.as_ref().is_none_or(|of| of == service).then_some(name)
+    // A policy that is too complex to analyze may grant anything.
+    policy.has_allow_for_any(&Steps::new(ANALYSIS_STEPS), ADMIN_ACTIONS).unwrap_or(true)
 }
 
 #[cfg(test)]
@@ -215,6 +189,8 @@ mod tests {
             (r#""Effect":"Allow","Action":["secretsmanager:*","Conclave:addnode"]"#, true),
             (r#""Effect":"Allow","Action":"iam:Attach*""#, true),
             (r#""Effect":"Allow","Action":"iam:*Policy""#, true),
+            (r#""Effect":"Allow","Action":"iam:*AccessKey*""#, false),
+            (r#""Effect":"Allow","NotAction":["iam:?*","conclave:**"]"#, false),
             (r#""Effect":"Allow","NotAction":"secretsmanager:*""#, true),
             (r#""Effect":"Allow","NotAction":["iam:*","conclave:*"]"#, false),
             (r#""Effect":"Allow","NotAction":["iam:*","conclave:*x"]"#, true),
