@@ -33,6 +33,8 @@ const AUTHENTICATED_KEYS: &[&str] = &[
     "iam:policyarn",
     "kms:bypasspolicylockoutsafetycheck",
     "kms:calleraccount",
+    "kms:customermasterkeyspec",
+    "kms:customermasterkeyusage",
     "kms:encryptioncontext:",
     "kms:encryptioncontextkeys",
     "kms:grantconstrainttype",

@@ -277,10 +277,7 @@ impl Target for CreateKeyRequest {
 
     fn conditions<'v>(&'v self, keys: &mut Conditions<'_, 'v>, _: &'v RequestContext<'_>) {
         keys.request_tags(&self.tags);
-        keys.set("kms:KeySpec", self.spec.name());
-        keys.set("kms:KeyUsage", self.spec.usage().name());
-        keys.set("kms:KeyOrigin", "AWS_KMS");
-        keys.flag("kms:MultiRegion", false);
+        keys.key_properties(self.spec);
         keys.flag("kms:BypassPolicyLockoutSafetyCheck", self.bypass_lockout_check);
     }
 }

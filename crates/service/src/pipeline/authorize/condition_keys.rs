@@ -7,7 +7,7 @@ use std::borrow::Cow;
 use jiff::Timestamp as Date;
 use policy::Context;
 use state::EncryptionKey;
-use types::{Principal, Tag, Timestamp};
+use types::{KeySpec, Principal, Tag, Timestamp};
 
 use super::object::{KeyObject, Object, SecretObject};
 use crate::pipeline::RequestContext;
@@ -64,6 +64,16 @@ impl<'c, 'v> Conditions<'c, 'v> {
             self.0.set(format!("aws:RequestTag/{}", tag.key), &*tag.value);
         }
         self.0.set_many("aws:TagKeys", tags.iter().map(|tag| &*tag.key));
+    }
+
+    /// Sets the keys that describe a KMS key of this spec, including the deprecated names that AWS still supports.
+    pub(crate) fn key_properties(&mut self, spec: KeySpec) {
+        self.set("kms:KeySpec", spec.name());
+        self.set("kms:CustomerMasterKeySpec", spec.name());
+        self.set("kms:KeyUsage", spec.usage().name());
+        self.set("kms:CustomerMasterKeyUsage", spec.usage().name());
+        self.set("kms:KeyOrigin", "AWS_KMS");
+        self.flag("kms:MultiRegion", false);
     }
 
     /// Sets the identity provider condition key `ISSUER:key`.
@@ -174,10 +184,7 @@ fn set_kms_keys<'v>(conditions: &mut Conditions<'_, 'v>, object: &'v KeyObject<'
 }
 
 fn set_kms_metadata_keys<'v>(conditions: &mut Conditions<'_, 'v>, key: &'v EncryptionKey, ctx: &'v RequestContext<'_>) {
-    conditions.set("kms:KeySpec", key.kind.spec().name());
-    conditions.set("kms:KeyUsage", key.kind.spec().usage().name());
-    conditions.set("kms:KeyOrigin", "AWS_KMS");
-    conditions.flag("kms:MultiRegion", false);
+    conditions.key_properties(key.kind.spec());
     conditions.tags("aws:ResourceTag/", &key.tags);
     let aliases = ctx.state().aliases_of(&key.id, None).map(|alias| alias.name.as_str());
     conditions.set_many("kms:ResourceAliases", aliases);

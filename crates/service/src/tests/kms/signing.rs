@@ -299,6 +299,8 @@ async fn policies_can_test_spec_usage_algorithm_and_message_type() {
         ("kms:KeySpec", "SYMMETRIC_DEFAULT", [false; 4]),
         ("kms:KeyUsage", "SIGN_VERIFY", [true, true, false, true]),
         ("kms:KeyUsage", "GENERATE_VERIFY_MAC", [false, false, true, false]),
+        ("kms:CustomerMasterKeySpec", "ECC_NIST_P256", [true, true, false, true]),
+        ("kms:CustomerMasterKeyUsage", "SIGN_VERIFY", [true, true, false, true]),
         ("kms:SigningAlgorithm", "ECDSA_SHA_256", [true, true, false, false]),
         ("kms:MessageType", "RAW", [true, false, false, false]),
         ("kms:MessageType", "DIGEST", [false, true, false, false]),
