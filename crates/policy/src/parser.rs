@@ -226,11 +226,12 @@ fn check_presence<E: Error>(wanted: bool, is_there: bool, element: &str) -> Resu
 }
 
 fn sid_of<E: Error>(sid: String, kind: Kind) -> Result<String, E> {
-    let is_valid = |c: char| c.is_ascii_alphanumeric() || (kind == Kind::Resource && " -_.".contains(c));
-    if sid.chars().all(is_valid) {
-        Ok(sid)
-    } else {
-        Err(E::custom("a Sid contains an invalid character: use only ASCII letters and digits"))
+    match kind {
+        Kind::Resource if sid.contains(char::is_control) => Err(E::custom("a Sid contains a control character")),
+        Kind::Identity | Kind::Trust if !sid.chars().all(|c| c.is_ascii_alphanumeric()) => {
+            Err(E::custom("a Sid contains an invalid character: use only ASCII letters and digits"))
+        }
+        _ => Ok(sid),
     }
 }
 

@@ -211,7 +211,7 @@ commands! {
         RegisterBoot: |state, _, command| state.register_boot(&command);
         /// Excludes a data directory that has lost acknowledged data.
         MarkReverted: |state, _, command| state.mark_reverted(command);
-        PutResourcePolicy on target: |state, by, command| state.put_resource_policy(by.index, command);
+        PutResourcePolicy on target from level: |state, by, command| state.put_resource_policy(by.index, command);
         DeleteResourcePolicy on target: |state, by, command| state.delete_resource_policy(by.index, &command);
         RemoveRegionsFromReplication on target: |state, by, command| state.remove_regions(by.index, &command);
         StopReplicationToReplica on target: |state, by, command| state.stop_replication(by.index, &command);

@@ -92,7 +92,7 @@ fn grammar_violations_are_rejected() {
         (&statement(&format!(r#"{REST},"Effect":"Deny""#)), "Effect appears twice"),
         (&statement(&format!(r#"{REST},"NotAction":"*""#)), "Action or NotAction appears twice"),
         (&statement(&format!(r#"{REST},"effect":"Deny""#)), "not an element of a statement"),
-        (&statement(&format!(r#"{REST},"Sid":"a/b""#)), "Sid"),
+        (&statement(&format!(r#"{REST},"Sid":"a\nb""#)), "Sid"),
         (&statement(r#""Effect":"allow","Principal":"*","Action":"*","Resource":"*""#), "neither Allow nor Deny"),
         (&statement(r#""Principal":"*","Action":"*","Resource":"*""#), "no Effect"),
         (&statement(r#""Effect":"Allow","Action":"*","Resource":"*""#), "no Principal"),

@@ -62,7 +62,7 @@ impl Monitoring {
 
 impl TopicSettings {
     pub(super) fn level(&self) -> Level {
-        let own = if self.policy.is_some() { POLICIES_SINCE } else { SINCE };
+        let own = self.policy.as_ref().map_or(SINCE, |policy| policy.level().max(POLICIES_SINCE));
         self.subscriptions.iter().map(super::Subscription::level).fold(own, Level::max)
     }
 }

@@ -15,6 +15,7 @@ use std::sync::Arc;
 use types::{ApiError, ErrorCode, Namespace, Region, Timestamp, limits};
 
 use crate::command::Command;
+use crate::iam::Document;
 use crate::outcome::{Applied, Outcome, Refusal};
 use crate::state::State;
 use crate::store::record::{RecordKey, RecordKind};
@@ -23,6 +24,8 @@ use crate::versioned_errors::Errors;
 
 /// The maximum number of records that a downgrade error lists.
 const MAX_LISTED_RECORDS: usize = 10;
+/// How to make a resource policy readable by older releases.
+const SID_REMEDY: &str = "use only ASCII letters, digits and spaces in the Sids of its policy";
 
 /// A cluster version, which gates the commands and records that may be written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -214,10 +217,18 @@ impl State {
         let named = |kind: &str, name: &str, home: &Namespace| {
             format!("{kind} {name:?} (account {}, {})", home.account, home.region)
         };
+        let blocks = |policy: Option<&Document>| policy.is_some_and(|policy| policy.level() == self.level());
         let monitoring = &self.monitoring;
         match key.kind {
             RecordKind::Alarm => find(&monitoring.alarms, key.id).map(|it| named("alarm", &it.name, &it.home)),
-            RecordKind::Topic => find(&monitoring.topics, key.id).map(|it| named("topic", &it.name, &it.home)),
+            RecordKind::Topic => find(&monitoring.topics, key.id).map(|it| {
+                let topic = named("topic", &it.name, &it.home);
+                if blocks(it.terms.policy.as_ref()) { format!("{topic} ({SID_REMEDY})") } else { topic }
+            }),
+            RecordKind::ResourcePolicy => {
+                let secret = self.secrets.get(&find(&self.policies, key.id)?.secret)?;
+                Some(format!("secret {} ({SID_REMEDY})", secret.arn.as_str()))
+            }
             RecordKind::MetricFilter => {
                 find(&monitoring.filters, key.id).map(|it| named("metric filter", &it.name, &it.home))
             }
@@ -225,6 +236,7 @@ impl State {
                 let region = it.region.as_ref().map_or("all regions", Region::as_str);
                 let hours = |ends: Timestamp| ends.since(now).as_secs().div_ceil(3_600);
                 let remedy = match it.deletion_date() {
+                    _ if blocks(it.policy.as_ref()) && self.is_open(it.account) => SID_REMEDY.to_owned(),
                     Some(ends) => format!("it is deleted in {} h", hours(ends)),
                     None if self.is_open(it.account) => "schedule its deletion, which takes at least 7 days".to_owned(),
                     None => {

@@ -56,5 +56,5 @@ pub use root::Cluster;
 pub use user::User;
 
 pub(crate) use index::IdentityIndex;
-pub(crate) use policy_document::{is_cross_account, names_cross_account_principals};
+pub(crate) use policy_document::{is_cross_account, names_cross_account_principals, resource_policy_level};
 pub(crate) use store::Identities;

@@ -13,8 +13,13 @@ use types::{AccountId, ApiError, UniqueId};
 
 use super::error::IdentityRefusal;
 use super::policy_cache::{Parsed, Source};
+use crate::cluster::level::Level;
 use crate::refusals::unknown_principal;
 use crate::state::State;
+
+/// The level from which a resource policy's `Sid` is free text. Older releases cannot parse such a policy, so they would
+/// deny everything.
+const FREE_TEXT_SID_SINCE: Level = Level(5);
 
 /// A policy's text and the context needed to parse it.
 ///
@@ -72,6 +77,11 @@ impl Document {
     /// Returns the parsed policy, which stays in memory at least as long as the caller holds it.
     pub fn parsed(&self) -> Arc<Policy> {
         self.policy.get(|| Source::new(self.kind, &self.text, &self.principals), || self.parse())
+    }
+
+    /// Returns the level that storing this resource policy requires.
+    pub(crate) fn level(&self) -> Level {
+        resource_policy_level(&self.text)
     }
 
     /// Returns the number of non-whitespace characters, which is what size quotas count.
@@ -154,6 +164,19 @@ impl State {
     }
 }
 
+/// Returns the level that storing a resource policy requires.
+pub(crate) fn resource_policy_level(text: &str) -> Level {
+    let is_free_text = |sid: &str| sid.contains(|c: char| !c.is_ascii_alphanumeric() && !" -_.".contains(c));
+    // A downgrade checks every stored policy, so avoid parsing. Without escape sequences, quotes delimit every string.
+    let mut candidates = text.split(r#""Sid""#).skip(1).filter_map(|rest| rest.split('"').nth(1));
+    if !text.contains('\\') && !candidates.any(is_free_text) {
+        return Level::FIRST;
+    }
+    let Ok(policy) = Policy::parse(text, Kind::Resource) else { return Level::FIRST };
+    let mut sids = policy.statements().iter().filter_map(|statement| statement.sid.as_deref());
+    if sids.any(is_free_text) { FREE_TEXT_SID_SINCE } else { Level::FIRST }
+}
+
 /// Returns `true` if a policy refers to principals outside `account`. If so, storing the same text twice may resolve
 /// them differently, and the account must not be able to observe that.
 pub(crate) fn names_cross_account_principals(text: &str, account: AccountId) -> bool {
@@ -172,6 +195,22 @@ mod tests {
     use policy::{Context, Layers, Named, Outcome, ResourceLayer, Rule, Subject, evaluate};
 
     use super::*;
+
+    #[test]
+    fn only_a_free_text_sid_raises_the_level() {
+        for (element, expected) in [
+            (r#""Sid":"Key admins - v1.0_a""#, Level::FIRST),
+            (r#""Sid":"\u0041""#, Level::FIRST),
+            (r#""Condition":{"StringEquals":{"a:b":["Sid","(c)"]}}"#, Level::FIRST),
+            (r#""Sid" : "Admins (ops)""#, FREE_TEXT_SID_SINCE),
+            (r#""Sid":"Schlüssel""#, FREE_TEXT_SID_SINCE),
+            (r#""S\u0069d":"a\u0028""#, FREE_TEXT_SID_SINCE),
+        ] {
+            let text = DENY_RESOURCE.replace(r#""Effect""#, &format!(r#"{element}, "Effect""#));
+            assert!(Policy::parse(&text, Kind::Resource).is_ok(), "{text}");
+            assert_eq!(resource_policy_level(&text), expected, "{text}");
+        }
+    }
 
     #[test]
     fn unparsable_policy_denies_everything() {

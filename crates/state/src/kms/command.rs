@@ -10,6 +10,7 @@ use super::grant::{GrantId, NewGrant};
 use super::key::{KeyManager, RotationKind};
 use super::kind::KeyKind;
 use crate::cluster::level::Level;
+use crate::iam::resource_policy_level;
 
 #[derive(Clone, PartialEq, Eq)]
 pub struct CreateKey {
@@ -89,8 +90,8 @@ pub struct RotateKey {
 }
 
 impl CreateKey {
-    pub(crate) const fn level(&self) -> Level {
-        KeyKind::level_of(self.kind.spec())
+    pub(crate) fn level(&self) -> Level {
+        KeyKind::level_of(self.kind.spec()).max(self.policy.as_deref().map_or(Level::FIRST, resource_policy_level))
     }
 }
 
@@ -98,6 +99,7 @@ impl ChangeKey {
     pub(crate) fn level(&self) -> Level {
         match &self.change {
             KeyChange::Grant(grant) => grant.terms.level(),
+            KeyChange::Policy(policy) => resource_policy_level(policy),
             _ => Level::FIRST,
         }
     }

@@ -228,7 +228,7 @@ impl Stored for EncryptionKey {
     }
 
     fn level(&self) -> Level {
-        KeyKind::level_of(self.kind.spec())
+        KeyKind::level_of(self.kind.spec()).max(self.policy.as_ref().map_or(Level::FIRST, Document::level))
     }
 
     fn check(&self, state: &State) -> Check {

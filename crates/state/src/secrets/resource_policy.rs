@@ -12,8 +12,9 @@ use std::sync::Arc;
 use policy::Policy;
 use types::{Principal, SecretArn};
 
+use crate::cluster::level::Level;
 use crate::command::Command;
-use crate::iam::{Document, names_cross_account_principals};
+use crate::iam::{Document, names_cross_account_principals, resource_policy_level};
 use crate::outcome::{Applied, Outcome};
 use crate::secrets::secret::{Secret, SecretUid};
 use crate::state::State;
@@ -36,6 +37,12 @@ pub struct PutResourcePolicy {
     pub target: SecretArn,
     /// The policy text, already validated by the proposer. Never empty.
     pub policy: Arc<str>,
+}
+
+impl PutResourcePolicy {
+    pub(crate) fn level(&self) -> Level {
+        resource_policy_level(&self.policy)
+    }
 }
 
 /// Deletes a secret's resource policy.
@@ -140,6 +147,10 @@ impl Stored for ResourcePolicy {
 
     fn number(&self) -> u64 {
         self.secret.0
+    }
+
+    fn level(&self) -> Level {
+        self.document.as_ref().map_or(Level::FIRST, Document::level)
     }
 
     fn check(&self, state: &State) -> Check {

@@ -10,4 +10,5 @@ mod cross_account;
 mod privileges;
 mod requests;
 mod resource_types;
+mod statement_ids;
 mod throttle;
