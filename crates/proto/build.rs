@@ -87,6 +87,7 @@ const SECRET_MESSAGES: &[(&str, &[&str])] = &[
     ("conclave.cluster.v1.SettingContent", &["setting_content"]),
     ("conclave.cluster.v1.Credential", &[]),
     ("conclave.cluster.v1.AddProvider", &[]),
+    ("conclave.cluster.v1.ResetKeyPolicyRequest", &["keyfile_key"]),
     ("conclave.cluster.v1.ChangeKeyringResponse", &["shares"]),
     ("conclave.cluster.v1.CreateBackupResponse", &[]),
     ("conclave.cluster.v1.RewrapBackupRequest", &[]),

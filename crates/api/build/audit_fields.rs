@@ -260,6 +260,7 @@ pub(crate) const RECORDED: &[&str] = &[
     "TransitiveTagKeys",
     "TreatMissingData",
     "Trusted",
+    "UnsealProvider",
     "Unset",
     "TtlSeconds",
     "UpdateDate",

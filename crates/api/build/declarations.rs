@@ -84,6 +84,7 @@ pub(crate) const SECRET: &[&str] = &[
     "authentication_code2",
     "client_secret",
     "device_code",
+    "keyfile_key",
     "new_password",
     "old_password",
     "passphrase",

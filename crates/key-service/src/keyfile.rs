@@ -85,9 +85,10 @@ impl Keyfile {
         &self.path
     }
 
-    fn key(&self) -> Result<LockedKey, ProviderError> {
-        let key = read_key(&self.path, self.rule)?;
-        if fingerprint(&key) != self.id {
+    /// Reads the key from the file.
+    pub fn key(&self) -> Result<KeyfileKey, ProviderError> {
+        let key = KeyfileKey::new(read_key(&self.path, self.rule)?);
+        if key.id != self.id {
             return Err(ProviderError::Changed { path: self.path.clone() });
         }
         Ok(key)
@@ -104,12 +105,11 @@ impl RootKeyProvider for Keyfile {
     }
 
     fn wrap(&self, root: &RootKey, aad: &[u8]) -> Result<Vec<u8>, ProviderError> {
-        Ok(committing_aead::wrap_key(&random::bytes(), &NAME, &self.key()?, aad, root.expose_secret()))
+        self.key()?.wrap(root, aad)
     }
 
     fn unwrap(&self, wrapped: &[u8], aad: &[u8]) -> Result<RootKey, ProviderError> {
-        let root = committing_aead::unwrap_key(&NAME, &self.key()?, aad, wrapped);
-        root.map(RootKey::from_secret).map_err(|_| ProviderError::Refused)
+        self.key()?.unwrap(wrapped, aad)
     }
 
     fn health(&self) -> Result<(), ProviderError> {
@@ -122,6 +122,56 @@ impl Unattended for Keyfile {}
 impl fmt::Debug for Keyfile {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Keyfile").field("path", &self.path).field("id", &self.id).finish()
+    }
+}
+
+/// The key of a [`Keyfile`] in memory. It acts as the same provider.
+pub struct KeyfileKey {
+    key: LockedKey,
+    id: String,
+}
+
+impl KeyfileKey {
+    /// Returns `None` unless there are exactly 32 bytes.
+    pub fn from_bytes(bytes: &[u8]) -> Option<Self> {
+        Some(Self::new(LockedKey::copy_from(bytes.try_into().ok()?)))
+    }
+
+    fn new(key: LockedKey) -> Self {
+        Self { id: fingerprint(&key), key }
+    }
+
+    pub fn expose_secret(&self) -> &[u8] {
+        self.key.expose_secret()
+    }
+}
+
+impl RootKeyProvider for KeyfileKey {
+    fn id(&self) -> &str {
+        &self.id
+    }
+
+    fn kind(&self) -> ProviderKind {
+        ProviderKind::Keyfile
+    }
+
+    fn wrap(&self, root: &RootKey, aad: &[u8]) -> Result<Vec<u8>, ProviderError> {
+        Ok(committing_aead::wrap_key(&random::bytes(), &NAME, &self.key, aad, root.expose_secret()))
+    }
+
+    fn unwrap(&self, wrapped: &[u8], aad: &[u8]) -> Result<RootKey, ProviderError> {
+        let root = committing_aead::unwrap_key(&NAME, &self.key, aad, wrapped);
+        root.map(RootKey::from_secret).map_err(|_| ProviderError::Refused)
+    }
+
+    fn health(&self) -> Result<(), ProviderError> {
+        Ok(())
+    }
+}
+
+impl fmt::Debug for KeyfileKey {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("KeyfileKey")
     }
 }
 

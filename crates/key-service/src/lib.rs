@@ -64,7 +64,7 @@ pub use crate::idempotency::IdempotencyKey;
 pub use crate::key_material::KeyMaterial;
 pub use crate::key_term_limits::{TermBounds, TermDue};
 pub use crate::key_term_proof::TermPublicKey;
-pub use crate::keyfile::Keyfile;
+pub use crate::keyfile::{Keyfile, KeyfileKey};
 pub use crate::keyring::{
     ChangeError, Keyring, KeyringError, KeyringFormatError, ProviderReport, UnsealError, Unsealed, VerifyError,
 };

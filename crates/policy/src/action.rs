@@ -369,6 +369,8 @@ actions! {
     ChangeKeyring = "conclave:ChangeKeyring", Root;
     /// Checks that each provider can unwrap the root key.
     VerifyProviders = "conclave:VerifyProviders", Operator;
+    /// Restores the default policy of a KMS key in any account. The caller must also present an unseal provider.
+    ResetKeyPolicy = "conclave:ResetKeyPolicy", Root;
 }
 
 /// Actions on resource types that Conclave does not have, such as instance profiles. Clients call them before deleting
@@ -442,9 +444,9 @@ impl Action {
     }
 
     /// Returns whether only the root principal may perform the action, regardless of policies. Anyone who controls the
-    /// CAs can issue themselves root's certificate or impersonate a node.
+    /// CAs can issue themselves root's certificate or impersonate a node, and a reset overrides any key policy.
     pub const fn is_root_only(self) -> bool {
-        matches!(self, Self::SetAuthority | Self::SetClientAuthority)
+        matches!(self, Self::SetAuthority | Self::SetClientAuthority | Self::ResetKeyPolicy)
     }
 
     /// Returns whether the action administers the cluster, which only the bootstrap account may do. Read consistency

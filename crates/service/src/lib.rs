@@ -79,6 +79,7 @@ pub use console::{ConsoleEndpoint, LoadSample, Permission, Permissions, SessionT
 pub use console::{SsoCallback, SsoGrant, SsoProvider, SsoRedirect, SsoRequest, SsoRole};
 pub use iam::policy_lint::{FindingKind, PolicyFinding, PolicyKind, policy_findings};
 pub use key_service::ProviderKind;
+pub use kms::policy_reset::PresentedCredentials;
 pub use kms::shredding::{KeyLifecycle, KeyRemains, ShredStatus};
 pub use operations::{Request, UseCases};
 pub use pipeline::audit::rotation_event::{RotationEvent, RotationEventKind};

@@ -5,6 +5,7 @@ mod alarm_isolation;
 pub(crate) mod builtin_policies;
 mod certificate_revocation;
 mod credential_revocation;
+mod key_policy_reset;
 mod mtls;
 mod name_spoofing;
 mod peer_port;

@@ -312,6 +312,15 @@ impl KeyCustody for Custody {
         };
         Ok(keyring.verify(&available.refs()).into_iter().map(report).collect())
     }
+
+    fn verify_possession(
+        &self,
+        current: Option<&state::Keyring>,
+        presented: &service::PresentedCredentials,
+        key_created: Timestamp,
+    ) -> Result<ProviderName, String> {
+        super::possession::verify(&self.keys, &self.keyring(current)?, presented, key_created)
+    }
 }
 
 impl KeyringEditor for Custody {

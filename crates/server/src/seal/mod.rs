@@ -5,6 +5,7 @@
 
 pub(crate) mod keyring;
 pub(crate) mod known_peers;
+mod possession;
 pub(crate) mod providers;
 pub(crate) mod root_certificates;
 pub(crate) mod sealed;

@@ -26,6 +26,7 @@ use super::backups::{RetainedBackupFields, kept_backups};
 use super::cluster::ClusterWide;
 use super::keyring_delivery::{PendingMember, wait_for_members};
 use super::use_case::Administration;
+use crate::kms::policy_reset::PresentedCredentials;
 use crate::pipeline::authorize::{Authorized, Object, Target};
 use crate::pipeline::caller::{Caller, ServiceResponse};
 use crate::pipeline::macros::{no_resource, use_case};
@@ -285,6 +286,18 @@ pub trait KeyCustody: Send + Sync {
     /// # Errors
     /// A message that describes the invalid credential.
     fn verify(&self, given: &[UnsealCredential]) -> Result<Vec<ProviderReport>, String>;
+
+    /// Returns the provider that the caller has shown to hold, in order to reset the policy of a key that was created at
+    /// `key_created`. Never uses this node's own providers.
+    ///
+    /// # Errors
+    /// A message that tells the operator what to present.
+    fn verify_possession(
+        &self,
+        current: Option<&Keyring>,
+        presented: &PresentedCredentials,
+        key_created: Timestamp,
+    ) -> Result<ProviderName, String>;
 }
 
 impl Service {
@@ -326,7 +339,7 @@ impl Providers {
     ///
     /// Once started, the work runs to completion and holds the lock, even if the caller stops waiting. A failure takes
     /// at least [`MIN_FAILURE_TIME`], to slow down guessing.
-    async fn with_custody<T: Send + 'static>(
+    pub(crate) async fn with_custody<T: Send + 'static>(
         &self,
         work: impl FnOnce(&dyn KeyCustody) -> Result<T, String> + Send + 'static,
     ) -> Result<T, ApiError> {
@@ -536,7 +549,7 @@ impl Administration for VerifyProviders {
 
 no_resource!(VerifyProvidersRequest);
 
-fn given(credentials: Option<Vec<CredentialInput>>) -> Result<Vec<UnsealCredential>, ApiError> {
+pub(crate) fn given(credentials: Option<Vec<CredentialInput>>) -> Result<Vec<UnsealCredential>, ApiError> {
     let credentials = credentials.unwrap_or_default();
     if credentials.len() > limits::CREDENTIALS_PER_REQUEST {
         return Err(ApiError::validation("credentials: too many were supplied"));
@@ -662,6 +675,15 @@ mod tests {
             std::thread::yield_now();
             self.inside.fetch_sub(1, Ordering::SeqCst);
             Ok(Vec::new())
+        }
+
+        fn verify_possession(
+            &self,
+            _: Option<&Keyring>,
+            _: &PresentedCredentials,
+            _: Timestamp,
+        ) -> Result<ProviderName, String> {
+            Err("no".to_owned())
         }
     }
 

@@ -14,6 +14,7 @@ pub(crate) mod maintenance;
 pub(crate) mod messages;
 mod pagination;
 mod policies;
+pub(crate) mod policy_reset;
 mod rotation;
 pub(crate) mod shredding;
 mod signer;
@@ -43,6 +44,7 @@ pub(crate) use lifecycle::{
 pub(crate) use list::{ListKeyPolicies, ListKeyRotations, ListKeys, ListResourceTags};
 pub(crate) use mac::{GenerateMac, VerifyMac};
 pub(crate) use policies::{GetKeyPolicy, PutKeyPolicy};
+pub(crate) use policy_reset::ResetKeyPolicy;
 pub(crate) use rotation::{DisableKeyRotation, EnableKeyRotation, GetKeyRotationStatus, RotateKeyOnDemand};
 pub(crate) use signer::Signer;
 pub(crate) use signing::{GetPublicKey, Sign, Verify};

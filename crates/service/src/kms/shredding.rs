@@ -11,7 +11,7 @@ use api::{ToValue, Value, responses};
 use consensus::{Holdings, Replica};
 use types::{ApiError, ErrorCode, KeyId, NodeId, Principal, Timestamp};
 
-use super::validate::key_id;
+use super::validate::key_in_any_account;
 use crate::admin::use_case::Administration;
 use crate::pipeline::authorize::Authorized;
 use crate::pipeline::caller::{Caller, ServiceResponse};
@@ -144,12 +144,8 @@ pub(crate) struct ShredStatusRequest {
 
 no_resource!(ShredStatusRequest);
 
-/// Parses the key ID or key ARN.
 fn parse(input: ShredStatusInput) -> Result<ShredStatusRequest, ApiError> {
-    let key = input.key_id.unwrap_or_default();
-    let id = key.rsplit_once(":key/").map_or(key.as_str(), |(_, id)| id);
-    let key = key_id(id).ok_or_else(|| ApiError::validation("Specify the key by its ID or ARN."))?;
-    Ok(ShredStatusRequest { key })
+    Ok(ShredStatusRequest { key: key_in_any_account(&input.key_id.unwrap_or_default())? })
 }
 
 use_case! {

@@ -66,8 +66,8 @@ use crate::kms::{
     DisableKeyRotation, EnableKey, EnableKeyRotation, Encrypt, GenerateDataKey, GenerateDataKeyWithoutPlaintext,
     GenerateMac, GenerateRandom, GetKeyPolicy, GetKeyRotationStatus, GetPublicKey, ListAliases, ListGrants,
     ListKeyPolicies, ListKeyRotations, ListKeys, ListResourceTags, ListRetirableGrants, PutKeyPolicy, ReEncrypt,
-    RetireGrant, RevokeGrant, RotateKeyOnDemand, ScheduleKeyDeletion, Sign, TagKey, UntagKey, UpdateAlias,
-    UpdateKeyDescription, Verify, VerifyMac,
+    ResetKeyPolicy, RetireGrant, RevokeGrant, RotateKeyOnDemand, ScheduleKeyDeletion, Sign, TagKey, UntagKey,
+    UpdateAlias, UpdateKeyDescription, Verify, VerifyMac,
 };
 use crate::pipeline::UseCase;
 use crate::pipeline::authorize::Action;
@@ -522,6 +522,7 @@ operations! {
     administer SealCluster;
     administer ChangeKeyring;
     administer VerifyProviders;
+    administer ResetKeyPolicy;
     read DescribeBackups;
     administer ListBackups;
     administer RewrapBackup;

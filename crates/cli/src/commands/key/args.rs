@@ -6,6 +6,7 @@ use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::{Args, Subcommand};
 use types::{AliasName, KeySpec, SigningAlgorithm};
 
+use crate::commands::seal::key_policy::ResetArgs;
 use crate::commands::secret::args::{FreshnessArgs, InlineValueArgs};
 use crate::commands::secret::policy::DocumentArgs;
 use crate::connection::Connection;
@@ -278,6 +279,7 @@ impl KeyCommand {
             Self::Create(_)
             | Self::List { .. }
             | Self::Alias(_)
+            | Self::Policy(KeyPolicyCommand::Reset(_))
             | Self::Grant(GrantCommand::Retire { .. })
             | Self::Decrypt { .. }
             | Self::ReEncrypt { .. } => None,
@@ -409,6 +411,8 @@ pub(crate) enum KeyPolicyCommand {
         #[command(flatten)]
         connection: Connection,
     },
+    /// Restore the default policy of a locked key. Requires root and an unseal provider.
+    Reset(ResetArgs),
 }
 
 #[derive(Debug, Subcommand)]

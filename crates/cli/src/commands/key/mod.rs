@@ -396,6 +396,7 @@ async fn policy(command: KeyPolicyCommand, output: Output) -> anyhow::Result<()>
             keys(&connection)?.put_key_policy(key_id, policy, bypass_policy_lockout_safety_check).await?;
             done(output)
         }
+        KeyPolicyCommand::Reset(args) => super::seal::key_policy::reset(args, output).await,
         KeyPolicyCommand::Get { key_id, connection } => {
             let policy = keys(&connection)?.get_key_policy(key_id).await?;
             output

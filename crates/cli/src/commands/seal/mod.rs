@@ -4,6 +4,7 @@
 
 pub(crate) mod args;
 mod display;
+pub(super) mod key_policy;
 mod nodes;
 mod unseal;
 

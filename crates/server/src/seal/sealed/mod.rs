@@ -513,6 +513,13 @@ impl Seal for SealedService {
     ) -> Result<Response<pb::VerifyProvidersResponse>, Status> {
         sealed()
     }
+
+    async fn reset_key_policy(
+        &self,
+        _: tonic::Request<pb::ResetKeyPolicyRequest>,
+    ) -> Result<Response<pb::ResetKeyPolicyResponse>, Status> {
+        sealed()
+    }
 }
 
 fn app(node: &Arc<SealedNode>, stopping: &CancellationToken, spawner: &Spawner) -> Router {

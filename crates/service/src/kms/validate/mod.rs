@@ -159,6 +159,12 @@ pub(crate) fn key_id(text: &str) -> Option<KeyId> {
     text.parse().ok().filter(|_| text.len() == HYPHENATED)
 }
 
+/// Parses the key ID or key ARN in an administrative request. Key IDs are unique across accounts and regions.
+pub(crate) fn key_in_any_account(text: &str) -> Result<KeyId, ApiError> {
+    let id = text.rsplit_once(":key/").map_or(text, |(_, id)| id);
+    key_id(id).ok_or_else(|| ApiError::validation("Specify the key by its ID or ARN."))
+}
+
 fn take_key_id(constraints: &mut Constraints, path: &str, given: Option<String>) -> String {
     constraints.required(path, given, 1..=limits::KMS_KEY_ID_CHARS)
 }

@@ -16,7 +16,8 @@ use super::object::{KeyObject, Object, SecretObject};
 use super::{Action, Decision, Denied, Effect, Target, access_denied_error, decide};
 use crate::pipeline::RequestContext;
 
-const ROOT_ONLY: &str = "because only root may change the certificate authorities or add an unseal provider";
+const ROOT_ONLY: &str =
+    "because only root may change the certificate authorities, add an unseal provider or reset a key policy";
 
 impl RequestContext<'_> {
     /// Returns whether the request runs in the caller's own account.

@@ -175,7 +175,12 @@ pub(crate) fn authorize_any(
         Some(denied) => Err(denied),
         None => decide(ctx, action, &object, request.resource(), &|keys| request.conditions(keys, ctx)),
     };
-    let resource = object.recorded(ctx, decided.is_ok());
+    let resource = if action == Action::ResetKeyPolicy && decided.is_ok() {
+        // The key's owner has granted nothing, but must still receive a copy of the audit record.
+        object.arn().map(|arn| Resource::from_arn(arn.to_owned()))
+    } else {
+        object.recorded(ctx, decided.is_ok())
+    };
     match decided {
         Ok(decision) => {
             *trace = Some(Decision { resource, ..decision });

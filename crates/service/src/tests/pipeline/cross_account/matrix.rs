@@ -104,6 +104,7 @@ pub(crate) const NAMELESS: &[&str] = &[
     "conclave:SealCluster",
     "conclave:ChangeKeyring",
     "conclave:VerifyProviders",
+    "conclave:ResetKeyPolicy",
     "conclave:CreateAccount",
     "conclave:ListAccounts",
     "conclave:CloseAccount",

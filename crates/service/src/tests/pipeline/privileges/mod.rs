@@ -147,7 +147,7 @@ async fn only_auditors_and_administrators_read_other_accounts_trails() {
 #[tokio::test]
 async fn no_policy_grants_a_way_to_root() {
     let people = holder_of(BuiltInPolicy::AdministratorAccess);
-    for action in [Action::SetClientAuthority, Action::SetAuthority] {
+    for action in [Action::SetClientAuthority, Action::SetAuthority, Action::ResetKeyPolicy] {
         let error = decide(&people, &people.ann, action, &ClusterWide).unwrap_err();
         assert!(error.code == ErrorCode::AccessDenied && error.message.contains("only root"), "{error}");
         decide(&people, &people.world.caller, action, &ClusterWide).unwrap();
