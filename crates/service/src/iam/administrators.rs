@@ -55,36 +55,36 @@ const ADMIN_ACTIONS: &[Action] = &[
 /// Describes the subject of a change that affects root or an administrator, or returns `None` for any other change.
 /// `state` is the state before the change.
 pub(crate) fn admin_change_subject(change: &IdentityChange, state: &State) -> Option<String> {
+    let steps = &Steps::new(ANALYSIS_STEPS);
     let of = |id: &UniqueId| arn(id, state);
     let with = |id: &UniqueId, policy| Some(format!("{}, {}", of(id)?, state.policy_arn(policy)?));
     match change {
         IdentityChange::AttachPolicy { to: id, policy } | IdentityChange::DetachPolicy { from: id, policy } => {
             with(id, *policy)
-                .filter(|_| state.load_managed_policy(*policy).is_some_and(|named| grants_admin(&named.policy)))
+                .filter(|_| state.load_managed_policy(*policy).is_some_and(|named| grants_admin(&named.policy, steps)))
         }
-        IdentityChange::PutInlinePolicy { of: id, name, document } => {
-            of(id).filter(|_| document_grants_admin(document) || inline_policy_grants_admin(id, name, state))
-        }
+        IdentityChange::PutInlinePolicy { of: id, name, document } => of(id)
+            .filter(|_| document_grants_admin(document, steps) || inline_policy_grants_admin(id, name, state, steps)),
         IdentityChange::DeleteInlinePolicy { of: id, name } => {
-            of(id).filter(|_| inline_policy_grants_admin(id, name, state))
+            of(id).filter(|_| inline_policy_grants_admin(id, name, state, steps))
         }
         IdentityChange::AddUserToGroup { user, group } | IdentityChange::RemoveUserFromGroup { user, group } => {
             let both = format!("{}, {}", of(user)?, of(group)?);
-            Some(both).filter(|_| administers(group, state))
+            Some(both).filter(|_| administers(group, state, steps))
         }
         IdentityChange::CreatePolicyVersion { policy, document, set_default: true } => {
-            of(policy).filter(|_| document_grants_admin(document) || administers(policy, state))
+            of(policy).filter(|_| document_grants_admin(document, steps) || administers(policy, state, steps))
         }
         IdentityChange::SetDefaultPolicyVersion { policy, version } => {
             let next = state.managed_policy(policy)?.version(*version)?;
-            of(policy).filter(|_| grants_admin(&next.document.parsed()) || administers(policy, state))
+            of(policy).filter(|_| grants_admin(&next.document.parsed(), steps) || administers(policy, state, steps))
         }
         IdentityChange::UpdateTrustPolicy { role: id, .. }
         | IdentityChange::SetBoundary { of: id, .. }
-        | IdentityChange::DeleteBoundary(id) => of(id).filter(|_| administers(id, state)),
-        IdentityChange::CreateAccessKey { owner, id, .. } => of_owner(owner, id.as_str(), state),
+        | IdentityChange::DeleteBoundary(id) => of(id).filter(|_| administers(id, state, steps)),
+        IdentityChange::CreateAccessKey { owner, id, .. } => of_owner(owner, id.as_str(), state, steps),
         IdentityChange::UpdateAccessKey { id, .. } | IdentityChange::DeleteAccessKey(id) => {
-            of_owner(&state.access_key(id)?.owner, id.as_str(), state)
+            of_owner(&state.access_key(id)?.owner, id.as_str(), state, steps)
         }
         IdentityChange::BindCertificate(new) => of_certificate(&new.name, &new.holder, state),
         IdentityChange::UnbindCertificate(name) => of_certificate(name, &state.binding(name)?.holder, state),
@@ -128,10 +128,10 @@ fn arn(id: &UniqueId, state: &State) -> Option<String> {
     }
 }
 
-fn of_owner(owner: &Owner, key: &str, state: &State) -> Option<String> {
+fn of_owner(owner: &Owner, key: &str, state: &State, steps: &Steps) -> Option<String> {
     let owner = match owner {
         Owner::Root(account) => Principal::Root(*account).arn(),
-        Owner::User(id) => arn(id, state).filter(|_| administers(id, state))?,
+        Owner::User(id) => arn(id, state).filter(|_| administers(id, state, steps))?,
     };
     Some(format!("{owner}, {key}"))
 }
@@ -147,34 +147,34 @@ fn of_certificate(name: &CertificateName, holder: &Holder, state: &State) -> Opt
 
 /// Returns whether an identity is an administrator through its own policies or those of its groups. For a managed
 /// policy, returns whether it grants administrative access.
-fn administers(id: &UniqueId, state: &State) -> bool {
+fn administers(id: &UniqueId, state: &State, steps: &Steps) -> bool {
     if id.kind() == IdentityKind::Policy {
         let in_force = state.managed_policy(id).and_then(|policy| policy.default_version());
-        return in_force.is_some_and(|version| grants_admin(&version.document.parsed()));
+        return in_force.is_some_and(|version| grants_admin(&version.document.parsed(), steps));
     }
     let by_own = state.permissions(id).is_some_and(|permissions| {
-        permissions.inline.iter().any(|inline| grants_admin(&inline.document.parsed()))
+        permissions.inline.iter().any(|inline| grants_admin(&inline.document.parsed(), steps))
             || permissions
                 .attached
                 .iter()
                 .filter_map(|attached| state.load_managed_policy(*attached))
-                .any(|named| grants_admin(&named.policy))
+                .any(|named| grants_admin(&named.policy, steps))
     });
-    by_own || state.user(id).is_some_and(|user| user.groups.iter().any(|group| administers(group, state)))
+    by_own || state.user(id).is_some_and(|user| user.groups.iter().any(|group| administers(group, state, steps)))
 }
 
-fn inline_policy_grants_admin(of: &UniqueId, name: &types::PolicyName, state: &State) -> bool {
+fn inline_policy_grants_admin(of: &UniqueId, name: &types::PolicyName, state: &State, steps: &Steps) -> bool {
     let inline = state.permissions(of).and_then(|permissions| permissions.inline_named(name));
-    inline.is_some_and(|inline| grants_admin(&inline.document.parsed()))
+    inline.is_some_and(|inline| grants_admin(&inline.document.parsed(), steps))
 }
 
-fn document_grants_admin(document: &str) -> bool {
-    Policy::parse(document, Kind::Identity).is_ok_and(|policy| grants_admin(&policy))
+fn document_grants_admin(document: &str, steps: &Steps) -> bool {
+    Policy::parse(document, Kind::Identity).is_ok_and(|policy| grants_admin(&policy, steps))
 }
 
-fn grants_admin(policy: &Policy) -> bool {
+fn grants_admin(policy: &Policy, steps: &Steps) -> bool {
     // A policy that is too complex to analyze may grant anything.
-    policy.has_allow_for_any(&Steps::new(ANALYSIS_STEPS), ADMIN_ACTIONS).unwrap_or(true)
+    policy.has_allow_for_any(steps, ADMIN_ACTIONS).unwrap_or(true)
 }
 
 #[cfg(test)]
@@ -204,7 +204,7 @@ mod tests {
         ] {
             let document = format!(r#"{{"Version":"2012-10-17","Statement":{{{statement},"Resource":"*"}}}}"#);
             assert!(Policy::parse(&document, Kind::Identity).is_ok(), "{document}");
-            assert_eq!(document_grants_admin(&document), expected, "{document}");
+            assert_eq!(document_grants_admin(&document, &Steps::new(ANALYSIS_STEPS)), expected, "{document}");
         }
     }
 }
