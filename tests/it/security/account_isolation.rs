@@ -7,7 +7,7 @@ use uuid::Uuid;
 use crate::aws::model;
 
 const FIRST: &str = "123456789012";
-const TENANT: &str = "210987654321";
+pub(super) const TENANT: &str = "210987654321";
 
 /// A cluster with two accounts, and a root client for each account on every node.
 struct Tenants {
@@ -33,7 +33,7 @@ impl Tenants {
     }
 }
 
-async fn call_ok(client: &SignedClient, operation: &str, body: Value) -> Value {
+pub(super) async fn call_ok(client: &SignedClient, operation: &str, body: Value) -> Value {
     let response = client.call(operation, &body).await.unwrap();
     assert!(response.status.is_success(), "{operation}: {}", response.body);
     response.json().unwrap()

@@ -21,6 +21,8 @@ pub(crate) trait Administration: UseCase {
     const WITHOUT_QUORUM: bool = false;
     /// False if the operation neither changes other nodes nor reports on them.
     const CONTACTS_PEERS: bool = true;
+    /// True if the operation fails while the audit trail cannot accept records, as an ordinary write does.
+    const REQUIRES_AUDIT: bool = false;
 
     /// Describes the affected members or keys for the audit record and the log. Returns `None` if the operation does
     /// not change any.
@@ -64,7 +66,10 @@ impl Service {
         caller: &Caller,
         input: U::Input,
     ) -> Result<ServiceResponse<U::Output>, ApiError> {
-        let mut record = self.pipeline.open_record(U::ACTION, caller).for_administration();
+        let mut record = self.pipeline.open_record(U::ACTION, caller);
+        if !U::REQUIRES_AUDIT {
+            record = record.for_administration();
+        }
         let result = self.administer_recorded::<U>(caller, input, &mut record).await;
         if let Ok(response) = &result {
             record.capture_response(&response.output, response.applied_index);
@@ -83,6 +88,9 @@ impl Service {
         let request = U::parse(input, &ctx.namespace)?;
         record.subject = U::subject(&request);
         let authorized = authorize(&ctx, U::ACTION, &request, &mut record.decision)?;
+        if U::REQUIRES_AUDIT {
+            record.check_recordable()?;
+        }
         let (principal, applied_index) = (ctx.principal.clone(), ctx.index());
         // A compaction may take twenty minutes. Holding this snapshot would pin all of its secrets in memory.
         drop(ctx);

@@ -83,6 +83,8 @@ fn parse(input: ResetKeyPolicyInput, _: &Namespace) -> Result<ResetKeyPolicyRequ
 }
 
 impl Administration for ResetKeyPolicy {
+    const REQUIRES_AUDIT: bool = true;
+
     fn subject(request: &ResetKeyPolicyRequest) -> Option<String> {
         Some(format!("policy of key {}", request.key))
     }
