@@ -28,6 +28,8 @@ use crate::support::server::{Running, server};
 /// The number of times that an old majority comes back.
 const RETURNS: usize = 2;
 const MAX_RETURN_DELAY_MS: u64 = 1_000;
+/// Nodes notice only pauses of five seconds or more, and a scripted recovery can be quicker.
+const MIN_ABSENCE: Duration = Duration::from_secs(6);
 /// The number of times that `--apply` is killed.
 const KILLS: usize = 4;
 /// The number of five-node clusters that lose three nodes.
@@ -194,6 +196,7 @@ async fn returning_majority_loses_no_acknowledged_write() {
             true => old.iter().for_each(|id| cluster.pause(*id).unwrap()),
             false => cluster.kill_9(&old).unwrap(),
         }
+        let earliest_return = tokio::time::Instant::now() + MIN_ABSENCE;
         recover_and_start(&cluster, survivor, &[]).await;
         if random.bool() {
             cluster.kill_9(&[survivor]).unwrap();
@@ -204,6 +207,7 @@ async fn returning_majority_loses_no_acknowledged_write() {
         let writers: Vec<_> = (1..=3).map(|id| (id, write_through(&cluster, id, &stop))).collect();
         tokio::time::sleep(Duration::from_millis(random.u64(0..MAX_RETURN_DELAY_MS))).await;
         if is_suspended {
+            tokio::time::sleep_until(earliest_return).await;
             old.iter().for_each(|id| cluster.resume(*id).unwrap());
             let is_fenced = |id: &u64| {
                 let log = fs::read_to_string(cluster.node(*id).unwrap().log).unwrap();

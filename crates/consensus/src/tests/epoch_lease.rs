@@ -26,6 +26,21 @@ async fn expired_lease_cannot_be_extended() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn pause_voids_a_longer_lease() {
+    let lease = EpochLease::new(10 * SECOND, Arc::new(TestClock::default()));
+    let before = lease.uptime.wakeups();
+    lease.renew(before);
+    for _ in 0..10 {
+        advance(SECOND).await;
+        assert!(lease.has_lease());
+    }
+    advance(5 * SECOND).await;
+    assert!(!lease.extend() && !lease.has_lease());
+    lease.renew(before);
+    assert!(!lease.has_lease(), "the response predates the pause");
+}
+
+#[tokio::test(start_paused = true)]
 async fn only_a_jump_ahead_voids_the_lease() {
     let (lease, clock) = lease();
     let before = lease.uptime.wakeups();

@@ -23,7 +23,8 @@ pub(crate) struct EpochLease {
     pub(crate) surveying: Arc<tokio::sync::Mutex<()>>,
     /// The lease is void while this node must wait for another history.
     pub(crate) conflicts: Conflicts,
-    /// The lease is void after a suspension, which the monotonic clock does not count.
+    /// The lease is void after a suspension, which the monotonic clock does not count, and after a pause, which a
+    /// lease that was stretched for a slow network can outlast.
     pub(crate) uptime: Uptime,
 }
 
@@ -59,7 +60,7 @@ impl EpochLease {
         self.renewed.lock().is_some_and(|renewal| self.is_recent(renewal) && renewal.wakeups == wakeups)
     }
 
-    /// Returns whether the lease is valid, or void only because of a suspension or a clock step.
+    /// Returns whether the lease is valid, or void only because of a suspension, a pause or a clock step.
     pub(crate) fn was_in_contact(&self) -> bool {
         self.renewed.lock().is_some_and(|renewal| self.is_recent(renewal))
     }

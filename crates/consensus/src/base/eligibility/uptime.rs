@@ -71,7 +71,7 @@ impl Uptime {
         Self { clock, observed: Mutex::new(Observed { finished: Vec::new(), current, at: Instant::now(), wakeups: 0 }) }
     }
 
-    /// Returns how often the process may have been suspended.
+    /// Returns how often the process may have been suspended or paused.
     pub(crate) fn wakeups(&self) -> u64 {
         self.observe().wakeups
     }
@@ -91,10 +91,10 @@ impl Uptime {
         let (at, now) = (Instant::now(), self.clock.system());
         let elapsed = at.saturating_duration_since(observed.at);
         let expected = observed.current.to.plus(elapsed);
-        let is_ahead = now.since(expected) >= MIN_JUMP;
-        if is_ahead || expected.since(now) >= MIN_JUMP || elapsed >= MIN_PAUSE {
+        let has_woken = now.since(expected) >= MIN_JUMP || elapsed >= MIN_PAUSE;
+        if has_woken || expected.since(now) >= MIN_JUMP {
             observed.start_period(now);
-            observed.wakeups += u64::from(is_ahead);
+            observed.wakeups += u64::from(has_woken);
         }
         (observed.at, observed.current.to) = (at, now);
         observed
