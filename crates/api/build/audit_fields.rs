@@ -207,6 +207,7 @@ pub(crate) const RECORDED: &[&str] = &[
     "RetiringPrincipal",
     "RetiringServicePrincipal",
     "Revision",
+    "RevokeSessions",
     "Role",
     "RoleArn",
     "RoleId",

@@ -84,6 +84,7 @@ impl State {
             return true;
         }
         self.principal_unchanged_since(principal, decided_at)
+            && !self.may_use_revoked_token(principal, decided_at)
             && self.owner_is_open(principal, command)
             && self.regions_unchanged_since(principal, decided_at)
             && self.identities_unchanged_since(command, decided_at)

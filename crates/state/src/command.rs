@@ -223,7 +223,7 @@ commands! {
         /// Destroys keys whose deletion windows have expired.
         PurgeKeys: |state, by, command| Ok(state.purge_keys(by.index, &command));
         /// Distributes a new keyring to all nodes.
-        SetKeyring: |state, by, command| state.set_keyring(by.index, command);
+        SetKeyring from level: |state, by, command| state.set_keyring(by.index, command);
         /// Re-encrypts stored keys under a newer barrier key term.
         Reseal from level: |state, by, command| Ok(state.reseal(by.index, command));
         /// Changes an IAM identity.

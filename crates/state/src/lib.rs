@@ -110,6 +110,7 @@ pub use cluster::setting_keys::{SettingKey, SettingKind};
 pub use cluster::settings::{SealedSetting, SetSettings, Setting, Settings};
 pub use cluster::storage_quota::{ReserveUsage, StorageQuotas};
 pub use cluster::time_repair::RepairTime;
+pub use cluster::token_revocation::TokenRevocation;
 pub use command::{
     Access, Bootstrap, Command, CreateSecret, DeleteMode, DeleteSecret, Envelope, Proposal, Purge, PutSecretValue,
     RestoreSecret, TagResource, Touch, UntagResource, UpdateSecret, UpdateSecretVersionStage,

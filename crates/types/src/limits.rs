@@ -479,6 +479,8 @@ pub const SHORT_SESSION_SECS: u32 = 3_600;
 /// Allowed duration of a user's own session.
 pub const USER_SESSION_SECS: std::ops::RangeInclusive<i64> = 900..=129_600;
 pub const DEFAULT_USER_SESSION_SECS: u32 = 43_200;
+/// No token or ticket lives this long: the longest session, plus an hour for clocks that disagree.
+pub const TOKEN_LIFETIME: Duration = Duration::from_secs(USER_SESSION_SECS.end().unsigned_abs() + 3_600);
 /// Size of a session token's claims, which must fit in the request headers when base64-encoded.
 pub const SESSION_CLAIM_BYTES: usize = 6 << 10;
 pub const SESSION_TOKEN_CHARS: usize = 12 << 10;

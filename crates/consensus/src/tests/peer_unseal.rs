@@ -100,8 +100,13 @@ async fn keyring_reaches_current_and_future_nodes() {
     let (leader, _) = cluster.leader_and_followers().await;
     let bytes = |text: &str| Arc::from(text.as_bytes());
     for revision in [1, 2] {
-        let command =
-            Command::SetKeyring(SetKeyring { revision, sealed: bytes("keyring"), terms: bytes(""), retires: false });
+        let command = Command::SetKeyring(SetKeyring {
+            revision,
+            sealed: bytes("keyring"),
+            terms: bytes(""),
+            retires: false,
+            revokes_tokens_before: None,
+        });
         let receipt = cluster.propose_on(leader, proposal(100 + revision, command)).await.unwrap();
         assert!(receipt.outcome.is_ok(), "{:?}", receipt.outcome);
         for node in cluster.all() {

@@ -35,6 +35,7 @@ pub(super) fn output(input: &dyn Any) -> Option<Box<dyn Output>> {
             need_old_providers,
             lack_new_providers: Vec::new(),
             pending_members: vec![service::PendingMember { id: NodeId(3), reason: "it is sealed" }],
+            sessions_revoked: false,
         })
     } else if input.is::<VerifyProvidersInput>() {
         let report = ProviderReport { provider: shamir(), result: Err("it is not available".to_owned()) };

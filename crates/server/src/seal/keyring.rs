@@ -163,7 +163,7 @@ impl Custody {
         })?;
         let mut shares = Vec::new();
         match change {
-            KeyringChange::RotateBarrier => {
+            KeyringChange::RotateBarrier { .. } => {
                 let newer = keyring.add_term(&unsealed.root, now()).map_err(rejected)?;
                 *chain = unsealed.barrier.extend_chain(chain, &newer);
                 ensure_capacity(keyring, chain)?;
@@ -331,7 +331,8 @@ impl KeyringEditor for Custody {
     }
 
     fn rotate(&self, current: Option<&state::Keyring>) -> Result<ChangedTerms, String> {
-        let PreparedKeyring { sealed, terms, .. } = self.prepare(current, &KeyringChange::RotateBarrier, &[])?;
+        let change = KeyringChange::RotateBarrier { revoke_sessions: false };
+        let PreparedKeyring { sealed, terms, .. } = self.prepare(current, &change, &[])?;
         Ok(ChangedTerms { sealed, terms })
     }
 
@@ -579,7 +580,15 @@ mod tests {
 
     fn revision(revision: u64, keyring: &Keyring) -> state::Keyring {
         let (sealed, terms) = (keyring.encode().into(), Vec::<u8>::new().into());
-        state::Keyring { revision, sealed, terms, at: Timestamp::from_millis(0), index: 0, retired_at: 0 }
+        state::Keyring {
+            revision,
+            sealed,
+            terms,
+            at: Timestamp::from_millis(0),
+            index: 0,
+            retired_at: 0,
+            token_revocation: None,
+        }
     }
 
     #[test]

@@ -339,7 +339,13 @@ async fn set_keyring<R: Replicated>(
     retires: bool,
 ) -> Result<(), String> {
     let ChangedTerms { sealed, terms } = changed;
-    let set = SetKeyring { revision: base.revision + 1, sealed: sealed.into(), terms: terms.into(), retires };
+    let set = SetKeyring {
+        revision: base.revision + 1,
+        sealed: sealed.into(),
+        terms: terms.into(),
+        retires,
+        revokes_tokens_before: None,
+    };
     propose(pipeline, base.index, Command::SetKeyring(set)).await.map(drop)
 }
 

@@ -17,7 +17,7 @@ use api::{Entries, Value, responses};
 use consensus::{Proposal, ProposeError, Receipt, Replica};
 use key_service::{ProviderKind, ProviderName};
 use policy::Scope;
-use state::{Applied, BackupProgress, Command, Keyring, Refusal, RetainedBackups, SetKeyring};
+use state::{Applied, BackupProgress, Command, Keyring, Refusal, RetainedBackups, SetKeyring, TokenRevocation};
 use tokio::sync::Mutex;
 use types::{ApiError, ErrorCode, Namespace, NodeId, Plaintext, Principal, ProposalId, Timestamp, limits};
 use zeroize::Zeroizing;
@@ -97,7 +97,10 @@ pub enum NewProvider {
 /// A change to the keyring.
 pub enum KeyringChange {
     /// Starts a new barrier key term.
-    RotateBarrier,
+    RotateBarrier {
+        /// Whether to reject the tokens of all older terms at once.
+        revoke_sessions: bool,
+    },
     /// Replaces the root key, keeping the same providers.
     RotateRoot,
     AddProvider(NewProvider),
@@ -109,7 +112,8 @@ impl KeyringChange {
     fn subject(&self) -> String {
         let added = |kind: ProviderKind| format!("new {kind} provider");
         match self {
-            Self::RotateBarrier => "new barrier term".to_owned(),
+            Self::RotateBarrier { revoke_sessions: false } => "new barrier term".to_owned(),
+            Self::RotateBarrier { revoke_sessions: true } => "new barrier term, all sessions revoked".to_owned(),
             Self::RotateRoot => "new root key".to_owned(),
             Self::AddProvider(NewProvider::Keyfile) => added(ProviderKind::Keyfile),
             Self::AddProvider(NewProvider::Passphrase { .. }) => added(ProviderKind::Passphrase),
@@ -161,6 +165,7 @@ pub struct ChangeKeyringOutput {
     pub lack_new_providers: Vec<RetainedBackups>,
     /// The members that still have an older keyring.
     pub pending_members: Vec<PendingMember>,
+    pub sessions_revoked: bool,
 }
 
 /// A node's keyring and the ways to unseal it.
@@ -245,6 +250,7 @@ responses! {
         "NeedOldProviders": Entries(&changed.need_old_providers, |retained, to| to(Value::Object(&RetainedBackupFields(retained)))),
         "LackNewProviders": Entries(&changed.lack_new_providers, |retained, to| to(Value::Object(&RetainedBackupFields(retained)))),
         "PendingMembers": changed.pending_members,
+        "SessionsRevoked": changed.sessions_revoked,
     }
     PendingMember: |member| {
         "Id": member.id.0,
@@ -424,7 +430,7 @@ impl Target for ChangeKeyringRequest {
 
     fn scope(&self) -> Option<Scope> {
         Some(match self.params.0 {
-            KeyringChange::RotateBarrier => Scope::RotateBarrier,
+            KeyringChange::RotateBarrier { .. } => Scope::RotateBarrier,
             KeyringChange::RotateRoot => Scope::RotateRoot,
             KeyringChange::AddProvider(_) => Scope::AddProvider,
             KeyringChange::RemoveProvider(_) => Scope::RemoveProvider,
@@ -456,6 +462,10 @@ impl Administration for ChangeKeyring {
     ) -> Result<ChangeKeyringOutput, ApiError> {
         let (replica, deadline) = (service.replica(), Instant::now() + KEYRING_CHANGE_TIMEOUT);
         let published = replica.read_barrier(deadline).await.map_err(crate::pipeline::no_quorum)?;
+        let sessions_revoked = matches!(request.params.0, KeyringChange::RotateBarrier { revoke_sessions: true });
+        if sessions_revoked {
+            published.state.require_level(TokenRevocation::SINCE)?;
+        }
         let current = published.state.keyring().cloned();
         let revision = current.as_ref().map_or(0, |keyring| keyring.revision) + 1;
         let params = request.params.clone();
@@ -473,6 +483,7 @@ impl Administration for ChangeKeyring {
                 sealed: sealed.into(),
                 terms: terms.into(),
                 retires: false,
+                revokes_tokens_before: sessions_revoked.then_some(barrier_term),
             }),
         };
         let receipt = propose_until_known(replica, proposal, deadline).await?;
@@ -493,6 +504,7 @@ impl Administration for ChangeKeyring {
                     need_old_providers,
                     lack_new_providers,
                     pending_members,
+                    sessions_revoked,
                 })
             }
             Ok(_) => Err(ErrorCode::InternalService.into()),
@@ -570,7 +582,9 @@ fn text(secret: &Plaintext) -> Result<Zeroizing<String>, ApiError> {
 
 fn change(input: ChangeKeyringInput) -> Result<KeyringChange, ApiError> {
     Ok(match (input.rotate_barrier, input.rotate_root, input.add_provider, input.remove_provider) {
-        (Some(_), None, None, None) => KeyringChange::RotateBarrier,
+        (Some(rotation), None, None, None) => {
+            KeyringChange::RotateBarrier { revoke_sessions: rotation.revoke_sessions.unwrap_or_default() }
+        }
         (None, Some(_), None, None) => KeyringChange::RotateRoot,
         (None, None, Some(new), None) => KeyringChange::AddProvider(new_provider(new)?),
         (None, None, None, Some(removed)) => KeyringChange::RemoveProvider(provider(removed)?),

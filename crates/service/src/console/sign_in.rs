@@ -285,7 +285,8 @@ impl<R: Replicated> Pipeline<R> {
         record: &mut OpenRecord<'_>,
     ) -> Result<(Claims, Origin), ApiError> {
         let link = Session::of_ticket(self.barrier(), own.state(), Purpose::Link, token);
-        let authenticated = link.and_then(|link| Authenticated::in_session(Arc::new(link), own.state(), own.now).ok());
+        let authenticated =
+            link.and_then(|link| Authenticated::in_session(Arc::new(link), own.barrier, own.state(), own.now).ok());
         let Some(Authenticated { principal, session: Some(link) }) = authenticated else {
             return Err(self.reject_anonymous(own.caller.peer, unauthenticated_error(USED_LINK)));
         };
@@ -401,7 +402,8 @@ impl<R: Replicated> Pipeline<R> {
 /// Also records the session's ID.
 pub(super) fn admit(own: &RequestContext<'_>, session: Session, record: &mut OpenRecord<'_>) -> Result<(), ApiError> {
     let session = Arc::new(session);
-    let Authenticated { principal, .. } = Authenticated::in_session(session.clone(), own.state(), own.now)?;
+    let Authenticated { principal, .. } =
+        Authenticated::in_session(session.clone(), own.barrier, own.state(), own.now)?;
     let namespace = Namespace { account: session.account, region: own.namespace.region.clone() };
     let mut ctx = own.as_principal(principal, &namespace);
     ctx.session = Some(session.clone());

@@ -18,6 +18,7 @@ use types::{AccessKeyId, KeyId, Timestamp, limits};
 use crate::cluster::certificate_authority::AuthorityRole;
 use crate::cluster::level::Level;
 use crate::cluster::settings::Settings;
+use crate::cluster::token_revocation::TokenRevocation;
 use crate::command::Command;
 use crate::iam::account::AccountChange;
 use crate::iam::{AccessKey, IdentityChange, MfaDevice, sso};
@@ -41,6 +42,7 @@ pub struct Keyring {
     pub index: u64,
     /// The log index at which barrier key terms were last retired, or 0 if none has been.
     pub retired_at: u64,
+    pub token_revocation: Option<TokenRevocation>,
 }
 
 /// Replaces the keyring on all nodes.
@@ -56,6 +58,8 @@ pub struct SetKeyring {
     /// True if this keyring drops terms that the previous one had. Any command that was prepared earlier and carries
     /// encrypted keys then fails with `Conflict`.
     pub retires: bool,
+    /// Revokes all sessions, and every token under a barrier key term before this one.
+    pub revokes_tokens_before: Option<u32>,
 }
 
 /// Identifies a key in the state that is encrypted under a barrier key term.
@@ -101,6 +105,13 @@ pub struct Reseal {
 }
 
 debug_as_name!(Keyring, SetKeyring, Resealed, Reseal);
+
+impl SetKeyring {
+    /// See [`Command::level`].
+    pub(crate) const fn level(&self) -> Level {
+        if self.revokes_tokens_before.is_some() { TokenRevocation::SINCE } else { Level::FIRST }
+    }
+}
 
 impl Reseal {
     /// See [`Command::level`].
@@ -148,7 +159,7 @@ impl State {
     }
 
     pub(crate) fn set_keyring(&mut self, index: u64, command: SetKeyring) -> Outcome {
-        let SetKeyring { revision, sealed, terms, retires } = command;
+        let SetKeyring { revision, sealed, terms, retires, revokes_tokens_before } = command;
         let (before, retired_at) =
             self.keyring.as_ref().map_or((0, 0), |keyring| (keyring.revision, keyring.retired_at));
         if before.checked_add(1) != Some(revision) || self.cluster.is_none() {
@@ -158,7 +169,10 @@ impl State {
             return Err(KeyRefusal::KeyringTooLong.into());
         }
         let retired_at = if retires { index } else { retired_at };
-        self.keyring = Some(Arc::new(Keyring { revision, sealed, terms, at: self.time, index, retired_at }));
+        let at = self.time;
+        let revocation = revokes_tokens_before.map(|term| TokenRevocation { term, index, at });
+        let token_revocation = revocation.or_else(|| self.token_revocation());
+        self.keyring = Some(Arc::new(Keyring { revision, sealed, terms, at, index, retired_at, token_revocation }));
         Ok(Applied::KeyringSet { revision })
     }
 

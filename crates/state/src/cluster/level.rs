@@ -206,7 +206,8 @@ impl State {
     }
 
     fn records_blocking(&self, to: Level, now: Timestamp) -> Vec<RecordKey> {
-        self.records_above(to).into_iter().chain(self.revocations_blocking(to, now)).collect()
+        let revocations = self.revocations_blocking(to, now).chain(self.token_revocation_blocking(to, now));
+        self.records_above(to).into_iter().chain(revocations).collect()
     }
 
     /// Returns the user-facing name of a record that can block a downgrade.
@@ -267,6 +268,10 @@ impl State {
                     it.subject, it.provider
                 )
             }),
+            RecordKind::Keyring => self.token_revocation().map(|it| {
+                let hours = it.until().since(now).as_secs().div_ceil(3_600);
+                format!("the sessions that `rotate-barrier --revoke-sessions` revoked (they expire in {hours} h)")
+            }),
             RecordKind::Authority => {
                 find(&self.authorities, key.id).map(|it| format!("the rotated {} CA", it.role.name()))
             }
@@ -309,6 +314,7 @@ impl State {
             self.downgrade_quotas(to);
             self.downgrade_settings(to);
             self.downgrade_sso(to);
+            self.downgrade_token_revocation(to);
         }
         if to == Level::FIRST {
             self.clear_certificates();

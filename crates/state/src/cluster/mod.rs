@@ -15,3 +15,4 @@ pub(crate) mod setting_keys;
 pub(crate) mod settings;
 pub(crate) mod storage_quota;
 pub(crate) mod time_repair;
+pub(crate) mod token_revocation;

@@ -78,7 +78,11 @@ impl Present {
             Record::Proposal(result) => self.cap([&mut Arc::make_mut(result).at]),
             Record::Grant(grant) => self.cap([&mut Arc::make_mut(grant).created]),
             Record::DestroyedKey(key) => self.cap([&mut Arc::make_mut(key).at]),
-            Record::Keyring(keyring) => self.cap([&mut Arc::make_mut(keyring).at]),
+            Record::Keyring(keyring) => {
+                let keyring = Arc::make_mut(keyring);
+                self.cap([&mut keyring.at]);
+                self.cap(keyring.token_revocation.as_mut().map(|it| &mut it.at));
+            }
             Record::User(user) => self.cap([&mut Arc::make_mut(user).created]),
             Record::Group(group) => self.cap([&mut Arc::make_mut(group).created]),
             Record::Role(role) => self.cap([&mut Arc::make_mut(role).created]),

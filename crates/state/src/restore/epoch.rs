@@ -223,7 +223,8 @@ impl State {
             let (revision, retired_at) =
                 self.keyring.as_ref().map_or((0, 0), |before| (before.revision, before.retired_at));
             let revision = revision.saturating_add(1);
-            Arc::new(Keyring { revision, sealed, terms, at: self.time, index, retired_at })
+            let token_revocation = self.token_revocation();
+            Arc::new(Keyring { revision, sealed, terms, at: self.time, index, retired_at, token_revocation })
         });
         let (parent, parent_index) = (self.lineage(), from_index);
         let ancestors = self.ancestry().take(MAX_ANCESTORS).collect();

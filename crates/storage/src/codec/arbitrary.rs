@@ -393,9 +393,11 @@ fn key_command() -> impl Strategy<Value = Command> {
             .prop_map(|(keys, not_after)| Command::PurgeKeys(PurgeKeys { keys, not_after })),
         rewrap_data_keys().prop_map(Command::RewrapDataKeys),
         wrap_for_replica().prop_map(Command::WrapForReplica),
-        (any::<u64>(), bytes(), possibly_no_bytes(), any::<bool>()).prop_map(|(revision, sealed, terms, retires)| {
-            Command::SetKeyring(SetKeyring { revision, sealed, terms, retires })
-        }),
+        (any::<u64>(), bytes(), possibly_no_bytes(), any::<(bool, Option<u32>)>()).prop_map(
+            |(revision, sealed, terms, (retires, revokes_tokens_before))| {
+                Command::SetKeyring(SetKeyring { revision, sealed, terms, retires, revokes_tokens_before })
+            }
+        ),
         vec(resealed(), 0..4).prop_map(|keys| Command::Reseal(Reseal { keys })),
         set_quota().prop_map(Command::SetQuota),
         any::<u64>().prop_map(|stored_bytes| Command::SetDefaultQuota(SetDefaultQuota { stored_bytes })),
@@ -771,9 +773,10 @@ pub(crate) fn record() -> impl Strategy<Value = (RecordKey, Record)> {
             }
         ),
         rewrap_job().prop_map(move |job| (key(RecordKind::Rewrap, job.key_uid, 0), Record::Rewrap(Arc::new(job)))),
-        (any::<u64>(), bytes(), possibly_no_bytes(), timestamp(), any::<(u64, u64)>()).prop_map(
-            move |(revision, sealed, terms, at, (index, retired_at))| {
-                let keyring = Keyring { revision, sealed, terms, at, index, retired_at };
+        (any::<u64>(), bytes(), possibly_no_bytes(), timestamp(), any::<(u64, u64, Option<u32>)>()).prop_map(
+            move |(revision, sealed, terms, at, (index, retired_at, term))| {
+                let token_revocation = term.map(|term| state::TokenRevocation { term, index, at });
+                let keyring = Keyring { revision, sealed, terms, at, index, retired_at, token_revocation };
                 (key(RecordKind::Keyring, 0, 0), Record::Keyring(Arc::new(keyring)))
             }
         ),

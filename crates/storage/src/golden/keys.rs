@@ -83,7 +83,13 @@ pub(super) fn key_commands() -> Vec<(&'static str, Command)> {
     };
     let last = RewrapDataKeys { next: None, secrets: 0, failed: 0, rewraps: Vec::new(), ..step.clone() };
     let keyring = |terms, retires| {
-        Command::SetKeyring(SetKeyring { revision: 2, sealed: sealed_bytes("a sealed keyring"), terms, retires })
+        Command::SetKeyring(SetKeyring {
+            revision: 2,
+            sealed: sealed_bytes("a sealed keyring"),
+            terms,
+            retires,
+            revokes_tokens_before: None,
+        })
     };
     let resealed = |key| Resealed { key, from: sealed_bytes("under term 1"), to: sealed_bytes("under term 2") };
     let material = SealedKey::Material { key: key_id(), number: 3 };
@@ -268,6 +274,7 @@ pub(super) fn records_of_keys() -> Vec<(&'static str, RecordKey, Record)> {
         at: at(1),
         index: 300,
         retired_at: 0,
+        token_revocation: None,
     };
     let after_retirement = state::Keyring { retired_at: 300, ..keyring.clone() };
     let everywhere = DestroyedKey { region: None, ..destroyed.clone() };

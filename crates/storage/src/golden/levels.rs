@@ -71,6 +71,31 @@ fn level_5_matches_golden() {
 }
 
 #[test]
+fn token_revocation_matches_golden() {
+    let golden = Golden::parse(include_str!("../../../../tests/golden/storage/level-5.txt"));
+    let sealed: Arc<[u8]> = [7].into();
+    let set = state::SetKeyring {
+        revision: 2,
+        sealed: sealed.clone(),
+        terms: [].into(),
+        retires: false,
+        revokes_tokens_before: Some(3),
+    };
+    let envelope = envelope_of(Command::SetKeyring(set));
+    golden.check("revoke-tokens", &encode_envelope(&envelope));
+    assert_eq!(decode_envelope(golden.bytes("revoke-tokens")), Ok(envelope));
+
+    let at = Timestamp::from_millis(5);
+    let token_revocation = Some(state::TokenRevocation { term: 3, index: 4, at });
+    let keyring =
+        state::Keyring { revision: 2, sealed, terms: [].into(), at, index: 4, retired_at: 0, token_revocation };
+    let record = Record::Keyring(Arc::new(keyring));
+    golden.check("token-revocation", &encode_record(&record));
+    let key = RecordKey { kind: RecordKind::Keyring, id: 0, part: 0 };
+    assert_eq!(decode_record(key, golden.bytes("token-revocation")), Ok(record));
+}
+
+#[test]
 fn key_kinds_match_golden() {
     let golden = Golden::parse(include_str!("../../../../tests/golden/storage/key-kinds.txt"));
     let command = key_commands().into_iter().find(|(name, _)| *name == "create-bare-key");

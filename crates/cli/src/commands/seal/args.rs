@@ -48,8 +48,12 @@ pub(crate) enum LiveCommand {
     Provider(ProviderCommand),
     /// Rotate the encryption barrier key.
     ///
-    /// Starts a new barrier key term, under which all new data is encrypted.
+    /// Starts a new barrier key term, under which all new data is encrypted. Existing sessions remain valid.
     RotateBarrier {
+        /// Revoke all sessions in all accounts, and stop older barrier keys from issuing new ones. Use this after a
+        /// copy of the data was stolen.
+        #[arg(long)]
+        revoke_sessions: bool,
         #[command(flatten)]
         attended: AttendedArgs,
         #[command(flatten)]

@@ -34,11 +34,15 @@ pub(super) fn changed(changed: &pb::ChangeKeyringResponse, output: Output) -> an
         "need_old_providers": changed.need_old_providers.iter().map(retained_json).collect::<Vec<_>>(),
         "lack_new_providers": changed.lack_new_providers.iter().map(retained_json).collect::<Vec<_>>(),
         "pending_members": changed.pending_members.iter().map(pending_json).collect::<Vec<_>>(),
+        "sessions_revoked": changed.sessions_revoked,
     });
     output.print(&json, |out| {
         writeln!(out, "keyring {}, barrier key term {}", changed.revision, changed.barrier_term)?;
         changed.providers.iter().try_for_each(|provider| writeln!(out, "  {}", provider_text(provider)))?;
         write_shares(out, &changed.shares.iter().map(String::as_str).collect::<Vec<_>>())?;
+        if changed.sessions_revoked {
+            writeln!(out, "revoked all sessions in all accounts")?;
+        }
         write_retained_backups(out, changed)
     })?;
     for pb::PendingMember { id, reason } in &changed.pending_members {
@@ -189,6 +193,7 @@ mod tests {
                 need_old_providers,
                 lack_new_providers,
                 pending_members: Vec::new(),
+                sessions_revoked: false,
             };
             let mut out = Vec::new();
             write_retained_backups(&mut out, &changed).unwrap();

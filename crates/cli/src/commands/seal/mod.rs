@@ -37,11 +37,17 @@ pub(crate) fn run(command: LiveCommand, output: Output) -> anyhow::Result<()> {
                 unseal::unseal(&mut Nodes::accepting(&connection, accept_certificate)?, attended, output).await
             }
             LiveCommand::Provider(command) => provider(command, output).await,
-            LiveCommand::RotateBarrier { attended, connection } => {
+            LiveCommand::RotateBarrier { revoke_sessions, attended, connection } => {
                 let nodes = Nodes::of(&connection)?;
-                let change = Change::RotateBarrier(pb::RotateBarrier {});
+                let change = Change::RotateBarrier(pb::RotateBarrier { revoke_sessions });
                 let credentials = credentials(&nodes, attended, ShareSets::OneSet).await?;
-                display::changed(&nodes.change(change, credentials).await?, output)
+                let changed = nodes.change(change, credentials).await?;
+                anyhow::ensure!(
+                    changed.sessions_revoked || !revoke_sessions,
+                    "the barrier key was rotated, but no session was revoked, because the node runs a release before \
+                     0.5.0. Upgrade the cluster, and run the command again"
+                );
+                display::changed(&changed, output)
             }
             LiveCommand::RotateRoot { attended, connection } => {
                 let nodes = Nodes::of(&connection)?;

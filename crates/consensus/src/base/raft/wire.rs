@@ -254,7 +254,15 @@ pub(crate) fn keyring_to(keyring: &state::Keyring) -> pb::Keyring {
 pub(crate) fn keyring_from(keyring: pb::Keyring) -> state::Keyring {
     let pb::Keyring { revision, sealed, terms } = keyring;
     let (sealed, terms) = (Arc::from(&sealed[..]), Arc::from(&terms[..]));
-    state::Keyring { revision, sealed, terms, at: Timestamp::from_millis(0), index: 0, retired_at: 0 }
+    state::Keyring {
+        revision,
+        sealed,
+        terms,
+        at: Timestamp::from_millis(0),
+        index: 0,
+        retired_at: 0,
+        token_revocation: None,
+    }
 }
 
 #[cfg(test)]

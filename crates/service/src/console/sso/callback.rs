@@ -135,7 +135,8 @@ impl<R: Replicated> Pipeline<R> {
         record.check_recordable()?;
         let published = self.replicated.read_barrier(deadline(caller)).await.map_err(no_quorum)?;
         let state = &published.state;
-        let flow: Flow = open_payload(self.barrier(), state, Purpose::SsoFlow, callback.ticket.expose_secret())
+        let ticket = callback.ticket.expose_secret();
+        let flow: Flow = open_payload(self.barrier(), state, Purpose::SsoFlow, ticket, self.clock.latest())
             .ok_or_else(|| self.reject_anonymous(caller.peer, rejected(NO_TICKET)))?;
         // Anyone can get a ticket and make the node call the provider, so failures count as failed authentications.
         let claim = self.throttle.enter_claim(caller, &flow.id)?;

@@ -187,7 +187,7 @@ impl<R: Replicated> Pipeline<R> {
             let published = self.replicated.read_barrier(deadline(caller)).await.map_err(no_quorum)?;
             let own = self.system_view_in_first_account(caller, published)?;
             let code = input.device_code.as_ref().map_or(&[][..], Plaintext::expose_secret);
-            let device: Device = open_payload(self.barrier(), own.state(), Purpose::DeviceCode, code)
+            let device: Device = open_payload(self.barrier(), own.state(), Purpose::DeviceCode, code, own.now)
                 .ok_or_else(|| self.reject_anonymous(caller.peer, rejected(INVALID)))?;
             Ok::<_, ApiError>((turn, own, device))
         }
@@ -222,7 +222,7 @@ impl<R: Replicated> Pipeline<R> {
         }
         let sealed = state.device_approval(&device.code_hash).and_then(|approval| approval.grant.as_deref());
         let grant: Grant = sealed
-            .and_then(|sealed| open_payload(self.barrier(), state, Purpose::DeviceApproval, sealed))
+            .and_then(|sealed| open_payload(self.barrier(), state, Purpose::DeviceApproval, sealed, own.now))
             .ok_or_else(|| anonymous(rejected(INVALID)))?;
         grant.attribute(state, record);
         let role = grant.usable_roles(state)?.pop().ok_or(ErrorCode::InternalService)?;

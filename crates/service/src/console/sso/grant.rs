@@ -59,8 +59,8 @@ impl Grant {
             .ok_or_else(|| ApiError::new(ErrorCode::PackedPolicyTooLarge, TOO_LARGE))
     }
 
-    pub(super) fn open(barrier: &Barrier, state: &State, token: &Plaintext) -> Result<Self, ApiError> {
-        open_payload(barrier, state, Purpose::SsoGrant, token.expose_secret()).ok_or_else(|| rejected(SPENT))
+    pub(super) fn open(barrier: &Barrier, state: &State, token: &Plaintext, now: Timestamp) -> Result<Self, ApiError> {
+        open_payload(barrier, state, Purpose::SsoGrant, token.expose_secret(), now).ok_or_else(|| rejected(SPENT))
     }
 
     pub(super) fn check_unspent(&self, state: &State, now: Timestamp) -> Result<(), ApiError> {
@@ -196,7 +196,7 @@ impl<R: Replicated> Pipeline<R> {
         record.check_recordable()?;
         let own = self.system_view_in_first_account(caller, self.state_for_sign_in(caller).await?)?;
         let anonymous = |error| self.reject_anonymous(caller.peer, error);
-        let grant = Grant::open(self.barrier(), own.state(), token).map_err(anonymous)?;
+        let grant = Grant::open(self.barrier(), own.state(), token, own.now).map_err(anonymous)?;
         grant.attribute(own.state(), record);
         grant.check_unspent(own.state(), own.now).map_err(anonymous)?;
         Ok((own, grant))

@@ -132,8 +132,9 @@ impl Service {
     /// UnrecognizedClient if the grant is invalid, expired or spent; AccessDenied if it has been revoked.
     pub fn sso_grant(&self, token: &Plaintext) -> Result<SsoGrant, ApiError> {
         let (pipeline, published) = (&self.pipeline, self.pipeline.replicated.local_state());
-        let grant = Grant::open(pipeline.barrier(), &published.state, token)?;
-        grant.check_unspent(&published.state, pipeline.clock.latest())?;
+        let now = pipeline.clock.latest();
+        let grant = Grant::open(pipeline.barrier(), &published.state, token, now)?;
+        grant.check_unspent(&published.state, now)?;
         grant.describe(&published.state, Plaintext::copy_from(token.expose_secret()))
     }
 

@@ -119,14 +119,15 @@ impl Authenticator {
                 let token = str::from_utf8(token.expose_secret()).map_err(|_| ErrorCode::UnrecognizedClient)?;
                 let is_of_certificate = |session: &Arc<Session>| session.certificate.as_deref() == Some(uri.as_str());
                 let session = self.sessions.open(token, state).filter(is_of_certificate);
-                Authenticated::in_session(session.ok_or(ErrorCode::UnrecognizedClient)?, state, now)
+                Authenticated::in_session(session.ok_or(ErrorCode::UnrecognizedClient)?, &self.barrier, state, now)
             }
             Credential::Signature(check) => match check.session_token() {
                 Some(token) => self.authenticate_signed_session(check.as_ref(), token, state, now),
                 None => self.authenticate_access_key(check.as_ref(), state),
             },
             Credential::Console(cookie) => {
-                Authenticated::in_session(self.cookie(cookie, state).ok_or(ErrorCode::UnrecognizedClient)?, state, now)
+                let session = self.cookie(cookie, state).ok_or(ErrorCode::UnrecognizedClient)?;
+                Authenticated::in_session(session, &self.barrier, state, now)
             }
             Credential::Nothing => Err(ErrorCode::MissingAuthenticationToken.into()),
         }
@@ -175,7 +176,7 @@ impl Authenticator {
             return Err(ErrorCode::UnrecognizedClient.into());
         };
         check.verify(Some((session.secret.expose_secret(), session.begun_on)))?;
-        Authenticated::in_session(session, state, now)
+        Authenticated::in_session(session, &self.barrier, state, now)
     }
 
     fn open(&self, key: &AccessKey) -> Result<Zeroizing<Vec<u8>>, ApiError> {
@@ -194,10 +195,16 @@ impl Authenticated {
 
     /// Checks that a session is neither expired nor revoked, and returns its principal. Used for tokens from every
     /// frontend.
-    pub(crate) fn in_session(session: Arc<Session>, state: &State, now: Timestamp) -> Result<Self, ApiError> {
+    pub(crate) fn in_session(
+        session: Arc<Session>,
+        barrier: &Barrier,
+        state: &State,
+        now: Timestamp,
+    ) -> Result<Self, ApiError> {
         if session.is_expired(now) || session.is_from_the_future(now) {
             return Err(ErrorCode::ExpiredToken.into());
         }
+        session.check_term(barrier, state, now)?;
         if session.is_revoked(state) {
             return Err(ErrorCode::UnrecognizedClient.into());
         }

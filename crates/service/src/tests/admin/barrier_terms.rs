@@ -456,7 +456,13 @@ async fn concurrent_keyring_change_is_not_overwritten() {
     let keyring_editor = leader.keyring_editor.clone();
     leader.world.before_next_proposal(move |replication| {
         let ChangedTerms { sealed, terms } = keyring_editor.rotate(None).unwrap();
-        let set = state::SetKeyring { revision: 1, sealed: sealed.into(), terms: terms.into(), retires: false };
+        let set = state::SetKeyring {
+            revision: 1,
+            sealed: sealed.into(),
+            terms: terms.into(),
+            retires: false,
+            revokes_tokens_before: None,
+        };
         replication.commit(state::Command::SetKeyring(set)).unwrap();
     });
     assert!(!leader.turn().await, "a conflict");

@@ -88,7 +88,15 @@ async fn replanned_request_does_not_generate_again() {
         // A second generation would time out. Retiring a barrier key term makes the proposal conflict.
         keep.send(occupy(&signer.generation)).unwrap();
         let (sealed, terms) = (Arc::from([]), Arc::from([]));
-        cluster.commit(Command::SetKeyring(state::SetKeyring { revision: 1, sealed, terms, retires: true })).unwrap();
+        cluster
+            .commit(Command::SetKeyring(state::SetKeyring {
+                revision: 1,
+                sealed,
+                terms,
+                retires: true,
+                revokes_tokens_before: None,
+            }))
+            .unwrap();
     });
     let key = create(&world, "RSA_2048").await;
     assert_eq!(world.cluster.lock().proposals, 2);

@@ -94,7 +94,13 @@ impl Node {
 fn root_key_under_retired_term_conflicts() {
     let mut node = Node::new();
     let before = node.index;
-    let keyring = SetKeyring { revision: 1, sealed: bytes("keyring"), terms: bytes("terms"), retires: true };
+    let keyring = SetKeyring {
+        revision: 1,
+        sealed: bytes("keyring"),
+        terms: bytes("terms"),
+        retires: true,
+        revokes_tokens_before: None,
+    };
     node.run(Command::SetKeyring(keyring)).unwrap();
     let change = AccountChange::Create(new("AKIATENANT"));
     let command = Command::ChangeAccount(ChangeAccount { account: tenant(), change });

@@ -370,6 +370,7 @@ fn keyring_revisions_are_sequential() {
             sealed: vec![1; bytes].into(),
             terms: [2; 8][..].into(),
             retires: false,
+            revokes_tokens_before: None,
         })
     };
     assert!(node.state.keyring().is_none());
@@ -453,7 +454,13 @@ fn data_sealed_under_retired_term_conflicts() {
     let own = node.create_key(1);
     let before = node.index;
     let set = |revision, retires| {
-        Command::SetKeyring(SetKeyring { revision, sealed: bytes("keyring"), terms: bytes("terms"), retires })
+        Command::SetKeyring(SetKeyring {
+            revision,
+            sealed: bytes("keyring"),
+            terms: bytes("terms"),
+            retires,
+            revokes_tokens_before: None,
+        })
     };
     let late = |node: &Node, command| state::Proposal { decided_at: before, ..node.proposal(command) };
     node.run(set(1, false)).unwrap();
@@ -497,7 +504,14 @@ fn example() -> Node {
     let end = node.now;
     purge(&mut node, end);
     let (sealed, terms) = (bytes("keyring"), bytes("terms"));
-    node.run(Command::SetKeyring(SetKeyring { revision: 1, sealed, terms, retires: false })).unwrap();
+    node.run(Command::SetKeyring(SetKeyring {
+        revision: 1,
+        sealed,
+        terms,
+        retires: false,
+        revokes_tokens_before: None,
+    }))
+    .unwrap();
     node
 }
 

@@ -15,6 +15,7 @@ pub(crate) mod access_key_id;
 mod ancestors;
 mod claims;
 mod derive;
+mod key_term;
 mod origin;
 mod password;
 mod ticket;
@@ -27,8 +28,9 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use key_service::{Barrier, SealedKind};
 use policy::{Kind, Policy};
 use state::{Lineage, LoadedPolicy, Parent, PolicyRef, State};
-use types::{Principal, Tag, Timestamp, UniqueId, limits};
+use types::{ErrorCode, Principal, Tag, Timestamp, UniqueId, limits};
 
+use self::key_term::{TokenTerm, decrypt};
 use crate::pipeline::key_cache::KeyCache;
 
 pub(crate) use ancestors::Ancestors;
@@ -45,6 +47,7 @@ const SESSION_POLICY: &str = "session policy";
 /// A session decrypted from its token.
 pub(crate) struct Session {
     claims: Claims,
+    term: TokenTerm,
     policy: Option<Arc<Policy>>,
     /// Additional attributes of a console session.
     pub(crate) console: Option<ConsoleAttributes>,
@@ -74,15 +77,20 @@ impl Session {
             return None;
         }
         let sealed = URL_SAFE_NO_PAD.decode(token.strip_prefix(PREFIX)?).ok()?;
-        match barrier.open(SealedKind::SessionToken, epoch_binding(lineage.as_ref()), &sealed) {
-            Ok(opened) => Self::of(Claims::decode(&opened)?, None),
-            Err(_) => password::open(barrier, lineage, &sealed),
+        match decrypt(barrier, SealedKind::SessionToken, epoch_binding(lineage.as_ref()), &sealed) {
+            Some((opened, term)) => Self::of(Claims::decode(&opened)?, term, None),
+            None => password::open(barrier, lineage, &sealed),
         }
     }
 
-    fn of(claims: Claims, console: Option<ConsoleAttributes>) -> Option<Self> {
+    fn of(claims: Claims, term: TokenTerm, console: Option<ConsoleAttributes>) -> Option<Self> {
         let policy = claims.policy.as_deref().map(|text| Policy::parse(text, Kind::Identity)).transpose().ok()?;
-        Some(Self { claims, policy: policy.map(Arc::new), console, origin: None })
+        Some(Self { claims, term, policy: policy.map(Arc::new), console, origin: None })
+    }
+
+    /// Checks that the barrier key term of the session's token can still authenticate it.
+    pub(crate) fn check_term(&self, barrier: &Barrier, state: &State, now: Timestamp) -> Result<(), ErrorCode> {
+        self.term.check(barrier, state, now)
     }
 
     /// Returns the session's principal in `state`, or `None` if the holder was deleted or the session was revoked.
@@ -110,14 +118,15 @@ impl Session {
     pub(crate) fn is_revoked(&self, state: &State) -> bool {
         let is_unbound = |uri: &Arc<str>| !state.is_unrevoked(&Parent::Certificate(uri.clone()), self.begun_on);
         self.certificate.as_ref().is_some_and(is_unbound)
+            || state.all_sessions_revoked_since(self.begun_on)
             || self.ancestors.is_revoked(state, self.begun_on)
             || self.subject().is_some_and(|it| state.is_subject_revoked(&it.provider, &it.subject, self.begun_on))
             || self.origin.as_ref().is_some_and(|origin| origin.is_revoked(state))
             || (self.origin.is_some() && state.is_session_revoked(&self.access_key))
     }
 
-    /// Returns whether the session has no origin, federated subject or ancestors, so that every revocation of it also
-    /// changes its user or role.
+    /// Returns whether the session has no origin, federated subject or ancestors, so that `apply` can detect every
+    /// revocation of it.
     pub(crate) fn is_plain_sts(&self) -> bool {
         self.origin.is_none() && self.subject().is_none() && self.ancestors.is_empty()
     }

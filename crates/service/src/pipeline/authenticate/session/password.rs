@@ -10,7 +10,7 @@ use key_service::{Barrier, SealedKind};
 use state::Lineage;
 use zeroize::Zeroizing;
 
-use super::{Claims, Origin, PREFIX, Session, epoch_binding};
+use super::{Claims, Origin, PREFIX, Session, decrypt, epoch_binding};
 
 /// The first byte of the associated data.
 const CONTEXT: u8 = 0x20;
@@ -30,10 +30,10 @@ pub(crate) fn seal_with_origin(
 
 /// Decrypts the ciphertext of a token from [`seal_with_origin`].
 pub(super) fn open(barrier: &Barrier, lineage: Option<Lineage>, sealed: &[u8]) -> Option<Session> {
-    let opened = barrier.open(SealedKind::SessionToken, &context(lineage), sealed).ok()?;
+    let (opened, term) = decrypt(barrier, SealedKind::SessionToken, &context(lineage), sealed)?;
     let mut parts = opened.splitn(2, |byte| *byte == 0);
     let (origin, claims) = (Origin::decode(parts.next()?)?, Claims::decode(parts.next()?)?);
-    Some(Session { origin: Some(origin), ..Session::of(claims, None)? })
+    Some(Session { origin: Some(origin), ..Session::of(claims, term, None)? })
 }
 
 fn context(lineage: Option<Lineage>) -> Vec<u8> {

@@ -13,7 +13,7 @@ use state::{Level, Lineage, Parent, State};
 use types::{ApiError, ErrorCode, Plaintext, Timestamp, UniqueId, limits};
 use zeroize::Zeroizing;
 
-use super::{Claims, Holder, Origin, Session, epoch_binding};
+use super::{Claims, Holder, Origin, Session, decrypt, epoch_binding};
 
 /// The maximum ticket size. Browsers limit a cookie to 4,096 bytes, including its name and attributes.
 const TICKET_BYTES: usize = 3_800;
@@ -112,8 +112,8 @@ impl Session {
         let lineage = state.lineage();
         let sealed =
             URL_SAFE_NO_PAD.decode(Some(ticket.expose_secret()).filter(|text| text.len() <= TICKET_BYTES)?).ok()?;
-        let open = |level| barrier.open(SealedKind::ConsoleTicket, &name(lineage, purpose, level), &sealed).ok();
-        let opened = open(CHECKS_ORIGIN).or_else(|| open(Level::FIRST))?;
+        let open = |level| decrypt(barrier, SealedKind::ConsoleTicket, &name(lineage, purpose, level), &sealed);
+        let (opened, term) = open(CHECKS_ORIGIN).or_else(|| open(Level::FIRST))?;
         let (attributes, claims) = ConsoleAttributes::decode(&opened)?;
         let claims = Claims::decode(claims)?;
         let origin = match attributes.person.or_else(|| SignedInUser::of(&claims, false)) {
@@ -121,7 +121,7 @@ impl Session {
             Some(person) => person.origin(claims.certificate.is_some()),
             None => Origin::new(claims.begun_on, Vec::new()),
         };
-        Some(Self { origin: Some(origin), ..Self::of(claims, Some(attributes))? })
+        Some(Self { origin: Some(origin), ..Self::of(claims, term, Some(attributes))? })
     }
 }
 
@@ -160,16 +160,20 @@ pub(crate) fn seal_payload(
     Ok(Plaintext::new(URL_SAFE_NO_PAD.encode(sealed).into_bytes()))
 }
 
-/// Decrypts a ticket from [`seal_payload`]. Returns `None` if this cluster did not issue it for `purpose`.
+/// Decrypts a ticket from [`seal_payload`]. Returns `None` if this cluster did not issue it for `purpose`, or no longer
+/// accepts its barrier key term.
 pub(crate) fn open_payload<T: DeserializeOwned>(
     barrier: &Barrier,
     state: &State,
     purpose: Purpose,
     ticket: &[u8],
+    now: Timestamp,
 ) -> Option<T> {
     let sealed = URL_SAFE_NO_PAD.decode(Some(ticket).filter(|text| text.len() <= limits::SSO_TICKET_BYTES)?).ok()?;
-    let opened = barrier.open(SealedKind::ConsoleTicket, &name(state.lineage(), purpose, CHECKS_ORIGIN), &sealed);
-    serde_json::from_slice(&opened.ok()?).ok()
+    let context = name(state.lineage(), purpose, CHECKS_ORIGIN);
+    let (opened, term) = decrypt(barrier, SealedKind::ConsoleTicket, &context, &sealed)?;
+    term.check(barrier, state, now).ok()?;
+    serde_json::from_slice(&opened).ok()
 }
 
 /// Returns a ticket's associated data. From [`CHECKS_ORIGIN`] onwards, the data differs from what release 0.2.0 uses.
