@@ -60,6 +60,21 @@ macro_rules! random_id {
     };
 }
 
+/// Declares an enum together with the list of its variants, so that the list cannot miss one.
+macro_rules! listed_enum {
+    ($(#[$doc:meta])* $name:ident { $($(#[$variant_doc:meta])* $variant:ident,)+ }) => {
+        $(#[$doc])*
+        #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+        pub enum $name {
+            $($(#[$variant_doc])* $variant,)+
+        }
+
+        impl $name {
+            pub const ALL: &[Self] = &[$(Self::$variant),+];
+        }
+    };
+}
+
 mod apply;
 mod cloudwatch;
 mod cluster;

@@ -16,21 +16,6 @@ use crate::store::table::Table;
 /// checks the ancestors of a session.
 pub const TRACKS_ANCESTORS: Level = Level(4);
 
-/// Declares an enum together with the list of its variants, so that the list cannot miss one.
-macro_rules! listed_enum {
-    ($(#[$doc:meta])* $name:ident { $($(#[$variant_doc:meta])* $variant:ident,)+ }) => {
-        $(#[$doc])*
-        #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-        pub enum $name {
-            $($(#[$variant_doc])* $variant,)+
-        }
-
-        impl $name {
-            pub const ALL: &[Self] = &[$(Self::$variant),+];
-        }
-    };
-}
-
 listed_enum! {
     /// A kind of credential.
     CredentialKind {
