@@ -157,6 +157,7 @@ pub use outcome::{Applied, Outcome, Refusal};
 pub use proposal_results::{ProposalResult, Proposals};
 pub use restore::effects::{Effect, EffectBlocked};
 pub use restore::epoch::{Ancestor, FormerMember, INDEXES_PER_EPOCH, LastRestore, Lineage, RestoreParams, Resume};
+pub use restore::material::{Classification, InClone, Remedy, SecretMaterial, SigningKeys};
 pub use restore::revocations::RevocationCounts;
 pub use rotation::config::{CancelRotateSecret, RotateSecret, Rotation, RotationRules, RotationSchedule};
 pub use rotation::job::{

@@ -297,7 +297,7 @@ async fn clone_and_recover_leave_the_cluster_intact() {
     let rehearsed = clone.restore(&file, &clone.keyfile()).args(["--rehearse"]).run().unwrap().success().unwrap();
     assert!(rehearsed.contains("one was read") && !clone.directories()[0].exists(), "{rehearsed}");
     let cloned = clone.restore(&file, &clone.keyfile()).args(["--as-new-cluster"]).run().unwrap().success().unwrap();
-    assert!(cloned.contains("inactive      all access keys"), "{cloned}");
+    assert!(cloned.contains("not cloned    access keys"), "{cloned}");
     clone.start();
     assert_eq!(get(&clone, NAME), "one");
     let own = cluster.conclave(["cluster", "status", "--output", "json"]).run().unwrap().json().unwrap();

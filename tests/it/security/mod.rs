@@ -10,4 +10,5 @@ mod mtls;
 mod name_spoofing;
 mod peer_port;
 mod permission_revocation;
+mod stolen_copy;
 mod terminal_output;

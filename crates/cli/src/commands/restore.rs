@@ -87,10 +87,13 @@ pub struct RestoreArgs {
     /// revoked or deleted.
     #[arg(long, conflicts_with = "revoke_credentials")]
     pub revive: bool,
-    /// Create a separate cluster with the same secrets, and with its own keyfile, node CA and server CA. Access keys
-    /// are deactivated, and rotation, replication and backups are disabled.
+    /// Create a separate cluster with the same secrets, and with its own keyfile, node CA and server CA. It has no
+    /// access keys, passwords, MFA devices or stored tokens, and rotation, replication and backups are disabled.
     #[arg(long)]
     pub as_new_cluster: bool,
+    /// Leave the signing and HMAC keys out of the new cluster, so that it cannot sign for the original.
+    #[arg(long, requires = "as_new_cluster", conflicts_with_all = ["drill", "rehearse"])]
+    pub without_signing_keys: bool,
     /// Create a drill: a cluster with the real data and credentials that can run beside production. It never fences
     /// nodes, takes scheduled backups, sends audit records or notifications, or rotates secrets. A drill cannot become
     /// a real cluster.

@@ -13,7 +13,7 @@ use key_service::pkcs11::Token;
 use key_service::{Barrier, Keyfile, Keyring, SealedKind};
 use net::pki::{CertificateAndKey, CertificateAuthority};
 use server::SystemClock;
-use state::{Authority, AuthorityRole, Level, Lineage, RestoreParams, State};
+use state::{Authority, AuthorityRole, Level, Lineage, RestoreParams, SigningKeys, State};
 use types::{ClusterId, NodeId};
 
 use super::audit_trail::AuditRestore;
@@ -106,6 +106,7 @@ impl RestoredCluster {
         states: &RestoreInputs,
         state: &State,
         mut clients: ClientCas,
+        signing_keys: SigningKeys,
     ) -> anyhow::Result<Self> {
         let keyfile_dir = ScratchDir::new("conclave-clone-")?;
         let keyfile = Keyfile::create(keyfile_dir.path().join("root.keyfile"))?;
@@ -117,7 +118,7 @@ impl RestoredCluster {
         let barrier = Arc::new(unsealed.barrier);
         let keys = service::resealed_for(state, &states.unsealed.barrier, &barrier).map_err(anyhow::Error::msg)?;
         let is_drill = state.is_drill();
-        let mut state = state.clone().into_cloned_cluster(keys);
+        let mut state = state.clone().into_cloned_cluster(keys, signing_keys);
         // The server CA is not cross-signed, or the clone could impersonate the original cluster to its clients.
         add_missing_authorities(&mut state, &barrier, &ClientCas::default())?;
         let found = RestoreParams {

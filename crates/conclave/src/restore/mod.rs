@@ -32,7 +32,7 @@ use cli::output::{Output, warn};
 use consensus::Clock;
 use serde_json::json;
 use server::SystemClock;
-use state::State;
+use state::{SigningKeys, State};
 
 use self::audit_trail::AuditRestore;
 use self::client_cas::ClientCas;
@@ -115,7 +115,7 @@ async fn prepare(
 ) -> anyhow::Result<Prepared> {
     let clients = ClientCas::find(args, &state)?;
     let (restored, silent) = if args.as_new_cluster {
-        (RestoredCluster::as_new_cluster(states, &state, clients)?, Ok(Vec::new()))
+        (RestoredCluster::as_new_cluster(states, &state, clients, signing_keys(args))?, Ok(Vec::new()))
     } else if args.drill || state.is_drill() {
         (RestoredCluster::next_epoch(states, state, sources.last(), clients, args)?, Ok(Vec::new()))
     } else {
@@ -133,6 +133,10 @@ async fn prepare(
     let errors = silent.as_ref().err().into_iter().chain(directories.as_ref().err());
     let blockers = errors.map(|error| format!("{error:#}")).collect();
     Ok(Prepared { restored, silent: silent.unwrap_or_default(), blockers })
+}
+
+const fn signing_keys(args: &RestoreArgs) -> SigningKeys {
+    if args.without_signing_keys { SigningKeys::Drop } else { SigningKeys::Keep }
 }
 
 /// Returns the initial state: secrets from the chosen backup, and everything else from the newest one.
@@ -182,7 +186,9 @@ fn print_result(
         }
         if let Some(file) = &new_keyfile {
             writeln!(out, "new keyfile   only {} unseals the clone and its backups: keep a copy", file.display())?;
-            writeln!(out, "inactive      all access keys: use a client certificate to create new ones")?;
+            if restored.clients.signer(&restored.state).is_some() {
+                writeln!(out, "trusted       the original's clients accept this node as {}", args.hosts.join(", "))?;
+            }
         }
         if restored.keyfile.is_none() && restored.token.is_none() {
             writeln!(out, "sealed        the node starts sealed: run `conclave operator unseal`")?;

@@ -44,7 +44,7 @@ pub(super) async fn run(
     let directory = ScratchDir::new("conclave-rehearsal-")?;
     let authority = CertificateAuthority::create("conclave rehearsal", SystemTime::now())?;
     let clients = ClientCas { trusted: authority.to_pem().0.to_owned(), authority: None, of_nodes: None };
-    let restored_cluster = RestoredCluster::as_new_cluster(states, state, clients)?;
+    let restored_cluster = RestoredCluster::as_new_cluster(states, state, clients, state::SigningKeys::Keep)?;
     let own = loopback_args(args, directory.path())?;
     let created = restored_cluster.write(&own)?;
     let restored = started.elapsed();

@@ -7,7 +7,7 @@ use backup_store::BackupName;
 use cli::RestoreArgs;
 use jiff::Timestamp as Moment;
 use serde_json::{Value, json};
-use state::{RevocationCounts, State};
+use state::{Classification, InClone, RevocationCounts, SecretMaterial, State};
 use types::Timestamp;
 use types::format::counted;
 
@@ -42,6 +42,8 @@ pub(super) struct Summary {
     audit: Option<Arc<AuditRestore>>,
     revives: bool,
     is_drill: bool,
+    /// For a clone, the material that it shares with the original cluster.
+    shared: Option<Vec<SecretMaterial>>,
     /// Present with `--revoke-credentials`.
     pub(super) revoked: Option<Revoked>,
     passed_over: Vec<String>,
@@ -78,6 +80,7 @@ impl Summary {
             audit: Some(states.audit.clone()),
             revives: args.revive,
             is_drill: args.drill || state.is_drill(),
+            shared: args.as_new_cluster.then(|| state.shared_with_clone(super::signing_keys(args))),
             revoked: None,
             passed_over: states.passed_over.clone(),
             regions,
@@ -105,6 +108,7 @@ impl Summary {
             "held_rotations": self.rotations,
             "held_deletions": self.deletions,
             "drill": self.is_drill,
+            "shared": self.shared.as_ref().map(|shared| shared.iter().copied().map(json_name).collect::<Vec<_>>()),
             "deferred": if self.is_drill { &[] } else { DEFERRED },
             "audit": self.audit.as_ref().map(|audit| audit.json()),
             "passed_over": self.passed_over,
@@ -170,6 +174,7 @@ impl Summary {
         let regions = self.regions.join(", ");
         writeln!(out, "regions       the node serves {regions}; the first is the default. Change them with --region")?;
         writeln!(out, "not restored  STS and console sessions: clients must sign in again")?;
+        self.shared.iter().try_for_each(|shared| write_shared(out, shared))?;
         self.blockers.iter().try_for_each(|blocker| writeln!(out, "blocked       a restore here would fail: {blocker}"))
     }
 
@@ -178,6 +183,21 @@ impl Summary {
         let form = if at.start_of_day() == self.now.start_of_day() { "%H:%M:%SZ" } else { "%Y-%m-%dT%H:%M:%SZ" };
         moment(at).map_or_else(|| "an unknown time".to_owned(), |at| at.strftime(form).to_string())
     }
+}
+
+fn write_shared(out: &mut dyn Write, shared: &[SecretMaterial]) -> io::Result<()> {
+    writeln!(out, "not cloned    access keys, passwords, MFA devices and stored tokens: use a client certificate")?;
+    writeln!(out, "shared        with the original cluster. Whoever controls the clone can misuse:")?;
+    for material in shared {
+        let Classification { name, exposure, in_clone, .. } = material.classification();
+        let hint = if in_clone == InClone::Optional { ". Leave them out with --without-signing-keys" } else { "" };
+        writeln!(out, "              {name:<17}{exposure}{hint}")?;
+    }
+    Ok(())
+}
+
+fn json_name(material: SecretMaterial) -> String {
+    material.classification().name.to_lowercase().replace(' ', "_")
 }
 
 fn moment(at: Timestamp) -> Option<Moment> {
@@ -246,6 +266,7 @@ mod tests {
             audit: None,
             revives: false,
             is_drill: false,
+            shared: None,
             revoked: None,
             passed_over: Vec::new(),
             regions: vec!["eu-central-1".to_owned(), "us-east-1".to_owned()],

@@ -1,4 +1,4 @@
-//! Revocation of all stored credentials in a restored state.
+//! Revocation of all stored credentials in a restored or cloned state.
 //!
 //! A backup has no record of revocations that happened after it was taken. These functions run offline, before the
 //! first node of the restored cluster starts; they are not commands.
@@ -64,7 +64,25 @@ impl State {
         CredentialKind::ALL.iter().flat_map(revoke).collect()
     }
 
-    pub(crate) fn deactivate_access_keys(&mut self) -> Vec<RevokedCredential> {
+    pub(crate) fn delete_all_access_keys(&mut self) {
+        for id in self.identities.access_keys.clone().keys() {
+            self.remove_access_key(id);
+        }
+    }
+
+    pub(crate) fn delete_all_mfa_devices(&mut self) {
+        for serial in self.identities.mfa_devices.clone().keys() {
+            self.identities.remove_mfa_device(serial);
+        }
+    }
+
+    pub(crate) fn disable_all_token_reviews(&mut self) {
+        for provider in self.identities.oidc_providers.clone().values() {
+            self.identities.put_oidc_provider(OidcProvider { review: None, ..provider.as_ref().clone() });
+        }
+    }
+
+    fn deactivate_access_keys(&mut self) -> Vec<RevokedCredential> {
         let changed_at = self.last_index();
         let active: Vec<_> = self.identities.access_keys.values().filter(|key| key.active).cloned().collect();
         let deactivate = |key: Arc<AccessKey>| {

@@ -137,6 +137,15 @@ impl State {
         keys.len()
     }
 
+    /// Destroys the matching keys with their aliases and grants, outside the log.
+    pub(crate) fn remove_keys(&mut self, matches: impl Fn(&EncryptionKey) -> bool) {
+        for key in self.keys.by_id.clone().values().filter(|key| matches(key)) {
+            self.destroy(self.last_index(), key);
+            self.drop_grants_of(&key.id, usize::MAX);
+        }
+        self.evict_key_tombstones();
+    }
+
     fn evict_key_tombstones(&mut self) {
         for id in self.keys.destroyed.evict_excess() {
             // Without the tombstone, the account and region of these grants would be unknown.

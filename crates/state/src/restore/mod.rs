@@ -4,5 +4,6 @@
 pub(crate) mod clone;
 pub(crate) mod effects;
 pub(crate) mod epoch;
+pub(crate) mod material;
 pub(crate) mod passwords;
 pub(crate) mod revocations;

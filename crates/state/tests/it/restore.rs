@@ -359,13 +359,13 @@ fn clone_gets_own_keys_without_side_effects() {
     node.run(Command::RotateSecret(rotation)).unwrap();
     let sealed: Vec<_> = node.state.sealed_keys().map(|(key, from)| (key, from.clone())).collect();
     let again = sealed.into_iter().map(|(key, from)| Resealed { key, from, to: bytes("sealed again") });
-    let copy = node.state.clone().into_cloned_cluster(again.collect());
+    let copy = node.state.clone().into_cloned_cluster(again.collect(), state::SigningKeys::Keep);
     let copy = restored_node(
         copy.start_epoch(RestoreParams { keyring: None, former: Vec::new(), ..found(1) }).unwrap(),
         node.now,
     );
     assert!(copy.state.sealed_keys().all(|(_, sealed)| *sealed == bytes("sealed again")));
-    assert!(!copy.state.access_key(&key("AKIAROOT")).unwrap().active);
+    assert!(copy.state.access_key(&key("AKIAROOT")).is_none());
     assert!(!copy.secret("a").rotation.as_ref().unwrap().enabled);
     assert!(copy.state.rotation_job(copy.secret("a").uid).is_none());
     assert!(copy.state.keyring().is_none() && copy.state.last_restore().unwrap().former.is_empty());

@@ -194,12 +194,12 @@ async fn interrupted_restore_can_be_rerun() {
 }
 
 #[tokio::test]
-async fn new_cluster_has_new_id_and_inactive_keys() {
+async fn new_cluster_has_new_id_and_no_access_keys() {
     let lost = LostCluster::new();
     let keyfile = lost.operator.keyfile();
     let (restored, _) = lost.restore(&lost.backup, &keyfile, &["--as-new-cluster"]).await.unwrap();
     assert_ne!(restored.cluster, lost.cluster);
-    assert_eq!(restored.state.active_access_key_count(), 0);
+    assert!(!restored.state.sealed_keys().any(|(key, _)| matches!(key, state::SealedKey::AccessKey(_))));
     assert!(restored.remains.members().next().is_none() && restored.state.is_paused_after_restore());
 }
 

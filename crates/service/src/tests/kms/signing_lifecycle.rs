@@ -157,7 +157,8 @@ async fn keys_work_after_a_restore_and_in_a_clone() {
 
     let restored = world.state().with_secrets_of(&saved).unwrap();
     let barrier = Arc::new(Barrier::ephemeral(ClusterId([2; 16])));
-    let cloned = restored.clone().into_cloned_cluster(resealed_for(&restored, &world.barrier, &barrier).unwrap());
+    let keys = resealed_for(&restored, &world.barrier, &barrier).unwrap();
+    let cloned = restored.clone().into_cloned_cluster(keys, state::SigningKeys::Keep);
     for (state, barrier) in [(restored, world.barrier.clone()), (cloned, barrier)] {
         let there = World::with_barrier(ServiceLimits::default(), barrier);
         there.cluster.lock().rewind(state);

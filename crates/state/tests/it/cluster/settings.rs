@@ -116,7 +116,7 @@ fn secrets_are_resealed_and_never_cloned() {
     node.run(Command::Reseal(Reseal { keys: vec![Resealed { key: key.clone(), from, to: to.clone() }] })).unwrap();
     assert!(node.state.sealed_keys().any(|(found, sealed)| found == key && *sealed == to));
 
-    let clone = node.state.clone().into_cloned_cluster(Vec::new());
+    let clone = node.state.clone().into_cloned_cluster(Vec::new(), state::SigningKeys::Keep);
     let settings = clone.settings().unwrap();
     assert_eq!(settings.values.iter().map(|it| &*it.key).collect::<Vec<_>>(), ["oidc.allow_hosts"]);
     assert!(settings.secrets.is_empty());
