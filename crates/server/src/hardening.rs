@@ -18,6 +18,9 @@ static PENDING_WARNINGS: Mutex<Vec<String>> = Mutex::new(Vec::new());
 /// Whether the memory is unlocked because it cannot be swapped out anyway.
 static RELIES_ON_CONTROL_GROUP: AtomicBool = AtomicBool::new(false);
 
+/// Whether neither the control group nor locking keeps the heap out of swap.
+static IS_HEAP_SWAPPABLE: AtomicBool = AtomicBool::new(false);
+
 fn defer_warning(what: String) {
     PENDING_WARNINGS.lock().push(what);
 }
@@ -106,13 +109,30 @@ fn lock_pages() {
     }
     // With a finite limit, later allocations would fail instead of being left unlocked, so skip locking entirely.
     if getrlimit(Resource::Memlock).current.is_some() {
-        defer_warning("memory is not locked: the limit on locked memory is not `unlimited`".to_owned());
+        note_lock_failure("the limit on locked memory is not `unlimited`");
         return;
     }
     let flags = MlockAllFlags::CURRENT | MlockAllFlags::FUTURE | MlockAllFlags::ONFAULT;
     if let Err(error) = rustix::mm::mlockall(flags) {
-        defer_warning(format!("memory is not locked: {error}"));
+        note_lock_failure(&error.to_string());
     }
+}
+
+fn note_lock_failure(cause: &str) {
+    IS_HEAP_SWAPPABLE.store(true, Ordering::Relaxed);
+    defer_warning(format!("memory is not locked: {cause}"));
+}
+
+/// Returns whether keys may be swapped out. The TLS and signing libraries keep their private keys on the heap.
+pub(crate) fn has_unlocked_keys() -> bool {
+    // The file does not exist if the kernel cannot swap.
+    let swaps = fs::read_to_string("/proc/swaps").unwrap_or_default();
+    key_service::memory::status().unlocked_bytes > 0 || can_swap_heap(&swaps)
+}
+
+/// `swaps` has a header line, and a line for each swap area.
+fn can_swap_heap(swaps: &str) -> bool {
+    IS_HEAP_SWAPPABLE.load(Ordering::Relaxed) && swaps.lines().count() > 1
 }
 
 #[cfg(test)]
@@ -147,5 +167,13 @@ mod tests {
         assert_eq!(connections_within(Some(limits::OPEN_FILES as u64)), limits::CLIENT_CONNECTIONS);
         assert_eq!(connections_within(Some(1_024)), 256);
         assert_eq!(connections_within(Some(64)), 128);
+    }
+
+    #[test]
+    fn unlocked_heap_is_reported_only_with_swap() {
+        let swaps = ["", "Filename Type Size\n", "Filename Type Size\n/swapfile file 1024\n"];
+        assert_eq!(swaps.map(can_swap_heap), [false; 3]);
+        note_lock_failure("the limit is too low");
+        assert_eq!(swaps.map(can_swap_heap), [false, false, true]);
     }
 }

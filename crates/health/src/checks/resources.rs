@@ -121,7 +121,7 @@ pub(super) fn keys(facts: &ClusterFacts) -> Vec<Finding> {
     for (id, report) in facts.reports() {
         if report.has_unlocked_keys {
             let message = format!("node {id} cannot lock its keys in memory, so they may be swapped to disk");
-            let action = "Raise LimitMEMLOCK in its systemd unit, and restart it";
+            let action = "Set LimitMEMLOCK=infinity and MemorySwapMax=0 in its systemd unit, and restart it";
             findings.push(Finding::warning(Check::KeyMemory, message, action).on(id));
         }
         if report.barrier_key_overdue {

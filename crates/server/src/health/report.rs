@@ -102,7 +102,7 @@ impl Reporter {
             expiring_clients,
             audit: AuditFacts { failure: sources.trail.ready().err().map(|it| it.to_string()), ..sampled.audit },
             backup_destination: sources.service.backup_destination_fault(),
-            has_unlocked_keys: key_service::memory::status().unlocked_bytes > 0,
+            has_unlocked_keys: crate::hardening::has_unlocked_keys(),
             is_refilling: replica.is_refilling(),
             has_writes_leader_lost: replica.has_writes_leader_lost(),
             checkpoint_failure: replica.checkpoint_failure(),
