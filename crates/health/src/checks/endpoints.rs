@@ -1,5 +1,7 @@
 //! Checks the client ports. Only a client can tell whether it reaches them, so the CLI runs these checks.
 
+use std::collections::BTreeMap;
+
 use types::NodeId;
 
 use super::availability::START;
@@ -7,6 +9,32 @@ use super::sealed;
 use crate::facts::{Endpoint, EndpointFailure};
 use crate::finding::{Check, Finding, Severity};
 use crate::format::host;
+
+/// The history that an endpoint serves.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct History {
+    pub id: String,
+    pub is_drill: bool,
+}
+
+/// Reports addresses that lead to different clusters, or to different histories of one cluster.
+pub fn mixed_histories<'a>(endpoints: impl IntoIterator<Item = (&'a str, &'a History)>) -> Option<Finding> {
+    let mut groups: BTreeMap<&History, Vec<&str>> = BTreeMap::new();
+    for (address, history) in endpoints {
+        groups.entry(history).or_default().push(address);
+    }
+    if groups.len() < 2 {
+        return None;
+    }
+    let describe = |(history, addresses): (&History, Vec<&str>)| {
+        format!("{} at {}", if history.is_drill { "a restore drill" } else { "a cluster" }, addresses.join(", "))
+    };
+    let groups: Vec<String> = groups.into_iter().map(describe).collect();
+    let message = format!("the endpoints do not share their data: there is {}", groups.join(", and "));
+    let action = "Stop the nodes that do not belong at these addresses, or correct CONCLAVE_ENDPOINTS. Repeat any \
+                  writes that went to the wrong side";
+    Some(Finding::problem(Check::History, message, action))
+}
 
 /// Returns the findings of a client that got none from the cluster.
 pub fn no_response(endpoints: &[Endpoint]) -> Vec<Finding> {
@@ -145,5 +173,15 @@ mod tests {
         let mut down = [2, 3].map(|id| failure(&closed(Some(id))));
         note_running(&mut down, NodeId(2));
         assert_eq!(down.map(|finding| finding.command.is_some()), [false, true]);
+    }
+
+    #[test]
+    fn endpoints_must_share_one_history() {
+        let [production, clone, drill] =
+            [("a", false), ("b", false), ("a/1", true)].map(|(id, is_drill)| History { id: id.into(), is_drill });
+        assert_eq!(mixed_histories([("n:1", &drill), ("n:2", &drill)]), None);
+        assert_eq!(summarize(mixed_histories([("n:1", &production), ("n:2", &clone)]).as_slice()), ["problem history"]);
+        let mixed = mixed_histories([("n:1", &production), ("n:2", &drill), ("n:3", &production)]).unwrap();
+        assert!(mixed.message.ends_with("a cluster at n:1, n:3, and a restore drill at n:2"), "{mixed:?}");
     }
 }

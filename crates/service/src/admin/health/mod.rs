@@ -31,6 +31,8 @@ pub struct HealthOutput {
     pub findings: Vec<Finding>,
     /// The client address of each member, and of each node that is about to become one.
     pub endpoints: Vec<(NodeId, String)>,
+    /// Identifies the cluster and its last restore or recovery. `None` while the node has no data.
+    pub history: Option<String>,
 }
 
 struct FindingFields<'a>(&'a Finding);
@@ -43,6 +45,7 @@ responses! {
         "Quorum": output.quorum,
         "Findings": Entries(&output.findings, |finding, to| to(Value::Object(&FindingFields(finding)))),
         "Endpoints": Entries(&output.endpoints, |it, to| to(Value::Object(&EndpointFields(it.0, &it.1)))),
+        "History": output.history,
     }
     EndpointFields<'_>: |endpoint| {
         "Node": endpoint.0,
@@ -114,12 +117,14 @@ impl Service {
             storage: Some(storage_facts(replica)),
         };
         let (quorum, findings) = (::health::has_quorum(&facts), ::health::evaluate(&facts));
+        let lineage = published.state.lineage().map(|lineage| format!("/{lineage}")).unwrap_or_default();
         Ok(HealthOutput {
             node: replica.id(),
             checked: now,
             quorum,
             findings,
             endpoints: endpoints(replica, &published.state),
+            history: published.state.cluster().map(|_| format!("{}{lineage}", self.pipeline.barrier().cluster())),
         })
     }
 }

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use ::health::endpoints::History;
 use ::health::{Check, Endpoint, EndpointFailure, Finding, SealFacts, endpoints};
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
@@ -15,6 +16,8 @@ use crate::connection::Connection;
 
 /// Timeout for one endpoint. A node needs up to five seconds if there is no quorum and some members do not respond.
 const TIMEOUT: Duration = Duration::from_secs(12);
+/// How long to wait for the addresses of members that are down, where a node of another history may respond.
+const GRACE_PERIOD: Duration = Duration::from_secs(1);
 /// No more members are discovered beyond this number of endpoints.
 const MAX_ENDPOINTS: usize = 64;
 
@@ -29,6 +32,7 @@ struct Target {
     member: Option<NodeId>,
     /// `None` while the request is in flight.
     response: Option<Response>,
+    history: Option<History>,
 }
 
 enum Response {
@@ -58,8 +62,14 @@ impl Survey {
                 }
                 survey.0.entry(address).and_modify(|target| target.member = Some(NodeId(id)));
             }
-            survey.0.entry(address).or_default().response = Some(response);
+            let target = survey.0.entry(address).or_default();
+            target.history = response.history();
+            target.response = Some(response);
             survey.trust_best_membership();
+        }
+        let deadline = tokio::time::Instant::now() + GRACE_PERIOD;
+        while let Ok(Some((response, address))) = tokio::time::timeout_at(deadline, pending.next()).await {
+            survey.0.entry(address).or_default().history = response.history();
         }
         Ok(survey)
     }
@@ -103,17 +113,25 @@ impl Survey {
                 *finding = ::health::explain_seal(finding, &seal);
             }
         }
+        if !findings.iter().any(|finding| finding.is(Check::History)) {
+            let histories =
+                self.current().filter_map(|(address, target)| Some((address.as_str(), target.history.as_ref()?)));
+            findings.extend(endpoints::mixed_histories(histories));
+        }
         Ok(findings)
     }
 
-    /// Prefers a configured endpoint, and then a node that sees a quorum.
+    /// Prefers a configured endpoint, then production over a drill, and then a node that sees a quorum.
     fn best(&self) -> Option<&View> {
         let views = self.0.values().filter_map(|target| match &target.response {
             Some(Response::View(view)) => Some((target.is_listed, view)),
             _ => None,
         });
         let unreachable = |view: &View| view.findings.iter().filter(|finding| finding.is(Check::NodeDown)).count();
-        views.min_by_key(|(is_listed, view)| (!is_listed, !view.has_quorum, unreachable(view))).map(|(_, view)| view)
+        let is_drill = |view: &View| view.history.as_ref().is_some_and(|history| history.is_drill);
+        views
+            .min_by_key(|(is_listed, view)| (!is_listed, is_drill(view), !view.has_quorum, unreachable(view)))
+            .map(|(_, view)| view)
     }
 
     /// Discards the outdated memberships of sealed and isolated nodes.
@@ -181,6 +199,10 @@ impl Target {
 }
 
 impl Response {
+    fn history(&self) -> Option<History> {
+        if let Self::View(view) = self { view.history.clone() } else { None }
+    }
+
     fn members(&self) -> Vec<(u64, String)> {
         match self {
             Self::View(view) => view.endpoints.iter().map(|it| (it.node, it.address.clone())).collect(),

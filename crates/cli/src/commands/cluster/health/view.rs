@@ -2,7 +2,8 @@
 
 use std::time::SystemTime;
 
-use ::health::{BackupFacts, ClusterFacts, EndpointFailure, Finding, Member, NodeState, Running, Severity};
+use ::health::endpoints::History;
+use ::health::{BackupFacts, Check, ClusterFacts, EndpointFailure, Finding, Member, NodeState, Running, Severity};
 use client::health::{CheckHealthRequest, HealthEndpoint, HealthFinding};
 use client::{Client, ClusterHealth, ErrorCode, NodeStatus, Reason, Role, Why};
 use types::{NodeId, Timestamp};
@@ -18,6 +19,8 @@ pub(super) struct View {
     pub(super) findings: Vec<Finding>,
     /// Empty if the node's release does not list them.
     pub(super) endpoints: Vec<HealthEndpoint>,
+    /// `None` if the node has no data yet, or its release does not report it.
+    pub(super) history: Option<History>,
 }
 
 pub(super) async fn view(client: &Client) -> Result<View, client::Error> {
@@ -29,7 +32,15 @@ pub(super) async fn view(client: &Client) -> Result<View, client::Error> {
     };
     let mut findings: Vec<Finding> = response.findings.into_iter().map(finding).collect();
     findings.extend(::health::client_clock(timestamp(SystemTime::now()), Timestamp::from_millis(response.checked_ms)));
-    Ok(View { node: Some(response.node), has_quorum: response.quorum, findings, endpoints: response.endpoints })
+    let is_drill = findings.iter().any(|finding| finding.is(Check::Drill));
+    let history = Some(History { id: response.history, is_drill }).filter(|history| !history.id.is_empty());
+    Ok(View {
+        node: Some(response.node),
+        has_quorum: response.quorum,
+        findings,
+        endpoints: response.endpoints,
+        history,
+    })
 }
 
 fn finding(HealthFinding { check, severity, node, message, action, command }: HealthFinding) -> Finding {
@@ -71,6 +82,7 @@ fn view_from_status(ClusterHealth { status, without_quorum, held, backups, .. }:
         has_quorum: ::health::has_quorum(&facts),
         findings: ::health::evaluate(&facts),
         endpoints: Vec::new(),
+        history: None,
     }
 }
 
