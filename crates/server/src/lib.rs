@@ -36,3 +36,4 @@ pub use crate::seal::providers::{AvailableProviders, barrier};
 pub use crate::seal::root_certificates::uris as root_certificate_uris;
 pub use crate::startup::check::CheckReport;
 pub use crate::stopped_node::StoppedNode;
+pub use crate::tls::client_trust::SAVED_CLIENT_CAS_SINCE;

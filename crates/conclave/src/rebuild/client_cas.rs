@@ -44,7 +44,7 @@ pub(super) fn server_trust(node: &StoppedNode, former: &[String], state: &State)
     Ok(own.concat() + &signers)
 }
 
-/// Appends a CA to a node's file, which is all that the node trusts while it is sealed.
+/// Appends a CA to a node's file, so that the node can be unsealed before the cluster knows the CA.
 pub(super) fn append(file: &Path, ca: &str) -> anyhow::Result<()> {
     let (text, before) = (files::read_text(file)?, std::fs::metadata(file)?);
     let access = if before.mode() & 0o044 == 0 { Access::Private } else { Access::Public };

@@ -64,7 +64,7 @@ async fn rebuild(args: &RebuildArgs, output: Output) -> anyhow::Result<()> {
         "env": out.env(),
         "keyfile": Some(out.keyfile()).filter(|keyfile| keyfile.exists()),
     });
-    output.print(&json, |text| write_result(text, &source.node, &out))
+    output.print(&json, |text| write_result(text, &source, &out))
 }
 
 /// Unseals the keyring, and copies the keyfile into `out` if there is a working one.
@@ -179,14 +179,18 @@ fn root_access_key(state: &State, barrier: &Barrier, account: AccountId) -> anyh
     Ok(Some(Credentials { access_key_id: key.id.clone(), secret_access_key }))
 }
 
-fn write_result(out: &mut dyn Write, node: &StoppedNode, dir: &OperatorDir) -> io::Result<()> {
+fn write_result(out: &mut dyn Write, source: &Source, dir: &OperatorDir) -> io::Result<()> {
+    let node = &source.node;
     writeln!(out, "Rebuilt the operator directory of cluster {} in {}.", node.cluster(), dir.0.display())?;
     writeln!(out, "It has a new client CA. Existing credentials still work, including those in the lost directory.")?;
     writeln!(out)?;
     writeln!(out, "Next:")?;
     writeln!(out, "  1. Start node {}, and run: . {}", node.id(), quoted(&path_text(&dir.env())))?;
-    writeln!(out, "  2. Append {} to tls/client-ca.pem on the other nodes.", dir.client_ca().display())?;
-    writeln!(out, "     Until then, you cannot unseal them with this directory.")?;
-    writeln!(out, "  3. Unseal any sealed nodes, and run: conclave cluster health")?;
+    writeln!(out, "  2. Unseal it if necessary, and run: conclave cluster health")?;
+    let nodes = match source.stored.state.level() >= server::SAVED_CLIENT_CAS_SINCE {
+        true => "a node that is sealed or stopped now",
+        false => "any other node at this cluster version",
+    };
+    writeln!(out, "To unseal {nodes}, first append {} to its tls/client-ca.pem.", dir.client_ca().display())?;
     writeln!(out, "If the directory may have been stolen, see \"Rebuild a lost operator directory\" in the manual.")
 }

@@ -54,10 +54,8 @@ fn certificate(id: NodeId, certificate: &Certificate, failures: &[String], now: 
         CertificateKind::ServerCa => finding("the server CA", "Rotate it, and distribute the new CA to clients")
             .run("conclave cluster authority rotate server"),
         CertificateKind::ClientCa => {
-            let action = "Append its successor to that file, reissue the client certificates, and trust the new CA";
-            finding(&format!("the client CA in {path} on node {id}"), action)
-                .on(id)
-                .run("conclave cluster client-ca add FILE")
+            let action = "Trust its successor, and reissue the client certificates";
+            finding(&format!("the client CA on node {id}"), action).on(id).run("conclave cluster client-ca add FILE")
         }
         _ if *is_automatic => {
             let message = format!("{file} {}, and its renewal is overdue{}", expiry(expires, now), causes(failures));

@@ -5,6 +5,8 @@
 //! node writes it once more at shutdown. The list is therefore stale only if the node is killed within milliseconds of
 //! a change. The file records the log index of the state it was built from, because log replay at startup passes
 //! through older states.
+//!
+//! The file also holds the cluster's changes to the client CAs, which decide whether root can connect at all.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -19,6 +21,8 @@ use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 use state::{Binding, CertificateName, Holder, State};
 use types::ClusterId;
+
+use crate::tls::client_trust::{ClientTrust, SAVED_CLIENT_CAS_SINCE};
 
 /// The minimum interval between scans of the bindings, which can be numerous.
 const MIN_SCAN_INTERVAL: Duration = Duration::from_millis(100);
@@ -40,6 +44,9 @@ struct RootCertificateFile {
     salt: String,
     /// The sorted digests of the URIs.
     certificates: Vec<String>,
+    /// Absent below [`SAVED_CLIENT_CAS_SINCE`], because an older release would let it become stale.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    client_cas: Option<ClientTrust>,
 }
 
 impl RootCertificateFile {
@@ -47,7 +54,7 @@ impl RootCertificateFile {
         let salt = hex::encode(key_service::random::<SALT_BYTES>());
         let mut certificates: Vec<String> = uris.iter().map(|uri| digest(&salt, uri.as_ref())).collect();
         certificates.sort_unstable();
-        Self { cluster: cluster.to_string(), index, keyring, salt, certificates }
+        Self { cluster: cluster.to_string(), index, keyring, salt, certificates, client_cas: None }
     }
 
     /// Reads the file, or returns `None` if it does not exist.
@@ -60,6 +67,10 @@ impl RootCertificateFile {
         anyhow::ensure!(length <= MAX_BYTES, "{} is corrupt: it exceeds {MAX_BYTES} bytes", path.display());
         let text = files::read_text(path)?;
         serde_json::from_str(&text).map(Some).with_context(|| format!("{} is corrupt", path.display()))
+    }
+
+    fn read_if_usable(path: &Path, cluster: ClusterId) -> Option<Self> {
+        Self::read(path).unwrap_or_default().filter(|noted| noted.cluster == cluster.to_string())
     }
 
     fn contains_uri(&self, uri: &str) -> bool {
@@ -92,6 +103,11 @@ pub(crate) fn is_root(keyring: &Path, cluster: ClusterId, client: &ClientIdentit
     })
 }
 
+/// Returns the saved changes to the client CAs. An unreadable file has none, and [`is_root`] reports the error.
+pub(crate) fn client_trust(keyring: &Path, cluster: ClusterId) -> ClientTrust {
+    RootCertificateFile::read_if_usable(&path(keyring), cluster).and_then(|noted| noted.client_cas).unwrap_or_default()
+}
+
 /// Returns the URIs that authenticate the cluster's root, which is the root user of the first account.
 pub fn uris(state: &State) -> Vec<Arc<str>> {
     let is_root = |holder: &Holder| matches!(holder, Holder::Root(account) if state.is_first_account(*account));
@@ -114,16 +130,19 @@ pub(crate) fn write_if_changed(keyring: &Path, cluster: ClusterId, published: &P
     }
     let path = path(keyring);
     let revision = state.keyring().map_or(0, |keyring| keyring.revision);
+    let client_cas = (state.level() >= SAVED_CLIENT_CAS_SINCE).then(|| ClientTrust::of(state));
     // An unreadable file is replaced.
-    let noted =
-        RootCertificateFile::read(&path).unwrap_or_default().filter(|noted| noted.cluster == cluster.to_string());
+    let noted = RootCertificateFile::read_if_usable(&path, cluster);
     // Log replay at startup passes through older states, which must not overwrite the file.
     let is_newer = |noted: &RootCertificateFile| noted.index > index;
-    let is_same = |noted: &RootCertificateFile| noted.keyring == revision && noted.matches_exactly(&uris);
+    let is_same = |noted: &RootCertificateFile| {
+        noted.keyring == revision && noted.client_cas == client_cas && noted.matches_exactly(&uris)
+    };
     if noted.is_some_and(|noted| is_newer(&noted) || is_same(&noted)) {
         return Ok(());
     }
-    let bytes = serde_json::to_vec(&RootCertificateFile::new(cluster, index, revision, &uris))?;
+    let file = RootCertificateFile { client_cas, ..RootCertificateFile::new(cluster, index, revision, &uris) };
+    let bytes = serde_json::to_vec(&file)?;
     files::replace(&path, Access::Private, &bytes)?;
     tracing::info!(certificates = uris.len(), index, "saved the list of root certificates");
     Ok(())
@@ -167,11 +186,12 @@ mod tests {
         write(&RootCertificateFile::new(CLUSTER, 9, 0, &["spiffe://a/b"]));
         assert_eq!(are_root(), [false, true]);
         let text = std::fs::read_to_string(path(&keyring)).unwrap();
-        assert!(!text.contains("spiffe"), "{text}");
+        assert!(!text.contains("spiffe") && !text.contains("client_cas"), "{text}");
         write(&RootCertificateFile::new(ClusterId([8; 16]), 9, 0, &["spiffe://a/b"]));
         assert_eq!(are_root(), [false, false]);
         std::fs::write(path(&keyring), "{").unwrap();
         assert!(is_root(&keyring, CLUSTER, &first).is_err());
+        assert_eq!(client_trust(&keyring, CLUSTER), ClientTrust::default());
     }
 
     #[test]

@@ -3,6 +3,7 @@
 //! The files are reloaded while the node runs. An unusable file is ignored and the previous contents stay in effect.
 //! Examples are a partially written file, a mismatched key pair, and a certificate outside its validity period.
 
+pub(crate) mod client_trust;
 pub(crate) mod expiry;
 pub(crate) mod key_pair;
 pub(crate) mod pending_client_cas;
@@ -154,6 +155,10 @@ impl TlsFiles {
     /// Returns the client CAs in the configured file.
     pub(crate) fn client_ca(&self) -> &Authorities {
         &self.client_ca.authorities
+    }
+
+    pub(crate) fn trusted_client_cas(&self) -> &Authorities {
+        &self.of_clients
     }
 
     /// Reloads all files and applies the valid changes. Returns an error for each unusable file.

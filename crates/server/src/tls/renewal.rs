@@ -23,11 +23,13 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::Mutex;
 use types::{Timestamp, limits};
 
+use super::client_trust::{ClientTrust, cluster_cas};
 use super::expiry::{Certificate, Certificates, LastCheck, RenewalMethod};
 use super::renewal_schedule::{RenewalSchedule, validity};
 use super::{Authorities, Tls, TlsFiles, pem_bundle};
 use crate::clock::NodeClock;
 use crate::config::Config;
+use crate::seal::root_certificates;
 
 /// The maximum interval between checks.
 const MAX_CHECK_INTERVAL: Duration = Duration::from_secs(10);
@@ -55,7 +57,9 @@ impl CertificateRenewer {
     /// Loads the node's certificates and CAs.
     pub(crate) fn read(config: &Arc<Config>) -> anyhow::Result<Self> {
         let (files, config) = (TlsFiles::read(config)?, config.clone());
-        let renewer = Self { config, files, replica: None, certificates: Arc::default() };
+        let mut renewer = Self { config, files, replica: None, certificates: Arc::default() };
+        // Unusable saved CAs must not prevent a start. The node's file then applies, and the next check logs the error.
+        let _reported_later = renewer.trust_clients();
         renewer.publish(false)?;
         Ok(renewer)
     }
@@ -137,12 +141,11 @@ impl CertificateRenewer {
 
     /// Updates the set of client CAs that the client port trusts.
     fn trust_clients(&mut self) -> anyhow::Result<()> {
-        let of_file = self.files.client_ca().clone();
-        let trusted = match self.state() {
-            Some(state) => without_removed(&state, without_cluster_cas(&state, state.client_authorities(of_file))),
-            None => of_file,
+        let trust = match self.state() {
+            Some(state) => ClientTrust::of(&state),
+            None => root_certificates::client_trust(&self.config.keys.keyring, self.config.cluster.id),
         };
-        self.files.set_client_cas(trusted)
+        self.files.set_client_cas(trust.apply(self.files.client_ca().clone()))
     }
 
     /// Publishes the result of a check, and logs each failure once.
@@ -302,7 +305,7 @@ impl CertificateRenewer {
             last_to_expire(
                 "client-ca",
                 self.config.client.client_ca.clone(),
-                &pem_bundle(self.files.client_ca()),
+                &pem_bundle(self.files.trusted_client_cas()),
                 ADD_CLIENT_CA_ADVICE,
             )?,
         ];
@@ -409,19 +412,9 @@ async fn propose(replica: &Replica, report: Command) -> anyhow::Result<()> {
     receipt.outcome.map(drop).map_err(|rejection| anyhow::anyhow!("the cluster rejected the report: {rejection:?}"))
 }
 
-/// Removes the cluster's own CAs. Their keys are in the state, so they must never authenticate clients, even if a file
-/// lists them.
 fn without_cluster_cas(state: &State, mut authorities: Authorities) -> Authorities {
-    let own = [AuthorityRole::Node, AuthorityRole::Server].map(|role| trusted_authorities(state, role)).concat();
-    let own = pki::certificates(&own).unwrap_or_default();
+    let own = cluster_cas(state);
     authorities.retain(|authority| !own.iter().any(|own| pki::have_same_key(own, authority)));
-    authorities
-}
-
-/// Filters out the client CAs that were removed. They are matched by key, because a CA can have several certificates.
-fn without_removed(state: &State, mut authorities: Authorities) -> Authorities {
-    let removed = state.removed_client_authorities();
-    authorities.retain(|authority| !removed.iter().any(|removed| pki::have_same_key(removed, authority)));
     authorities
 }
 

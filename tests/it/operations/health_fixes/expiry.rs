@@ -55,9 +55,8 @@ fn skewed_by_ten_years() {
     until_accepted(&node.printed("certificates", "conclave cluster authority rotate node").program());
     until_accepted(&server.printed("certificates", "conclave cluster authority rotate server").program());
     let successor = CertificateAuthority::create("next", SystemTime::now() + DAYS * Duration::from_hours(24)).unwrap();
-    let (file, trusted) = (cluster.dir().join("next.pem"), cluster.dir().join("nodes/1/tls/client-ca.pem"));
+    let file = cluster.dir().join("next.pem");
     fs::write(&file, successor.to_pem().0).unwrap();
-    fs::write(&trusted, fs::read_to_string(&trusted).unwrap() + successor.to_pem().0).unwrap();
     until_accepted(&client.printed("certificates", "conclave cluster client-ca add FILE").with("FILE", file).program());
     reload(&cluster, 1);
     node.clears();

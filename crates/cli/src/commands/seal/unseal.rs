@@ -199,7 +199,11 @@ impl Unsealing<'_> {
         let fingerprints: Vec<&str> =
             left.iter().filter_map(|reply| Some(reply.outdated.as_ref()?.fingerprint.as_str())).collect();
         if fingerprints.is_empty() {
-            return format!("still sealed: {nodes}");
+            let hint = match left.iter().any(|reply| reply.is_unreachable()) {
+                true => ". If an unreachable node is running, it may not trust your client CA",
+                false => "",
+            };
+            return format!("still sealed: {nodes}{hint}");
         }
         let option = match self.attended {
             AttendedArgs { with_shares: true, .. } => " --with-shares",
