@@ -14,7 +14,7 @@ pub(crate) fn run(config: &Path, output: Output) -> anyhow::Result<()> {
     if owner.is_other_user() {
         return Err(owner.rerun_command());
     }
-    let fenced_by = consensus::unfence(node.data_dir())?;
+    let fenced_by = node.unfence()?;
     output.print(&json!({ "node": id.0, "changed": fenced_by.is_some() }), |out| match fenced_by {
         Some(epoch) => writeln!(
             out,

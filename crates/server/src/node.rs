@@ -27,6 +27,7 @@ use tokio_util::sync::CancellationToken;
 use version::VERSION;
 
 use crate::audit::trail::{self, PeerTrailSource};
+use crate::audit::unfence;
 use crate::clock::NodeClock;
 use crate::config::Config;
 use crate::hardening;
@@ -131,6 +132,7 @@ struct OpenedNode {
     term_count: Arc<TermCount>,
     custody: Arc<Custody>,
     replica: Replica,
+    unsealed_by: Vec<sealed::Caller>,
 }
 
 /// Unseals the node and opens its storage. Returns `None` if a termination signal arrives first.
@@ -152,13 +154,13 @@ async fn open(
         attempt = sealed::first_attempt(config) => attempt?,
         () = signals.wait() => return Ok(None),
     };
-    let barrier = match attempt {
-        Ok(barrier) => barrier,
+    let (barrier, unsealed_by) = match attempt {
+        Ok(barrier) => (barrier, Vec::new()),
         Err(reason) => {
             client_port = client_port.listen().context(CLIENT_PORT)?;
             peer_port = peer_port.listen().context(PEER_PORT)?;
             match sealed::wait(config, &tls, (&client_port, &peer_port), reason, signals, &critical).await? {
-                Some(barrier) => barrier,
+                Some(unsealed) => unsealed,
                 None => return Ok(None),
             }
         }
@@ -206,6 +208,7 @@ async fn open(
         term_count,
         custody,
         replica,
+        unsealed_by,
     }))
 }
 
@@ -237,6 +240,7 @@ async fn serve(
         term_count,
         custody,
         replica,
+        unsealed_by,
     } = opened;
     let certificates = renewer.lock().await.unseal(&replica, SystemTime::now());
     critical.spawn("client trust", renewal::watch_client_trust(renewer, replica.access_changes()));
@@ -270,6 +274,8 @@ async fn serve(
         reads,
         shared,
     );
+    service.record_unseal(&unsealed_by);
+    isolated.spawn("unfence audit", unfence::record(service.clone(), config.node.data_dir.clone()));
     trail.set_load_gauge(service.in_flight());
     service.record_membership_changes();
     custody.set_transfer_observer(service.term_transfer_recorder());

@@ -7,14 +7,14 @@ use std::sync::Arc;
 
 use anyhow::Context;
 use audit::NodeTrail;
-use consensus::Member;
+use consensus::{DataDirError, Member, NextEpoch};
 use key_service::pkcs11::Token;
 use key_service::{Barrier, Keyring, RootKeyProvider};
 use net::tls::PeerDialer;
-use state::{AuthorityRole, State};
+use state::{AuthorityRole, Levels, State};
 use types::{ClusterId, NodeId};
 
-use crate::audit::trail;
+use crate::audit::{trail, unfence};
 use crate::config::Config;
 use crate::listeners::bind;
 use crate::seal::known_peers;
@@ -116,6 +116,15 @@ impl StoppedNode {
     /// Makes the cluster trust these client CAs after the node's next start. Returns the file that holds them until then.
     pub fn queue_client_cas(&self, barrier: &Barrier, bundle: &str) -> anyhow::Result<PathBuf> {
         pending_client_cas::store(self.data_dir(), barrier, bundle)
+    }
+
+    /// Lets a fenced node start again, and makes it audit that. Returns the epoch that had fenced it, if any.
+    pub fn unfence(&self) -> anyhow::Result<Option<NextEpoch>> {
+        match consensus::check_data_dir(self.data_dir(), self.cluster(), self.id(), Levels::SUPPORTED) {
+            Err(DataDirError::Superseded { next_epoch, .. }) => unfence::leave_note(self.data_dir(), next_epoch)?,
+            checked => checked?,
+        }
+        Ok(consensus::unfence(self.data_dir())?)
     }
 
     /// Opens the audit trail for writing.

@@ -1,10 +1,13 @@
 //! The service handle that API frontends call.
 
-use std::net::SocketAddr;
+use std::collections::BTreeMap;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
 
+use audit::Ticket;
 use consensus::Replica;
+use net::ClientIdentity;
 use types::{NodeId, limits};
 
 use crate::offload::Offload;
@@ -30,6 +33,16 @@ impl std::fmt::Debug for Service {
 }
 
 impl Service {
+    /// Writes an audit record that the node was unsealed by `callers`, or automatically if there are none.
+    pub fn record_unseal(&self, callers: &[(ClientIdentity, IpAddr)]) {
+        self.pipeline.recording.unsealed(callers);
+    }
+
+    /// Writes an audit record that an operator unfenced the node while it was stopped.
+    pub fn record_unfence(&self, details: BTreeMap<String, String>) -> Ticket {
+        self.pipeline.recording.unfenced(details)
+    }
+
     /// Writes an audit record that the node is sealing itself.
     pub fn record_seal(&self) {
         self.pipeline.recording.sealed();

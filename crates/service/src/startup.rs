@@ -47,7 +47,6 @@ impl Service {
         pipeline.is_sealed = Box::new(move || custody.is_sealed());
         pipeline.supervisor = pipeline.replicated.supervisor().clone();
         pipeline.recording.trail = trail;
-        pipeline.recording.unsealed();
         let pipeline = Arc::new(pipeline);
         let witness = Arc::downgrade(&pipeline);
         pipeline.replicated.on_purge(move |purged| {

@@ -107,6 +107,7 @@ const JOBS: &[(&str, Schedule)] = &[
     // The console's listener.
     ("TASK", Undated),
     ("time repair", Undated),
+    ("unfence audit", Undated),
     ("write queue", Undated),
     ("write round", Undated),
 ];

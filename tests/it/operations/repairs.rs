@@ -179,10 +179,55 @@ fn lost_operator_directory_is_rebuilt() {
     cluster.json(&["cluster", "client-ca", "remove", cluster.safe().join("former-client-cas/1.pem").to_str().unwrap()]);
     until("the old root to be rejected", WAIT_TIMEOUT, || Ok(old_root.run()?.success().err())).unwrap();
 
+    // Node 1 has only the lost CA in its file, but follows the cluster even while it is sealed.
+    cluster.assert_readable(1, "db", "correct horse");
+    cluster.at(&[1], ["operator", "seal", "--yes"]).run().unwrap();
+    let is_sealed = || Ok(cluster.machine(1).log().contains("certificate_fingerprint").then_some(()));
+    until("node 1 to restart sealed", WAIT_TIMEOUT, is_sealed).unwrap();
+    let unseal = cluster.conclave(["operator", "unseal"]);
+    let by_old_root = unseal.clone().envs(files.map(|(name, file)| (name, lost.join(file)))).run().unwrap();
+    assert!(
+        by_old_root.code != Some(0) && !cluster.machine(1).log().contains("unsealed by a client"),
+        "{by_old_root:?}"
+    );
+    let is_serving = || {
+        unseal.run()?;
+        Ok(cluster.at(&[1], ["secret", "get", "db"]).run()?.success().ok())
+    };
+    until("the new root to unseal both nodes", WAIT_TIMEOUT, is_serving).unwrap();
+    until_prints(&cluster.at(&[1], ["audit", "lookup", "--event", "Unseal", "--output", "json"]), "unsealedBy");
+
     for role in ["node", "server"] {
         assert_eq!(cluster.json(&["cluster", "authority", "import", role])["changed"], false);
     }
     cluster.json(&["cluster", "authority", "rotate", "server"]);
     let joined = cluster.add_node();
     cluster.assert_readable(joined, "db", "correct horse");
+}
+
+#[ignore = "needs `cargo xtask test`"]
+#[test]
+fn unfencing_is_audited() {
+    let mut cluster = JoinedCluster::start(3);
+    cluster.create_secret("db", "correct horse");
+    (1..=3).for_each(|id| cluster.assert_readable(id, "db", "correct horse"));
+    (1..=3).for_each(|id| cluster.kill(id));
+    let recover = cluster.program(["cluster", "recover", "--output", "json", "--config"]);
+    let recover = recover.args([cluster.machine(3).config()]);
+    let plan = recover.run().unwrap().json().unwrap();
+    recover.args(["--apply", plan["code"].as_str().unwrap()]).run().unwrap().success().unwrap();
+    cluster.start_node(3);
+    cluster.json(&["cluster", "resume", "--yes"]);
+    let fenced = cluster.server(1).run().unwrap();
+    assert!(fenced.stderr.contains("conclave cluster unfence"), "{fenced:?}");
+    cluster.kill(3);
+
+    let note = |cluster: &JoinedCluster, id| cluster.machine(id).data_dir().join("unfenced");
+    for id in 1..=2 {
+        until_prints(&cluster.program(["cluster", "unfence", "--config"]).args([cluster.machine(id).config()]), "");
+    }
+    assert!(!note(&cluster, 2).exists(), "node 2 was never fenced");
+    (1..=2).for_each(|id| cluster.start_node(id));
+    until_prints(&cluster.at(&[1], ["audit", "lookup", "--event", "UnfenceNode", "--output", "json"]), "fencedByEpoch");
+    until("the note to be removed", WAIT_TIMEOUT, || Ok((!note(&cluster, 1).exists()).then_some(()))).unwrap();
 }

@@ -2,3 +2,4 @@
 
 pub(crate) mod sinks;
 pub(crate) mod trail;
+pub(crate) mod unfence;

@@ -13,6 +13,7 @@ mod log_limit;
 mod shares;
 
 use std::io;
+use std::net::IpAddr;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -64,6 +65,9 @@ const MIN_FAILURE_DURATION: Duration = Duration::from_secs(1);
 const SEALED_BY_OPERATOR: &str = ::health::SealFacts::BY_OPERATOR;
 const NO_PEER: &str =
     "no peers are known yet: unseal the node manually once, and it will ask its peers on later starts";
+
+/// A client whose unseal request was accepted, and its address.
+pub(crate) type Caller = (ClientIdentity, IpAddr);
 
 /// Tries to unseal with the configured providers. The inner error explains why the node stays sealed.
 ///
@@ -129,7 +133,7 @@ pub(crate) async fn wait(
     why: String,
     signals: &Signals,
     spawner: &Spawner,
-) -> anyhow::Result<Option<Barrier>> {
+) -> anyhow::Result<Option<(Barrier, Vec<Caller>)>> {
     let certificate_fingerprint = tls.client.certificate().map(|der| outdated_server::fingerprint(&der));
     tracing::warn!(node = %config.node.id, why, certificate_fingerprint, "the node is sealed");
     let (opened, mut unsealed) = mpsc::channel(1);
@@ -138,6 +142,7 @@ pub(crate) async fn wait(
         why: Mutex::new(why),
         attempts: Arc::default(),
         shares: Mutex::default(),
+        callers: Mutex::default(),
         refusals: LogRateLimiter::default(),
         opened,
     });
@@ -151,17 +156,17 @@ pub(crate) async fn wait(
     let peer_app = peer.clone().into_routes().into_axum_router();
     let peers = serve_peers_on(ports.1.listener()?, tls.peer.clone(), peer_app, peer, &stop_peers, spawner);
     systemd::notify(ServiceState::Sealed);
-    let barrier = tokio::select! {
-        barrier = unsealed.recv() => barrier,
-        barrier = auto_unseal(&node, &tls.dialer) => Some(barrier),
+    let outcome = tokio::select! {
+        barrier = unsealed.recv() => barrier.map(|barrier| (barrier, node.callers.lock().clone())),
+        barrier = auto_unseal(&node, &tls.dialer) => Some((barrier, Vec::new())),
         () = signals.wait() => None,
     };
     stop_serving(&stop, clients).await;
     stop_serving(&stop_peers, peers).await;
-    if barrier.is_some() {
+    if outcome.is_some() {
         tracing::info!(node = %config.node.id, "the node is unsealed");
     }
-    Ok(barrier)
+    Ok(outcome)
 }
 
 /// Retries automatic unsealing until it succeeds.
@@ -256,6 +261,8 @@ struct SealedNode {
     attempts: Arc<Attempts>,
     /// The verified shares submitted so far.
     shares: Mutex<ShareCollector>,
+    /// Lists each client once, the latest last.
+    callers: Mutex<Vec<Caller>>,
     /// Limits the log lines about rejected clients.
     refusals: LogRateLimiter,
     opened: mpsc::Sender<Barrier>,
@@ -318,10 +325,16 @@ impl SealedNode {
     async fn submit_credential(
         &self,
         attempt: Attempt,
+        caller: Option<Caller>,
         credential: Option<pb::credential::Credential>,
     ) -> Result<bool, String> {
         let started = Instant::now();
         let tried = self.try_credential(&attempt, credential).await;
+        if let Some(caller) = caller.filter(|_| tried.is_ok()) {
+            let mut callers = self.callers.lock();
+            callers.retain(|(client, _)| *client != caller.0);
+            callers.push(caller);
+        }
         let taken = tried.and_then(|barrier| match barrier {
             Some(barrier) => {
                 self.unmark()?;
@@ -456,6 +469,7 @@ impl Seal for SealedService {
         request: tonic::Request<pb::UnsealRequest>,
     ) -> Result<Response<pb::SealStatusResponse>, Status> {
         let client = require_client_identity(&request)?;
+        let caller = request.extensions().get::<ConnectionInfo>().map(|it| (client.clone(), it.peer_addr.ip()));
         let credential = request.into_inner().credential;
         let credential = credential.and_then(|mut message| message.credential.take());
         // An attempt without a credential uses the node's own keyfile or token, which could override an operator's
@@ -467,7 +481,7 @@ impl Seal for SealedService {
         let attempt = self.0.attempts.begin(&client).map_err(refused)?;
         // Spawned so that the attempt keeps its slot and its failure delay even if the client disconnects.
         let node = self.0.clone();
-        let taken = tokio::spawn(async move { node.submit_credential(attempt, credential).await }).await;
+        let taken = tokio::spawn(async move { node.submit_credential(attempt, caller, credential).await }).await;
         match taken.map_err(|error| error.to_string()).flatten() {
             Ok(unsealed) => {
                 if unsealed {
@@ -575,6 +589,7 @@ mod tests {
                 why: Mutex::new("no unseal attempt yet".to_owned()),
                 attempts: Arc::default(),
                 shares: Mutex::default(),
+                callers: Mutex::default(),
                 refusals: LogRateLimiter::default(),
                 opened: sender,
             };
@@ -714,5 +729,18 @@ mod tests {
         // Unsealing with the passphrase clears the operator's seal.
         world.unseal(&nobody(), passphrase(PASSPHRASE)).await.unwrap();
         assert!(!marker.exists());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn only_accepted_callers_are_remembered() {
+        let (shamir, shares) = Shamir::generate(3, 5).unwrap();
+        let world = Fixture::of(&shamir);
+        let guesser = ClientIdentity::parse("spiffe://corp/guesser").unwrap();
+        world.unseal(&guesser, passphrase(PASSPHRASE)).await.unwrap_err();
+        for (client, held) in [world.root(), nobody(), world.root()].iter().zip(&shares) {
+            world.unseal(client, share(held)).await.unwrap();
+        }
+        let address = IpAddr::from([127, 0, 0, 1]);
+        assert_eq!(*world.frontend.0.callers.lock(), [(nobody(), address), (world.root(), address)]);
     }
 }

@@ -1,6 +1,7 @@
 //! Audit sinks, and the records of events outside the request pipeline: requests rejected by a frontend, and the
 //! cluster's own actions.
 
+use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,6 +9,7 @@ use std::time::Duration;
 use api::Operation;
 use audit::{Actor, ActorKind, Failure, Kind, Record, Resource, Ticket, Trail, Value};
 use consensus::{Clock, MembershipEvent, Published, Purged, Replica};
+use net::ClientIdentity;
 use state::{EncryptionKey, Secret};
 use tasks::Ticker;
 use types::{AccountId, ApiError, KeyId, Namespace, NodeId, Region, SecretArn, Timestamp, TlsDetails, VersionId};
@@ -223,9 +225,16 @@ impl Recording {
         drop(self.trail.add(record));
     }
 
-    /// Records that this node has been unsealed.
-    pub(crate) fn unsealed(&self) {
-        self.node("Unseal", None, Vec::new());
+    /// Records that this node has been unsealed. The source address is that of the last caller.
+    pub(crate) fn unsealed(&self, callers: &[(ClientIdentity, IpAddr)]) {
+        let Some((_, address)) = callers.last() else { return self.node("Unseal", None, Vec::new()) };
+        let uris = callers.iter().map(|(client, _)| Value::Text(shortened(client.uri())));
+        self.node("Unseal", Some(address.to_canonical()), vec![("unsealedBy".to_owned(), Value::List(uris.collect()))]);
+    }
+
+    pub(crate) fn unfenced(&self, details: BTreeMap<String, String>) -> Ticket {
+        let details = details.into_iter().map(|(name, text)| (name, Value::Text(text))).collect();
+        self.trail.add(Record { details, ..self.node_event("UnfenceNode") })
     }
 
     /// Records that this node is sealing itself.
@@ -256,9 +265,12 @@ impl Recording {
     }
 
     fn node(&self, name: &str, address: Option<IpAddr>, details: Members) {
+        drop(self.trail.add(Record { address, details, ..self.node_event(name) }));
+    }
+
+    fn node_event(&self, name: &str) -> Record {
         let account = (self.state)().state.cluster().map(|cluster| cluster.account);
-        let record = self.service_event(["conclave:", name].concat(), account);
-        drop(self.trail.add(Record { address, details, ..record }));
+        self.service_event(["conclave:", name].concat(), account)
     }
 
     /// Builds the record of a Secrets Manager service event for a secret.
