@@ -221,12 +221,13 @@ pub struct JoinArgs {
     /// Succeed if this machine already has a member, and only make sure that it is started. The token may then be empty.
     #[arg(long)]
     pub if_needed: bool,
-    /// The cluster's keyfile. It is copied to the node's directory.
+    /// The cluster's keyfile. It is copied to the node's directory, unless this machine's former node kept it elsewhere.
     #[arg(long, value_name = "FILE")]
     pub keyfile: Option<PathBuf>,
-    /// Whether the keyfile stays outside the node's directory.
-    #[arg(skip)]
-    pub is_keyfile_external: bool,
+    /// Configure the node to read the keyfile or PIN file where it is, instead of copying it. The node's user becomes
+    /// the file's owner.
+    #[arg(long)]
+    pub no_copy: bool,
     #[command(flatten)]
     attended: AttendedArgs,
     #[command(flatten)]
@@ -250,7 +251,7 @@ impl JoinArgs {
             host: None,
             if_needed: false,
             keyfile: Some(keyfile),
-            is_keyfile_external: true,
+            no_copy: true,
             attended: AttendedArgs::default(),
             pkcs11: TokenArgs::default(),
             node,

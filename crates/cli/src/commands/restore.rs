@@ -35,6 +35,10 @@ pub struct RestoreArgs {
     /// Keyfile that unsealed the cluster at the time of the backup. It is copied to the node, except for a clone.
     #[arg(long, value_name = "FILE")]
     pub keyfile: Option<PathBuf>,
+    /// Configure the node to read the keyfile or PIN file where it is, instead of copying it. The node's user becomes
+    /// the file's owner.
+    #[arg(long, conflicts_with_all = ["as_new_cluster", "rehearse"])]
+    pub no_copy: bool,
     #[command(flatten)]
     attended: AttendedArgs,
     #[command(flatten)]

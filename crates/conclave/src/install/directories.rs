@@ -7,6 +7,8 @@ use std::process::Command;
 use std::{env, fs};
 
 use anyhow::Context;
+use cli::operator::ExternalKeys;
+use cli::output::warn;
 use consensus::{IncompleteDirs, is_incomplete_dir};
 use files::ownership::{effective_uid, user};
 use rustix::fs::{Access, access};
@@ -103,6 +105,15 @@ impl Owner {
         }
         lchown(path, Some(self.user), Some(self.group))
             .with_context(|| format!("cannot change the owner of {}", path.display()))
+    }
+
+    /// Hands over the files that `--no-copy` leaves in place. A failure is not fatal, because the medium may be read-only.
+    pub(crate) fn take_keys(self, keys: &ExternalKeys) {
+        for path in [keys.keyfile_path(), keys.pin_file.as_deref()].into_iter().flatten() {
+            if let Err(error) = self.take(path) {
+                warn(&format!("{error:#}. The node stays sealed until user {} owns that file", user(self.user)));
+            }
+        }
     }
 
     /// Like [`Self::take`], including the contents of a directory.

@@ -6,7 +6,9 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use anyhow::Context;
-use cli::operator::{NodeAddresses, NodeOptions, RestoredFiles, Tuning, bracketed, regions, write_restored};
+use cli::operator::{
+    ExternalKeys, NodeAddresses, NodeOptions, RestoredFiles, Tuning, bracketed, regions, write_restored,
+};
 use cli::{RestoreArgs, ScratchDir};
 use consensus::{Clock, Member, OpenedAuthority, PriorMembership, create_first_node, trusted_authorities};
 use key_service::pkcs11::Token;
@@ -199,6 +201,10 @@ impl RestoredCluster {
         if self.has_new_authority || has_rotated_server_ca(&self.state) {
             client_ca += &trusted_authorities(&self.state, AuthorityRole::Server);
         }
+        let external = match args.no_copy {
+            true => ExternalKeys::in_place(self.keyfile.as_deref(), self.token.as_ref())?,
+            false => ExternalKeys::default(),
+        };
         let files = RestoredFiles {
             cluster: self.cluster,
             regions: configured_regions(&self.state, args)?,
@@ -208,10 +214,12 @@ impl RestoredCluster {
             client_ca: &client_ca,
             keyfile: self.keyfile.as_deref(),
             token: self.token.as_ref(),
+            external: &external,
         };
         let region = files.regions.first().context("the cluster has no region")?;
         self.audit.write(data_dir, node, &self.barrier, &self.state, region)?;
         write_restored(&options, &files)?;
+        directories::Owner::of(data_dir).take_keys(&external);
         Ok(RestoredNode { node, config: dir.join("conclave.toml"), data_dir: data_dir.to_owned() })
     }
 

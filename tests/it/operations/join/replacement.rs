@@ -144,3 +144,73 @@ fn replacement_keeps_names_and_settings() {
         wait_for(&cluster, &["audit", "lookup", "--event", "ChangeMembership"], change);
     }
 }
+
+#[ignore = "needs `cargo xtask test`"]
+#[test]
+fn protected_keyfile_stays_off_the_disk() {
+    let mut cluster = JoinedCluster::start(1);
+    let machine = cluster.new_machine();
+    let copy = machine.dir().join("root.keyfile");
+    let protected = cluster.path().join("protected.keyfile");
+    std::fs::copy(cluster.keyfile(), &protected).unwrap();
+    let (mut id, token) = cluster.create_token();
+    let join = cluster.join_without_keyfile(&machine, &token).args(["--no-copy", "--keyfile"]).args([&protected]);
+    join.run().unwrap().success().unwrap();
+    assert!(!copy.exists());
+
+    // Later joins on this machine need no option, and are given another copy of the keyfile.
+    let mut join_again = || {
+        cluster.json(&["cluster", "join-token", "revoke", &id.to_string()]);
+        cluster.wait_for_join(id, "revoked");
+        let token = cluster.create_token();
+        id = token.0;
+        let joined = cluster.join(&machine, &token.1).run().unwrap();
+        assert!(joined.code == Some(0) && !copy.exists(), "{joined:?}");
+        joined.stderr
+    };
+    assert!(!join_again().contains("warning"));
+    std::fs::remove_file(&protected).unwrap();
+    assert!(join_again().contains("protected.keyfile is missing"));
+    let setting = format!("keyfile = \"{}\"", protected.display());
+    machine.edit_config(|text| text.replace(&setting, "keyfile_credential = 'root.keyfile'"));
+    assert!(join_again().contains("systemd credential"));
+
+    cluster.server_env.insert("CREDENTIALS_DIRECTORY", cluster.safe().display().to_string());
+    cluster.put_machine(id, machine);
+    cluster.start_node(id);
+    cluster.wait_for_join(id, "joined");
+}
+
+#[ignore = "needs `cargo xtask test`"]
+#[test]
+fn drill_or_clone_cannot_take_a_production_machine() {
+    const DRILL: u64 = 101;
+    const CLONE: u64 = 102;
+    let mut cluster = JoinedCluster::start(2);
+    let backups = cluster.path().join("backups");
+    std::fs::create_dir(&backups).unwrap();
+    cluster.json(&["backup", "create", "--to", backups.to_str().unwrap()]);
+    let [of_drill, of_clone] = [(DRILL, "--drill"), (CLONE, "--as-new-cluster")].map(|(id, option)| {
+        let machine = cluster.new_machine();
+        let restore = cluster.program(["restore", option, "--host", HOST, "--keyfile"]);
+        restore.args([&cluster.keyfile(), &backups]).args(machine.options()).run().unwrap().success().unwrap();
+        let ca = [("CONCLAVE_CA", machine.dir().join("tls/client-ca.pem"))];
+        cluster.put_machine(id, machine);
+        cluster.start_node(id);
+
+        let health = cluster.at(&[1, id], ["cluster", "health"]).envs(ca.clone());
+        let is_reported = || Ok(health.run()?.stdout.contains("do not share their data").then_some(()));
+        until("the mixed endpoints to be reported", WAIT_TIMEOUT, is_reported).unwrap();
+        let create = cluster.at(&[id], ["cluster", "join-token", "create", "--host", HOST]).envs(ca);
+        until("a token", WAIT_TIMEOUT, || Ok(create.run()?.success().ok())).unwrap()
+    });
+    assert!(!cluster.at(&[1, 2], ["cluster", "health"]).run().unwrap().stdout.contains("do not share their data"));
+
+    cluster.kill(2);
+    assert_refused(&cluster.at(&[DRILL], ["cluster", "replace-node", "2", "--host", HOST]), "restore drill");
+    let machine = cluster.machine(2);
+    assert_refused_without_changes(machine, &cluster.join(machine, &of_drill), "restore drill");
+    assert_refused_without_changes(machine, &cluster.join(machine, &of_clone), "another cluster");
+    let on_spare = cluster.join(&cluster.new_machine(), &of_drill).run().unwrap();
+    assert!(on_spare.code == Some(0) && on_spare.stderr.contains("restore drill"), "{on_spare:?}");
+}

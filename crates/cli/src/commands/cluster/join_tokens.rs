@@ -107,11 +107,15 @@ pub(super) async fn create(args: CreateArgs, replaces: Option<u64>, output: Outp
     // A replacement inherits names from the old node.
     let stored = listed.iter().flat_map(|listed| &listed.tokens).find(|token| token.id == id);
     let (host, hosts) = (&hosts[0], stored.map_or(&hosts, |token| &token.hosts));
+    let is_drill = listed.as_ref().is_some_and(|listed| listed.drill);
     let json = json!({
         "changed": true, "id": id, "token": created.token, "hosts": hosts, "replaces": replaces, "expires": expires,
     });
     output.print(&json, |out| writeln!(out, "{}", created.token))?;
     if output != Output::Json {
+        if is_drill {
+            warn("this token joins a restore drill. Never use it on a production machine");
+        }
         let expires = expires.unwrap_or_default();
         note(&format!("This token admits {host} as node {id}. It is shown only once and expires at {expires}."));
         note(&format!("On {host}, run `conclave join - --keyfile root.keyfile` and paste the token."));

@@ -17,7 +17,7 @@ use types::bootstrap::AUTHORITIES_FILE;
 use types::report::Usage;
 use types::{AccountId, ClusterId, NodeId};
 
-use super::{OperatorDir, bracketed, discard, ensure_empty_dir};
+use super::{ExternalKeyfile, ExternalKeys, OperatorDir, bracketed, discard, ensure_empty_dir};
 use crate::input;
 
 /// The file in a node directory that holds the PKCS#11 token's PIN.
@@ -179,7 +179,8 @@ fn write_node_files(
 
     let config = out.join("conclave.toml");
     let token = IssuedToken::read(operator)?;
-    let text = render_config(cluster_file, options, operator.keyfile().exists(), token.as_ref())?;
+    let text =
+        render_config(cluster_file, options, operator.keyfile().exists(), token.as_ref(), &ExternalKeys::default())?;
     files::create(&config, Access::Private, text.as_bytes())?;
     Ok(IssuedNode { config, pin_file: token.map(|_| options.install_dir.join(PIN_FILE)) })
 }
@@ -202,6 +203,8 @@ pub struct RestoredFiles<'a> {
     pub keyfile: Option<&'a Path>,
     /// The PKCS#11 token that unseals the keyring, if any, and its PIN file.
     pub token: Option<&'a Token>,
+    /// The keyfile and the PIN file are copied to the node, unless they have a location here.
+    pub external: &'a ExternalKeys,
 }
 
 /// Writes a restored or joining node's files to its install directory. The configuration is written last. Never overwrites a file.
@@ -222,8 +225,9 @@ pub fn write_adjusted(
     write_issued(&tls, "server", created.server)?;
     files::create(&tls.join("node-ca.pem"), Access::Public, created.node_ca.as_bytes())?;
     files::create(&tls.join("client-ca.pem"), Access::Public, created.client_ca.as_bytes())?;
-    let pin_file = created.token.map(|token| token.pin_file.as_path());
-    for (name, from) in [("root.keyfile", created.keyfile), (PIN_FILE, pin_file)] {
+    let keyfile = created.keyfile.filter(|_| created.external.keyfile.is_none());
+    let pin_file = created.token.map(|token| token.pin_file.as_path()).filter(|_| created.external.pin_file.is_none());
+    for (name, from) in [("root.keyfile", keyfile), (PIN_FILE, pin_file)] {
         let Some(from) = from else { continue };
         copy_secret(from, &out.join(name))?;
     }
@@ -233,7 +237,7 @@ pub fn write_adjusted(
         regions: created.regions.clone(),
     };
     let token = created.token.map(IssuedToken::of);
-    let text = render_config(&cluster, options, created.keyfile.is_some(), token.as_ref())?;
+    let text = render_config(&cluster, options, created.keyfile.is_some(), token.as_ref(), created.external)?;
     let config = out.join("conclave.toml");
     anyhow::ensure!(!config.exists(), "{} already exists: choose an empty directory", config.display());
     // A partial configuration would hide which node the directory belongs to.
@@ -474,6 +478,7 @@ fn render_config(
     options: &NodeOptions,
     has_keyfile: bool,
     token: Option<&IssuedToken>,
+    external: &ExternalKeys,
 ) -> anyhow::Result<String> {
     let at = |name: &str| toml::Value::String(options.install_dir.join(name).display().to_string());
     let data = |name: &str| toml::Value::String(options.data_dir.join(name).display().to_string());
@@ -507,7 +512,11 @@ fn render_config(
     }
     writeln!(toml, "\n[keys]\nkeyring = {}", data("keyring"))?;
     if has_keyfile {
-        writeln!(toml, "keyfile = {}", at("root.keyfile"))?;
+        match &external.keyfile {
+            Some(ExternalKeyfile::Path(path)) => writeln!(toml, "keyfile = {}", text(&path.display()))?,
+            Some(ExternalKeyfile::Credential(name)) => writeln!(toml, "keyfile_credential = {}", text(name))?,
+            None => writeln!(toml, "keyfile = {}", at("root.keyfile"))?,
+        }
     }
     if options.peer_unseal {
         writeln!(toml, "peer_unseal = true")?;
@@ -515,7 +524,8 @@ fn render_config(
     if let Some(token) = token {
         writeln!(toml, "\n[keys.pkcs11]\nmodule = {}", text(&token.module.display()))?;
         writeln!(toml, "token = {}\nkey = {}", text(&token.token), text(&token.key))?;
-        writeln!(toml, "pin_file = {}", at(PIN_FILE))?;
+        let pin_file = external.pin_file.as_ref().map_or_else(|| at(PIN_FILE), |path| text(&path.display()));
+        writeln!(toml, "pin_file = {pin_file}")?;
         if !token.environment.is_empty() {
             let variables = token.environment.iter();
             let variables: toml::Table =

@@ -7,6 +7,7 @@
 pub(crate) mod args;
 mod authorities;
 pub mod env;
+mod external_keys;
 mod init;
 mod issue_client;
 mod issue_node;
@@ -29,6 +30,7 @@ use crate::output::Output;
 use crate::prompt;
 
 pub(crate) use self::authorities::Authorities;
+pub use self::external_keys::{ExternalKeyfile, ExternalKeys};
 pub(crate) use self::init::create_cluster_files;
 pub use self::init::{Credentials, InitOptions, InitProvider, InitializedCluster, init};
 pub use self::issue_node::{

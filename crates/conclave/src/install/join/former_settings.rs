@@ -4,7 +4,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use anyhow::Context;
-use cli::operator::ConfiguredNode;
+use cli::install::NodeArgs;
+use cli::operator::{ConfiguredNode, ExternalKeys};
 use files::Access;
 use server::InheritedConfig;
 use types::ClusterId;
@@ -12,24 +13,47 @@ use zeroize::Zeroizing;
 
 use super::machine::{ASIDE_PREFIX, has_prefix};
 
-/// Merges the newest former configuration in `dir` into `generated`, and copies back the files that it refers to.
-/// Returns `None` if no node of the cluster has used `dir`.
-pub(super) fn inherit(dir: &Path, cluster: ClusterId, generated: &str) -> anyhow::Result<Option<InheritedConfig>> {
-    let mut asides: Vec<PathBuf> =
-        fs::read_dir(dir)?.map(|entry| entry.map(|it| it.path())).collect::<Result<_, _>>()?;
-    asides.retain(|path| has_prefix(path, ASIDE_PREFIX));
-    asides.sort();
-    // An interrupted move spreads one node's files over several directories.
-    let newest = |name: &Path| asides.iter().rev().map(|aside| aside.join(name)).find(|path| path.exists());
-    let is_ours = |config: &PathBuf| ConfiguredNode::read(config).is_ok_and(|node| node.cluster == cluster);
-    let Some(former) = newest(Path::new("conclave.toml")).filter(is_ours) else { return Ok(None) };
-    let inherited = InheritedConfig::merge(generated, &files::read_text(&former)?)?;
-    for path in inherited.paths.iter().filter(|path| !path.exists()) {
-        if let Some(moved) = path.strip_prefix(dir).ok().and_then(newest) {
-            copy_back(dir, &moved, path).with_context(|| format!("cannot copy {} back", moved.display()))?;
-        }
+/// The newest former configuration on this machine.
+pub(super) struct FormerSettings<'a> {
+    node: &'a NodeArgs,
+    /// Oldest first.
+    asides: Vec<PathBuf>,
+    text: String,
+}
+
+impl<'a> FormerSettings<'a> {
+    /// Returns `None` if no node of the cluster has used the configuration directory.
+    pub(super) fn find(node: &'a NodeArgs, cluster: ClusterId) -> anyhow::Result<Option<Self>> {
+        let mut asides: Vec<PathBuf> =
+            fs::read_dir(&node.dir)?.map(|entry| entry.map(|it| it.path())).collect::<Result<_, _>>()?;
+        asides.retain(|path| has_prefix(path, ASIDE_PREFIX));
+        asides.sort();
+        let is_ours = |config: &PathBuf| ConfiguredNode::read(config).is_ok_and(|node| node.cluster == cluster);
+        let Some(config) = newest(&asides, Path::new("conclave.toml")).filter(is_ours) else { return Ok(None) };
+        Ok(Some(Self { node, asides, text: files::read_text(&config)? }))
     }
-    Ok(Some(inherited))
+
+    pub(super) fn external_keys(&self) -> anyhow::Result<ExternalKeys> {
+        let NodeArgs { dir, data_dir, .. } = self.node;
+        ExternalKeys::configured(&self.text, &[dir, &dir.join("tls"), data_dir])
+    }
+
+    /// Merges the settings into `generated`, and copies back the files that they refer to.
+    pub(super) fn inherit(&self, generated: &str) -> anyhow::Result<InheritedConfig> {
+        let dir = &self.node.dir;
+        let inherited = InheritedConfig::merge(generated, &self.text)?;
+        for path in inherited.paths.iter().filter(|path| !path.exists()) {
+            if let Some(moved) = path.strip_prefix(dir).ok().and_then(|name| newest(&self.asides, name)) {
+                copy_back(dir, &moved, path).with_context(|| format!("cannot copy {} back", moved.display()))?;
+            }
+        }
+        Ok(inherited)
+    }
+}
+
+/// Searches every directory, because an interrupted move spreads one node's files over several.
+fn newest(asides: &[PathBuf], name: &Path) -> Option<PathBuf> {
+    asides.iter().rev().map(|aside| aside.join(name)).find(|path| path.exists())
 }
 
 fn copy_back(dir: &Path, moved: &Path, path: &Path) -> anyhow::Result<()> {

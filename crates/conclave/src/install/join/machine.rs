@@ -100,6 +100,17 @@ impl<'a> Machine<'a> {
         }
     }
 
+    /// Fails if the directories belong to any node. A drill has production's cluster ID, and both assign the same node
+    /// IDs, so neither ID shows whose node it is.
+    pub(super) fn ensure_unused_for_drill(&self) -> anyhow::Result<()> {
+        let Some(id) = self.configured_id().or(self.data_owner) else { return Ok(()) };
+        anyhow::bail!(
+            "the token is from a restore drill, and this machine has node {id}, which may belong to production. Nothing \
+             was changed. To join production, point CONCLAVE_ENDPOINTS at it and create a new token. To join the drill, \
+             use empty directories on a spare machine"
+        )
+    }
+
     /// Fails if the directories belong to a member, unless the token replaces that member.
     pub(super) fn ensure_no_member(&self, offer: &pb::JoinOffer) -> anyhow::Result<()> {
         for (dir, id) in [(&self.node.dir, self.configured_id()), (&self.node.data_dir, self.data_owner)] {

@@ -12,11 +12,12 @@ mod machine;
 mod protocol;
 
 use std::net::TcpListener;
+use std::path::Path;
 use std::time::{Duration, Instant};
 
 use anyhow::Context;
 use cli::install::{JoinArgs, NodeArgs, report_progress};
-use cli::operator::{ConfiguredNode, RestoredFiles, bracketed, write_adjusted};
+use cli::operator::{ConfiguredNode, ExternalKeyfile, ExternalKeys, RestoredFiles, bracketed, write_adjusted};
 use cli::output::{Output, warn};
 use key_service::Keyring;
 use net::LeafKey;
@@ -27,10 +28,13 @@ use server::InheritedConfig;
 use service::JoinToken;
 use state::{JoinStage, Level, Levels};
 use types::shell::quoted;
+use zeroize::Zeroizing;
 
 use self::attempt::Attempt;
+use self::former_settings::FormerSettings;
 use self::machine::Machine;
 use self::protocol::{Cluster, Redemption};
+use super::directories::Owner;
 use super::systemd::Launcher;
 use super::{bind_ports, existing};
 
@@ -152,6 +156,10 @@ impl Joiner<'_> {
         let mut attempt = Attempt::resume_or_begin(&self.node.dir, self.token)?;
         let offer = self.cluster.offer(&attempt.key).await?;
         self.check_offer(&offer)?;
+        if offer.drill {
+            machine.ensure_unused_for_drill()?;
+            self.report("this token joins a restore drill, not production");
+        }
         machine.ensure_no_member(&offer)?;
         let keyring = Keyring::decode(&offer.keyring).context("the cluster sent an unreadable keyring")?;
         anyhow::ensure!(keyring.cluster() == self.token.cluster, "the keyring belongs to another cluster");
@@ -225,6 +233,14 @@ impl Joiner<'_> {
         node_key: &LeafKey,
         server_key: &LeafKey,
     ) -> anyhow::Result<InheritedConfig> {
+        let pkcs11 = self.args.pkcs11()?;
+        let former = FormerSettings::find(self.node, self.token.cluster)?;
+        let given = ExternalKeys::in_place(self.args.keyfile.as_deref(), pkcs11.as_ref())?;
+        let external = match &former {
+            _ if self.args.no_copy => given.clone(),
+            Some(former) => former.external_keys()?,
+            None => ExternalKeys::default(),
+        };
         let files = RestoredFiles {
             cluster: self.token.cluster,
             regions: grant.regions,
@@ -232,16 +248,51 @@ impl Joiner<'_> {
             server: &CertificateAndKey { certificate: grant.server_certificate, key: server_key.to_pem() },
             node_ca: &grant.node_ca,
             client_ca: &grant.client_ca,
-            keyfile: self.args.keyfile.as_deref().filter(|_| !self.args.is_keyfile_external),
-            token: None,
+            keyfile: self.args.keyfile.as_deref(),
+            token: pkcs11.as_ref(),
+            external: &external,
         };
-        let pkcs11 = self.args.pkcs11()?;
-        let (files, mut inherited) = (RestoredFiles { token: pkcs11.as_ref(), ..files }, None);
+        let mut inherited = InheritedConfig::default();
         write_adjusted(&self.node.options(self.token.node, hosts)?, &files, |generated| {
-            inherited = former_settings::inherit(&self.node.dir, self.token.cluster, &generated)?;
-            Ok(inherited.as_ref().map_or(generated, |inherited| inherited.text.clone()))
+            let Some(former) = &former else { return Ok(generated) };
+            inherited = former.inherit(&generated)?;
+            Ok(inherited.text.clone())
         })?;
-        Ok(inherited.unwrap_or_default())
+        // The node's user can edit the former configuration, so only files on the command line may change their owner.
+        if external == given {
+            Owner::of(&self.node.data_dir).take_keys(&given);
+        }
+        self.report_keys(&given, &external);
+        Ok(inherited)
+    }
+
+    fn report_keys(&self, given: &ExternalKeys, external: &ExternalKeys) {
+        if let Some(keyfile) = given.keyfile_path() {
+            if let Some(ExternalKeyfile::Credential(name)) = &external.keyfile {
+                self.report(&format!("the node reads the keyfile from the systemd credential {name}"));
+            } else {
+                self.report_location("keyfile", keyfile, external.keyfile_path());
+            }
+        }
+        if let Some(pin_file) = &given.pin_file {
+            self.report_location("PIN", pin_file, external.pin_file.as_deref());
+        }
+    }
+
+    fn report_location(&self, secret: &str, given: &Path, external: Option<&Path>) {
+        let Some(path) = external else {
+            return self.report(&format!("stored the {secret} in {}", self.node.dir.display()));
+        };
+        self.report(&format!("the node reads the {secret} from {}", path.display()));
+        let read = |path: &Path| files::read_bytes(path).ok().map(Zeroizing::new);
+        let is_same = path.is_file() && read(path) == read(given);
+        if !is_same && self.output != Output::Json {
+            warn(&format!(
+                "{} is missing or differs from {}. The node stays sealed until it finds the {secret} there",
+                path.display(),
+                given.display()
+            ));
+        }
     }
 
     fn report_settings(&self, InheritedConfig { kept, dropped, .. }: &InheritedConfig) {

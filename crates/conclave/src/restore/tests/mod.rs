@@ -204,6 +204,15 @@ async fn new_cluster_has_new_id_and_no_access_keys() {
 }
 
 #[tokio::test]
+async fn keyfile_can_stay_in_place() {
+    let lost = LostCluster::new();
+    let keyfile = lost.operator.keyfile();
+    let (_, node) = lost.restore(&lost.backup, &keyfile, &["--no-copy"]).await.unwrap();
+    assert!(!lost.path("node/root.keyfile").exists());
+    assert!(fs::read_to_string(node.config).unwrap().contains(&format!("keyfile = \"{}\"", keyfile.display())));
+}
+
+#[tokio::test]
 async fn clone_has_its_own_keyfile_and_cas() {
     use state::AuthorityRole::{Node, Server};
 

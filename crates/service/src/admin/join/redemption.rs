@@ -147,6 +147,7 @@ impl Service {
             replaces: join.replaces.map(|old| old.0),
             members: members.map(|id| id.0).collect(),
             level: state.level().0,
+            drill: state.is_drill(),
         })
     }
 
@@ -321,7 +322,7 @@ fn client_ca_bundle(state: &State, member: NodeId) -> Result<String, ApiError> {
     };
     let report = state.certificates_of(member).ok_or_else(unreported)?;
     let mut trusted: BTreeSet<Arc<str>> = state.client_authorities(report.client_authorities.iter().cloned());
-    // A sealed node cannot see which CAs were removed.
+    // Until the new node has caught up, it cannot see which CAs were removed.
     trusted.retain(|ca| !state.removed_client_authorities().iter().any(|removed| pki::have_same_key(removed, ca)));
     let servers = pki::certificates(&trusted_authorities(state, AuthorityRole::Server)).unwrap_or_default();
     let servers = servers.iter().map(String::as_str).filter(|ca| !pki::may_sign_clients(ca));

@@ -154,7 +154,7 @@ impl Write for CreateJoinToken {
             return Err(error);
         }
         ensure_authorities(state)?;
-        request.replaces.map_or(Ok(()), |old| ensure_voter(&roster, old))?;
+        request.replaces.map_or(Ok(()), |old| ensure_voter(state, &roster, old))?;
         Ok(Plan::Propose(command))
     }
 
@@ -208,12 +208,15 @@ fn ensure_authorities(state: &State) -> Result<(), ApiError> {
     Err(ApiError::new(ErrorCode::ServiceUnavailable, message))
 }
 
-fn ensure_voter(roster: &Roster, id: NodeId) -> Result<(), ApiError> {
+fn ensure_voter(state: &State, roster: &Roster, id: NodeId) -> Result<(), ApiError> {
     match (roster.voters.contains(&id), roster.members.contains_key(&id)) {
         (true, _) => Ok(()),
         (false, true) => {
             Err(invalid(format!("Node {id} is not a voter. Remove it with `conclave cluster remove-node {id}`.")))
         }
+        (false, false) if state.is_drill() => Err(invalid(format!(
+            "Node {id} is not a member of this restore drill. To replace a production node, connect to production."
+        ))),
         (false, false) => {
             Err(invalid(format!("Node {id} is not a member. To add a node, run `conclave cluster join-token create`.")))
         }
