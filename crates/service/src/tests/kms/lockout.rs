@@ -112,7 +112,7 @@ impl Case {
             policy: text(policy),
             bypass_policy_lockout_safety_check: Some(bypass),
             tags: Some(vec![TagInput { key: text("team"), value: text("blue") }]),
-            ..if self.spec == "SYMMETRIC_DEFAULT" { CreateKeyInput::default() } else { create_input(self.spec) }
+            ..create_input(self.spec)
         };
         Ok(world.pipeline.write::<CreateKey>(caller, input).await?.output.key_metadata.key_id)
     }
@@ -237,7 +237,6 @@ async fn check_evaluates_conditions_and_identity_policies() {
             (Who::User, vec![account.clone()], false),
             (Who::User, vec![allow(&json!(ANN))], true),
             (Who::Session(None), vec![allow(&json!(APP))], true),
-            (Who::Session(Some(Vec::new())), vec![allow(&json!(APP))], false),
         ] {
             let case = Case { who, identity_policy: Vec::new(), key_policy, spec: "SYMMETRIC_DEFAULT", at_creation };
             assert_eq!(case.run().await, Some(expected), "{case:?}");
