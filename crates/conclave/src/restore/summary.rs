@@ -22,6 +22,7 @@ const NOT_RESTORED: [&str; 6] = ["oidc", "rotation", "audit", "notify", "console
 const DEFERRED: &[&str] = &["backups", "audit_sinks", "notifications"];
 const DEFERRED_LINE: &str =
     "deferred      backups, audit sink deliveries and notifications, until `conclave cluster resume`";
+const CLONE_LINE: &str = "turned off    rotation, replication, backups, audit sinks and notifications";
 const DRILL_LINE: &str =
     "drill         fencing, backups, audit sinks, notifications and rotation are permanently disabled";
 
@@ -164,7 +165,12 @@ impl Summary {
         let (rotations, deletions) = (counted(self.rotations, "rotation"), counted(self.deletions, "deletion"));
         let is = if self.deletions == 1 { "is" } else { "are" };
         writeln!(out, "paused        {rotations} in progress, {deletions} that {is} due")?;
-        writeln!(out, "{}", if self.is_drill { DRILL_LINE } else { DEFERRED_LINE })?;
+        let effects = match self.shared {
+            _ if self.is_drill => DRILL_LINE,
+            Some(_) => CLONE_LINE,
+            None => DEFERRED_LINE,
+        };
+        writeln!(out, "{effects}")?;
         let sections = NOT_RESTORED.map(|section| format!("[{section}]")).join(", ");
         writeln!(out, "not restored  node settings: copy {sections} into conclave.toml")?;
         writeln!(

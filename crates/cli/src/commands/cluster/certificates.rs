@@ -246,9 +246,10 @@ pub(crate) async fn client_ca(command: ClientCaCommand, output: Output) -> anyho
     client_cas.retain(|authority| pki::may_sign_clients(authority));
     let pem = if let [only] = &client_cas[..] { only } else { &text };
     connect(&connection)?.set_client_authority(pem, trusted).await?;
-    output.print(&json!({ "trusted": trusted }), |out| match trusted {
-        true => writeln!(out, "all nodes now trust client certificates from {}", certificate.display()),
-        false => writeln!(out, "the nodes no longer trust client certificates from {}", certificate.display()),
+    output.print(&json!({ "trusted": trusted }), |out| {
+        let change = if trusted { "now trusts" } else { "no longer trusts" };
+        writeln!(out, "the cluster {change} client certificates from {}", certificate.display())?;
+        writeln!(out, "a node that is stopped or sealed applies this when it has caught up")
     })
 }
 
