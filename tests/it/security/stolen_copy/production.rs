@@ -8,7 +8,7 @@ use base64::engine::general_purpose::STANDARD;
 use key_service::Keyring;
 use serde_json::Value;
 use state::Remedy;
-use testkit::{Cluster, Program, SignedClient, WAIT_TIMEOUT, until};
+use testkit::{Cluster, Program, SignedClient, WAIT_TIMEOUT, until, until_async};
 use uuid::Uuid;
 
 use crate::support::mfa::{Device, base32};
@@ -185,8 +185,10 @@ impl Production {
         let file = self.file(&token);
         self.run(&format!("iam oidc-provider review-tokens {PROVIDER} --api-server https://kubernetes.invalid --credential-file {file}"));
         self.run(&format!("iam oidc-provider sign-in {PROVIDER} --client-id app --client-secret-file {file}"));
-        self.run(&format!("cluster config set notify.signing_key_file={file}"));
-        self.root().subscribe(TOPIC, &format!("https://hooks.invalid/{token}"), &[]).await.unwrap();
+        self.run(&format!("cluster config set notify.signing_key_file={file} notify.allow_hosts=['hooks.invalid']"));
+        let url = format!("https://hooks.invalid/{token}");
+        let subscribe = async || Ok(self.root().subscribe(TOPIC, &url, &[]).await.ok());
+        until_async("the allow list to apply", WAIT_TIMEOUT, subscribe).await.unwrap();
     }
 }
 

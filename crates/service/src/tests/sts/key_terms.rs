@@ -149,7 +149,9 @@ async fn revocation_rejects_older_terms_at_once() {
 async fn revocation_stops_writes_in_flight_only_from_sessions() {
     let mut site = Site::new();
     let [session, ..] = site.sessions(&site.stolen);
-    for (caller, expected) in [(session, Err(ErrorCode::UnrecognizedClient)), (site.world.caller.clone(), Ok(()))] {
+    for (caller, expected) in
+        [(session, Err(ErrorCode::UnrecognizedClient)), (site.world.caller.with_fresh_deadline(), Ok(()))]
+    {
         let command = site.add_term(site.now(), true);
         site.world.before_next_proposal(|cluster| drop(cluster.commit(command).unwrap()));
         let input = CreateSecretInput { name: text("db"), ..Default::default() };
