@@ -5,6 +5,7 @@ mod copy;
 mod production;
 
 use state::{InClone, Remedy, SecretMaterial};
+use testkit::{WAIT_TIMEOUT, until_async};
 
 use self::copy::StolenCopy;
 use self::production::Production;
@@ -79,6 +80,11 @@ async fn old_backup_works_only_until_the_procedure() {
             assert!(copy.works(material).await, "{material:?} before {remedy:?}");
         }
         production.apply(remedy).await;
+        if remedy == Remedy::RotateCas {
+            // Nodes reload their peers' trust roots once a second.
+            let is_rejected = async || Ok((!copy.works(SecretMaterial::NodeCaKey).await).then_some(()));
+            until_async("the old node CA to be rejected", WAIT_TIMEOUT, is_rejected).await.unwrap();
+        }
         for &material in ended {
             assert!(!copy.works(material).await, "{material:?} after {remedy:?}");
         }

@@ -8,7 +8,7 @@ use base64::engine::general_purpose::STANDARD;
 use key_service::Keyring;
 use serde_json::Value;
 use state::Remedy;
-use testkit::{Cluster, Program, SignedClient, WAIT_TIMEOUT, until, until_async};
+use testkit::{Cluster, Program, SignedClient, WAIT_TIMEOUT, until};
 use uuid::Uuid;
 
 use crate::support::mfa::{Device, base32};
@@ -25,7 +25,8 @@ pub(super) struct Production {
 
 impl Production {
     pub(super) async fn start() -> Self {
-        let production = Self { cluster: Cluster::start(1).unwrap() };
+        let settings = [("CONCLAVE_NOTIFY_ALLOW_HOSTS", "['localhost']"), ("CONCLAVE_NOTIFY_ALLOW_LOOPBACK", "true")];
+        let production = Self { cluster: Cluster::start_with(1, &settings).unwrap() };
         production.run_with("secret create db", "stolen");
         production.run("key create --alias alias/encryption");
         for (alias, spec) in SIGNING_KEYS {
@@ -185,10 +186,9 @@ impl Production {
         let file = self.file(&token);
         self.run(&format!("iam oidc-provider review-tokens {PROVIDER} --api-server https://kubernetes.invalid --credential-file {file}"));
         self.run(&format!("iam oidc-provider sign-in {PROVIDER} --client-id app --client-secret-file {file}"));
-        self.run(&format!("cluster config set notify.signing_key_file={file} notify.allow_hosts=['hooks.invalid']"));
-        let url = format!("https://hooks.invalid/{token}");
-        let subscribe = async || Ok(self.root().subscribe(TOPIC, &url, &[]).await.ok());
-        until_async("the allow list to apply", WAIT_TIMEOUT, subscribe).await.unwrap();
+        self.run(&format!("cluster config set notify.signing_key_file={file}"));
+        let url = format!("https://localhost:{}/{token}", testkit::free_port().unwrap());
+        self.root().subscribe(TOPIC, &url, &[]).await.unwrap();
     }
 }
 

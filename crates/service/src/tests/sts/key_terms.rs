@@ -14,7 +14,7 @@ use crate::pipeline::caller::{Caller, Credential};
 use crate::pipeline::throttle::ServiceLimits;
 use crate::secrets::messages::{CreateSecretInput, ListSecretsInput};
 use crate::secrets::{CreateSecret, ListSecrets};
-use crate::tests::support::world::{START, Signed, World, account, caller, text};
+use crate::tests::support::world::{START, Signed, World, account, caller, text, token};
 
 const SECRET: &[u8] = b"a secret access key";
 const LONGEST_SESSION: Duration = Duration::from_hours(36);
@@ -154,7 +154,8 @@ async fn revocation_stops_writes_in_flight_only_from_sessions() {
     {
         let command = site.add_term(site.now(), true);
         site.world.before_next_proposal(|cluster| drop(cluster.commit(command).unwrap()));
-        let input = CreateSecretInput { name: text("db"), ..Default::default() };
+        let input =
+            CreateSecretInput { name: text("db"), client_request_token: Some(token("a")), ..Default::default() };
         let created = site.world.pipeline.write::<CreateSecret>(&caller, input).await;
         assert_eq!(created.map(drop).map_err(|error| error.code), expected);
     }
