@@ -3,8 +3,11 @@
 use std::io;
 use std::sync::Arc;
 
-use openraft::StorageError;
+use openraft::entry::EntryPayload;
+use openraft::storage::{IOFlushed, RaftLogStorage};
 use openraft::testing::log::{StoreBuilder, Suite};
+use openraft::type_config::TypeConfigExt;
+use openraft::{RaftLogReader, StorageError};
 use parking_lot::Mutex;
 use state::Levels;
 use storage::log::{LogEntry, LogId, LogOptions, LogStore, Payload, SegmentLog};
@@ -16,9 +19,9 @@ use super::harness::TestCustody;
 use super::intercepted_log::AlteredLog;
 use crate::base::data_dir::level::DataLevel;
 use crate::base::data_dir::node_file::Claim;
-use crate::base::raft::log_store::Log;
+use crate::base::raft::log_store::{Log, from_store};
 use crate::base::raft::state_machine::StateMachine;
-use crate::base::raft::type_config::Config;
+use crate::base::raft::type_config::{Config, Entry, SealedCommand};
 
 const CLUSTER: ClusterId = ClusterId([7; 16]);
 
@@ -64,4 +67,23 @@ impl StoreBuilder<Config, Log, StateMachine, TempDir> for Stores {
 #[tokio::test(start_paused = true)]
 async fn adapters_pass_openraft_suite() {
     Box::pin(Suite::test_all(Stores)).await.unwrap();
+}
+
+/// Raft may apply an entry as soon as `append` has returned, before the callback reports a failure.
+#[tokio::test]
+async fn appended_entries_are_readable_even_if_the_log_fails() {
+    let (directory, mut log, _machine) = Stores::open().unwrap();
+    // The log fails when it needs another segment.
+    std::fs::rename(directory.path().join("log"), directory.path().join("moved")).unwrap();
+    for index in 0..100 {
+        let log_id = from_store(LogId { term: 1, leader: NodeId(0), index });
+        let entry = Entry { log_id, payload: EntryPayload::Normal(SealedCommand(vec![1; 16 << 10].into())) };
+        let (done, flushed) = Config::oneshot();
+        if log.append([entry], IOFlushed::signal(done)).await.is_err() {
+            return;
+        }
+        assert_eq!(log.try_get_log_entries(index..=index).await.unwrap().len(), 1, "entry {index}");
+        let _may_fail = flushed.await.unwrap();
+    }
+    panic!("the log has not failed");
 }

@@ -196,7 +196,9 @@ impl RaftLogStorage<Config> for Log {
         I::IntoIter: OptionalSend,
     {
         let entries = entries.into_iter().map(|entry| self.encode(entry)).collect();
-        self.submit(move |store| store.append(entries, Box::new(move |result| callback.io_completed(result)))).await
+        self.submit(move |store| store.append(entries, Box::new(move |result| callback.io_completed(result)))).await?;
+        // A failed store discards the entries, and Raft would try to apply them before it handles the callback.
+        self.store.failed().map_or(Ok(()), |error| Err(error.into()))
     }
 
     async fn truncate_after(&mut self, last: Option<LogId>) -> Result<(), io::Error> {
