@@ -121,7 +121,7 @@ fn is_global(source: &str) -> bool {
 }
 
 /// Returns the `invokedBy` name that a service uses in its own events.
-fn invoked_by(source: &str) -> &'static str {
+pub(crate) fn invoked_by(source: &str) -> &'static str {
     match source {
         "secretsmanager.amazonaws.com" => "secretsmanager.amazonaws.com",
         "kms.amazonaws.com" => "AWS Internal",

@@ -39,12 +39,13 @@ mod tests;
 pub use cloudtrail::cloudtrail;
 pub use record::caller::caller_name;
 pub use record::error_names::matches_error_name;
-pub use record::secret_read::{OUTCOME_UNKNOWN, READ_EVENTS, is_read_of};
+pub use record::secret_read::{OUTCOME_UNKNOWN, READ_SEARCHES, is_read_of};
 pub use record::{
     Actor, ActorKind, Decided, Failure, Federation, IN_BATCH, Kind, Record, Resource, Session, SessionIssuer,
     UNAUTHENTICATED, Value, is_global_service,
 };
 pub use replication::copies::{Parcel, ParcelError};
+pub use search::caller::{caller_attribute_key, is_named_caller};
 pub use search::query::{Attribute, LocatedRecord, Page, RecordPosition, Search};
 pub use store::run::Head;
 pub use trail::before_rejoin::FormerTrail;

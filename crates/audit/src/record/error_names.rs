@@ -43,6 +43,18 @@ pub(crate) fn common_substring(name: &str) -> Option<&str> {
     ALIASES.iter().all(|(alias, ..)| *alias != name).then(|| stem(name))
 }
 
-fn stem(name: &str) -> &str {
+/// Returns the stems of all recorded codes that can match `name`.
+pub(crate) fn matching_stems(name: &str) -> Vec<&str> {
+    let mut stems = vec![stem(name)];
+    for (_, codes, _) in ALIASES.iter().filter(|(alias, ..)| *alias == name) {
+        for code in *codes {
+            stems.push(stem(code.aws_name()));
+        }
+    }
+    stems
+}
+
+/// Removes the suffix in which the names of one error differ.
+pub(crate) fn stem(name: &str) -> &str {
     ["Exception", "Error", "Fault"].into_iter().find_map(|suffix| name.strip_suffix(suffix)).unwrap_or(name)
 }

@@ -8,7 +8,11 @@ use super::Record;
 
 /// The events that can be reads. Watches, the console, the cluster's own consumers and each secret of a batch are all
 /// recorded as `GetSecretValue`. A batch's own record lists secrets only if the batch failed or was interrupted.
-pub const READ_EVENTS: [&str; 3] = ["GetSecretValue", "BatchGetSecretValue", "RecoverSecret"];
+const READ_EVENTS: [&str; 3] = ["GetSecretValue", "BatchGetSecretValue", "RecoverSecret"];
+/// The event name and error code of each search that is needed to find all reads of a secret. Without the error code,
+/// the search for batches would read most blocks of the first search again.
+pub const READ_SEARCHES: [(&str, Option<&str>); READ_EVENTS.len()] =
+    [("GetSecretValue", None), ("BatchGetSecretValue", Some(OUTCOME_UNKNOWN)), ("RecoverSecret", None)];
 /// The error code of a request that a crash interrupted. Its caller may have received the response.
 pub const OUTCOME_UNKNOWN: &str = "OutcomeUnknown";
 

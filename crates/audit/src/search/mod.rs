@@ -1,4 +1,5 @@
 //! Searching the trail: the query types, and the scan that evaluates a query.
 
+pub(crate) mod caller;
 pub(crate) mod query;
 pub(crate) mod scan;

@@ -4,8 +4,9 @@ use types::{AccountId, Timestamp};
 
 use crate::record::Record;
 use crate::record::error_names::{common_substring, matches_error_name};
+use crate::search::caller::CallerForm;
 
-/// A search filter: one of CloudTrail's LookupEvents attributes, or an error code.
+/// A search filter: one of CloudTrail's LookupEvents attributes, or one that SearchEvents adds.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Attribute {
     EventId(String),
@@ -24,6 +25,12 @@ pub enum Attribute {
     AccessKeyId(String),
     /// The error code, as seen by the client or as recorded. `None` matches any error.
     ErrorCode(Option<String>),
+    /// The ARN or qualified name of the caller or of the caller's role, such as `user/anna` or `role/ci`.
+    Caller(String),
+    /// The `sub` claim of the token that the caller presented, or derived a session from.
+    Subject(String),
+    /// The ARN of that token's provider.
+    IdentityProvider(String),
 }
 
 /// The position of a record in the cluster-wide trail.
@@ -109,6 +116,9 @@ impl Attribute {
             Self::AccessKeyId(id) => {
                 [&record.actor.access_key, &record.actor.source_access_key].into_iter().flatten().any(|key| key == id)
             }
+            Self::Caller(caller) => record.has_caller(caller),
+            Self::Subject(wanted) => record.subject().is_some_and(|(_, subject)| subject == wanted),
+            Self::IdentityProvider(arn) => record.subject().is_some_and(|(provider, _)| provider == arn),
             Self::ErrorCode(code) => {
                 let is_named =
                     |recorded| code.as_ref().is_none_or(|name| matches_error_name(name, recorded, &record.action));
@@ -124,7 +134,14 @@ impl Attribute {
             | Self::Username(text)
             | Self::ResourceType(text)
             | Self::ResourceName(text)
-            | Self::AccessKeyId(text) => Some(text),
+            | Self::AccessKeyId(text)
+            | Self::Subject(text)
+            | Self::IdentityProvider(text) => Some(text),
+            Self::Caller(caller) => match CallerForm::of(caller) {
+                CallerForm::Named(text) | CallerForm::Role(text) | CallerForm::External(text) => Some(text),
+                CallerForm::Subject => Some(caller),
+                CallerForm::Service | CallerForm::Unauthenticated => None,
+            },
             Self::EventSource(source) if source == "monitoring.amazonaws.com" => Some("cloudwatch"),
             Self::EventSource(source) => source.strip_suffix(".amazonaws.com"),
             Self::ErrorCode(name) => common_substring(name.as_deref()?),

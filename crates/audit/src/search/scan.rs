@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
+use memchr::memmem::Finder;
 use prost::Message;
 use types::{ClusterId, NodeId, Timestamp};
 
@@ -11,10 +12,12 @@ use crate::record::decode::decode_record;
 use crate::record::event_id::{decode_event_id, event_id};
 use crate::record::schema as pb;
 use crate::search::query::{Attribute, LocatedRecord, Page, RecordPosition, Search};
-use crate::store::run::{Run, RunSummary, message};
+use crate::store::run::{Run, RunSummary, message, time};
 
 /// Time after which a search returns a partial page.
 const SEARCH_TIMEOUT: Duration = Duration::from_secs(2);
+/// Size of the scanned records after which a search returns the matches that it has, however few they are.
+const PAGE_SCAN_BYTES: usize = 256 << 20;
 /// Maximum page size, regardless of the requested limit.
 const MAX_PAGE_RECORDS: usize = 1_000;
 
@@ -26,10 +29,11 @@ pub(crate) struct PageScan<'a> {
     /// Node and sequence number of the only possible match, when searching by event ID.
     only: Option<(u64, u64)>,
     /// Substrings that appear in the encoding of every matching record.
-    texts: Vec<&'a str>,
+    texts: Vec<Finder<'a>>,
     /// The newest matches. Holds at most one more than the page size.
     found: BTreeMap<RecordPosition, Record>,
     began: Instant,
+    scanned_bytes: usize,
 }
 
 impl<'a> PageScan<'a> {
@@ -45,10 +49,10 @@ impl<'a> PageScan<'a> {
                 only = Some(position);
             }
         }
-        let texts = search.attributes.iter().filter_map(Attribute::required_substring).collect();
+        let texts = search.attributes.iter().filter_map(Attribute::required_substring).map(Finder::new).collect();
         let (found, began) = (BTreeMap::new(), Instant::now());
         let limit = search.limit.clamp(1, MAX_PAGE_RECORDS);
-        Some(Self { cluster, search, limit, only, texts, found, began })
+        Some(Self { cluster, search, limit, only, texts, found, began, scanned_bytes: 0 })
     }
 
     /// Returns the latest time that a matching record can have.
@@ -62,8 +66,11 @@ impl<'a> PageScan<'a> {
         latest < self.search.from || is_full && self.found.keys().next().is_some_and(|oldest| oldest.time > latest)
     }
 
-    pub(crate) fn is_timed_out(&self) -> bool {
-        self.began.elapsed() >= SEARCH_TIMEOUT
+    /// Returns whether to leave the runs that end at or before `latest` to the next page. That page must start earlier
+    /// than this one, or the search would repeat records and might never finish.
+    pub(crate) fn should_pause_at(&self, latest: Timestamp) -> bool {
+        let has_enough = self.scanned_bytes >= PAGE_SCAN_BYTES && !self.found.is_empty();
+        latest < self.newest() && (has_enough || self.began.elapsed() >= SEARCH_TIMEOUT)
     }
 
     /// Returns whether a run may contain a match.
@@ -85,6 +92,7 @@ impl<'a> PageScan<'a> {
     /// Collects the matching records from encoded messages, each given with its node and sequence number.
     pub(crate) fn scan_records<'m>(&mut self, records: impl Iterator<Item = (NodeId, u64, &'m [u8])>) {
         for (NodeId(node), sequence, message) in records {
+            self.scanned_bytes += message.len();
             if self.only.is_some_and(|only| only != (node, sequence)) || !self.passes_prefilter(message) {
                 continue;
             }
@@ -102,9 +110,17 @@ impl<'a> PageScan<'a> {
         }
     }
 
-    /// Checks for the required substrings, which is cheaper than decoding the message.
-    fn passes_prefilter(&self, message: &[u8]) -> bool {
-        self.texts.iter().all(|text| memchr::memmem::find(message, text.as_bytes()).is_some())
+    /// Checks the time and the required substrings, which is cheaper than decoding the message.
+    fn passes_prefilter(&mut self, message: &[u8]) -> bool {
+        if let Some(missing) = self.texts.iter().position(|text| text.find(message).is_none()) {
+            // The next record probably lacks the same substring.
+            if missing > 0 {
+                self.texts.swap(0, missing);
+            }
+            return false;
+        }
+        let time = time(message);
+        time <= self.newest() && !self.is_complete_without(time)
     }
 
     /// Returns the page. `rest` is the latest record time among the unscanned runs, or `None` if all runs were scanned.
@@ -125,5 +141,32 @@ impl<'a> PageScan<'a> {
             LocatedRecord { position, event_id, record }
         };
         Page { records: self.found.into_iter().rev().map(locate).collect(), next }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::fixtures::{encoded, read};
+
+    #[test]
+    fn partial_page_always_advances_the_cursor() {
+        let at = Timestamp::from_millis;
+        let before = Some(RecordPosition { time: at(50), node: 1, sequence: 9 });
+        let search = Search {
+            account: None,
+            region: None,
+            attributes: Vec::new(),
+            from: at(0),
+            until: at(99),
+            before,
+            limit: 5,
+        };
+        let mut scan = PageScan::begin(ClusterId([7; 16]), &search).unwrap();
+        scan.scan_records([(NodeId(1), 1, encoded(&read(10)).as_slice())].into_iter());
+        scan.scanned_bytes = PAGE_SCAN_BYTES;
+        assert_eq!([60, 50, 49].map(|latest| scan.should_pause_at(at(latest))), [false, false, true]);
+        let page = scan.finish(Some(at(49)));
+        assert_eq!((page.records.len(), page.next.unwrap().time), (0, at(49)));
     }
 }

@@ -20,9 +20,9 @@ use prost::Message;
 use types::{NodeId, Timestamp};
 
 use crate::record::schema as pb;
-use crate::search::query::Attribute;
 use crate::store::archive_index::{self, Index};
 use crate::store::catalog::{Catalog, Index as Entry};
+use crate::store::index_terms::{self, AnyOf};
 use crate::store::run::{Damaged, Head, Run, RunSummary, associated_data, frames, message};
 
 const MAGIC: &[u8; 8] = b"conclad\n";
@@ -119,7 +119,7 @@ impl Archive {
         let check = || {
             ArchiveFile::open(&path, number, barrier)?;
             // The index has no checksum, and damage to it would hide records from searches.
-            let mut index = archive_index::Builder::new(known.index.key);
+            let mut index = archive_index::Builder::new(known.index.key, known.index.version);
             for (block, position) in (0..).zip(0..known.blocks.len()) {
                 let Some(run) = self.read(barrier, number, block)? else { return Ok(false) };
                 index.add(position, frames(run.frame_bytes()).map(message));
@@ -190,9 +190,9 @@ impl Archive {
         File::open(&self.dir)?.sync_all()
     }
 
-    /// Returns a bitmask of the blocks in a file that may contain records with these attributes.
-    pub(crate) fn blocks_with(&self, number: u32, attributes: &[Attribute]) -> u64 {
-        let found = self.file(number).map(|file| file.index.blocks_with(&File::open(self.path(number))?, attributes));
+    /// Returns a bitmask of the blocks in a file that may contain records that meet these conditions.
+    pub(crate) fn blocks_with(&self, number: u32, conditions: &[AnyOf]) -> u64 {
+        let found = self.file(number).map(|file| file.index.blocks_with(&File::open(self.path(number))?, conditions));
         // If the index is unreadable, scan the whole file.
         found.transpose().ok().flatten().unwrap_or(u64::MAX)
     }
@@ -311,7 +311,7 @@ impl ArchiveFile {
             blocks: table.blocks.iter().map(|block| (block.offset, block.length)).collect(),
             facts: table.blocks.iter().map(facts).collect(),
             ends: table.ends.iter().map(end).collect::<Option<_>>()?,
-            index: Index { key, offset: table.index_offset, pairs: table.index_pairs },
+            index: Index { key, offset: table.index_offset, pairs: table.index_pairs, version: table.index_version },
             end: table.end,
             bytes,
         })
@@ -348,8 +348,8 @@ impl<'a> Writer<'a> {
             number,
             file: BufWriter::new(file),
             offset: 0,
-            table: pb::Table { index_key: Vec::from(key), ..pb::Table::default() },
-            index: archive_index::Builder::new(key),
+            table: pb::Table { index_key: Vec::from(key), index_version: index_terms::VERSION, ..pb::Table::default() },
+            index: archive_index::Builder::new(key, index_terms::VERSION),
             open: BTreeMap::new(),
             last: BTreeMap::new(),
         };

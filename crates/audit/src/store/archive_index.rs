@@ -8,44 +8,33 @@ use std::fs::File;
 use std::io;
 use std::os::unix::fs::FileExt;
 
-use prost::encoding::{WireType, decode_key, decode_varint};
 use sha2::{Digest, Sha256};
 
-use crate::search::query::Attribute;
+use crate::store::index_terms::{self, AnyOf, Kind};
 
 pub(crate) const KEY_BYTES: usize = 16;
 const PAIR_BYTES: usize = 16;
-
-/// Attribute kinds. The discriminants are part of the file format.
-#[derive(Clone, Copy, Debug)]
-#[repr(u8)]
-enum Kind {
-    Service = 1,
-    EventName = 2,
-    Username = 3,
-    AccessKeyId = 4,
-    ResourceType = 5,
-    /// ARN or name.
-    ResourceName = 6,
-}
+/// Number of pairs that a lookup reads at a time.
+const WINDOW_PAIRS: u64 = 256;
 
 #[derive(Debug)]
 pub(crate) struct Builder {
     key: [u8; KEY_BYTES],
+    version: u32,
     pairs: HashMap<u64, u64>,
 }
 
 impl Builder {
-    pub(crate) fn new(key: [u8; KEY_BYTES]) -> Self {
-        Self { key, pairs: HashMap::new() }
+    pub(crate) fn new(key: [u8; KEY_BYTES], version: u32) -> Self {
+        Self { key, version, pairs: HashMap::new() }
     }
 
     pub(crate) fn add<'a>(&mut self, block: usize, messages: impl Iterator<Item = &'a [u8]>) {
         // Most attributes are the same as in the previous record, so avoid hashing them again.
-        let mut last = [None; Kind::ResourceName as usize + 1];
+        let mut last = [None; Kind::MAX + 1];
         for message in messages {
-            each_attribute(message, &mut |kind, value| {
-                if last[kind as usize].replace(value) != Some(value) {
+            index_terms::of_record(message, &mut |kind, value| {
+                if kind.is_in(self.version) && last[kind as usize].replace(value) != Some(value) {
                     *self.pairs.entry(hash(&self.key, kind, value)).or_default() |= 1 << (block % 64);
                 }
             });
@@ -76,49 +65,52 @@ pub(crate) struct Index {
     pub(crate) key: [u8; KEY_BYTES],
     pub(crate) offset: u64,
     pub(crate) pairs: u64,
+    pub(crate) version: u32,
 }
 
 impl Index {
-    /// Returns a bitmask of the blocks that may contain a record with all of these attributes.
-    pub(crate) fn blocks_with(&self, file: &File, attributes: &[Attribute]) -> io::Result<u64> {
+    /// Returns a bitmask of the blocks that may contain a record that meets all conditions. A condition on terms that
+    /// this index is too old to contain excludes no block.
+    pub(crate) fn blocks_with(&self, file: &File, conditions: &[AnyOf]) -> io::Result<u64> {
         let mut blocks = u64::MAX;
-        for attribute in attributes {
-            if let Some((kind, value)) = indexed(attribute) {
-                blocks &= self.blocks(file, hash(&self.key, kind, value.as_bytes()))?;
+        for terms in conditions.iter().filter(|terms| terms.iter().all(|(kind, _)| kind.is_in(self.version))) {
+            let mut with_any = 0;
+            for (kind, value) in terms {
+                with_any |= self.blocks(file, hash(&self.key, *kind, value))?;
+            }
+            blocks &= with_any;
+            if blocks == 0 {
+                break;
             }
         }
         Ok(blocks)
     }
 
+    /// Looks up a hash. Hashes are uniformly distributed, so the first window usually contains its position.
     fn blocks(&self, file: &File, hash: u64) -> io::Result<u64> {
         let (mut low, mut high) = (0, self.pairs);
+        let estimate = (hash >> 32).saturating_mul(self.pairs) >> 32;
+        let mut start = estimate.saturating_sub(WINDOW_PAIRS / 2);
         while low < high {
-            let middle = low + (high - low) / 2;
-            let mut pair = [0; PAIR_BYTES];
-            file.read_exact_at(&mut pair, self.offset + middle * PAIR_BYTES as u64)?;
-            let pair = u128::from_le_bytes(pair);
-            // The hash is the low half of the pair.
-            match u64::try_from(pair & u128::from(u64::MAX)).unwrap_or(0).cmp(&hash) {
-                std::cmp::Ordering::Less => low = middle + 1,
-                std::cmp::Ordering::Greater => high = middle,
-                std::cmp::Ordering::Equal => return Ok(u64::try_from(pair >> 64).unwrap_or(u64::MAX)),
+            let end = high.min(start + WINDOW_PAIRS);
+            let mut window = vec![0; usize::try_from(end - start).map_err(io::Error::other)? * PAIR_BYTES];
+            file.read_exact_at(&mut window, self.offset + start * PAIR_BYTES as u64)?;
+            let (pairs, _) = window.as_chunks::<8>().0.as_chunks::<2>();
+            match pairs.binary_search_by_key(&hash, |[hash, _]| u64::from_le_bytes(*hash)) {
+                Ok(at) => return Ok(u64::from_le_bytes(pairs[at][1])),
+                Err(0) => {
+                    high = start;
+                    start = low.max(start.saturating_sub(WINDOW_PAIRS));
+                }
+                Err(at) if at == pairs.len() => {
+                    low = end;
+                    start = end;
+                }
+                Err(_) => break,
             }
         }
         Ok(0)
     }
-}
-
-/// Returns the index kind and value of an attribute, or `None` if it is not indexed.
-fn indexed(attribute: &Attribute) -> Option<(Kind, &str)> {
-    Some(match attribute {
-        Attribute::EventName(name) => (Kind::EventName, name),
-        Attribute::Username(name) => (Kind::Username, name),
-        Attribute::ResourceType(kind) => (Kind::ResourceType, kind),
-        Attribute::ResourceName(name) => (Kind::ResourceName, name),
-        Attribute::EventSource(_) => (Kind::Service, attribute.required_substring()?),
-        Attribute::AccessKeyId(id) => (Kind::AccessKeyId, id),
-        Attribute::EventId(_) | Attribute::ReadOnly(_) | Attribute::ErrorCode(_) => return None,
-    })
 }
 
 fn hash(key: &[u8; KEY_BYTES], kind: Kind, value: &[u8]) -> u64 {
@@ -127,72 +119,75 @@ fn hash(key: &[u8; KEY_BYTES], kind: Kind, value: &[u8]) -> u64 {
     digest.first_chunk().map_or(0, |first| u64::from_le_bytes(*first))
 }
 
-/// Calls `take` with each indexed attribute of an encoded record. Only the relevant fields are parsed, because every
-/// node does this for every record.
-fn each_attribute<'a>(message: &'a [u8], take: &mut impl FnMut(Kind, &'a [u8])) {
-    // Field numbers must match the schema.
-    each_field(message, &mut |number, value| match number {
-        3 => {
-            let colon = value.iter().position(|byte| *byte == b':');
-            let (service, name) = colon.map_or((&[][..], value), |at| (&value[..at], &value[at + 1..]));
-            take(Kind::Service, service);
-            take(Kind::EventName, name);
-        }
-        7 => each_field(value, &mut |number, value| match number {
-            5 => take(Kind::Username, value),
-            6 | 9 => take(Kind::AccessKeyId, value),
-            _ => {}
-        }),
-        16 => each_field(value, &mut |number, value| match number {
-            1 => take(Kind::ResourceType, value),
-            2 | 3 => take(Kind::ResourceName, value),
-            _ => {}
-        }),
-        _ => {}
-    });
-}
-
-/// Calls `take` with the number and content of each length-delimited field.
-fn each_field<'a>(mut message: &'a [u8], take: &mut impl FnMut(u32, &'a [u8])) {
-    while !message.is_empty() {
-        let Ok((number, wire_type)) = decode_key(&mut message) else { return };
-        let Ok(value) = decode_varint(&mut message) else { return };
-        match wire_type {
-            WireType::Varint => {}
-            WireType::LengthDelimited => {
-                let length = usize::try_from(value).unwrap_or(usize::MAX);
-                let Some((bytes, rest)) = message.split_at_checked(length) else { return };
-                message = rest;
-                take(number, bytes);
-            }
-            // Records use no other wire types.
-            _ => return,
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use std::io::Write;
 
     use super::*;
     use crate::fixtures::{encoded, full, read};
+    use crate::search::query::Attribute;
 
-    #[test]
-    fn index_finds_blocks_by_every_attribute() {
-        let mut builder = Builder::new([7; KEY_BYTES]);
+    fn lookup(builder: &Builder) -> impl Fn(&[Attribute]) -> u64 + use<> {
+        let mut file = tempfile::tempfile().unwrap();
+        file.write_all(b"before").unwrap();
+        file.write_all(&builder.bytes()).unwrap();
+        let index = Index { key: builder.key, offset: 6, pairs: builder.pairs(), version: builder.version };
+        move |attributes: &[Attribute]| {
+            let conditions: Vec<_> = attributes.iter().filter_map(index_terms::of_attribute).collect();
+            index.blocks_with(&file, &conditions).unwrap()
+        }
+    }
+
+    fn three_blocks(version: u32) -> Builder {
+        let mut builder = Builder::new([7; KEY_BYTES], version);
         let mut other = read(1);
         other.actor.name = Some("bob".to_owned());
         other.actor.source_access_key = Some("AKIASOURCE".to_owned());
         other.action = "kms:Decrypt".to_owned();
+        other.read_only = false;
         for (block, records) in [vec![read(1), read(2)], vec![other], vec![full()]].into_iter().enumerate() {
             let messages: Vec<_> = records.iter().map(encoded).collect();
             builder.add(block, messages.iter().map(Vec::as_slice));
         }
-        let mut file = tempfile::tempfile().unwrap();
-        file.write_all(b"before").unwrap();
-        file.write_all(&builder.bytes()).unwrap();
-        let index = Index { key: [7; KEY_BYTES], offset: 6, pairs: builder.pairs() };
+        builder
+    }
+
+    #[test]
+    fn old_index_excludes_nothing_by_newer_attributes() {
+        let [old, new] = [0, index_terms::VERSION].map(|version| lookup(&three_blocks(version)));
+        let text = str::to_owned;
+        for (attribute, blocks) in [
+            (Attribute::Subject(text("subject")), 0b100),
+            (Attribute::Subject(text("nobody")), 0),
+            (Attribute::IdentityProvider(text("idp")), 0b100),
+            (Attribute::Caller(text("role/role")), 0b100),
+            (Attribute::ErrorCode(None), 0b100),
+            (Attribute::ErrorCode(Some(text("AuthorizationError"))), 0b100),
+            (Attribute::ReadOnly(false), 0b010),
+        ] {
+            let attributes = [attribute];
+            assert_eq!([old(&attributes), new(&attributes)], [u64::MAX, blocks], "{attributes:?}");
+        }
+        assert_eq!(old(&[Attribute::Caller(text("user/bob"))]), 0b010);
+    }
+
+    #[test]
+    fn lookup_recovers_from_a_wrong_estimate() {
+        let mut builder = Builder::new([7; KEY_BYTES], 0);
+        builder.pairs.extend((0..1_000).flat_map(|skew| [(skew, 1), (u64::MAX - skew, 1)]));
+        for number in (0..2_000_u64).step_by(2) {
+            builder.pairs.insert(hash(&builder.key, Kind::Username, number.to_string().as_bytes()), number);
+        }
+        let blocks_with = lookup(&builder);
+        for number in 0..2_000_u64 {
+            let expected = if number.is_multiple_of(2) { number } else { 0 };
+            assert_eq!(blocks_with(&[Attribute::Username(number.to_string())]), expected);
+        }
+    }
+
+    #[test]
+    fn index_finds_blocks_by_every_attribute() {
+        let blocks_with = lookup(&three_blocks(index_terms::VERSION));
         let text = str::to_owned;
         for (attributes, blocks) in [
             (vec![], u64::MAX),
@@ -207,7 +202,7 @@ mod tests {
             (vec![Attribute::ResourceName(text("prod/db")), Attribute::EventName(text("Decrypt"))], 0b010),
             (vec![Attribute::ResourceType(text("AWS::SecretsManager::Secret"))], 0b111),
         ] {
-            assert_eq!(index.blocks_with(&file, &attributes).unwrap(), blocks, "{attributes:?}");
+            assert_eq!(blocks_with(&attributes), blocks, "{attributes:?}");
         }
     }
 }

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound::{Excluded, Included};
 use std::ops::RangeInclusive;
+use std::time::Duration;
 
 use parking_lot::Mutex;
 use types::{NodeId, Timestamp};
@@ -42,6 +43,8 @@ struct Content {
     runs: BTreeMap<Slot, RunSummary>,
     /// Index by the time of each run's latest record.
     by_time: BTreeSet<(Timestamp, Slot)>,
+    /// An upper bound on the time between a run's earliest and latest record.
+    longest_span: Duration,
     /// Index by node and first sequence number.
     by_position: BTreeMap<(NodeId, u64), Slot>,
     /// The head of each node's chain.
@@ -54,6 +57,7 @@ impl Content {
     fn insert(&mut self, slot: Slot, facts: RunSummary) {
         self.runs.insert(slot, facts);
         self.by_time.insert((facts.latest, slot));
+        self.longest_span = self.longest_span.max(facts.latest.since(facts.earliest));
         self.by_position.insert((facts.node, facts.first), slot);
     }
 
@@ -178,6 +182,18 @@ impl Catalog {
     /// Returns the time of the newest record.
     pub(crate) fn latest(&self) -> Timestamp {
         self.content.lock().by_time.last().map_or(Timestamp::ZERO, |(latest, _)| *latest)
+    }
+
+    /// Returns the time of the first record in the oldest run.
+    pub(crate) fn earliest(&self) -> Option<Timestamp> {
+        let content = self.content.lock();
+        let (_, slot) = content.by_time.first()?;
+        Some(content.runs.get(slot)?.earliest)
+    }
+
+    /// Returns a key for [`Self::before`] that follows every run with a record at or before `time`.
+    pub(crate) fn key_after(&self, time: Timestamp) -> (Timestamp, Slot) {
+        (time.plus(self.content.lock().longest_span), Slot::Entry(Index::MAX))
     }
 
     /// Returns the next batch of runs that precede `key` in time order, newest first.

@@ -6,6 +6,7 @@ pub(crate) mod archive_index;
 pub(crate) mod catalog;
 pub(crate) mod files;
 pub(crate) mod head_file;
+pub(crate) mod index_terms;
 pub(crate) mod keys;
 pub(crate) mod replay;
 pub(crate) mod run;

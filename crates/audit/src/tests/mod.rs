@@ -3,6 +3,7 @@
 mod backup;
 mod repair;
 mod retention;
+mod search;
 mod summary;
 mod witness;
 

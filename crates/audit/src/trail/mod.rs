@@ -30,6 +30,9 @@ use crate::write::intents::IntentPosition;
 /// Minimum time for which an intent stays in the log. A response that takes longer must wait for its final record.
 pub const MIN_INTENT_LIFETIME: Duration = Duration::from_millis(500);
 
+/// The default retention period, in days.
+const DEFAULT_COVERED_DAYS: u64 = 90;
+
 /// The reason why a node cannot write audit records. The node then rejects requests whose records must be durable.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Unavailable(pub String);
@@ -99,6 +102,11 @@ pub trait Trail: Send + Sync {
 
     /// Searches the records of all nodes, newest first.
     fn find<'a>(&'a self, search: &'a Search) -> TrailFuture<'a, Page>;
+
+    /// Returns the age in days beyond which records may have expired.
+    fn covered_days(&self) -> u64 {
+        DEFAULT_COVERED_DAYS
+    }
 
     /// Returns the trail as a backup source, once it contains all records that the reachable members have written so
     /// far.

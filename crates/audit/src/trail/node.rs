@@ -505,14 +505,19 @@ impl Trail for NodeTrail {
             let _newest = tokio::time::timeout(SEARCH_FLUSH_TIMEOUT, inner.committer.flush().durable()).await;
             let turn = inner.searches.acquire(search.account).await;
             let turn = turn.map_err(|_| Unavailable("too many searches are waiting".to_owned()))?;
+            // Dropping this future closes the channel.
+            let (caller, _waiting) = tokio::sync::oneshot::channel::<()>();
             let find = move || {
-                // A search keeps running if its caller goes away, so it holds the permit until it finishes.
                 let _turn = turn;
-                inner.find(&search)
+                inner.find(&search, || caller.is_closed())
             };
             let found = tasks::blocking(find).await;
             found.unwrap_or_else(|_| Err(Unavailable("the search was aborted".to_owned())))
         })
+    }
+
+    fn covered_days(&self) -> u64 {
+        self.inner.covered_days()
     }
 
     fn export(&self) -> TrailFuture<'_, ExportSource> {

@@ -4,7 +4,7 @@ use std::collections::{BTreeSet, HashMap, VecDeque};
 
 use parking_lot::Mutex;
 use prost::Message;
-use types::{NodeId, Timestamp};
+use types::NodeId;
 
 use crate::record::decode::decode_record;
 use crate::record::event_id::event_id;
@@ -12,11 +12,11 @@ use crate::record::schema as pb;
 use crate::retention::retained::is_damage;
 use crate::search::query::{LocatedRecord, Page, RecordPosition, Search};
 use crate::search::scan::PageScan;
-use crate::store::catalog::{Index, Slot};
 use crate::store::files::{ReadError, Reader};
+use crate::store::index_terms;
 use crate::store::run::{RunSummary, message};
-use crate::trail::Unavailable;
 use crate::trail::shared::{TrailCore, error_line};
+use crate::trail::{DEFAULT_COVERED_DAYS, Unavailable};
 
 impl TrailCore {
     pub(super) fn each_after(
@@ -91,28 +91,39 @@ impl TrailCore {
         }
     }
 
-    pub(super) fn find(&self, search: &Search) -> Result<Page, Unavailable> {
+    /// A retention period above the default may have been set after records expired, so only the oldest record shows
+    /// how much of it is covered.
+    pub(super) fn covered_days(&self) -> u64 {
+        let age = self.catalog.earliest().map(|earliest| (self.options.now)().since(earliest)).unwrap_or_default();
+        age.as_secs().div_ceil(86_400).max(DEFAULT_COVERED_DAYS).min(self.retention().days.into())
+    }
+
+    /// Returns one page of a search, or fails as soon as `is_abandoned` returns true.
+    pub(super) fn find(&self, search: &Search, is_abandoned: impl Fn() -> bool) -> Result<Page, Unavailable> {
         let store = self.require_store()?;
         let Some(mut finding) = PageScan::begin(self.cluster.cluster(), search) else { return Ok(Page::default()) };
         let (mut reader, mut blocks) = (Reader::new(&store), HashMap::new());
         let retained = store.retained();
         let mut files: Vec<_> = retained.files().collect();
         files.sort_unstable_by_key(|file| file.latest);
-        let mut cursor = (Timestamp::from_millis(u64::MAX), Slot::Entry(Index::MAX));
-        let (mut runs, mut has_looked) = (VecDeque::new(), false);
+        let mut cursor = self.catalog.key_after(finding.newest());
+        let conditions = index_terms::of_search(search);
+        let mut runs = VecDeque::new();
         loop {
+            if is_abandoned() {
+                return Err(Unavailable("the search was cancelled".to_owned()));
+            }
             if runs.is_empty() {
                 runs = VecDeque::from(self.catalog.before(cursor));
             }
             // Merge runs and retained files, newest first.
             let (of_run, of_file) = (runs.front().map(|(_, facts)| facts.latest), files.last().map(|file| file.latest));
             let Some(latest) = of_run.max(of_file) else { return Ok(finding.finish(None)) };
-            if finding.is_complete_without(latest) || has_looked && finding.is_timed_out() {
+            if finding.is_complete_without(latest) || finding.should_pause_at(latest) {
                 return Ok(finding.finish(Some(latest)));
             }
             if let Some(file) = files.pop_if(|file| file.latest == latest) {
                 if finding.overlaps(file.earliest, file.latest) {
-                    has_looked = true;
                     match retained.read(&store.terms.barrier, file.number) {
                         Ok(records) => finding.scan_records(records.iter()),
                         Err(error) if is_damage(&error) => tracing::error!(%error, "a retained audit file is damaged"),
@@ -125,13 +136,12 @@ impl TrailCore {
             cursor = (facts.latest, slot);
             let mut may_have = finding.may_match(&facts);
             if let Some((file, block)) = slot.block().filter(|_| may_have) {
-                let with = blocks.entry(file).or_insert_with(|| store.archive.blocks_with(file, &search.attributes));
+                let with = blocks.entry(file).or_insert_with(|| store.archive.blocks_with(file, &conditions));
                 may_have = *with & 1 << (block % 64) != 0;
             }
             if !may_have {
                 continue;
             }
-            has_looked = true;
             let run = match reader.read(slot, &facts) {
                 // The run has just been archived.
                 Ok(None) => reader.after(&self.catalog, facts.node, facts.first - 1),
@@ -168,6 +178,8 @@ pub(super) fn unreadable(error: &(dyn std::error::Error + 'static)) -> Unavailab
 
 #[cfg(test)]
 mod tests {
+    use types::Timestamp;
+
     use super::*;
 
     #[test]

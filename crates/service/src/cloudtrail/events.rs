@@ -9,6 +9,14 @@ pub(crate) struct Events {
     pub(super) next_token: Option<String>,
 }
 
+/// A page of SearchEvents.
+pub(crate) struct SearchedEvents {
+    pub(crate) page: Events,
+    /// The time at which the next page starts.
+    pub(super) reached: Option<Timestamp>,
+    pub(super) covered_days: u64,
+}
+
 /// An event and its full record.
 pub(super) struct Event {
     pub(super) located: LocatedRecord,
@@ -44,6 +52,12 @@ responses! {
     Events: |page| {
         "Events": page.events,
         "NextToken": page.next_token,
+    }
+    SearchedEvents: |searched| {
+        "Events": searched.page.events,
+        "NextToken": searched.page.next_token,
+        "ReachedTime": searched.reached,
+        "CoveredDays": searched.covered_days,
     }
     Event: |event| {
         "EventId": event.located.event_id,

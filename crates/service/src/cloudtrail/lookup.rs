@@ -9,7 +9,7 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use key_service::SealedKind;
 use types::{ApiError, ErrorCode, Namespace, Timestamp};
 
-use super::events::{Events, fit_page};
+use super::events::{Events, SearchedEvents, fit_page};
 use crate::pipeline::authorize::{Action, Authorized, also_allowed};
 use crate::pipeline::macros::{no_resource, use_case};
 use crate::pipeline::{Read, RequestContext};
@@ -18,7 +18,9 @@ use crate::pipeline::{Read, RequestContext};
 const PAGE: std::ops::RangeInclusive<i64> = 1..=50;
 /// Allowed page sizes for SearchEvents.
 const LARGE_PAGE: std::ops::RangeInclusive<i64> = 1..=1_000;
-/// How far back events can be looked up. Source: AWS API reference, LookupEvents.
+/// The maximum number of attributes in SearchEvents.
+const MAX_ATTRIBUTES: usize = 32;
+/// How far back LookupEvents searches. Source: AWS API reference.
 const LOOKUP_WINDOW: Duration = Duration::from_hours(90 * 24);
 /// The first byte of the data that a pagination token is bound to. It keeps tokens from other list operations from
 /// being valid here.
@@ -64,17 +66,22 @@ fn parse_lookup_events(input: LookupEventsInput, _: &Namespace) -> Result<Events
         limit: limit(input.max_results, &PAGE)?,
         next_token: input.next_token,
         is_empty,
-        ..request(attributes, input.start_time, input.end_time)?
+        ..request(attributes, aws_attribute, input.start_time, input.end_time)?
     })
 }
 
 use_case! {
     /// Searches events by several attributes, across all regions and, for operators, all accounts.
-    SearchEvents(SearchEventsInput => EventsRequest) -> Events = parse_search_events, action = LookupEvents;
+    SearchEvents(SearchEventsInput => EventsRequest) -> SearchedEvents = parse_search_events, action = LookupEvents;
 }
 
 fn parse_search_events(input: SearchEventsInput, _: &Namespace) -> Result<EventsRequest, ApiError> {
-    let mut request = request(input.lookup_attributes.unwrap_or_default(), input.start_time, input.end_time)?;
+    let attributes = input.lookup_attributes.unwrap_or_default();
+    if attributes.len() > MAX_ATTRIBUTES {
+        let text = format!("You can specify at most {MAX_ATTRIBUTES} lookup attributes.");
+        return Err(ApiError::new(ErrorCode::InvalidLookupAttributes, text));
+    }
+    let mut request = request(attributes, search_attribute, input.start_time, input.end_time)?;
     let error = input.error_code.map(|code| Attribute::ErrorCode(Some(code).filter(|code| code != ANY_ERROR)));
     request.attributes.extend(error);
     Ok(EventsRequest {
@@ -88,7 +95,9 @@ fn parse_search_events(input: SearchEventsInput, _: &Namespace) -> Result<Events
 
 impl Read for LookupEvents {
     async fn act(request: Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Self::Output, ApiError> {
-        find(&request, ctx).await
+        let window = u64::try_from(LOOKUP_WINDOW.as_millis()).unwrap_or(u64::MAX);
+        let earliest = Timestamp::from_millis(ctx.now.as_millis().saturating_sub(window));
+        Ok(find(&request, earliest, ctx).await?.0)
     }
 }
 
@@ -97,18 +106,24 @@ impl Read for SearchEvents {
         if request.of_all_accounts {
             also_allowed(ctx, Action::DescribeEvents, &*request)?;
         }
-        find(&request, ctx).await
+        let (page, reached) = find(&request, Timestamp::ZERO, ctx).await?;
+        Ok(SearchedEvents { page, reached, covered_days: ctx.recording.trail.covered_days() })
     }
 }
 
 fn request(
     attributes: Vec<LookupAttributeInput>,
+    parse: fn(&str, String) -> Option<Attribute>,
     from: Option<Timestamp>,
     until: Option<Timestamp>,
 ) -> Result<EventsRequest, ApiError> {
     let unknown = |at: usize| {
         let text = format!("Lookup attribute {} has an invalid key or value.", at + 1);
         ApiError::new(ErrorCode::InvalidLookupAttributes, text)
+    };
+    let attribute = |given: LookupAttributeInput| {
+        let value = given.attribute_value.filter(|value| (1..=2_000).contains(&value.chars().count()))?;
+        parse(&given.attribute_key?, value)
     };
     let attributes = attributes.into_iter().enumerate();
     let attributes = attributes.map(|(at, given)| attribute(given).ok_or_else(|| unknown(at)));
@@ -120,9 +135,18 @@ fn request(
     Ok(EventsRequest { attributes, from, until, ..EventsRequest::default() })
 }
 
-fn attribute(given: LookupAttributeInput) -> Option<Attribute> {
-    let value = given.attribute_value.filter(|value| (1..=2_000).contains(&value.chars().count()))?;
-    Some(match given.attribute_key?.as_str() {
+/// New filters are attribute keys, because an older node rejects an unknown key but would ignore an unknown field.
+fn search_attribute(key: &str, value: String) -> Option<Attribute> {
+    match key {
+        "Caller" => Some(Attribute::Caller(value)),
+        "Subject" => Some(Attribute::Subject(value)),
+        "IdentityProvider" => Some(Attribute::IdentityProvider(value)),
+        _ => aws_attribute(key, value),
+    }
+}
+
+fn aws_attribute(key: &str, value: String) -> Option<Attribute> {
+    Some(match key {
         "EventId" => Attribute::EventId(value),
         "EventName" => Attribute::EventName(value),
         "ReadOnly" => Attribute::ReadOnly(value.parse().ok()?),
@@ -144,18 +168,22 @@ fn limit(given: Option<i64>, allowed: &std::ops::RangeInclusive<i64>) -> Result<
     })
 }
 
-async fn find(request: &EventsRequest, ctx: &RequestContext<'_>) -> Result<Events, ApiError> {
+/// Returns a page of the events since `earliest`, and the time at which the next page starts.
+async fn find(
+    request: &EventsRequest,
+    earliest: Timestamp,
+    ctx: &RequestContext<'_>,
+) -> Result<(Events, Option<Timestamp>), ApiError> {
     let binding = binding(request, ctx);
     let before = request.next_token.as_deref().map(|token| decode_token(ctx, &binding, token)).transpose()?;
     if request.is_empty {
-        return Ok(Events { events: Vec::new(), next_token: None });
+        return Ok((Events { events: Vec::new(), next_token: None }, None));
     }
-    let earliest = ctx.now.as_millis().saturating_sub(u64::try_from(LOOKUP_WINDOW.as_millis()).unwrap_or(u64::MAX));
     let search = Search {
         account: (!request.of_all_accounts).then_some(ctx.namespace.account),
         region: (!request.in_all_regions).then(|| ctx.namespace.region.as_str().to_owned()),
         attributes: request.attributes.clone(),
-        from: request.from.unwrap_or_default().max(Timestamp::from_millis(earliest)),
+        from: request.from.unwrap_or_default().max(earliest),
         until: request.until.map_or(Timestamp::from_millis(u64::MAX), end_of_second),
         before,
         limit: request.limit,
@@ -165,7 +193,8 @@ async fn find(request: &EventsRequest, ctx: &RequestContext<'_>) -> Result<Event
         .map_err(|_| unreadable(&Unavailable("the search took too long".to_owned())))?
         .map_err(|error| unreadable(&error))?;
     let (events, next) = fit_page(page);
-    Ok(Events { events, next_token: next.map(|position| encode_token(ctx, &binding, position)) })
+    let next_token = next.map(|position| encode_token(ctx, &binding, position));
+    Ok((Events { events, next_token }, next.map(|position| position.time)))
 }
 
 /// Extends a whole-second end time to the end of that second, because events and most clients show only whole seconds.
@@ -210,6 +239,9 @@ fn key_and_value(attribute: &Attribute) -> (&'static str, &str) {
         Attribute::ResourceName(value) => ("ResourceName", value),
         Attribute::EventSource(value) => ("EventSource", value),
         Attribute::AccessKeyId(value) => ("AccessKeyId", value),
+        Attribute::Caller(value) => ("Caller", value),
+        Attribute::Subject(value) => ("Subject", value),
+        Attribute::IdentityProvider(value) => ("IdentityProvider", value),
         Attribute::ErrorCode(code) => ("ErrorCode", code.as_deref().unwrap_or(ANY_ERROR)),
     }
 }

@@ -15,6 +15,9 @@ pub(crate) enum AuditCommand {
     Lookup {
         #[command(flatten)]
         events: EventArgs,
+        /// Show only events older than this age, such as 30d.
+        #[arg(long, value_name = "AGE", value_parser = parse_duration)]
+        until: Option<Duration>,
         /// Maximum number of events.
         #[arg(long, value_name = "N", default_value_t = 100)]
         max_items: usize,
@@ -38,7 +41,7 @@ pub(crate) struct EventArgs {
     /// Operation, such as `GetSecretValue` or `secretsmanager:GetSecretValue`.
     #[arg(long, value_name = "NAME")]
     pub(crate) event: Option<String>,
-    /// Caller: a user or session name, `root`, an ARN, or a name from the WHO column of the output.
+    /// Caller: a user or session name, `root`, `role/NAME`, an ARN, or a name from the WHO column of the output.
     #[arg(long, value_name = "NAME")]
     pub(crate) user: Option<String>,
     /// ARN of the OIDC provider that authenticated the subject.
@@ -60,7 +63,7 @@ pub(crate) struct EventArgs {
     /// Error code, as shown by a client or in an audit record, such as `AccessDeniedException`; `*` matches any error.
     #[arg(long, value_name = "CODE")]
     pub(crate) error: Option<String>,
-    /// Show only events newer than this age, such as 30m, 12h or 7d [default: 90d for `lookup`; `tail` shows only new
+    /// Show only events newer than this age, such as 30m, 12h or 7d [default: all for `lookup`; `tail` shows only new
     /// events].
     #[arg(long, value_name = "AGE", value_parser = parse_duration)]
     pub(crate) since: Option<Duration>,

@@ -2,23 +2,27 @@
 
 pub(crate) mod args;
 mod filter;
+mod hints;
 mod verify;
 
 use std::collections::BTreeSet;
 use std::io::{self, Write};
-use std::time::{Duration, SystemTime};
+use std::time::{Duration, Instant, SystemTime};
 
 use client::Client;
 use client::audit::{Event, SearchEventsRequest};
 use proto::{from_wire_time, to_wire_time};
 use serde_json::{Value, json};
 use types::Timestamp;
+use types::format::counted;
+use types::report::Usage;
 
 use self::args::{AuditCommand, EventArgs};
-use self::filter::{Filter, mixes_subjects};
+use self::filter::{explain_rejection, search_request};
 use super::{block_on, connect};
 use crate::OpenBarrier;
-use crate::output::{Output, Table, stdio, warn};
+use crate::output::format::format_timestamp;
+use crate::output::{Output, Table, note, stdio, warn};
 
 /// Events per page.
 const PAGE_SIZE: i32 = 1_000;
@@ -29,14 +33,20 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Maximum expected delay before an event appears, due to clock skew between nodes and in-flight requests.
 const MAX_LATENESS: Duration = Duration::from_secs(5);
 
-/// Maximum age of the events that the server can search.
-const MAX_SEARCH_AGE: Duration = Duration::from_hours(90 * 24);
+/// Interval between progress reports.
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(3);
+/// The period that a node searches if it does not report one.
+const OLD_NODE_DAYS: u64 = 90;
 
 pub(crate) fn run(command: AuditCommand, output: Output, open: OpenBarrier) -> anyhow::Result<()> {
     block_on(async move {
         match command {
-            AuditCommand::Lookup { events, max_items, connection } => {
-                let (found, truncated) = Box::pin(lookup(&connect(&connection)?, &events, max_items)).await?;
+            AuditCommand::Lookup { events, until, max_items, connection } => {
+                if events.since.is_some_and(|since| until > Some(since)) {
+                    return Err(Usage("--since must be a greater age than --until".to_owned()).into());
+                }
+                let (found, extent) = Box::pin(lookup(&connect(&connection)?, &events, until, max_items)).await?;
+                let truncated = extent.is_truncated;
                 if found.is_empty() && !truncated && output != Output::Json {
                     let scope = if events.all_accounts { "any account" } else { "this account" };
                     warn(&format!("no matching events in {scope}. Names are case-sensitive"));
@@ -44,15 +54,10 @@ pub(crate) fn run(command: AuditCommand, output: Output, open: OpenBarrier) -> a
                 if truncated {
                     warn(&format!("stopped after the newest {max_items} events. Raise --max-items to see older ones"));
                 }
-                warn_if_too_old(events.since);
+                warn_if_too_old(events.since.or(until), extent.covered_days);
                 let all_accounts = events.all_accounts;
                 let records: Vec<Value> = found.iter().map(record_fields).collect();
-                if mixes_subjects(&events, &records) {
-                    warn(
-                        "these events belong to more than one identity, because callers can choose their session \
-                         names. To select one person or workload, use --provider and --subject",
-                    );
-                }
+                hints::print(&events, &records, truncated);
                 output.print_table(
                     &json!({ "events": records, "truncated": truncated }),
                     || {
@@ -68,75 +73,100 @@ pub(crate) fn run(command: AuditCommand, output: Output, open: OpenBarrier) -> a
     })
 }
 
-/// Returns the newest matching events, and whether there may be more.
-async fn lookup(client: &Client, args: &EventArgs, max: usize) -> anyhow::Result<(Vec<Event>, bool)> {
+/// Returns the newest matching events that are older than `until`.
+async fn lookup(
+    client: &Client,
+    args: &EventArgs,
+    until: Option<Duration>,
+    max: usize,
+) -> anyhow::Result<(Vec<Event>, Extent)> {
     let (mut found, now) = (Vec::new(), SystemTime::now());
-    let mut truncated = visit_events(client, &Filter::new(args, now), max, |event| found.push(event)).await?;
+    let end_time = until.map(|age| to_wire_time(before(to_timestamp(now), age)));
+    let request = |args: &EventArgs| SearchEventsRequest { end_time, ..search_request(args, now) };
+    let mut extent = visit_events(client, request(args), max, |event| found.push(event)).await?;
     // Requests and denials may name a secret by its ARN without the random suffix.
     let partial = args.resource.as_deref().and_then(|arn| Some((arn, arn.split_once(":secret:")?.1)));
     if let Some((arn, name)) = partial.filter(|_| found.is_empty()) {
-        let by_name = Filter::new(&EventArgs { resource: Some(name.to_owned()), ..args.clone() }, now);
-        truncated = visit_events(client, &by_name, max, |event| found.push(event)).await?;
+        let by_name = request(&EventArgs { resource: Some(name.to_owned()), ..args.clone() });
+        extent = visit_events(client, by_name, max, |event| found.push(event)).await?;
         found.retain(|event| event.cloud_trail_event.contains(arn));
     }
-    Ok((found, truncated))
+    Ok((found, extent))
 }
 
 /// Visits all matching events, newest first, buffering at most one page.
 pub(super) async fn for_each_event(client: &Client, args: &EventArgs, take: impl FnMut(Event)) -> anyhow::Result<()> {
-    visit_events(client, &Filter::new(args, SystemTime::now()), usize::MAX, take).await.map(drop)
+    visit_events(client, search_request(args, SystemTime::now()), usize::MAX, take).await.map(drop)
 }
 
 /// Warns if the trail cannot cover the whole period of a report. Returns true if it can.
 pub(super) async fn check_coverage(client: &Client, since: Duration) -> anyhow::Result<bool> {
-    let mut is_complete = !warn_if_too_old(Some(since));
+    let mut is_complete = true;
+    let mut covered_days = u64::MAX;
     for (event, cause) in [
         ("AuditEviction", "the audit trail was full and has evicted records of this account"),
         ("AuditGap", "a restore has left a gap in the audit trail"),
     ] {
         let args = EventArgs { event: Some(event.to_owned()), since: Some(since), ..EventArgs::default() };
         let mut has_happened = false;
-        visit_events(client, &Filter::new(&args, SystemTime::now()), 1, |_| has_happened = true).await?;
+        let extent = visit_events(client, search_request(&args, SystemTime::now()), 1, |_| has_happened = true).await?;
+        covered_days = covered_days.min(extent.covered_days);
         if has_happened {
             warn(&format!("{cause}, so this result may be incomplete"));
             is_complete = false;
         }
     }
-    Ok(is_complete)
+    Ok(!warn_if_too_old(Some(since), covered_days) && is_complete)
 }
 
-/// Warns and returns true if `since` exceeds the searchable period.
-fn warn_if_too_old(since: Option<Duration>) -> bool {
-    let is_too_old = since.is_some_and(|since| since > MAX_SEARCH_AGE);
+/// Warns and returns true if `age` exceeds the period that the trail covers.
+fn warn_if_too_old(age: Option<Duration>, covered_days: u64) -> bool {
+    let is_too_old = age.is_some_and(|age| age.as_secs() > covered_days.saturating_mul(86_400));
     if is_too_old {
-        warn("only the last 90 days can be searched, so older events are missing from this result");
+        let period = counted(covered_days, "day");
+        warn(&format!(
+            "the audit trail covers only the last {period}, so older events may be missing from this result"
+        ));
     }
     is_too_old
 }
 
-/// Visits up to `max` events. Returns true if it stopped before the end of the search.
+/// How much of the trail a search has seen.
+#[derive(Clone, Copy)]
+struct Extent {
+    /// True if the search stopped at its limit, so that more events may match.
+    is_truncated: bool,
+    /// The shortest period that any responding node covers.
+    covered_days: u64,
+}
+
+/// Visits up to `max` events, and reports the progress of a long search.
 async fn visit_events(
     client: &Client,
-    filter: &Filter,
+    mut request: SearchEventsRequest,
     max: usize,
     mut take: impl FnMut(Event),
-) -> anyhow::Result<bool> {
-    let (mut request, mut left) = (filter.request.clone(), max);
-    while left > 0 {
-        let wanted = if filter.is_exact() { i32::try_from(left).unwrap_or(PAGE_SIZE) } else { PAGE_SIZE };
-        request.max_results = Some(wanted.min(PAGE_SIZE));
-        let page = client.audit().search_events(request.clone()).await?;
-        for event in page.events.into_iter().filter(|event| filter.matches(event)) {
-            let Some(fewer) = left.checked_sub(1) else { return Ok(true) };
-            left = fewer;
-            take(event);
-        }
+) -> anyhow::Result<Extent> {
+    let mut extent = Extent { is_truncated: true, covered_days: u64::MAX };
+    let mut count = 0;
+    let mut reported = Instant::now();
+    while extent.is_truncated && count < max {
+        request.max_results = Some(i32::try_from(max - count).unwrap_or(PAGE_SIZE).min(PAGE_SIZE));
+        let page = client.audit().search_events(request.clone()).await;
+        let page = page.map_err(|error| explain_rejection(error, &request))?;
+        count += page.events.len();
+        page.events.into_iter().for_each(&mut take);
+        extent.covered_days = extent.covered_days.min(page.covered_days.unwrap_or(OLD_NODE_DAYS));
+        extent.is_truncated = page.next_token.is_some();
         request.next_token = page.next_token;
-        if request.next_token.is_none() {
-            return Ok(false);
+        if extent.is_truncated && count < max && reported.elapsed() >= PROGRESS_INTERVAL {
+            let reached = page.reached_time.as_ref().and_then(from_wire_time);
+            let reached = reached.map(|time| format!(", back to {}", format_timestamp(time))).unwrap_or_default();
+            note(&format!("still searching: {} so far{reached}", counted(count, "event")));
+            reported = Instant::now();
         }
     }
-    Ok(true)
+    Ok(extent)
 }
 
 fn to_timestamp(at: SystemTime) -> Timestamp {
@@ -149,8 +179,8 @@ fn to_timestamp(at: SystemTime) -> Timestamp {
 ///
 /// Uses event timestamps rather than the local clock. If the local clock were ahead, no event would appear new.
 async fn tail(client: &Client, args: EventArgs, output: Output) -> anyhow::Result<()> {
-    let mut filter = Filter::new(&args, SystemTime::now());
-    warn_if_too_old(args.since);
+    let mut request = search_request(&args, SystemTime::now());
+    let mut unchecked_age = args.since;
     let mut printed = BTreeSet::new();
     let since = args.since.unwrap_or_default();
     let mut from = newest(client, args.all_accounts).await?.map(|newest| before(newest, since));
@@ -158,9 +188,10 @@ async fn tail(client: &Client, args: EventArgs, output: Output) -> anyhow::Resul
     let mut is_new = args.since.is_some();
     loop {
         let newest = newest(client, args.all_accounts).await?;
-        filter.request.start_time = from.map(to_wire_time);
+        request.start_time = from.map(to_wire_time);
         let (mut found, mut seen) = (Vec::new(), BTreeSet::new());
-        visit_events(client, &filter, usize::MAX, |event| found.push(event)).await?;
+        let extent = visit_events(client, request.clone(), usize::MAX, |event| found.push(event)).await?;
+        warn_if_too_old(unchecked_age.take(), extent.covered_days);
         let mut out = stdio::stdout();
         for event in found.iter().rev() {
             seen.insert(event.event_id.clone());

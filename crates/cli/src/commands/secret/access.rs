@@ -30,9 +30,10 @@ pub(crate) async fn access(client: &Client, secret_id: &str, since: Duration, ou
     let described = client.describe_secret(secret_id).await?;
     let mut readers = BTreeMap::new();
     // A search covers all regions, and a secret has the same name in each.
-    for event_name in audit::READ_EVENTS {
+    for (event_name, error) in audit::READ_SEARCHES {
         let search = EventArgs {
             event: Some(event_name.to_owned()),
+            error: error.map(str::to_owned),
             resource: Some(described.name.clone()),
             since: Some(since),
             ..EventArgs::default()

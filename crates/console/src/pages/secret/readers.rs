@@ -44,12 +44,13 @@ impl Readers {
         let from = Timestamp::from_millis(last_read.as_millis().saturating_sub(WINDOW_MILLIS));
         let (deadline, mut events) = (tokio::time::Instant::now() + TIMEOUT, Vec::new());
         // A search covers all regions, and a secret has the same name in each.
-        for event_name in service::READ_EVENTS {
+        for (event_name, error) in service::READ_SEARCHES {
             let filters = [("EventName", event_name), ("ResourceName", secret["Name"].text())];
             let filters =
                 filters.map(|(key, value)| input!(LookupAttributeInput { attribute_key: key, attribute_value: value }));
             let search = visit.call(input!(SearchEventsInput {
                 lookup_attributes: Vec::from(filters),
+                error_code: error.map(str::to_owned),
                 start_time: from,
                 max_results: MAX_EVENTS,
             }));

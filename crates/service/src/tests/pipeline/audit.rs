@@ -500,5 +500,22 @@ async fn only_operators_search_all_accounts() {
     people.allow_all(r#"{"Effect":"Allow","Action":["cloudtrail:*","conclave:DescribeEvents"],"Resource":"*"}"#);
     assert!(people.read::<SearchEvents>(search(true)).await.is_ok());
     let errors = SearchEventsInput { error_code: text("AccessDenied"), ..Default::default() };
-    assert_eq!(event_id_page(&people.read::<SearchEvents>(errors).await.ok().unwrap()).0.len(), 1);
+    assert_eq!(event_id_page(&people.read::<SearchEvents>(errors).await.ok().unwrap().page).0.len(), 1);
+}
+
+#[tokio::test]
+async fn only_search_events_goes_beyond_aws() {
+    let world = World::new();
+    world.create("db", Some("v")).await.unwrap();
+    world.pass_days(91);
+    let by = |key: &str, value: &str| {
+        Some(vec![LookupAttributeInput { attribute_key: text(key), attribute_value: text(value) }])
+    };
+    let root = format!("{}:root", crate::tests::support::world::account());
+    let search = SearchEventsInput { lookup_attributes: by("Caller", &root), ..Default::default() };
+    assert!(!event_id_page(&world.read::<SearchEvents>(search).await.ok().unwrap().page).0.is_empty());
+    let lookup =
+        |lookup_attributes| world.read::<LookupEvents>(LookupEventsInput { lookup_attributes, ..Default::default() });
+    assert!(event_id_page(&lookup(by("EventName", "CreateSecret")).await.ok().unwrap()).0.is_empty());
+    assert_eq!(lookup(by("Caller", &root)).await.err().unwrap().code, ErrorCode::InvalidLookupAttributes);
 }

@@ -65,7 +65,7 @@ pub(crate) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
         None if found["NextToken"].is_present() => {
             return Err(ApiError::new(ErrorCode::ServiceUnavailable, "The search timed out. Reload to try again."));
         }
-        None => return Err(ApiError::new(ErrorCode::NotFound, "No event of the last 90 days has this ID.")),
+        None => return Err(ApiError::new(ErrorCode::NotFound, "No event in the audit trail has this ID.")),
     };
     visit.show(&Page { visit, links: Links::new(visit), event })
 }

@@ -1,7 +1,7 @@
 //! The filters of an audit search.
 //!
 //! The lookup API matches whole, case-sensitive values, and searches quickly. A partial match is evaluated here
-//! instead, on the events that the other filters select. So is a match by subject, which the API lacks.
+//! instead, on the events that the other filters select.
 
 use std::time::Duration;
 
@@ -23,8 +23,10 @@ pub(super) const PRESETS: [(&str, &str, &str); 4] = [
 ];
 /// The value of `range` that selects the dates in `from` and `until`.
 pub(super) const DATES: &str = "dates";
+const ALL: &str = "all";
 /// Each time range's value of `range`, label and length in hours.
-pub(super) const RANGES: [(&str, &str, Option<u64>); 6] = [
+pub(super) const RANGES: [(&str, &str, Option<u64>); 7] = [
+    (ALL, "All records", None),
     ("90d", "Last 90 days", Some(90 * 24)),
     ("30d", "Last 30 days", Some(30 * 24)),
     ("7d", "Last 7 days", Some(7 * 24)),
@@ -111,6 +113,7 @@ impl Filter {
                 self.from = Some(Timestamp::from_millis(self.now.as_millis().saturating_sub(hours * 3_600_000)));
                 self.age = Some(id);
             }
+            Some((ALL, ..)) => {}
             Some(_) => {
                 self.from = parse_date(query.get("from"))?;
                 self.until = parse_date(query.get("until"))?.map(|day| day.plus(Duration::from_secs(86_399)));
@@ -146,17 +149,22 @@ impl Filter {
 
     /// Returns whether events must be fetched and tested here.
     pub(super) fn is_scan(&self) -> bool {
-        self.subject.is_some() || self.provider.is_some() || !self.split().1.is_empty()
+        !self.split().1.is_empty()
     }
 
     pub(super) fn request(&self) -> SearchEventsInput {
         let attribute =
             |key: &str, value: &str| input!(LookupAttributeInput { attribute_key: key, attribute_value: value });
         let mut attributes = Vec::from_iter(self.only_changes.then(|| attribute("ReadOnly", "false")));
+        for (key, value) in [("Subject", &self.subject), ("IdentityProvider", &self.provider)] {
+            if let Some(value) = value {
+                attributes.push(attribute(key, value));
+            }
+        }
         let mut error = None;
         for (field, text) in self.split().0 {
             match field {
-                Field::User => attributes.push(attribute("Username", text)),
+                Field::User => attributes.push(attribute(service::caller_attribute_key(text), text)),
                 Field::Resource => attributes.push(attribute("ResourceName", text)),
                 Field::Event => attributes.push(attribute("EventName", text)),
                 Field::Error => error = Some(text.to_owned()),
@@ -172,11 +180,6 @@ impl Filter {
 
     /// Evaluates the conditions that [`Self::request`] leaves out.
     pub(super) fn matches(&self, event: &Event) -> bool {
-        let (provider, subject) = event.subject().unwrap_or_default();
-        let is_exactly = |wanted: &Option<String>, actual| wanted.as_deref().is_none_or(|wanted| wanted == actual);
-        if !is_exactly(&self.provider, provider) || !is_exactly(&self.subject, subject) {
-            return false;
-        }
         self.split().1.into_iter().all(|(field, text)| {
             let has_part = |name: &str| name.to_lowercase().contains(&text.to_lowercase());
             let has_words = |name: &str| !name.is_empty() && names::normalize(name).contains(&names::normalize(text));

@@ -73,7 +73,7 @@ impl Page<'_> {
         PARAMETERS.into_iter().any(|name| self.visit.query.has(name)).then(|| self.visit.page_url("audit", &[]))
     }
 
-    /// Explains a search by subject or by parts of names, which covers fewer events than any other.
+    /// Explains a search by parts of names, which covers fewer events than any other.
     fn coverage(&self, results: &Results) -> Option<String> {
         let is_fallback = results.filter.mode() != self.visit.query.get("match") && !results.filter.mode().is_empty();
         let reason = if is_fallback { "No name matches exactly, so partial matches are shown. " } else { "" };

@@ -13,7 +13,7 @@ const PAGE_SIZE: usize = 50;
 /// The API page sizes of a partial-match search. It stops as soon as it has a page of matches. A token cannot point
 /// into the middle of an API page, so all matches in the last one are shown.
 const SCAN_SIZES: [usize; 6] = [200, 800, 1_000, 1_000, 1_000, 1_000];
-/// A partial-match search requests no further page after this time.
+/// A search requests no further page after this time.
 const SCAN_TIME: Duration = Duration::from_secs(5);
 
 /// One page of matching events, newest first.
@@ -61,10 +61,11 @@ impl<'a> Search<'a> {
     }
 
     async fn page(mut self) -> Result<Results, ApiError> {
-        let sizes: &[usize] = if self.filter.is_scan() { &SCAN_SIZES } else { &[PAGE_SIZE] };
         let (started, mut events) = (Instant::now(), Vec::new());
-        for size in sizes {
-            events.extend(self.advance(*size).await?);
+        for size in SCAN_SIZES {
+            // The API may return a short page although more events match.
+            let size = if self.filter.is_scan() { size } else { PAGE_SIZE - events.len() };
+            events.extend(self.advance(size).await?);
             if self.is_finished() || events.len() >= PAGE_SIZE || started.elapsed() >= SCAN_TIME {
                 break;
             }

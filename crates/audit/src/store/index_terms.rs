@@ -1,0 +1,188 @@
+//! The terms of the archive index: those that a record has, and those that a search requires.
+//!
+//! A record that matches a search must have its terms, or the index would hide the record. Extra terms are harmless.
+
+use prost::encoding::{WireType, decode_key, decode_varint, encode_varint};
+
+use crate::record::error_names::{matching_stems, stem};
+use crate::record::schema as pb;
+use crate::search::caller::{CallerForm, SUBJECT_DETAIL};
+use crate::search::query::{Attribute, Search};
+
+/// The index version that this release writes.
+pub(crate) const VERSION: u32 = 1;
+
+/// The values of [`Kind::Flag`].
+const FAILED: &str = "failed";
+const CHANGE: &str = "change";
+const BY_SERVICE: &str = "service";
+const BY_UNKNOWN: &str = "unknown";
+
+/// Term kinds. The discriminants are part of the file format.
+#[derive(Clone, Copy, Debug)]
+#[repr(u8)]
+pub(crate) enum Kind {
+    Service = 1,
+    EventName = 2,
+    Username = 3,
+    AccessKeyId = 4,
+    ResourceType = 5,
+    /// ARN or name.
+    ResourceName = 6,
+    Subject = 7,
+    Provider = 8,
+    RoleName = 9,
+    /// The principal ID of a token's holder, or of a caller from another account.
+    ExternalId = 10,
+    ErrorStem = 11,
+    /// The account number as a varint.
+    Account = 12,
+    Flag = 13,
+}
+
+impl Kind {
+    pub(crate) const MAX: usize = Self::Flag as usize;
+
+    /// Returns whether an index of this version contains the kind.
+    pub(crate) const fn is_in(self, version: u32) -> bool {
+        version >= 1 || self as u8 <= Self::ResourceName as u8
+    }
+}
+
+/// Terms of which every matching record has at least one.
+pub(crate) type AnyOf = Vec<(Kind, Vec<u8>)>;
+
+/// Returns the conditions of a search that an index can evaluate.
+pub(crate) fn of_search(search: &Search) -> Vec<AnyOf> {
+    let mut conditions: Vec<AnyOf> = search.attributes.iter().filter_map(of_attribute).collect();
+    if let Some(account) = search.account {
+        let mut varint = Vec::new();
+        encode_varint(account.number(), &mut varint);
+        conditions.push(vec![(Kind::Account, varint)]);
+    }
+    conditions
+}
+
+pub(crate) fn of_attribute(attribute: &Attribute) -> Option<AnyOf> {
+    let term = |kind: Kind, value: &str| (kind, value.as_bytes().to_vec());
+    Some(match attribute {
+        Attribute::EventName(name) => vec![term(Kind::EventName, name)],
+        Attribute::Username(name) => vec![term(Kind::Username, name)],
+        Attribute::ResourceType(kind) => vec![term(Kind::ResourceType, kind)],
+        Attribute::ResourceName(name) => vec![term(Kind::ResourceName, name)],
+        Attribute::EventSource(_) => match attribute.required_substring() {
+            Some(service) => vec![term(Kind::Service, service)],
+            None => vec![term(Kind::Service, "conclave"), term(Kind::Service, "")],
+        },
+        Attribute::AccessKeyId(id) => vec![term(Kind::AccessKeyId, id)],
+        Attribute::Subject(subject) => vec![term(Kind::Subject, subject)],
+        Attribute::IdentityProvider(arn) => vec![term(Kind::Provider, arn)],
+        Attribute::Caller(caller) => {
+            let subject = term(Kind::Subject, caller);
+            match CallerForm::of(caller) {
+                CallerForm::Named(name) => vec![term(Kind::Username, name)],
+                CallerForm::Role(name) => vec![term(Kind::RoleName, name), subject],
+                CallerForm::External(id) => vec![term(Kind::ExternalId, id), subject],
+                CallerForm::Service => vec![term(Kind::Flag, BY_SERVICE), subject],
+                CallerForm::Unauthenticated => vec![term(Kind::Flag, BY_UNKNOWN), subject],
+                CallerForm::Subject => vec![subject],
+            }
+        }
+        Attribute::ErrorCode(Some(name)) => {
+            matching_stems(name).into_iter().map(|stem| term(Kind::ErrorStem, stem)).collect()
+        }
+        Attribute::ErrorCode(None) => vec![term(Kind::Flag, FAILED)],
+        Attribute::ReadOnly(false) => vec![term(Kind::Flag, CHANGE)],
+        Attribute::EventId(_) | Attribute::ReadOnly(true) => return None,
+    })
+}
+
+/// Calls `take` with each term of an encoded record. Only the relevant fields are parsed, because every node does this
+/// for every record. The field numbers are those of `trail.proto`.
+pub(crate) fn of_record<'a>(message: &'a [u8], take: &mut impl FnMut(Kind, &'a [u8])) {
+    let mut is_read_only = false;
+    for (number, value) in fields(message) {
+        match number {
+            3 => {
+                let colon = value.iter().position(|byte| *byte == b':');
+                let (service, name) = colon.map_or((&[][..], value), |at| (&value[..at], &value[at + 1..]));
+                take(Kind::Service, service);
+                take(Kind::EventName, name);
+            }
+            4 => is_read_only = value != [0],
+            6 => take(Kind::Account, value),
+            7 => of_actor(value, take),
+            13 => {
+                take(Kind::Flag, FAILED.as_bytes());
+                take(Kind::ErrorStem, stem(str::from_utf8(field(value, 1)).unwrap_or_default()).as_bytes());
+            }
+            16 => fields(value).for_each(|(number, value)| match number {
+                1 => take(Kind::ResourceType, value),
+                2 | 3 => take(Kind::ResourceName, value),
+                _ => {}
+            }),
+            20 if field(value, 1) == SUBJECT_DETAIL.as_bytes() => take(Kind::Subject, field(field(value, 2), 1)),
+            _ => {}
+        }
+    }
+    if !is_read_only {
+        take(Kind::Flag, CHANGE.as_bytes());
+    }
+}
+
+fn of_actor<'a>(actor: &'a [u8], take: &mut impl FnMut(Kind, &'a [u8])) {
+    for (number, value) in fields(actor) {
+        match number {
+            5 => take(Kind::Username, value),
+            6 | 9 => take(Kind::AccessKeyId, value),
+            8 => of_session(value, take),
+            _ => {}
+        }
+    }
+    match field(actor, 1).first().and_then(|kind| pb::ActorKind::try_from(i32::from(*kind)).ok()) {
+        Some(pb::ActorKind::WebIdentity) => {
+            take(Kind::ExternalId, field(actor, 3));
+            take(Kind::Provider, field(actor, 4));
+            take(Kind::Subject, field(actor, 5));
+        }
+        Some(pb::ActorKind::OtherAccount) => take(Kind::ExternalId, field(actor, 3)),
+        Some(pb::ActorKind::Service) => take(Kind::Flag, BY_SERVICE.as_bytes()),
+        Some(pb::ActorKind::Unknown) => take(Kind::Flag, BY_UNKNOWN.as_bytes()),
+        _ => {}
+    }
+}
+
+fn of_session<'a>(session: &'a [u8], take: &mut impl FnMut(Kind, &'a [u8])) {
+    for (number, value) in fields(session) {
+        match number {
+            3 => take(Kind::RoleName, field(value, 4)),
+            5 => {
+                take(Kind::Provider, field(value, 1));
+                take(Kind::Subject, field(value, 2));
+            }
+            _ => {}
+        }
+    }
+}
+
+/// Returns the content of a field, which is empty if the field is absent.
+fn field(message: &[u8], wanted: u32) -> &[u8] {
+    fields(message).find_map(|(number, value)| (number == wanted).then_some(value)).unwrap_or_default()
+}
+
+/// Iterates over the number and content of each field. The content of a varint is its encoding.
+fn fields(mut message: &[u8]) -> impl Iterator<Item = (u32, &[u8])> {
+    std::iter::from_fn(move || {
+        // A decoding error allocates, so it must not be the usual way to stop.
+        message.first()?;
+        let (number, wire_type) = decode_key(&mut message).ok()?;
+        let start = message;
+        let varint = decode_varint(&mut message).ok()?;
+        match wire_type {
+            WireType::Varint => Some((number, &start[..start.len() - message.len()])),
+            WireType::LengthDelimited => Some((number, message.split_off(..usize::try_from(varint).ok()?)?)),
+            // Records use no other wire types.
+            _ => None,
+        }
+    })
+}
