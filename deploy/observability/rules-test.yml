@@ -209,6 +209,15 @@ tests:
       - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
         eval_time: 30m
         exp_samples: [{labels: '{alertname="ConclaveAuditUnavailable",instance="bad"}', value: 1}]
+  - name: ConclaveAuditRetentionShrinks
+    interval: 1m
+    input_series:
+      - {series: 'conclave_health_warnings{job="bad",check="audit-retention"}', values: 1x30}
+      - {series: 'conclave_health_warnings{job="good",check="audit-retention"}', values: 0x30}
+    promql_expr_test:
+      - expr: count by (alertname, job) (ALERTS{alertstate="firing"})
+        eval_time: 30m
+        exp_samples: [{labels: '{alertname="ConclaveAuditRetentionShrinks",job="bad"}', value: 1}]
   - name: ConclaveAuditRecordsEvicted
     interval: 1m
     input_series:

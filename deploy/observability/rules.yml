@@ -127,6 +127,11 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: The node cannot write audit records, so it is not returning secret values. Free up disk space.
+      - alert: ConclaveAuditRetentionShrinks
+        expr: max without (instance) (conclave_health_warnings{check="audit-retention"}) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: The audit trail will soon keep fewer days of records. Run conclave cluster health for the fix.
       - alert: ConclaveAuditRecordsEvicted
         expr: delta(conclave_audit_evicted_records[1h]) > 0
         labels: {severity: critical}

@@ -1,8 +1,8 @@
 //! Cluster settings, for operators.
 
 pub use proto::cluster::v1::{
-    DescribeSettingsRequest, DescribeSettingsResponse, DescribedSetting, NodeSettings, SettingContent, SettingValue,
-    SettingsDifference, UpdateSettingsRequest, UpdateSettingsResponse,
+    DescribeSettingsRequest, DescribeSettingsResponse, DescribedSetting, NodeSettings, RetentionReduction,
+    SettingContent, SettingValue, SettingsDifference, UpdateSettingsRequest, UpdateSettingsResponse,
 };
 
 use crate::messages::services;

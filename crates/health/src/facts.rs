@@ -62,6 +62,26 @@ pub struct SettingsFacts {
     pub differences: Vec<String>,
     /// The sections that a node cannot apply, each with the reason.
     pub unapplied: Vec<(NodeId, String)>,
+    pub reductions: Vec<ReductionFacts>,
+    /// The nodes whose configuration files override `audit.max_bytes`.
+    pub local_audit_sizes: Vec<NodeId>,
+}
+
+/// A lower limit of the audit retention that is not in effect yet.
+#[derive(Clone, Copy, Debug)]
+pub struct ReductionFacts {
+    pub key: &'static str,
+    pub current: u64,
+    pub new: u64,
+    pub due: Timestamp,
+}
+
+/// A node's audit limits, and the archive size that `days` needs at the recent rate.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AuditForecast {
+    pub days: u32,
+    pub max_bytes: u64,
+    pub needed_bytes: u64,
 }
 
 #[derive(Clone, Debug)]
@@ -259,6 +279,8 @@ pub struct AuditFacts {
     pub evicted: u64,
     /// True if records were evicted in the last ten minutes.
     pub is_evicting: bool,
+    #[serde(default)]
+    pub forecast: Option<AuditForecast>,
     /// True if some of the node's own records are lost.
     #[serde(default)]
     pub has_lost_records: bool,

@@ -56,6 +56,7 @@ checks! {
     RootCertificate = "root-certificate",
     ClientCertificate = "client-certificate",
     AuditTrail = "audit-trail",
+    AuditRetention = "audit-retention",
     AuditSink = "audit-sink",
     Settings = "settings",
     BackupSchedule = "backup-schedule",

@@ -122,7 +122,7 @@ pub use cluster::level::{Level, Levels, SetLevel, UnknownLevel, Upgrade};
 pub use cluster::quotas::{Quota, Quotas, SetDefaultQuota, SetQuota};
 pub use cluster::regions::RecordRegions;
 pub use cluster::setting_keys::{SettingKey, SettingKind};
-pub use cluster::settings::{SealedSetting, SetSettings, Setting, Settings};
+pub use cluster::settings::{PendingReduction, SealedSetting, SetSettings, Setting, Settings};
 pub use cluster::storage_quota::{ReserveUsage, StorageQuotas};
 pub use cluster::time_repair::RepairTime;
 pub use cluster::token_revocation::TokenRevocation;

@@ -532,6 +532,15 @@ pub const EVENTS_BYTES: usize = 2 << 20;
 /// are counted in a summary record.
 pub const UNAUTHENTICATED_RECORDS_PER_SECOND: u64 = 10;
 
+// Audit retention.
+
+/// The default retention period of the audit trail, in days.
+pub const AUDIT_DEFAULT_DAYS: u32 = 90;
+/// The default size limit of the audit archive.
+pub const AUDIT_DEFAULT_BYTES: u64 = 16 << 30;
+/// How long a cluster setting that lowers one of these two limits waits before it takes effect.
+pub const AUDIT_REDUCTION_DELAY: Duration = Duration::from_hours(7 * 24);
+
 // CloudWatch. Alarms, topics and filters are counted per account and region.
 
 /// Total list entries in a request, enough for 1,000 metric values or 500 queries.

@@ -49,6 +49,7 @@ const JOBS: &[(&str, Schedule)] = &[
     ("purge", Deletion(|site| site.run("secret describe deleted").contains("deleted"))),
     ("backup scheduler", Deletion(|site| site.first_backup.iter().all(|file| Path::new(file).exists()))),
     ("audit-keeper", Deletion(|site| site.run("audit lookup --resource due-0").contains("RotationStarted"))),
+    ("retention reduction", Deletion(|site| site.run("cluster config get --output json").contains("new_limit"))),
     ("access dates", Undated),
     ("address update", Undated),
     ("audit anchoring", Undated),
@@ -204,6 +205,7 @@ impl Site {
 
         site.run(&format!("rotator create function --lambda-url {} --rotator-ca {ca}", site.webhook.url("/rotator")));
         site.run(&format!("alarm subscribe operators {}", site.webhook.url("/alarms")));
+        site.run("cluster config set audit.max_bytes=1073741824");
         site.run("secret create deleted");
         site.run("secret delete deleted --recovery-window-in-days 7");
         for (number, (_, day)) in EVENTS.iter().enumerate() {

@@ -85,6 +85,14 @@ fn file_settings_are_compared_imported_and_inherited() {
     succeed(&cluster.at(&[3], ["secret", "create", "via-node-3"]).stdin("x"));
     wait_for_record(&first, "via-node-3");
 
+    let lowered = succeed(&cluster.conclave(SET).args(["audit.days=1"]));
+    assert!(lowered.stderr.contains("audit.days stays at 90 until"), "{lowered:?}");
+    let settings = settings_when(&cluster.conclave(GET), |all| all["reductions"][0]["new_limit"] == 1);
+    assert_eq!(values(&settings, "audit.days"), json!([["default", 90]]));
+    let reduction = health.expect("audit-retention", "audit.days drops from 90 to 1");
+    reduction.printed("audit_retention", "conclave cluster config set {}={}").run();
+    reduction.clears();
+
     // A node that cannot apply a setting keeps serving, also after a restart, and recovers by itself.
     fs::write(&config, original).unwrap();
     let changed = succeed(&cluster.conclave(SET).args([file_sink(&second)]));

@@ -3,4 +3,5 @@
 pub(crate) mod enforce;
 pub(crate) mod eviction_log;
 pub(crate) mod fair_share;
+pub(crate) mod forecast;
 pub(crate) mod retained;

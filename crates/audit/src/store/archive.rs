@@ -165,6 +165,15 @@ impl Archive {
         self.files().into_iter().map(|(number, file)| (number, file.bytes)).collect()
     }
 
+    /// Calls `to` with each block's summary and its size, which includes a share of its file's index and table.
+    pub(crate) fn each_block_size(&self, mut to: impl FnMut(&RunSummary, u64)) {
+        for file in self.files.read().values() {
+            for (facts, (_, length)) in file.facts.iter().zip(&file.blocks) {
+                to(facts, length.saturating_mul(file.bytes) / file.index.offset.max(1));
+            }
+        }
+    }
+
     /// Returns the summaries of a file's blocks, in order.
     pub(crate) fn blocks(&self, number: u32) -> Vec<RunSummary> {
         self.file(number).map(|file| file.facts.clone()).unwrap_or_default()

@@ -18,7 +18,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use types::NodeId;
+use types::{NodeId, limits};
 
 use crate::backup::ExportSource;
 use crate::record::Record;
@@ -29,9 +29,6 @@ use crate::write::intents::IntentPosition;
 
 /// Minimum time for which an intent stays in the log. A response that takes longer must wait for its final record.
 pub const MIN_INTENT_LIFETIME: Duration = Duration::from_millis(500);
-
-/// The default retention period, in days.
-const DEFAULT_COVERED_DAYS: u64 = 90;
 
 /// The reason why a node cannot write audit records. The node then rejects requests whose records must be durable.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -105,7 +102,7 @@ pub trait Trail: Send + Sync {
 
     /// Returns the age in days beyond which records may have expired.
     fn covered_days(&self) -> u64 {
-        DEFAULT_COVERED_DAYS
+        limits::AUDIT_DEFAULT_DAYS.into()
     }
 
     /// Returns the trail as a backup source, once it contains all records that the reachable members have written so

@@ -20,6 +20,7 @@ use types::{NodeId, Timestamp, TrailChain};
 use crate::backup::ExportSource;
 use crate::record::Record;
 use crate::replication::copies::{Parcel, ParcelError, ParcelSource, open_parcels};
+use crate::retention::forecast::Growth;
 use crate::search::query::{LocatedRecord, Page, Search};
 use crate::store::catalog::Catalog;
 use crate::store::files::Store;
@@ -117,6 +118,17 @@ impl NodeTrail {
     /// Deletes records according to `limits` from now on.
     pub fn enforce_retention(&self, limits: RetentionLimits) {
         *self.inner.enforced_retention.write() = Some(limits);
+    }
+
+    /// Returns the limits in effect, and the archive size that their retention period needs at the recent rate. Returns
+    /// `None` if it is too early to tell. Blocks during an eviction.
+    pub fn forecast(&self) -> Option<(RetentionLimits, u64)> {
+        let limits = (*self.inner.enforced_retention.read())?;
+        let store = self.inner.store()?;
+        let mut growth = Growth::until((self.inner.options.now)());
+        store.archive.each_block_size(|block, bytes| growth.add(block.latest, bytes));
+        let stored = store.archive.bytes() + store.retained().bytes();
+        Some((limits, growth.needed_bytes(stored, limits)?))
     }
 
     /// Sets the gauge of in-flight requests, so that records that are about to arrive can share a batch.

@@ -4,7 +4,7 @@ use std::collections::{BTreeSet, HashMap, VecDeque};
 
 use parking_lot::Mutex;
 use prost::Message;
-use types::NodeId;
+use types::{NodeId, limits};
 
 use crate::record::decode::decode_record;
 use crate::record::event_id::event_id;
@@ -15,8 +15,8 @@ use crate::search::scan::PageScan;
 use crate::store::files::{ReadError, Reader};
 use crate::store::index_terms;
 use crate::store::run::{RunSummary, message};
+use crate::trail::Unavailable;
 use crate::trail::shared::{TrailCore, error_line};
-use crate::trail::{DEFAULT_COVERED_DAYS, Unavailable};
 
 impl TrailCore {
     pub(super) fn each_after(
@@ -95,7 +95,7 @@ impl TrailCore {
     /// how much of it is covered.
     pub(super) fn covered_days(&self) -> u64 {
         let age = self.catalog.earliest().map(|earliest| (self.options.now)().since(earliest)).unwrap_or_default();
-        age.as_secs().div_ceil(86_400).max(DEFAULT_COVERED_DAYS).min(self.retention().days.into())
+        age.as_secs().div_ceil(86_400).max(limits::AUDIT_DEFAULT_DAYS.into()).min(self.retention().days.into())
     }
 
     /// Returns one page of a search, or fails as soon as `is_abandoned` returns true.

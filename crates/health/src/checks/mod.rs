@@ -2,6 +2,7 @@
 
 mod alarms;
 mod audit;
+mod audit_retention;
 mod availability;
 mod background_tasks;
 mod backups;
@@ -67,6 +68,8 @@ const CHECKS: &[fn(&ClusterFacts) -> Vec<Finding>] = &[
     audit::trails,
     audit::integrity,
     audit::sinks,
+    audit_retention::reductions,
+    audit_retention::forecast,
     settings::differences,
     settings::unapplied,
     backups::schedule,

@@ -512,7 +512,14 @@ pub(crate) enum Durable {
 
 impl Default for Audit {
     fn default() -> Self {
-        Self { days: 90, max_bytes: 16 << 30, durable: Durable::Disk, file: None, syslog: None, https: None }
+        Self {
+            days: types::limits::AUDIT_DEFAULT_DAYS,
+            max_bytes: types::limits::AUDIT_DEFAULT_BYTES,
+            durable: Durable::Disk,
+            file: None,
+            syslog: None,
+            https: None,
+        }
     }
 }
 

@@ -8,7 +8,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
-use ::health::{AuditFacts, Disk, NextStart, NodeReport, RepairFacts, SinkFacts};
+use ::health::{AuditFacts, AuditForecast, Disk, NextStart, NodeReport, RepairFacts, SinkFacts};
 use audit::Trail;
 use files::validity::seconds;
 use net::ClientIdentity;
@@ -153,6 +153,11 @@ fn sample(sources: &MetricSources, history: &mut History) -> NodeReport {
         audit: AuditFacts {
             failure: None,
             evicted: trail.evicted,
+            forecast: sources.trail.forecast().map(|(limits, needed_bytes)| AuditForecast {
+                days: limits.days,
+                max_bytes: limits.archive_bytes,
+                needed_bytes,
+            }),
             is_evicting: history.is_evicting(now),
             has_lost_records: sources.trail.has_lost_records(),
             contradicted: sources.trail.contradicted_chains().into_iter().map(|id| id.0).collect(),

@@ -69,11 +69,13 @@ const fn key(name: &'static str, kind: SettingKind) -> SettingKey {
 
 impl SettingKey {
     pub const REGIONS: Self = key("cluster.regions", Toml);
+    pub const AUDIT_DAYS: Self = key("audit.days", Toml);
+    pub const AUDIT_MAX_BYTES: Self = key("audit.max_bytes", Toml);
 
     pub const ALL: &'static [Self] = &[
         Self::REGIONS,
-        key("audit.days", Toml),
-        key("audit.max_bytes", Toml),
+        Self::AUDIT_DAYS,
+        Self::AUDIT_MAX_BYTES,
         key("audit.file.path", Text),
         key("audit.syslog.address", Text),
         key("audit.syslog.ca", Certificates),

@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use types::Region;
+use types::{Region, Timestamp};
 
 use crate::cluster::level::Level;
 use crate::cluster::setting_keys::SettingKey;
@@ -26,6 +26,21 @@ pub struct Settings {
     pub regions_are_set: bool,
     /// The log index of the last command that may have removed a region.
     pub regions_narrowed_at: u64,
+    /// At most one for each key. `values` holds the limits that are in effect meanwhile.
+    pub reductions: Vec<PendingReduction>,
+}
+
+/// A lower limit of the audit retention that is not in effect yet.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PendingReduction {
+    pub key: Arc<str>,
+    /// `None` if the key is to be unset.
+    pub value: Option<u64>,
+    pub due: Timestamp,
+}
+
+impl PendingReduction {
+    pub const SINCE: Level = Level(5);
 }
 
 /// A setting that is not secret.
@@ -54,6 +69,7 @@ pub struct SetSettings {
     pub secrets: Vec<SealedSetting>,
     /// If empty, the regions follow the nodes' configuration files.
     pub regions: Vec<Region>,
+    pub reductions: Vec<PendingReduction>,
 }
 
 impl Settings {
@@ -63,7 +79,7 @@ impl Settings {
 
 impl SetSettings {
     pub(crate) fn level(&self) -> Level {
-        level_of(&self.values)
+        if self.reductions.is_empty() { level_of(&self.values) } else { PendingReduction::SINCE }
     }
 }
 
@@ -87,13 +103,14 @@ impl State {
     }
 
     pub(crate) fn set_settings(&mut self, index: u64, command: SetSettings) -> Outcome {
-        let SetSettings { revision, values, secrets, regions } = command;
+        let SetSettings { revision, values, secrets, regions, reductions } = command;
         if self.cluster.is_none() || revision != self.settings_revision() {
             return Err(Refusal::Conflict);
         }
         self.set_regions(index, regions)?;
         let settings = self.settings_mut();
         (settings.revision, settings.values, settings.secrets) = (revision.saturating_add(1), values, secrets);
+        settings.reductions = reductions;
         Ok(Applied::BootNoted)
     }
 
@@ -104,8 +121,17 @@ impl State {
         }
     }
 
+    pub(crate) fn cancel_reductions(&mut self) {
+        if let Some(settings) = self.settings.as_mut().filter(|settings| !settings.reductions.is_empty()) {
+            Arc::make_mut(settings).reductions.clear();
+        }
+    }
+
     /// Drops the record if `level` cannot store it. By then it holds only regions that were recorded automatically.
     pub(crate) fn downgrade_settings(&mut self, level: Level) {
+        if level < PendingReduction::SINCE {
+            self.cancel_reductions();
+        }
         if level < Settings::SINCE {
             self.settings = None;
         }

@@ -137,6 +137,11 @@ impl Present {
                 self.cap([&mut profile.created]);
                 self.end_frozen_lockout(&mut profile.rests_until, profile.failures);
             }
+            Record::Settings(settings) => {
+                for reduction in &mut Arc::make_mut(settings).reductions {
+                    self.cap_deadline(&mut reduction.due, limits::AUDIT_REDUCTION_DELAY);
+                }
+            }
             // A revocation must outlast the sessions that were issued under the wrong clock.
             Record::EndedSession(_) | Record::RevokedSubject(_) => {}
             // These dates must match tombstones, certificates and backup files outside the state.
@@ -150,7 +155,6 @@ impl Present {
             | Record::History(_)
             | Record::Upgrade(_)
             | Record::ClientAuthorities(_)
-            | Record::Settings(_)
             | Record::Topic(_)
             | Record::Points(_)
             | Record::Meter(_)

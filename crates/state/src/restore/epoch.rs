@@ -245,6 +245,8 @@ impl State {
         };
         self.last_restore = Some(Arc::new(restore));
         self.downgrade_last_restore(self.level());
+        // They may have been cancelled after the backup, and may be due by now.
+        self.cancel_reductions();
         Some(self)
     }
 

@@ -14,7 +14,13 @@ fn settings_match_golden() {
     let values = vec![Setting { key: "usage.currency".into(), value: "EUR".into() }];
     let secrets = vec![SealedSetting { key: "notify.signing_key_file".into(), sealed: b"sealed"[..].into() }];
     let regions = ["eu-central-1", "us-east-1"].map(|name| Region::parse(name).unwrap()).to_vec();
-    let set = SetSettings { revision: 6, values: values.clone(), secrets: secrets.clone(), regions: regions.clone() };
+    let set = SetSettings {
+        revision: 6,
+        values: values.clone(),
+        secrets: secrets.clone(),
+        regions: regions.clone(),
+        reductions: Vec::new(),
+    };
     for (name, command) in [
         ("set-settings", Command::SetSettings(set)),
         ("record-regions", Command::RecordRegions(RecordRegions { regions: regions.clone() })),
@@ -25,7 +31,15 @@ fn settings_match_golden() {
     }
 
     let regions = Arc::new(regions);
-    let settings = Settings { revision: 7, values, secrets, regions, regions_are_set: true, regions_narrowed_at: 99 };
+    let settings = Settings {
+        revision: 7,
+        values,
+        secrets,
+        regions,
+        regions_are_set: true,
+        regions_narrowed_at: 99,
+        reductions: Vec::new(),
+    };
     let (key, record) =
         (RecordKey { kind: RecordKind::Settings, id: 0, part: 0 }, Record::Settings(Arc::new(settings)));
     golden.check("settings", &encode_record(&record));

@@ -11,6 +11,7 @@ const UNTESTED: &[(&str, &str, &str)] = &[
     ("audit", "conclave audit lookup --all-accounts --event AuditEviction", "the smallest trail takes minutes to fill"),
     ("audit", "conclave audit lookup --all-accounts --event AuditEviction", "past evictions cannot be undone"),
     ("audit", "conclave audit verify", "it locates lost or modified records, which no command brings back"),
+    ("audit_retention", "conclave cluster config set audit.max_bytes={}", "a forecast needs days of records"),
     ("durability", "conclave cluster recover", "the `quorum` finding leads to the same procedure"),
     ("replication", "conclave cluster digest", "only a bug makes states differ"),
     ("replication", "conclave cluster replace-node {} --host {}", "only a bug makes one node's state differ"),

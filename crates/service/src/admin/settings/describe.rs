@@ -1,16 +1,15 @@
 //! DescribeSettings: the stored settings, each member's report, and the differences between members.
 
-use ::health::SettingsFacts;
+use ::health::{ReductionFacts, SettingsFacts};
 use api::responses;
 use api::settings::DescribeSettingsInput;
 use consensus::{PeerError, ReportedSetting, SettingsReport};
-use key_service::Barrier;
 use state::{SettingKey, State};
 use types::{ApiError, NodeId, Principal};
 
 use super::compare::{Difference, differences};
 use super::values::regions_as_toml;
-use super::{SettingSource, SettingValues, display_setting};
+use super::{SettingSource, SettingValues, display_setting, reductions};
 use crate::admin::cluster::ClusterWide;
 use crate::admin::use_case::Administration;
 use crate::pipeline::authorize::Authorized;
@@ -23,7 +22,11 @@ pub(crate) struct SettingsOverview {
     settings: Vec<DescribedSetting>,
     nodes: Vec<NodeSettings>,
     differences: Vec<Difference>,
+    reductions: Vec<Reduction>,
 }
+
+#[derive(Debug)]
+struct Reduction(ReductionFacts);
 
 #[derive(Debug)]
 struct DescribedSetting {
@@ -66,6 +69,13 @@ responses! {
         "Settings": overview.settings,
         "Nodes": overview.nodes,
         "Differences": overview.differences,
+        "Reductions": overview.reductions,
+    }
+    Reduction: |reduction| {
+        "Key": reduction.0.key,
+        "CurrentLimit": reduction.0.current,
+        "NewLimit": reduction.0.new,
+        "DueTime": reduction.0.due,
     }
     DescribedSetting: |setting| {
         "Key": setting.key,
@@ -106,13 +116,20 @@ impl Administration for DescribeSettings {
 impl Service {
     /// Returns the facts for the health check.
     pub(crate) async fn settings_facts(&self) -> SettingsFacts {
-        let SettingsOverview { nodes, differences, .. } = self.settings_overview().await;
+        let SettingsOverview { nodes, differences, reductions, .. } = self.settings_overview().await;
+        let is_local_size = |setting: &DescribedSetting| {
+            setting.key == SettingKey::AUDIT_MAX_BYTES.name && setting.source == SettingSource::File.name()
+        };
+        let local_audit_sizes =
+            nodes.iter().filter(|it| it.settings.iter().any(is_local_size)).map(|it| it.id).collect();
         let reachable = nodes.into_iter().filter(|node| node.status != Status::Unavailable);
         let unapplied =
             reachable.flat_map(|NodeSettings { id, problems, .. }| problems.into_iter().map(move |it| (id, it)));
         SettingsFacts {
             differences: differences.into_iter().map(|difference| difference.description).collect(),
             unapplied: unapplied.collect(),
+            reductions: reductions.into_iter().map(|reduction| reduction.0).collect(),
+            local_audit_sizes,
         }
     }
 
@@ -128,7 +145,9 @@ impl Service {
         });
         let differences = differences(&current.collect::<Vec<_>>());
         let nodes = reports.into_iter().map(|(id, report)| NodeSettings::new(id, report, revision)).collect();
-        SettingsOverview { revision, settings: stored_settings(state, self.pipeline.barrier()), nodes, differences }
+        let values = SettingValues::open(state, self.pipeline.barrier());
+        let reductions = reductions::describe(&values).into_iter().map(Reduction).collect();
+        SettingsOverview { revision, settings: stored_settings(state, &values), nodes, differences, reductions }
     }
 }
 
@@ -151,7 +170,7 @@ impl NodeSettings {
     }
 }
 
-fn stored_settings(state: &State, barrier: &Barrier) -> Vec<DescribedSetting> {
+fn stored_settings(state: &State, values: &SettingValues) -> Vec<DescribedSetting> {
     let describe = |key: SettingKey, value, source: SettingSource| DescribedSetting {
         key: key.name.to_owned(),
         value,
@@ -160,7 +179,6 @@ fn stored_settings(state: &State, barrier: &Barrier) -> Vec<DescribedSetting> {
     let recorded = state.stored_regions().filter(|_| !state.regions_are_set());
     let recorded =
         recorded.map(|regions| describe(SettingKey::REGIONS, regions_as_toml(regions), SettingSource::Recorded));
-    let values = SettingValues::open(state, barrier);
     let set = SettingKey::ALL.iter().filter_map(|key| {
         let value = values.get(*key).transpose()?;
         let value = value.map_or_else(|_| "(cannot be decrypted)".to_owned(), |value| display_setting(*key, value));

@@ -4,6 +4,7 @@
 
 mod compare;
 mod describe;
+pub(crate) mod reductions;
 mod regions;
 mod update;
 mod values;
@@ -19,10 +20,10 @@ use crate::service::Service;
 pub type SettingsValidator = Box<dyn Fn(&SettingValues, &str) -> Result<(), String> + Send + Sync>;
 
 impl Service {
-    /// Installs the validator for changes, and starts recording the regions whenever this node is the leader. Call this
-    /// once, before serving requests.
+    /// Installs the validator for changes, and starts the leader's tasks. Call this once, before serving requests.
     pub fn start_settings(&self, validator: SettingsValidator) {
         self.pipeline.extension::<OnceLock<SettingsValidator>>().get_or_init(|| validator);
         self.pipeline.supervisor.isolated().spawn_loop("region list", &self.pipeline, regions::record);
+        self.pipeline.supervisor.isolated().spawn_loop("retention reduction", &self.pipeline, reductions::apply);
     }
 }

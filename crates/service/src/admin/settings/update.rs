@@ -8,7 +8,7 @@ use api::settings::UpdateSettingsInput;
 use state::{Applied, Command, SettingKey, SettingKind};
 use types::{ApiError, ErrorCode, Namespace};
 
-use super::{SettingValues, SettingsValidator};
+use super::{SettingValues, SettingsValidator, reductions};
 use crate::pipeline::audit::administration;
 use crate::pipeline::authorize::Authorized;
 use crate::pipeline::macros::{no_resource, use_case};
@@ -145,16 +145,18 @@ impl Write for UpdateSettings {
             return Err(ApiError::new(ErrorCode::InvalidRequest, message));
         }
         let current = SettingValues::open(ctx.state(), ctx.barrier);
-        let next = request.apply_to(&current).map_err(invalid)?;
+        let mut next = request.apply_to(&current).map_err(invalid)?;
         let changed = request.changed_keys(&current, &next);
-        if changed.is_empty() {
-            return Ok(Plan::Respond(UpdateSettingsOutput { revision }));
-        }
         request.check_credentials(&changed, &next).map_err(invalid)?;
         // Unchanged sections are not validated: an expired certificate in one must not block changes to the others.
         if let Some(validate) = ctx.extension::<OnceLock<SettingsValidator>>().get() {
             let sections: BTreeSet<_> = changed.iter().map(|key| key.section()).collect();
             sections.into_iter().try_for_each(|section| validate(&next, section)).map_err(invalid)?;
+        }
+        let named = [request.set.as_slice(), request.unset.as_slice()].concat();
+        reductions::defer(&current, &mut next, &named, ctx)?;
+        if request.changed_keys(&current, &next).is_empty() && next.reductions == current.reductions {
+            return Ok(Plan::Respond(UpdateSettingsOutput { revision }));
         }
         Ok(Plan::Propose(Command::SetSettings(next.to_command(revision, ctx.barrier)?)))
     }

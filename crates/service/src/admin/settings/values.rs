@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use key_service::{Barrier, SealedKind};
-use state::{SealedSetting, SetSettings, Setting, SettingKey, SettingKind, State};
+use state::{PendingReduction, SealedSetting, SetSettings, Setting, SettingKey, SettingKind, State};
 use types::{ApiError, Region};
 use zeroize::Zeroizing;
 
@@ -35,6 +35,7 @@ impl SettingSource {
 pub struct SettingValues {
     /// `None` for a value that cannot be decrypted.
     values: BTreeMap<&'static str, Option<Zeroizing<String>>>,
+    pub(super) reductions: Vec<PendingReduction>,
 }
 
 impl fmt::Debug for SettingValues {
@@ -48,6 +49,7 @@ impl SettingValues {
     pub fn open(state: &State, barrier: &Barrier) -> Self {
         let mut opened = Self::default();
         let Some(settings) = state.settings() else { return opened };
+        opened.reductions.clone_from(&settings.reductions);
         for Setting { key, value } in &settings.values {
             SettingKey::named(key).into_iter().for_each(|key| opened.insert(key, value));
         }
@@ -87,7 +89,13 @@ impl SettingValues {
 
     /// Returns the command that stores these values if the settings are still at `revision`.
     pub(super) fn to_command(&self, revision: u64, barrier: &Barrier) -> Result<SetSettings, ApiError> {
-        let mut command = SetSettings { revision, values: Vec::new(), secrets: Vec::new(), regions: Vec::new() };
+        let mut command = SetSettings {
+            revision,
+            values: Vec::new(),
+            secrets: Vec::new(),
+            regions: Vec::new(),
+            reductions: self.reductions.clone(),
+        };
         for key in SettingKey::ALL.iter().copied() {
             let Some(value) = self.get(key).map_err(super::update::invalid)? else { continue };
             if key == SettingKey::REGIONS {

@@ -264,6 +264,13 @@ impl Recording {
         self.node("RepairTime", None, vec![("movedBackMs".to_owned(), Value::Text(moved_back_ms.to_string()))]);
     }
 
+    /// Records that a lower limit has taken effect. It may delete the record of the request that set it.
+    pub(crate) fn retention_reduced(&self, key: &str, from: u64, to: u64) {
+        let details = [("key", key.to_owned()), ("from", from.to_string()), ("to", to.to_string())];
+        let details = details.map(|(name, text)| (name.to_owned(), Value::Text(text)));
+        self.node("ReduceAuditRetention", None, details.into());
+    }
+
     fn node(&self, name: &str, address: Option<IpAddr>, details: Members) {
         drop(self.trail.add(Record { address, details, ..self.node_event(name) }));
     }

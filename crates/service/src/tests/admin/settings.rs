@@ -3,10 +3,10 @@
 use std::sync::OnceLock;
 
 use api::settings::{SettingContentInput, SettingValueInput, UpdateSettingsInput};
-use state::{Command, SetSettings, Setting, SettingKey};
+use state::{Command, Level, SetSettings, Setting, SettingKey};
 use types::{ApiError, ErrorCode};
 
-use crate::admin::settings::{SettingValues, SettingsValidator, UpdateSettings};
+use crate::admin::settings::{SettingValues, SettingsValidator, UpdateSettings, reductions};
 use crate::tests::support::world::{World, bytes, text};
 
 const URL: &str = "audit.https.url";
@@ -35,7 +35,8 @@ async fn concurrent_change_is_kept() {
     let world = World::new();
     world.before_next_proposal(|cluster| {
         let values = vec![Setting { key: "usage.trial".into(), value: "none".into() }];
-        let other = SetSettings { revision: 0, values, secrets: Vec::new(), regions: Vec::new() };
+        let other =
+            SetSettings { revision: 0, values, secrets: Vec::new(), regions: Vec::new(), reductions: Vec::new() };
         cluster.commit(Command::SetSettings(other)).unwrap();
     });
     assert_eq!(set(&world, &[("usage.currency", "EUR")]).await, Ok(2));
@@ -127,4 +128,54 @@ async fn record_names_the_host_of_a_url_but_not_its_token() {
         contents
             == [entry(&[("key", TOKEN.0)]), entry(&[("key", URL), ("value", "https://****@siem.example/in?****")])]
     );
+}
+
+const DAYS: &str = "audit.days";
+
+/// Lets time pass, applies the reductions that are due as the leader would, and returns the stored `audit.days`.
+fn retention_after(world: &World, days: u64) -> Option<String> {
+    world.pass_days(days);
+    world.pass_minutes(1);
+    let now = world.cluster.lock().next_stamp();
+    if let Some(command) = reductions::due_command(&world.state(), &world.barrier, now).unwrap() {
+        world.cluster.lock().commit(command).unwrap();
+    }
+    stored(world, DAYS)
+}
+
+#[tokio::test]
+async fn lower_retention_waits_seven_days() {
+    let world = World::new();
+    let revision = set(&world, &[(DAYS, "30"), ("audit.max_bytes", "0x4000_0000")]).await;
+    assert_eq!((retention_after(&world, 6), stored(&world, "audit.max_bytes")), (None, None));
+    assert_eq!(set(&world, &[(DAYS, "30")]).await, revision, "repeating a request changes nothing");
+    set(&world, &[(DAYS, "1")]).await.unwrap();
+    assert_eq!((retention_after(&world, 6), stored(&world, "audit.max_bytes")), (None, text("1073741824")));
+    set(&world, &[("usage.currency", "EUR")]).await.unwrap();
+    assert_eq!(retention_after(&world, 1), text("1"));
+
+    set(&world, &[(DAYS, "2555")]).await.unwrap();
+    let unset = UpdateSettingsInput { unset: Some(vec![DAYS.to_owned()]), ..Default::default() };
+    world.write::<UpdateSettings>(unset).await.unwrap();
+    assert_eq!(retention_after(&world, 6), text("2555"));
+    assert_eq!(retention_after(&world, 1), None);
+}
+
+#[tokio::test]
+async fn reduction_is_cancelled_by_request_downgrade_and_restore() {
+    let world = World::new();
+    for days in ["2555", "25", "2555"] {
+        set(&world, &[(DAYS, days)]).await.unwrap();
+    }
+    assert_eq!(retention_after(&world, 8), text("2555"));
+
+    set(&world, &[(DAYS, "25")]).await.unwrap();
+    world.set_level(Level(4)).unwrap();
+    assert!(set(&world, &[(DAYS, "25")]).await.unwrap_err().message.contains("waiting period"));
+    assert_eq!(retention_after(&world, 8), text("2555"));
+
+    world.set_level(Level::NEWEST).unwrap();
+    set(&world, &[(DAYS, "25")]).await.unwrap();
+    world.cluster.lock().start_epoch();
+    assert_eq!(world.state().settings().unwrap().reductions, []);
 }

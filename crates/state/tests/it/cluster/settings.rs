@@ -18,7 +18,13 @@ fn regions(names: &str) -> Vec<Region> {
 
 fn change(node: &Node, keys: &[&str], names: &str) -> SetSettings {
     let values = keys.iter().map(|key| Setting { key: (*key).into(), value: "x".into() }).collect();
-    SetSettings { revision: node.state.settings_revision(), values, secrets: Vec::new(), regions: regions(names) }
+    SetSettings {
+        revision: node.state.settings_revision(),
+        values,
+        secrets: Vec::new(),
+        regions: regions(names),
+        reductions: Vec::new(),
+    }
 }
 
 fn set(node: &mut Node, keys: &[&str], names: &str) -> Outcome {

@@ -4,8 +4,11 @@ use std::sync::Arc;
 
 use proptest::collection::vec;
 use proptest::prelude::*;
-use state::{Command, Record, RecordKey, RecordKind, RecordRegions, SealedSetting, SetSettings, Setting, Settings};
-use types::Region;
+use state::{
+    Command, PendingReduction, Record, RecordKey, RecordKind, RecordRegions, SealedSetting, SetSettings, Setting,
+    Settings,
+};
+use types::{Region, Timestamp};
 
 fn regions() -> impl Strategy<Value = Vec<Region>> {
     vec("[a-z0-9-]{1,20}".prop_map(|name| Region::parse(&name).unwrap()), 0..3)
@@ -16,8 +19,17 @@ fn change() -> impl Strategy<Value = SetSettings> {
         ("[a-z.]{1,30}", "\\PC{0,100}").prop_map(|(key, value)| Setting { key: key.into(), value: value.into() });
     let secret = ("[a-z.]{1,30}", vec(any::<u8>(), 1..64))
         .prop_map(|(key, sealed)| SealedSetting { key: key.into(), sealed: sealed.into() });
-    (any::<u64>(), vec(value, 0..3), vec(secret, 0..3), regions())
-        .prop_map(|(revision, values, secrets, regions)| SetSettings { revision, values, secrets, regions })
+    let reduction = ("[a-z.]{1,30}", any::<Option<u64>>(), any::<u64>())
+        .prop_map(|(key, value, due)| PendingReduction { key: key.into(), value, due: Timestamp::from_millis(due) });
+    (any::<u64>(), vec(value, 0..3), vec(secret, 0..3), regions(), vec(reduction, 0..3)).prop_map(
+        |(revision, values, secrets, regions, reductions)| SetSettings {
+            revision,
+            values,
+            secrets,
+            regions,
+            reductions,
+        },
+    )
 }
 
 pub(super) fn command() -> impl Strategy<Value = Command> {
@@ -29,9 +41,10 @@ pub(super) fn command() -> impl Strategy<Value = Command> {
 
 pub(super) fn records() -> impl Strategy<Value = (RecordKey, Record)> {
     (change(), any::<(bool, u64)>()).prop_map(|(change, (regions_are_set, regions_narrowed_at))| {
-        let SetSettings { revision, values, secrets, regions } = change;
+        let SetSettings { revision, values, secrets, regions, reductions } = change;
         let regions = Arc::new(regions);
-        let settings = Settings { revision, values, secrets, regions, regions_are_set, regions_narrowed_at };
+        let settings =
+            Settings { revision, values, secrets, regions, regions_are_set, regions_narrowed_at, reductions };
         (RecordKey { kind: RecordKind::Settings, id: 0, part: 0 }, Record::Settings(Arc::new(settings)))
     })
 }

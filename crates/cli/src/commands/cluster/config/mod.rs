@@ -108,9 +108,13 @@ async fn update(client: &Client, request: UpdateSettingsRequest, output: Output)
     let sections = change::sections(&request);
     let revision = client.settings().update_settings(request).await?.revision;
     let warnings = match wait_until_applied(client, revision).await {
-        Ok(described) => {
-            [show::overrides(&described, &sections), show::problems(&described), show::lagging(&described)].concat()
-        }
+        Ok(described) => [
+            show::overrides(&described, &sections),
+            show::problems(&described),
+            show::lagging(&described),
+            show::reductions(&described),
+        ]
+        .concat(),
         Err(error) => vec![format!("{error:#}")],
     };
     output.print(&json!({ "revision": revision, "warnings": warnings }), |out| {

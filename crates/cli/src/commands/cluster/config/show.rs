@@ -2,10 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use client::settings::{DescribeSettingsResponse, DescribedSetting, NodeSettings};
+use client::settings::{DescribeSettingsResponse, DescribedSetting, NodeSettings, RetentionReduction};
+use proto::from_wire_time;
 use serde_json::{Value, json};
 use types::format::node_list;
 
+use crate::output::format::format_timestamp;
 use crate::output::{Output, Table, warn};
 
 /// Values of [`NodeSettings::status`].
@@ -27,6 +29,7 @@ pub(super) fn print(described: &DescribeSettingsResponse, keys: &[&str], output:
         "revision": described.revision,
         "settings": rows.iter().map(row_json).collect::<Vec<_>>(),
         "nodes": described.nodes.iter().map(node_json).collect::<Vec<_>>(),
+        "reductions": described.reductions.iter().map(reduction_json).collect::<Vec<_>>(),
         "differences": differences.map(|it| json!({ "section": it.section, "description": it.description })).collect::<Vec<_>>(),
     });
     output.print(&json, |out| {
@@ -41,7 +44,11 @@ pub(super) fn print(described: &DescribeSettingsResponse, keys: &[&str], output:
         Table::new(["KEY", "SOURCE", "NODES", "VALUE"]).with(cells).write(out)?;
         writeln!(out, "revision {}", described.revision)
     })?;
-    problems(described).iter().chain(&lagging(described)).for_each(|warning| warn(warning));
+    problems(described)
+        .iter()
+        .chain(&lagging(described))
+        .chain(&reductions(described))
+        .for_each(|warning| warn(warning));
     Ok(())
 }
 
@@ -83,6 +90,28 @@ pub(super) fn lagging(described: &DescribeSettingsResponse) -> Vec<String> {
         _ => None,
     };
     described.nodes.iter().filter_map(describe).collect()
+}
+
+/// Describes the lower audit limits that are not in effect yet.
+pub(super) fn reductions(described: &DescribeSettingsResponse) -> Vec<String> {
+    let describe = |reduction: &RetentionReduction| {
+        let RetentionReduction { key, current_limit, new_limit, .. } = reduction;
+        format!(
+            "{key} stays at {current_limit} until {}. It then drops to {new_limit}, and audit records beyond that limit \
+             are deleted permanently. To cancel, run `conclave cluster config set {key}={current_limit}`",
+            due_time(reduction)
+        )
+    };
+    described.reductions.iter().map(describe).collect()
+}
+
+fn reduction_json(reduction: &RetentionReduction) -> Value {
+    let RetentionReduction { key, current_limit, new_limit, .. } = reduction;
+    json!({ "key": key, "current_limit": current_limit, "new_limit": new_limit, "due_time": due_time(reduction) })
+}
+
+fn due_time(reduction: &RetentionReduction) -> String {
+    reduction.due_time.as_ref().and_then(from_wire_time).map(format_timestamp).unwrap_or_default()
 }
 
 /// Describes which of `sections` are overridden by configuration files.
