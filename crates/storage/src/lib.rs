@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! log          LogStore      SegmentLog: append-only segments, one fdatasync per batch
-//! checkpoints  StateStore    MirroredStateStore: writes the changes to two sled directories in turn
+//! checkpoints  StateStore    SledStateStore: writes the whole state to a new sled database
 //! snapshots    SnapshotSource -> chunks -> SnapshotReceiver: streams a complete state to a peer
 //! backups      BackupWriter -> file -> BackupReader: the same chunks, plus the keyring that decrypts them
 //! ```
@@ -45,7 +45,7 @@ pub use key_service::{Barrier, Keyring, OpenError, SealedKind, TermPublicKey, Tr
 #[cfg(any(test, feature = "testing"))]
 pub use checkpoint::conformance;
 pub use checkpoint::{
-    Damage, LoadedCheckpoint, MirroredStateStore, RetainedData, SledStateStore, StateStore, StateStoreError,
+    Damage, LoadedCheckpoint, RetainedData, SledStateStore, StateStore, StateStoreError, require_space, tree_bytes,
 };
 #[cfg(any(test, feature = "testing"))]
 pub use checkpoint::{MemoryDisk, MemoryStateStore};

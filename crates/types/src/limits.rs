@@ -354,30 +354,16 @@ pub const LOG_READ_BYTES: usize = 4 << 20;
 pub const APPEND_BYTES: usize = 4 << 20;
 /// Size of the in-memory log cache that serves up-to-date followers.
 pub const LOG_CACHE_BYTES: usize = 4 << 20;
-/// Log growth that triggers a checkpoint.
-pub const CHECKPOINT_LOG_BYTES: u64 = 128 << 20;
-/// Checkpoint age that triggers a new one, if anything has changed.
-pub const CHECKPOINT_AGE: Duration = Duration::from_mins(5);
 /// Log entries retained before a checkpoint, so that briefly disconnected followers can catch up.
 pub const RETAINED_LOG_ENTRIES: u64 = 10_000;
 /// Total size of the log entries retained before a checkpoint.
 pub const RETAINED_LOG_BYTES: u64 = 64 << 20;
 /// Size of a checkpoint pack before encryption. A larger state record gets a pack of its own.
 pub const CHECKPOINT_PACK_BYTES: usize = 16 << 10;
-/// State records and deletions per checkpoint pack.
+/// State records per checkpoint pack.
 pub const CHECKPOINT_PACK_RECORDS: usize = 512;
 /// Size of the packs that a checkpoint writes between syncs, not counting the last pack.
 pub const CHECKPOINT_BATCH_BYTES: usize = 8 << 20;
-/// Number of incremental checkpoints after which a full checkpoint is written.
-pub const INCREMENTAL_CHECKPOINTS: u64 = 63;
-/// Ratio of pack entries to state records above which the next checkpoint is a full one.
-pub const CHECKPOINT_ENTRIES_PER_RECORD: u64 = 2;
-/// The number of pack entries never triggers a full checkpoint while it is at or below this value.
-pub const CHECKPOINT_SPARE_ENTRIES: u64 = 65_536;
-/// Ratio of pack entries to state records above which the state files are rewritten immediately.
-pub const DEAD_ENTRIES_PER_RECORD: u64 = 4;
-/// State files up to this size are exempt from the immediate rewrite that `DEAD_ENTRIES_PER_RECORD` triggers.
-pub const STATE_FILES_SPARE_BYTES: u64 = 64 << 10;
 pub const SNAPSHOT_CHUNK_BYTES: usize = 256 << 10;
 /// Size of a message on the peer port.
 pub const PEER_MESSAGE_BYTES: usize = 8 << 20;

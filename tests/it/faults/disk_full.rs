@@ -42,7 +42,7 @@ async fn full_log_disk_stops_node_without_loss() {
         // The remaining nodes have a leader and keep serving.
         cluster.leader(Some(victim)).await.unwrap();
         load.progress(PROGRESS).await.unwrap();
-        // The node starts on a full disk, and exits again when it needs space.
+        // With a small checkpoint, the node starts on a full disk, and exits again when it needs space.
         start_node(&cluster, &node).unwrap();
         load.progress(PROGRESS).await.unwrap();
         cluster.kill_9(&[victim]).unwrap();
@@ -66,8 +66,7 @@ async fn checkpoint_on_full_disk_purges_nothing() {
     let leader = cluster.leader(None).await.unwrap();
     let victim = cluster.ids().unwrap().into_iter().find(|id| *id != leader).unwrap();
     let disk = move_to_small_disk(&cluster, victim).await.unwrap();
-    // Run out of space early in one checkpoint and late in another. Each checkpoint outgrows the space that the storage
-    // engine has already allocated.
+    // Run out of space before one checkpoint has begun, and in the middle of another.
     for (spared, secrets) in [(100 << 10, 2 * LARGE), (3 << 20, 4 * LARGE)] {
         bulk::write(&cluster, secrets, None).await.unwrap();
         let node = cluster.node(victim).unwrap();
@@ -93,6 +92,7 @@ async fn checkpoint_on_full_disk_purges_nothing() {
         cluster.settled().await.unwrap();
         assert_eq!(bulk::checkpoint(&cluster, leader).await.unwrap().len(), 3);
     }
+    check_start_without_space(&cluster, victim, &disk).unwrap();
     println!("{:?}", assert_no_lost_writes(&cluster, load).await);
 }
 
@@ -127,6 +127,20 @@ async fn snapshot_is_retried_until_space_is_freed() {
     assert!(is_alive(node.pid));
     check_backup_on_full_disk(&cluster).unwrap();
     println!("{:?}", assert_no_lost_writes(&cluster, load).await);
+}
+
+/// Checks that a node with no space to load its checkpoint says how much it needs, and does not take that for damage.
+fn check_start_without_space(cluster: &Cluster, id: u64, disk: &SmallDisk) -> Result<()> {
+    cluster.kill_9(&[id])?;
+    disk.fill(0)?;
+    let _has_exited = cluster.restart_command(id).run()?;
+    let node = cluster.node(id)?;
+    until("the node to ask for space", WAIT_TIMEOUT, || {
+        Ok((fs::read_to_string(&node.log)?.contains("MiB must be free") && !is_alive(node.pid)).then_some(()))
+    })?;
+    ensure!(!node.data_dir.join("state/damaged").exists(), "the checkpoint was set aside");
+    disk.free()?;
+    cluster.restart(id)
 }
 
 /// Checks that a backup with only half the space it needs leaves no partial file and keeps the older backup intact.

@@ -101,7 +101,6 @@ async fn checkpoint_is_synced_before_log_purge() {
     let strace = cluster.provision().strace().unwrap();
     let calls = ["openat", "write", "pwrite64", "ftruncate", "fsync", "fdatasync", "rename", "unlink"];
     let watched = Strace::attach(strace, node.pid, &calls, &[]).unwrap();
-    // The first checkpoint writes the whole state. Later ones write only changes and deletions.
     for _ in 0..3 {
         bulk::write(&cluster, LARGE, None).await.unwrap();
         let mut client = cluster.secrets(node.id).unwrap();

@@ -2,8 +2,8 @@
 //!
 //! | Damage | Repair | Why it is safe |
 //! |---|---|---|
-//! | One copy of the checkpoint | Restored from the other | The log reaches back to both |
-//! | Both copies, before the first purge | The log is replayed | The log holds everything |
+//! | One of two copies of the checkpoint | Restored from the other | The log reaches back to both |
+//! | Every copy, before the first purge | The log is replayed | The log holds everything |
 //! | Log data that is not needed | The log is rebuilt | The vote and all entries after the checkpoint are known |
 //! | Anything else | The node keeps what is usable, and is [refilled](crate::protocol::refill) | It does not vote meanwhile |
 //!
@@ -19,7 +19,7 @@ use storage::log::{
     EndRecord, LogError, LogId, LogOptions, LogStore, SalvagedLog, SegmentLog, Vote, remove_damaged_segments,
 };
 use storage::repairs::{self, Component};
-use storage::{Barrier, Head, MirroredStateStore, StateStore};
+use storage::{Barrier, Head, SledStateStore, StateStore};
 use types::report::with_causes;
 use types::{ClusterId, NodeId};
 
@@ -84,7 +84,7 @@ impl Stores {
 /// Deletes the files that a repair has replaced.
 pub(crate) fn remove_damaged_files(data_dir: &Path) -> Result<(), StartError> {
     remove_damaged_segments(&data_dir.join(LOG))?;
-    Ok(MirroredStateStore::remove_damaged(&data_dir.join(STATE))?)
+    Ok(SledStateStore::remove_damaged(&data_dir.join(STATE))?)
 }
 
 enum FoundLog {
@@ -99,8 +99,8 @@ pub(crate) struct Inspection {
     barrier: Arc<Barrier>,
     options: LogOptions,
     log: FoundLog,
-    /// `None` if both copies are damaged.
-    store: Option<MirroredStateStore>,
+    /// `None` if every copy is damaged.
+    store: Option<SledStateStore>,
     pub(crate) loaded: Option<(Head, State)>,
     record: EndRecord,
     /// Whether the record was written when the node last stopped, so that it covers everything.
@@ -123,6 +123,12 @@ impl Inspection {
             damage.push((Component::Metadata, "the record of the log's end was damaged".to_owned()));
         }
         let record = record.unwrap_or_default();
+        let was_missing = last_boot.is_some() && !state_dir.exists();
+        // A first start can be interrupted while it creates the store. Any other store without an owner is left alone.
+        let may_replace = last_boot.is_some() || !state_dir.join("marker").exists();
+        // An open log preallocates in the background, and could take the space that loading the checkpoint needs.
+        let opened = SledStateStore::open(&state_dir, barrier.clone());
+
         let log = if last_boot.is_some() && !node_file::has_segments(data_dir)? {
             Err("all log segments were missing".to_owned())
         } else {
@@ -135,10 +141,7 @@ impl Inspection {
         };
         let log = log.map_err(|what| damage.push((Component::Log, what))).ok();
 
-        let was_missing = last_boot.is_some() && !state_dir.exists();
-        // A first start can be interrupted while it creates the store. Any other store without an owner is left alone.
-        let may_replace = last_boot.is_some() || !state_dir.join("marker").exists();
-        let (store, loaded) = match MirroredStateStore::open(&state_dir, &barrier) {
+        let (store, loaded) = match opened {
             Ok((store, loaded)) => (Some(store), loaded.map(|loaded| (loaded.head, loaded.state))),
             Err(error) if error.is_damage() && may_replace => {
                 damage.push((Component::Checkpoint, with_causes(&error)));
@@ -184,7 +187,7 @@ impl Inspection {
     }
 
     /// Replaces whatever is damaged, and returns the open stores.
-    pub(crate) fn repair(self) -> Result<(SegmentLog, MirroredStateStore), StartError> {
+    pub(crate) fn repair(self) -> Result<(SegmentLog, SledStateStore), StartError> {
         let vote = if self.loss().is_some() {
             let term = self.vote().map(|vote| vote.term).max(self.last().map(|last| last.term)).unwrap_or(0);
             Some(Vote { term: term + SKIPPED_TERMS, node: self.node, committed: false })
@@ -200,7 +203,7 @@ impl Inspection {
         };
         let store = match self.store {
             Some(store) => store,
-            None => MirroredStateStore::replace_damaged(&self.data_dir.join(STATE), &self.barrier)?,
+            None => SledStateStore::replace_damaged(&self.data_dir.join(STATE), self.barrier)?,
         };
         Ok((log, store))
     }

@@ -1,5 +1,7 @@
 //! Starts a replica's background tasks.
 
+use std::sync::Arc;
+
 use crate::base::clock::probation_file::{self, ProbationFile};
 use crate::base::data_dir::loss::Loss;
 use crate::base::raft::type_config::Membership;
@@ -33,7 +35,9 @@ pub(super) fn spawn_loops(core: &ReplicaCore, file: ProbationFile, loss: Option<
     running.spawn_loop("election", &handles.elections, elections::run);
     running.spawn_loop("quorum monitor", &core.reads, quorum::watch);
     running.spawn("Raft event log", status::log_changes(handles.view.server.clone()));
-    running.spawn_loop("checkpoint", &core.store, checkpoint::run);
+    let writes = Arc::downgrade(&core.writes);
+    let stored_bytes = move || writes.upgrade().map_or(0, |writes| writes.storage_status().bytes.total());
+    running.spawn_loop("checkpoint", &core.store, |ticker| checkpoint::run(ticker, stored_bytes));
     running.spawn_loop("log end record", &core.store, log_end::run);
     running.spawn_loop("scrub", &core.store, scrub::run);
     if let Some(loss) = loss {

@@ -63,7 +63,7 @@ impl MemoryStores {
             fs::copy(file.path(), copy.dir.join(file.file_name())).unwrap();
         }
         if let (_, Some(loaded)) = MemoryStateStore::open(&self.checkpoint).unwrap() {
-            MemoryStateStore::open(&copy.checkpoint).unwrap().0.rewrite(&loaded.state, loaded.head).unwrap();
+            MemoryStateStore::open(&copy.checkpoint).unwrap().0.checkpoint(&loaded.state, loaded.head).unwrap();
         }
         copy
     }
@@ -75,7 +75,7 @@ impl MemoryStores {
         let head = first_head(state, (NodeId(id), member(id)), stores.dir.id(), prior).unwrap();
         stores.log.purge(head.last).unwrap();
         stores.log.save_vote(Vote { term: head.last.term, node: NodeId(id), committed: false }, must_succeed());
-        stores.state.rewrite(state, head).unwrap();
+        stores.state.checkpoint(state, head).unwrap();
         recovered
     }
 }

@@ -10,6 +10,7 @@ use storage::log::EndRecord;
 use storage::media::BadSector;
 use storage::scratch;
 use tonic::Code;
+use types::NodeId;
 
 use super::harness::{Cluster, FAST, has, until};
 use super::peer_auth::{client, code};
@@ -119,7 +120,7 @@ async fn unreadable_sector_is_salvaged_and_repaired() {
     let mut cluster = Box::pin(cluster_with_a_write()).await;
     cluster.node(2).checkpoint().await.unwrap();
     let dir = cluster.data_dir(2);
-    let small_files = ["node", "log/node", "log/end", "state/marker", "state/sled-mirror/marker"];
+    let small_files = ["node", "log/node", "log/end", "state/marker"];
     let log = [("log/0000000001.log", 500_000), ("log/0000000002.log", 0), ("log/0000000003.log", 512)];
     for (file, offset) in log.into_iter().chain(small_files.map(|file| (file, 0))) {
         cluster.stop_node(2).await;
@@ -179,4 +180,22 @@ async fn failed_checkpoint_is_reported_and_retried() {
     cluster.write(2, "after-the-failure").await;
     fs::remove_dir(&obstacle).unwrap();
     until("the retry succeeds", || node.checkpoint_failure().is_none() && node.status().checkpoint > 0).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn node_without_peers_to_refill_it_keeps_a_second_copy() {
+    let mut cluster = Box::pin(cluster_with_a_write()).await;
+    let (id, followers) = cluster.leader_and_followers().await;
+    Box::pin(cluster.node(id).inner.store.compact()).await.unwrap();
+    let state = cluster.data_dir(id).join("state");
+    until("one copy is left", || !state.join("sled-mirror").exists()).await;
+    for follower in followers {
+        Box::pin(cluster.node(id).remove_node(NodeId(follower))).await.unwrap();
+    }
+    until("the checkpoint is copied", || state.join("sled-mirror/marker").exists()).await;
+
+    crash(&mut cluster, id).await;
+    fs::remove_file(state.join("sled-2/db")).unwrap();
+    Box::pin(cluster.start_node(id)).await;
+    assert!(has(&cluster.node(id).local_state().state, "kept"));
 }

@@ -48,7 +48,7 @@ const CONCURRENT_ROTATIONS: RangeInclusive<usize> = 1..=1_024;
 const ROTATIONS_PER_SECOND: RangeInclusive<u32> = 1..=100;
 
 /// The default segment size divides the retained Raft log into at most this many files, up to the size that follows.
-const USUAL_SEGMENTS: u64 = 64;
+const USUAL_SEGMENTS: u64 = 72;
 const MAX_DEFAULT_SEGMENT_BYTES: u64 = 64 << 20;
 /// The audit log's segment size, and the log size above which older records are compressed.
 const AUDIT_SEGMENT_BYTES: u64 = 8 << 20;
@@ -355,10 +355,10 @@ impl Raft {
 pub(crate) struct Storage {
     /// The size of a log segment. There are always at least two: the active one and the next.
     log_segment_bytes: Option<u64>,
-    /// Takes a checkpoint after this many bytes of log.
+    /// Takes a checkpoint after at most this many bytes of log.
     checkpoint_log_bytes: u64,
-    /// Takes a checkpoint after this many seconds, if anything has changed.
-    checkpoint_age_s: u64,
+    /// Takes a checkpoint after this many seconds, if anything has changed. The default grows with the state.
+    checkpoint_age_s: Option<u64>,
     /// The number of log entries kept from before a checkpoint, so that briefly disconnected nodes can catch up.
     kept_log_entries: u64,
     /// The size limit for the entries kept from before a checkpoint.
@@ -371,7 +371,7 @@ impl Default for Storage {
         Self {
             log_segment_bytes: None,
             checkpoint_log_bytes: retention.log_bytes,
-            checkpoint_age_s: retention.age.as_secs(),
+            checkpoint_age_s: None,
             kept_log_entries: retention.retained_entries,
             kept_log_bytes: retention.retained_bytes,
         }
@@ -391,7 +391,7 @@ impl Storage {
             log: LogOptions { segment_bytes: self.segment_bytes(), ..LogOptions::default() },
             retention: consensus::Retention {
                 log_bytes: self.checkpoint_log_bytes,
-                age: Duration::from_secs(self.checkpoint_age_s),
+                age: self.checkpoint_age_s.map(Duration::from_secs),
                 retained_entries: self.kept_log_entries,
                 retained_bytes: self.kept_log_bytes,
             },
@@ -405,7 +405,7 @@ impl Storage {
             "[storage] log_segment_bytes: must be 1 MiB to 1 GiB, in whole KiB"
         );
         anyhow::ensure!(self.checkpoint_log_bytes > 0, "[storage] checkpoint_log_bytes: must be at least 1");
-        anyhow::ensure!(self.checkpoint_age_s > 0, "[storage] checkpoint_age_s: must be at least 1");
+        anyhow::ensure!(self.checkpoint_age_s != Some(0), "[storage] checkpoint_age_s: must be at least 1");
         Ok(())
     }
 }

@@ -44,7 +44,7 @@ fn storage_settings_are_applied() {
     assert_eq!(tuning.log, LogOptions { segment_bytes: 1 << 20, ..LogOptions::default() });
     let expected = consensus::Retention {
         log_bytes: 2_000,
-        age: Duration::from_secs(30),
+        age: Some(Duration::from_secs(30)),
         retained_entries: 40,
         retained_bytes: 5_000,
     };

@@ -8,7 +8,7 @@ use std::io::{self, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
-/// The ballast size. It is comfortably larger than what startup writes, excluding the log.
+/// The ballast size. It is comfortably larger than what startup writes, excluding the log and the checkpoint.
 const BALLAST_BYTES: usize = 4 << 20;
 
 fn path(data_dir: &Path) -> PathBuf {

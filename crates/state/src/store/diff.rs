@@ -1,4 +1,4 @@
-//! Record-level diffs between two states, for incremental checkpoints.
+//! Record-level diffs between two states, for incremental backups.
 
 use std::cmp::Ordering;
 use std::iter;

@@ -1,4 +1,4 @@
-//! Tables of state records, which are stored and checkpointed individually.
+//! Tables of state records, which are stored individually.
 //!
 //! A [`Stored`] type defines its key and checks its own invariants. The `records!` list assigns its kind and its field
 //! in the state. Snapshots, diffs between states, loading and invariant checks are all derived from these two

@@ -28,9 +28,8 @@ pub trait StateStoreFixture {
 pub fn check_all<P: StateStoreFixture>(fresh: impl Fn() -> P) {
     new_store_has_no_checkpoint(&fresh());
     checkpoint_survives_reopen(&fresh());
-    incremental_checkpoints_accumulate(&fresh());
     reopened_store_accepts_checkpoints(&fresh());
-    full_checkpoint_replaces_all_records(&fresh());
+    checkpoint_replaces_all_records(&fresh());
     empty_checkpoint_advances_head(&fresh());
     rewrite_preserves_state(&fresh());
 }
@@ -45,7 +44,7 @@ fn new_store_has_no_checkpoint(fixture: &impl StateStoreFixture) {
 fn checkpoint_survives_reopen(fixture: &impl StateStoreFixture) {
     let mut history = History::new(1);
     let (store, _) = fixture.open().expect("a new store opens");
-    store.checkpoint(None, &history.run(50), history.head()).expect("the checkpoint is written");
+    store.checkpoint(&history.run(50), history.head()).expect("the checkpoint is written");
     drop(store);
     expect_loaded(fixture, &history);
     expect_loaded(fixture, &history);
@@ -54,24 +53,10 @@ fn checkpoint_survives_reopen(fixture: &impl StateStoreFixture) {
 fn rewrite_preserves_state(fixture: &impl StateStoreFixture) {
     let mut history = History::new(9);
     let (store, _) = fixture.open().expect("a new store opens");
-    store.checkpoint(None, &history.run(50), history.head()).expect("the checkpoint is written");
-    store.rewrite(&history.state, history.head()).expect("the checkpoint is rewritten");
+    store.checkpoint(&history.run(50), history.head()).expect("the checkpoint is written");
+    store.checkpoint(&history.state, history.head()).expect("the checkpoint is rewritten");
     assert_eq!(store.retained_data().from, history.head().last.index);
-    let previous = history.state.clone();
-    store.checkpoint(Some(&previous), &history.run(5), history.head()).expect("the checkpoint is written");
-    drop(store);
-    expect_loaded(fixture, &history);
-}
-
-fn incremental_checkpoints_accumulate(fixture: &impl StateStoreFixture) {
-    let mut history = History::new(2);
-    let (store, _) = fixture.open().expect("a new store opens");
-    let mut previous = None;
-    for commands in [1, 100, 1, 50, 0, 100] {
-        history.run(commands);
-        store.checkpoint(previous.as_ref(), &history.state, history.head()).expect("the checkpoint is written");
-        previous = Some(history.state.clone());
-    }
+    store.checkpoint(&history.run(5), history.head()).expect("the checkpoint is written");
     drop(store);
     expect_loaded(fixture, &history);
 }
@@ -79,28 +64,19 @@ fn incremental_checkpoints_accumulate(fixture: &impl StateStoreFixture) {
 fn reopened_store_accepts_checkpoints(fixture: &impl StateStoreFixture) {
     let mut history = History::new(3);
     for _ in 0..5 {
-        let (store, loaded) = fixture.open().expect("the store opens");
+        let (store, _) = fixture.open().expect("the store opens");
         history.run(40);
-        let previous = loaded.as_ref().map(|loaded| &loaded.state);
-        store.checkpoint(previous, &history.state, history.head()).expect("the checkpoint is written");
+        store.checkpoint(&history.state, history.head()).expect("the checkpoint is written");
         drop(store);
         expect_loaded(fixture, &history);
     }
 }
 
-fn full_checkpoint_replaces_all_records(fixture: &impl StateStoreFixture) {
+fn checkpoint_replaces_all_records(fixture: &impl StateStoreFixture) {
     let (mut old, mut new) = (History::new(4), History::new(5));
     let (store, _) = fixture.open().expect("a new store opens");
-    let before = old.run(200);
-    store.checkpoint(None, &before, old.head()).expect("the checkpoint is written");
-    store.checkpoint(Some(&before), &old.run(30), old.head()).expect("the checkpoint is written");
-    let installed = new.run(20);
-    store.checkpoint(None, &installed, new.head()).expect("the checkpoint is written");
-    drop(store);
-    expect_loaded(fixture, &new);
-
-    let (store, _) = fixture.open().expect("the store opens");
-    store.checkpoint(Some(&installed), &new.run(100), new.head()).expect("the checkpoint is written");
+    store.checkpoint(&old.run(50), old.head()).expect("the checkpoint is written");
+    store.checkpoint(&new.run(60), new.head()).expect("the checkpoint is written");
     drop(store);
     expect_loaded(fixture, &new);
 }
@@ -109,9 +85,9 @@ fn empty_checkpoint_advances_head(fixture: &impl StateStoreFixture) {
     let mut history = History::new(6);
     let (store, _) = fixture.open().expect("a new store opens");
     let state = history.run(10);
-    store.checkpoint(None, &state, history.head()).expect("the checkpoint is written");
+    store.checkpoint(&state, history.head()).expect("the checkpoint is written");
     history.index += 1;
-    store.checkpoint(Some(&state), &state, history.head()).expect("the checkpoint is written");
+    store.checkpoint(&state, history.head()).expect("the checkpoint is written");
     drop(store);
     expect_loaded(fixture, &history);
 }
@@ -143,30 +119,41 @@ impl History {
         Self { state: State::default(), index: 0, seed, draws: seed, secrets: Vec::new() }
     }
 
-    /// Returns the same history with a different sequence of future commands.
-    #[cfg(test)]
-    pub(crate) fn reseeded(self) -> Self {
-        Self { draws: !self.draws, ..self }
-    }
-
     /// Applies the given number of additional commands and returns the resulting state.
     pub(crate) fn run(&mut self, commands: usize) -> State {
         for _ in 0..commands {
             let command = if self.index == 0 { Command::Bootstrap(bootstrap()) } else { self.random_command() };
-            let decided_at = self.index;
-            self.index += 1;
-            let envelope = Envelope {
-                proposal: Proposal {
-                    id: ProposalId((u128::from(self.seed) << 64 | u128::from(self.index)).to_be_bytes()),
-                    principal: Principal::Root(account()),
-                    decided_at,
-                    command,
-                },
-                stamped: Timestamp::from_millis(1_700_000_000_000 + self.index * STEP_MS),
-            };
-            let _ = self.state.apply(self.index, envelope);
+            self.apply(command);
         }
         self.state.clone()
+    }
+
+    /// Creates secrets whose values have the maximum size.
+    #[cfg(test)]
+    pub(crate) fn add_large_secrets(&mut self, count: usize) {
+        self.run(1);
+        for _ in 0..count {
+            let Command::CreateSecret(create) = self.create_secret() else { continue };
+            // Later commands must not delete it.
+            self.secrets.pop();
+            let value = Some(self.value(types::limits::SECRET_VALUE_BYTES));
+            self.apply(Command::CreateSecret(CreateSecret { value, ..create }));
+        }
+    }
+
+    fn apply(&mut self, command: Command) {
+        let decided_at = self.index;
+        self.index += 1;
+        let envelope = Envelope {
+            proposal: Proposal {
+                id: ProposalId((u128::from(self.seed) << 64 | u128::from(self.index)).to_be_bytes()),
+                principal: Principal::Root(account()),
+                decided_at,
+                command,
+            },
+            stamped: Timestamp::from_millis(1_700_000_000_000 + self.index * STEP_MS),
+        };
+        let _ = self.state.apply(self.index, envelope);
     }
 
     pub(crate) fn head(&self) -> Head {

@@ -8,14 +8,14 @@
 //! * After a write fails for lack of space, sled blocks forever, even on drop. It is therefore dropped on a separate
 //!   thread, so that the process can still exit.
 //! * sled keeps what it reads and writes in memory, far beyond its cache limit: each of its 256 cache shards evicts
-//!   only after 64 accesses. Only closing it frees that memory, so [`Engine::trim`] and [`Engine::release`] close it,
-//!   and the next access reopens it.
+//!   only after 64 accesses. Only closing it frees that memory, so [`Engine::trim`] closes it, and the next access
+//!   reopens it.
 //! * sled writes a snapshot of its page table when it opens. If a full disk or a power failure interrupts that write,
 //!   sled later mistakes the partial file for its newest snapshot. [`remove_unfinished_snapshots`] deletes it first.
+//!   Only the directories of releases up to 0.4.0 can contain one.
 
 use std::fs::{self, File};
 use std::io;
-use std::ops::Bound;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
 use std::sync::mpsc;
@@ -29,8 +29,6 @@ use super::{StateStoreError, fsync};
 
 /// Nominal size of sled's page cache.
 const CACHE_BYTES: u64 = 16 << 20;
-/// Bytes of values that sled may hold between checkpoints. A small store is never closed.
-const IDLE_BYTES: usize = 1 << 20;
 /// Bytes of values that sled may hold while a checkpoint is read or written.
 const ACTIVE_BYTES: usize = 12 << 20;
 /// sled may also hold this fraction of the bytes transferred so far. Opening takes time proportional to the size of the
@@ -71,48 +69,29 @@ pub(super) struct Engine {
     directory: PathBuf,
     /// Bytes of values read or written since sled was opened.
     held_bytes: usize,
-    /// Bytes of values read or written since the last [`Self::release`].
+    /// Bytes of values read or written in total.
     transferred_bytes: usize,
-    pub(super) limits: MemoryLimits,
-}
-
-/// Limits that tests can lower.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct MemoryLimits {
-    pub(super) idle_bytes: usize,
-    pub(super) active_bytes: usize,
-}
-
-impl Default for MemoryLimits {
-    fn default() -> Self {
-        Self { idle_bytes: IDLE_BYTES, active_bytes: ACTIVE_BYTES }
-    }
 }
 
 impl Engine {
-    /// Opens the engine. The caller must hold the directory lock.
-    pub(super) fn open(directory: PathBuf, limits: MemoryLimits) -> Result<Self, StateStoreError> {
-        Ok(Self { db: Some(open_sled(&directory)?), directory, held_bytes: 0, transferred_bytes: 0, limits })
+    /// Returns an engine that opens on its first access. The caller must hold the directory lock.
+    pub(super) const fn new(directory: PathBuf) -> Self {
+        Self { db: None, directory, held_bytes: 0, transferred_bytes: 0 }
     }
 
-    /// Returns an engine that opens on its first access.
-    pub(super) const fn closed(directory: PathBuf, limits: MemoryLimits) -> Self {
-        Self { db: None, directory, held_bytes: 0, transferred_bytes: 0, limits }
-    }
-
-    /// Closes sled and syncs whatever it has written, including its writes while opening and closing.
-    pub(super) fn close_durably(&mut self) -> Result<(), StateStoreError> {
+    /// Closes sled. Its files are then durable, and no longer change.
+    pub(super) fn finish(mut self) -> Result<(), StateStoreError> {
+        // The kernel reports a failed write only once, and sled's own sync would consume the error while closing.
+        self.make_durable()?;
         self.close();
-        fsync::sync_tree(&self.directory).map_err(StateStoreError::io("sync", &self.directory))
+        wait_until_released(&self.directory)
+            .and_then(|()| fsync::sync_tree(&self.directory))
+            .map_err(StateStoreError::io("sync", &self.directory))
     }
 
     /// Fails unless there is space for `bytes` of values, which sled may write twice.
     pub(super) fn ensure_space(&self, bytes: usize) -> Result<(), StateStoreError> {
         fsync::ensure_space(&self.directory, 2 * bytes as u64).map_err(StateStoreError::io("write to", &self.directory))
-    }
-
-    pub(super) const fn is_open(&self) -> bool {
-        self.db.is_some()
     }
 
     fn db(&mut self) -> Result<&sled::Db, StateStoreError> {
@@ -140,27 +119,10 @@ impl Engine {
         Ok(entry)
     }
 
-    /// Returns the existing keys in a range, in order.
-    pub(super) fn keys(&mut self, (mut start, end): KeyRange) -> Result<Vec<Vec<u8>>, StateStoreError> {
-        let mut keys = Vec::new();
-        while let Some((key, _)) = self.first((start, end.clone()))? {
-            start = Bound::Excluded(key.to_vec());
-            keys.push(key.to_vec());
-        }
-        Ok(keys)
-    }
-
     /// Sets a key atomically. The write is not durable yet.
     pub(super) fn insert(&mut self, key: &[u8], value: Vec<u8>) -> Result<(), StateStoreError> {
         self.count_transfer(value.len());
         self.db()?.insert(key, value).map(drop).map_err(self.error_mapper("write a pack"))
-    }
-
-    /// Deletes a key. The deletion is not durable yet.
-    pub(super) fn remove(&mut self, key: &[u8]) -> Result<(), StateStoreError> {
-        let old = self.db()?.remove(key).map_err(self.error_mapper("delete a pack"))?;
-        self.count_transfer(old.map_or(0, |value| value.len()));
-        Ok(())
     }
 
     /// Makes all previous writes durable by flushing sled and then syncing all its files and directories.
@@ -171,20 +133,13 @@ impl Engine {
 
     /// Limits sled's memory in the middle of a long read or write. All writes must be durable.
     pub(super) fn trim(&mut self) {
-        if self.held_bytes > self.limits.active_bytes.max(self.transferred_bytes / ACTIVE_FRACTION) {
+        if self.held_bytes > ACTIVE_BYTES.max(self.transferred_bytes / ACTIVE_FRACTION) {
             self.close();
         }
     }
 
-    /// Frees sled's memory after a checkpoint was read or written. All writes must be durable.
-    pub(super) fn release(&mut self) {
-        self.transferred_bytes = 0;
-        if self.held_bytes > self.limits.idle_bytes {
-            self.close();
-        }
-    }
-
-    fn close(&mut self) {
+    /// Frees sled's memory. All writes must be durable.
+    pub(super) fn close(&mut self) {
         self.held_bytes = 0;
         let Some(db) = self.db.take() else { return };
         let (ended, end) = mpsc::sync_channel(1);
@@ -213,6 +168,18 @@ impl Engine {
 impl Drop for Engine {
     fn drop(&mut self) {
         self.close();
+    }
+}
+
+/// Waits until sled's background threads have closed its data file.
+fn wait_until_released(directory: &Path) -> io::Result<()> {
+    let data = File::open(directory.join("db"))?;
+    let give_up = Instant::now() + RELEASE_TIMEOUT;
+    loop {
+        match data.try_lock_shared() {
+            Err(fs::TryLockError::WouldBlock) if Instant::now() < give_up => thread::sleep(RELEASE_POLL_INTERVAL),
+            locked => return Ok(locked?),
+        }
     }
 }
 
@@ -267,7 +234,7 @@ pub(super) fn catch_engine_panic<T>(
     action: &'static str,
     work: impl FnOnce() -> Result<T, StateStoreError>,
 ) -> Result<T, StateStoreError> {
-    // Unwind safety: after an error, the store and its engine are only dropped, never used again.
+    // Unwind safety: after an error, the engine is only dropped, never used again.
     catch_unwind(AssertUnwindSafe(work)).unwrap_or_else(|panic| {
         let message = panic
             .downcast_ref::<String>()

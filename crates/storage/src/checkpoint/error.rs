@@ -23,8 +23,6 @@ pub enum StateStoreError {
         .0.display()
     )]
     WrongCluster(PathBuf),
-    #[error("the state store in {} has an unknown format: if a newer release wrote it, run that one", .0.display())]
-    UnknownFormat(PathBuf),
     #[error("the storage engine cannot {action} in {}", path.display())]
     Engine { action: &'static str, path: PathBuf, source: Box<dyn std::error::Error + Send + Sync> },
     /// The storage engine panicked, which happens when its files are corrupt.
@@ -33,15 +31,10 @@ pub enum StateStoreError {
     /// The store's contents differ from what was written.
     #[error("the state store is damaged")]
     Damaged(#[source] Damage),
-    /// An incremental checkpoint was computed against a state other than the last checkpoint.
-    #[error("the base state does not match the last checkpoint at record {0:?}")]
-    BaseMismatch(RecordKey),
     #[error("record {0:?} is out of key order")]
     OutOfOrder(RecordKey),
     #[error("the checkpoint to rewrite is no longer the last one")]
     Superseded,
-    #[error("the state store's files cannot be trusted after an earlier failure")]
-    Failed,
 }
 
 /// The kind of corruption found in a state store.
@@ -50,9 +43,8 @@ pub enum Damage {
     /// The key that identifies the current checkpoint is missing.
     #[error("the checkpoint head is missing")]
     NoHead,
-    /// A checkpoint exists, but the marker file is missing. The marker is always written before the first checkpoint.
-    #[error("a checkpoint exists but the marker file is missing")]
-    NoMarker,
+    #[error("the files have changed since they were written")]
+    Checksum,
     #[error("a marker file is damaged or missing")]
     Marker,
     /// The engine recovered to a checkpoint older than the last completed one.
@@ -140,7 +132,8 @@ impl StateStoreError {
                 }
                 _ => true,
             },
-            Self::EnginePanicked { .. } => true,
+            // sled unwraps some I/O errors, and only their text is left.
+            Self::EnginePanicked { message, .. } => !message.contains("StorageFull"),
             _ => false,
         }
     }

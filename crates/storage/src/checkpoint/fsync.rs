@@ -5,18 +5,44 @@ use std::ffi::OsString;
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Read, Write};
 use std::os::unix::fs::{DirBuilderExt, FileExt, MetadataExt, OpenOptionsExt};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use atomic_file::sync_parent;
+use rustix::io::Errno;
+
+use crate::media;
 
 /// Maximum number of times a directory is listed while new files keep appearing during a sync.
 const MAX_LISTINGS: usize = 16;
-/// Unit of `st_blocks`.
-const BLOCK_BYTES: u64 = 512;
 /// Bytes that are copied or checksummed at once.
 const CHUNK_BYTES: usize = 64 << 10;
-/// Free space that a checkpoint leaves for the engine's own metadata and for the node's small files.
-const RESERVED_BYTES: u64 = 2 << 20;
+/// Free space that is left for the node's small files and for sled, which pads its last 2 MiB segment when it opens.
+const RESERVED_BYTES: u64 = 2_560 << 10;
+
+/// The total length of the files under a directory, and a checksum of their names and contents.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) struct TreeSummary {
+    pub(super) bytes: u64,
+    checksum: u32,
+}
+
+impl TreeSummary {
+    /// Adds a file, and passes each of its chunks to `take` with the chunk's offset.
+    fn add(&mut self, name: &Path, mut file: impl Read, take: impl Fn(&[u8], u64) -> io::Result<()>) -> io::Result<()> {
+        self.checksum = crc32c::crc32c_append(self.checksum, name.as_os_str().as_encoded_bytes());
+        let start = self.bytes;
+        let mut buffer = vec![0; CHUNK_BYTES];
+        loop {
+            let length = file.read(&mut buffer)?;
+            if length == 0 {
+                return Ok(());
+            }
+            take(&buffer[..length], self.bytes - start)?;
+            self.checksum = crc32c::crc32c_append(self.checksum, &buffer[..length]);
+            self.bytes += length as u64;
+        }
+    }
+}
 
 /// Creates a directory and its parents with mode 0700, and syncs its directory entry.
 pub(crate) fn create_directory(path: &Path) -> io::Result<()> {
@@ -50,36 +76,32 @@ pub(super) fn sync_tree(directory: &Path) -> io::Result<()> {
     Err(io::Error::other("new files kept appearing during the sync"))
 }
 
-/// Returns the disk space, in bytes, used by all files under `directory`. Ignores files that are deleted concurrently.
-pub(super) fn disk_usage(directory: &Path) -> io::Result<u64> {
-    let mut bytes = 0;
-    for entry in fs::read_dir(directory)? {
-        let entry = entry?;
-        let of_entry = match entry.file_type()?.is_dir() {
-            true => disk_usage(&entry.path()),
-            false => entry.metadata().map(|metadata| metadata.blocks() * BLOCK_BYTES),
-        };
-        match of_entry {
-            Ok(more) => bytes += more,
-            Err(error) if error.kind() == io::ErrorKind::NotFound => {}
-            Err(error) => return Err(error),
-        }
-    }
-    Ok(bytes)
+/// Returns the total length of the files under `directory`.
+pub fn tree_bytes(directory: &Path) -> io::Result<u64> {
+    list_files(directory)?.iter().map(|name| Ok(directory.join(name).metadata()?.len())).sum()
 }
 
 /// Fails like a write to a full disk, unless the file system has space for `bytes`.
 pub(super) fn ensure_space(directory: &Path, bytes: u64) -> io::Result<()> {
-    // Some file systems do not report their size.
-    let is_full = rustix::fs::statvfs(directory).is_ok_and(|space| {
-        space.f_blocks > 0 && space.f_bavail.saturating_mul(space.f_frsize) < bytes + RESERVED_BYTES
-    });
-    if is_full { Err(rustix::io::Errno::NOSPC.into()) } else { Ok(()) }
+    require_space(directory, bytes).map_err(|_| Errno::NOSPC.into())
 }
 
-/// Checks that a file can be written to `directory`, which is created if it is missing.
+/// Checks that the file system has space for an operation that needs `bytes` in total. The error states the amount.
+pub fn require_space(directory: &Path, bytes: u64) -> io::Result<()> {
+    // Some file systems do not report their size.
+    let Some(space) = rustix::fs::statvfs(directory).ok().filter(|space| space.f_blocks > 0) else { return Ok(()) };
+    let free = space.f_bavail.saturating_mul(space.f_frsize);
+    let needed = bytes.saturating_add(RESERVED_BYTES);
+    if free >= needed {
+        return Ok(());
+    }
+    let message =
+        format!("{}: {} MiB must be free, but only {} MiB are", Errno::NOSPC, needed.div_ceil(1 << 20), free >> 20);
+    Err(io::Error::new(io::ErrorKind::StorageFull, message))
+}
+
+/// Checks that a file can be written to `directory`.
 pub(super) fn probe(directory: &Path) -> io::Result<()> {
-    fs::DirBuilder::new().recursive(true).mode(0o700).create(directory)?;
     ensure_space(directory, 0)?;
     let path = directory.join("probe");
     let mut file = create_file(&path)?;
@@ -87,35 +109,27 @@ pub(super) fn probe(directory: &Path) -> io::Result<()> {
     written.and(fs::remove_file(&path)).and_then(|()| sync_parent(&path))
 }
 
-/// Durably copies a directory, whose files it reads through `open`. Sparse files stay sparse.
-pub(super) fn copy_tree<R: Read>(from: &Path, to: &Path, open: fn(&Path) -> io::Result<R>) -> io::Result<()> {
-    static ZEROS: [u8; CHUNK_BYTES] = [0; CHUNK_BYTES];
+/// Copies the files under a directory without syncing them. An unreadable sector becomes ordinary damage in the copy.
+pub(super) fn copy_tree(from: &Path, to: &Path) -> io::Result<TreeSummary> {
     create_directory(to)?;
-    for entry in fs::read_dir(from)? {
-        let entry = entry?;
-        let (from, to) = (entry.path(), to.join(entry.file_name()));
-        if entry.file_type()?.is_dir() {
-            copy_tree(&from, &to, open)?;
-            continue;
-        }
-        let (copy, mut offset) = (create_file(&to)?, 0);
-        read_chunks(open(&from)?, |chunk| {
-            if *chunk != ZEROS[..chunk.len()] {
-                copy.write_all_at(chunk, offset)?;
-            }
-            offset += chunk.len() as u64;
-            Ok(())
-        })?;
-        copy.set_len(offset)?;
-        copy.sync_all()?;
+    let mut summary = TreeSummary::default();
+    for name in list_files(from)? {
+        let target = to.join(&name);
+        fs::DirBuilder::new().recursive(true).mode(0o700).create(target.parent().unwrap_or(to))?;
+        let copy = create_file(&target)?;
+        summary
+            .add(&name, media::Reader::open(&from.join(&name))?, |chunk, offset| copy.write_all_at(chunk, offset))?;
     }
-    File::open(to)?.sync_all()
+    Ok(summary)
 }
 
-/// Durably deletes an engine directory.
+/// Durably deletes a directory, if it exists.
 pub(super) fn remove_tree(directory: &Path) -> io::Result<()> {
     let data = OpenOptions::new().write(true).open(directory.join("db"));
-    fs::remove_dir_all(directory)?;
+    match fs::remove_dir_all(directory) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
+        removed => removed?,
+    }
     sync_parent(directory)?;
     // An engine that failed to write never closes its data file, which would keep the space allocated.
     match data {
@@ -126,24 +140,15 @@ pub(super) fn remove_tree(directory: &Path) -> io::Result<()> {
     }
 }
 
-/// Returns a checksum of the paths and contents of all files under `directory`. Calls `before_read` for each file.
-pub(super) fn checksum_tree(directory: &Path, before_read: fn(&Path)) -> io::Result<u32> {
-    let mut paths = fs::read_dir(directory)?.map(|entry| Ok(entry?.path())).collect::<io::Result<Vec<_>>>()?;
-    paths.sort();
-    let mut checksum = 0;
-    for path in paths {
-        checksum = crc32c::crc32c_append(checksum, path.as_os_str().as_encoded_bytes());
-        if path.is_dir() {
-            checksum = crc32c::crc32c_append(checksum, &checksum_tree(&path, before_read)?.to_le_bytes());
-            continue;
-        }
+/// Reads all files under `directory`. Calls `before_read` for each.
+pub(super) fn summarize_tree(directory: &Path, before_read: fn(&Path)) -> io::Result<TreeSummary> {
+    let mut summary = TreeSummary::default();
+    for name in list_files(directory)? {
+        let path = directory.join(&name);
         before_read(&path);
-        read_chunks(File::open(&path)?, |chunk| {
-            checksum = crc32c::crc32c_append(checksum, chunk);
-            Ok(())
-        })?;
+        summary.add(&name, File::open(&path)?, |_, _| Ok(()))?;
     }
-    Ok(checksum)
+    Ok(summary)
 }
 
 /// Asks the kernel to read the file from the disk next time, because the page cache would hide damage.
@@ -161,14 +166,20 @@ fn create_file(path: &Path) -> io::Result<File> {
     OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(path)
 }
 
-fn read_chunks(mut file: impl Read, mut take: impl FnMut(&[u8]) -> io::Result<()>) -> io::Result<()> {
-    let mut buffer = vec![0; CHUNK_BYTES];
-    loop {
-        match file.read(&mut buffer)? {
-            0 => return Ok(()),
-            length => take(&buffer[..length])?,
+/// Returns the relative paths of all files under `directory`, sorted.
+pub(super) fn list_files(directory: &Path) -> io::Result<Vec<PathBuf>> {
+    let mut names = Vec::new();
+    for entry in fs::read_dir(directory)? {
+        let entry = entry?;
+        let name = PathBuf::from(entry.file_name());
+        if entry.file_type()?.is_dir() {
+            names.extend(list_files(&entry.path())?.iter().map(|inner| name.join(inner)));
+        } else {
+            names.push(name);
         }
     }
+    names.sort();
+    Ok(names)
 }
 
 fn sync_entry(entry: &fs::DirEntry) -> io::Result<()> {

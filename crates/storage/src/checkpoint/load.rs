@@ -6,6 +6,9 @@
 //! next record. All queues are bounded: apart from the growing state, loading holds only a few chunks in memory, plus
 //! one pack for each checkpoint since the last full one. The reader limits the engine's memory as it goes.
 //!
+//! Releases up to 0.4.0 added the changes of later checkpoints to a full one, the head's `base`. A record's value is its
+//! newest entry between the base and the head. Other packs are leftovers, and are ignored.
+//!
 //! With a million secrets, CPU cache misses can dominate startup. The state builder therefore collects and sorts names
 //! and ARNs before inserting them, and checks each secret's invariants while the secret is still in the CPU cache.
 
@@ -20,9 +23,9 @@ use state::{Record, RecordKey, State, StateBuilder};
 
 use super::engine::Engine;
 use super::merge::{Pack, merge};
-use super::pack_key::{KeyRange, PackKey, PackSetDigest, pack_range};
+use super::pack_key::{HEAD, KeyRange, PackKey, PackSetDigest, pack_range, unused_ranges};
 use super::{Damage, StateStoreError};
-use crate::codec::{CheckpointHead, PackEntry, decode_pack};
+use crate::codec::{CheckpointHead, PackEntry, decode_head, decode_pack};
 
 /// Bytes of packs that are decrypted and decoded as one unit of work.
 pub(super) const CHUNK_BYTES: usize = 128 << 10;
@@ -38,6 +41,14 @@ struct SealedPack {
     sealed: IVec,
 }
 
+/// Returns the head and the barrier key term that encrypts it.
+pub(super) fn read_head(engine: &mut Engine, barrier: &Barrier) -> Result<(CheckpointHead, u32), StateStoreError> {
+    let sealed = engine.get(HEAD)?.ok_or(Damage::NoHead)?;
+    let mut opened = barrier.open(SealedKind::CheckpointHead, HEAD, &sealed).map_err(Damage::OpenHead)?;
+    let head = decode_head(std::mem::take(&mut *opened).into()).map_err(Damage::DecodeHead)?;
+    Ok((head, record_term(&sealed).unwrap_or(0)))
+}
+
 /// Builds the state from the packs of the current checkpoint. Also returns the oldest barrier key term used to encrypt
 /// any pack, or `u32::MAX` if there are no packs.
 pub(super) fn load(
@@ -45,6 +56,11 @@ pub(super) fn load(
     barrier: &Barrier,
     head: &CheckpointHead,
 ) -> Result<(State, u32), StateStoreError> {
+    for keys in unused_ranges() {
+        if let Some((key, _)) = engine.first(keys)? {
+            return Err(Damage::StrayKey(key.len()).into());
+        }
+    }
     let decoders = thread::available_parallelism().map_or(1, usize::from).min(MAX_DECODERS);
     thread::scope(|scope| {
         let (mut to_decoders, mut from_decoders) = (Vec::new(), Vec::new());
@@ -94,7 +110,7 @@ fn read(
     }
     send(chunk);
     // The builder has yet to create the indexes, and can reuse the engine's memory for them.
-    engine.release();
+    engine.close();
     Ok(())
 }
 

@@ -1,25 +1,22 @@
-//! The marker file, stored next to the engine's directory. It records the format, the cluster, the number of the last
-//! checkpoint and, after a rewrite, the engine's current directory.
+//! The marker file, which records the format, the cluster, and the number and the directory of the last checkpoint.
 //!
-//! When sled's data file is corrupt or truncated, sled silently recovers to an earlier point. The marker detects this,
-//! because it is replaced after each checkpoint and before the checkpoint is reported as complete.
-//!
-//! sled keeps overwritten data in its files. Compaction therefore writes the full state to a new engine directory and
-//! then points the marker at it.
+//! Releases up to 0.4.0 kept several checkpoints in a directory. If its data file is damaged, sled silently recovers an
+//! earlier one, which the number reveals.
 
-use std::fs::{self, File};
+use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
 use types::ClusterId;
 
-use super::{StateStoreError, fsync};
+use super::{StateStoreError, fsync, second_copy};
 use crate::media;
 
 const FORMAT_LINE: &str = "conclave state store, format 2";
 const MAX_MARKER_BYTES: u64 = 4096;
 const ENGINE_DIR_NAME: &str = "sled";
-pub(super) const MIRROR_DIR_NAME: &str = "sled-mirror";
+/// A marker has no checksum. Cluster IDs are random, so one that differs in at most this many bytes is a damaged copy.
+const DAMAGED_ID_BYTES: usize = 2;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Marker {
@@ -28,7 +25,7 @@ pub(super) struct Marker {
     pub(super) files: EngineGeneration,
 }
 
-/// Identifies an engine directory. Each rewrite creates a new one, and the marker records which is current.
+/// Identifies an engine directory. Each checkpoint creates a new one, and the marker records which is current.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct EngineGeneration {
     /// 0 for the first directory.
@@ -46,20 +43,27 @@ impl EngineGeneration {
         }
     }
 
-    /// Deletes all other engine directories, such as those left by an interrupted rewrite.
-    pub(super) fn remove_others(self, store: &Path) -> io::Result<()> {
-        for path in engine_directories(store)? {
+    /// Identifies a directory by its name, which says nothing about the age of its data.
+    pub(super) fn of(directory: &Path) -> Option<Self> {
+        let suffix = directory.file_name()?.to_str()?.strip_prefix(ENGINE_DIR_NAME)?;
+        let number = if suffix.is_empty() { 0 } else { suffix.strip_prefix('-')?.parse().ok()? };
+        Some(Self { number, from: 0 })
+    }
+
+    /// Durably deletes all other engine directories.
+    pub(super) fn remove_others(self, store: &Path) -> Result<(), StateStoreError> {
+        for path in engine_directories(store).map_err(StateStoreError::io("list", store))? {
             if path != self.directory(store) {
-                fsync::remove_tree(&path)?;
+                fsync::remove_tree(&path).map_err(StateStoreError::io("remove", &path))?;
             }
         }
-        File::open(store)?.sync_all()
+        Ok(())
     }
 }
 
 /// Lists the engine directories in `store`.
 pub(super) fn engine_directories(store: &Path) -> io::Result<Vec<PathBuf>> {
-    let is_engine = |name: &str| name != MIRROR_DIR_NAME && name.split('-').next() == Some(ENGINE_DIR_NAME);
+    let is_engine = |name: &str| name != second_copy::DIR_NAME && name.split('-').next() == Some(ENGINE_DIR_NAME);
     let mut paths = Vec::new();
     for entry in fs::read_dir(store)? {
         let entry = entry?;
@@ -71,23 +75,28 @@ pub(super) fn engine_directories(store: &Path) -> io::Result<Vec<PathBuf>> {
 }
 
 impl Marker {
-    /// Reads the marker in `directory`. Returns `None` if it does not exist.
-    pub(super) fn read(directory: &Path) -> Result<Option<Self>, StateStoreError> {
+    /// Reads the marker in `directory`. Returns `None` if it is missing or damaged. The `node` file guards against
+    /// the formats of later releases.
+    pub(super) fn read(directory: &Path, cluster: ClusterId) -> Result<Option<Self>, StateStoreError> {
         let path = path(directory);
         let length = match fs::metadata(&path) {
             Ok(metadata) => metadata.len(),
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
             Err(error) => return Err(StateStoreError::io("read", &path)(error)),
         };
-        let unknown = || StateStoreError::UnknownFormat(directory.to_owned());
         if length > MAX_MARKER_BYTES {
-            return Err(unknown());
+            return Ok(None);
         }
         let text = media::read(&path).map_err(StateStoreError::io("read", &path))?;
         let marker = std::str::from_utf8(&text).ok().and_then(Self::parse);
         // Accept only the canonical encoding, so that a corrupt byte cannot be mistaken for an alternative way of
         // writing a number.
-        marker.filter(|marker| marker.text().as_bytes() == text).map(Some).ok_or_else(unknown)
+        let Some(marker) = marker.filter(|marker| marker.text().as_bytes() == text) else { return Ok(None) };
+        match marker.cluster.0.iter().zip(&cluster.0).filter(|(found, expected)| found != expected).count() {
+            0 => Ok(Some(marker)),
+            1..=DAMAGED_ID_BYTES => Ok(None),
+            _ => Err(StateStoreError::WrongCluster(directory.to_owned())),
+        }
     }
 
     /// Atomically and durably replaces the marker.

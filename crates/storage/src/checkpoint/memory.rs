@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use state::{Change, RecordKey, State, StateBuilder};
+use state::{RecordKey, State, StateBuilder};
 
 use super::{Damage, LoadedCheckpoint, RetainedData, StateStore, StateStoreError};
 use crate::codec::{decode_record, encode_record};
@@ -30,8 +30,7 @@ impl MemoryStateStore {
     /// Opens the store on `disk` and loads its checkpoint.
     ///
     /// # Errors
-    /// Fails if the records do not form a valid state. This can happen after an incremental checkpoint was computed
-    /// against the wrong base.
+    /// Fails if the records do not form a valid state.
     pub fn open(disk: &MemoryDisk) -> Result<(Self, Option<LoadedCheckpoint>), StateStoreError> {
         let contents = disk.0.lock();
         let loaded = match contents.head.clone() {
@@ -55,29 +54,10 @@ impl Contents {
 }
 
 impl StateStore for MemoryStateStore {
-    fn checkpoint(&self, previous: Option<&State>, next: &State, head: Head) -> Result<(), StateStoreError> {
-        let mut contents = self.disk.0.lock();
-        match previous {
-            Some(previous) => {
-                for change in next.changes_since(previous) {
-                    match change {
-                        Change::Add(key, record) | Change::Update(key, record) => {
-                            contents.records.insert(key, encode_record(&record));
-                        }
-                        Change::Remove(key) => {
-                            contents.records.remove(&key).ok_or(StateStoreError::BaseMismatch(key))?;
-                        }
-                    }
-                }
-            }
-            None => contents.records = next.records().map(|(key, record)| (key, encode_record(&record))).collect(),
-        }
-        contents.head = Some(head);
+    fn checkpoint(&self, state: &State, head: Head) -> Result<(), StateStoreError> {
+        let records = state.records().map(|(key, record)| (key, encode_record(&record))).collect();
+        *self.disk.0.lock() = Contents { head: Some(head), records };
         Ok(())
-    }
-
-    fn rewrite(&self, state: &State, head: Head) -> Result<(), StateStoreError> {
-        self.checkpoint(None, state, head)
     }
 
     /// This store encrypts nothing and keeps only the last checkpoint.
@@ -86,7 +66,7 @@ impl StateStore for MemoryStateStore {
         RetainedData { oldest_term: u32::MAX, from: contents.head.as_ref().map_or(0, |head| head.last.index) }
     }
 
-    fn record_count(&self) -> u64 {
-        self.disk.0.lock().records.len() as u64
+    fn checkpoint_bytes(&self) -> u64 {
+        self.disk.0.lock().records.values().map(|record| record.len() as u64).sum()
     }
 }

@@ -1,4 +1,4 @@
-//! Merges packs, keeping the newest entry for each record.
+//! Merges packs, keeping the newest entry for each record. Only releases up to 0.4.0 wrote more than one.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;

@@ -6,10 +6,11 @@ pub(crate) mod fsync;
 mod load;
 mod marker;
 mod merge;
-mod mirrored_store;
 mod pack_key;
-mod pack_writer;
+mod recover;
+mod second_copy;
 mod sled_store;
+mod write;
 
 #[cfg(any(test, feature = "testing"))]
 pub mod conformance;
@@ -23,9 +24,9 @@ use std::fmt;
 use state::State;
 
 pub use error::{Damage, StateStoreError};
+pub use fsync::{require_space, tree_bytes};
 #[cfg(any(test, feature = "testing"))]
 pub use memory::{MemoryDisk, MemoryStateStore};
-pub use mirrored_store::MirroredStateStore;
 pub use sled_store::SledStateStore;
 
 use crate::head::Head;
@@ -42,38 +43,28 @@ pub(crate) fn pack_key(checkpoint: u64, first: state::RecordKey) -> Vec<u8> {
 /// Opening a store yields either the last successfully written checkpoint or the one that was being written when a
 /// crash occurred. In both cases, the checkpoint is complete. A store that can provide neither fails to open.
 pub trait StateStore: Send + Sync {
-    /// Writes `next` as the new checkpoint. When this returns, the checkpoint is durable and the log up to `head` can
-    /// be purged.
-    ///
-    /// `previous` is the state of this store's last checkpoint, and only the changes since then are written. If
-    /// `previous` is `None`, `next` replaces the entire contents of the store.
+    /// Writes `state` into new files and deletes the old ones. When this returns, the checkpoint is durable and the log
+    /// up to `head` can be purged. `head` must not be before that of the last checkpoint.
     ///
     /// # Errors
-    /// After an error, the files hold either checkpoint. A store that cannot continue from there returns
-    /// [`StateStoreError::Failed`] until it is reopened.
-    fn checkpoint(&self, previous: Option<&State>, next: &State, head: Head) -> Result<(), StateStoreError>;
+    /// After an error, the files hold either checkpoint, and the store accepts further ones.
+    fn checkpoint(&self, state: &State, head: Head) -> Result<(), StateStoreError>;
 
-    /// Rewrites the checkpoint into new files and deletes the old ones, including all overwritten data in them. `state`
-    /// and `head` must match the last checkpoint.
-    ///
-    /// # Errors
-    /// If the new files cannot be written, the old ones stay in use. Any other error has the same effect as in
-    /// [`Self::checkpoint`].
-    fn rewrite(&self, state: &State, head: Head) -> Result<(), StateStoreError>;
+    /// Creates or deletes a second copy of the last checkpoint. The choice applies to later ones even if this fails.
+    fn keep_second_copy(&self, _keep: bool) -> Result<(), StateStoreError> {
+        Ok(())
+    }
 
-    /// Reads the files and returns what is wrong with them, if anything. [`Self::rewrite`] repairs it.
-    ///
-    /// # Errors
-    /// Fails if the files cannot be checked now.
-    fn find_damage(&self) -> Result<Option<StateStoreError>, StateStoreError> {
-        Ok(None)
+    /// Checks that the files can be read and are unchanged. Writing the checkpoint again repairs them.
+    fn verify(&self) -> Result<(), StateStoreError> {
+        Ok(())
     }
 
     /// Returns bounds on the age of the data in the store's files. Blocks while a checkpoint is being written.
     fn retained_data(&self) -> RetainedData;
 
-    /// Returns the number of state records in the last checkpoint. Blocks while a checkpoint is being written.
-    fn record_count(&self) -> u64;
+    /// Returns the size of one copy of the last checkpoint. Blocks while a checkpoint is being written.
+    fn checkpoint_bytes(&self) -> u64;
 }
 
 /// Bounds on the oldest data that a store's files may still contain.

@@ -9,7 +9,7 @@ use std::ops::Bound;
 use sha2::{Digest, Sha256};
 use state::{RecordKey, RecordKind};
 
-/// The key of the checkpoint head. Overwriting it commits a checkpoint.
+/// The key of the checkpoint head.
 pub(super) const HEAD: &[u8] = b"head";
 
 const PACK: u8 = b'p';
@@ -68,14 +68,6 @@ pub(super) fn pack_range(checkpoint: u64) -> KeyRange {
 /// Returns the first key after all packs of a checkpoint.
 fn end_of(checkpoint: u64) -> Vec<u8> {
     checkpoint.checked_add(1).map_or_else(|| vec![PACK + 1], |next| checkpoint_prefix(next).to_vec())
-}
-
-/// Returns the key ranges of all packs outside the checkpoints `base..=checkpoint`.
-pub(super) fn stale_pack_ranges(base: u64, checkpoint: u64) -> [KeyRange; 2] {
-    [
-        (Bound::Included(vec![PACK]), Bound::Excluded(checkpoint_prefix(base).to_vec())),
-        (Bound::Included(end_of(checkpoint)), Bound::Excluded(vec![PACK + 1])),
-    ]
 }
 
 /// Returns the ranges that must contain no keys.
@@ -154,10 +146,8 @@ mod tests {
         }
 
         #[test]
-        fn key_ranges_partition_the_keyspace(key in pack_key(), base in 0..4_u64, more in prop_oneof![0..4_u64, Just(u64::MAX - 4)]) {
-            let checkpoint = base + more;
-            let is_other = stale_pack_ranges(base, checkpoint).iter().any(|keys| holds(keys, &key.encode()));
-            prop_assert_eq!(is_other, !(base..=checkpoint).contains(&key.checkpoint));
+        fn key_ranges_partition_the_keyspace(key in pack_key(), checkpoint in 0..4_u64) {
+            prop_assert_eq!(holds(&pack_range(checkpoint), &key.encode()), key.checkpoint == checkpoint);
             prop_assert!(!unused_ranges().iter().any(|keys| holds(keys, &key.encode()) || holds(keys, HEAD)));
         }
 

@@ -43,6 +43,9 @@ pub(super) fn choose(journals: &[Journal], count: usize) -> Vec<Cut> {
     for (kind, times) in journals.iter().flat_map(Journal::syncs) {
         syncs.entry(kind).or_default().extend(times);
     }
+    if let Ok(part) = std::env::var("CONCLAVE_TEST_CUT_FILES") {
+        syncs.retain(|kind, _| kind.contains(&part));
+    }
     assert!(!syncs.is_empty(), "nothing was synced");
     let mut kinds = Vec::from_iter(syncs);
     random.shuffle(&mut kinds);

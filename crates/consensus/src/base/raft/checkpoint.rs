@@ -25,12 +25,12 @@ use crate::base::raft::type_config::{Config, Snapshot, SnapshotMeta, SnapshotSta
 /// The delay before a failed checkpoint is retried.
 pub(crate) const RETRY_PAUSE: Duration = Duration::from_secs(5);
 
-/// The last durable checkpoint. The next checkpoint is diffed against this state.
+/// The last durable checkpoint. Its state is the snapshot that a lagging peer receives.
 pub(crate) struct Checkpointed {
     pub(crate) meta: SnapshotMeta,
     pub(crate) state: State,
-    /// The number of records in `state`.
-    pub(crate) records: u64,
+    /// The size of its files.
+    pub(crate) bytes: u64,
 }
 
 /// This node's checkpoints. Shared with the snapshot builder, which runs off the write path.
@@ -55,7 +55,7 @@ impl Checkpoints {
     ) -> io::Result<Self> {
         let last = match loaded {
             Some((head, state)) => {
-                Some(Arc::new(Checkpointed { meta: meta_of(&head)?, state, records: store.record_count() }))
+                Some(Arc::new(Checkpointed { meta: meta_of(&head)?, state, bytes: store.checkpoint_bytes() }))
             }
             None => None,
         };
@@ -77,14 +77,13 @@ impl Checkpoints {
     /// either case.
     pub(crate) async fn write(&self, meta: SnapshotMeta, state: State) -> io::Result<Arc<Checkpointed>> {
         let mut turn = self.turn.lock().await;
-        let previous = self.last();
-        if let Some(previous) = previous.as_ref().filter(|previous| previous.meta.last_log_id >= meta.last_log_id) {
-            return Ok(previous.clone());
+        if let Some(previous) = self.last().filter(|previous| previous.meta.last_log_id >= meta.last_log_id) {
+            return Ok(previous);
         }
         let (store, head) = (self.store.clone(), head_of(&meta)?);
         let written = self.write_recording_key_term(&mut turn, move || {
-            store.checkpoint(previous.as_ref().map(|previous| &previous.state), &state, head)?;
-            Ok(Arc::new(Checkpointed { meta, state, records: store.record_count() }))
+            store.checkpoint(&state, head)?;
+            Ok(Arc::new(Checkpointed { meta, state, bytes: store.checkpoint_bytes() }))
         });
         let written = written.await?;
         // Freeing the records that only the previous checkpoint holds can take seconds.
@@ -113,15 +112,36 @@ impl Checkpoints {
         let store = self.store.clone();
         let checked = tasks::blocking(move || {
             let _turn = turn;
-            store.find_damage()
+            store.verify()
         });
-        let Some(damage) = checked.await.map_err(io::Error::other)?.map_err(io::Error::other)? else { return Ok(()) };
+        let Err(damage) = checked.await.map_err(io::Error::other)? else { return Ok(()) };
         self.rewrite().await?;
         repairs::record(
             Component::Checkpoint,
             format!("rewrote the checkpoint from memory ({})", with_causes(&damage)),
         );
         Ok(())
+    }
+
+    /// Creates or deletes the second copy. A failure is reported and retried like that of a checkpoint.
+    pub(crate) async fn keep_second_copy(&self, keep: bool) {
+        let turn = self.turn.clone().lock_owned().await;
+        let store = self.store.clone();
+        let failure = self.failure.clone();
+        let updated = tasks::blocking(move || {
+            let _turn = turn;
+            if let Err(error) = store.keep_second_copy(keep) {
+                let error = with_causes(&error);
+                tracing::warn!(%error, "cannot update the second copy of the checkpoint; will retry");
+                failure.send_replace(Some(error));
+            }
+        });
+        let _stopping = updated.await;
+    }
+
+    /// Returns the size of the last checkpoint.
+    pub(crate) fn bytes(&self) -> u64 {
+        self.last().map_or(0, |last| last.bytes)
     }
 
     pub(crate) fn failure(&self) -> Option<String> {
@@ -133,12 +153,12 @@ impl Checkpoints {
         self.turn.try_lock().is_ok_and(|ended| ended.is_none_or(|at| at.elapsed() >= period))
     }
 
-    /// Rewrites the last checkpoint into new files. See [`StateStore::rewrite`].
+    /// Rewrites the last checkpoint into new files.
     pub(crate) async fn rewrite(&self) -> io::Result<()> {
         let mut turn = self.turn.lock().await;
         let Some(last) = self.last() else { return Ok(()) };
         let (store, head) = (self.store.clone(), head_of(&last.meta)?);
-        self.write_recording_key_term(&mut turn, move || store.rewrite(&last.state, head)).await
+        self.write_recording_key_term(&mut turn, move || store.checkpoint(&last.state, head)).await
     }
 
     /// Runs `write` on a blocking thread, recording the barrier key term before any file depends on it.

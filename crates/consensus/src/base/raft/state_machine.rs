@@ -33,7 +33,7 @@ type Payload = EntryPayload<SealedCommand, openraft::Membership<NodeId, Node>>;
 /// An immutable state and its log index.
 ///
 /// Holding a state keeps all of its records in memory, including those that have since been replaced or deleted. The
-/// last checkpoint does this for a few minutes anyway. A task that may wait longer should extract the records it needs
+/// last checkpoint does this until the next one. A task that may wait for minutes should extract the records it needs
 /// and drop the state. The only long-lived holder is the base for incremental backups.
 #[derive(Clone, Debug)]
 pub struct Published {

@@ -1,4 +1,7 @@
 //! Triggers checkpoints by log size, by age or on demand, and purges the log behind them.
+//!
+//! A checkpoint writes the whole state. Both thresholds therefore grow with the state, which bounds the bytes written
+//! per command and per day.
 
 use std::time::Duration;
 
@@ -17,18 +20,27 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 const RETRY_PAUSE_FACTOR: u32 = 10;
 /// Timeout for a forced checkpoint.
 const CHECKPOINT_TIMEOUT: Duration = Duration::from_secs(300);
-/// Log growth that replays too quickly to be worth an early checkpoint.
-const QUICK_REPLAY_BYTES: u64 = 32 << 20;
-/// Replaying a log entry takes about as long as loading this many records from a checkpoint.
-const RECORDS_PER_REPLAYED_ENTRY: u64 = 4;
+/// Log growth that replays too quickly to be worth a checkpoint.
+const MIN_LOG_BYTES: u64 = 32 << 20;
+/// Every segment holds a file descriptor, and a damaged log can be rebuilt only if it fits in the largest segment.
+const DEFAULT_MAX_LOG_BYTES: u64 = 512 << 20;
+const MIN_AGE: Duration = Duration::from_mins(5);
+const MAX_AGE: Duration = Duration::from_hours(24);
+/// The average rate at which a quiet node writes checkpoints.
+const QUIET_BYTES_PER_SECOND: u64 = 32 << 10;
+/// The state has shrunk once it has lost one part in this many.
+const SHRINK_DIVISOR: u64 = 8;
+/// With fewer voters, no leader can be elected without a damaged node, so a refill is not guaranteed.
+const VOTERS_FOR_REFILL: usize = 3;
 
 /// When to take checkpoints, and how much log to retain behind them for followers that were briefly unavailable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Retention {
-    /// Take a checkpoint once the log has grown by this many bytes. A small state is checkpointed earlier.
+    /// A checkpoint is taken once the log has grown by the size of the last one, or by this many bytes if that is less.
     pub log_bytes: u64,
     /// Take a checkpoint once the previous checkpoint is at most this old, if any entry has been applied since then.
-    pub age: Duration,
+    /// The default depends on its size.
+    pub age: Option<Duration>,
     /// Maximum number of entries retained behind a checkpoint.
     pub retained_entries: u64,
     /// Maximum size of the retained entries, estimated from the average entry size.
@@ -38,8 +50,8 @@ pub struct Retention {
 impl Default for Retention {
     fn default() -> Self {
         Self {
-            log_bytes: limits::CHECKPOINT_LOG_BYTES,
-            age: limits::CHECKPOINT_AGE,
+            log_bytes: DEFAULT_MAX_LOG_BYTES,
+            age: None,
             retained_entries: limits::RETAINED_LOG_ENTRIES,
             retained_bytes: limits::RETAINED_LOG_BYTES,
         }
@@ -47,14 +59,23 @@ impl Default for Retention {
 }
 
 impl Retention {
-    /// Returns whether the log has grown enough since `checkpoint` to take another one. That is also the case
-    /// once replaying the log would take longer than loading the checkpoint's `records`, which keeps the start time
-    /// proportional to the size of the state.
-    fn is_due(&self, checkpoint: Option<u64>, records: u64, log: &LogState) -> bool {
+    /// Returns how much the log may grow after a checkpoint of `size` bytes.
+    fn max_growth(&self, size: u64) -> u64 {
+        size.max(MIN_LOG_BYTES).min(self.log_bytes)
+    }
+
+    /// Returns how old a checkpoint of `size` bytes may become. It keeps deleted data in memory and on disk, so it is
+    /// replaced soon if the state has shrunk.
+    fn max_age(&self, size: u64, has_shrunk: bool) -> Duration {
+        let scaled = Duration::from_secs(size / QUIET_BYTES_PER_SECOND).clamp(MIN_AGE, MAX_AGE);
+        self.age.unwrap_or(if has_shrunk { MIN_AGE } else { scaled })
+    }
+
+    /// Returns whether the log has grown enough since `checkpoint`, which has `size` bytes, to take another one.
+    fn is_due(&self, checkpoint: Option<u64>, size: u64, log: &LogState) -> bool {
         let Some(last) = log.last else { return false };
         let entries = last.index.saturating_sub(checkpoint.unwrap_or(0));
-        let bytes = entries.saturating_mul(average_bytes(log));
-        bytes >= self.log_bytes || (bytes >= QUICK_REPLAY_BYTES && entries >= records / RECORDS_PER_REPLAYED_ENTRY)
+        entries.saturating_mul(average_bytes(log)) >= self.max_growth(size)
     }
 
     /// Returns the last index that can be purged once the checkpoint at `checkpoint` is durable.
@@ -101,7 +122,20 @@ impl LocalStore {
         Ok(checkpoint)
     }
 
+    /// Keeps a second copy of the checkpoint while the membership cannot guarantee a refill.
+    async fn update_second_copy(&self) {
+        let mut current = self.keeps_second_copy.lock().await;
+        let keep = self.view.voter_sets().iter().any(|voters| voters.len() < VOTERS_FOR_REFILL);
+        if *current != Some(keep) {
+            // If this call is cancelled, the store may or may not have been told.
+            *current = None;
+            self.checkpoints.keep_second_copy(keep).await;
+            *current = Some(keep);
+        }
+    }
+
     async fn reach_checkpoint(&self) -> Result<u64, CheckpointError> {
+        self.update_second_copy().await;
         let mut metrics = self.raft.metrics();
         // A state is published before Raft's metrics reflect it, and the checkpoint must include everything that
         // callers have seen.
@@ -149,12 +183,15 @@ fn stagger_percent() -> u32 {
     getrandom::fill(&mut random).map_or(100, |()| 100 - u32::from(random[0]) % 26)
 }
 
-/// Takes checkpoints based on log size and age, until the replica is dropped.
-pub(crate) async fn run(ticker: Ticker<LocalStore>) {
+/// Takes checkpoints based on log size and age, until the replica is dropped. `stored_bytes` measures the state.
+pub(crate) async fn run(ticker: Ticker<LocalStore>, stored_bytes: impl Fn() -> u64) {
+    let mut stored = 0;
+    let mut peak_stored = 0;
     let mut last = None;
     let mut last_at = Instant::now();
     let (mut percent, mut retry_pause) = (stagger_percent(), RETRY_PAUSE);
     while let Some(store) = ticker.after(POLL_INTERVAL).await {
+        store.update_second_copy().await;
         let (checkpoint, applied) = {
             let metrics = store.raft.metrics();
             let metrics = metrics.borrow_watched();
@@ -162,16 +199,20 @@ pub(crate) async fn run(ticker: Ticker<LocalStore>) {
         };
         if checkpoint != last {
             (last, last_at, percent) = (checkpoint, Instant::now(), stagger_percent());
+            // The checkpoint may predate the deletions since the previous poll.
+            peak_stored = stored;
         }
-        let records = store.checkpoints.last().map_or(0, |last| last.records);
+        stored = stored_bytes();
+        peak_stored = stored.max(peak_stored);
+        let size = store.checkpoints.bytes();
         let log = store.log.state();
         let log = LogState { bytes: log.bytes * 100 / u64::from(percent), ..log };
         let is_due = if store.checkpoints.failure().is_some() {
             store.checkpoints.is_idle_for(retry_pause)
         } else {
-            let has_grown =
-                store.retention.is_due(checkpoint.map(|id| id.index), records * u64::from(percent) / 100, &log);
-            applied > checkpoint && (has_grown || last_at.elapsed() >= store.retention.age / 100 * percent)
+            let has_grown = store.retention.is_due(checkpoint.map(|id| id.index), size, &log);
+            let max_age = store.retention.max_age(size, peak_stored - stored > peak_stored / SHRINK_DIVISOR);
+            applied > checkpoint && (has_grown || last_at.elapsed() >= max_age / 100 * percent)
         };
         if is_due {
             let began = Instant::now();
@@ -223,14 +264,20 @@ mod tests {
     }
 
     #[test]
-    fn checkpoint_is_due_when_replay_outweighs_loading() {
-        let is_due = |records, entries: u64| {
-            Retention::default().is_due(Some(0), records, &log(Some(0), entries, entries << 10))
-        };
-        // 32 MiB is the floor.
-        assert!(!is_due(100, 32_767) && is_due(100, 32_768));
-        assert!(!is_due(200_000, 49_999) && is_due(200_000, 50_000));
-        // 128 MiB is the ceiling.
-        assert!(!is_due(2_000_000, 131_071) && is_due(2_000_000, 131_072));
+    fn log_grows_in_proportion_to_the_state() {
+        let growth_mib = |size_mib: u64| Retention::default().max_growth(size_mib << 20) >> 20;
+        assert_eq!([1, 100, 4_000].map(growth_mib), [32, 100, 512]);
+    }
+
+    #[test]
+    fn large_quiet_state_is_rewritten_rarely() {
+        let default = Retention::default();
+        let minutes = |size_mib: u64| default.max_age(size_mib << 20, false).as_secs() / 60;
+        assert_eq!([5, 100, 10_000].map(minutes), [5, 53, 24 * 60]);
+        assert_eq!(default.max_age(1 << 30, true), MIN_AGE);
+        let age = Duration::from_mins(10);
+        for has_shrunk in [false, true] {
+            assert_eq!(Retention { age: Some(age), ..default }.max_age(1 << 30, has_shrunk), age);
+        }
     }
 }

@@ -29,6 +29,8 @@ pub(crate) struct LocalStore {
     pub(crate) end_recorder: Arc<EndRecorder>,
     pub(crate) checkpoints: Checkpoints,
     pub(crate) retention: Retention,
+    /// What the checkpoint store was last told.
+    keeps_second_copy: tokio::sync::Mutex<Option<bool>>,
     /// Held during a compaction.
     pub(crate) compacting: tokio::sync::Mutex<()>,
     /// Directory for incoming snapshots, which are received one at a time.
@@ -60,6 +62,7 @@ impl LocalStore {
             end_recorder,
             checkpoints,
             retention,
+            keeps_second_copy: tokio::sync::Mutex::default(),
             compacting: tokio::sync::Mutex::default(),
             incoming,
             receiving: tokio::sync::Mutex::default(),

@@ -161,7 +161,7 @@ pub(crate) fn create_node(
 
     let head = first_head(state, (node, member), owner.id(), remains)?;
     let last = head.last;
-    store.checkpoint(None, state, head)?;
+    store.checkpoint(state, head)?;
     log.purge(last)?;
     save_vote(&log, Vote { term: last.term, node, committed: false })?;
     Ok(())

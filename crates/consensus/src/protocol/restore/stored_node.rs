@@ -12,7 +12,7 @@ use std::{fmt, fs, io};
 
 use state::{Levels, State};
 use storage::log::{LogEntry, LogId, LogOptions, LogStore, Payload, SegmentLog};
-use storage::{Barrier, Head, LogCodec, media};
+use storage::{Barrier, Head, LogCodec, SledStateStore, media};
 use types::{NodeId, limits};
 
 use crate::base::data_dir::loss::Loss;
@@ -74,8 +74,8 @@ impl fmt::Debug for StoredNode {
 }
 
 impl StoredNode {
-    /// Reads the node in `dir`, even if it has a tombstone. `scratch` must be an empty directory with space for a copy
-    /// of the log and the state. Barrier key terms that the log introduces are added to `barrier`.
+    /// Reads the node in `dir`, even if it has a tombstone. `scratch` must be an empty directory with space for two
+    /// copies of the log and the state. Barrier key terms that the log introduces are added to `barrier`.
     ///
     /// # Errors
     /// Fails if a server is using the directory, or if nothing can be salvaged.
@@ -92,6 +92,7 @@ impl StoredNode {
         if owner.cluster != barrier.cluster() {
             return Err(StoredNodeError::OtherCluster(dir.to_owned()));
         }
+        require_scratch_space(dir, scratch).map_err(failed("copy the node's data to", scratch))?;
         for part in [LOG, STATE] {
             copy_tree(&dir.join(part), &scratch.join(part))?;
         }
@@ -225,6 +226,14 @@ impl Replay {
         }
         Ok(())
     }
+}
+
+/// Checks that `scratch` has space for the copies, and for loading the checkpoint or rebuilding the log.
+fn require_scratch_space(dir: &Path, scratch: &Path) -> io::Result<()> {
+    let size = |part| if dir.join(part).exists() { storage::tree_bytes(&dir.join(part)) } else { Ok(0) };
+    let log = size(LOG)?;
+    let working_space = SledStateStore::space_to_open(&dir.join(STATE))?.max(log);
+    storage::require_space(scratch, log + size(STATE)? + working_space + SCRATCH_SEGMENT_BYTES)
 }
 
 /// Copies a directory, if it exists. The copies are writable even if the originals are not, and an unreadable sector

@@ -67,7 +67,7 @@ impl Simulation {
         let size = fastrand::choice([1, 2, 3, 3, 3, 3, 3, 4, 5, 5]).unwrap();
         let (retained_entries, age) = fastrand::choice([(0, 1), (0, 3_600), (5, 3), (1_000, 3_600)]).unwrap();
         tracing::info!(size, kept_entries = retained_entries, checkpoint_seconds = age, "cluster");
-        let retention = Retention { retained_entries, age: Duration::from_secs(age), ..Retention::default() };
+        let retention = Retention { retained_entries, age: Some(Duration::from_secs(age)), ..Retention::default() };
         let cluster = Box::pin(Cluster::start_in_memory(dir, size, Tuning { retention, ..Tuning::default() })).await;
         for register in REGISTERS {
             cluster.write(1, register).await;

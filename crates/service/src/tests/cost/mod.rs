@@ -11,9 +11,8 @@ use std::time::Duration;
 
 use consensus::Published;
 use key_service::Barrier;
-use state::State;
 use storage::log::LogEntry;
-use storage::{Head, MirroredStateStore, SledStateStore, StateStore};
+use storage::{Head, SledStateStore, StateStore};
 use types::ClusterId;
 use worst_case::{Usage, rerun_in_own_process};
 
@@ -75,7 +74,6 @@ async fn measure_all() -> Vec<(String, f64)> {
     node.count_stored_bytes();
     node.archive_audit_log().await;
     let creations = node.log_entries();
-    let created = node.published();
 
     let (mut puts, mut gets, mut archives) = (Vec::new(), Vec::new(), Vec::new());
     for round in 0..ROUNDS {
@@ -99,10 +97,10 @@ async fn measure_all() -> Vec<(String, f64)> {
     drop(node);
 
     let live_bytes = live_bytes(&barrier, &creations) as f64 / SECRETS as f64;
-    let (store, _) = MirroredStateStore::open(&dir.path().join("state"), &barrier).unwrap();
-    let checkpoint = checkpoint_cost(&store, &created, &updated).await;
-    let (one_copy, _) = SledStateStore::open(&dir.path().join("copy"), barrier.clone()).unwrap();
-    let with_extra_copy = checkpoint.bytes_written + checkpoint_cost(&one_copy, &created, &updated).await.bytes_written;
+    let (store, _) = SledStateStore::open(&dir.path().join("state"), barrier.clone()).unwrap();
+    let with_extra_copy = checkpoint_cost(&store, &updated).await.bytes_written;
+    store.keep_second_copy(false).unwrap();
+    let checkpoint = checkpoint_cost(&store, &updated).await;
     assert!(
         !golden::is_within_tolerance(checkpoint.bytes_written, with_extra_copy),
         "an extra copy would go unnoticed"
@@ -132,11 +130,7 @@ fn live_bytes(barrier: &Arc<Barrier>, entries: &[LogEntry]) -> usize {
 }
 
 /// Measures the checkpoint that follows one put to every secret.
-async fn checkpoint_cost(store: &impl StateStore, created: &Published, updated: &Published) -> Cost {
-    let write = |previous: Option<&State>, next: &Published| {
-        let head = Head { last: log_id(next.applied_index), membership_log_id: None, membership: Vec::new() };
-        store.checkpoint(previous, &next.state, head).unwrap();
-    };
-    write(None, created);
-    Cost::measure(SECRETS, async { write(Some(&created.state), updated) }).await
+async fn checkpoint_cost(store: &impl StateStore, updated: &Published) -> Cost {
+    let head = Head { last: log_id(updated.applied_index), membership_log_id: None, membership: Vec::new() };
+    Cost::measure(SECRETS, async { store.checkpoint(&updated.state, head).unwrap() }).await
 }

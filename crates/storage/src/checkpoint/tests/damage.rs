@@ -1,158 +1,76 @@
 //! Corrupt files must be detected and reported, and never load as a different state.
 
-use std::collections::BTreeMap;
-
 use key_service::OpenError;
-use state::{RecordKey, RecordKind};
 
 use super::*;
-
-impl SledFixture {
-    /// Modifies the engine's entries, bypassing the store.
-    fn tamper(&self, change: impl FnOnce(&BTreeMap<Vec<u8>, Vec<u8>>, &mut Tampering)) {
-        let (store, _) = self.open().unwrap();
-        let mut tampering = Tampering::default();
-        change(&store.raw().into_iter().collect(), &mut tampering);
-        store.apply_raw(tampering.0);
-    }
-
-    fn damage(&self) -> Damage {
-        match self.open().unwrap_err() {
-            StateStoreError::Damaged(damage) => damage,
-            other => panic!("{other}"),
-        }
-    }
-}
-
-/// New values for engine keys. `None` deletes the key.
-#[derive(Default)]
-struct Tampering(Vec<(Vec<u8>, Option<Vec<u8>>)>);
-
-impl Tampering {
-    fn insert(&mut self, key: &[u8], value: Vec<u8>) {
-        self.0.push((key.to_vec(), Some(value)));
-    }
-
-    fn remove(&mut self, key: &[u8]) {
-        self.0.push((key.to_vec(), None));
-    }
-}
-
-/// Returns a store whose newest checkpoint is a small incremental one, so that sled has an earlier one to fall back to.
-fn store_with_two_checkpoints() -> (SledFixture, State) {
-    let mut history = history();
-    let fixture = SledFixture::with_checkpoint(&history);
-    let (store, _) = fixture.open().unwrap();
-    let previous = history.state.clone();
-    store.checkpoint(Some(&previous), &history.run(5), history.head()).unwrap();
-    (fixture, history.state)
-}
 
 #[test]
 fn missing_head_is_detected() {
     let fixture = SledFixture::with_checkpoint(&history());
-    fixture.tamper(|_, batch| batch.remove(HEAD));
+    fixture.tamper(|entries| drop(entries.remove(HEAD)));
     assert_eq!(fixture.damage(), Damage::NoHead);
 }
 
 #[test]
 fn missing_engine_directory_is_detected() {
     let fixture = SledFixture::with_checkpoint(&history());
-    fs::remove_dir_all(fixture.path().join("sled")).unwrap();
-    assert_eq!(fixture.damage(), Damage::NoHead);
+    fs::remove_dir_all(fixture.path().join("sled-1")).unwrap();
+    assert_eq!(fixture.damage(), Damage::Marker);
 }
 
 #[test]
-fn missing_marker_is_detected() {
-    let fixture = SledFixture::with_checkpoint(&history());
-    fs::remove_file(marker::path(&fixture.path())).unwrap();
-    assert_eq!(fixture.damage(), Damage::NoMarker);
+fn damaged_marker_is_rewritten() {
+    let history = history();
+    let original = SledFixture::with_checkpoint(&history);
+    let text = fs::read_to_string(marker::path(&original.path())).unwrap();
+    for damaged in
+        [None, Some(String::new()), Some(text.replace("files 1", "files 3")), Some(text.replace("from 3", "from 7"))]
+    {
+        let fixture = original.copy();
+        let path = marker::path(&fixture.path());
+        damaged.map_or_else(|| fs::remove_file(&path), |text| fs::write(&path, text)).unwrap();
+        // An unfinished checkpoint must not be chosen.
+        fs::create_dir(fixture.path().join("sled-2")).unwrap();
+        fixture.assert_holds(&history);
+        assert_eq!(engines(&fixture.path()), ["sled-1"]);
+        let (store, _) = fixture.open().unwrap();
+        store.verify().unwrap();
+        assert!(store.retained_data().from <= history.index);
+    }
 }
 
 #[test]
 fn missing_pack_is_detected() {
     let fixture = SledFixture::with_checkpoint(&history());
     // The last pack holds proposal results, so the state would still load without it.
-    fixture.tamper(|entries, tampering| tampering.remove(entries.keys().next_back().unwrap()));
+    fixture.tamper(|entries| drop(entries.pop_last()));
     let damage = fixture.damage();
     assert!(matches!(damage, Damage::Count { what: "entries", expected, found } if expected > found), "{damage:?}");
 }
 
 #[test]
-fn missing_incremental_checkpoint_is_detected() {
-    let (fixture, _) = store_with_two_checkpoints();
-    fixture.tamper(|entries, tampering| {
-        for key in entries.keys().filter(|key| PackKey::decode(key).is_some_and(|pack| pack.checkpoint == 2)) {
-            tampering.remove(key);
-        }
-    });
-    assert!(matches!(fixture.damage(), Damage::Count { what: "entries", .. }));
-}
-
-#[test]
 fn packs_cannot_be_swapped() {
     let fixture = SledFixture::with_checkpoint(&history());
-    fixture.tamper(|entries, tampering| {
-        let mut last = entries.iter().rev();
-        let (one, other) = (last.next().unwrap(), last.next().unwrap());
-        tampering.insert(one.0, other.1.clone());
-        tampering.insert(other.0, one.1.clone());
+    fixture.tamper(|entries| {
+        let mut last = entries.values_mut().rev();
+        std::mem::swap(last.next().unwrap(), last.next().unwrap());
     });
     assert!(matches!(fixture.damage(), Damage::OpenPack { source: OpenError::NotAuthentic, .. }));
 }
 
 #[test]
-fn pack_under_another_key_is_rejected() {
-    let (fixture, _) = store_with_two_checkpoints();
-    for change in [
-        |pack: PackKey| PackKey { checkpoint: 2, ..pack },
-        |pack: PackKey| PackKey { first: RecordKey { id: 1, ..pack.first }, ..pack },
-    ] {
-        let copy = fixture.copy();
-        copy.tamper(|entries, tampering| {
-            let is_first = |pack: &PackKey| pack.checkpoint == 1 && pack.first.kind == RecordKind::Proposal;
-            let (pack, value) =
-                entries.iter().find_map(|(key, value)| Some((PackKey::decode(key).filter(is_first)?, value))).unwrap();
-            tampering.remove(&pack.encode());
-            tampering.insert(&change(pack).encode(), value.clone());
-        });
-        assert!(matches!(copy.damage(), Damage::OpenPack { source: OpenError::NotAuthentic, .. }));
-    }
-}
-
-/// Checkpoint 2 is written twice on top of the same first checkpoint, and a pack from one attempt is mixed into the
-/// other.
-#[test]
 fn pack_from_aborted_checkpoint_is_rejected() {
-    let mut history = history();
-    let fixture = SledFixture::with_checkpoint(&history);
-    let other = fixture.copy();
-    let previous = history.state.clone();
-    history.run(1);
+    let history = history();
+    let fixture = SledFixture::new();
+    let other = SledFixture { directory: directory(), barrier: fixture.barrier.clone() };
     for fixture in [&fixture, &other] {
         let (store, _) = fixture.open().unwrap();
-        store.checkpoint(Some(&previous), &history.state, history.head()).unwrap();
+        store.checkpoint(&history.state, history.head()).unwrap();
+        store.keep_second_copy(false).unwrap();
     }
-    let counters = PackKey { checkpoint: 2, first: RecordKey { kind: RecordKind::Counters, id: 0, part: 0 } }.encode();
-    let raw: BTreeMap<_, _> = other.open().unwrap().0.raw().into_iter().collect();
-    fixture.tamper(|entries, tampering| {
-        assert_ne!(entries[counters.as_slice()], raw[counters.as_slice()]);
-        tampering.insert(&counters, raw[counters.as_slice()].clone());
-    });
+    let (key, pack) = other.entries().pop_last().unwrap();
+    fixture.tamper(|entries| drop(entries.insert(key, pack)));
     assert_eq!(fixture.damage(), Damage::PackDigestMismatch);
-}
-
-#[test]
-fn older_head_is_rejected() {
-    let mut history = history();
-    let fixture = SledFixture::with_checkpoint(&history);
-    let (store, _) = fixture.open().unwrap();
-    let (_, old) = store.raw().into_iter().find(|(key, _)| key == HEAD).unwrap();
-    let previous = history.state.clone();
-    store.checkpoint(Some(&previous), &history.run(3), history.head()).unwrap();
-    drop(store);
-    fixture.tamper(|_, tampering| tampering.insert(HEAD, old));
-    assert_eq!(fixture.damage(), Damage::RolledBack { taken: 2, found: 1 });
 }
 
 #[test]
@@ -161,18 +79,16 @@ fn count_mismatch_is_detected() {
         [("records", (|head| head.records -= 1) as fn(&mut CheckpointHead)), ("entries", |head| head.packed += 1)]
     {
         let fixture = SledFixture::with_checkpoint(&history());
-        let (store, _) = fixture.open().unwrap();
-        store.rewrite_head(change);
-        drop(store);
+        fixture.tamper(|entries| fixture.change_head(entries, change));
         assert!(matches!(fixture.damage(), Damage::Count { what: found, .. } if found == what), "{what}");
     }
 }
 
 #[test]
 fn stray_key_is_detected() {
-    for stray in [&b"stray"[..], b"a", b"i", b"p", b"p\0\0\0\0\0\0\0\x01", b"p\xff"] {
+    for stray in [&b"stray"[..], b"a", b"i", b"p\0\0\0\0\0\0\0\x01"] {
         let fixture = SledFixture::with_checkpoint(&history());
-        fixture.tamper(|_, tampering| tampering.insert(stray, b"value".to_vec()));
+        fixture.tamper(|entries| drop(entries.insert(stray.to_vec(), b"value".to_vec())));
         assert_eq!(fixture.damage(), Damage::StrayKey(stray.len()), "{stray:?}");
     }
 }
@@ -182,18 +98,11 @@ fn multi_chunk_load_reports_first_bad_pack() {
     let mut history = History::new(21);
     history.run(5_000);
     let fixture = SledFixture::with_checkpoint(&history);
-    let (store, _) = fixture.open().unwrap();
-    let bytes: usize = store.raw().iter().map(|(_, value)| value.len()).sum();
-    assert!(bytes > 12 * load::CHUNK_BYTES, "{bytes}");
-    drop(store);
-    assert_eq!(fixture.open().unwrap().1.unwrap().state, history.state);
-
     let mut damaged = Vec::new();
-    fixture.tamper(|entries, tampering| {
-        for (key, value) in entries.iter().filter(|(key, _)| *key != HEAD).step_by(40).skip(1) {
-            let mut value = value.clone();
+    fixture.tamper(|entries| {
+        assert!(entries.values().map(Vec::len).sum::<usize>() > 12 * load::CHUNK_BYTES);
+        for (key, value) in entries.iter_mut().filter(|(key, _)| *key != HEAD).step_by(40).skip(1) {
             *value.last_mut().unwrap() ^= 1;
-            tampering.insert(key, value);
             damaged.push(PackKey::decode(key).unwrap().first);
         }
     });
@@ -213,7 +122,7 @@ fn expect_rejected_or_intact(
 ) -> bool {
     let copy = directory();
     copy_tree(&fixture.path(), copy.path());
-    let path = copy.path().join("sled").join(file);
+    let path = copy.path().join("sled-1").join(file);
     let mut bytes = fs::read(&path).unwrap();
     change(&mut bytes);
     fs::write(path, bytes).unwrap();
@@ -222,13 +131,16 @@ fn expect_rejected_or_intact(
             assert!(loaded.expect("the checkpoint is gone").state == *state, "another state");
             false
         }
-        Err(_) => true,
+        Err(error) => {
+            assert!(error.is_damage(), "{error:?}");
+            true
+        }
     }
 }
 
 fn engine_files(fixture: &SledFixture) -> Vec<(String, usize)> {
     let mut files = Vec::new();
-    for entry in fs::read_dir(fixture.path().join("sled")).unwrap().map(Result::unwrap) {
+    for entry in fs::read_dir(fixture.path().join("sled-1")).unwrap().map(Result::unwrap) {
         if entry.file_type().unwrap().is_file() {
             let bytes = fs::read(entry.path()).unwrap();
             let used = bytes.iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 1);
@@ -240,22 +152,24 @@ fn engine_files(fixture: &SledFixture) -> Vec<(String, usize)> {
 
 #[test]
 fn bit_flips_never_load_wrong_state() {
-    let (fixture, state) = store_with_two_checkpoints();
+    let history = history();
+    let fixture = SledFixture::with_checkpoint(&history);
     for (file, used) in engine_files(&fixture) {
         let flips = 24;
         let flip = |step: usize| move |bytes: &mut Vec<u8>| bytes[used * step / flips] ^= 1 << (step % 8);
         let rejected =
-            (0..flips).filter(|step| expect_rejected_or_intact(&fixture, &state, &file, flip(*step))).count();
+            (0..flips).filter(|step| expect_rejected_or_intact(&fixture, &history.state, &file, flip(*step))).count();
         assert!(rejected > 0 || file != "db", "no bit flip had any effect");
     }
 }
 
 #[test]
 fn truncated_files_never_load_wrong_state() {
-    let (fixture, state) = store_with_two_checkpoints();
+    let history = history();
+    let fixture = SledFixture::with_checkpoint(&history);
     for (file, used) in engine_files(&fixture) {
         for step in 0..12 {
-            expect_rejected_or_intact(&fixture, &state, &file, |bytes| bytes.truncate(used * step / 12));
+            expect_rejected_or_intact(&fixture, &history.state, &file, |bytes| bytes.truncate(used * step / 12));
         }
     }
 }

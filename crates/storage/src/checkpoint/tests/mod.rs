@@ -2,24 +2,27 @@
 
 mod crash;
 mod damage;
-mod full;
-mod incremental;
-mod memory;
-mod mirror;
+mod earlier_releases;
+mod erasure;
+mod second_copy;
 
+use std::collections::BTreeMap;
 use std::fs;
+use std::ops::Bound;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use key_service::Barrier;
+use key_service::{Barrier, SealedKind};
 use tempfile::TempDir;
 use types::{ClusterId, limits};
 
 use super::conformance::{self, History, StateStoreFixture};
 use super::pack_key::{HEAD, PackKey};
 use super::*;
-use crate::codec::CheckpointHead;
+use crate::codec::{CheckpointHead, decode_head, encode_head};
 use crate::scratch::directory;
+
+type Entries = BTreeMap<Vec<u8>, Vec<u8>>;
 
 struct SledFixture {
     directory: TempDir,
@@ -35,11 +38,12 @@ impl SledFixture {
         self.directory.path().join("state")
     }
 
-    /// Returns a fixture that contains a checkpoint of `history`.
+    /// Returns a fixture that contains one copy of a checkpoint of `history`.
     fn with_checkpoint(history: &History) -> Self {
         let fixture = Self::new();
         let (store, _) = fixture.open().unwrap();
-        store.checkpoint(None, &history.state, history.head()).unwrap();
+        store.keep_second_copy(false).unwrap();
+        store.checkpoint(&history.state, history.head()).unwrap();
         fixture
     }
 
@@ -50,9 +54,50 @@ impl SledFixture {
         copy
     }
 
-    /// Returns the state that a restart would load now.
-    fn state_after_restart(&self, _store: &SledStateStore) -> State {
-        self.copy().open().unwrap().1.unwrap().state
+    fn assert_holds(&self, history: &History) {
+        assert_eq!(
+            self.open().unwrap().1,
+            Some(LoadedCheckpoint { head: history.head(), state: history.state.clone() })
+        );
+    }
+
+    /// Returns the keys and values of the first checkpoint.
+    fn entries(&self) -> Entries {
+        let copy = self.copy();
+        let mut engine = engine::Engine::new(copy.path().join("sled-1"));
+        let mut entries = Entries::new();
+        let mut start = Bound::Unbounded;
+        while let Some((key, value)) = engine.first((start, Bound::Unbounded)).unwrap() {
+            start = Bound::Excluded(key.to_vec());
+            entries.insert(key.to_vec(), value.to_vec());
+        }
+        entries
+    }
+
+    /// Modifies the entries of the first checkpoint, bypassing the store.
+    fn tamper(&self, change: impl FnOnce(&mut Entries)) {
+        let mut entries = self.entries();
+        change(&mut entries);
+        fs::remove_dir_all(self.path().join("sled-1")).unwrap();
+        let mut engine = engine::Engine::new(self.path().join("sled-1"));
+        for (key, value) in entries {
+            engine.insert(&key, value).unwrap();
+        }
+        engine.finish().unwrap();
+    }
+
+    fn change_head(&self, entries: &mut Entries, change: impl FnOnce(&mut CheckpointHead)) {
+        let opened = self.barrier.open(SealedKind::CheckpointHead, HEAD, &entries[HEAD]).unwrap();
+        let mut head = decode_head(opened.to_vec().into()).unwrap();
+        change(&mut head);
+        entries.insert(HEAD.to_vec(), self.barrier.seal(SealedKind::CheckpointHead, HEAD, &encode_head(&head)));
+    }
+
+    fn damage(&self) -> Damage {
+        match self.open().unwrap_err() {
+            StateStoreError::Damaged(damage) => damage,
+            other => panic!("{other}"),
+        }
     }
 }
 
@@ -77,16 +122,7 @@ fn barrier() -> Arc<Barrier> {
 }
 
 fn copy_tree(from: &Path, to: &Path) {
-    fs::create_dir_all(to).unwrap();
-    for entry in fs::read_dir(from).unwrap() {
-        let entry = entry.unwrap();
-        let to = to.join(entry.file_name());
-        if entry.file_type().unwrap().is_dir() {
-            copy_tree(&entry.path(), &to);
-        } else {
-            fs::copy(entry.path(), to).unwrap();
-        }
-    }
+    fsync::copy_tree(from, to).unwrap();
 }
 
 fn history() -> History {
@@ -95,27 +131,10 @@ fn history() -> History {
     history
 }
 
-/// Writes checkpoints until a full one is due.
-fn make_full_checkpoint_due(store: &SledStateStore, history: &mut History) {
-    store.set_spare_bytes(u64::MAX);
-    while store.current().checkpoint - store.current().base < limits::INCREMENTAL_CHECKPOINTS {
-        let previous = history.state.clone();
-        store.checkpoint(Some(&previous), &history.run(1), history.head()).unwrap();
-    }
-}
-
-fn packs_of(store: &SledStateStore) -> Vec<PackKey> {
-    let entries = store.raw();
-    entries.iter().filter(|(key, _)| key != HEAD).map(|(key, _)| PackKey::decode(key).unwrap()).collect()
-}
-
-fn assert_no_stale_packs(store: &SledStateStore) {
-    let CheckpointHead { base, checkpoint, .. } = store.current();
-    let packs = packs_of(store);
-    assert!(!packs.is_empty());
-    for pack in packs {
-        assert!((base..=checkpoint).contains(&pack.checkpoint), "{pack:?} is outside {base} to {checkpoint}");
-    }
+fn holds(directory: &Path, part: &[u8]) -> bool {
+    let mut files =
+        fsync::list_files(directory).unwrap().into_iter().map(|name| fs::read(directory.join(name)).unwrap());
+    files.any(|bytes| bytes.windows(part.len()).any(|window| window == part))
 }
 
 /// Returns the names of the engine directories in `path`.
@@ -154,36 +173,43 @@ fn directory_of_another_cluster_is_rejected() {
 }
 
 #[test]
-fn unknown_format_is_rejected() {
-    let fixture = SledFixture::new();
-    drop(fixture.open().unwrap());
-    let marker = marker::path(&fixture.path());
-    let text = fs::read_to_string(&marker).unwrap().replace("format 2", "format 1");
-    fs::write(marker, text).unwrap();
-    let rejected = fixture.open().unwrap_err();
-    assert!(matches!(rejected, StateStoreError::UnknownFormat(_)));
-    assert!(rejected.to_string().contains("has an unknown format"), "{rejected}");
+fn loading_does_not_modify_the_files() {
+    let history = history();
+    let fixture = SledFixture::with_checkpoint(&history);
+    let summary = || fsync::summarize_tree(&fixture.path(), |_| {}).unwrap();
+    let before = summary();
+    fixture.assert_holds(&history);
+    assert_eq!(summary(), before);
+}
+
+#[test]
+fn older_state_does_not_replace_a_checkpoint() {
+    let mut history = history();
+    let older = history.clone();
+    history.run(1);
+    let fixture = SledFixture::with_checkpoint(&history);
+    let (store, _) = fixture.open().unwrap();
+    assert!(matches!(store.checkpoint(&older.state, older.head()), Err(StateStoreError::Superseded)));
+}
+
+/// The state is large enough that sled is reopened while it is written and while it is read.
+#[test]
+fn large_state_is_written_in_bounded_packs() {
+    let mut history = History::new(15);
+    history.add_large_secrets(280);
+    history.run(500);
+    let fixture = SledFixture::with_checkpoint(&history);
+    fixture.assert_holds(&history);
+    let sizes: Vec<_> = fixture.entries().values().map(Vec::len).collect();
+    assert!(sizes.iter().sum::<usize>() > 2 * limits::CHECKPOINT_BATCH_BYTES);
+    assert!(sizes.len() < 400 && sizes.iter().all(|size| *size <= limits::SECRET_VALUE_BYTES + 1_024), "{sizes:?}");
 }
 
 #[test]
 fn no_plaintext_names_on_disk() {
     let fixture = SledFixture::with_checkpoint(&history());
-    let mut searched = 0;
-    let mut directories = vec![fixture.path()];
-    while let Some(directory) = directories.pop() {
-        for entry in fs::read_dir(directory).unwrap() {
-            let path = entry.unwrap().path();
-            if path.is_dir() {
-                directories.push(path);
-                continue;
-            }
-            let bytes = fs::read(&path).unwrap();
-            searched += bytes.len();
-            for canary in ["canary", "CANARY", "us-east-1"] {
-                let found = bytes.windows(canary.len()).any(|window| window == canary.as_bytes());
-                assert!(!found, "{canary} in {}", path.display());
-            }
-        }
+    assert!(holds(&fixture.path(), HEAD));
+    for canary in ["canary", "CANARY", "us-east-1"] {
+        assert!(!holds(&fixture.path(), canary.as_bytes()), "{canary}");
     }
-    assert!(searched > 10_000, "{searched} bytes");
 }
