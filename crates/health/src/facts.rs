@@ -177,6 +177,8 @@ pub struct NodeReport {
     pub has_writes_leader_lost: bool,
     /// Why the node's last attempt to write a checkpoint failed, if it did.
     pub checkpoint_failure: Option<String>,
+    /// The free space that the node may need for its next checkpoint.
+    pub next_checkpoint_bytes: Option<u64>,
     /// True if some key memory is not locked against swapping.
     pub has_unlocked_keys: bool,
     /// True if the node is the leader and has failed to rotate the barrier key when due.

@@ -57,6 +57,11 @@ impl Replica {
         self.inner.store.checkpoints.failure()
     }
 
+    /// Estimates the free space that this node needs to reach and write its next checkpoint.
+    pub fn next_checkpoint_bytes(&self) -> u64 {
+        self.inner.store.next_checkpoint_bytes()
+    }
+
     pub fn status(&self) -> LocalStatus {
         self.inner.reporter.status()
     }

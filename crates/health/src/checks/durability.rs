@@ -1,5 +1,7 @@
 //! Checks that the nodes still hold what they have acknowledged, and can write checkpoints.
 
+use types::format::size;
+
 use crate::facts::ClusterFacts;
 use crate::finding::{Check, Finding};
 
@@ -34,6 +36,18 @@ pub(super) fn checkpoints(facts: &ClusterFacts) -> Vec<Finding> {
     failing.collect()
 }
 
+pub(super) fn checkpoint_space(facts: &ClusterFacts) -> Vec<Finding> {
+    let short = facts.reports().filter(|(_, report)| report.checkpoint_failure.is_none()).filter_map(|(id, report)| {
+        let free = report.disk?.free_bytes;
+        let needed = report.next_checkpoint_bytes.filter(|needed| *needed > free)?;
+        let message =
+            format!("node {id} may need {} for its next checkpoint, but has {} free", size(needed), size(free));
+        let action = "Free some space or enlarge the disk. A restart also needs space for a copy of the checkpoint";
+        Some(Finding::warning(Check::Disk, message, action).on(id))
+    });
+    short.collect()
+}
+
 /// Removes the advice to replace a node that holds the only copy of some writes.
 pub(super) fn protect_survivors(facts: &ClusterFacts, findings: &mut Vec<Finding>) {
     for (id, _) in facts.reports().filter(|(_, report)| report.has_writes_leader_lost) {
@@ -44,6 +58,15 @@ pub(super) fn protect_survivors(facts: &ClusterFacts, findings: &mut Vec<Finding
 #[cfg(test)]
 mod tests {
     use crate::checks::testing::{cluster, found, node, report};
+
+    #[test]
+    fn checkpoint_that_would_not_fit_is_a_warning() {
+        let mut facts = cluster(3);
+        let free = report(&mut facts, 1).disk.unwrap().free_bytes;
+        report(&mut facts, 1).next_checkpoint_bytes = Some(free);
+        report(&mut facts, 2).next_checkpoint_bytes = Some(free + 1);
+        assert_eq!(found(&facts), ["warning disk 2"]);
+    }
 
     #[test]
     fn node_with_lost_writes_is_preserved() {

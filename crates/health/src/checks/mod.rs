@@ -46,6 +46,7 @@ const CHECKS: &[fn(&ClusterFacts) -> Vec<Finding>] = &[
     joins::in_progress,
     durability::lost_data,
     durability::checkpoints,
+    durability::checkpoint_space,
     replication::lag,
     replication::digests,
     replication::versions,

@@ -106,6 +106,7 @@ impl Reporter {
             is_refilling: replica.is_refilling(),
             has_writes_leader_lost: replica.has_writes_leader_lost(),
             checkpoint_failure: replica.checkpoint_failure(),
+            next_checkpoint_bytes: Some(replica.next_checkpoint_bytes()),
             barrier_key_overdue: sources.terms_health.is_term_overdue(sources.barrier.active_term()),
             clock_jump_ms: Some(NodeClock::ignored_jump_ms()),
             panicked_tasks: replica.supervisor().panicked_tasks().into_iter().map(str::to_owned).collect(),

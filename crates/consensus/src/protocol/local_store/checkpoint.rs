@@ -107,6 +107,12 @@ pub enum CheckpointError {
 }
 
 impl LocalStore {
+    /// Estimates the free space that the next checkpoint needs. Until then, both the log and the state can grow.
+    pub(crate) fn next_checkpoint_bytes(&self) -> u64 {
+        let size = self.checkpoints.bytes();
+        size + 2 * self.retention.max_growth(size)
+    }
+
     /// Writes a checkpoint that covers at least the currently applied entries, then purges the log behind it. Returns
     /// the checkpoint's log index.
     pub(crate) async fn checkpoint_now(&self) -> Result<u64, CheckpointError> {
