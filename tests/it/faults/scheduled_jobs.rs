@@ -92,6 +92,7 @@ const JOBS: &[(&str, Schedule)] = &[
     ("peer trust", Undated),
     ("quorum monitor", Undated),
     ("Raft event log", Undated),
+    ("re-election", Undated),
     ("read queue", Undated),
     ("read round", Undated),
     ("readiness probe", Undated),

@@ -154,8 +154,8 @@ pub(crate) fn raft_config(cluster: ClusterId, timing: Timing) -> Result<openraft
         election_timeout_min: ms(timing.election_min),
         election_timeout_max: ms(timing.election_max),
         enable_pre_vote: Some(true),
-        // A restarted leader may have lost entries that it appended but had not flushed, even though its followers
-        // committed them. If it resumed the same term, it would reuse those log IDs for different entries.
+        // With this option, a restarted leader would stand before its peers listen, and even if it must abstain. The
+        // `elections` module does it instead.
         enable_leader_restore: Some(false),
         max_payload_entries: ENTRIES_PER_APPEND,
         // Our checkpoint task triggers checkpoints and log purges, based on size and age.

@@ -4,14 +4,19 @@
 //! keeps candidates apart. That wait serves no purpose if there is evidence that no leader exists: this node has just
 //! started, or the leader's process refuses connections. The voters then stand one after another, in order of their IDs.
 //!
+//! A leader that has restarted does not wait at all, because the lease protects only its own former leadership.
+//!
 //! # Correctness
 //! An early candidate does only what openraft's timer would do a moment later. It uses a pre-vote, which every voter
-//! that still hears from a leader rejects.
+//! that still hears from a leader rejects. Voters exempt their leader's vote request from the lease, but not its pre-vote,
+//! so a former leader asks for their status instead. It stands in a new Raft term, like any other candidate.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use futures_util::future::join_all;
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::{Instant as _, RaftState};
 use proto::raft::v1 as pb;
@@ -26,6 +31,10 @@ use crate::base::raft::view::RaftView;
 use crate::base::transport::calls::PeerCalls;
 use crate::base::transport::client::Traffic;
 use crate::base::transport::errors::was_sent;
+use crate::base::transport::status::PeerStatus;
+
+/// How often a former leader asks for its peers' status. With growing pauses, this lasts about half a minute.
+const RECLAIM_ATTEMPTS: u32 = 200;
 
 pub(crate) struct Elections {
     is_enabled: AtomicBool,
@@ -70,6 +79,33 @@ impl Elections {
         };
         let response = timeout(self.timing.heartbeat, peer.local_clock(pb::LocalClockRequest {})).await;
         matches!(response, Ok(Err(status)) if status.code() == tonic::Code::Unavailable && !was_sent(&status))
+    }
+
+    /// Returns whether a quorum would vote for this node, and no voter has moved on from its Raft `term`.
+    async fn is_awaited(&self, term: u64) -> bool {
+        let last_log = self.raft.metrics().borrow_watched().last_log_index.unwrap_or(0);
+        let ask =
+            |id| async move { (id, timeout(stretch(self.timing.heartbeat), self.calls.peer_status_of(id)).await) };
+        let mut peers = self.view.voters();
+        peers.remove(&self.id);
+        let mut supporters = BTreeSet::from([self.id]);
+        for (id, response) in join_all(peers.into_iter().map(ask)).await {
+            let Ok(Ok(PeerStatus { status, sealed: false, .. })) = response else { continue };
+            if status.term > term || status.leader.is_some_and(|leader| leader != self.id) {
+                return false;
+            }
+            if status.last_log <= last_log {
+                supporters.insert(id);
+            }
+        }
+        // openraft elects a sole voter without waiting.
+        supporters.len() > 1
+            && self.view.voter_sets().iter().all(|voters| voters.intersection(&supporters).count() > voters.len() / 2)
+    }
+
+    fn has_own_vote_in(&self, term: u64) -> bool {
+        let leader = self.view.server.borrow_watched().vote.leader_id;
+        leader.term == term && leader.node_id == self.id
     }
 
     /// Stands for election when it is this node's turn, unless another node has become active since `contact`.
@@ -137,5 +173,18 @@ pub(crate) async fn run(mut ticker: Ticker<Elections>) {
                 Duration::ZERO
             }
         };
+    }
+}
+
+/// Stands for election as soon as enough voters are back. This node was the leader of Raft `term` when it stopped.
+pub(crate) async fn reclaim_leadership(mut ticker: Ticker<Elections>, term: u64) {
+    let mut pause = Duration::ZERO;
+    for _ in 0..RECLAIM_ATTEMPTS {
+        let Some(this) = ticker.tick(pause).await.filter(|this| this.has_own_vote_in(term)) else { return };
+        if this.is_awaited(term).await && this.has_own_vote_in(term) && this.is_enabled.load(Ordering::Relaxed) {
+            let _stopped = this.raft.trigger().elect(false).await;
+            return;
+        }
+        pause = (pause + this.timing.heartbeat / 32).min(this.timing.heartbeat);
     }
 }

@@ -21,8 +21,15 @@ pub(super) fn spawn_queues(core: &ReplicaCore, proposals: queue::Receiver, reads
     critical.spawn_loop("read queue", &core.reads, |ticker| read_index::run_rounds(ticker, reads, critical.clone()));
 }
 
-/// Starts the loops, which end when Raft stops. Those that process tenants' data are isolated.
-pub(super) fn spawn_loops(core: &ReplicaCore, file: ProbationFile, loss: Option<Loss>, membership: Option<Membership>) {
+/// Starts the loops, which end when Raft stops. Those that process tenants' data are isolated. `led_term` is the Raft
+/// term that this node was leading when it stopped.
+pub(super) fn spawn_loops(
+    core: &ReplicaCore,
+    file: ProbationFile,
+    loss: Option<Loss>,
+    membership: Option<Membership>,
+    led_term: Option<u64>,
+) {
     let handles = &core.handles;
     let (view, eviction) = (handles.view.clone(), handles.eviction.clone());
     let has_stopped = move || view.has_stopped();
@@ -33,6 +40,9 @@ pub(super) fn spawn_loops(core: &ReplicaCore, file: ProbationFile, loss: Option<
 
     running.spawn_loop("catch-up detection", &core.reads, read_index::detect_catch_up);
     running.spawn_loop("election", &handles.elections, elections::run);
+    if let Some(term) = led_term {
+        member.spawn_loop("re-election", &handles.elections, |ticker| elections::reclaim_leadership(ticker, term));
+    }
     running.spawn_loop("quorum monitor", &core.reads, quorum::watch);
     running.spawn("Raft event log", status::log_changes(handles.view.server.clone()));
     let writes = Arc::downgrade(&core.writes);

@@ -69,6 +69,7 @@ impl Replica {
         retention: Retention,
     ) -> Result<Self, StartError> {
         let loss = dir.loss();
+        let led_term = log.state().vote.filter(|vote| vote.committed && vote.node == config.node).map(|vote| vote.term);
         let raft_config =
             raft_config(config.cluster, config.timing).map_err(|error| StartError::Timing(error.to_string()))?;
         let raft_config = Arc::new(openraft::Config { enable_elect: loss.is_none(), ..raft_config });
@@ -186,7 +187,7 @@ impl Replica {
         });
         inner.epoch_check.check_epoch_if_sole_voter().await;
         background::spawn_queues(&inner, queued, waiting);
-        background::spawn_loops(&inner, probation_file, loss, membership);
+        background::spawn_loops(&inner, probation_file, loss, membership, led_term);
         Ok(Self { inner })
     }
 }

@@ -70,6 +70,43 @@ async fn restarted_nodes_elect_a_leader_when_their_leases_expire() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn restarted_leader_does_not_wait_for_its_own_lease() {
+    let mut cluster = start().await;
+    for is_enabled in [true, false] {
+        cluster.write(1, &format!("enabled-{is_enabled}")).await;
+        cluster.converge().await;
+        let term = cluster.node(1).status().term;
+        for id in [3, 2, 1] {
+            Box::pin(cluster.stop_node(id)).await;
+        }
+        Box::pin(cluster.start_node(1)).await;
+        cluster.node(1).inner.handles.elections.set_enabled(is_enabled);
+        sleep(Duration::from_secs(1)).await;
+        assert_eq!(cluster.node(1).status().term, term, "it stood without a quorum");
+        for id in [2, 3] {
+            Box::pin(cluster.start_node(id)).await;
+        }
+        sleep(Duration::from_secs(2)).await;
+        assert_eq!(cluster.node(2).status().term, term + u64::from(is_enabled));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn restarted_leader_does_not_disturb_its_successor() {
+    let mut cluster = start().await;
+    Box::pin(cluster.stop_node(1)).await;
+    sleep(BEFORE_TIMER).await;
+    let successor = cluster.node(2).status();
+    for id in [2, 3] {
+        cluster.hold_requests(id, 1, true);
+    }
+    Box::pin(cluster.start_node(1)).await;
+    sleep(Duration::from_secs(2)).await;
+    assert!(cluster.node(1).status().term < successor.term);
+    assert_eq!(leader_of(&cluster, 2), successor.leader);
+}
+
+#[tokio::test(start_paused = true)]
 async fn slow_disks_elect_a_leader_and_then_restore_the_timeouts() {
     for slowest_ms in [700, 3_000] {
         let mut cluster = Cluster::start().await;
