@@ -10,7 +10,8 @@
 //! creates a full backup instead.
 //!
 //! Chunks are produced on blocking threads, a few chunks ahead of the reader. A backup pins the captured state in
-//! memory, so it is aborted if its reader stalls for a minute.
+//! memory, so it is aborted if its reader stalls for a minute. While writes arrive, a backup pauses between chunks to
+//! leave the CPU to them.
 
 use std::fmt;
 use std::future::ready;
@@ -45,6 +46,10 @@ use crate::protocol::read::read_index::NoQuorum;
 const BUFFERED_CHUNKS: usize = 4;
 /// Timeout for a follower to reach the required index and produce the first chunk.
 const BEGIN_TIMEOUT: Duration = Duration::from_secs(8);
+/// While writes arrive, a backup pauses this many times as long as a chunk took.
+const PAUSE_FACTOR: u32 = 3;
+/// Keeps a chunk that was merely delayed from causing a timeout.
+const MAX_PAUSE: Duration = Duration::from_millis(100);
 
 /// Why a backup could not be started or completed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -217,9 +222,10 @@ impl Backups {
         });
         let writer = started.await.map_err(io::Error::other).flatten().map_err(|error| aborted(&error))?;
         let (created, chunks) = mpsc::channel(BUFFERED_CHUNKS);
+        let publisher = self.publisher.clone();
         tasks::spawn(async move {
             let _turn = turn;
-            produce_chunks(writer, created).await;
+            produce_chunks(writer, created, move || publisher.current().applied_index).await;
         });
         Ok(Backup { source_node: self.id, secrets, chunks: chunk_stream(chunks).boxed() })
     }
@@ -236,18 +242,36 @@ pub(crate) fn keyring_of(state: &State, custody: &dyn Custody) -> io::Result<Key
 async fn produce_chunks(
     mut chunks: impl Iterator<Item = Vec<u8>> + Send + 'static,
     created: mpsc::Sender<Option<Bytes>>,
+    applied_index: impl Fn() -> u64,
 ) {
+    let mut pacer = Pacer { applied: applied_index() };
     loop {
+        let began = Instant::now();
         let next = tasks::blocking(move || (chunks.next(), chunks)).await;
         // The reader detects the missing end marker.
         let Ok((chunk, rest)) = next else { return };
         chunks = rest;
+        if let Some(pause) = pacer.pause_after(began.elapsed(), applied_index()) {
+            tokio::time::sleep(pause).await;
+        }
         let is_over = chunk.is_none();
         match tokio::time::timeout(limits::BACKUP_READ_TIMEOUT, created.send(chunk.map(Bytes::from))).await {
             Ok(Ok(())) if !is_over => {}
             Ok(_) => return,
             Err(_) => return tracing::warn!("backup aborted: timed out waiting for the reader"),
         }
+    }
+}
+
+struct Pacer {
+    /// The applied index after the previous chunk.
+    applied: u64,
+}
+
+impl Pacer {
+    fn pause_after(&mut self, work: Duration, applied: u64) -> Option<Duration> {
+        let has_writes = std::mem::replace(&mut self.applied, applied) != applied;
+        has_writes.then(|| (work * PAUSE_FACTOR).min(MAX_PAUSE))
     }
 }
 
@@ -281,7 +305,7 @@ mod tests {
     async fn stalled_reader_aborts_backup_with_error() {
         let (created, chunks) = mpsc::channel(BUFFERED_CHUNKS);
         // The call returns even though the iterator is infinite.
-        produce_chunks(std::iter::repeat_with(|| vec![7]), created).await;
+        produce_chunks(std::iter::repeat_with(|| vec![7]), created, || 0).await;
         let taken: Vec<_> = chunk_stream(chunks).collect().await;
         assert_eq!(taken.len(), BUFFERED_CHUNKS + 1);
         assert!(taken[..BUFFERED_CHUNKS].iter().all(Result::is_ok));
@@ -302,10 +326,18 @@ mod tests {
         assert!(remembered.at(7).is_none());
     }
 
+    #[test]
+    fn backup_pauses_only_while_writes_arrive() {
+        let mut pacer = Pacer { applied: 7 };
+        let work = Duration::from_millis(2);
+        assert_eq!([7, 9, 9].map(|applied| pacer.pause_after(work, applied)), [None, Some(3 * work), None]);
+        assert_eq!(pacer.pause_after(Duration::from_mins(1), 10), Some(MAX_PAUSE));
+    }
+
     #[tokio::test]
     async fn chunks_arrive_in_order() {
         let (created, chunks) = mpsc::channel(1);
-        tokio::spawn(produce_chunks((0..100).map(|number| vec![number]), created));
+        tokio::spawn(produce_chunks((0..100).map(|number| vec![number]), created, || 0));
         let taken: Result<Vec<_>, _> = chunk_stream(chunks).collect::<Vec<_>>().await.into_iter().collect();
         assert_eq!(taken.unwrap().concat(), (0..100).collect::<Vec<u8>>());
     }
