@@ -25,8 +25,8 @@ use zeroize::Zeroizing;
 
 use crate::encoding::{Reader, put_prefixed};
 use crate::memory::LockedKey;
-use crate::random;
-use crate::xchacha::{self, NONCE_BYTES, TAG_BYTES};
+use crate::xchacha::{NONCE_BYTES, TAG_BYTES};
+use crate::{bulk, random};
 
 const VERSION: u8 = 1;
 const HEADER_BYTES: usize = 1 + 4 + NONCE_BYTES;
@@ -351,7 +351,7 @@ impl Barrier {
         sealed.extend_from_slice(nonce);
         sealed.resize(before + plaintext.len(), 0);
         let tag = self.with_aad(term.number, kind, key, |aad| {
-            xchacha::encrypt(term.records.expose_secret(), nonce, aad, plaintext, &mut sealed[before..])
+            bulk::encrypt(term.records.expose_secret(), nonce, aad, plaintext, &mut sealed[before..])
         });
         sealed.extend_from_slice(&tag);
         sealed
@@ -371,7 +371,7 @@ impl Barrier {
         let term = self.term(number).ok_or(OpenError::UnknownTerm(number))?;
         let mut plaintext = Zeroizing::new(vec![0; ciphertext.len()]);
         self.with_aad(number, kind, key, |aad| {
-            xchacha::decrypt(term.records.expose_secret(), nonce, aad, ciphertext, tag, &mut plaintext)
+            bulk::decrypt(term.records.expose_secret(), nonce, aad, ciphertext, tag, &mut plaintext)
         })
         .map_err(|_| OpenError::NotAuthentic)?;
         Ok(plaintext)

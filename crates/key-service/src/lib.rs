@@ -24,6 +24,7 @@
 
 mod barrier;
 pub mod blob;
+mod bulk;
 mod committing_aead;
 mod context;
 mod data_key;
@@ -57,6 +58,7 @@ mod xchacha;
 
 pub use crate::barrier::{Barrier, OpenError, SealedKind, record_term};
 pub use crate::blob::BlobHeader;
+pub use crate::bulk::BulkSha256;
 pub use crate::committing_aead::DecryptionError;
 pub use crate::context::{CONTEXT_BYTES, ContextError, EncryptionContext, secret_context};
 pub use crate::data_key::DataKey;

@@ -1,6 +1,6 @@
 //! The state digest, which is equal on two nodes if and only if their states are equal.
 
-use sha2::{Digest, Sha256};
+use key_service::BulkSha256;
 use state::{RecordKey, State};
 
 use crate::codec::encode_record;
@@ -18,18 +18,19 @@ pub fn digest(state: &State) -> [u8; 32] {
 
 /// Computes a state digest incrementally.
 #[derive(Default)]
-pub(crate) struct StateDigest(Sha256);
+pub(crate) struct StateDigest(BulkSha256);
 
 impl StateDigest {
     pub(crate) fn add(&mut self, key: RecordKey, record: &[u8]) {
-        self.0.update([key.kind as u8]);
-        self.0.update(key.id.to_be_bytes());
-        self.0.update(key.part.to_be_bytes());
-        self.0.update((record.len() as u64).to_be_bytes());
+        let mut header = [key.kind as u8; 25];
+        header[1..9].copy_from_slice(&key.id.to_be_bytes());
+        header[9..17].copy_from_slice(&key.part.to_be_bytes());
+        header[17..].copy_from_slice(&(record.len() as u64).to_be_bytes());
+        self.0.update(&header);
         self.0.update(record);
     }
 
     pub(crate) fn finish(self) -> [u8; 32] {
-        self.0.finalize().into()
+        self.0.finalize()
     }
 }

@@ -35,9 +35,8 @@ mod tests;
 mod writer;
 
 use bytes::Bytes;
-use key_service::{Barrier, Keyring, OpenError, SealedKind};
+use key_service::{Barrier, BulkSha256, Keyring, OpenError, SealedKind};
 use prost::Message;
-use sha2::{Digest, Sha256};
 use state::{Level, Levels, State};
 use types::{ClusterId, Timestamp};
 
@@ -170,7 +169,7 @@ impl BackupHeader {
 #[derive(Clone, Default)]
 struct RunningChecksum {
     bytes: u64,
-    hash: Sha256,
+    hash: BulkSha256,
 }
 
 impl RunningChecksum {
@@ -210,7 +209,7 @@ impl RunningChecksum {
     /// Returns the final length and hash, assuming that the trailing hash is the only part of the file that has not
     /// been added yet.
     fn sum(&self) -> BackupChecksum {
-        BackupChecksum { bytes: self.bytes + 32, sha256: self.hash.clone().finalize().into() }
+        BackupChecksum { bytes: self.bytes + 32, sha256: self.hash.clone().finalize() }
     }
 }
 

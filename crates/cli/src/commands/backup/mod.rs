@@ -24,9 +24,8 @@ use bytes::Bytes;
 use client::Client;
 use client::backups::{Backup, ListBackupsRequest, ListedBackup, RewrapBackupRequest};
 use futures_util::{StreamExt, TryStreamExt, stream};
-use key_service::{Barrier, Keyring};
+use key_service::{Barrier, BulkSha256, Keyring};
 use serde_json::{Value, json};
-use sha2::{Digest, Sha256};
 use state::RecordKind;
 use storage::backup::{BACKUP_TRAILER_BYTES, BackupChecksum, BackupHeader, BackupReader};
 use types::Timestamp;
@@ -150,7 +149,7 @@ impl CreatedBackup {
 /// Writes a backup to stdout. It cannot be read back, so its hash is verified while streaming.
 async fn to_stdout(mut backup: Backup, progress: &Progress) -> anyhow::Result<CreatedBackup> {
     let mut out = stdio::raw_stdout();
-    let (mut hash, mut bytes, mut header, mut last) = (Sha256::new(), 0, None, Bytes::new());
+    let (mut hash, mut bytes, mut header, mut last) = (BulkSha256::default(), 0, None, Bytes::new());
     while let Some(chunk) = backup.next().await? {
         if header.is_none() {
             header = Some(BackupReader::begin(&chunk[..])?.header().clone());
