@@ -32,8 +32,8 @@ pub(crate) fn log_pending_warnings() {
     }
 }
 
-/// Sets the process name, disables core dumps and debugger attachment, keeps memory out of swap if permitted, and raises
-/// the open file limit.
+/// Sets the process name, disables core dumps, debugger attachment and huge pages, keeps memory out of swap if
+/// permitted, and raises the open file limit.
 pub fn process(name: &str) {
     // A process started through `/proc/self/exe` would otherwise be named `exe`. The name is cosmetic, so ignore
     // errors.
@@ -47,6 +47,10 @@ pub fn process(name: &str) {
     key_service::memory::on_lock_failure(|error| {
         tracing::warn!(%error, "memory that holds keys is not locked and may be swapped out");
     });
+    // Many kernels use huge pages unasked, which triples the heap of a small node.
+    if let Err(error) = rustix::thread::disable_transparent_huge_pages(true) {
+        defer_warning(format!("cannot disable transparent huge pages: {error}"));
+    }
     lock_pages();
     raise_open_file_limit();
 }

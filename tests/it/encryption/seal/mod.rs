@@ -228,7 +228,7 @@ async fn sealed_cluster_serves_nothing_until_unsealed() {
 
 #[ignore = "needs `cargo xtask test`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn core_dumps_are_disabled() {
+async fn core_dumps_and_huge_pages_are_disabled() {
     let cluster = Cluster::start(1).unwrap();
     let leaves_none = |pid: u32| {
         let limits = fs::read_to_string(format!("/proc/{pid}/limits"))?;
@@ -236,6 +236,8 @@ async fn core_dumps_are_disabled() {
         anyhow::Ok(core.split_ascii_whitespace().skip(4).take(2).eq(["0", "0"]))
     };
     assert!(leaves_none(cluster.node(1).unwrap().pid).unwrap());
+    let status = fs::read_to_string(format!("/proc/{}/status", cluster.node(1).unwrap().pid)).unwrap();
+    assert!(!status.contains("THP_enabled:\t1"), "{status}");
     // The command blocks while it waits for a policy on stdin.
     let mut command = cluster.conclave(["policy", "lint"]).command().stdin(Stdio::piped()).spawn().unwrap();
     let hardened =
