@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, Result};
 
 use super::options::Options;
-use crate::provision::sources;
+use crate::provision::{sources, unpack_from_release};
 use crate::step::{exists, target};
 
 pub(super) const WITHOUT_ETCD: &str = "--without-etcd";
@@ -32,12 +32,12 @@ pub(super) fn provide(options: &Options) -> Result<Vec<OsString>> {
     Ok(provided)
 }
 
-/// Returns the etcd binary on `PATH`. If there is none, unpacks the Debian package under `target`.
+/// Returns the etcd binary on `PATH`. If there is none, unpacks Debian 13's, which also runs on Debian 12.
 fn etcd(target: &Path) -> Result<PathBuf> {
     if exists("etcd", "--version") {
         return Ok("etcd".into());
     }
-    sources::ETCD.install(target)
+    Ok(unpack_from_release(target, "trixie", "etcd-server")?.join("usr/bin/etcd"))
 }
 
 /// Returns the Vault binary on `PATH`. If there is none, installs the one that the tests use.

@@ -83,6 +83,27 @@ pub(super) fn unpack(target: &Path, packages: &[(&str, &str)]) -> Result<PathBuf
     Ok(directory)
 }
 
+/// Extracts a package of another Debian `release`, from this machine's mirror and without changing its package lists.
+/// Returns the root of the extracted files.
+pub(crate) fn unpack_from_release(target: &Path, release: &str, package: &str) -> Result<PathBuf> {
+    let directory = target.join("tools").join(package);
+    let script = r#"
+        mirror=$(apt-get indextargets --no-release-info --format '$(REPO_URI)' | grep -m 1 '/debian/$')
+        echo "deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] $mirror $1 main" > sources.list
+        mkdir -p lists/partial
+        set -- -o Dir::Etc::sourcelist="$PWD/sources.list" -o Dir::Etc::sourceparts=- \
+            -o Dir::State::lists="$PWD/lists" -o Dir::Cache="$PWD"
+        apt-get "$@" update --quiet
+        apt-get "$@" download "$0"
+        dpkg-deb --extract "$0"_*.deb .
+        rm -r lists "$0"_*.deb"#;
+    install_once(&directory, release, || {
+        fs::create_dir(&directory)?;
+        Step::new("debian package", "sh").args(["-euc", script, package, release]).in_directory(&directory).run()
+    })?;
+    Ok(directory)
+}
+
 /// Creates a minimal root file system in `directory` if necessary. It matches the host's release, so that locally built
 /// binaries run in it.
 pub(super) fn bootstrap(directory: PathBuf, options: &[&str]) -> Result<PathBuf> {

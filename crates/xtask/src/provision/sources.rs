@@ -64,7 +64,6 @@ pub(crate) const SOPS: Source = Conda { packages: &["go-sops=3"], path: "bin/sop
 pub(crate) const TERRAFORM: Source = Conda { packages: &["terraform=1", "terraform-provider-aws=6"], path: "" };
 pub(crate) const VAULT: Source = Conda { packages: &["vault=2"], path: "bin/vault" };
 
-pub(crate) const ETCD: Source = Unpacked { packages: &[("etcd-server", "usr/bin/etcd")], path: "usr/bin/etcd" };
 /// `promtool` is a separate package since Debian 13.
 pub(crate) const PROMETHEUS: Source =
     Unpacked { packages: &[("prometheus", "usr/bin/prometheus"), ("promtool", "usr/bin/promtool")], path: "usr/bin" };
