@@ -35,6 +35,8 @@ pub(crate) enum Measure {
     Lookups,
     /// Gets over HTTPS.
     HttpsGets,
+    /// Puts during a backup, relative to their normal rate (Conclave only).
+    Backups,
     /// Puts of new versions.
     Puts,
     /// Puts over HTTPS.
@@ -103,7 +105,7 @@ pub(crate) struct PlanArgs {
     /// Duration of each run, in seconds.
     #[arg(long, value_parser = seconds)]
     seconds: Option<Duration>,
-    /// Duration of each run of concurrent puts over gRPC, which should be long enough to contain checkpoints.
+    /// Duration of each run of concurrent puts over gRPC [default: `--seconds`, or else whole checkpoint cycles].
     #[arg(long, value_parser = seconds)]
     put_seconds: Option<Duration>,
     /// Count the servers' sync calls with strace, in an extra run of puts.
@@ -124,6 +126,8 @@ pub(crate) struct Preset {
     pub(crate) restarts: Option<usize>,
     pub(crate) run: Duration,
     pub(crate) put_run: Duration,
+    /// Whether Conclave continues after `put_run` until the end of a checkpoint cycle.
+    pub(crate) whole_cycles: bool,
 }
 
 /// [`PlanArgs`] with all defaults resolved.
@@ -141,6 +145,7 @@ pub(crate) struct Plan {
     pub(crate) restarts: usize,
     pub(crate) run: Duration,
     pub(crate) put_run: Duration,
+    pub(crate) whole_cycles: bool,
     pub(crate) strace: bool,
     pub(crate) output: Output,
 }
@@ -161,6 +166,7 @@ impl PlanArgs {
             restarts: self.restarts.or(preset.restarts).unwrap_or(rounds),
             run: self.seconds.unwrap_or(preset.run),
             put_run: self.put_seconds.or(self.seconds).unwrap_or(preset.put_run),
+            whole_cycles: preset.whole_cycles && self.put_seconds.or(self.seconds).is_none(),
             strace: self.strace,
             output: self.output,
         };
@@ -184,8 +190,9 @@ impl Plan {
 
     /// Returns whether the plan has a measurement that etcd takes part in.
     pub(crate) fn applies_to_etcd(&self) -> bool {
-        let applies =
-            |measure: &Measure| !measure.is_https() && !matches!(measure, Measure::Lookups | Measure::Checkpoints);
+        let applies = |measure: &Measure| {
+            !measure.is_https() && !matches!(measure, Measure::Lookups | Measure::Backups | Measure::Checkpoints)
+        };
         self.measures.iter().any(applies)
     }
 }

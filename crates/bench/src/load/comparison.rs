@@ -21,6 +21,7 @@ const FULL: Preset = Preset {
         Measure::FirstReads,
         Measure::Gets,
         Measure::HttpsGets,
+        Measure::Backups,
         Measure::Puts,
         Measure::HttpsPuts,
         Measure::HttpsSigns,
@@ -31,6 +32,7 @@ const FULL: Preset = Preset {
     restarts: None,
     run: Duration::from_secs(2),
     put_run: Duration::from_secs(15),
+    whole_cycles: true,
 };
 const FULL_SECRETS: usize = 100_000;
 const SMALL_SECRETS: usize = 1_000;
@@ -40,6 +42,7 @@ const QUICK: Preset = Preset {
     rounds: 3,
     run: Duration::from_millis(750),
     put_run: Duration::from_millis(750),
+    whole_cycles: false,
     ..FULL
 };
 const QUICK_SECRETS: usize = 10_000;

@@ -1,6 +1,7 @@
 //! A closed-loop load driver: many concurrent clients, each with one request in flight.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, anyhow, ensure};
@@ -19,6 +20,8 @@ const PREPARING_CLIENTS: usize = 256;
 /// Number of attempts per secret while preparing a cluster, and the delay between attempts.
 const ATTEMPTS: usize = 8;
 const RETRY_DELAY: Duration = Duration::from_millis(500);
+/// The limit for a run that ends with an event.
+const MAX_RUN: Duration = Duration::from_mins(20);
 
 /// Where a run sends its requests.
 #[derive(Clone, Debug)]
@@ -90,11 +93,47 @@ impl Driver {
         order: &Arc<Sequence>,
         stop: StopCondition,
     ) -> Result<Run> {
+        self.run_stoppable(operation, clients, order, stop, &Arc::default()).await
+    }
+
+    /// Like [`Self::run`], but lasts until `event` has completed.
+    pub(crate) async fn run_during(
+        &self,
+        operation: Operation,
+        clients: usize,
+        order: &Arc<Sequence>,
+        event: impl Future<Output = Result<()>>,
+    ) -> Result<Run> {
+        let is_stopped = Arc::<AtomicBool>::default();
+        let run = self.run_stoppable(operation, clients, order, StopCondition::After(MAX_RUN), &is_stopped);
+        let stop = async {
+            tokio::time::timeout(MAX_RUN, event).await.context("the run did not end in time")??;
+            is_stopped.store(true, Ordering::Relaxed);
+            anyhow::Ok(())
+        };
+        Ok(tokio::try_join!(Box::pin(run), Box::pin(stop))?.0)
+    }
+
+    async fn run_stoppable(
+        &self,
+        operation: Operation,
+        clients: usize,
+        order: &Arc<Sequence>,
+        stop: StopCondition,
+        is_stopped: &Arc<AtomicBool>,
+    ) -> Result<Run> {
         let connecting = tokio::time::timeout(TIMEOUT, self.target.connect(clients, self.connections));
         let clients = Box::pin(connecting).await.context("timed out while connecting")??;
         let before = Usage::now(&self.pids)?;
         let began = Instant::now();
-        let work = Work { operation, order: order.clone(), dataset: self.dataset.clone(), stop, began };
+        let work = Work {
+            operation,
+            order: order.clone(),
+            dataset: self.dataset.clone(),
+            stop,
+            is_stopped: is_stopped.clone(),
+            began,
+        };
         let tasks: JoinSet<_> = clients.into_iter().map(|client| work.clone().perform(client)).collect();
         let stats = tasks.join_all().await;
         let elapsed = began.elapsed();
@@ -110,6 +149,7 @@ struct Work {
     order: Arc<Sequence>,
     dataset: Dataset,
     stop: StopCondition,
+    is_stopped: Arc<AtomicBool>,
     began: Instant,
 }
 
@@ -140,6 +180,7 @@ impl Work {
 
     fn next_secret(&self) -> Option<usize> {
         match self.stop {
+            _ if self.is_stopped.load(Ordering::Relaxed) => None,
             StopCondition::Once | StopCondition::Complete => self.order.next_unvisited(),
             StopCondition::After(time) if self.began.elapsed() < time => self.order.next_cyclic(),
             StopCondition::After(_) => None,

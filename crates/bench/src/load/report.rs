@@ -15,7 +15,10 @@ use crate::output::print_line;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Metric {
     Rate,
+    DuringBackup,
     Memory,
+    AnonymousMemory,
+    FileMemory,
     PeakMemory,
     DiskSpace,
     StartTime,
@@ -53,10 +56,13 @@ impl Row {
         match self.metric {
             Metric::Rate => format!("{subject}: requests per second"),
             Metric::Memory => format!("Memory per node after a restart{subject} (MB)"),
+            Metric::DuringBackup => "Puts per second during a backup (normal = 1)".to_owned(),
+            Metric::AnonymousMemory => format!("Anonymous memory per node after a restart{subject} (MB)"),
+            Metric::FileMemory => format!("File-backed memory per node after a restart{subject} (MB)"),
             Metric::PeakMemory => format!("Peak memory per node {subject} (MB)"),
             Metric::Failover => "Time from killing the leader to the next put (s)".to_owned(),
             Metric::StartTime => format!("Time to the first get after starting {subject} (s)"),
-            Metric::Checkpoint => format!("Checkpoint of {subject} (s)"),
+            Metric::Checkpoint => "Checkpoint of all nodes (s)".to_owned(),
             Metric::P99 => format!("{subject}: p99 latency (ms)"),
             Metric::ServerCpu => format!("{subject}: server CPU per request (µs)"),
             Metric::P50 => format!("{subject}: median latency (ms)"),

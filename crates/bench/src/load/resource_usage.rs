@@ -89,14 +89,23 @@ pub(crate) fn resident(pids: &[u32]) -> Result<u64> {
     pids.iter().map(|pid| Ok(testkit::process::resident(*pid)? as u64)).sum()
 }
 
-/// Returns the mean of the highest resident sizes that the processes have had, in bytes.
-pub(crate) fn mean_peak(pids: &[u32]) -> Result<f64> {
-    let peak = |pid: &u32| -> Result<f64> {
+/// Returns the mean of a size in the processes' status files, such as `RssAnon`, in megabytes.
+pub(crate) fn mean_megabytes(pids: &[u32], field: &str) -> Result<f64> {
+    let size = |pid: &u32| -> Result<f64> {
         let status = fs::read_to_string(format!("/proc/{pid}/status"))?;
-        let kilobytes = status.lines().find_map(|line| line.strip_prefix("VmHWM:")?.trim().strip_suffix(" kB"));
-        Ok(kilobytes.context("the process status has no VmHWM")?.parse::<f64>()? * 1024.0)
+        let kilobytes = proc_field(&status, field).and_then(|value| value.strip_suffix(" kB"));
+        Ok(kilobytes.with_context(|| format!("the process status has no {field}"))?.parse::<f64>()? * 1024.0 / 1e6)
     };
-    Ok(pids.iter().map(peak).sum::<Result<f64>>()? / pids.len() as f64)
+    Ok(pids.iter().map(size).sum::<Result<f64>>()? / pids.len() as f64)
+}
+
+pub(crate) fn cpu_model() -> String {
+    let text = fs::read_to_string("/proc/cpuinfo").unwrap_or_default();
+    proc_field(&text, "model name").unwrap_or("unknown model").to_owned()
+}
+
+fn proc_field<'a>(text: &'a str, name: &str) -> Option<&'a str> {
+    text.lines().find_map(|line| Some(line.strip_prefix(name)?.trim_start().strip_prefix(':')?.trim()))
 }
 
 /// Returns the disk usage of a directory tree, in bytes. Files that disappear during the scan are skipped.
@@ -165,6 +174,7 @@ mod tests {
             assert!(began.elapsed() < testkit::WAIT_TIMEOUT);
         }
         assert!(resident(&own).unwrap() > 1 << 20);
+        assert!(mean_megabytes(&own, "RssFile").unwrap() > 0.0);
     }
 
     #[test]

@@ -5,7 +5,7 @@
 
 use std::ops::Range;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use anyhow::{Context, Result};
 use proto::cluster::v1::CheckpointRequest;
@@ -14,7 +14,7 @@ use types::format::{counted, grouped};
 use super::args::{Measure, NodeArgs, Plan};
 use super::clients::Operation;
 use super::dataset::{Dataset, Sequence};
-use super::driver::{Driver, StopCondition};
+use super::driver::{Driver, Run, StopCondition};
 use super::report::{Metric, Report};
 use super::restart::{fail_over, restart};
 use super::sync_calls::SyncCount;
@@ -26,8 +26,8 @@ pub(crate) const GETS: &str = "Gets";
 /// The most secrets that gRPC requests are spread over. Each must be read once beforehand, which takes time. A sample
 /// of this size is already far larger than the CPU caches.
 const MAX_WORKING_SET: usize = 200_000;
-/// Number of secrets changed before the second checkpoint.
-const CHANGED: usize = 1_000;
+/// The number of clients that write during a backup.
+const BACKUP_CLIENTS: usize = 8;
 /// The length of the unmeasured run before the first round, as a fraction of a measured run.
 const WARM_UP_DIVISOR: u32 = 4;
 
@@ -57,6 +57,18 @@ impl Contestant {
         }
     }
 
+    /// Performs one run. One that should contain checkpoints ends with a cycle, where the next run then begins.
+    async fn run(&self, plan: &Plan, workload: &Workload, order: &Arc<Sequence>, stop: StopCondition) -> Result<Run> {
+        let Workload { api, operation, clients, .. } = *workload;
+        let driver = self.driver(api, plan).await?;
+        match (self.system.conclave(), stop) {
+            (Some(conclave), StopCondition::After(time)) if plan.whole_cycles && workload.causes_checkpoints() => {
+                driver.run_during(operation, clients, order, Box::pin(conclave.checkpoint_cycles(time))).await
+            }
+            _ => driver.run(operation, clients, order, stop).await,
+        }
+    }
+
     fn supports(&self, workload: &Workload) -> bool {
         let has_operation = match workload.operation {
             Operation::Create | Operation::Put | Operation::Get => true,
@@ -70,12 +82,14 @@ impl Contestant {
 /// Describes how the results were measured.
 pub(crate) fn method(plan: &Plan, nodes: &NodeArgs) -> String {
     let threads = nodes.threads.map_or("the default".to_owned(), |threads| threads.to_string());
+    let cycles = if plan.whole_cycles { ", extended to whole checkpoint cycles for Conclave" } else { "" };
     format!(
-        "Values are {} bytes. Three nodes per cluster and the load generator share {} CPUs. Threads per Conclave \
-         node: {threads}. Rounds: {} of {} s ({} s for concurrent puts over gRPC), and {} for restarts and failovers. \
-         Results are medians with ranges, and ratios are taken within each round.",
+        "Values are {} bytes. Three nodes per cluster and the load generator share {} CPUs ({}). Threads per Conclave \
+         node: {threads}. Rounds: {} of {} s ({} s for concurrent puts over gRPC{cycles}), and {} for restarts and \
+         failovers. Results are medians with ranges, and ratios are taken within each round.",
         plan.value_bytes,
         resource_usage::cpus(),
+        resource_usage::cpu_model(),
         plan.rounds,
         plan.run.as_secs_f64(),
         plan.put_run.as_secs_f64(),
@@ -94,6 +108,9 @@ pub(crate) async fn measure(plan: &Plan, contestants: &mut [Contestant], report:
         bench.restarts(1).await?;
     }
     bench.reads().await?;
+    if plan.has(Measure::Backups) {
+        Box::pin(bench.backups()).await?;
+    }
     if plan.has(Measure::Puts) {
         bench.grpc("Puts", Operation::Put).await?;
     }
@@ -124,6 +141,11 @@ impl Workload {
     fn new(name: &str, api: Api, operation: Operation, clients: usize) -> Self {
         Self { subject: format!("{name}, {}", counted(clients, "client")), api, operation, clients }
     }
+
+    /// A single client would need minutes to reach a checkpoint.
+    fn causes_checkpoints(&self) -> bool {
+        (self.api, self.operation) == (Api::Grpc, Operation::Put) && self.clients > 1
+    }
 }
 
 struct Bench<'a> {
@@ -142,8 +164,8 @@ impl Bench<'_> {
             progress(format_args!("  {:.0}/s", run.with_context(|| format!("cannot fill {name}"))?.per_second))?;
             if contestant.system.serves(Api::Grpc) {
                 let subject = format!("while creating the secrets{}", self.plan.qualifier);
-                let peak = resource_usage::mean_peak(&driver.pids)?;
-                self.report.record(Api::Grpc, Metric::PeakMemory, &subject, number, peak / 1e6);
+                let peak = resource_usage::mean_megabytes(&driver.pids, "VmHWM")?;
+                self.report.record(Api::Grpc, Metric::PeakMemory, &subject, number, peak);
             }
         }
         Ok(())
@@ -165,9 +187,15 @@ impl Bench<'_> {
                     let dirs = system.data_dirs()?;
                     let disk = dirs.iter().map(|dir| resource_usage::disk_usage(dir)).sum::<Result<u64>>()?;
                     self.report.record(Api::Grpc, Metric::Memory, qualifier, number, megabytes);
-                    let (when, peak) =
-                        (format!("during a restart{qualifier}"), resource_usage::mean_peak(&system.pids()?)?);
-                    self.report.record(Api::Grpc, Metric::PeakMemory, &when, number, peak / 1e6);
+                    let during = format!("during a restart{qualifier}");
+                    for (metric, subject, field) in [
+                        (Metric::AnonymousMemory, qualifier, "RssAnon"),
+                        (Metric::FileMemory, qualifier, "RssFile"),
+                        (Metric::PeakMemory, during.as_str(), "VmHWM"),
+                    ] {
+                        let size = resource_usage::mean_megabytes(&system.pids()?, field)?;
+                        self.report.record(Api::Grpc, metric, subject, number, size);
+                    }
                     self.report.record(
                         Api::Grpc,
                         Metric::DiskSpace,
@@ -275,14 +303,13 @@ impl Bench<'_> {
 
     async fn timed_rounds(&mut self, workload: &Workload) -> Result<()> {
         let plan = self.plan;
-        let Workload { api, operation, clients, .. } = *workload;
-        // A single client would need minutes to reach a checkpoint.
-        let time = if (api, operation) == (Api::Grpc, Operation::Put) && clients > 1 { plan.put_run } else { plan.run };
+        let Workload { api, operation, .. } = *workload;
+        let time = if workload.causes_checkpoints() { plan.put_run } else { plan.run };
         // Each run continues its cluster's sequence, so the rounds together cover the working set evenly.
         let orders: Vec<_> = self.contestants.iter().map(|contestant| contestant.working_set(api, plan)).collect();
         for number in self.turns(0, |contestant| contestant.supports(workload)) {
-            let driver = self.contestants[number].driver(api, plan).await?;
-            let run = driver.run(operation, clients, &orders[number], StopCondition::After(plan.run / WARM_UP_DIVISOR));
+            let stop = StopCondition::After(plan.run / WARM_UP_DIVISOR);
+            let run = self.contestants[number].run(plan, workload, &orders[number], stop);
             self.report.record_errors(number, &workload.subject, &run.await?);
         }
         for round in 0..plan.rounds {
@@ -309,8 +336,7 @@ impl Bench<'_> {
     ) -> Result<()> {
         let contestant = &self.contestants[number];
         let what = format!("{}, {}", workload.subject, contestant.name);
-        let driver = contestant.driver(workload.api, self.plan).await?;
-        let run = driver.run(workload.operation, workload.clients, order, stop).await.with_context(|| what.clone())?;
+        let run = contestant.run(self.plan, workload, order, stop).await.with_context(|| what.clone())?;
         progress(format_args!("  {what}: {:.0}/s, p99 {:.1} ms, {} errors", run.per_second, run.p99_ms, run.errors))?;
         self.report.record_run(workload.api, &workload.subject, number, &run);
         Ok(())
@@ -326,23 +352,35 @@ impl Bench<'_> {
         Ok(())
     }
 
-    /// Checkpoints all nodes, first with the existing log and then after changing [`CHANGED`] secrets.
+    async fn backups(&mut self) -> Result<()> {
+        let plan = self.plan;
+        for round in 0..plan.rounds {
+            for number in self.turns(round, |contestant| contestant.system.conclave().is_some()) {
+                let contestant = &self.contestants[number];
+                let Some(conclave) = contestant.system.conclave() else { continue };
+                let driver = contestant.driver(Api::Grpc, plan).await?;
+                let order = contestant.working_set(Api::Grpc, plan);
+                let normal = driver.run(Operation::Put, BACKUP_CLIENTS, &order, StopCondition::After(plan.run)).await?;
+                let during = driver.run_during(Operation::Put, BACKUP_CLIENTS, &order, conclave.back_up()).await?;
+                let ratio = during.per_second / normal.per_second;
+                progress(format_args!("  Puts during a backup, {}: {ratio:.2} of normal", contestant.name))?;
+                self.report.record(Api::Grpc, Metric::DuringBackup, "", number, ratio);
+                self.report.record_errors(number, "Puts before a backup", &normal);
+                self.report.record_errors(number, "Puts during a backup", &during);
+            }
+        }
+        Ok(())
+    }
+
     async fn checkpoints(&mut self) -> Result<()> {
         for (number, contestant) in self.contestants.iter().enumerate() {
             let Some(conclave) = contestant.system.conclave() else { continue };
             let mut admin = conclave.cluster.admin(conclave.cluster.ids()?[0])?;
-            let mut checkpoint = async || -> Result<Duration> {
-                let began = Instant::now();
-                admin.checkpoint(CheckpointRequest {}).await?;
-                Ok(began.elapsed())
-            };
-            let whole_log = checkpoint().await?;
-            let changed = Sequence::shuffled(contestant.dataset.secrets.min(CHANGED));
-            contestant.driver(Api::Grpc, self.plan).await?.prepare(Operation::Put, &changed).await?;
-            let changes = format!("up to {} changes", grouped(CHANGED));
-            for (subject, time) in [("the whole log", whole_log), (&changes, checkpoint().await?)] {
-                self.report.record(Api::Grpc, Metric::Checkpoint, subject, number, time.as_secs_f64());
-            }
+            // An unchanged state would not be written.
+            contestant.driver(Api::Grpc, self.plan).await?.prepare(Operation::Put, &Sequence::in_order(1)).await?;
+            let began = Instant::now();
+            admin.checkpoint(CheckpointRequest {}).await?;
+            self.report.record(Api::Grpc, Metric::Checkpoint, "", number, began.elapsed().as_secs_f64());
         }
         Ok(())
     }

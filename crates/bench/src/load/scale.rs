@@ -22,6 +22,7 @@ const PRESET: Preset = Preset {
     restarts: Some(1),
     run: Duration::from_secs(2),
     put_run: Duration::from_secs(15),
+    whole_cycles: true,
 };
 /// The minimum ratio of a read rate at the largest size to the rate at the smallest size.
 const READS_TARGET: f64 = 0.9;
@@ -63,15 +64,15 @@ pub(crate) async fn run(args: &ScaleArgs) -> Result<()> {
     measured.and_then(|()| report.check_errors())
 }
 
-/// Checks the largest size against the targets. Gets should keep their rate at the smallest size. Memory and start
-/// time should grow no faster than the data from the second largest size, where fixed costs matter least.
+/// Checks the largest size against the targets. Gets should keep their rate at the smallest size. Memory, disk space
+/// and start time should grow no faster than the data from the second largest size, where fixed costs matter least.
 fn verdicts(report: &Report, sizes: &[usize]) -> Vec<String> {
     let [.., previous, max] = *sizes else { return Vec::new() };
     let (largest, growth) = (sizes.len() - 1, max as f64 / previous as f64);
     let verdicts = report.rows().iter().filter_map(|row| {
         let (base, is_minimum, target) = match row.metric {
             Metric::Rate if row.subject.starts_with(rounds::GETS) => (0, true, READS_TARGET),
-            Metric::Memory | Metric::StartTime => (largest - 1, false, growth),
+            Metric::Memory | Metric::DiskSpace | Metric::StartTime => (largest - 1, false, growth),
             _ => return None,
         };
         let ratio = row.ratio(largest, base)?;

@@ -6,6 +6,7 @@ use std::num::NonZeroUsize;
 use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
 use base64::Engine;
@@ -32,6 +33,7 @@ const THREADS_VARIABLE: &str = "CONCLAVE_NODE_WORKER_THREADS";
 const THREADS_KEY: &str = "worker_threads";
 /// The highest value of the `versions-per-secret` quota.
 const MAX_VERSIONS: u64 = 1_000;
+const CHECKPOINT_POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 #[derive(Debug)]
 pub(crate) struct Conclave {
@@ -150,6 +152,31 @@ impl Conclave {
     pub(super) async fn leader(&self) -> Result<usize> {
         let leader = self.cluster.leader(None).await?;
         self.cluster.ids()?.iter().position(|id| *id == leader).context("the leader is not one of the nodes")
+    }
+
+    /// Waits until every node has written a checkpoint, and repeats that until `minimum` has passed.
+    pub(crate) async fn checkpoint_cycles(&self, minimum: Duration) -> Result<()> {
+        let began = Instant::now();
+        let mut cycle_start: Option<Vec<u64>> = None;
+        loop {
+            let nodes = self.cluster.status(None).await?.unwrap_or_default();
+            let current: Vec<u64> = nodes.iter().filter_map(|node| Some(node.facts.as_ref()?.checkpoint)).collect();
+            let is_later = |start: &Vec<u64>| start.iter().zip(&current).all(|(before, now)| now > before);
+            if current.len() == NODES && cycle_start.as_ref().is_none_or(is_later) {
+                let has_ended = cycle_start.replace(current).is_some();
+                if has_ended && began.elapsed() >= minimum {
+                    return Ok(());
+                }
+            }
+            tokio::time::sleep(CHECKPOINT_POLL_INTERVAL).await;
+        }
+    }
+
+    /// Creates a backup, and discards it.
+    pub(crate) async fn back_up(&self) -> Result<()> {
+        let directory = tempfile::tempdir()?;
+        let command = self.cluster.conclave(["backup", "create", "--to"]).args([directory.path()]);
+        tokio::task::spawn_blocking(move || command.run()?.success().map(drop)).await?
     }
 
     pub(crate) fn pids(&self) -> Result<Vec<u32>> {
