@@ -47,6 +47,7 @@ pub use record::{
 pub use replication::copies::{Parcel, ParcelError};
 pub use search::caller::{caller_attribute_key, is_named_caller};
 pub use search::query::{Attribute, LocatedRecord, Page, RecordPosition, Search};
+pub use store::past::{Past, write_past};
 pub use store::run::Head;
 pub use trail::before_rejoin::FormerTrail;
 pub use trail::memory::MemoryTrail;

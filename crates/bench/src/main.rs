@@ -2,7 +2,7 @@
 //!
 //! `cargo xtask bench` builds this binary and the server, installs the tools that a benchmark needs, and runs it.
 
-mod audit_lookup;
+mod aged;
 mod backup;
 mod budget;
 mod failover;
@@ -24,7 +24,7 @@ use tokio::runtime::Runtime;
 #[command(name = "bench")]
 enum Benchmark {
     // Each subcommand takes its help text from its `Args`. A doc comment here would replace that text.
-    Audit(audit_lookup::Args),
+    Aged(aged::Args),
     Backup(backup::Args),
     Budget(budget::Args),
     Failover(failover::Args),
@@ -38,7 +38,7 @@ enum Benchmark {
 
 fn main() -> Result<()> {
     match Benchmark::parse() {
-        Benchmark::Audit(args) => audit_lookup::run(args),
+        Benchmark::Aged(args) => aged::run(&args),
         Benchmark::Backup(args) => run_until_interrupted(backup::run(&args)),
         Benchmark::Budget(args) => run_until_interrupted(budget::run(&args)),
         Benchmark::Failover(args) => run_until_interrupted(failover::run(&args)),

@@ -8,6 +8,7 @@ pub(crate) mod files;
 pub(crate) mod head_file;
 pub(crate) mod index_terms;
 pub(crate) mod keys;
+pub(crate) mod past;
 pub(crate) mod replay;
 pub(crate) mod run;
 pub(crate) mod salvage;

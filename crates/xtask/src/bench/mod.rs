@@ -40,8 +40,8 @@ pub(crate) struct BenchArgs {
     ///
     /// Worst cases: `routes` (the longest CPU time without a yield, and the peak allocation, of every route).
     ///
-    /// Audit: `audit` (lookups in a long audit trail) and `audit-cost` (the standard load, against a build without the
-    /// audit trail).
+    /// Audit: `aged` (every operation that touches the audit trail, on an old cluster) and `audit-cost` (the standard
+    /// load, against a build without the audit trail).
     ///
     /// Reads: `sessions` (with a session token), `monitoring` (with metrics and alarms), `policies` (by a user with
     /// policies) and `crypto` (with a customer managed key, plus raw encryption speed).
@@ -89,7 +89,7 @@ fn routes(options: &Options) -> Result<()> {
 /// the load generator interprets the first argument itself.
 fn subcommand_of(name: &str) -> (&str, Option<&'static [&'static str]>) {
     match name {
-        "audit" | "backup" | "budget" | "failover" | "growth" | "network" | "stored" | "watch" => (name, Some(&[])),
+        "aged" | "backup" | "budget" | "failover" | "growth" | "network" | "stored" | "watch" => (name, Some(&[])),
         "audit-cost" => ("load", Some(&[rivals::WITHOUT_ETCD, rivals::WITHOUT_VAULT])),
         "crypto" => ("reads", Some(&["--of", "keys"])),
         "policies" => ("reads", Some(&["--of", "policies"])),
@@ -100,8 +100,6 @@ fn subcommand_of(name: &str) -> (&str, Option<&'static [&'static str]>) {
 /// Builds or installs what the benchmark `name` needs, and passes it to `step`.
 fn prepare(name: &str, mut step: Step, options: &Options) -> Result<Step> {
     match name {
-        // This benchmark starts no server.
-        "audit" => return on_disk(step),
         "audit-cost" => {
             step = step.args([OsString::from("--against"), binaries::server_without_audit(options)?.into()])
         }
