@@ -11,8 +11,10 @@ mod export;
 mod format;
 mod import;
 mod names;
+mod omitted;
 
 pub use export::{Export, ExportSource};
 pub use format::{BackupFile, Chunk, FileError, MAX_FILE_BYTES, Position, Segment, Series};
-pub use import::{Inventory, RestoredTrail};
+pub use import::{ImportError, Inventory, RestoredTrail};
 pub use names::{ManifestName, obsolete};
+pub use omitted::{Omission, RESTORE_ACTION};

@@ -45,8 +45,6 @@ pub struct Export {
     series: Series,
     /// The most recently returned segment, held until it is stored.
     pending: Option<Listed>,
-    /// Number of the last retained file that was searched.
-    retained_file: u64,
     faults: Vec<String>,
 }
 
@@ -63,7 +61,7 @@ impl Export {
     pub fn new(source: ExportSource, mut series: Series) -> Self {
         series.renew_keys(source.cluster_term);
         series.content.days = source.days;
-        Self { source, series, pending: None, retained_file: 0, faults: Vec::new() }
+        Self { source, series, pending: None, faults: Vec::new() }
     }
 
     /// Reads records and returns the next segment to store, or `None` if the remaining records belong in the manifest.
@@ -95,6 +93,11 @@ impl Export {
             self.series.content.segments.push(listed);
             self.series.content.tail = Chunk::default();
         }
+    }
+
+    /// Returns whether all records have been read.
+    pub fn has_read_all(&self) -> bool {
+        self.next_node().is_none() && self.series.skipped.is_empty()
     }
 
     /// Returns the series, and a description of each part of the trail that could not be copied.
@@ -157,14 +160,15 @@ impl Export {
     /// and copies those records.
     fn add_retained(&mut self, store: &Store) -> io::Result<()> {
         let retained = store.retained();
-        let Some(file) = retained.files().find(|file| file.number > self.retained_file) else {
+        let Some(file) = retained.files().find(|file| file.number > self.series.retained_file) else {
             // The skipped records may be in a file that could not be opened.
             let unreadable = store.archive.unreadable().into_iter().chain(retained.damaged.iter().cloned());
             self.faults.extend(unreadable.map(|name| format!("the file {name} cannot be read")));
             self.series.skipped.clear();
+            self.series.retained_file = 0;
             return Ok(());
         };
-        self.retained_file = file.number;
+        self.series.retained_file = file.number;
         let all = match retained.read(&store.terms.barrier, file.number) {
             Err(error) if is_damage(&error) => {
                 self.faults.push(format!("retained file {} is damaged", file.number));

@@ -13,6 +13,7 @@ use prost::Message;
 use types::{ClusterId, Timestamp};
 
 use super::names::{ManifestName, segment_name};
+use super::omitted::Inherited;
 
 /// Maximum file size accepted on read.
 pub const MAX_FILE_BYTES: u64 = 64 << 20;
@@ -45,6 +46,10 @@ pub struct Segment {
     pub bytes: u64,
     /// The time after which retention may delete the segment.
     pub expires: Timestamp,
+    /// The time of the latest record.
+    pub latest: Timestamp,
+    /// The series that wrote the segment.
+    series: u64,
 }
 
 /// A file that cannot be decrypted or decoded.
@@ -94,6 +99,12 @@ pub(super) struct Content {
     /// The retention period of the node that wrote the manifest.
     #[prost(uint32, tag = "4")]
     pub(super) days: u32,
+    /// The segments that a restore omitted, oldest first.
+    #[prost(message, repeated, tag = "5")]
+    pub(super) inherited: Vec<Inherited>,
+    /// The name of the manifest that this restore read, or an empty string.
+    #[prost(string, tag = "6")]
+    pub(super) inherited_from: String,
 }
 
 #[derive(Clone, Copy, PartialEq, Message)]
@@ -118,12 +129,14 @@ pub(super) struct End {
 /// An incremental copy of the audit trail, as described by one manifest.
 pub struct Series {
     pub(super) id: u64,
-    keys: Barrier,
+    pub(super) keys: Barrier,
     /// The cluster's barrier term when the newest of `keys` was generated.
     term: u32,
     pub(super) content: Content,
     /// Ranges `(node, first, last)` that were absent from their chains, and have yet to be looked up in retained files.
     pub(super) skipped: Vec<(u64, u64, u64)>,
+    /// Number of the last retained file in which they were looked up.
+    pub(super) retained_file: u64,
     at: Timestamp,
 }
 
@@ -132,7 +145,7 @@ impl Series {
     pub fn new(cluster: &Barrier) -> Self {
         let (id, keys) = (u64::from_le_bytes(key_service::random()), cluster.create_local());
         let (content, skipped) = (Content::default(), Vec::new());
-        Self { id, keys, term: cluster.active_term(), content, skipped, at: Timestamp::ZERO }
+        Self { id, keys, term: cluster.active_term(), content, skipped, retained_file: 0, at: Timestamp::ZERO }
     }
 
     /// Decrypts a manifest.
@@ -149,7 +162,7 @@ impl Series {
         let content = keys.open(SealedKind::AuditTable, binding.as_bytes(), content)?;
         let content = Content::decode(content.as_slice()).map_err(|_| FileError::Malformed)?;
         let at = Timestamp::from_millis(name.at_ms);
-        Ok(Self { id: name.series, keys, term: name.term, content, skipped: Vec::new(), at })
+        Ok(Self { id: name.series, keys, term: name.term, content, skipped: Vec::new(), retained_file: 0, at })
     }
 
     /// Encrypts the manifest under the newest term of `cluster`. No terms may be added to `cluster` during the call.
@@ -164,19 +177,22 @@ impl Series {
         (manifest, BackupFile { name, bytes: bytes.into() })
     }
 
-    /// Returns the segments, oldest first.
+    /// Returns the series' own segments, oldest first.
     pub fn segments(&self) -> impl Iterator<Item = Segment> {
-        self.content.segments.iter().map(|listed| Segment {
-            name: segment_name(self.cluster(), self.id, listed.id),
-            bytes: listed.bytes,
-            expires: Timestamp::from_millis(listed.latest_ms).plus_days(self.content.days),
-        })
+        self.content.segments.iter().map(|listed| self.segment(self.id, listed))
+    }
+
+    /// Returns the inherited segments, followed by the series' own.
+    pub fn all_segments(&self) -> impl Iterator<Item = Segment> {
+        self.inherited_segments().chain(self.segments())
     }
 
     /// Decrypts and decodes a segment.
     pub fn open_segment(&self, segment: &Segment, file: &[u8]) -> Result<Chunk, FileError> {
         let sealed = file.strip_prefix(SEGMENT_MAGIC).ok_or(FileError::Malformed)?;
-        let chunk = self.keys.open(SealedKind::AuditBlock, segment.name.as_bytes(), sealed)?;
+        let chunk = self.with_keys_of(segment.series, |keys| {
+            keys.open(SealedKind::AuditBlock, segment.name.as_bytes(), sealed)
+        })??;
         Chunk::decode(chunk.as_slice()).map_err(|_| FileError::Malformed)
     }
 
@@ -195,10 +211,26 @@ impl Series {
         self.content.days
     }
 
-    /// Drops leading segments whose records have all expired.
-    pub fn expire(&mut self, now: Timestamp) {
+    /// Drops leading and inherited segments whose records have all expired. Returns the inherited ones, which
+    /// [`obsolete`](super::obsolete) does not find.
+    pub fn expire(&mut self, now: Timestamp) -> Vec<Segment> {
         let expired = self.segments().take_while(|segment| segment.expires < now).count();
         self.content.segments.drain(..expired);
+        self.drop_inherited(|segment| segment.expires < now)
+    }
+
+    pub(super) fn segment(&self, series: u64, listed: &Listed) -> Segment {
+        let name = segment_name(self.cluster(), series, listed.id);
+        let latest = Timestamp::from_millis(listed.latest_ms);
+        Segment { name, bytes: listed.bytes, expires: latest.plus_days(self.content.days), latest, series }
+    }
+
+    /// Calls `apply` with the keys of this series, or of one whose segments it has inherited.
+    pub(super) fn with_keys_of<T>(&self, series: u64, apply: impl FnOnce(&Barrier) -> T) -> Result<T, FileError> {
+        match self.content.inherited.iter().find(|part| part.series == series) {
+            Some(part) => Ok(apply(&self.keys.open_local(&series.to_le_bytes(), &part.keys)?)),
+            None => Ok(apply(&self.keys)),
+        }
     }
 
     pub(super) const fn cluster(&self) -> ClusterId {

@@ -8,22 +8,32 @@ use std::sync::Arc;
 use key_service::Barrier;
 use types::{NodeId, Timestamp};
 
-use super::format::{Chunk, FileError};
+use super::format::{Chunk, FileError, PackedRun};
 use crate::record::Record;
 use crate::replication::compressed_run::Packed;
-use crate::replication::copies::CopiedRun;
+use crate::replication::copies::rest_of;
 use crate::retention::retained::Records;
-use crate::store::catalog::{Catalog, Slot};
-use crate::store::files::{Archived, Store, append_durably};
+use crate::store::catalog::Catalog;
+use crate::store::files::{Store, append_durably};
 use crate::store::replay::ReplayMode;
-use crate::store::run::{Head, Run, push_record};
+use crate::store::run::{Damaged, Head, Run, push_record};
 use crate::verify::chain::Anchor;
 use crate::verify::gaps::MissingRange;
 
 /// Segment size of the restored log.
 const LOG_SEGMENT_BYTES: u64 = 1 << 20;
-/// Number of log records that triggers archiving: about one full archive file.
-const ARCHIVE_RECORDS: u64 = 100_000;
+/// Uncompressed size of the records in one archive file.
+const ARCHIVE_BYTES: usize = 48 << 20;
+
+/// A chunk that could not be imported completely.
+#[derive(Debug, thiserror::Error)]
+pub enum ImportError {
+    /// The import can continue after [`Inventory::skip`].
+    #[error(transparent)]
+    File(#[from] FileError),
+    #[error(transparent)]
+    Write(#[from] io::Error),
+}
 
 /// The records that a restore recovers.
 #[derive(Debug, Default)]
@@ -36,25 +46,50 @@ pub struct Inventory {
 }
 
 impl Inventory {
-    /// Decodes the next chunk and counts its records.
-    ///
-    /// # Errors
-    /// Fails if the chunk is malformed, and leaves the inventory unchanged.
-    pub fn add(&mut self, chunk: &Chunk) -> Result<(), FileError> {
-        let (runs, retained) = (runs(chunk)?, retained(chunk)?);
-        runs.iter().try_for_each(|run| run.unpack().map(drop)).map_err(|_| FileError::Malformed)?;
-        self.records += retained.iter().map(|records| records.iter().count() as u64).sum::<u64>();
-        for Packed { facts, before, .. } in runs {
-            let previous = self.spans.get(&facts.node).map(|(_, last)| *last);
-            let may_lack_start = self.has_skipped && !before.begins_chain();
-            if previous.map_or(may_lack_start, |last| last < before.sequence) {
-                let first = previous.unwrap_or(0) + 1;
-                self.holes.push(MissingRange { node: facts.node, first, last: Some(before.sequence) });
+    /// Decodes the next chunk, counts its records, and adds them to `trail` if there is one.
+    pub fn add(&mut self, chunk: &Chunk, mut trail: Option<&mut RestoredTrail>) -> Result<(), ImportError> {
+        for packed in &chunk.runs {
+            let Some(run) = self.new_records(packed).map_err(|_| FileError::Malformed)? else { continue };
+            self.count(&run);
+            if let Some(trail) = &mut trail {
+                trail.add(run)?;
             }
-            self.spans.entry(facts.node).or_insert((facts.first, 0)).1 = facts.last();
-            self.records += facts.count;
+        }
+        for body in &chunk.retained {
+            let records = Records::decompress(body).map_err(|_| FileError::Malformed)?;
+            self.records += records.iter().count() as u64;
+            if let Some(trail) = &trail {
+                trail.store.retained.write().write(&trail.store.terms.barrier, &records)?;
+            }
         }
         Ok(())
+    }
+
+    /// Unpacks a run without the records that were already added. A series repeats inherited records if the cluster
+    /// has recovered them from an old disk.
+    fn new_records(&self, packed: &PackedRun) -> Result<Option<Run>, Damaged> {
+        let node = NodeId(packed.node);
+        let run = Packed::read(node, packed.first, packed.packed.clone())?.unpack()?;
+        match self.spans.get(&node) {
+            Some(&(_, last)) if last >= run.facts.last() => Ok(None),
+            Some(&(_, last)) if last >= run.facts.first => {
+                let (before, rest) = rest_of(&run, last);
+                Run::parse(node, last + 1, Run::bytes_of(before, rest)).map(Some)
+            }
+            _ => Ok(Some(run)),
+        }
+    }
+
+    fn count(&mut self, run: &Run) {
+        let (facts, before) = (run.facts, run.before());
+        let previous = self.spans.get(&facts.node).map(|(_, last)| *last);
+        let may_lack_start = self.has_skipped && !before.begins_chain();
+        if previous.map_or(may_lack_start, |last| last < before.sequence) {
+            let first = previous.unwrap_or(0) + 1;
+            self.holes.push(MissingRange { node: facts.node, first, last: Some(before.sequence) });
+        }
+        self.spans.entry(facts.node).or_insert((facts.first, 0)).1 = facts.last();
+        self.records += facts.count;
     }
 
     /// Records that the next segment was skipped.
@@ -91,7 +126,8 @@ pub struct RestoredTrail {
     node: NodeId,
     store: Store,
     catalog: Catalog,
-    unarchived: u64,
+    unarchived: Vec<Run>,
+    unarchived_bytes: usize,
 }
 
 impl RestoredTrail {
@@ -99,24 +135,7 @@ impl RestoredTrail {
     pub fn create(dir: &Path, node: NodeId, cluster: Arc<Barrier>) -> io::Result<Self> {
         let catalog = Catalog::default();
         let (store, _) = Store::open(dir, node, cluster, LOG_SEGMENT_BYTES, &catalog, ReplayMode::Full)?;
-        Ok(Self { node, store, catalog, unarchived: 0 })
-    }
-
-    /// Adds the records of the next chunk.
-    ///
-    /// # Errors
-    /// Fails if the chunk is malformed or contains records of this node, or if a write fails.
-    pub fn add(&mut self, chunk: &Chunk) -> io::Result<()> {
-        let runs = runs(chunk).map_err(io::Error::other)?;
-        if runs.iter().any(|run| run.facts.node == self.node) {
-            return Err(io::Error::other(format!("the backup already contains audit records from node {}", self.node)));
-        }
-        self.append(runs.into_iter().map(CopiedRun::Packed))?;
-        for records in retained(chunk).map_err(io::Error::other)? {
-            let mut files = self.store.retained.write();
-            files.write(&self.store.terms.barrier, &records)?;
-        }
-        if self.unarchived >= ARCHIVE_RECORDS { self.archive() } else { Ok(()) }
+        Ok(Self { node, store, catalog, unarchived: Vec::new(), unarchived_bytes: 0 })
     }
 
     /// Starts the node's own chain with `records` and makes everything durable.
@@ -125,37 +144,22 @@ impl RestoredTrail {
         let mut frames = Vec::new();
         records.iter().for_each(|record| push_record(&mut frames, record));
         let runs = Run::from_frames(self.node, Head::new_chain(now, None), &frames);
-        self.append(runs.into_iter().map(|(run, after)| CopiedRun::Run(run, after)))
+        let entries =
+            (self.store.next()..).zip(runs).map(|(index, (run, _))| run.entry(&self.store.terms.barrier, index));
+        append_durably(&self.store.log, entries.collect())
     }
 
-    fn append(&mut self, runs: impl Iterator<Item = CopiedRun>) -> io::Result<()> {
-        let mut entries = Vec::new();
-        for (index, run) in (self.store.next()..).zip(runs) {
-            entries.push(run.entry(&self.store.terms.barrier, index));
-            self.catalog.add(Slot::Entry(index), run.facts(), run.after());
-            self.unarchived += run.facts().count;
+    fn add(&mut self, run: Run) -> io::Result<()> {
+        if run.facts.node == self.node {
+            return Err(io::Error::other(format!("the backup already contains audit records from node {}", self.node)));
         }
-        append_durably(&self.store.log, entries)
+        self.unarchived_bytes += run.bytes().len();
+        self.unarchived.push(run);
+        if self.unarchived_bytes >= ARCHIVE_BYTES { self.archive() } else { Ok(()) }
     }
 
     fn archive(&mut self) -> io::Result<()> {
-        self.unarchived = 0;
-        loop {
-            match self.store.archive(self.node, &self.catalog, self.store.next())? {
-                Archived::Nothing => return Ok(()),
-                Archived::Entries => {}
-                Archived::Damaged(_) => return Err(io::Error::other("restored audit records cannot be read back")),
-            }
-        }
+        self.unarchived_bytes = 0;
+        self.store.archive_runs(&self.catalog, self.unarchived.drain(..))
     }
-}
-
-fn runs(chunk: &Chunk) -> Result<Vec<Packed>, FileError> {
-    let runs = chunk.runs.iter().map(|run| Packed::read(NodeId(run.node), run.first, run.packed.clone()));
-    runs.collect::<Result<_, _>>().map_err(|_| FileError::Malformed)
-}
-
-fn retained(chunk: &Chunk) -> Result<Vec<Records>, FileError> {
-    let bodies = chunk.retained.iter().map(|body| Records::decompress(body));
-    bodies.collect::<Result<_, _>>().map_err(|_| FileError::Malformed)
 }

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-use types::ClusterId;
+use types::{ClusterId, Timestamp};
 
 use super::format::{Position, Series};
 
@@ -38,6 +38,10 @@ impl ManifestName {
         self.epoch == epoch && self.lineage == short(lineage)
     }
 
+    pub const fn describes(&self, series: &Series) -> bool {
+        self.series == series.id
+    }
+
     pub const fn epoch(&self) -> u64 {
         self.epoch
     }
@@ -52,7 +56,7 @@ impl ManifestName {
         Self { cluster: short(cluster.0), epoch, index, at_ms: at.as_millis(), lineage: short(lineage), term, series }
     }
 
-    fn parse(text: &str) -> Option<Self> {
+    pub(super) fn parse(text: &str) -> Option<Self> {
         let parts: Vec<&str> = text.strip_suffix(MANIFEST)?.split('-').collect();
         let [cluster, series, epoch, lineage, index, term, at_ms] = parts[..] else { return None };
         let name = Self {
@@ -96,18 +100,25 @@ const fn short([a, b, c, d, ..]: [u8; 16]) -> u32 {
 /// The newest manifests of each barrier term are kept, because the keys in an older backup cannot decrypt a manifest
 /// from a later term. These manifests are deleted once they precede `oldest_backup`, the log index of the oldest
 /// retained backup.
+///
+/// The series of an earlier epoch may hold the only copy of records that a restore omitted. It is therefore kept until
+/// all of them have expired at `now`, even if `current` could not inherit them.
 pub fn obsolete(
     files: &BTreeMap<String, u64>,
     current: &Series,
     newest: ManifestName,
     oldest_backup: Option<u64>,
+    now: Option<Timestamp>,
 ) -> Vec<String> {
     let cluster = current.cluster();
     let mut retained = BTreeMap::from([((newest.epoch, newest.lineage, newest.term), 1)]);
     let (mut needed, mut obsolete) = (BTreeSet::new(), Vec::new());
     for name in ManifestName::all_in(files.keys(), cluster).into_iter().filter(|name| *name != newest) {
         let count = retained.entry((name.epoch, name.lineage, name.term)).or_insert(0);
-        if name > newest || *count < SPARE_MANIFESTS && oldest_backup.is_none_or(|oldest| name.index >= oldest) {
+        let has_backup = oldest_backup.is_none_or(|oldest| name.index >= oldest);
+        let has_expired = now.is_some_and(|now| Timestamp::from_millis(name.at_ms).plus_days(current.days()) < now);
+        let may_hold_omitted = name.epoch < newest.epoch && !has_expired;
+        if name > newest || *count < SPARE_MANIFESTS && (has_backup || may_hold_omitted) {
             *count += 1;
             needed.insert(name.series);
         } else {
@@ -115,10 +126,9 @@ pub fn obsolete(
         }
     }
     obsolete.reverse();
-    let listed: BTreeSet<String> = current.segments().map(|segment| segment.name).collect();
+    let listed: BTreeSet<String> = current.all_segments().map(|segment| segment.name).collect();
     let is_unused = |file: &&String| match series_of_segment(file, cluster) {
-        Some(series) if series == newest.series => !listed.contains(*file),
-        Some(series) => !needed.contains(&series),
+        Some(series) => !listed.contains(*file) && (series == newest.series || !needed.contains(&series)),
         None => false,
     };
     obsolete.extend(files.keys().filter(is_unused).cloned());
@@ -128,7 +138,6 @@ pub fn obsolete(
 #[cfg(test)]
 mod tests {
     use key_service::Barrier;
-    use types::Timestamp;
 
     use super::*;
 
@@ -155,6 +164,6 @@ mod tests {
         let segments = BTreeSet::from([segment_name(CLUSTER, 1, 1), segment_name(CLUSTER, current.id, 5)]);
         let deleted: Vec<String> = manifests.into_iter().chain(segments).collect();
         let files = retained.iter().chain(&deleted).map(|file| (file.clone(), 0)).collect();
-        assert_eq!(obsolete(&files, &current, own(43, 3), Some(10)), deleted);
+        assert_eq!(obsolete(&files, &current, own(43, 3), Some(10), None), deleted);
     }
 }

@@ -254,7 +254,7 @@ pub(crate) fn read_after(
 }
 
 /// Returns the frames of a run after `sequence`, and the chain head before them.
-fn rest_of(run: &Run, sequence: u64) -> (Head, &[u8]) {
+pub(crate) fn rest_of(run: &Run, sequence: u64) -> (Head, &[u8]) {
     let (mut head, mut skipped) = (run.before(), 0);
     for frame in frames(run.frame_bytes()) {
         if head.sequence >= sequence {

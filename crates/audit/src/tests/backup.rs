@@ -32,8 +32,7 @@ pub(super) fn restore(lost: &TrailFixture, chunks: &[Chunk], anchors: &[Anchor])
     let mut inventory = Inventory::default();
     let mut trail = RestoredTrail::create(&home.audit(), home.node, Arc::clone(&home.cluster)).unwrap();
     for chunk in chunks {
-        inventory.add(chunk).unwrap();
-        trail.add(chunk).unwrap();
+        inventory.add(chunk, Some(&mut trail)).unwrap();
     }
     let template = Record::new((home.now)(), Kind::Service, String::new());
     trail.finish(&MissingRange::records(&inventory.missing(anchors, [lost.node]), &template), (home.now)()).unwrap();
@@ -85,6 +84,22 @@ async fn restore_reports_exactly_the_gap_on_every_node() {
     joining.import_parcels(&parcels).unwrap().durable().await.unwrap();
     assert_eq!(found(&joining, &reads()).await[0], read(710));
     assert_eq!(faults(&joining, &anchors), [(home.node, backed_up.head.sequence + 2, true)]);
+}
+
+#[tokio::test]
+async fn overlapping_chunks_are_imported_once() {
+    let home = TrailFixture::new();
+    let trail = home.open();
+    let mut chunks = Vec::new();
+    for times in [0..5, 5..5, 5..9] {
+        add(&trail, times.map(read)).await;
+        chunks.extend(back_up(&home, &trail).await);
+    }
+    let anchors = [anchor(&trail)];
+    let restored = restore(&home, &chunks, &anchors);
+    let restored = restored.open();
+    assert_eq!(found(&restored, &reads()).await, found(&trail, &reads()).await);
+    assert_eq!(faults(&restored, &anchors), [(home.node, anchors[0].head.sequence + 1, true)]);
 }
 
 #[tokio::test]

@@ -2,6 +2,7 @@
 
 use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
+use std::time::Duration;
 
 use clap::Args;
 use key_service::pkcs11::Token;
@@ -11,7 +12,7 @@ use zeroize::Zeroizing;
 
 use super::backup::store::StoreArgs;
 use super::seal::args::{AttendedArgs, TokenArgs};
-use crate::parser::values::parse_timestamp;
+use crate::parser::values::{parse_duration, parse_timestamp};
 use crate::prompt::{self, ShareReader};
 
 /// Configuration directory of the packaged system service.
@@ -32,6 +33,10 @@ pub struct RestoreArgs {
     /// History to continue if the backups have forked. `conclave backup list` shows the IDs.
     #[arg(long, value_name = "ID")]
     pub history: Option<String>,
+    /// Restore only the audit records from this period before the newest backup, such as 1h, to finish sooner. Older
+    /// records stay in the backup destination until they expire [default: all records].
+    #[arg(long, value_name = "AGE", value_parser = parse_duration, conflicts_with = "as_new_cluster")]
+    pub audit_since: Option<Duration>,
     /// Keyfile that unsealed the cluster at the time of the backup. It is copied to the node, except for a clone.
     #[arg(long, value_name = "FILE")]
     pub keyfile: Option<PathBuf>,

@@ -164,7 +164,7 @@ pub fn warn(text: &str) {
 }
 
 /// Prints an informational message to stderr, keeping it out of the command's output.
-pub(crate) fn note(text: &str) {
+pub fn note(text: &str) {
     print_to_stderr("", text);
 }
 

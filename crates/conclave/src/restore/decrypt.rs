@@ -47,7 +47,7 @@ impl DecryptedBackup {
 
 /// The backups whose states a restore merges.
 pub(super) struct RestoreInputs {
-    /// Empty until the audit files have been read with these keys.
+    /// Empty until the audit manifest has been read with these keys.
     pub(super) audit: Arc<AuditRestore>,
     /// The requested backup.
     pub(super) chosen: DecryptedBackup,

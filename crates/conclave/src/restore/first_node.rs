@@ -18,6 +18,7 @@ use server::SystemClock;
 use state::{Authority, AuthorityRole, Level, Lineage, RestoreParams, SigningKeys, State};
 use types::{ClusterId, NodeId};
 
+use super::audit_report::AuditReport;
 use super::audit_trail::AuditRestore;
 use super::client_cas::{ClientCas, has_rotated_server_ca};
 use super::decrypt::RestoreInputs;
@@ -45,12 +46,13 @@ pub(super) struct RestoredCluster {
     _keyfile_dir: Option<ScratchDir>,
 }
 
-/// The ID and paths of the node that was written.
+/// The ID, paths and audit trail of the node that was written.
 #[derive(Debug)]
 pub(super) struct RestoredNode {
     pub(super) node: NodeId,
     pub(super) config: PathBuf,
     pub(super) data_dir: PathBuf,
+    pub(super) audit: AuditReport,
 }
 
 impl RestoredCluster {
@@ -217,10 +219,10 @@ impl RestoredCluster {
             external: &external,
         };
         let region = files.regions.first().context("the cluster has no region")?;
-        self.audit.write(data_dir, node, &self.barrier, &self.state, region)?;
+        let audit = self.audit.write(data_dir, node, &self.barrier, &self.state, region)?;
         write_restored(&options, &files)?;
         directories::Owner::of(data_dir).take_keys(&external);
-        Ok(RestoredNode { node, config: dir.join("conclave.toml"), data_dir: data_dir.to_owned() })
+        Ok(RestoredNode { node, config: dir.join("conclave.toml"), data_dir: data_dir.to_owned(), audit })
     }
 
     /// Issues the peer port and client port certificates.

@@ -3,12 +3,13 @@
 //! A restore has these steps:
 //! 1. Find the requested backup and any newer ones.
 //! 2. Decrypt their states. Secrets come from the requested backup, and revocations from the newest.
-//! 3. Read the audit trail from the files next to the backups, and identify its gaps.
+//! 3. Select the audit files next to the backups.
 //! 4. Summarize what is and is not restored, and apply `--revoke-credentials`.
 //! 5. Determine the client CAs to trust.
 //! 6. Check that no member of the old cluster is still serving, except for a drill or a clone.
-//! 7. Write the first node of the next epoch to its configuration and data directories.
+//! 7. Write the first node of the next epoch to its configuration and data directories, and import the audit files.
 
+mod audit_report;
 mod audit_trail;
 mod client_cas;
 mod decrypt;
@@ -33,6 +34,7 @@ use consensus::Clock;
 use serde_json::json;
 use server::SystemClock;
 use state::{SigningKeys, State};
+use types::Timestamp;
 
 use self::audit_trail::AuditRestore;
 use self::client_cas::ClientCas;
@@ -53,11 +55,8 @@ pub(crate) fn run(args: &RestoreArgs, output: Output) -> anyhow::Result<()> {
 async fn restore(args: &RestoreArgs, output: Output) -> anyhow::Result<()> {
     let now = SystemClock.now();
     let sources = selection::choose(args).await?;
-    let progress = Progress::start();
-    let mut states = Box::pin(decrypt::open(&sources, args, &progress)).await?;
-    progress.phase("reading the audit trail");
-    let audit_destination = sources.audit_destination(&states.newest().header).await;
-    states.audit = Box::pin(AuditRestore::read(&audit_destination, &states, args, now)).await?.into();
+    let states = Box::pin(read_inputs(&sources, args, now)).await?;
+    states.audit.announce(args);
     let mut state = merged_state(&states)?;
     if !args.regions.is_empty() {
         state.override_regions(cli::operator::regions(&args.regions)?);
@@ -69,19 +68,33 @@ async fn restore(args: &RestoreArgs, output: Output) -> anyhow::Result<()> {
     if args.rehearse {
         // The rehearsal uses its own CA, but must still fail if a real restore would.
         ClientCas::find(args, &state)?;
-        drop(progress);
         states.passed_over.iter().for_each(|reason| warn(&format!("skipped {reason}")));
         return Box::pin(rehearsal::run(args, &states, &state, output)).await;
     }
     if args.check {
         summary.blockers = Box::pin(prepare(args, &sources, &states, state)).await?.blockers;
-        drop(progress);
+        summary.audit = Some(states.audit.check()?);
         return output.print(&summary.json(), |out| summary.write(out));
     }
-    progress.phase("writing the node");
+    let progress = Progress::start();
+    // The import of audit files prints its own progress.
+    if states.audit.bytes() == 0 {
+        progress.phase("writing the node");
+    }
     let (restored, created, silent) = Box::pin(restore_node(args, &sources, &states, state)).await?;
     drop(progress);
+    summary.audit = Some(created.audit.clone());
     print_result(args, &summary, &restored, &created, &silent, output)
+}
+
+/// Decrypts the backups and the audit manifest.
+async fn read_inputs(sources: &Sources, args: &RestoreArgs, now: Timestamp) -> anyhow::Result<RestoreInputs> {
+    let progress = Progress::start();
+    let mut states = Box::pin(decrypt::open(sources, args, &progress)).await?;
+    progress.phase("reading the audit manifest");
+    let destination = sources.audit_destination(&states.newest().header).await;
+    states.audit = Box::pin(AuditRestore::plan(&destination, &states, args, now)).await?.into();
+    Ok(states)
 }
 
 /// Writes the node. Also returns the addresses of the old members that did not respond.
@@ -125,7 +138,7 @@ async fn prepare(
         (RestoredCluster::next_epoch(states, state, last, clients, args)?, silent)
     };
     restored.check(args)?;
-    let directories = first_node::check_directories(args);
+    let directories = first_node::check_directories(args).and_then(|()| states.audit.check_space(&args.data_dir));
     if args.specifies_node() {
         let silent = silent?;
         return directories.map(|()| Prepared { restored, silent, blockers: Vec::new() });

@@ -41,6 +41,7 @@ pub(super) async fn run(
     output: Output,
 ) -> anyhow::Result<()> {
     let started = Instant::now();
+    let audit = states.audit.check()?;
     let directory = ScratchDir::new("conclave-rehearsal-")?;
     let authority = CertificateAuthority::create("conclave rehearsal", SystemTime::now())?;
     let clients = ClientCas { trusted: authority.to_pem().0.to_owned(), authority: None, of_nodes: None };
@@ -64,6 +65,7 @@ pub(super) async fn run(
         "read": name.is_some(),
         "restored_in_seconds": restored.as_secs_f64(),
         "seconds": seconds,
+        "audit": audit.json(),
     });
     output.print(&json, |out| {
         let secrets = counted(secrets, "secret");

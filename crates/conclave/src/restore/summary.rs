@@ -1,7 +1,6 @@
 //! The restore summary, which tells the operator what is restored and what is lost.
 
 use std::io::{self, Write};
-use std::sync::Arc;
 
 use backup_store::BackupName;
 use cli::RestoreArgs;
@@ -11,7 +10,7 @@ use state::{Classification, InClone, RevocationCounts, SecretMaterial, State};
 use types::Timestamp;
 use types::format::counted;
 
-use super::audit_trail::AuditRestore;
+use super::audit_report::AuditReport;
 use super::decrypt::RestoreInputs;
 use super::revocation::Revoked;
 
@@ -40,7 +39,8 @@ pub(super) struct Summary {
     ended: Option<(Timestamp, RevocationCounts)>,
     rotations: usize,
     deletions: usize,
-    audit: Option<Arc<AuditRestore>>,
+    /// Present once the audit files have been read.
+    pub(super) audit: Option<AuditReport>,
     revives: bool,
     is_drill: bool,
     /// For a clone, the material that it shares with the original cluster.
@@ -78,7 +78,7 @@ impl Summary {
             ended: states.newest.as_ref().map(|newest| (newest.header.at, newest.state.revocations_since(chosen))),
             rotations: state.rotations().jobs().filter(|job| job.is_in_progress()).count(),
             deletions: due,
-            audit: Some(states.audit.clone()),
+            audit: None,
             revives: args.revive,
             is_drill: args.drill || state.is_drill(),
             shared: args.as_new_cluster.then(|| state.shared_with_clone(super::signing_keys(args))),
@@ -111,7 +111,7 @@ impl Summary {
             "drill": self.is_drill,
             "shared": self.shared.as_ref().map(|shared| shared.iter().copied().map(json_name).collect::<Vec<_>>()),
             "deferred": if self.is_drill { &[] } else { DEFERRED },
-            "audit": self.audit.as_ref().map(|audit| audit.json()),
+            "audit": self.audit.as_ref().map(AuditReport::json),
             "passed_over": self.passed_over,
             "revoked": self.revoked.as_ref().map(Revoked::json),
             "settings_not_restored": NOT_RESTORED,

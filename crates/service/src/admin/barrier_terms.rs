@@ -12,7 +12,8 @@
 //!    under them, and the chain of successors starts at the oldest remaining term.
 //!
 //! An unresponsive member blocks retirement, because it may need an older term to start. Retirement does not begin
-//! until all sessions whose tokens use an older term have expired.
+//! until all sessions whose tokens use an older term have expired and, in a restored cluster, until a scheduled backup has
+//! rewrapped the keys of the audit records that exist only in the backup.
 //!
 //! Only the index is retained between steps, and it is discarded when the Raft term changes. A new leader therefore
 //! starts again at step 1.
@@ -258,6 +259,10 @@ impl TermMaintenance {
         members: &BTreeMap<NodeId, Result<Holdings, String>>,
     ) -> Result<bool, String> {
         let published = pipeline.replicated.local_state();
+        if super::backups::needs_older_terms(&published.state) {
+            tracing::debug!("cannot retire older barrier key terms before the next successful scheduled backup");
+            return Ok(false);
+        }
         if let Some(reseal) = next_reseal(&published.state, pipeline.barrier(), terms.newest)? {
             let applied = propose(pipeline, published.applied_index, Command::Reseal(reseal)).await?;
             return Ok(applied == Applied::Resealed);

@@ -12,4 +12,4 @@ mod pipeline;
 mod rotation;
 mod secrets;
 mod sts;
-mod support;
+pub(crate) mod support;

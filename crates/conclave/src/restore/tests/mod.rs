@@ -20,6 +20,7 @@ use types::{ClusterId, NodeId, Region, Timestamp};
 
 use super::*;
 
+mod audit_since;
 mod histories;
 
 const AT: Timestamp = Timestamp::from_millis(1_798_070_400_000);
@@ -108,7 +109,7 @@ impl LostCluster {
     ) -> anyhow::Result<(RestoredCluster, RestoredNode)> {
         let args = self.args(backup, keyfile, more);
         let sources = selection::choose(&args).await?;
-        let states = Box::pin(decrypt::open(&sources, &args, &Progress::start())).await?;
+        let states = Box::pin(read_inputs(&sources, &args, SystemClock.now())).await?;
         let state = merged_state(&states)?;
         let (restored, created, _) = Box::pin(restore_node(&args, &sources, &states, state)).await?;
         Ok((restored, created))

@@ -1,23 +1,28 @@
 //! Copies the audit trail to the backup schedule's destination.
 //!
 //! The leader has the audit records of all nodes. It appends to the series in the newest manifest, or starts a new
-//! series if that manifest cannot be decrypted or one of its segments is missing.
+//! series if that manifest cannot be decrypted or one of its segments is missing. A new series inherits the segments
+//! that a restore has left in the destination.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use ::backup_store::{BackupDestination, DestinationError};
 use audit::Trail;
-use audit::backup::{Export, ExportSource, MAX_FILE_BYTES, ManifestName, Position, Series, obsolete};
+use audit::backup::{Export, ExportSource, MAX_FILE_BYTES, ManifestName, Omission, Position, Series, obsolete};
 use key_service::Barrier;
 use types::Timestamp;
 
 /// Maximum number of damaged parts of the trail listed in a failure message.
 const MAX_REPORTED_FAULTS: usize = 3;
+/// Maximum number of recent manifests that are searched for inherited segments.
+const MAX_SEARCHED_MANIFESTS: usize = 12;
 
 /// Parameters for one copy of the audit trail.
 pub(super) struct Request<'a> {
     pub(super) destination: &'a BackupDestination,
-    pub(super) trail: &'a dyn Trail,
+    pub(super) trail: &'a Arc<dyn Trail>,
     /// The barrier key terms of the accompanying backup.
     pub(super) barrier: &'a Barrier,
     pub(super) position: Position,
@@ -25,6 +30,16 @@ pub(super) struct Request<'a> {
     pub(super) cutoff: Option<Timestamp>,
     /// The log index of the oldest retained backup, if known.
     pub(super) oldest_backup: Option<u64>,
+    /// No further segment is started after this much time.
+    pub(super) time_slice: Duration,
+}
+
+/// How far a copy has come.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Copied {
+    All,
+    /// The time slice has ended. No manifest was written, because a restore would prefer it to a complete, older one.
+    Part,
 }
 
 /// The leader's in-memory copy progress. With it, the leader can skip downloading the manifest, resume a failed copy,
@@ -35,6 +50,7 @@ pub(super) struct AuditCopier {
     current: Option<(Option<ManifestName>, Series)>,
     /// Damaged parts of the trail that were skipped. Later copies do not encounter them again.
     faults: BTreeSet<String>,
+    is_unfinished: bool,
 }
 
 impl AuditCopier {
@@ -42,30 +58,56 @@ impl AuditCopier {
     ///
     /// # Errors
     /// Returns why records were not copied, or why obsolete files remain.
-    pub(super) async fn copy(&mut self, request: Request<'_>) -> Result<(), String> {
-        let Request { destination, trail, barrier, position, cutoff, oldest_backup } = request;
+    pub(super) async fn copy(&mut self, request: Request<'_>) -> Result<Copied, String> {
+        let Request { destination, trail, barrier, position, cutoff, oldest_backup, time_slice } = request;
+        self.is_unfinished = false;
         let source = trail.export().await.map_err(|reason| format!("the leader cannot read it: {reason}"))?;
         let files = destination.audit_files().await.map_err(|error| error.with_causes())?;
         let manifests = ManifestName::all_in(files.keys(), barrier.cluster());
-        let newest = manifests.into_iter().find(|name| name.is_of(position.epoch, position.lineage));
+        let newest = manifests.iter().copied().find(|name| name.is_of(position.epoch, position.lineage));
         let series = self.resume(destination, barrier, newest).await.map_err(|error| error.with_causes())?;
-        let series = series.filter(|series| can_continue(series, &files, &source));
-        let export = Export::new(source, series.unwrap_or_else(|| Series::new(barrier)));
+        let series = match series {
+            Some(series) if can_continue(&series, &files, &source) => series,
+            replaced => {
+                let mut series = Series::new(barrier);
+                replaced.iter().try_for_each(|replaced| series.succeed(replaced)).map_err(|error| error.to_string())?;
+                series
+            }
+        };
 
-        let (export, stored) = store_segments(destination, export).await?;
+        let (export, stored) = store_segments(destination, Export::new(source, series), time_slice).await?;
         let (series, faults) = export.finish();
         self.faults.extend(faults);
         let (base, series) = self.current.insert((newest, series));
-        stored?;
-        if let Some(now) = cutoff {
-            series.expire(now);
+        if stored? == Copied::Part {
+            self.is_unfinished = true;
+            return Ok(Copied::Part);
+        }
+        self.faults.extend(inherit(series, &request, &manifests).await?);
+        let expired = cutoff.map(|now| series.expire(now)).unwrap_or_default();
+        if let Some(lost) = series.drop_lost_inherited(&files).first() {
+            self.faults.insert(format!("audit/{}, which a restore omitted, is missing or truncated", lost.name));
         }
         let (name, manifest) = series.manifest(barrier, &position);
         if newest != Some(name) {
             destination.put_audit_file(&manifest.name, manifest.bytes).await.map_err(|error| error.with_causes())?;
         }
         *base = Some(name);
-        delete(destination, obsolete(&files, series, name, oldest_backup)).await
+        let mut unused = obsolete(&files, series, name, oldest_backup, cutoff);
+        let mut expired: BTreeSet<String> = expired.into_iter().map(|segment| segment.name).collect();
+        unused.iter().for_each(|name| _ = expired.remove(name));
+        unused.extend(expired.into_iter().filter(|name| files.contains_key(name)));
+        delete(destination, unused).await.map(|()| Copied::All)
+    }
+
+    /// Returns whether the last copy ended with [`Copied::Part`].
+    pub(super) const fn is_unfinished(&self) -> bool {
+        self.is_unfinished
+    }
+
+    /// Makes the next attempt wait for the retry delay, also if this one failed before [`Self::copy`].
+    pub(super) const fn clear_unfinished(&mut self) {
+        self.is_unfinished = false;
     }
 
     /// Describes the damaged records that copies have skipped since the last call, if there are any.
@@ -93,6 +135,54 @@ impl AuditCopier {
     }
 }
 
+/// Makes `series` inherit the segments that the latest restore omitted, unless it already has. Returns a fault if they
+/// are in the destination, but their keys are not available.
+async fn inherit(
+    series: &mut Series,
+    request: &Request<'_>,
+    manifests: &[ManifestName],
+) -> Result<Option<String>, String> {
+    let Position { epoch, lineage, .. } = request.position;
+    if manifests.iter().all(|name| name.epoch() >= epoch) {
+        return Ok(None);
+    }
+    let trail = Arc::clone(request.trail);
+    let omission = tasks::blocking(move || Omission::latest(&*trail)).await.map_err(|error| error.to_string())?;
+    let omission = omission.map_err(|reason| format!("the leader cannot read it: {reason}"))?;
+    let wanted = omission.map(|omission| omission.manifest);
+    // Only the first manifest of a series looks for an omission whose record may have been evicted.
+    let is_continued = manifests.iter().any(|name| name.describes(series));
+    let is_settled = match omission {
+        Some(omission) => omission.segments == 0 || series.inherited_from() >= wanted,
+        None => is_continued || series.inherited_from().is_some(),
+    };
+    if is_settled {
+        return Ok(None);
+    }
+    let restored = wanted.filter(|name| manifests.contains(name));
+    let earlier = manifests.iter().copied().filter(|name| name.epoch() < epoch || name.is_of(epoch, lineage));
+    let earlier = earlier.take(if is_continued { 0 } else { MAX_SEARCHED_MANIFESTS });
+    let candidates: Vec<ManifestName> = restored.into_iter().chain(earlier).collect();
+    for name in candidates {
+        let file = request.destination.read_audit_file(&name.to_string(), MAX_FILE_BYTES).await;
+        let Ok(other) = Series::open(request.barrier, name, &file.map_err(|error| error.with_causes())?) else {
+            continue;
+        };
+        let inherited = match omission {
+            Some(omission) if omission.manifest == name => series.inherit(&other, omission),
+            Some(_) if other.inherited_from() != wanted => continue,
+            _ => series.succeed(&other),
+        };
+        return inherited.map(|()| None).map_err(|error| error.to_string());
+    }
+    Ok(restored.filter(|_| !is_continued).map(|name| {
+        format!(
+            "the cluster cannot decrypt audit/{name}, so the records that the restore omitted can be read only with a \
+             backup from before the restore. Rename one to keep it"
+        )
+    }))
+}
+
 fn can_continue(series: &Series, files: &BTreeMap<String, u64>, source: &ExportSource) -> bool {
     let lost = series.segments().find(|segment| files.get(&segment.name) != Some(&segment.bytes));
     if let Some(segment) = &lost {
@@ -104,11 +194,14 @@ fn can_continue(series: &Series, files: &BTreeMap<String, u64>, source: &ExportS
     lost.is_none() && !source.is_outgrown_by(series)
 }
 
-/// Uploads segments until the remaining records fit in the manifest. Returns the export even after a failure.
+/// Uploads segments until the remaining records fit in the manifest, or the time is up. Returns the export even after
+/// a failure.
 async fn store_segments(
     destination: &BackupDestination,
     mut export: Export,
-) -> Result<(Export, Result<(), String>), String> {
+    time_slice: Duration,
+) -> Result<(Export, Result<Copied, String>), String> {
+    let began = Instant::now();
     loop {
         let read = tasks::blocking(move || {
             let next = export.next_segment();
@@ -118,13 +211,16 @@ async fn store_segments(
         (export, next) = read.await.map_err(|error| error.to_string())?;
         let segment = match next {
             Ok(Some(segment)) => segment,
-            Ok(None) => return Ok((export, Ok(()))),
+            Ok(None) => return Ok((export, Ok(Copied::All))),
             Err(error) => return Ok((export, Err(format!("the leader cannot read it: {error}")))),
         };
         if let Err(error) = destination.put_audit_file(&segment.name, segment.bytes).await {
             return Ok((export, Err(error.with_causes())));
         }
         export.segment_stored();
+        if began.elapsed() >= time_slice && !export.has_read_all() {
+            return Ok((export, Ok(Copied::Part)));
+        }
     }
 }
 
@@ -148,9 +244,8 @@ async fn delete(destination: &BackupDestination, names: Vec<String>) -> Result<(
 mod tests {
     use std::fs;
     use std::path::Path;
-    use std::sync::Arc;
 
-    use audit::backup::Inventory;
+    use audit::backup::{Inventory, RESTORE_ACTION};
     use audit::{Kind, NodeTrail, Record, TrailOptions};
     use tempfile::TempDir;
     use types::{ClusterId, NodeId};
@@ -162,12 +257,28 @@ mod tests {
     const BATCH: u64 = 400;
 
     struct Leader {
-        trail: NodeTrail,
+        trail: Arc<dyn Trail>,
         barrier: Arc<Barrier>,
         destination: BackupDestination,
         dir: TempDir,
         copier: AuditCopier,
+        epoch: u64,
         index: u64,
+        oldest_backup: Option<u64>,
+    }
+
+    fn open_trail(dir: &Path, node: u64, barrier: &Arc<Barrier>) -> Arc<dyn Trail> {
+        let options = TrailOptions {
+            segment_bytes: 1 << 20,
+            log_bytes: u64::MAX,
+            archive_bytes: u64::MAX,
+            days: 90,
+            region: String::new(),
+            now: || NOW,
+            retention_now: None,
+            supervisor: tasks::Supervisor::default(),
+        };
+        Arc::new(NodeTrail::open(dir.join(node.to_string()), NodeId(node), barrier.clone(), options).unwrap())
     }
 
     impl Leader {
@@ -177,33 +288,53 @@ mod tests {
 
         fn new_in(prepare: fn(&Path)) -> Self {
             let (dir, barrier) = (tempfile::tempdir().unwrap(), Arc::new(Barrier::ephemeral(ClusterId([7; 16]))));
-            let options = TrailOptions {
-                segment_bytes: 1 << 20,
-                log_bytes: u64::MAX,
-                archive_bytes: u64::MAX,
-                days: 90,
-                region: String::new(),
-                now: || NOW,
-                retention_now: None,
-                supervisor: tasks::Supervisor::default(),
-            };
-            prepare(&dir.path().join("node"));
-            let trail = NodeTrail::open(dir.path().join("node"), NodeId(1), barrier.clone(), options).unwrap();
+            prepare(&dir.path().join("1"));
+            let trail = open_trail(dir.path(), 1, &barrier);
             let destination = BackupDestination::Directory(dir.path().to_owned());
-            Self { trail, barrier, destination, dir, copier: AuditCopier::default(), index: 0 }
+            let copier = AuditCopier::default();
+            Self { trail, barrier, destination, dir, copier, epoch: 1, index: 0, oldest_backup: None }
         }
 
-        async fn copy(&mut self, records: u64, cutoff: Timestamp) -> Result<(), String> {
-            for _ in 0..records {
+        /// Starts an epoch whose trail lacks all segments, and none of whose backups are older than itself.
+        async fn restore_without_segments(&mut self) {
+            let (manifest, series) = self.newest().await;
+            self.recover();
+            self.trail = open_trail(self.dir.path(), self.epoch, &self.barrier);
+            let details = Omission { manifest, segments: series.all_segments().count() }.details().into();
+            drop(self.trail.add(Record { details, ..Record::new(NOW, Kind::Service, RESTORE_ACTION.to_owned()) }));
+        }
+
+        fn recover(&mut self) {
+            self.epoch += 1;
+            self.oldest_backup = Some(self.index + 1);
+            self.copier = AuditCopier::default();
+        }
+
+        async fn copy(&mut self, records: u64, cutoff: Timestamp) -> Result<Copied, String> {
+            for number in 1..=records {
                 let noise = key_service::random::<1_024>().iter().map(|byte| char::from(b' ' + byte % 94)).collect();
                 let record = Record::new(NOW, Kind::Call, "secretsmanager:GetSecretValue".to_owned());
-                drop(self.trail.add(Record { user_agent: Some(noise), ..record }));
+                let ticket = self.trail.add(Record { user_agent: Some(noise), ..record });
+                if number % BATCH == 0 {
+                    ticket.durable().await.unwrap();
+                }
             }
             self.index += 1;
-            let position = Position { epoch: 1, lineage: [7; 16], index: self.index, at: NOW };
+            let position = Position { epoch: self.epoch, lineage: [7; 16], index: self.index, at: NOW };
+            let oldest_backup = self.oldest_backup;
             let Self { destination, trail, barrier, copier, .. } = self;
             let cutoff = Some(cutoff);
-            copier.copy(Request { destination, trail, barrier, position, cutoff, oldest_backup: None }).await
+            copier
+                .copy(Request {
+                    destination,
+                    trail,
+                    barrier,
+                    position,
+                    cutoff,
+                    oldest_backup,
+                    time_slice: Duration::ZERO,
+                })
+                .await
         }
 
         async fn segments(&self) -> Vec<String> {
@@ -216,17 +347,24 @@ mod tests {
                 .collect()
         }
 
+        async fn read(&self, name: &str) -> Vec<u8> {
+            self.destination.read_audit_file(name, MAX_FILE_BYTES).await.unwrap()
+        }
+
+        async fn newest(&self) -> (ManifestName, Series) {
+            let files = self.destination.audit_files().await.unwrap();
+            let name = ManifestName::all_in(files.keys(), self.barrier.cluster())[0];
+            (name, Series::open(&self.barrier, name, &self.read(&name.to_string()).await).unwrap())
+        }
+
         /// Counts the records that a restore would find.
         async fn records(&self) -> u64 {
-            let read = async |name: &str| self.destination.read_audit_file(name, MAX_FILE_BYTES).await.unwrap();
-            let name =
-                ManifestName::all_in(self.destination.audit_files().await.unwrap().keys(), self.barrier.cluster())[0];
-            let series = Series::open(&self.barrier, name, &read(&name.to_string()).await).unwrap();
+            let (_, series) = self.newest().await;
             let mut inventory = Inventory::default();
-            for segment in series.segments() {
-                inventory.add(&series.open_segment(&segment, &read(&segment.name).await).unwrap()).unwrap();
+            for segment in series.all_segments() {
+                inventory.add(&series.open_segment(&segment, &self.read(&segment.name).await).unwrap(), None).unwrap();
             }
-            inventory.add(series.tail()).unwrap();
+            inventory.add(series.tail(), None).unwrap();
             inventory.records()
         }
 
@@ -269,6 +407,62 @@ mod tests {
         assert_eq!(leader.records().await, BATCH);
         leader.copy(0, NOW.plus_days(91)).await.unwrap();
         assert!(leader.segments().await.is_empty());
+    }
+
+    #[tokio::test]
+    async fn omitted_records_stay_readable_until_they_expire() {
+        let mut leader = Leader::new();
+        leader.copy(BATCH, NOW).await.unwrap();
+        for restores in 1..=2 {
+            let expected = BATCH + restores * (BATCH + 1);
+            leader.restore_without_segments().await;
+            leader.copy(BATCH, NOW).await.unwrap();
+            assert_eq!(leader.records().await, expected);
+
+            // The series is replaced when the restored manifest can no longer be decrypted.
+            let own = leader.newest().await.1.segments().next().unwrap();
+            leader.destination.delete_audit_file(&own.name).await.unwrap();
+            leader.retire_term();
+            leader.copy(0, NOW).await.unwrap();
+            leader.recover();
+            leader.copy(0, NOW.plus_days(89)).await.unwrap();
+            assert_eq!((leader.records().await, leader.copier.take_faults()), (expected, None));
+        }
+        leader.copy(0, NOW.plus_days(91)).await.unwrap();
+        assert!(leader.segments().await.is_empty());
+    }
+
+    #[tokio::test]
+    async fn omitted_records_without_keys_are_kept_and_reported() {
+        let mut leader = Leader::new();
+        leader.copy(BATCH, NOW).await.unwrap();
+        let before = leader.destination.audit_files().await.unwrap();
+        leader.restore_without_segments().await;
+        leader.retire_term();
+        leader.copy(0, NOW.plus_days(89)).await.unwrap();
+        assert!(leader.copier.take_faults().unwrap().contains("Rename one"));
+        let after = leader.destination.audit_files().await.unwrap();
+        assert!(before.keys().all(|name| after.contains_key(name)));
+    }
+
+    #[tokio::test]
+    async fn lost_omitted_segment_is_reported_and_unlisted() {
+        let mut leader = Leader::new();
+        leader.copy(BATCH, NOW).await.unwrap();
+        leader.restore_without_segments().await;
+        leader.destination.delete_audit_file(&leader.segments().await[0]).await.unwrap();
+        leader.copy(0, NOW).await.unwrap();
+        assert!(leader.copier.take_faults().unwrap().contains("missing or truncated"));
+        assert_eq!(leader.records().await, 1);
+    }
+
+    #[tokio::test]
+    async fn long_copy_yields_and_resumes() {
+        let mut leader = Leader::new();
+        assert_eq!(leader.copy(28 * BATCH, NOW).await, Ok(Copied::Part));
+        assert_eq!(leader.destination.audit_files().await.unwrap().len(), 1, "one segment, and no manifest");
+        assert_eq!(leader.copy(0, NOW).await, Ok(Copied::All));
+        assert_eq!((leader.segments().await.len(), leader.records().await), (2, 28 * BATCH));
     }
 
     #[tokio::test]

@@ -38,6 +38,7 @@ use tasks::{FairPool, PoolLimits};
 use types::{ApiError, ErrorCode, Namespace, Principal, Timestamp, limits};
 
 pub use self::recover_secret::RecoverSecretOutput;
+pub(crate) use self::schedule::needs_older_terms;
 use self::schedule::{Times, is_overdue};
 use super::cluster::ClusterWide;
 use super::use_case::{Administration, not_in_cluster};

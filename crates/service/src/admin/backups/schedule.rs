@@ -104,6 +104,20 @@ pub(super) fn is_due_for_new_provider(state: &State, now: Timestamp) -> bool {
     !keyring.providers().all(|name| opens_last(&provider_id(name)))
 }
 
+/// Returns whether the keys of audit records that a restore omitted may be wrapped only under an older barrier key term.
+pub(crate) fn needs_older_terms(state: &State) -> bool {
+    let Some(restore) = state.last_restore().filter(|_| state.backup_schedule().is_some() && !state.is_drill()) else {
+        return false;
+    };
+    let changed = state.keyring().map_or(0, |keyring| keyring.index).max(restore.index);
+    !state.backup_progress().is_some_and(|progress| has_succeeded_since(progress, changed))
+}
+
+/// Returns whether a backup and its copy of the audit trail were stored after a log index.
+fn has_succeeded_since(progress: &BackupProgress, index: u64) -> bool {
+    progress.failure.is_none() && progress.last.as_ref().is_some_and(|last| last.index >= index)
+}
+
 /// Returns whether `at` is too far ahead of `now` to be trusted.
 pub(super) fn is_future_dated(at: Timestamp, now: Timestamp) -> bool {
     at.since(now) > MAX_CLOCK_SKEW
@@ -130,9 +144,10 @@ pub(super) fn is_overdue(schedule: &BackupSchedule, progress: Option<&BackupProg
 
 #[cfg(test)]
 pub(crate) mod tests {
-    use state::{BackupFailure, CompletedBackup};
+    use state::{BackupFailure, Command, CompletedBackup, NoteBackup, SetBackupSchedule};
 
     use super::*;
+    use crate::tests::support::world::World;
 
     pub(in crate::admin::backups) const NOW: Timestamp = Timestamp::from_millis(1_700_000_000_000);
 
@@ -161,6 +176,23 @@ pub(crate) mod tests {
             last: last.map(|at| CompletedBackup { name: "a".into(), index: 1, at, secrets: 1, bytes: 1 }),
             failure: failed.map(|at| BackupFailure { at, reason: "no".into() }),
             ..BackupProgress::default()
+        }
+    }
+
+    #[tokio::test]
+    async fn restored_cluster_needs_older_terms_until_a_backup_succeeds() {
+        let world = World::new();
+        let terms = Some(schedule(Some(60), None).terms);
+        world.cluster.lock().commit(Command::SetBackupSchedule(SetBackupSchedule { terms })).unwrap();
+        assert!(!needs_older_terms(&world.state()));
+        world.cluster.lock().start_epoch();
+        let since = world.state().backup_schedule().unwrap().since;
+        let after = world.cluster.lock().next_index();
+        for (index, failed, expected) in [(1, None, true), (after, Some(NOW), true), (after + 1, None, false)] {
+            let mut progress = progress(Some(NOW), failed);
+            progress.last.as_mut().unwrap().index = index;
+            world.cluster.lock().commit(Command::NoteBackup(NoteBackup { since, progress })).unwrap();
+            assert_eq!(needs_older_terms(&world.state()), expected);
         }
     }
 

@@ -6,7 +6,8 @@
 //! harmless.
 //!
 //! The audit trail is copied before a backup, so that it is present when the backup appears, and again afterwards, so
-//! that it has every audit record that the backup's anchors refer to.
+//! that it has every audit record that the backup's anchors refer to. A long copy proceeds in time slices between
+//! backups, so that it cannot hold them up.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -24,7 +25,7 @@ use tasks::Ticker;
 use types::reason::AUDIT_COPY_FAILED;
 use types::{Principal, ProposalId, Reason, Timestamp, limits};
 
-use super::audit_export::{AuditCopier, Request};
+use super::audit_export::{AuditCopier, Copied, Request};
 use super::incremental::{LastFull, series};
 use super::schedule::{is_due, is_due_for_new_epoch, is_due_for_new_provider, is_future_dated, is_overdue};
 use super::{destination, history, retention_period};
@@ -43,11 +44,15 @@ const MAX_GROUPS: usize = 50;
 const REASON_CHARS: usize = 500;
 /// Delay before a failed audit trail copy is retried.
 const AUDIT_RETRY_AFTER: Duration = Duration::from_mins(1);
+/// How long the audit trail is copied before a due backup gets its turn.
+const AUDIT_TIME_SLICE: Duration = Duration::from_secs(5);
 
 /// Runs scheduled backups whenever this node is the leader. Returns when the service is dropped.
 pub(super) async fn run(ticker: Ticker<Pipeline<Replica>>) {
     let (mut was_overdue, mut full, mut copier) = (false, None, AuditCopier::default());
-    while let Some(pipeline) = ticker.after(POLL_INTERVAL).await {
+    let mut pause = POLL_INTERVAL;
+    while let Some(pipeline) = ticker.after(pause).await {
+        pause = POLL_INTERVAL;
         let published = pipeline.replicated.local_state();
         let (schedule, progress) =
             (published.state.backup_schedule().cloned(), published.state.backup_progress().cloned());
@@ -71,8 +76,11 @@ pub(super) async fn run(ticker: Ticker<Pipeline<Replica>>) {
         if is_due_early || is_due(schedule, progress, now) {
             let before = progress.cloned().unwrap_or_default();
             Box::pin(run_backup(&pipeline, schedule, before, &mut full, &mut copier, now)).await;
-        } else if let Some(progress) = progress.filter(|progress| is_audit_retry_due(progress, now)) {
+        } else if let Some(progress) = progress.filter(|progress| is_audit_retry_due(progress, &copier, now)) {
             Box::pin(retry_audit(&pipeline, schedule, progress.clone(), &mut copier, now)).await;
+            if copier.is_unfinished() {
+                pause = Duration::ZERO;
+            }
         }
     }
 }
@@ -111,8 +119,10 @@ async fn create_and_verify(
     now: Timestamp,
 ) -> Result<BackupProgress, String> {
     let destination = destination::open_destination(pipeline, &schedule.terms).await?;
-    // If the failure persists, the second copy reports it.
-    let _failed = Box::pin(copy_audit(pipeline, &destination, copier, u32::MAX, None)).await;
+    if !copier.is_unfinished() {
+        // If the failure persists, the second copy reports it.
+        let _failed = Box::pin(copy_audit(pipeline, &destination, copier, u32::MAX, None)).await;
+    }
     if let Some(last) = full
         && !destination.list().await.is_ok_and(|listed| listed.backups.iter().any(|found| last.is(found)))
     {
@@ -161,7 +171,7 @@ async fn copy_audit(
     copier: &mut AuditCopier,
     newest_term: u32,
     oldest_backup: Option<u64>,
-) -> Result<(), String> {
+) -> Result<Copied, String> {
     let barrier = pipeline.shared_barrier();
     let barrier = barrier.up_to(newest_term.min(barrier.active_term())).map_err(|error| error.to_string())?;
     let position = {
@@ -169,26 +179,42 @@ async fn copy_audit(
         let ClusterEpoch { epoch, lineage } = ClusterEpoch::of(&published.state, barrier.cluster());
         Position { epoch, lineage, index: published.applied_index, at: pipeline.clock.settled() }
     };
-    let (trail, cutoff) = (&*pipeline.recording.trail, pipeline.agreed_cutoff().map(Cutoff::for_deletion));
-    copier.copy(Request { destination, trail, barrier: &barrier, position, cutoff, oldest_backup }).await
+    let (trail, cutoff) = (&pipeline.recording.trail, pipeline.agreed_cutoff().map(Cutoff::for_deletion));
+    copier
+        .copy(Request {
+            destination,
+            trail,
+            barrier: &barrier,
+            position,
+            cutoff,
+            oldest_backup,
+            time_slice: AUDIT_TIME_SLICE,
+        })
+        .await
 }
 
-fn audit_failure(copied: Result<(), String>, copier: &mut AuditCopier, now: Timestamp) -> Option<BackupFailure> {
+fn audit_failure(copied: Result<Copied, String>, copier: &mut AuditCopier, now: Timestamp) -> Option<BackupFailure> {
     let reason = match copied {
         Err(reason) => format!("{AUDIT_COPY_FAILED}{reason}"),
+        // As a failure, it warns that a restore would lack records, and makes the next leader finish the copy.
+        Ok(Copied::Part) => format!("{AUDIT_COPY_FAILED}it has not finished yet, and continues in the background"),
         // A retry cannot repair damaged records.
-        Ok(()) => format!("the backup lacks audit records; run `conclave audit verify`: {}", copier.take_faults()?),
+        Ok(Copied::All) => {
+            format!("the backup lacks audit records; run `conclave audit verify`: {}", copier.take_faults()?)
+        }
     };
     tracing::warn!(reason, "the audit trail backup is incomplete");
     Some(failure(&reason, now))
 }
 
-fn is_audit_retry_due(progress: &BackupProgress, now: Timestamp) -> bool {
+fn is_audit_retry_due(progress: &BackupProgress, copier: &AuditCopier, now: Timestamp) -> bool {
     let failure = progress
         .failure
         .as_ref()
         .filter(|failure| Reason::from_released_message(&failure.reason) == Some(Reason::AuditCopyFailed));
-    failure.is_some_and(|failure| is_future_dated(failure.at, now) || now.since(failure.at) >= AUDIT_RETRY_AFTER)
+    failure.is_some_and(|failure| {
+        copier.is_unfinished() || is_future_dated(failure.at, now) || now.since(failure.at) >= AUDIT_RETRY_AFTER
+    })
 }
 
 /// Retries only the audit trail copy, so that a persistent failure does not fill the destination with backups.
@@ -203,6 +229,10 @@ async fn retry_audit(
         Ok(destination) => Box::pin(copy_audit(pipeline, &destination, copier, u32::MAX, None)).await,
         Err(reason) => Err(reason),
     };
+    if copied == Ok(Copied::Part) {
+        return;
+    }
+    copier.clear_unfinished();
     let progress = BackupProgress { failure: audit_failure(copied, copier, now), ..before };
     record_result(pipeline, NoteBackup { since: schedule.since, progress }).await;
 }
@@ -289,8 +319,8 @@ mod tests {
     #[test]
     fn future_dated_failure_does_not_block_audit_retry() {
         let failed = |at| BackupProgress { failure: Some(failure(AUDIT_COPY_FAILED, at)), ..BackupProgress::default() };
-        assert!(!is_audit_retry_due(&failed(NOW), NOW));
-        assert!(is_audit_retry_due(&failed(NOW.plus(Duration::from_hours(24))), NOW));
+        assert!(!is_audit_retry_due(&failed(NOW), &AuditCopier::default(), NOW));
+        assert!(is_audit_retry_due(&failed(NOW.plus(Duration::from_hours(24))), &AuditCopier::default(), NOW));
     }
 
     #[test]
