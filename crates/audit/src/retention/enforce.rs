@@ -22,10 +22,7 @@ use crate::store::catalog::{Catalog, Slot};
 use crate::store::files::Store;
 use crate::store::run::{Run, RunSummary, message, time};
 
-/// Minimum interval between deletions of expired files, so that a wrong clock deletes only a little data before someone
-/// notices.
-const DELETION_INTERVAL: Duration = Duration::from_mins(10);
-/// Time budget for measuring, and separately for evicting, before the maintenance thread returns to archiving.
+/// Time budget for each of expiring, measuring and evicting, before the maintenance thread returns to archiving.
 const TIME_BUDGET: Duration = Duration::from_secs(1);
 /// Files are measured once less than 1/N of the capacity is free.
 const HEADROOM_DIVISOR: u64 = 4;
@@ -37,7 +34,6 @@ const SMALL_FILE_BYTES: u64 = FILE_BYTES as u64 / 4;
 pub(crate) struct Retention {
     /// Usage by archive file.
     measured: BTreeMap<u32, Usage>,
-    last_expiry: Option<Instant>,
 }
 
 /// One round of retention.
@@ -68,19 +64,18 @@ enum Source {
 impl Retention {
     pub(crate) fn run(&mut self, round: &Round<'_>, report: &mut Report) -> io::Result<()> {
         let store = round.store;
-        if self.last_expiry.is_none_or(|at| at.elapsed() >= DELETION_INTERVAL) && round.delete_expired()? {
-            self.last_expiry = Some(Instant::now());
+        let began = Instant::now();
+        while round.delete_expired()? {
+            if began.elapsed() >= TIME_BUDGET {
+                return Ok(());
+            }
         }
-        // As long as an expired file remains, it may be followed by a gap that only the eviction list explains.
-        if !store.archive.oldest().is_some_and(|(_, latest)| (round.is_expired)(latest)) {
-            store.evictions.expire(&store.terms.barrier, round.is_expired)?;
-        }
+        // This comes second, because an expired file may be followed by a gap that only the eviction list explains.
+        store.evictions.expire(&store.terms.barrier, round.is_expired)?;
         if round.bytes() <= round.capacity - round.capacity / HEADROOM_DIVISOR {
             return Ok(());
         }
-        let began = Instant::now();
-        while round.bytes() > round.capacity && round.delete_expired()? {}
-        if !self.measure(round, began + TIME_BUDGET)? {
+        if !self.measure(round, Instant::now() + TIME_BUDGET)? {
             return Ok(());
         }
         let began = Instant::now();
@@ -126,7 +121,7 @@ impl Retention {
         let mut total = Usage::default();
         self.measured.values().chain(retained.files().map(|file| &file.usage)).for_each(|usage| total.add(usage));
         let owners = total.over_share(round.capacity);
-        let archived = self.measured.iter().find(|(_, usage)| usage.has_any(&owners)).map(|(file, _)| {
+        let archived = self.measured.iter().filter(|(_, usage)| usage.has_any(&owners)).map(|(file, _)| {
             let earliest = round.store.archive.blocks(*file).iter().map(|facts| facts.earliest).min();
             (earliest.unwrap_or_default(), Source::Archive(*file))
         });
@@ -158,8 +153,11 @@ impl Round<'_> {
         if let Some(number) = retained {
             self.lock_retained().delete(number)?;
         }
-        if let Some((file, _)) = archived {
+        if let Some((file, latest)) = archived {
+            // A full disk must not prevent the deletion.
+            let noted = self.store.evictions.set_expired_before(&self.store.terms.barrier, latest.next());
             self.store.archive.delete(file, self.catalog)?;
+            noted?;
         }
         Ok(retained.is_some() || archived.is_some())
     }

@@ -1,6 +1,6 @@
 //! The persistent eviction list, which lets verification and metrics report lost records across restarts.
 //!
-//! The file is a magic number followed by the encrypted list. It is created by the first eviction.
+//! The file is a magic number followed by the encrypted list. It is created by the first eviction or expiry.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -36,6 +36,9 @@ pub(crate) struct Evicted {
 pub(crate) struct EvictionList {
     #[prost(btree_map = "uint64, message", tag = "1")]
     nodes: BTreeMap<u64, Evicted>,
+    /// See [`Evictions::expired_before`].
+    #[prost(uint64, tag = "2")]
+    expired_before_ms: u64,
 }
 
 impl EvictionList {
@@ -87,6 +90,16 @@ impl Evictions {
         self.list.lock().nodes.values().map(|evicted| evicted.records).sum()
     }
 
+    /// Returns the time up to which expired records were deleted. They are not lost, even if the retention period has
+    /// been raised since.
+    pub(crate) fn expired_before(&self) -> Timestamp {
+        Timestamp::from_millis(self.list.lock().expired_before_ms)
+    }
+
+    pub(crate) fn set_expired_before(&self, barrier: &Barrier, time: Timestamp) -> io::Result<()> {
+        self.update(barrier, |list| list.expired_before_ms = list.expired_before_ms.max(time.as_millis()))
+    }
+
     /// Durably records evictions. The caller deletes the evicted records only afterwards.
     pub(crate) fn add(&self, barrier: &Barrier, new: &EvictionList) -> io::Result<()> {
         self.update(barrier, |list| new.nodes.iter().for_each(|(node, evicted)| list.add(NodeId(*node), *evicted)))
@@ -98,7 +111,7 @@ impl Evictions {
         self.update(barrier, |list| list.nodes.retain(is_current))
     }
 
-    /// Only the maintenance thread changes the list, so the lock need not be held during the write.
+    /// Callers hold the store's retention lock, so this lock need not be held during the write.
     fn update(&self, barrier: &Barrier, change: impl FnOnce(&mut EvictionList)) -> io::Result<()> {
         let mut list = self.list.lock().clone();
         change(&mut list);

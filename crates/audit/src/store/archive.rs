@@ -179,11 +179,11 @@ impl Archive {
         self.file(number).map(|file| file.facts.clone()).unwrap_or_default()
     }
 
-    /// Returns the number of the oldest file and the time of its latest record.
+    /// Returns the number of the file that expires first, and the time of its latest record. Files with copied or
+    /// repaired records are not numbered in time order.
     pub(crate) fn oldest(&self) -> Option<(u32, Timestamp)> {
-        let files = self.files.read();
-        let (number, file) = files.first_key_value()?;
-        Some((*number, file.facts.iter().map(|facts| facts.latest).max().unwrap_or_default()))
+        let latest = |file: &ArchiveFile| file.facts.iter().map(|facts| facts.latest).max().unwrap_or_default();
+        self.files.read().iter().map(|(number, file)| (*number, latest(file))).min_by_key(|(_, latest)| *latest)
     }
 
     /// Like [`Self::delete`], but moves the file to `aside`.

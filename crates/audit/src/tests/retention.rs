@@ -148,7 +148,6 @@ async fn eviction_is_reported_until_expiry() {
     );
     drop(trail);
 
-    // With zero capacity, expired files are deleted immediately.
     (home.now, home.archive_bytes) = (|| Timestamp::from_millis(1_000_000).plus_days(91), 0);
     let trail = home.open();
     trail.settle().await;

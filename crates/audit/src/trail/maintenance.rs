@@ -15,6 +15,7 @@ use crate::store::catalog::Index;
 use crate::store::files::{Archived, Store, sync};
 use crate::trail::scrub::Scrub;
 use crate::trail::shared::{TrailCore, error_line};
+use crate::verify::chain::cutoff;
 
 /// Nice value increment for the maintenance thread.
 const NICE: i32 = 10;
@@ -22,6 +23,8 @@ const NICE: i32 = 10;
 pub(super) const MAINTENANCE_INTERVAL: Duration = Duration::from_secs(1);
 /// When the log is archived, the newest 1/N of its entries stay in it.
 const LOG_KEEP_DIVISOR: u64 = 4;
+/// Age at which a quiet node's log is archived, because only archived records can expire.
+const MAX_LOG_AGE: Duration = Duration::from_hours(24);
 
 impl TrailCore {
     /// Runs maintenance passes until the trail is closed.
@@ -77,15 +80,26 @@ impl TrailCore {
         }
     }
 
-    /// Archives the older part of the log if the log is too large. Entries added since the previous maintenance pass
+    /// Archives the older part of the log if the log is too large or too old. Entries added since the previous pass
     /// are not archived, because they may contain the intents of in-flight requests.
     fn archive(&self, store: &Store) -> io::Result<()> {
         let seen = self.seen.swap(store.next(), Ordering::Relaxed);
         while store.log.state().bytes > self.options.log_bytes && !self.needs_intents() {
             let (first, end) = (store.first(), store.next());
             if !self.archive_some(store, seen.min(end - (end - first) / LOG_KEEP_DIVISOR))? {
-                break;
+                return Ok(());
             }
+        }
+        let now = self.retention_now();
+        let runs =
+            (store.first()..seen).filter_map(|index| Some((index, now.since(self.catalog.entry(index)?.latest))));
+        // Archiving half a day at a time keeps the files few.
+        let mut old = runs.take_while(|(_, age)| *age > MAX_LOG_AGE / 2).peekable();
+        if old.peek().is_some_and(|(_, age)| *age > MAX_LOG_AGE)
+            && !self.needs_intents()
+            && let Some((last, _)) = old.last()
+        {
+            self.archive_some(store, last + 1)?;
         }
         Ok(())
     }
@@ -130,6 +144,12 @@ impl TrailCore {
     pub(super) fn expiry(&self) -> impl Fn(Timestamp) -> bool + use<> {
         let (days, now) = (self.retention().days, self.retention_now());
         move |time| time.plus_days(days) < now
+    }
+
+    /// Returns the time before which absent records count as expired instead of lost.
+    pub(super) fn expected_since(&self) -> Timestamp {
+        let deleted = self.store().map(|store| store.evictions.expired_before()).unwrap_or_default();
+        cutoff((self.options.now)(), self.retention().days).max(deleted)
     }
 
     /// Deletes expired records and, if the trail is full, evicts others. Evictions are themselves recorded.

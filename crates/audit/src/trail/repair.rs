@@ -7,7 +7,7 @@ use std::io;
 use std::ops::RangeInclusive;
 
 use storage::repairs::{self, Component};
-use types::NodeId;
+use types::{NodeId, Timestamp};
 
 use crate::Anchor;
 use crate::replication::copies::Parcel;
@@ -27,7 +27,7 @@ pub struct Hole {
 }
 
 impl NodeTrail {
-    /// Returns the holes that evictions do not explain, including the one before the start of each chain.
+    /// Returns the holes that neither evictions nor expiry explain, including the one before the start of each chain.
     pub fn holes(&self) -> Vec<Hole> {
         let Some(store) = self.inner.store() else { return Vec::new() };
         let is_evicted = |Hole { node, sequences }: &Hole| {
@@ -35,7 +35,10 @@ impl NodeTrail {
             evicted.is_some_and(|span| span.first <= *sequences.end() && *sequences.start() <= span.last)
         };
         let holes = self.inner.catalog.holes().into_iter().map(|(node, sequences)| Hole { node, sequences });
-        holes.filter(|hole| !is_evicted(hole)).collect()
+        let is_expired = self.inner.expiry();
+        let next_run = |hole: &Hole| self.inner.catalog.after(hole.node, *hole.sequences.end());
+        let has_expired = |hole: &Hole| next_run(hole).is_some_and(|(_, next)| is_expired(next.earliest));
+        holes.filter(|hole| !is_evicted(hole) && !has_expired(hole)).collect()
     }
 
     /// Stores the records in a peer's parcels that belong in `hole`. Returns the rest of the hole if the peer may have more
@@ -71,7 +74,7 @@ impl NodeTrail {
     /// # Errors
     /// Fails if the trail is not open or cannot be read.
     pub fn confirm_anchor(&self, anchor: &Anchor) -> Result<Ticket, Unavailable> {
-        let (inner, is_expired, anchor) = (&self.inner, self.inner.expiry()(anchor.time), anchor.head);
+        let (inner, is_expired, anchor) = (&self.inner, anchor.time < self.inner.expected_since(), anchor.head);
         if is_expired || inner.passes_through(&*inner.require_store()?, anchor)? {
             return Ok(Ticket::completed(Ok(())));
         }
@@ -84,10 +87,13 @@ impl NodeTrail {
 
     /// Returns whether this node lacks some of its own records that have neither expired nor been evicted.
     pub fn has_lost_records(&self) -> bool {
-        let (inner, is_expired) = (&self.inner, self.inner.expiry());
+        let inner = &self.inner;
+        let since = inner.expected_since();
         let is_loss = |hole: Hole| match inner.catalog.after(hole.node, *hole.sequences.end()) {
-            Some((_, next)) if *hole.sequences.start() > 1 => !is_expired(next.earliest),
-            Some((_, first)) => first.chain_start().is_some_and(|start| !is_expired(start)) && !first.may_begin_chain(),
+            Some(_) if *hole.sequences.start() > 1 => {
+                inner.period_of(&hole).is_some_and(|period| *period.start() >= since)
+            }
+            Some((_, first)) => first.chain_start().is_some_and(|start| start >= since) && !first.may_begin_chain(),
             None => false,
         };
         self.holes().into_iter().filter(|hole| hole.node == inner.node).any(is_loss)
@@ -95,6 +101,13 @@ impl NodeTrail {
 }
 
 impl TrailCore {
+    /// Returns the time between the runs that surround a hole, or `None` if it is at either end of its chain.
+    pub(super) fn period_of(&self, hole: &Hole) -> Option<RangeInclusive<Timestamp>> {
+        let (_, previous) = self.catalog.after(hole.node, hole.sequences.start().checked_sub(2)?)?;
+        let (_, next) = self.catalog.after(hole.node, *hole.sequences.end())?;
+        Some(previous.latest..=next.earliest)
+    }
+
     /// Also returns true if a hole at the anchor's position already shows the loss.
     fn passes_through(&self, store: &Store, anchor: Head) -> Result<bool, Unavailable> {
         let previous = anchor.sequence.saturating_sub(1);
