@@ -7,7 +7,7 @@
 //! | 3 | `secret diff --exit-code` found a difference, or `audit verify` found only known gaps |
 //! | 4 | the secret, key or other resource does not exist |
 //! | 5 | the node is sealed |
-//! | 6 | a `chaos` command is inconclusive |
+//! | 6 | `audit verify` or a `chaos` command is inconclusive |
 
 use std::fmt;
 use std::io;
@@ -25,6 +25,7 @@ const REFUSED: u8 = 1;
 const USAGE: u8 = 2;
 const NOT_FOUND: u8 = 4;
 const SEALED: u8 = 5;
+const INCONCLUSIVE: u8 = 6;
 
 const DENIAL_HINT: &str = "`conclave policy explain` shows why a request is denied. If a policy requires MFA, log in \
                            with a code: `conclave login --mfa-serial ARN`, or `conclave login --user NAME`";
@@ -168,6 +169,11 @@ pub(crate) struct Different;
 #[error("the cluster is unhealthy")]
 pub(crate) struct Unhealthy;
 
+/// Makes the command exit 6: it found nothing wrong, but could not check everything.
+#[derive(Debug, thiserror::Error)]
+#[error("the verification is inconclusive")]
+pub(crate) struct Inconclusive;
+
 /// An error prepared for display.
 struct ErrorReport {
     text: String,
@@ -178,6 +184,7 @@ struct ErrorReport {
     refusal: Option<Refusal>,
     request_id: Option<String>,
     is_usage: bool,
+    is_inconclusive: bool,
 }
 
 impl ErrorReport {
@@ -204,6 +211,7 @@ impl ErrorReport {
             refusal,
             request_id: client.and_then(client::Error::request_id).map(str::to_owned),
             is_usage: error.is::<Usage>(),
+            is_inconclusive: error.is::<Inconclusive>(),
         }
     }
 
@@ -212,6 +220,7 @@ impl ErrorReport {
             _ if self.is_usage => USAGE,
             Some(ErrorCode::ResourceNotFound | ErrorCode::NotFound | ErrorCode::NoSuchEntity) => NOT_FOUND,
             Some(ErrorCode::ServiceUnavailable) if self.reason == Some(Reason::Sealed) => SEALED,
+            _ if self.is_inconclusive => INCONCLUSIVE,
             _ => REFUSED,
         }
     }

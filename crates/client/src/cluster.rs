@@ -1,5 +1,6 @@
 //! Cluster administration: status, membership, upgrades and quotas.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use proto::cluster::v1 as pb;
@@ -281,8 +282,31 @@ impl Client {
     /// # Errors
     /// Returns an [`Error`] if the request fails.
     pub async fn verify_trail(&self) -> Result<Vec<NodeTrail>, Error> {
-        let response = self.cluster.call_admin(RetryPolicy::Read, pb::VerifyTrailRequest {}).await?;
-        Ok(response.nodes.into_iter().map(node_trail).collect())
+        self.verify_trail_with(None, |_, _| {}).await
+    }
+
+    /// Like [`Self::verify_trail`], but verifies only the records of the past `period`, if one is given. Every few seconds,
+    /// `progress` receives the number of verified records and the total. Dropping the future stops the verification.
+    ///
+    /// # Errors
+    /// Returns an [`Error`] if a request fails.
+    pub async fn verify_trail_with(
+        &self,
+        period: Option<Duration>,
+        mut progress: impl FnMut(u64, u64),
+    ) -> Result<Vec<NodeTrail>, Error> {
+        let duration_seconds = period.map(|period| i64::try_from(period.as_secs()).unwrap_or(i64::MAX));
+        let mut request = pb::VerifyTrailRequest { paged: true, next_token: None, duration_seconds };
+        let mut nodes = BTreeMap::new();
+        loop {
+            let page = self.cluster.call_admin(RetryPolicy::Read, request.clone()).await?;
+            nodes.extend(page.nodes.into_iter().map(|node| (node.id, node_trail(node))));
+            request.next_token = page.next_token;
+            if request.next_token.is_none() {
+                return Ok(nodes.into_values().collect());
+            }
+            progress(page.verified_records, page.total_records);
+        }
     }
 
     /// Returns the audit trail's anchors as signed lines.
@@ -309,7 +333,7 @@ impl Client {
     ///
     /// # Errors
     /// Returns an [`Error`] if the request fails. It is rejected if `id` is not a member or the cluster would lose its
-    /// quorum.
+    /// quorum. After [`Reason::AuditCopyPending`](crate::Reason::AuditCopyPending), repeat the call.
     pub async fn remove_node(&self, id: u64) -> Result<Vec<u64>, Error> {
         let message = pb::RemoveNodeRequest { id };
         let response = self.cluster.call_admin(RetryPolicy::Idempotent, message).await?;

@@ -68,6 +68,7 @@ pub use protocol::survey::{Finding, Surveyor, Survivor};
 pub use protocol::unseal::{PeerUnsealError, request_terms};
 pub use protocol::write::propose::{ProposeError, Receipt};
 pub use protocol::write::storage_quota::StorageStatus;
+pub use replica::audit::TrailPeer;
 pub use replica::health::{ClockReading, MemberProbe};
 pub use replica::peer_server::PeerService;
 pub use replica::peer_server::sealed::SealedPeer;

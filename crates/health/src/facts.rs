@@ -286,6 +286,12 @@ pub struct AuditFacts {
     /// True if some of the node's own records are lost.
     #[serde(default)]
     pub has_lost_records: bool,
+    /// The nodes whose records this node has not copied completely.
+    #[serde(default)]
+    pub incomplete: Vec<u64>,
+    /// True if a peer is still supplying old records.
+    #[serde(default)]
+    pub is_copying: bool,
     /// The nodes whose records contradict the copies that this node took earlier.
     #[serde(default)]
     pub contradicted: Vec<u64>,

@@ -34,7 +34,7 @@ pub mod tls_details;
 pub mod tls_mode;
 pub mod work_budget;
 
-pub use crate::audit_chain::{TrailChain, TrailFault};
+pub use crate::audit_chain::{TrailChain, TrailCopy, TrailFault, VerifyProgress, VerifyStep};
 pub use crate::consistency::Consistency;
 pub use crate::decimal::Decimal;
 pub use crate::error::{ApiError, ErrorCode, GrpcStatus};

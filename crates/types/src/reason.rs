@@ -74,8 +74,12 @@ reasons! {
     TooManyStagingLabels,
     /// The operation applies only to a replica of a secret.
     NotAReplica,
+    /// A running node cannot be removed until its audit records have been copied.
+    AuditCopyPending,
 }
 
+/// The start of the message for [`Reason::AuditCopyPending`].
+pub const AUDIT_COPY_PENDING: &str = "copying the audit trail from node ";
 /// The start of the stored failure for [`Reason::AuditCopyFailed`].
 pub const AUDIT_COPY_FAILED: &str = "the backup is stored, but copying the audit trail failed: ";
 
@@ -125,6 +129,7 @@ const PATTERNS: &[(Reason, &str)] = &[
     (Reason::KeyDisabled, "The operation failed because the specified KMS key is disabled."),
     (Reason::TooManyPolicyVersions, "A managed policy can have up to {} versions."),
     (Reason::AuditCopyFailed, AUDIT_COPY_FAILED),
+    (Reason::AuditCopyPending, AUDIT_COPY_PENDING),
     (Reason::TooManyTags, "The request included too many tags."),
     (Reason::TooManyStagingLabels, "You exceeded the maximum number of staging labels allowed on a secret."),
     (Reason::NotAReplica, "Operation not permitted on a primary/standalone secret."),

@@ -6,6 +6,8 @@
 //! keys for its files.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::ops::ControlFlow;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use key_service::{Barrier, record_term};
@@ -22,6 +24,12 @@ use crate::store::run::{Damaged, Head, RUN_BYTES, Run, RunSummary, frames, open}
 /// Size at which a response is full. The limit is small because the requesting node writes the parcels in the same
 /// batch as records that its clients are waiting for.
 const RESPONSE_BYTES: usize = 256 << 10;
+/// Records of this age are a backlog, which a new node writes directly to its archive.
+pub(crate) const BACKLOG_AGE: Duration = Duration::from_hours(1);
+/// Size at which a response with a backlog is full: about one archive file.
+const BACKLOG_BYTES: usize = 3 << 19;
+/// Time after which a response stops growing beyond [`RESPONSE_BYTES`], so that a slow disk causes no timeout.
+const BACKLOG_TIME: Duration = Duration::from_secs(1);
 /// Plaintext size at which a parcel is full.
 const PARCEL_BYTES: usize = 512 << 10;
 /// Capacity of the parcel cache: a few seconds of traffic on a busy node.
@@ -134,6 +142,8 @@ pub(crate) struct ParcelSource<'a> {
     pub(crate) recent_parcels: &'a RecentParcels,
     /// This node's ID and its most recent runs.
     pub(crate) own: (NodeId, &'a RecentRuns),
+    /// Decides whether a chain continues after a damaged run.
+    pub(crate) on_damage: &'a dyn Fn(&RunSummary, &ReadError) -> ControlFlow<()>,
 }
 
 impl ParcelSource<'_> {
@@ -148,11 +158,13 @@ impl ParcelSource<'_> {
         known: &BTreeMap<NodeId, u64>,
         packed: bool,
         is_expired: impl Fn(Timestamp) -> bool,
-    ) -> Vec<Parcel> {
+    ) -> Result<Vec<Parcel>, ReadError> {
         let (mut reader, mut parcels, mut bytes) = (Reader::new(self.store), Vec::new(), 0);
+        let began = Instant::now();
         for (node, head) in self.catalog.heads() {
             let mut sequence = known.get(&node).copied().unwrap_or(0);
-            while sequence < head.sequence && bytes < RESPONSE_BYTES {
+            let mut limit = RESPONSE_BYTES;
+            while sequence < head.sequence && bytes < limit {
                 let created = self.recent_parcels.after(node, sequence, self.cluster.active_term(), packed);
                 let created = match created.filter(|created| !is_expired(created.latest)) {
                     Some(created) => Ok(Some(created)),
@@ -161,25 +173,26 @@ impl ParcelSource<'_> {
                         .inspect(|created| self.recent_parcels.insert(created.as_ref())),
                 };
                 match created {
-                    Ok(Some(CachedParcel { parcel, last, .. })) => {
+                    Ok(Some(CachedParcel { parcel, last, latest, .. })) => {
+                        let is_backlog = self.catalog.latest().since(latest) > BACKLOG_AGE;
+                        limit =
+                            if is_backlog && began.elapsed() < BACKLOG_TIME { BACKLOG_BYTES } else { RESPONSE_BYTES };
                         (sequence, bytes) = (last, bytes + parcel.sealed.len());
                         parcels.push(parcel);
                     }
                     Ok(None) => break,
-                    // Still return the records of the other nodes.
-                    Err(error) => {
-                        tracing::error!(
-                            error = &error as &dyn std::error::Error,
-                            %node,
-                            after = sequence,
-                            "cannot read audit records for replication"
-                        );
-                        break;
+                    Err(error) if error.is_damage() => {
+                        let Some((_, damaged)) = self.catalog.after(node, sequence) else { break };
+                        if (self.on_damage)(&damaged, &error).is_break() {
+                            break;
+                        }
+                        sequence = damaged.last();
                     }
+                    Err(error) => return Err(error),
                 }
             }
         }
-        parcels
+        Ok(parcels)
     }
 
     /// Builds a parcel from a node's next consecutive records.
@@ -230,7 +243,22 @@ pub(crate) fn read_after(
     mut sequence: u64,
 ) -> Result<Option<RecordSpan>, ReadError> {
     let mut collected: Option<RecordSpan> = None;
+    let is_next = |runs: &VecDeque<(Run, Head)>| runs.front().is_some_and(|(run, _)| run.before().sequence == sequence);
+    let mut runs = reader.read_ahead.remove(&node).filter(is_next).unwrap_or_default();
     loop {
+        while let Some((run, after)) = runs.front() {
+            match &mut collected {
+                None => collected = Some(RecordSpan::begin(run.facts, run.before(), *after, run.frame_bytes())),
+                Some(so_far) => {
+                    if !so_far.add(run, *after) {
+                        reader.read_ahead.insert(node, runs);
+                        return Ok(collected);
+                    }
+                }
+            }
+            sequence = after.sequence;
+            runs.pop_front();
+        }
         let stored = match reader.after(catalog, node, sequence) {
             Ok(Some(stored)) => stored,
             Err(error) if collected.is_none() => return Err(error),
@@ -239,17 +267,7 @@ pub(crate) fn read_after(
         };
         // An archive block can exceed the maximum size of a packed run.
         let (before, rest) = rest_of(&stored, sequence);
-        for (run, after) in Run::from_frames(node, before, rest) {
-            match &mut collected {
-                None => collected = Some(RecordSpan::begin(run.facts, run.before(), after, run.frame_bytes())),
-                Some(so_far) => {
-                    if !so_far.add(&run, after) {
-                        return Ok(collected);
-                    }
-                }
-            }
-        }
-        sequence = stored.facts.last();
+        runs = Run::from_frames(node, before, rest).into();
     }
 }
 
@@ -287,6 +305,13 @@ impl CopiedRun {
         match self {
             Self::Run(_, after) => *after,
             Self::Packed(packed) => packed.after,
+        }
+    }
+
+    pub(crate) fn unpack(self) -> Result<Run, Damaged> {
+        match self {
+            Self::Run(run, _) => Ok(run),
+            Self::Packed(packed) => packed.unpack(),
         }
     }
 

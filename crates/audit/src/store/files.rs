@@ -11,6 +11,7 @@
 //! damaged-N/    quarantine for unreadable files and for log segments with unreadable entries
 //! ```
 
+use std::collections::{BTreeMap, VecDeque};
 use std::fs::{self, DirBuilder, File};
 use std::io;
 use std::os::unix::fs::DirBuilderExt;
@@ -30,7 +31,7 @@ use crate::store::archive::{Archive, ArchiveError};
 use crate::store::catalog::{Catalog, Index, Slot};
 use crate::store::keys::{TrailKeys, TrailKeysError};
 use crate::store::replay::{ReplayMode, SkippedEntries};
-use crate::store::run::{Damaged, Run, RunSummary};
+use crate::store::run::{Damaged, Head, Run, RunSummary};
 use crate::store::salvage::install_rescued_log;
 use crate::store::summary;
 use crate::write::intents::{self, PendingIntents};
@@ -398,11 +399,13 @@ impl ReadError {
 pub(crate) struct Reader<'a> {
     store: &'a Store,
     entries: Vec<LogEntry>,
+    /// For each chain, the records that were read and hashed but did not fit into the last parcel.
+    pub(crate) read_ahead: BTreeMap<NodeId, VecDeque<(Run, Head)>>,
 }
 
 impl<'a> Reader<'a> {
     pub(crate) const fn new(store: &'a Store) -> Self {
-        Self { store, entries: Vec::new() }
+        Self { store, entries: Vec::new(), read_ahead: BTreeMap::new() }
     }
 
     /// Reads a run. Returns `None` if it was concurrently deleted or moved.

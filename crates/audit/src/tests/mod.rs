@@ -1,5 +1,6 @@
 //! Tests of the on-disk trail's guarantees across restarts, corruption and disk loss.
 
+mod aging;
 mod backup;
 mod repair;
 mod retention;
@@ -783,9 +784,14 @@ async fn tampering_contradicts_anchors_and_copies() {
     let trail = older.open();
     add(&trail, (0..10).map(read)).await;
     drop(trail);
-    let (node, chains) =
-        NodeTrail::verify_copy(&older.audit(), Arc::clone(&home.cluster), &anchors, 90, &mut std::io::sink()).unwrap();
-    assert_eq!(node, older.node);
+    let mut offline =
+        crate::OfflineVerification::open(&older.audit(), Arc::clone(&home.cluster), anchors, 90, None).unwrap();
+    let chains = loop {
+        if let types::VerifyProgress::Finished(chains) = offline.step(&mut std::io::sink()).unwrap() {
+            break chains;
+        }
+    };
+    assert_eq!(offline.node(), older.node);
     let fault = chains[0].fault.as_ref().unwrap();
     assert_eq!((fault.sequence, fault.what.as_str()), (first + 10, "records are missing at the end"));
 

@@ -315,5 +315,5 @@ async fn summary_that_lists_a_lost_entry_is_discarded() {
 async fn offline_verification_ignores_the_summary() {
     let home = summarized_trail().await;
     rewrite_log(&home, |entries| entries[3].payload = Payload::Command(vec![1; 100].into()));
-    assert!(NodeTrail::verify_copy(&home.audit(), Arc::clone(&home.cluster), &[], 90, &mut std::io::sink()).is_err());
+    assert!(crate::OfflineVerification::open(&home.audit(), Arc::clone(&home.cluster), Vec::new(), 90, None).is_err());
 }

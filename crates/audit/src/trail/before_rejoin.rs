@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::io;
+use std::ops::ControlFlow;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -56,8 +57,9 @@ impl FormerTrail {
             cluster: &self.cluster,
             recent_parcels: &recent_parcels,
             own: (self.node, &recent),
+            on_damage: &|_, _| ControlFlow::Break(()),
         };
-        let parcels = source.parcels_after(known, packed, |time| time < self.cutoff);
+        let parcels = source.parcels_after(known, packed, |time| time < self.cutoff).map_err(io::Error::other)?;
         let is_left = |(node, head): (NodeId, crate::Head)| {
             let last_run = catalog.after(node, head.sequence.saturating_sub(1));
             known.get(&node).is_none_or(|known| *known < head.sequence)

@@ -1,6 +1,8 @@
 //! The [`Trail`] trait, through which the service adds and searches audit records.
 
 pub(crate) mod before_rejoin;
+pub(crate) mod completeness;
+mod import;
 mod maintenance;
 pub(crate) mod memory;
 pub(crate) mod node;
@@ -10,15 +12,17 @@ pub(crate) mod repair;
 mod scrub;
 mod shared;
 mod summaries;
+pub(crate) mod verification;
 
 use std::collections::BTreeMap;
 use std::fmt;
 use std::future::Future;
+use std::ops::RangeInclusive;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use types::{NodeId, limits};
+use types::{NodeId, Timestamp, limits};
 
 use crate::backup::ExportSource;
 use crate::record::Record;
@@ -103,6 +107,15 @@ pub trait Trail: Send + Sync {
     /// Returns the age in days beyond which records may have expired.
     fn covered_days(&self) -> u64 {
         limits::AUDIT_DEFAULT_DAYS.into()
+    }
+
+    /// Returns whether this copy has every chain's anchored records in `period`, after waiting briefly for the newest
+    /// ones. Readers call this before they search.
+    ///
+    /// # Errors
+    /// Fails while a peer is supplying the missing records, because that peer can give a complete result.
+    fn covers(&self, _period: RangeInclusive<Timestamp>) -> TrailFuture<'_, bool> {
+        Box::pin(async { Ok(true) })
     }
 
     /// Returns the trail as a backup source, once it contains all records that the reachable members have written so

@@ -2,7 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, DirEntry};
-use std::io::{self, Write};
+use std::io;
+use std::ops::{ControlFlow, RangeInclusive};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -15,22 +16,21 @@ use key_service::Barrier;
 #[cfg(test)]
 use storage::log::LogStore;
 use tasks::Supervisor;
-use types::{NodeId, Timestamp, TrailChain};
+use types::{NodeId, Timestamp};
 
 use crate::backup::ExportSource;
 use crate::record::Record;
-use crate::replication::copies::{Parcel, ParcelError, ParcelSource, open_parcels};
+use crate::replication::copies::{Parcel, ParcelSource};
 use crate::retention::forecast::Growth;
 use crate::search::query::{LocatedRecord, Page, Search};
-use crate::store::catalog::Catalog;
-use crate::store::files::Store;
 use crate::store::run::Head;
 use crate::trail::before_rejoin::FormerTrail;
+use crate::trail::completeness::ALL_TIME;
 use crate::trail::maintenance::MAINTENANCE_INTERVAL;
 use crate::trail::read::unreadable;
 use crate::trail::shared::TrailCore;
 use crate::trail::{Ticket, Trail, TrailFuture, Unavailable};
-use crate::verify::chain::{Anchor, Expected, cutoff, verify};
+use crate::verify::chain::cutoff;
 use crate::write::group_commit::MAX_REQUEST_TIME;
 use crate::write::witness::{NOTE_STALE_AFTER, Receipt};
 
@@ -307,19 +307,19 @@ impl NodeTrail {
             cluster: &inner.cluster,
             recent_parcels: &inner.parcels,
             own,
+            // The peer gets a hole, which another member may be able to fill.
+            on_damage: &|run, error| {
+                inner.log_damaged_run(run, error);
+                ControlFlow::Continue(())
+            },
         };
-        Ok(source.parcels_after(known, packed, inner.expiry()))
+        source.parcels_after(known, packed, inner.expiry()).map_err(|error| unreadable(&error))
     }
 
     /// Returns whether copies of other nodes' records may be stored compressed. As with intents, binaries at cluster
     /// version 1 cannot read compressed copies.
     pub fn accepts_packed(&self) -> bool {
         self.inner.committer.intents_enabled()
-    }
-
-    /// Signals that the previous replication round is over and that a new one starts with these members.
-    pub fn begin_copy_round(&self, members: BTreeSet<NodeId>) {
-        self.inner.members.send_replace(Some(members));
     }
 
     /// Opens the trail that a former node of this cluster left in `dir`. Blocks on disk I/O.
@@ -339,19 +339,6 @@ impl NodeTrail {
             return Err(io::Error::other("its unfinished requests cannot be recorded"));
         }
         Ok(self.flush())
-    }
-
-    /// Stores other nodes' records that were received from a peer. Records that cannot be written are requested again.
-    ///
-    /// # Errors
-    /// Fails if the records cannot be decrypted yet.
-    pub fn import_parcels(&self, parcels: &[Parcel]) -> Result<Ticket, ParcelError> {
-        let inner = &self.inner;
-        let runs = open_parcels(&inner.cluster, inner.node, inner.catalog.heads(), parcels, |node, first| {
-            tracing::error!(%node, first, "a node's audit records contradict earlier copies; its trail was modified");
-            inner.contradicted.lock().insert(node);
-        })?;
-        Ok(if runs.is_empty() { Ticket::completed(Ok(())) } else { inner.committer.add_copies(runs) })
     }
 
     /// Returns the nodes whose records have contradicted this node's copies since it started.
@@ -392,45 +379,6 @@ impl NodeTrail {
         self.inner.catalog.count_after(self.inner.node, sequence)
     }
 
-    /// Verifies the hash chains of all nodes against `anchors`. Blocks, for minutes if the trail is long.
-    pub fn verify(&self, anchors: &[Anchor]) -> Result<Vec<TrailChain>, Unavailable> {
-        let (inner, store) = (&self.inner, self.inner.require_store()?);
-        let members = inner.members.borrow().clone();
-        // A current member is responsible for verifying the end of its own chain.
-        let may_lag = |anchor: &Anchor| members.as_ref().is_none_or(|members| members.contains(&anchor.node));
-        let cutoff = cutoff((inner.options.now)(), inner.retention().days);
-        let expected = Expected { this: inner.node, anchors, cutoff, may_lag: &may_lag };
-        verify(&store, &inner.catalog, &expected, &mut |_| Ok(())).map_err(|error| unreadable(&error))
-    }
-
-    /// Like [`Self::verify`], for an offline copy of a trail directory. Also returns the node that the copy belongs to.
-    ///
-    /// The decrypted records are written to `extract`, in the audit format described in the manual. The retention
-    /// period of `days` is counted back from the newest record in the copy.
-    ///
-    /// # Errors
-    /// Fails if the files cannot be opened or `extract` cannot be written.
-    pub fn verify_copy(
-        dir: &Path,
-        cluster: Arc<Barrier>,
-        anchors: &[Anchor],
-        days: u32,
-        extract: &mut dyn Write,
-    ) -> io::Result<(NodeId, Vec<TrailChain>)> {
-        let catalog = Catalog::default();
-        let (node, store) = Store::open_existing(dir, cluster, &catalog)?;
-        let newest = catalog.latest();
-        let may_lag = |anchor: &Anchor| catalog.head(anchor.node).is_some() && anchor.time.plus(COPY_LAG) >= newest;
-        let expected = Expected { this: node, anchors, cutoff: cutoff(newest, days), may_lag: &may_lag };
-        let chains = verify(&store, &catalog, &expected, &mut |run| {
-            extract.write_all(&run.facts.node.0.to_le_bytes())?;
-            extract.write_all(&run.facts.first.to_le_bytes())?;
-            extract.write_all(&(run.frame_bytes().len() as u64).to_le_bytes())?;
-            extract.write_all(run.bytes())
-        })?;
-        Ok((node, chains))
-    }
-
     /// Returns the number of log entries written so far.
     #[cfg(test)]
     pub(crate) fn batches(&self) -> u64 {
@@ -458,9 +406,6 @@ impl NodeTrail {
         self.inner.catalog.archived()
     }
 }
-
-/// How far other nodes' records may lag behind the newest record in an offline copy of a trail.
-const COPY_LAG: Duration = Duration::from_mins(1);
 
 impl Trail for NodeTrail {
     fn ready(&self) -> Result<(), Unavailable> {
@@ -532,16 +477,19 @@ impl Trail for NodeTrail {
         self.inner.covered_days()
     }
 
+    fn covers(&self, period: RangeInclusive<Timestamp>) -> TrailFuture<'_, bool> {
+        Box::pin(self.wait_for_copies(period))
+    }
+
     fn export(&self) -> TrailFuture<'_, ExportSource> {
         let inner = &self.inner;
         Box::pin(async move {
-            let mut rounds = inner.members.subscribe();
-            let has_peers = rounds.borrow().as_ref().is_some_and(|members| members.len() > 1);
-            // The round in progress may already have polled a member, so wait for a complete round.
-            let whole_round = async { rounds.changed().await.is_ok() && rounds.changed().await.is_ok() };
-            if has_peers && tokio::time::timeout(COPY_ROUND_TIMEOUT, whole_round).await != Ok(true) {
+            let has_peers = inner.members.borrow().as_ref().is_some_and(|members| members.len() > 1);
+            if has_peers && tokio::time::timeout(COPY_ROUND_TIMEOUT, self.next_copy_round()).await.is_err() {
                 tracing::warn!("a member is responding slowly; its newest audit records will be in the next backup");
             }
+            // Records that no member has cannot be exported later either.
+            self.covers(ALL_TIME).await?;
             inner.committer.flush().durable().await?;
             Ok(ExportSource {
                 store: Arc::downgrade(&inner.require_store()?),

@@ -78,7 +78,7 @@ impl TrailCore {
 
     /// Logs a damaged run only once. Every sink encounters the run, and keeps encountering it until later records
     /// exist.
-    fn log_damaged_run(&self, facts: &RunSummary, error: &ReadError) {
+    pub(super) fn log_damaged_run(&self, facts: &RunSummary, error: &ReadError) {
         let (first, last) = (facts.first, facts.last());
         if self.logged_damage.insert(facts) {
             tracing::error!(
@@ -86,7 +86,7 @@ impl TrailCore {
                 node = %facts.node,
                 first,
                 last,
-                "skipping damaged audit records; sinks will not receive them"
+                "skipping damaged audit records; sinks and peers will not receive them"
             );
         }
     }

@@ -17,9 +17,11 @@ use crate::store::catalog::Catalog;
 use crate::store::files::Store;
 use crate::store::head_file::HeadFile;
 use crate::trail::Unavailable;
+use crate::trail::completeness::Completeness;
 use crate::trail::node::{RetentionLimits, TrailOptions};
 use crate::trail::read::LoggedDamage;
 use crate::trail::summaries::SummaryGate;
+use crate::trail::verification::Verifications;
 use crate::verify::gaps::GAP_ACTION;
 use crate::write::group_commit::Committer;
 use crate::write::witness::Witness;
@@ -55,6 +57,8 @@ pub(super) struct TrailCore {
     pub(super) summaries: SummaryGate,
     /// The cluster's members, published at the start of each replication round. `None` before the first round.
     pub(super) members: watch::Sender<Option<BTreeSet<NodeId>>>,
+    pub(super) completeness: Completeness,
+    pub(super) verifications: Verifications,
     /// The next log index as of the previous maintenance pass.
     pub(super) seen: AtomicU64,
     pub(super) is_closing: Mutex<bool>,
@@ -86,6 +90,8 @@ impl TrailCore {
             witness: Witness::default(),
             summaries: SummaryGate::default(),
             members: watch::Sender::new(None),
+            completeness: Completeness::default(),
+            verifications: Verifications::default(),
             seen: AtomicU64::new(0),
             is_closing: Mutex::default(),
             closing: Condvar::new(),

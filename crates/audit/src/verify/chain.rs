@@ -3,7 +3,7 @@
 //! If an anchor is within the retention period, the record that it refers to must be present. If a restore has recorded
 //! the loss of such records, they are reported as a known gap and verification continues after the gap.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::io;
 use std::time::Duration;
 
@@ -11,12 +11,12 @@ use types::{NodeId, Timestamp, TrailChain, TrailFault};
 
 use crate::retention::eviction_log::Evicted;
 use crate::store::catalog::Catalog;
-use crate::store::files::{ARCHIVE, RETAINED, Reader, Store};
+use crate::store::files::{Reader, Store};
 use crate::store::run::{Head, Run, frames};
-use crate::verify::gaps::{KNOWN_GAP, KnownGap, KnownGaps};
+use crate::verify::gaps::{KNOWN_GAP, KnownGap};
 
 /// Maximum delay between a record and its anchor. The record therefore expires up to this much earlier than the anchor.
-const ANCHOR_DELAY: Duration = Duration::from_hours(1);
+pub(crate) const ANCHOR_DELAY: Duration = Duration::from_hours(1);
 const DAY_MS: u64 = 24 * 60 * 60 * 1_000;
 
 /// A chain head stored outside the node's own audit files, as evidence against tampering.
@@ -29,78 +29,46 @@ pub struct Anchor {
 }
 
 /// The records that a trail must have.
-pub(crate) struct Expected<'a> {
+#[derive(Clone, Debug)]
+pub(crate) struct Expected {
     /// The node that owns the trail.
     pub(crate) this: NodeId,
-    pub(crate) anchors: &'a [Anchor],
+    pub(crate) anchors: Vec<Anchor>,
     /// Records before this time have expired.
     pub(crate) cutoff: Timestamp,
-    /// Returns whether it is acceptable that another node's anchored record has not been copied yet.
-    pub(crate) may_lag: &'a dyn Fn(&Anchor) -> bool,
+    /// The start of the period to verify.
+    pub(crate) since: Timestamp,
+    /// False for an offline copy, whose own account of what has expired is not trusted.
+    pub(crate) is_live: bool,
+    /// For each node whose newest records may not have been copied yet, the time from which its anchors are optional.
+    pub(crate) may_lag: BTreeMap<NodeId, Timestamp>,
 }
 
-/// A callback that receives each run during verification.
-pub(crate) type Extract<'a> = &'a mut dyn FnMut(&Run) -> io::Result<()>;
+impl Expected {
+    /// Returns how much of a chain to skip. The last run before the period is verified too. If it leads to an anchor,
+    /// its times are genuine, so records cannot escape verification by being backdated.
+    pub(super) fn skipped(&self, catalog: &Catalog, node: NodeId) -> u64 {
+        let runs = std::iter::successors(catalog.after(node, 0), |(_, run)| catalog.after(node, run.last()));
+        runs.take_while(|(_, run)| run.latest < self.since).last().map_or(0, |(_, run)| run.first - 1)
+    }
+
+    fn may_lag(&self, anchor: &Anchor) -> bool {
+        self.may_lag.get(&anchor.node).is_some_and(|from| anchor.time >= *from)
+    }
+}
 
 /// Returns the start of the retention period.
 pub(crate) fn cutoff(now: Timestamp, days: u32) -> Timestamp {
     Timestamp::from_millis(now.as_millis().saturating_sub(u64::from(days) * DAY_MS))
 }
 
-/// Verifies all chains and returns the results, sorted by node. A chain with gaps is returned in parts, and each part
-/// includes the gap that follows it.
-///
-/// # Errors
-/// Propagates errors from `extract`.
-pub(crate) fn verify(
-    store: &Store,
-    catalog: &Catalog,
-    expected: &Expected<'_>,
-    extract: Extract<'_>,
-) -> io::Result<Vec<TrailChain>> {
-    let anchored = expected.anchors.iter().map(|anchor| anchor.node);
-    let mut nodes: BTreeSet<NodeId> =
-        catalog.heads().into_keys().chain(store.evictions.nodes()).chain(anchored).collect();
-    let (mut chains, mut gaps, mut verified) = (Vec::new(), KnownGaps::default(), BTreeMap::new());
-    // Start with the highest node ID, because a restored node records the gaps in the chains of earlier nodes.
-    while let Some(node) = nodes.pop_last() {
-        verified.insert(node, gaps.of(node).len());
-        let mut chain = Chain::new(node, expected, gaps.of(node), store.evictions.of(node));
-        let result = chain.verify_chain(store, catalog, &mut |run| {
-            gaps.read(run);
-            extract(run)
-        })?;
-        chains.extend(chain.finish(result.err()));
-        nodes.extend(gaps.nodes().filter(|earlier| *earlier < node));
-    }
-    // A recovered node can have a lower ID than the nodes whose gaps it records, so verify those chains again.
-    for node in gaps.nodes().filter(|node| verified.get(node) != Some(&gaps.of(*node).len())) {
-        let mut chain = Chain::new(node, expected, gaps.of(node), store.evictions.of(node));
-        let result = chain.verify_chain(store, catalog, &mut |_| Ok(()))?;
-        chains.retain(|earlier| earlier.node != node);
-        chains.extend(chain.finish(result.err()));
-    }
-    let of_files = |what| {
-        let fault = Some(TrailFault { sequence: 0, after: Timestamp::ZERO, what });
-        TrailChain { node: expected.this, first: 0, last: 0, anchors: 0, fault }
-    };
-    chains.extend(unreadable_files(store).into_iter().map(of_files));
-    chains.sort_by_key(|chain| chain.node);
-    Ok(chains)
-}
-
-/// Describes the files that were skipped when the trail was opened.
-fn unreadable_files(store: &Store) -> Vec<String> {
-    let retained = store.retained();
-    let archived = store.archive.unreadable().into_iter().map(|name| format!("{ARCHIVE}/{name}"));
-    let files = archived.chain(retained.damaged.iter().map(|name| format!("{RETAINED}/{name}")));
-    let evictions = store.evictions.is_damaged.then(|| "the list of evicted records is damaged".to_owned());
-    files.map(|file| format!("the file {file} cannot be read")).chain(evictions).collect()
-}
-
-struct Chain<'a> {
-    node: NodeId,
-    expected: &'a Expected<'a>,
+/// The verification of one node's chain.
+#[derive(Debug)]
+pub(super) struct Chain {
+    pub(super) node: NodeId,
+    expected: Expected,
+    /// Records up to this sequence number are older than the verified period, and are not read.
+    skipped: u64,
     anchors: BTreeMap<u64, Anchor>,
     gaps: Vec<KnownGap>,
     evicted: Option<Evicted>,
@@ -114,12 +82,22 @@ struct Chain<'a> {
     latest: Timestamp,
 }
 
-impl<'a> Chain<'a> {
-    fn new(node: NodeId, expected: &'a Expected<'a>, gaps: Vec<KnownGap>, evicted: Option<Evicted>) -> Self {
-        let own = expected.anchors.iter().filter(|anchor| anchor.node == node);
-        let anchors = own.map(|anchor| (anchor.head.sequence, *anchor)).collect();
-        let (parts, latest) = (Vec::new(), Timestamp::ZERO);
-        Self { node, expected, anchors, gaps, evicted, parts, head: None, first: 0, anchored: (0, 0), latest }
+impl Chain {
+    pub(super) fn new(node: NodeId, expected: &Expected, gaps: Vec<KnownGap>, skipped: u64) -> Self {
+        let own = expected.anchors.iter().filter(|anchor| anchor.node == node && anchor.time >= expected.since);
+        Self {
+            node,
+            expected: expected.clone(),
+            skipped,
+            anchors: own.map(|anchor| (anchor.head.sequence, *anchor)).collect(),
+            gaps,
+            evicted: None,
+            parts: Vec::new(),
+            head: None,
+            first: 0,
+            anchored: (0, 0),
+            latest: Timestamp::ZERO,
+        }
     }
 
     fn last(&self) -> u64 {
@@ -130,28 +108,35 @@ impl<'a> Chain<'a> {
         TrailFault { sequence, after: self.latest, what: what.into() }
     }
 
-    fn verify_chain(
+    /// Verifies the next run and passes it to `visit`. Returns the results once the chain has ended or failed: one for each
+    /// contiguous part, including the gap that follows it.
+    pub(super) fn advance(
         &mut self,
+        reader: &mut Reader<'_>,
         store: &Store,
         catalog: &Catalog,
-        extract: Extract<'_>,
-    ) -> io::Result<Result<(), TrailFault>> {
-        let mut reader = Reader::new(store);
-        loop {
-            let last = self.last();
-            let run = match reader.after(catalog, self.node, last) {
-                Ok(Some(run)) => run,
-                Ok(None) => return Ok(self.check_end()),
-                Err(error) => {
-                    tracing::error!(%error, node = %self.node, after = last, "cannot read audit records during verification");
-                    return Ok(Err(self.fault(last + 1, "the records cannot be read")));
-                }
-            };
-            extract(&run)?;
-            if let Err(fault) = self.verify_run(&run) {
-                return Ok(Err(fault));
-            }
+        visit: impl FnOnce(&Run) -> io::Result<()>,
+    ) -> io::Result<Option<Vec<TrailChain>>> {
+        let last = self.last().max(self.skipped);
+        let read = reader.after(catalog, self.node, last);
+        // Retention continues meanwhile, and notes what it deletes beforehand.
+        self.evicted = store.evictions.of(self.node);
+        if self.expected.is_live {
+            self.expected.cutoff = self.expected.cutoff.max(store.evictions.expired_before());
         }
+        let fault = match read {
+            Ok(Some(run)) => {
+                visit(&run)?;
+                let Err(fault) = self.verify_run(&run) else { return Ok(None) };
+                Some(fault)
+            }
+            Ok(None) => self.check_end().err(),
+            Err(error) => {
+                tracing::error!(%error, node = %self.node, after = last, "cannot read audit records during verification");
+                Some(self.fault(last + 1, "the records cannot be read"))
+            }
+        };
+        Ok(Some(self.finish(fault)))
     }
 
     /// Verifies the next run.
@@ -164,6 +149,7 @@ impl<'a> Chain<'a> {
             before = before.after(frame);
         }
         match self.head {
+            None if self.skipped > 0 => self.first = run.facts.first,
             None => self.check_start(run),
             Some(head) if head == before => {}
             Some(head) if head.sequence == before.sequence => {
@@ -229,8 +215,7 @@ impl<'a> Chain<'a> {
         } else {
             // A gap at the end of a chain marks where the restored records end, as an anchor would.
             let is_cut_short = last > 0 && self.gaps.iter().any(|gap| gap.range.last.is_none());
-            is_cut_short
-                || self.required().any(|anchor| anchor.head.sequence > last && !(self.expected.may_lag)(anchor))
+            is_cut_short || self.required().any(|anchor| anchor.head.sequence > last && !self.expected.may_lag(anchor))
         };
         match is_missing {
             true if last == 0 => Err(self.fault(1, "the node has an anchor, but all its records are missing")),
@@ -264,7 +249,7 @@ impl<'a> Chain<'a> {
         let restored =
             jiff::Timestamp::from_second((gap.recorded.as_millis() / 1_000).cast_signed()).unwrap_or_default();
         let what = format!("{KNOWN_GAP}{lost}, as recorded by the restore or recovery of {restored}");
-        (gap.recorded >= self.expected.cutoff).then(|| self.fault(self.last() + 1, what))
+        (gap.recorded >= self.expected.cutoff.max(self.expected.since)).then(|| self.fault(self.last() + 1, what))
     }
 
     /// Compares a head with its anchor, if there is one.
@@ -290,13 +275,14 @@ impl<'a> Chain<'a> {
         self.parts.push(TrailChain { node: self.node, first: self.first, last: self.last(), anchors, fault });
     }
 
-    fn finish(mut self, fault: Option<TrailFault>) -> Vec<TrailChain> {
+    fn finish(&mut self, fault: Option<TrailFault>) -> Vec<TrailChain> {
+        let evicted = self.evicted.filter(|span| span.latest_ms >= self.expected.since.as_millis());
         // Tampering takes precedence over an eviction in the report.
-        self.end_part(fault.or_else(|| self.evicted.map(eviction)));
+        self.end_part(fault.or_else(|| evicted.map(eviction)));
         if self.parts.is_empty() && self.node == self.expected.this {
             self.push_part(None);
         }
-        self.parts
+        std::mem::take(&mut self.parts)
     }
 }
 
@@ -325,9 +311,16 @@ mod tests {
 
     #[test]
     fn concurrent_archiving_cannot_hide_changes() {
-        let expected = Expected { this: NodeId(1), anchors: &[], cutoff: Timestamp::ZERO, may_lag: &|_| false };
+        let expected = Expected {
+            this: NodeId(1),
+            anchors: Vec::new(),
+            cutoff: Timestamp::ZERO,
+            since: Timestamp::ZERO,
+            is_live: false,
+            may_lag: BTreeMap::new(),
+        };
         for (merged, is_intact) in [(["a", "b", "c"], true), (["a", "x", "c"], false)] {
-            let mut chain = Chain::new(NodeId(1), &expected, Vec::new(), None);
+            let mut chain = Chain::new(NodeId(1), &expected, Vec::new(), 0);
             chain.verify_run(&run(&["a", "b"])).unwrap();
             assert_eq!(chain.verify_run(&run(&merged)).is_ok(), is_intact);
             assert_eq!(chain.last(), if is_intact { 3 } else { 2 });

@@ -73,8 +73,9 @@ pub(crate) struct KnownGap {
 pub(crate) struct KnownGaps(BTreeMap<NodeId, Vec<KnownGap>>);
 
 impl KnownGaps {
-    /// Collects the gaps listed by the `AuditGap` records in a run.
-    pub(crate) fn read(&mut self, run: &Run) {
+    /// Collects the gaps listed by the `AuditGap` records in a run. Returns the nodes whose chains have these gaps.
+    pub(crate) fn read(&mut self, run: &Run) -> Vec<NodeId> {
+        let mut nodes = Vec::new();
         let finder = memchr::memmem::Finder::new(GAP_ACTION);
         let candidates = run.frames().map(|(_, frame)| message(frame)).filter(|message| finder.find(message).is_some());
         let records = candidates.filter_map(|message| decode_record(pb::Record::decode(message).ok()?).ok());
@@ -91,12 +92,10 @@ impl KnownGaps {
                 |range: &MissingRange| range.node < run.facts.node || is_recovery && range.node != run.facts.node;
             for range in ranges.iter().filter_map(MissingRange::of_value).filter(is_allowed) {
                 self.0.entry(range.node).or_default().push(KnownGap { range, recorded: record.time });
+                nodes.push(range.node);
             }
         }
-    }
-
-    pub(crate) fn nodes(&self) -> impl Iterator<Item = NodeId> {
-        self.0.keys().copied()
+        nodes
     }
 
     pub(crate) fn of(&self, node: NodeId) -> Vec<KnownGap> {

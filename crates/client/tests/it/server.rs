@@ -652,7 +652,11 @@ impl Cluster for Script {
         let chain = cluster_pb::TrailChain { node: 2, first: 3, last: 6, anchors: 1, fault: Some(fault) };
         let whole = cluster_pb::NodeTrail { id: 1, chains: vec![chain], error: String::new() };
         let silent = cluster_pb::NodeTrail { id: 2, chains: Vec::new(), error: "not reached".to_owned() };
-        Ok(Response::new(cluster_pb::VerifyTrailResponse { nodes: vec![whole, silent] }))
+        let (node, next_token) = match request.into_inner().next_token {
+            None => (silent, Some("more".to_owned())),
+            Some(_) => (whole, None),
+        };
+        Ok(Response::new(cluster_pb::VerifyTrailResponse { nodes: vec![node], next_token, ..Default::default() }))
     }
 
     async fn list_trail_anchors(

@@ -2,17 +2,43 @@
 
 use std::io;
 use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
 use proto::raft::v1 as pb;
 use tonic::Status;
-use types::{NodeId, Timestamp, TrailChain, TrailFault};
+use types::{NodeId, Timestamp, TrailChain, TrailCopy, TrailFault, VerifyProgress, VerifyStep};
 
 use crate::base::raft::state_machine::Publisher;
 use crate::base::transport::audit_trail::{TrailParcel, TrailSource};
+use crate::base::transport::calls::PeerCalls;
+use crate::base::transport::errors::PeerError;
 
 const NOT_OPEN: &str = "the audit trail is not open yet";
+const COPY_STATUS_TIMEOUT: Duration = Duration::from_secs(2);
 
-pub(crate) fn chain_to(chain: &TrailChain) -> pb::TrailChain {
+/// Asks a member for the status of its copy. Releases before 0.5.0 report none.
+pub(crate) async fn copy_status_of(calls: &PeerCalls, id: NodeId) -> Result<Option<TrailCopy>, PeerError> {
+    let request = pb::ReadTrailRequest { status_only: true, ..Default::default() };
+    let response =
+        calls.call_peer(id, COPY_STATUS_TIMEOUT, async move |mut peer| peer.read_trail(request).await).await?;
+    Ok(response.status.map(|copy| TrailCopy {
+        records: copy.records,
+        is_complete: copy.is_complete,
+        drained: copy.drained.into_iter().map(NodeId).collect(),
+        expired_before: Timestamp::from_millis(copy.expired_before_ms),
+    }))
+}
+
+fn copy_to(copy: TrailCopy) -> pb::TrailCopy {
+    pb::TrailCopy {
+        records: copy.records,
+        is_complete: copy.is_complete,
+        drained: copy.drained.into_iter().map(|id| id.0).collect(),
+        expired_before_ms: copy.expired_before.as_millis(),
+    }
+}
+
+fn chain_to(chain: &TrailChain) -> pb::TrailChain {
     let TrailChain { node, first, last, anchors, fault } = chain;
     let (fault_sequence, after, fault) =
         fault.clone().map(|TrailFault { sequence, after, what }| (sequence, after, what)).unwrap_or_default();
@@ -63,10 +89,43 @@ impl AuditTrail {
         !note.is_empty() && self.get().is_some_and(|trail| trail.witness(node, note))
     }
 
-    pub(crate) async fn verify_trail(&self) -> io::Result<Vec<TrailChain>> {
-        let source = self.get().cloned().ok_or_else(|| io::Error::other(NOT_OPEN))?;
-        let state = self.publisher.current().state.clone();
-        tasks::blocking(move || source.verify(state)).await.map_err(io::Error::other)?
+    pub(crate) async fn verify(&self, step: VerifyStep) -> io::Result<VerifyProgress> {
+        let source = self.get().ok_or_else(|| io::Error::other(NOT_OPEN))?;
+        let verifying = source.verify(step, &self.publisher.current().state);
+        verifying.await
+    }
+
+    /// Serves a member's request to verify the trail.
+    pub(crate) async fn serve_verify(&self, request: pb::VerifyTrailRequest) -> io::Result<pb::VerifyTrailResponse> {
+        let mut step = match request.id {
+            Some(id) => {
+                VerifyStep { id, is_first: request.is_first, period: request.period_seconds.map(Duration::from_secs) }
+            }
+            None => VerifyStep {
+                id: getrandom::u64().map_err(|error| io::Error::other(error.to_string()))?,
+                is_first: true,
+                period: None,
+            },
+        };
+        loop {
+            match self.verify(step).await? {
+                VerifyProgress::Unfinished { .. } if request.id.is_none() => step.is_first = false,
+                VerifyProgress::Unfinished { verified, total } => {
+                    return Ok(pb::VerifyTrailResponse {
+                        chains: Vec::new(),
+                        is_unfinished: true,
+                        verified_records: verified,
+                        total_records: total,
+                    });
+                }
+                VerifyProgress::Finished(chains) => {
+                    return Ok(pb::VerifyTrailResponse {
+                        chains: chains.iter().map(chain_to).collect(),
+                        ..Default::default()
+                    });
+                }
+            }
+        }
     }
 
     /// Serves a member's request to replicate the trail.
@@ -74,10 +133,13 @@ impl AuditTrail {
         let Some(source) = self.get().cloned() else {
             return Err(Status::failed_precondition(NOT_OPEN));
         };
+        if request.status_only {
+            return Ok(pb::ReadTrailResponse { parcels: Vec::new(), status: source.copy_status().map(copy_to) });
+        }
         let known = request.known.iter().map(|end| (NodeId(end.node), end.sequence)).collect();
         let read = tasks::blocking(move || source.parcels_after(&known, request.packed)).await;
         let read = read.map_err(io::Error::other).flatten().map_err(|error| Status::aborted(error.to_string()))?;
         let parcel = |TrailParcel { node, first, sealed }| pb::TrailParcel { node: node.0, first, sealed };
-        Ok(pb::ReadTrailResponse { parcels: read.into_iter().map(parcel).collect() })
+        Ok(pb::ReadTrailResponse { parcels: read.into_iter().map(parcel).collect(), status: None })
     }
 }

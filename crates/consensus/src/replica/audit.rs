@@ -5,18 +5,28 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use proto::raft::v1 as pb;
-use types::{NodeId, TrailChain};
+use types::{NodeId, TrailCopy, VerifyProgress, VerifyStep};
 
+use crate::base::raft::type_config::Node;
 use crate::base::transport::audit_trail::{TrailParcel, TrailSource};
+use crate::base::transport::client::Traffic;
 use crate::base::transport::errors::PeerError;
 use crate::base::transport::stub::PeerClient;
-use crate::protocol::audit_replication::chain_from;
+use crate::protocol::audit_replication::{chain_from, copy_status_of};
 use crate::replica::Replica;
 
 /// Timeout for a peer to return a few megabytes of audit records.
 const TRAIL_TIMEOUT: Duration = Duration::from_secs(10);
-/// Timeout for a peer to verify all of its hash chains.
-const VERIFY_TIMEOUT: Duration = Duration::from_secs(600);
+/// Timeout for one step of a peer's verification. Releases before 0.5.0 verify everything in that step, so it is nearly
+/// as long as the client's timeout.
+const VERIFY_TIMEOUT: Duration = Duration::from_secs(50);
+
+/// A source of audit records. It remains usable after the node's removal, so that its last records can be fetched.
+#[derive(Clone, Debug)]
+pub struct TrailPeer {
+    pub id: NodeId,
+    node: Node,
+}
 
 impl Replica {
     /// Registers this node's audit trail, so that other members can replicate it.
@@ -26,21 +36,25 @@ impl Replica {
         let _first = self.inner.handles.trail.source.set(source);
     }
 
-    /// Fetches a member's audit records that follow `known`. The result is empty if there are none.
+    /// Returns the other members, as sources of audit records.
+    pub fn trail_peers(&self) -> Vec<TrailPeer> {
+        let others = self.members().into_keys().filter(|id| *id != self.id());
+        others.filter_map(|id| Some(TrailPeer { id, node: self.inner.handles.view.node(id)? })).collect()
+    }
+
+    /// Fetches a peer's audit records that follow `known`. The result is empty if there are none.
     pub async fn peer_trail(
         &self,
-        id: NodeId,
+        peer: &TrailPeer,
         known: &BTreeMap<NodeId, u64>,
         packed: bool,
     ) -> Result<Vec<TrailParcel>, PeerError> {
+        let handles = &self.inner.handles;
         let known = known.iter().map(|(node, sequence)| pb::TrailEnd { node: node.0, sequence: *sequence }).collect();
-        let request = pb::ReadTrailRequest { known, packed };
-        let response = self
-            .inner
-            .handles
-            .calls
-            .call_peer(id, TRAIL_TIMEOUT, async move |mut peer| peer.read_trail(request).await)
-            .await?;
+        let request = pb::ReadTrailRequest { known, packed, status_only: false };
+        let client = handles.peers.client(peer.id, &peer.node, Traffic::Command);
+        let mut client = client.map_err(|error| PeerError::Failed { id: peer.id, why: error.to_string() })?;
+        let response = handles.calls.await_response(peer.id, TRAIL_TIMEOUT, client.read_trail(request)).await?;
         let parcel = |parcel: pb::TrailParcel| TrailParcel {
             node: NodeId(parcel.node),
             first: parcel.first,
@@ -49,15 +63,26 @@ impl Replica {
         Ok(response.parcels.into_iter().map(parcel).collect())
     }
 
-    /// Verifies the audit hash chains stored on a member.
-    pub async fn verify_trail(&self, id: NodeId) -> Result<Vec<TrailChain>, String> {
+    /// Returns the status of a member's copy of the trail, if its release reports one.
+    pub async fn peer_trail_status(&self, id: NodeId) -> Result<Option<TrailCopy>, PeerError> {
+        copy_status_of(&self.inner.handles.calls, id).await
+    }
+
+    /// Performs one step of verifying the audit hash chains stored on a member.
+    pub async fn verify_trail(&self, id: NodeId, step: VerifyStep) -> Result<VerifyProgress, String> {
         if id == self.id() {
-            return self.inner.handles.trail.verify_trail().await.map_err(|error| error.to_string());
+            return self.inner.handles.trail.verify(step).await.map_err(|error| error.to_string());
         }
-        let verify = async move |mut peer: PeerClient| peer.verify_trail(pb::VerifyTrailRequest {}).await;
+        let period_seconds = step.period.map(|period| period.as_secs());
+        let request = pb::VerifyTrailRequest { id: Some(step.id), is_first: step.is_first, period_seconds };
+        let verify = async move |mut peer: PeerClient| peer.verify_trail(request).await;
         let response =
             self.inner.handles.calls.call_peer(id, VERIFY_TIMEOUT, verify).await.map_err(|error| error.to_string())?;
-        Ok(response.chains.into_iter().map(chain_from).collect())
+        Ok(if response.is_unfinished {
+            VerifyProgress::Unfinished { verified: response.verified_records, total: response.total_records }
+        } else {
+            VerifyProgress::Finished(response.chains.into_iter().map(chain_from).collect())
+        })
     }
 
     /// Signs `line` with the newest barrier key term. Appends the term number, the Ed25519 public key derived from the

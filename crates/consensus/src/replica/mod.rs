@@ -2,7 +2,7 @@
 //!
 //! The methods of [`Replica`] are grouped by subject, one file each.
 
-mod audit;
+pub(crate) mod audit;
 mod background;
 mod backup;
 mod compaction;

@@ -12,7 +12,7 @@ use state::{Level, State};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 use tonic::Code;
-use types::{NodeId, TrailChain};
+use types::{NodeId, VerifyProgress, VerifyStep};
 
 use super::harness::{Cluster, FAST, create, member, soon, until, wait};
 use super::peer_auth::{client, code};
@@ -443,8 +443,8 @@ impl TrailSource for FullTrail {
         Err(io::ErrorKind::StorageFull.into())
     }
 
-    fn verify(&self, _: State) -> io::Result<Vec<TrailChain>> {
-        Err(io::ErrorKind::StorageFull.into())
+    fn verify(&self, _: VerifyStep, _: &State) -> BoxFuture<'_, io::Result<VerifyProgress>> {
+        Box::pin(async { Err(io::ErrorKind::StorageFull.into()) })
     }
 }
 

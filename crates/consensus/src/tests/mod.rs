@@ -33,4 +33,5 @@ mod slow_disk;
 mod stale_reads;
 mod storage_quota;
 mod supervision;
+mod trail_handover;
 mod upgrade;

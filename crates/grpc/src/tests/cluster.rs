@@ -38,7 +38,10 @@ pub(super) fn output(input: &dyn Any) -> Option<Box<dyn Output>> {
         let fault = Some(TrailFault { sequence: 7, after: Timestamp::from_millis(9), what });
         let chain = TrailChain { node: NodeId(2), first: 3, last: 6, anchors: 1, fault };
         let node = |id, result| NodeTrail { id: NodeId(id), result };
-        Box::new(VerifyTrailOutput { nodes: vec![node(1, Ok(vec![chain])), node(2, Err(unreached()))] })
+        Box::new(VerifyTrailOutput {
+            nodes: vec![node(1, Ok(vec![chain])), node(2, Err(unreached()))],
+            ..VerifyTrailOutput::default()
+        })
     } else if input.is::<ListTrailAnchorsInput>() {
         Box::new(TrailAnchorsOutput { lines: vec!["anchor".to_owned()] })
     } else if input.is::<AddNodeInput>() || input.is::<RemoveNodeInput>() {
@@ -153,7 +156,8 @@ fn every_role_maps_to_its_enum_value() {
 #[tokio::test]
 async fn trail_faults_include_their_positions() {
     let fake = Fake::new();
-    let nodes = cluster(&fake).verify_trail(cluster_pb::VerifyTrailRequest {}).await.unwrap().into_inner().nodes;
+    let nodes =
+        cluster(&fake).verify_trail(cluster_pb::VerifyTrailRequest::default()).await.unwrap().into_inner().nodes;
     let fault = cluster_pb::TrailFault { sequence: 7, after_ms: 9, what: "records are missing".to_owned() };
     let chain = cluster_pb::TrailChain { node: 2, first: 3, last: 6, anchors: 1, fault: Some(fault) };
     assert_eq!((nodes[0].chains.as_slice(), nodes[1].error.as_str()), (&[chain][..], "unreachable"));

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use types::NodeId;
-use types::format::counted;
+use types::format::{counted, node_list};
 
 use crate::facts::{AuditFacts, ClusterFacts, SinkFacts};
 use crate::finding::{Check, Finding};
@@ -26,7 +26,26 @@ pub(super) fn integrity(facts: &ClusterFacts) -> Vec<Finding> {
         let message = format!("node {id} has lost audit records, and no peer has supplied them");
         Finding::warning(Check::AuditTrail, message, "Check its disk, and locate the gap").on(id)
     });
-    modified.chain(lost).map(|finding| finding.run("conclave audit verify")).collect()
+    let incomplete = facts.reports().filter_map(|(id, report)| incomplete_copy(id, &report.audit));
+    modified.chain(lost).map(|finding| finding.run("conclave audit verify")).chain(incomplete).collect()
+}
+
+fn incomplete_copy(id: NodeId, audit: &AuditFacts) -> Option<Finding> {
+    if audit.incomplete.is_empty() {
+        return None;
+    }
+    let authors = node_list(&audit.incomplete);
+    let (cause, action) = if audit.is_copying {
+        ("it is still copying", "Keep the other nodes running, and search the trail on one of them until then")
+    } else {
+        (
+            "no reachable member supplies",
+            "Start any stopped member. If the node was removed, keep its disk and see \"Recover records from an old disk\" \
+             in the manual",
+        )
+    };
+    let message = format!("node {id} has an incomplete copy of the audit trail: {cause} the records of {authors}");
+    Some(Finding::warning(Check::AuditTrail, message, action).on(id))
 }
 
 fn trail(id: NodeId, AuditFacts { failure, evicted, is_evicting, .. }: &AuditFacts) -> Option<Finding> {
@@ -76,6 +95,15 @@ mod tests {
         report(&mut facts, 2).audit = AuditFacts { evicted: 7, is_evicting: true, ..AuditFacts::default() };
         report(&mut facts, 3).audit.failure = Some("no space".to_owned());
         assert_eq!(found(&facts), ["problem audit-trail 2", "problem audit-trail 3", "warning audit-trail 1"]);
+    }
+
+    #[test]
+    fn copying_is_reported_only_if_records_are_missing() {
+        let mut facts = cluster(3);
+        report(&mut facts, 1).audit.is_copying = true;
+        report(&mut facts, 2).audit = AuditFacts { incomplete: vec![1], is_copying: true, ..AuditFacts::default() };
+        report(&mut facts, 3).audit.incomplete = vec![9];
+        assert_eq!(found(&facts), ["warning audit-trail 2", "warning audit-trail 3"]);
     }
 
     #[test]

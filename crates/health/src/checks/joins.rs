@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use types::Reason;
 use types::format::rounded_duration;
 
 use crate::facts::{ClusterFacts, JoinFacts, JoinStage};
@@ -11,6 +12,8 @@ use crate::finding::{Check, Finding, Severity};
 const STAGE_LIMIT: Duration = Duration::from_mins(10);
 /// The limit for a node that is catching up without errors. A large state takes a while to transfer.
 const CATCH_UP_LIMIT: Duration = Duration::from_hours(1);
+/// The limit for copying the audit trail from the replaced node.
+const AUDIT_COPY_LIMIT: Duration = Duration::from_hours(24);
 /// Part of the failure that leaders, including released ones, store for a sealed node.
 const SEALED: &str = "it is sealed";
 
@@ -19,7 +22,12 @@ pub(super) fn in_progress(facts: &ClusterFacts) -> Vec<Finding> {
 }
 
 fn join(JoinFacts { node, replaces, stage, failure, .. }: &JoinFacts, elapsed: Duration) -> Finding {
-    let limit = if *stage == JoinStage::CatchingUp && failure.is_none() { CATCH_UP_LIMIT } else { STAGE_LIMIT };
+    let is_copying = failure.as_deref().and_then(Reason::from_released_message) == Some(Reason::AuditCopyPending);
+    let limit = match stage {
+        JoinStage::CatchingUp if failure.is_none() => CATCH_UP_LIMIT,
+        JoinStage::Promoting if is_copying => AUDIT_COPY_LIMIT,
+        _ => STAGE_LIMIT,
+    };
     let severity = if elapsed > limit { Severity::Problem } else { Severity::Warning };
     let revoke = Some(format!("conclave cluster join-token revoke {node}"));
     let is_sealed = failure.as_ref().is_some_and(|failure| failure.contains(SEALED));
@@ -27,6 +35,7 @@ fn join(JoinFacts { node, replaces, stage, failure, .. }: &JoinFacts, elapsed: D
         JoinStage::Starting if is_sealed => ("waiting for the node", "Unseal it", None),
         JoinStage::Starting => ("waiting for the node", "Start it, or cancel the join", revoke),
         JoinStage::CatchingUp => ("catching up", "Wait, or cancel the join", revoke),
+        JoinStage::Promoting if is_copying => ("waiting", "Keep both nodes running", None),
         JoinStage::Promoting => ("changing the voters", "Keep the node and a quorum running", None),
         JoinStage::Revoking => ("being cancelled", "Keep a quorum running", None),
     };

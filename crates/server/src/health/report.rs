@@ -161,11 +161,24 @@ fn sample(sources: &MetricSources, history: &mut History) -> NodeReport {
             }),
             is_evicting: history.is_evicting(now),
             has_lost_records: sources.trail.has_lost_records(),
+            incomplete: incomplete_chains(sources),
+            is_copying: sources.trail.is_copying(),
             contradicted: sources.trail.contradicted_chains().into_iter().map(|id| id.0).collect(),
         },
         sinks: sinks.collect(),
         ..NodeReport::default()
     }
+}
+
+/// Returns the nodes of whose audit records this node lacks more than a crash explains.
+fn incomplete_chains(sources: &MetricSources) -> Vec<u64> {
+    /// A node that dies takes its last half second of records with it.
+    const CRASH_RECORDS: u64 = 200;
+    // A restore or recovery has already reported what it lost.
+    let restored = sources.service.replica().local_state().state.last_restore().map(|restore| restore.at);
+    let since = restored.filter(|_| !sources.trail.is_copying()).unwrap_or_default();
+    let shortfalls = sources.trail.shortfalls().into_iter();
+    shortfalls.filter(|it| it.records > CRASH_RECORDS && *it.period.end() > since).map(|it| it.node.0).collect()
 }
 
 fn disk(data_dir: &Path) -> Option<Disk> {

@@ -393,7 +393,12 @@ fn membership_error(error: MembershipError) -> ApiError {
         }
         MembershipError::NoLeader | MembershipError::Unconfirmed(_) => ErrorCode::ServiceUnavailable,
     };
-    ApiError::new(code, error.to_string())
+    // The leader's error arrives as text.
+    let message = error.to_string();
+    match types::Reason::from_released_message(&message) {
+        Some(reason) => ApiError::new(code, message).with_reason(reason),
+        None => ApiError::new(code, message),
+    }
 }
 
 fn check_node(id: NodeId, member: &Member) -> Result<(), ApiError> {

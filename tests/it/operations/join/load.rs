@@ -17,9 +17,9 @@ const FILLERS: usize = 64;
 const WRITE_INTERVAL: Duration = Duration::from_millis(20);
 const WRITERS: usize = 4;
 
-fn connect(cluster: &JoinedCluster) -> Client {
-    let (safe, endpoints) =
-        (cluster.safe(), cluster.running().into_iter().map(|id| cluster.machine(id).client_address()));
+pub(super) fn connect(cluster: &JoinedCluster, ids: &[u64]) -> Client {
+    let safe = cluster.safe();
+    let endpoints = ids.iter().map(|id| cluster.machine(*id).client_address());
     let builder = Client::builder().endpoints(endpoints).ca_file(safe.join("client-ca.pem")).unwrap();
     builder.identity_files(safe.join("root.pem"), safe.join("root.key")).unwrap().connect().unwrap()
 }
@@ -40,7 +40,7 @@ fn join_under_load_fails_no_write() {
 
     let runtime = tokio::runtime::Runtime::new().unwrap();
     let _entered = runtime.enter();
-    let client = connect(&cluster);
+    let client = connect(&cluster, &cluster.running());
     let fill = |filler| {
         let client = client.clone();
         async move {

@@ -1,5 +1,6 @@
 //! `conclave init`, join tokens, `conclave join` and `conclave cluster replace-node`.
 
+mod audit_trail;
 mod crashes;
 mod lifecycle;
 mod load;

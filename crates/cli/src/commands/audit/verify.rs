@@ -5,34 +5,38 @@ use std::io::{BufWriter, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use anyhow::Context;
-use audit::{Anchor, Head, KNOWN_GAP};
+use audit::{Anchor, Head, KNOWN_GAP, OfflineVerification};
 use clap::{Args, Subcommand};
 use client::{NodeTrail, TrailChain, TrailFault};
 use files::read_text;
 use key_service::Barrier;
 use serde_json::{Value, json};
-use types::format::{counted, node_list};
-use types::{ClusterId, NodeId, Timestamp};
+use types::format::{counted, exact_duration, grouped, node_list};
+use types::{ClusterId, NodeId, Timestamp, VerifyProgress};
 
 use crate::OpenBarrier;
 use crate::commands::connect;
+use crate::commands::install::report_progress;
 use crate::connection::Connection;
-use crate::error::Different;
+use crate::error::{Different, Inconclusive};
 use crate::output::format::whole_seconds;
 use crate::output::{Output, stdio, warn};
+use crate::parser::values::parse_duration;
 
 /// First word of an anchor line.
 const ANCHOR: &str = "conclave-anchor-1";
 const ANCHOR_WORDS: usize = 9;
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum TrailCommand {
     /// Verify that no audit record was changed or removed.
     ///
-    /// Exits 1 if verification fails, or 3 if the only problems are known gaps (records that a restore recorded as
-    /// lost).
+    /// Exits 1 if verification fails, 3 if the only problems are known gaps (records that a restore recorded as lost),
+    /// or 6 if a node could not be checked.
     Verify(Box<VerifyArgs>),
     /// Print the audit trail's signed anchors for safekeeping outside the cluster.
     Anchors {
@@ -43,6 +47,9 @@ pub(crate) enum TrailCommand {
 
 #[derive(Debug, Args)]
 pub(crate) struct VerifyArgs {
+    /// Verify only records newer than this age, such as 25h for a nightly check [default: the whole trail].
+    #[arg(long, value_name = "AGE", value_parser = parse_duration)]
+    pub(crate) since: Option<Duration>,
     /// Verify a copy of a node's `audit` directory without contacting the cluster.
     #[arg(long, value_name = "DIR", requires = "config")]
     pub(crate) offline: Option<PathBuf>,
@@ -66,14 +73,14 @@ pub(crate) async fn run(command: TrailCommand, output: Output, open: OpenBarrier
     match command {
         TrailCommand::Verify(args) => {
             let nodes = match &args.offline {
-                Some(copy) => vec![offline(copy, &args, open)?],
-                None => connect(&args.connection)?.verify_trail().await?,
+                Some(copy) => vec![offline(copy, &args, open, progress(output))?],
+                None => online(&args, progress(output)).await?,
             };
             let json: Vec<Value> = nodes.iter().map(node_json).collect();
             output.print(&json!({ "nodes": json }), |out| nodes.iter().try_for_each(|node| lines(out, node)))?;
             verdict(&nodes, args.anchors.is_some(), args.allow_known_gaps)?;
             if output != Output::Json {
-                writeln!(stdio::stdout(), "{}", summary(&nodes))?;
+                writeln!(stdio::stdout(), "{}", summary(&nodes, args.since))?;
             }
             Ok(())
         }
@@ -87,8 +94,32 @@ pub(crate) async fn run(command: TrailCommand, output: Output, open: OpenBarrier
     }
 }
 
+/// Returns a function that prints the progress of a long verification.
+fn progress(output: Output) -> impl FnMut(u64, u64) {
+    let mut printed = Instant::now();
+    move |verified, total| {
+        if printed.elapsed() >= PROGRESS_INTERVAL {
+            report_progress(output, &format!("verified {} of {} records", grouped(verified), grouped(total)));
+            printed = Instant::now();
+        }
+    }
+}
+
+async fn online(args: &VerifyArgs, progress: impl FnMut(u64, u64)) -> anyhow::Result<Vec<NodeTrail>> {
+    let verified = connect(&args.connection)?.verify_trail_with(args.since, progress).await;
+    verified.map_err(|error| match error {
+        client::Error::Refused(_) => error.into(),
+        _ => anyhow::Error::from(error).context(Inconclusive),
+    })
+}
+
 /// Verifies a copy of a node's audit trail. `open` loads the barrier keys from the node's keyring.
-fn offline(copy: &Path, args: &VerifyArgs, open: OpenBarrier) -> anyhow::Result<NodeTrail> {
+fn offline(
+    copy: &Path,
+    args: &VerifyArgs,
+    open: OpenBarrier,
+    mut progress: impl FnMut(u64, u64),
+) -> anyhow::Result<NodeTrail> {
     let (barrier, days) = open(args.config.as_deref().context("--config is missing")?)?;
     let anchors = match &args.anchors {
         Some(path) => anchors(&read_text(path)?, &barrier).with_context(|| path.display().to_string())?,
@@ -101,10 +132,17 @@ fn offline(copy: &Path, args: &VerifyArgs, open: OpenBarrier) -> anyhow::Result<
         Some(path) => Box::new(BufWriter::new(new_file(path)?)),
         None => Box::new(std::io::sink()),
     };
-    let verified = audit::NodeTrail::verify_copy(copy, Arc::new(barrier), &anchors, days, &mut extract);
-    let (node, chains) = verified.with_context(|| format!("cannot verify {}", copy.display()))?;
+    let failed = || format!("cannot verify {}", copy.display());
+    let mut verification =
+        OfflineVerification::open(copy, Arc::new(barrier), anchors, days, args.since).with_context(failed)?;
+    let chains = loop {
+        match verification.step(&mut extract).with_context(failed)? {
+            VerifyProgress::Unfinished { verified, total } => progress(verified, total),
+            VerifyProgress::Finished(chains) => break chains,
+        }
+    };
     extract.flush()?;
-    Ok(NodeTrail { id: node.0, result: Ok(chains.into_iter().map(chain).collect()) })
+    Ok(NodeTrail { id: verification.node().0, result: Ok(chains.into_iter().map(chain).collect()) })
 }
 
 /// Creates a file with mode 0600. Fails if it already exists.
@@ -170,7 +208,7 @@ fn verdict(nodes: &[NodeTrail], has_anchors_file: bool, allow_known_gaps: bool) 
             let mut faults = chains.iter().filter_map(|chain| chain.fault.as_ref());
             !has_own_records(node.id, chains) || faults.any(|fault| !is_known_gap(fault))
         }
-        Err(_) => true,
+        Err(_) => false,
     };
     let failed = nodes.iter().filter(has_failed).count();
     anyhow::ensure!(
@@ -179,10 +217,16 @@ fn verdict(nodes: &[NodeTrail], has_anchors_file: bool, allow_known_gaps: bool) 
     );
     anyhow::ensure!(
         failed == 0,
-        "audit trail verification failed on {failed} of {}. To distinguish an outage or disk damage from tampering, \
+        "audit trail verification failed on {failed} of {}. To distinguish disk damage from tampering, \
          run `conclave cluster health` and see \"Verify the trail\" in the manual",
         counted(nodes.len(), "node")
     );
+    let unchecked: Vec<u64> = nodes.iter().filter(|node| node.result.is_err()).map(|node| node.id).collect();
+    if !unchecked.is_empty() {
+        let error =
+            anyhow::anyhow!("{} could not be checked. See `conclave cluster health`, then retry", node_list(unchecked));
+        return Err(error.context(Inconclusive));
+    }
     let chains = || nodes.iter().filter_map(|node| node.result.as_ref().ok()).flatten();
     let has_matched = chains().any(|chain| chain.anchors > 0);
     anyhow::ensure!(
@@ -237,13 +281,14 @@ fn lines(out: &mut dyn Write, node: &NodeTrail) -> std::io::Result<()> {
 }
 
 /// Summarizes a successful verification.
-fn summary(nodes: &[NodeTrail]) -> String {
+fn summary(nodes: &[NodeTrail], period: Option<Duration>) -> String {
     let chains = nodes.iter().filter_map(|node| node.result.as_ref().ok()).flatten();
     let exception = match chains.filter(|chain| chain.fault.is_some()).count() {
         0 => "",
         _ => ", except for known gaps",
     };
-    format!("Verified {}: the audit trail is intact{exception}.", counted(nodes.len(), "node"))
+    let period = period.map(|period| format!(" of the last {}", exact_duration(period))).unwrap_or_default();
+    format!("Verified {}: the audit trail{period} is intact{exception}.", counted(nodes.len(), "node"))
 }
 
 fn date(ms: u64) -> String {
@@ -318,6 +363,15 @@ mod tests {
     }
 
     #[test]
+    fn silent_node_is_inconclusive_but_hides_no_failure() {
+        let silent = NodeTrail { id: 1, result: Err("node 1 is not responding".to_owned()) };
+        let empty = NodeTrail { id: 2, result: Ok(Vec::new()) };
+        let nodes = [silent, empty];
+        assert!(verdict(&nodes[..1], false, true).unwrap_err().is::<Inconclusive>());
+        assert!(!verdict(&nodes, false, true).unwrap_err().is::<Inconclusive>());
+    }
+
+    #[test]
     fn report_has_one_line_per_node_and_problem() {
         let chain = |node, fault| TrailChain { node, first: 1 << 50, last: 1 << 51, anchors: 2, fault };
         let report = |node: &NodeTrail| {
@@ -327,7 +381,7 @@ mod tests {
         };
         let intact = NodeTrail { id: 1, result: Ok(vec![chain(1, None), chain(2, None)]) };
         assert_eq!(report(&intact), "node 1: the records of nodes 1, 2 are intact, with 4 anchors\n");
-        assert_eq!(summary(&[intact]), "Verified 1 node: the audit trail is intact.");
+        assert_eq!(summary(&[intact], None), "Verified 1 node: the audit trail is intact.");
 
         let fault = TrailFault { sequence: 7, after_ms: 1_250, what: "it was modified".to_owned() };
         assert_eq!(

@@ -66,7 +66,8 @@ pub(crate) enum ClusterCommand {
     },
     /// Permanently remove a node from the cluster.
     ///
-    /// Its ID cannot be reused. The command is idempotent.
+    /// Its ID cannot be reused. A running node loses its vote at once, and is removed when the other nodes have copied its
+    /// audit records. The command is idempotent.
     RemoveNode {
         /// Node ID.
         #[arg(value_parser = clap::value_parser!(u64).range(1..))]

@@ -16,9 +16,10 @@ use std::time::{Duration, Instant};
 use client::{BackupHealth, Client, ClusterHealth, NodeCheckpoint, NodeDigest, NodeFacts, NodeStatus, Quota, Role};
 use serde_json::{Value, json};
 use types::format::size;
-use types::{NodeId, Timestamp};
+use types::{NodeId, Reason, Timestamp};
 
 use self::args::ClusterCommand;
+use super::install::report_progress;
 use super::{block_on, connect, operator, seal};
 use crate::connection::Connection;
 use crate::output::format::format_timestamp;
@@ -64,7 +65,7 @@ pub(crate) fn run(command: ClusterCommand, output: Output, binary: &crate::Binar
                 let was_member = confirm_removal(id, !yes && prompt::is_interactive(), &client).await?;
                 // Ask first, because the only endpoint may be the node that is removed.
                 let same_cluster = check_operator_dir(&client, &connection).await;
-                let voters = diagnose_failure(client.remove_node(id).await, &client).await?;
+                let voters = diagnose_failure(remove_node(id, &client, output).await, &client).await?;
                 let env = remove_from_env_file(id, &connection, same_cluster);
                 output.print(&json!({ "voters": voters, "was_member": was_member }), |out| {
                     if was_member == Some(false) {
@@ -120,6 +121,19 @@ async fn diagnose_failure<T>(response: Result<T, client::Error>, client: &Client
         anyhow::bail!("{reason}. Nothing was changed");
     }
     Err(error.into())
+}
+
+/// Removes a node, and reports the progress while its audit records are copied. Each attempt waits for a few seconds.
+async fn remove_node(id: u64, client: &Client, output: Output) -> Result<Vec<u64>, client::Error> {
+    loop {
+        let result = client.remove_node(id).await;
+        match &result {
+            Err(error @ client::Error::Refused(refusal)) if error.reason() == Some(Reason::AuditCopyPending) => {
+                report_progress(output, &refusal.message);
+            }
+            _ => return result,
+        }
+    }
 }
 
 /// Explains why the cluster has no quorum, or returns `None` if it has one.

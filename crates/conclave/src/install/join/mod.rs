@@ -27,6 +27,7 @@ use serde_json::json;
 use server::InheritedConfig;
 use service::JoinToken;
 use state::{JoinStage, Level, Levels};
+use types::Reason;
 use types::shell::quoted;
 use zeroize::Zeroizing;
 
@@ -309,7 +310,9 @@ impl Joiner<'_> {
         let began = Instant::now();
         let (mut last_report, mut last_healthy) = (None, began);
         loop {
-            let pb::JoinProgress { status, problem, .. } = self.cluster.progress().await?;
+            let pb::JoinProgress { status, mut problem, .. } = self.cluster.progress().await?;
+            let copying = problem.take_if(|it| Reason::from_released_message(it) == Some(Reason::AuditCopyPending));
+            let status = copying.unwrap_or(status);
             if status == JoinStage::Joined.name() {
                 return Ok(());
             }

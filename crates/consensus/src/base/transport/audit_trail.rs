@@ -6,7 +6,7 @@ use std::io;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use state::{Level, State};
-use types::{NodeId, TrailChain};
+use types::{NodeId, TrailCopy, VerifyProgress, VerifyStep};
 
 /// A batch of consecutive audit records from one node.
 #[derive(Clone, PartialEq, Eq)]
@@ -91,6 +91,16 @@ pub trait TrailSource: Send + Sync {
     /// many records, only some of them may be returned.
     fn parcels_after(&self, known: &BTreeMap<NodeId, u64>, packed: bool) -> io::Result<Vec<TrailParcel>>;
 
-    /// Verifies the hash chains of all local audit records and checks them against the anchors in `state`.
-    fn verify(&self, state: State) -> io::Result<Vec<TrailChain>>;
+    /// Returns the status of this node's copy, or `None` if it does not keep track of it.
+    fn copy_status(&self) -> Option<TrailCopy> {
+        None
+    }
+
+    /// Waits until every peer, including one that has just been removed, has been polled for its records.
+    fn next_copy_round(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async {})
+    }
+
+    /// Performs one step of verifying the hash chains of all local audit records against the anchors in `state`.
+    fn verify(&self, step: VerifyStep, state: &State) -> BoxFuture<'_, io::Result<VerifyProgress>>;
 }

@@ -52,7 +52,17 @@ impl PeerCalls {
         call: impl AsyncFnOnce(PeerClient) -> Result<tonic::Response<T>, tonic::Status>,
     ) -> Result<T, PeerError> {
         let peer = self.peer_client(id, Traffic::Command).ok_or(PeerError::NotAMember(id))?;
-        match tokio::time::timeout(timeout, call(peer)).await {
+        self.await_response(id, timeout, call(peer)).await
+    }
+
+    /// Completes a call to node `id`, which need not be a member.
+    pub(crate) async fn await_response<T>(
+        &self,
+        id: NodeId,
+        timeout: Duration,
+        call: impl Future<Output = Result<tonic::Response<T>, tonic::Status>>,
+    ) -> Result<T, PeerError> {
+        match tokio::time::timeout(timeout, call).await {
             Ok(Ok(response)) => Ok(response.into_inner()),
             Ok(Err(status)) => {
                 self.peers.inspect_response(&status);

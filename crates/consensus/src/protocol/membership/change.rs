@@ -19,7 +19,7 @@ use openraft::errors::{ChangeMembershipError, ClientWriteError, InitializeError,
 use openraft::raft::ClientWriteResponse;
 use proto::raft::v1 as pb;
 use proto::raft::v1::change_membership_request::Change;
-use state::Levels;
+use state::{JoinStage, Levels};
 use tokio::time::Instant;
 use types::{NodeId, limits};
 
@@ -36,6 +36,7 @@ use crate::base::transport::client::{Peers, Traffic};
 use crate::base::transport::errors::{self, root_cause};
 use crate::protocol::handles::Handles;
 use crate::protocol::membership::leader_transfer::Transfers;
+use crate::protocol::membership::trail_handover::TrailHandover;
 use crate::protocol::write::Writes;
 
 /// Timeout for one attempt to contact a node that is being added.
@@ -89,6 +90,7 @@ pub(crate) struct JoiningNode {
 pub(crate) struct MembershipChanges {
     /// Held while a membership change is computed and applied.
     pub(crate) changing: tokio::sync::Mutex<()>,
+    pub(super) handover: TrailHandover,
 
     // Shared with other parts.
     pub(super) id: NodeId,
@@ -108,6 +110,7 @@ impl MembershipChanges {
     pub(crate) fn new(handles: &Handles, writes: &Arc<Writes>, transfers: &Arc<Transfers>) -> Arc<Self> {
         Arc::new(Self {
             changing: tokio::sync::Mutex::default(),
+            handover: TrailHandover::new(handles),
             id: handles.id,
             data: handles.data,
             timeouts: handles.timeouts,
@@ -436,7 +439,7 @@ impl MembershipChanges {
             return Ok(self.view.voters());
         }
         let removed = async {
-            let _turn = self.changing.lock().await;
+            let turn = self.changing.lock().await;
             if self.view.removed().len() >= MAX_REMOVED_NODES {
                 return Err(MembershipError::NotAllowed(format!(
                     "the limit of {MAX_REMOVED_NODES} removed nodes has been reached"
@@ -447,7 +450,16 @@ impl MembershipChanges {
                 let learner = || ChangeMembers::RemoveVoters(BTreeSet::from([id]));
                 change_with_retry(|| self.raft.change_membership(learner(), true)).await?;
             }
+            drop(turn);
+            // A node whose token was revoked must not be able to delay its removal.
+            let is_revoked = self.publisher.current().state.join(id).is_some_and(|it| it.stage == JoinStage::Revoking);
+            let is_running = !is_revoked && Box::pin(self.handover.wait(id)).await?;
+            let turn = self.changing.lock().await;
             change_with_retry(|| self.raft.change_membership(self.removal_change(id), true)).await?;
+            drop(turn);
+            if is_running {
+                self.handover.collect_last_records().await;
+            }
             Ok(self.view.voters())
         };
         tokio::time::timeout(REMOVE_TIMEOUT, removed).await.map_err(|_| MembershipError::NoLeader)?

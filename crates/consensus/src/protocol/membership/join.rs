@@ -17,7 +17,7 @@ use openraft::ChangeMembers;
 use state::{AdvanceJoin, Command, Join, JoinStage};
 use tasks::Ticker;
 use tokio::time::Instant;
-use types::{NodeId, limits};
+use types::{NodeId, Reason, limits};
 
 use crate::base::raft::type_config::{Member, Node};
 use crate::protocol::membership::change::{MembershipChanges, MembershipError, change_with_retry};
@@ -75,7 +75,8 @@ async fn drive(mut ticker: Ticker<MembershipChanges>, node: NodeId) -> NodeId {
             Err(error) => {
                 let problem = error.to_string();
                 let problem = &problem[..problem.floor_char_boundary(PROBLEM_BYTES)];
-                let is_due = reported.is_none_or(|at| at.elapsed() >= PROBLEM_INTERVAL);
+                let is_due = reported.is_none_or(|at| at.elapsed() >= PROBLEM_INTERVAL)
+                    || is_copying(problem) && !join.problem.as_deref().is_some_and(is_copying);
                 if is_due && join.problem.as_deref() != Some(problem) {
                     reported = Some(Instant::now());
                     changes.record(&join, join.stage, Some(problem.into())).await;
@@ -84,6 +85,11 @@ async fn drive(mut ticker: Ticker<MembershipChanges>, node: NodeId) -> NodeId {
         }
     }
     node
+}
+
+/// Returns whether a join's problem is the wait for the replaced node's audit records.
+fn is_copying(problem: &str) -> bool {
+    Reason::from_released_message(problem) == Some(Reason::AuditCopyPending)
 }
 
 impl MembershipChanges {
@@ -138,7 +144,12 @@ impl MembershipChanges {
         }
         match join.replaces {
             Some(old) if old == self.id => self.yield_to_successor().await,
-            Some(old) => self.remove_node_here(old).await.map(|_| JoinStage::Joined),
+            Some(old) => {
+                if join.problem.as_deref().is_some_and(is_copying) {
+                    self.handover.resume(old);
+                }
+                self.remove_node_here(old).await.map(|_| JoinStage::Joined)
+            }
             None => Ok(JoinStage::Joined),
         }
     }

@@ -8,3 +8,4 @@ pub(crate) mod eviction;
 pub(crate) mod join;
 pub(crate) mod leader_transfer;
 pub(crate) mod trail_failure;
+mod trail_handover;

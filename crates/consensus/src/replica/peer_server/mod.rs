@@ -51,7 +51,7 @@ use crate::protocol::local_store::compaction;
 use crate::protocol::maintenance::upgrade;
 use crate::protocol::membership::change::MembershipError;
 use crate::protocol::membership::leader_transfer::TransferError;
-use crate::protocol::{audit_replication, unseal};
+use crate::protocol::unseal;
 use crate::replica::ReplicaCore;
 use crate::replica::peer_server::auth_gate::Gate;
 
@@ -506,9 +506,8 @@ impl Raft for PeerService {
         request: Request<pb::VerifyTrailRequest>,
     ) -> Result<Response<pb::VerifyTrailResponse>, Status> {
         self.member(&request)?;
-        let chains =
-            self.inner.handles.trail.verify_trail().await.map_err(|error| Status::aborted(error.to_string()))?;
-        Ok(self.respond(pb::VerifyTrailResponse { chains: chains.iter().map(audit_replication::chain_to).collect() }))
+        let verified = self.inner.handles.trail.serve_verify(request.into_inner()).await;
+        Ok(self.respond(verified.map_err(|error| Status::aborted(error.to_string()))?))
     }
 
     async fn local_seal(

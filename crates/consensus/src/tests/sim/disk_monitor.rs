@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
 use state::{Level, State};
-use types::{NodeId, TrailChain};
+use types::{NodeId, VerifyProgress, VerifyStep};
 
 use crate::tests::disk::Disk;
 use crate::{TrailParcel, TrailSource};
@@ -30,7 +30,7 @@ impl TrailSource for DiskMonitor {
         Ok(Vec::new())
     }
 
-    fn verify(&self, _: State) -> io::Result<Vec<TrailChain>> {
-        Ok(Vec::new())
+    fn verify(&self, _: VerifyStep, _: &State) -> BoxFuture<'_, io::Result<VerifyProgress>> {
+        Box::pin(async { Ok(VerifyProgress::Finished(Vec::new())) })
     }
 }

@@ -16,7 +16,7 @@ use futures_util::future::BoxFuture;
 use key_service::Barrier;
 use state::{Level, State, TrailAnchor, TrailAnchors};
 use tasks::Supervisor;
-use types::{NodeId, TrailChain};
+use types::{NodeId, TrailCopy, VerifyProgress, VerifyStep};
 
 use crate::clock::NodeClock;
 use crate::config::{Config, Durable};
@@ -87,12 +87,24 @@ pub(crate) struct PeerTrailSource {
 
 /// Returns the audit trail anchors in the replicated state.
 pub fn anchors(state: &State) -> Vec<Anchor> {
-    let of_node = |trail: &Arc<TrailAnchors>| {
-        let node = trail.node;
-        let anchor = move |TrailAnchor { sequence, hash, at }| Anchor { node, head: Head { sequence, hash }, time: at };
-        trail.anchors.clone().into_iter().map(anchor)
-    };
-    state.trail_anchors().flat_map(of_node).collect()
+    state.trail_anchors().flat_map(|chain| anchors_of(chain)).collect()
+}
+
+fn anchors_of(chain: &TrailAnchors) -> impl DoubleEndedIterator<Item = Anchor> {
+    let node = chain.node;
+    chain.anchors.iter().map(move |&TrailAnchor { sequence, hash, at }| Anchor {
+        node,
+        head: Head { sequence, hash },
+        time: at,
+    })
+}
+
+/// Lets the trail compare its copies with the latest anchors.
+pub(crate) fn follow_anchors(replica: &Replica, trail: &NodeTrail) {
+    let changes = replica.access_changes();
+    trail.follow_anchors(move || {
+        changes.current().state.trail_anchors().filter_map(|it| anchors_of(it).next_back()).collect()
+    });
 }
 
 impl TrailSource for PeerTrailSource {
@@ -140,10 +152,16 @@ impl TrailSource for PeerTrailSource {
         Ok(parcels.into_iter().map(parcel).collect())
     }
 
-    fn verify(&self, state: State) -> io::Result<Vec<TrailChain>> {
-        let anchors = anchors(&state);
-        // Verifying a long trail takes hours, and holding the state would keep all of its secrets in memory.
-        drop(state);
-        self.trail.verify(&anchors).map_err(io::Error::other)
+    fn copy_status(&self) -> Option<TrailCopy> {
+        Some(self.trail.copy_status())
+    }
+
+    fn next_copy_round(&self) -> BoxFuture<'_, ()> {
+        Box::pin(self.trail.next_copy_round())
+    }
+
+    fn verify(&self, step: VerifyStep, state: &State) -> BoxFuture<'_, io::Result<VerifyProgress>> {
+        let anchors = anchors(state);
+        Box::pin(async move { self.trail.verify_step(step, anchors).await.map_err(io::Error::other) })
     }
 }
