@@ -15,6 +15,8 @@ pub(crate) struct SearchedEvents {
     /// The time at which the next page starts.
     pub(super) reached: Option<Timestamp>,
     pub(super) covered_days: u64,
+    /// False if this node lacks records of the searched period.
+    pub(super) is_complete: bool,
 }
 
 /// An event and its full record.
@@ -58,6 +60,7 @@ responses! {
         "NextToken": searched.page.next_token,
         "ReachedTime": searched.reached,
         "CoveredDays": searched.covered_days,
+        "Incomplete": (!searched.is_complete).then_some(true),
     }
     Event: |event| {
         "EventId": event.located.event_id,

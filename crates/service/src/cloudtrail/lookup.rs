@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use api::audit::{LookupAttributeInput, LookupEventsInput, SearchEventsInput};
-use audit::{Attribute, RecordPosition, Search, Unavailable};
+use audit::{Attribute, Page, RecordPosition, Search, Unavailable};
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use key_service::SealedKind;
@@ -97,7 +97,7 @@ impl Read for LookupEvents {
     async fn act(request: Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Self::Output, ApiError> {
         let window = u64::try_from(LOOKUP_WINDOW.as_millis()).unwrap_or(u64::MAX);
         let earliest = Timestamp::from_millis(ctx.now.as_millis().saturating_sub(window));
-        Ok(find(&request, earliest, ctx).await?.0)
+        Ok(find(&request, earliest, ctx).await?.page)
     }
 }
 
@@ -106,8 +106,7 @@ impl Read for SearchEvents {
         if request.of_all_accounts {
             also_allowed(ctx, Action::DescribeEvents, &*request)?;
         }
-        let (page, reached) = find(&request, Timestamp::ZERO, ctx).await?;
-        Ok(SearchedEvents { page, reached, covered_days: ctx.recording.trail.covered_days() })
+        find(&request, Timestamp::ZERO, ctx).await
     }
 }
 
@@ -168,17 +167,14 @@ fn limit(given: Option<i64>, allowed: &std::ops::RangeInclusive<i64>) -> Result<
     })
 }
 
-/// Returns a page of the events since `earliest`, and the time at which the next page starts.
+/// Returns a page of the events since `earliest`.
 async fn find(
     request: &EventsRequest,
     earliest: Timestamp,
     ctx: &RequestContext<'_>,
-) -> Result<(Events, Option<Timestamp>), ApiError> {
+) -> Result<SearchedEvents, ApiError> {
     let binding = binding(request, ctx);
     let before = request.next_token.as_deref().map(|token| decode_token(ctx, &binding, token)).transpose()?;
-    if request.is_empty {
-        return Ok((Events { events: Vec::new(), next_token: None }, None));
-    }
     let search = Search {
         account: (!request.of_all_accounts).then_some(ctx.namespace.account),
         region: (!request.in_all_regions).then(|| ctx.namespace.region.as_str().to_owned()),
@@ -188,13 +184,33 @@ async fn find(
         before,
         limit: request.limit,
     };
-    let found = tokio::time::timeout_at(ctx.deadline.into(), ctx.recording.trail.find(&search)).await;
-    let page = found
-        .map_err(|_| unreadable(&Unavailable("the search took too long".to_owned())))?
-        .map_err(|error| unreadable(&error))?;
+    let (page, is_complete) =
+        if request.is_empty { (Page::default(), true) } else { search_trail(&search, ctx).await? };
     let (events, next) = fit_page(page);
     let next_token = next.map(|position| encode_token(ctx, &binding, position));
-    Ok((Events { events, next_token }, next.map(|position| position.time)))
+    Ok(SearchedEvents {
+        page: Events { events, next_token },
+        reached: next.map(|position| position.time),
+        covered_days: ctx.recording.trail.covered_days(),
+        is_complete,
+    })
+}
+
+/// Returns a page of records, and whether this node's copy of the searched period is complete.
+///
+/// # Errors
+/// ServiceUnavailable if the trail cannot be read in time, or if this node is still copying that period.
+pub(crate) async fn search_trail(search: &Search, ctx: &RequestContext<'_>) -> Result<(Page, bool), ApiError> {
+    let trail = &ctx.recording.trail;
+    let until = search.before.map_or(search.until, |before| before.time.min(search.until));
+    let searching = async {
+        let is_complete = trail.covers(search.from..=until).await?;
+        Ok((trail.find(search).await?, is_complete))
+    };
+    let found = tokio::time::timeout_at(ctx.deadline.into(), searching).await;
+    found
+        .unwrap_or_else(|_| Err(Unavailable("the search took too long".to_owned())))
+        .map_err(|error| unreadable(&error))
 }
 
 /// Extends a whole-second end time to the end of that second, because events and most clients show only whole seconds.

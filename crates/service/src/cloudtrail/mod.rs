@@ -5,5 +5,5 @@ mod lookup;
 mod trails;
 pub(crate) mod verify;
 
-pub(crate) use lookup::{LookupEvents, SearchEvents};
+pub(crate) use lookup::{LookupEvents, SearchEvents, search_trail};
 pub(crate) use trails::{DescribeTrails, GetEventSelectors, GetTrail, GetTrailStatus, ListTrails};

@@ -7,11 +7,12 @@ use ::cloudwatch::{OverBudget, Pattern, Text};
 use api::logs::{DescribeLogGroupsInput, DescribeLogStreamsInput, FilterLogEventsInput};
 use api::responses;
 use audit::{LocatedRecord, Page, RecordPosition, Search};
-use types::{ApiError, ErrorCode, Namespace, Steps, Timestamp, limits};
+use types::{ApiError, Namespace, Steps, Timestamp, limits};
 
 use super::targets::{LOG_GROUP, ResourceRequest, Subject};
 use super::validate::{invalid, over_budget, page_size};
 use super::workers::offload;
+use crate::cloudtrail::search_trail;
 use crate::pipeline::authorize::Authorized;
 use crate::pipeline::macros::{no_resource, use_case};
 use crate::pipeline::validate::Constraints;
@@ -249,14 +250,7 @@ async fn find(
         before,
         limit: WINDOW_RECORDS,
     };
-    let unreadable = |reason: &str| {
-        ApiError::new(
-            ErrorCode::ServiceUnavailable,
-            format!("The audit trail cannot be read: {reason}. Try another node."),
-        )
-    };
-    let found = tokio::time::timeout_at(ctx.deadline.into(), ctx.recording.trail.find(&search)).await;
-    found.map_err(|_| unreadable("the search took too long"))?.map_err(|reason| unreadable(&reason.0))
+    Ok(search_trail(&search, ctx).await?.0)
 }
 
 pub(crate) struct Groups(Vec<Group>);

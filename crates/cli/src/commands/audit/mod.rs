@@ -54,12 +54,12 @@ pub(crate) fn run(command: AuditCommand, output: Output, open: OpenBarrier) -> a
                 if truncated {
                     warn(&format!("stopped after the newest {max_items} events. Raise --max-items to see older ones"));
                 }
-                warn_if_too_old(events.since.or(until), extent.covered_days);
+                let complete = extent.check(events.since.or(until));
                 let all_accounts = events.all_accounts;
                 let records: Vec<Value> = found.iter().map(record_fields).collect();
                 hints::print(&events, &records, truncated);
                 output.print_table(
-                    &json!({ "events": records, "truncated": truncated }),
+                    &json!({ "events": records, "truncated": truncated, "complete": complete }),
                     || {
                         let headings = ["TIME", "WHO", "EVENT", "OBJECT", "ERROR"];
                         Table::new(headings).with(found.iter().map(|event| cells(event, all_accounts)))
@@ -95,28 +95,30 @@ async fn lookup(
 }
 
 /// Visits all matching events, newest first, buffering at most one page.
-pub(super) async fn for_each_event(client: &Client, args: &EventArgs, take: impl FnMut(Event)) -> anyhow::Result<()> {
-    visit_events(client, search_request(args, SystemTime::now()), usize::MAX, take).await.map(drop)
+pub(super) async fn for_each_event(
+    client: &Client,
+    args: &EventArgs,
+    take: impl FnMut(Event),
+) -> anyhow::Result<Extent> {
+    visit_events(client, search_request(args, SystemTime::now()), usize::MAX, take).await
 }
 
-/// Warns if the trail cannot cover the whole period of a report. Returns true if it can.
-pub(super) async fn check_coverage(client: &Client, since: Duration) -> anyhow::Result<bool> {
-    let mut is_complete = true;
-    let mut covered_days = u64::MAX;
+/// Warns if the trail cannot cover the whole period of a report that has seen `extent`. Returns true if it can.
+pub(super) async fn check_coverage(client: &Client, since: Duration, extent: Extent) -> anyhow::Result<bool> {
+    let mut is_complete = extent.check(Some(since));
     for (event, cause) in [
         ("AuditEviction", "the audit trail was full and has evicted records of this account"),
         ("AuditGap", "a restore has left a gap in the audit trail"),
     ] {
         let args = EventArgs { event: Some(event.to_owned()), since: Some(since), ..EventArgs::default() };
         let mut has_happened = false;
-        let extent = visit_events(client, search_request(&args, SystemTime::now()), 1, |_| has_happened = true).await?;
-        covered_days = covered_days.min(extent.covered_days);
+        visit_events(client, search_request(&args, SystemTime::now()), 1, |_| has_happened = true).await?;
         if has_happened {
             warn(&format!("{cause}, so this result may be incomplete"));
             is_complete = false;
         }
     }
-    Ok(!warn_if_too_old(Some(since), covered_days) && is_complete)
+    Ok(is_complete)
 }
 
 /// Warns and returns true if `age` exceeds the period that the trail covers.
@@ -133,11 +135,37 @@ fn warn_if_too_old(age: Option<Duration>, covered_days: u64) -> bool {
 
 /// How much of the trail a search has seen.
 #[derive(Clone, Copy)]
-struct Extent {
+pub(super) struct Extent {
     /// True if the search stopped at its limit, so that more events may match.
     is_truncated: bool,
     /// The shortest period that any responding node covers.
     covered_days: u64,
+    /// True if a responding node lacks records of the searched period.
+    lacks_records: bool,
+}
+
+impl Extent {
+    pub(super) const WHOLE: Self = Self { is_truncated: false, covered_days: u64::MAX, lacks_records: false };
+
+    /// Returns what both searches have seen.
+    pub(super) fn and(self, other: Self) -> Self {
+        Self {
+            is_truncated: self.is_truncated || other.is_truncated,
+            covered_days: self.covered_days.min(other.covered_days),
+            lacks_records: self.lacks_records || other.lacks_records,
+        }
+    }
+
+    /// Warns and returns false if records up to `age` may be missing from the result.
+    fn check(self, age: Option<Duration>) -> bool {
+        if self.lacks_records {
+            warn(
+                "this result may be incomplete, because the node lacks audit records of this period. `conclave audit \
+                 verify` shows which",
+            );
+        }
+        !warn_if_too_old(age, self.covered_days) && !self.lacks_records
+    }
 }
 
 /// Visits up to `max` events, and reports the progress of a long search.
@@ -147,7 +175,7 @@ async fn visit_events(
     max: usize,
     mut take: impl FnMut(Event),
 ) -> anyhow::Result<Extent> {
-    let mut extent = Extent { is_truncated: true, covered_days: u64::MAX };
+    let mut extent = Extent { is_truncated: true, ..Extent::WHOLE };
     let mut count = 0;
     let mut reported = Instant::now();
     while extent.is_truncated && count < max {
@@ -157,6 +185,7 @@ async fn visit_events(
         count += page.events.len();
         page.events.into_iter().for_each(&mut take);
         extent.covered_days = extent.covered_days.min(page.covered_days.unwrap_or(OLD_NODE_DAYS));
+        extent.lacks_records |= page.incomplete.unwrap_or_default();
         extent.is_truncated = page.next_token.is_some();
         request.next_token = page.next_token;
         if extent.is_truncated && count < max && reported.elapsed() >= PROGRESS_INTERVAL {
@@ -191,7 +220,9 @@ async fn tail(client: &Client, args: EventArgs, output: Output) -> anyhow::Resul
         request.start_time = from.map(to_wire_time);
         let (mut found, mut seen) = (Vec::new(), BTreeSet::new());
         let extent = visit_events(client, request.clone(), usize::MAX, |event| found.push(event)).await?;
-        warn_if_too_old(unchecked_age.take(), extent.covered_days);
+        if let Some(age) = unchecked_age.take() {
+            extent.check(Some(age));
+        }
         let mut out = stdio::stdout();
         for event in found.iter().rev() {
             seen.insert(event.event_id.clone());

@@ -74,8 +74,8 @@ pub(crate) async fn replay(args: ReplayArgs, connection: &Connection, output: Ou
         }
     };
     let client = connect(connection)?;
-    for_each_event(&client, &event_args, replay).await?;
-    let complete = check_coverage(&client, args.since).await?;
+    let extent = for_each_event(&client, &event_args, replay).await?;
+    let complete = check_coverage(&client, args.since, extent).await?;
     let denied: u64 = changed.values().filter(|changed| !changed.is_allowed).map(|changed| changed.calls).sum();
     let json = changed.iter().map(|((principal, action, resource), changed)| {
         json!({

@@ -8,7 +8,7 @@ use client::{Client, ListSecrets};
 use serde_json::{Value, json};
 
 use crate::commands::audit::args::EventArgs;
-use crate::commands::audit::{check_coverage, for_each_event, record_fields};
+use crate::commands::audit::{Extent, check_coverage, for_each_event, record_fields};
 use crate::output::format::{date, format_seconds};
 use crate::output::{Output, Table, stdio};
 
@@ -30,6 +30,7 @@ pub(crate) async fn access(client: &Client, secret_id: &str, since: Duration, ou
     let described = client.describe_secret(secret_id).await?;
     let mut readers = BTreeMap::new();
     // A search covers all regions, and a secret has the same name in each.
+    let mut extent = Extent::WHOLE;
     for (event_name, error) in audit::READ_SEARCHES {
         let search = EventArgs {
             event: Some(event_name.to_owned()),
@@ -38,9 +39,10 @@ pub(crate) async fn access(client: &Client, secret_id: &str, since: Duration, ou
             since: Some(since),
             ..EventArgs::default()
         };
-        for_each_event(client, &search, |event| count(&mut readers, &event, &described.arn)).await?;
+        let searched = for_each_event(client, &search, |event| count(&mut readers, &event, &described.arn)).await?;
+        extent = extent.and(searched);
     }
-    let complete = check_coverage(client, since).await?;
+    let complete = check_coverage(client, since, extent).await?;
     let is_held = |labels: &[String]| labels.iter().any(|label| label == "AWSCURRENT");
     let current = described.version_ids_to_stages.iter().find(|(_, labels)| is_held(labels)).map(|(id, _)| id);
     let mut readers: Vec<(String, Reader)> = readers.into_iter().collect();

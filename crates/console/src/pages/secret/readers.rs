@@ -24,6 +24,8 @@ pub(super) struct Readers {
     pub(super) list: Vec<Reader>,
     /// Why the list is unavailable.
     pub(super) obstacle: Option<String>,
+    /// True if the node lacks audit records of the searched period.
+    pub(super) is_incomplete: bool,
 }
 
 pub(super) struct Reader {
@@ -36,13 +38,14 @@ pub(super) struct Reader {
 
 impl Readers {
     pub(super) async fn load(visit: &Visit<'_>, secret: &Doc) -> Result<Self, ApiError> {
-        let unavailable = |reason: &str| Ok(Self { list: Vec::new(), obstacle: Some(reason.to_owned()) });
+        let unavailable = |reason: &str| Ok(Self { obstacle: Some(reason.to_owned()), ..Self::default() });
         let Some(last_read) = secret["LastReadDate"].timestamp() else { return Ok(Self::default()) };
         if !visit.can(Action::LookupEvents) {
             return unavailable("Listing the readers requires cloudtrail:LookupEvents.");
         }
         let from = Timestamp::from_millis(last_read.as_millis().saturating_sub(WINDOW_MILLIS));
         let (deadline, mut events) = (tokio::time::Instant::now() + TIMEOUT, Vec::new());
+        let mut is_incomplete = false;
         // A search covers all regions, and a secret has the same name in each.
         for (event_name, error) in service::READ_SEARCHES {
             let filters = [("EventName", event_name), ("ResourceName", secret["Name"].text())];
@@ -61,12 +64,13 @@ impl Readers {
             if let Some(error) = found.error() {
                 return unavailable(error);
             }
+            is_incomplete |= found["Incomplete"].is_present();
             events.extend_from_slice(found["Events"].list());
         }
         events.sort_by_key(|event| Reverse(event["EventTime"].timestamp()));
         match distinct_readers(&events, secret["ARN"].text()) {
             list if list.is_empty() => unavailable("A short search of the audit trail found no reads."),
-            list => Ok(Self { list, obstacle: None }),
+            list => Ok(Self { list, obstacle: None, is_incomplete }),
         }
     }
 }

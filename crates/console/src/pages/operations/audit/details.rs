@@ -65,6 +65,10 @@ pub(crate) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
         None if found["NextToken"].is_present() => {
             return Err(ApiError::new(ErrorCode::ServiceUnavailable, "The search timed out. Reload to try again."));
         }
+        None if found["Incomplete"].is_present() => {
+            let message = "This node has no event with this ID, but its copy of the audit trail is incomplete.";
+            return Err(ApiError::new(ErrorCode::NotFound, message));
+        }
         None => return Err(ApiError::new(ErrorCode::NotFound, "No event in the audit trail has this ID.")),
     };
     visit.show(&Page { visit, links: Links::new(visit), event })

@@ -42,6 +42,10 @@ pub(super) async fn download(mut search: Search<'_>) -> Result<Response, ApiErro
             file += &row(&event);
             rows += 1;
         }
+        if search.is_finished() && search.is_incomplete {
+            file += &notice_row("INCOMPLETE: this node lacks some audit records of the searched period.");
+            return Ok(attachment("attachment; filename=audit-incomplete.csv", file));
+        }
         if search.is_finished() {
             return Ok(attachment("attachment; filename=audit.csv", file));
         }
@@ -52,9 +56,13 @@ pub(super) async fn download(mut search: Search<'_>) -> Result<Response, ApiErro
     let notice = format!(
         "TRUNCATED: this file has only the newest {rows} matching events. Narrow the search or use conclave audit lookup."
     );
-    // Keep the number of columns, for strict parsers.
-    file += &csv::row([notice.as_str()].into_iter().chain([""; HEADINGS.len() - 1]));
+    file += &notice_row(&notice);
     Ok(attachment("attachment; filename=audit-truncated.csv", file))
+}
+
+/// Returns a row with the usual number of columns, for strict parsers.
+fn notice_row(notice: &str) -> String {
+    csv::row([notice].into_iter().chain([""; HEADINGS.len() - 1]))
 }
 
 fn attachment(disposition: &'static str, file: String) -> Response {
