@@ -7,8 +7,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use key_service::{Barrier, OpenError, SealedKind};
-use sha2::{Digest, Sha256};
+use key_service::{Barrier, BulkSha256, OpenError, SealedKind};
 use storage::log::{LogEntry, LogId, Payload};
 use types::{NodeId, Timestamp};
 
@@ -76,7 +75,7 @@ impl Head {
 
     /// Returns the head after appending `frame`.
     pub(crate) fn after(self, frame: &[u8]) -> Self {
-        let hash = Sha256::new().chain_update(self.hash).chain_update(frame).finalize().into();
+        let hash = BulkSha256::digest(&[&self.hash, frame]);
         Self { sequence: self.sequence + 1, hash }
     }
 }
