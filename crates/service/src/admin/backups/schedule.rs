@@ -118,6 +118,14 @@ fn has_succeeded_since(progress: &BackupProgress, index: u64) -> bool {
     progress.failure.is_none() && progress.last.as_ref().is_some_and(|last| last.index >= index)
 }
 
+/// Returns how long a backup waits for its copy of the audit trail before it reports the copy as unfinished. The new
+/// records grow with the time since the last backup, and the next backup must not be delayed.
+pub(super) fn audit_copy_time(schedule: &BackupSchedule, before: &BackupProgress, now: Timestamp) -> Duration {
+    let Some(last) = &before.last else { return Duration::ZERO };
+    let next = Times::of(&schedule.terms).ok().and_then(|times| times.after(now)).unwrap_or(now);
+    (now.since(last.at) / 20).min(next.since(now) / 2)
+}
+
 /// Returns whether `at` is too far ahead of `now` to be trusted.
 pub(super) fn is_future_dated(at: Timestamp, now: Timestamp) -> bool {
     at.since(now) > MAX_CLOCK_SKEW
@@ -194,6 +202,15 @@ pub(crate) mod tests {
             world.cluster.lock().commit(Command::NoteBackup(NoteBackup { since, progress })).unwrap();
             assert_eq!(needs_older_terms(&world.state()), expected);
         }
+    }
+
+    #[test]
+    fn routine_audit_copy_has_time_but_never_delays_a_backup() {
+        let time = |every, last| audit_copy_time(&schedule(Some(every), None), &progress(last, None), NOW.plus_days(1));
+        // A day of 200 requests per second takes a few minutes.
+        assert!(time(86_400, Some(NOW)) > Duration::from_mins(30));
+        assert!(time(300, Some(NOW)) < Duration::from_secs(300));
+        assert_eq!(time(86_400, None), Duration::ZERO);
     }
 
     #[test]

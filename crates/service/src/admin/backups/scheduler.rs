@@ -27,7 +27,9 @@ use types::{Principal, ProposalId, Reason, Timestamp, limits};
 
 use super::audit_export::{AuditCopier, Copied, Request};
 use super::incremental::{LastFull, series};
-use super::schedule::{is_due, is_due_for_new_epoch, is_due_for_new_provider, is_future_dated, is_overdue};
+use super::schedule::{
+    audit_copy_time, is_due, is_due_for_new_epoch, is_due_for_new_provider, is_future_dated, is_overdue,
+};
 use super::{destination, history, retention_period};
 use crate::pipeline::Pipeline;
 use crate::pipeline::replicated::Replicated;
@@ -121,7 +123,7 @@ async fn create_and_verify(
     let destination = destination::open_destination(pipeline, &schedule.terms).await?;
     if !copier.is_unfinished() {
         // If the failure persists, the second copy reports it.
-        let _failed = Box::pin(copy_audit(pipeline, &destination, copier, u32::MAX, None)).await;
+        let _failed = Box::pin(copy_audit(pipeline, &destination, copier, u32::MAX, None, AUDIT_TIME_SLICE)).await;
     }
     if let Some(last) = full
         && !destination.list().await.is_ok_and(|listed| listed.backups.iter().any(|found| last.is(found)))
@@ -151,7 +153,9 @@ async fn create_and_verify(
         CompletedBackup { name: name.to_string().into(), index: name.index, at: now, secrets, bytes: sum.bytes };
     let kept = retained_groups(&before.kept, left.as_deref(), name.index, &header.keyring);
     let (term, oldest) = (header.keyring.terms().max(), left.and_then(|left| left.into_iter().min()));
-    let copied = Box::pin(copy_audit(pipeline, &destination, copier, term.unwrap_or(u32::MAX), oldest)).await;
+    let time_slice = audit_copy_time(schedule, before, now).max(AUDIT_TIME_SLICE);
+    let copied =
+        Box::pin(copy_audit(pipeline, &destination, copier, term.unwrap_or(u32::MAX), oldest, time_slice)).await;
     Ok(BackupProgress {
         last: Some(created),
         failure: audit_failure(copied, copier, now).or(retention_failure),
@@ -171,6 +175,7 @@ async fn copy_audit(
     copier: &mut AuditCopier,
     newest_term: u32,
     oldest_backup: Option<u64>,
+    time_slice: Duration,
 ) -> Result<Copied, String> {
     let barrier = pipeline.shared_barrier();
     let barrier = barrier.up_to(newest_term.min(barrier.active_term())).map_err(|error| error.to_string())?;
@@ -180,17 +185,7 @@ async fn copy_audit(
         Position { epoch, lineage, index: published.applied_index, at: pipeline.clock.settled() }
     };
     let (trail, cutoff) = (&pipeline.recording.trail, pipeline.agreed_cutoff().map(Cutoff::for_deletion));
-    copier
-        .copy(Request {
-            destination,
-            trail,
-            barrier: &barrier,
-            position,
-            cutoff,
-            oldest_backup,
-            time_slice: AUDIT_TIME_SLICE,
-        })
-        .await
+    copier.copy(Request { destination, trail, barrier: &barrier, position, cutoff, oldest_backup, time_slice }).await
 }
 
 fn audit_failure(copied: Result<Copied, String>, copier: &mut AuditCopier, now: Timestamp) -> Option<BackupFailure> {
@@ -226,7 +221,7 @@ async fn retry_audit(
     now: Timestamp,
 ) {
     let copied = match destination::open_destination(pipeline, &schedule.terms).await {
-        Ok(destination) => Box::pin(copy_audit(pipeline, &destination, copier, u32::MAX, None)).await,
+        Ok(destination) => Box::pin(copy_audit(pipeline, &destination, copier, u32::MAX, None, AUDIT_TIME_SLICE)).await,
         Err(reason) => Err(reason),
     };
     if copied == Ok(Copied::Part) {
