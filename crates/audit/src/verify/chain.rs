@@ -185,8 +185,9 @@ impl Chain {
         let first = run.facts.first;
         let anchored = self.required().find(|anchor| anchor.head.sequence < first).map(|anchor| anchor.head.sequence);
         let fault = match (self.gap_over(anchored.unwrap_or(1), Some(first - 1)), anchored) {
-            (Some(gap), _) if gap.range.last.is_some() || anchored.is_some() => {
-                self.known_gap_fault(gap, &format!("records before {first} are lost"))
+            // A later restore may have imported the records that an earlier one omitted.
+            (Some(gap), _) if gap.range.last.is_some() && !run.before().begins_chain() || anchored.is_some() => {
+                self.known_gap_fault(gap, &format!("records before {first} are lost or only in a backup"))
             }
             (_, Some(anchored)) => Some(self.fault(anchored, "anchored records are missing at the start")),
             (_, None) => self.lacks_start(run).then(|| self.fault(first - 1, "records are missing at the start")),
