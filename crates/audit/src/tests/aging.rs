@@ -138,13 +138,15 @@ async fn partial_copy_is_never_reported_as_whole() {
 
 #[tokio::test]
 async fn copying_continues_after_damage() {
-    let old = OldNode::new().await;
-    fs::write(old.file_of(93), "damaged").unwrap();
-    let (_home, peer) = old.new_peer();
-    copy(&old.trail, &peer).await;
-    assert_eq!(found(&peer, &all()).await.len(), 9);
-    assert_eq!(peer.covers(day(93)..=day(93)).await, Ok(false));
-    assert_eq!(peer.covers(day(95)..=day(99)).await, Ok(true));
+    for damaged in [90, 93] {
+        let old = OldNode::new().await;
+        fs::write(old.file_of(damaged), "damaged").unwrap();
+        let (_home, peer) = old.new_peer();
+        copy(&old.trail, &peer).await;
+        assert_eq!(found(&peer, &all()).await.len(), 9);
+        assert_eq!(peer.covers(day(damaged)..=day(damaged)).await, Ok(false));
+        assert_eq!(peer.covers(day(95)..=day(99)).await, Ok(true));
+    }
 }
 
 #[tokio::test]

@@ -14,6 +14,7 @@ use types::{NodeId, Timestamp, TrailCopy};
 
 use crate::trail::Unavailable;
 use crate::trail::node::NodeTrail;
+use crate::trail::repair::Hole;
 use crate::verify::chain::{ANCHOR_DELAY, Anchor};
 
 pub(super) const ALL_TIME: RangeInclusive<Timestamp> = Timestamp::ZERO..=Timestamp::from_millis(u64::MAX);
@@ -35,7 +36,7 @@ pub struct CopyRound(Vec<Anchor>);
 
 #[derive(Default)]
 pub(super) struct Completeness {
-    latest_anchors: OnceLock<Box<dyn Fn() -> Vec<Anchor> + Send + Sync>>,
+    anchors: OnceLock<Box<dyn Fn() -> Vec<Anchor> + Send + Sync>>,
     progress: watch::Sender<Progress>,
 }
 
@@ -57,9 +58,9 @@ enum Phase {
 }
 
 impl NodeTrail {
-    /// Sets the source of each chain's latest anchor.
-    pub fn follow_anchors(&self, latest: impl Fn() -> Vec<Anchor> + Send + Sync + 'static) {
-        self.inner.completeness.latest_anchors.get_or_init(|| Box::new(latest));
+    /// Sets the source of the cluster's anchors, which are sorted by node and sequence number.
+    pub fn follow_anchors(&self, anchors: impl Fn() -> Vec<Anchor> + Send + Sync + 'static) {
+        self.inner.completeness.anchors.get_or_init(|| Box::new(anchors));
     }
 
     /// Signals that a replication round starts with these members.
@@ -144,8 +145,12 @@ impl NodeTrail {
         self.inner.completeness.progress.borrow().clone()
     }
 
+    fn anchors(&self) -> Vec<Anchor> {
+        self.inner.completeness.anchors.get().map(|anchors| anchors()).unwrap_or_default()
+    }
+
     fn latest_anchors(&self) -> Vec<Anchor> {
-        self.inner.completeness.latest_anchors.get().map(|latest| latest()).unwrap_or_default()
+        self.anchors().chunk_by(|one, next| one.node == next.node).filter_map(|chain| chain.last().copied()).collect()
     }
 
     fn shortfall(&self, &Anchor { node, head: anchored, time }: &Anchor) -> Option<Shortfall> {
@@ -164,7 +169,17 @@ impl NodeTrail {
 
     fn has_hole_in(&self, period: &RangeInclusive<Timestamp>) -> bool {
         let since = self.inner.expected_since();
-        let mut holes = self.holes().into_iter().filter_map(|hole| self.inner.period_of(&hole));
+        let anchors = self.anchors();
+        // A hole before a chain is normal, unless it held records that cannot have expired.
+        let missing_start = |hole: &Hole| {
+            let (_, first) = self.inner.catalog.after(hole.node, *hole.sequences.end())?;
+            let mut required = anchors.iter().filter(|it| it.node == hole.node && it.time >= since.plus(ANCHOR_DELAY));
+            let is_young = first.chain_start().is_some_and(|start| start >= since);
+            let is_missing = required.any(|it| it.head.sequence < first.first) || is_young && !first.may_begin_chain();
+            is_missing.then_some(since..=first.earliest)
+        };
+        let holes = self.holes();
+        let mut holes = holes.iter().filter_map(|hole| self.inner.period_of(hole).or_else(|| missing_start(hole)));
         holes.any(|hole| *hole.start() >= since && overlap(&hole, period))
     }
 }

@@ -37,6 +37,9 @@ const MAX_LATENESS: Duration = Duration::from_secs(5);
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(3);
 /// The period that a node searches if it does not report one.
 const OLD_NODE_DAYS: u64 = 90;
+/// The events that mark a loss of records, with their descriptions.
+const EVICTION: (&str, &str) = ("AuditEviction", "the audit trail was full and has evicted records of this account");
+const GAP: (&str, &str) = ("AuditGap", "a restore has left a gap in the audit trail");
 
 pub(crate) fn run(command: AuditCommand, output: Output, open: OpenBarrier) -> anyhow::Result<()> {
     block_on(async move {
@@ -45,7 +48,8 @@ pub(crate) fn run(command: AuditCommand, output: Output, open: OpenBarrier) -> a
                 if events.since.is_some_and(|since| until > Some(since)) {
                     return Err(Usage("--since must be a greater age than --until".to_owned()).into());
                 }
-                let (found, extent) = Box::pin(lookup(&connect(&connection)?, &events, until, max_items)).await?;
+                let client = connect(&connection)?;
+                let (found, extent) = Box::pin(lookup(&client, &events, until, max_items)).await?;
                 let truncated = extent.is_truncated;
                 if found.is_empty() && !truncated && output != Output::Json {
                     let scope = if events.all_accounts { "any account" } else { "this account" };
@@ -54,7 +58,9 @@ pub(crate) fn run(command: AuditCommand, output: Output, open: OpenBarrier) -> a
                 if truncated {
                     warn(&format!("stopped after the newest {max_items} events. Raise --max-items to see older ones"));
                 }
-                let complete = extent.check(events.since.or(until));
+                let complete = extent.check(events.since.or(until))
+                    && !truncated
+                    && !Box::pin(warn_about(&client, EVICTION, events.since)).await?;
                 let all_accounts = events.all_accounts;
                 let records: Vec<Value> = found.iter().map(record_fields).collect();
                 hints::print(&events, &records, truncated);
@@ -105,20 +111,20 @@ pub(super) async fn for_each_event(
 
 /// Warns if the trail cannot cover the whole period of a report that has seen `extent`. Returns true if it can.
 pub(super) async fn check_coverage(client: &Client, since: Duration, extent: Extent) -> anyhow::Result<bool> {
-    let mut is_complete = extent.check(Some(since));
-    for (event, cause) in [
-        ("AuditEviction", "the audit trail was full and has evicted records of this account"),
-        ("AuditGap", "a restore has left a gap in the audit trail"),
-    ] {
-        let args = EventArgs { event: Some(event.to_owned()), since: Some(since), ..EventArgs::default() };
-        let mut has_happened = false;
-        visit_events(client, search_request(&args, SystemTime::now()), 1, |_| has_happened = true).await?;
-        if has_happened {
-            warn(&format!("{cause}, so this result may be incomplete"));
-            is_complete = false;
-        }
+    let has_evictions = warn_about(client, EVICTION, Some(since)).await?;
+    let has_gap = warn_about(client, GAP, Some(since)).await?;
+    Ok(extent.check(Some(since)) && !has_evictions && !has_gap)
+}
+
+/// Warns and returns true if an event that marks a loss of records has occurred in the period.
+async fn warn_about(client: &Client, (event, cause): (&str, &str), since: Option<Duration>) -> anyhow::Result<bool> {
+    let args = EventArgs { event: Some(event.to_owned()), since, ..EventArgs::default() };
+    let mut has_happened = false;
+    visit_events(client, search_request(&args, SystemTime::now()), 1, |_| has_happened = true).await?;
+    if has_happened {
+        warn(&format!("{cause}, so this result may be incomplete"));
     }
-    Ok(is_complete)
+    Ok(has_happened)
 }
 
 /// Warns and returns true if `age` exceeds the period that the trail covers.

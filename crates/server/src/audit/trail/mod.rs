@@ -90,7 +90,7 @@ pub fn anchors(state: &State) -> Vec<Anchor> {
     state.trail_anchors().flat_map(|chain| anchors_of(chain)).collect()
 }
 
-fn anchors_of(chain: &TrailAnchors) -> impl DoubleEndedIterator<Item = Anchor> {
+fn anchors_of(chain: &TrailAnchors) -> impl Iterator<Item = Anchor> {
     let node = chain.node;
     chain.anchors.iter().map(move |&TrailAnchor { sequence, hash, at }| Anchor {
         node,
@@ -99,12 +99,10 @@ fn anchors_of(chain: &TrailAnchors) -> impl DoubleEndedIterator<Item = Anchor> {
     })
 }
 
-/// Lets the trail compare its copies with the latest anchors.
+/// Lets the trail compare its copies with the anchors.
 pub(crate) fn follow_anchors(replica: &Replica, trail: &NodeTrail) {
     let changes = replica.access_changes();
-    trail.follow_anchors(move || {
-        changes.current().state.trail_anchors().filter_map(|it| anchors_of(it).next_back()).collect()
-    });
+    trail.follow_anchors(move || anchors(&changes.current().state));
 }
 
 impl TrailSource for PeerTrailSource {
