@@ -213,7 +213,12 @@ async fn nodes_with_newer_commands_wait_and_stay_usable() {
     until("the quorum to be lost", || (1..=2).all(|id| !cluster.node(id).has_quorum())).await;
     assert!((1..=2).all(|id| cluster.node(id).eviction_reason().is_none()));
     Box::pin(cluster.stop_node(3)).await;
-    until("a quorum", || cluster.node(1).has_quorum()).await;
+    // `has_quorum` is also true for a node that has not noticed yet that its peer is still waiting.
+    let deadline = soon();
+    while cluster.node(1).read_barrier(deadline).await.is_err() {
+        assert!(Instant::now() < deadline, "the nodes still wait");
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
     assert!(cluster.sees(1, "kept").await);
 }
 
