@@ -37,7 +37,7 @@ keyfile:
 
 # Node settings, by section of conclave.toml. Example: {log: {format: json}, audit: {days: 30}}
 config:
-  # The default of 16 GiB would not fit the volume. 4 GiB holds 90 days at 8 requests per second.
+  # The default of 16 GiB would not fit the volume. 4 GiB holds 90 days at 5 requests per second.
   audit:
     max_bytes: 4294967296
 
