@@ -203,7 +203,7 @@ impl Measure {
     }
 }
 
-fn count(min: u64, max: u64) -> RangedU64ValueParser<usize> {
+pub(crate) fn count(min: u64, max: u64) -> RangedU64ValueParser<usize> {
     RangedU64ValueParser::new().range(min..=max)
 }
 

@@ -9,7 +9,7 @@ pub(crate) const MAX_SECRETS: usize = 5_000_000;
 /// The smallest value that can hold any secret's number.
 pub(crate) const MIN_VALUE_BYTES: u32 = 8;
 /// Number of secrets that share a name prefix.
-const FAMILY_SIZE: usize = 10;
+pub(crate) const FAMILY_SIZE: usize = 10;
 /// A prime larger than the number of secrets, so that stepping by it visits every secret before repeating one.
 const STRIDE: usize = 7_368_787;
 

@@ -13,6 +13,7 @@ mod clients;
 mod comparison;
 mod dataset;
 mod driver;
+mod fleet;
 mod monitoring;
 mod report;
 mod resource_usage;
@@ -32,6 +33,7 @@ use tokio::runtime::{Builder, Runtime};
 use tokio::signal::unix::{SignalKind, signal};
 
 use comparison::ComparisonArgs;
+use fleet::FleetArgs;
 use monitoring::MonitoringArgs;
 use scale::ScaleArgs;
 use sessions::SessionArgs;
@@ -62,6 +64,8 @@ enum Task {
     Sessions(SessionArgs),
     /// Compare reads with and without request counting and alarm evaluation.
     Monitoring(MonitoringArgs),
+    /// Measure thousands of watching clients during a simultaneous start, restarts and overload.
+    Fleet(FleetArgs),
 }
 
 pub(crate) fn run(args: &Args) -> Result<()> {
@@ -81,6 +85,7 @@ async fn run_task(args: &Args) -> Result<()> {
         Some(Task::Scale(args)) => Box::pin(scale::run(args)).await,
         Some(Task::Sessions(args)) => Box::pin(sessions::run(args)).await,
         Some(Task::Monitoring(args)) => Box::pin(monitoring::run(args)).await,
+        Some(Task::Fleet(args)) => Box::pin(fleet::run(args)).await,
         None => Box::pin(comparison::run(&args.comparison)).await,
     }
 }

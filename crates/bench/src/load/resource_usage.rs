@@ -99,6 +99,11 @@ pub(crate) fn mean_megabytes(pids: &[u32], field: &str) -> Result<f64> {
     Ok(pids.iter().map(size).sum::<Result<f64>>()? / pids.len() as f64)
 }
 
+/// Returns the total number of open file descriptors of `pids`.
+pub(crate) fn descriptors(pids: &[u32]) -> Result<usize> {
+    pids.iter().map(|pid| Ok(fs::read_dir(format!("/proc/{pid}/fd"))?.count())).sum()
+}
+
 pub(crate) fn cpu_model() -> String {
     let text = fs::read_to_string("/proc/cpuinfo").unwrap_or_default();
     proc_field(&text, "model name").unwrap_or("unknown model").to_owned()

@@ -31,7 +31,8 @@ pub(crate) struct BenchArgs {
     /// Without a name, compares Conclave with etcd and Vault. `cargo xtask bench --help` lists its options, and
     /// `--quick` gives a first estimate. A leading name selects another benchmark.
     ///
-    /// Faults: `failover` (leader loss) and `network` (a degraded network).
+    /// Faults: `failover` (leader loss), `network` (a degraded network) and `fleet` (thousands of clients during a
+    /// simultaneous start, restarts and overload).
     ///
     /// Resource usage: `budget` (the effect of the most expensive requests on other clients, and the memory that
     /// unauthenticated clients can consume), `growth` (CPU time per operation with ten times the data), `stored`
@@ -104,6 +105,7 @@ fn prepare(name: &str, mut step: Step, options: &Options) -> Result<Step> {
             step = step.args([OsString::from("--against"), binaries::server_without_audit(options)?.into()])
         }
         "crypto" => Step::new("bench crypto", binaries::example(options, "key-service", "committed_rate")?).run()?,
+        "fleet" => step = step.args(rivals::provide_etcd(options)?),
         // This benchmark does not measure the disk, so any temporary directory will do.
         "network" => {
             sources::NETWORK_TOOLS.install(&target()?)?;

@@ -17,12 +17,7 @@ const VAULT: &str = "--vault";
 /// Returns the load generator's options for the products that the run needs and that `options` do not already name.
 pub(super) fn provide(options: &Options) -> Result<Vec<OsString>> {
     let target = target()?;
-    let mut provided = Vec::new();
-    if !options.has(&[ETCD, WITHOUT_ETCD]) {
-        let etcd =
-            etcd(&target).with_context(|| format!("cannot install etcd; pass {ETCD} BINARY or {WITHOUT_ETCD}"))?;
-        provided.extend([ETCD.into(), etcd.into()]);
-    }
+    let mut provided = provide_etcd(options)?;
     // A quick run has no HTTPS measurements unless it selects its own.
     if !options.has(&[VAULT, WITHOUT_VAULT]) && (!options.has(&["--quick"]) || options.has(&["--measure"])) {
         let vault =
@@ -30,6 +25,16 @@ pub(super) fn provide(options: &Options) -> Result<Vec<OsString>> {
         provided.extend([VAULT.into(), vault.into()]);
     }
     Ok(provided)
+}
+
+/// Like [`provide`], for a benchmark that does not measure Vault.
+pub(super) fn provide_etcd(options: &Options) -> Result<Vec<OsString>> {
+    if options.has(&[ETCD, WITHOUT_ETCD]) {
+        return Ok(Vec::new());
+    }
+    let etcd =
+        etcd(&target()?).with_context(|| format!("cannot install etcd; pass {ETCD} BINARY or {WITHOUT_ETCD}"))?;
+    Ok(vec![ETCD.into(), etcd.into()])
 }
 
 /// Returns the etcd binary on `PATH`. If there is none, unpacks Debian 13's, which also runs on Debian 12.

@@ -108,7 +108,7 @@ impl AwsClient {
 
 /// Signs requests for one operation. Everything that does not depend on the body is computed once, which leaves two
 /// hashes and one HMAC per request.
-struct Signer {
+pub(crate) struct Signer {
     headers: HeaderMap,
     key: Key,
     /// The canonical request without the body's hash.
@@ -127,13 +127,32 @@ impl fmt::Debug for Signer {
 
 impl Signer {
     fn new(service: Service, operation: &str, host: &str, credentials: &Credentials, time: Timestamp) -> Result<Self> {
-        let date_time = time.strftime("%Y%m%dT%H%M%SZ").to_string();
-        let scope = format!("{}/{}/{}/aws4_request", time.strftime("%Y%m%d"), credentials.region, service.signing_name);
         let target = format!("{}.{operation}", service.target_prefix);
-        // Signed headers must be sorted by name.
-        let mut signed = vec![("content-type", JSON), ("host", host), ("x-amz-date", &date_time)];
+        let headers = [("content-type", JSON), ("host", host), ("x-amz-target", &target)];
+        Self::with_headers(service.signing_name, "/", &headers, credentials, time)
+    }
+
+    /// Creates a signer for a method of Conclave's gRPC API.
+    pub(crate) fn grpc(method: &str, host: &str, credentials: &Credentials) -> Result<Self> {
+        let mut signer = Self::with_headers("conclave", method, &[("host", host)], credentials, Timestamp::now())?;
+        // HTTP/2 sends the host as `:authority`.
+        signer.headers.remove("host");
+        Ok(signer)
+    }
+
+    fn with_headers(
+        service: &str,
+        path: &str,
+        headers: &[(&'static str, &str)],
+        credentials: &Credentials,
+        time: Timestamp,
+    ) -> Result<Self> {
+        let date_time = time.strftime("%Y%m%dT%H%M%SZ").to_string();
+        let scope = format!("{}/{}/{service}/aws4_request", time.strftime("%Y%m%d"), credentials.region);
+        let mut signed = headers.to_vec();
+        signed.push(("x-amz-date", &date_time));
         signed.extend(credentials.session_token.as_deref().map(|token| ("x-amz-security-token", token)));
-        signed.push(("x-amz-target", &target));
+        signed.sort_unstable();
         let names = signed.iter().map(|(name, _)| *name).collect::<Vec<_>>().join(";");
         let lines = signed.iter().map(|(name, value)| format!("{name}:{value}")).collect::<Vec<_>>().join("\n");
         let mut headers = HeaderMap::new();
@@ -147,20 +166,27 @@ impl Signer {
         Ok(Self {
             headers,
             key: scope.split('/').fold(secret, derive),
-            canonical_request: format!("POST\n/\n\n{lines}\n\n{names}\n"),
+            canonical_request: format!("POST\n{path}\n\n{lines}\n\n{names}\n"),
             string_to_sign: format!("{ALGORITHM}\n{date_time}\n{scope}\n"),
             authorization: format!("{ALGORITHM} Credential={key_id}/{scope}, SignedHeaders={names}, Signature="),
         })
     }
 
     fn request(&self, body: String) -> Result<Request<Full<Bytes>>> {
-        let canonical_request = append_hex(&self.canonical_request, digest(&SHA256, body.as_bytes()));
+        let headers = self.sign(body.as_bytes())?;
+        let mut request = Request::post("/").body(body.into())?;
+        *request.headers_mut() = headers;
+        Ok(request)
+    }
+
+    /// Returns the headers of a request with this body.
+    pub(crate) fn sign(&self, body: &[u8]) -> Result<HeaderMap> {
+        let canonical_request = append_hex(&self.canonical_request, digest(&SHA256, body));
         let string_to_sign = append_hex(&self.string_to_sign, digest(&SHA256, canonical_request.as_bytes()));
         let authorization = append_hex(&self.authorization, hmac::sign(&self.key, string_to_sign.as_bytes()));
-        let mut request = Request::post("/").body(body.into())?;
-        *request.headers_mut() = self.headers.clone();
-        request.headers_mut().insert(AUTHORIZATION, HeaderValue::try_from(authorization)?);
-        Ok(request)
+        let mut headers = self.headers.clone();
+        headers.insert(AUTHORIZATION, HeaderValue::try_from(authorization)?);
+        Ok(headers)
     }
 }
 

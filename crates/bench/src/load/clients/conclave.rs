@@ -14,7 +14,7 @@ use crate::load::dataset::{Dataset, family, name};
 
 const CREATE: &str = "/conclave.secrets.v1.Secrets/CreateSecret";
 const PUT: &str = "/conclave.secrets.v1.Secrets/PutSecretValue";
-const GET: &str = "/conclave.secrets.v1.Secrets/GetSecretValue";
+pub(crate) const GET: &str = "/conclave.secrets.v1.Secrets/GetSecretValue";
 const LIST: &str = "/conclave.secrets.v1.Secrets/ListSecrets";
 
 pub(super) async fn send(pool: &mut GrpcPool, operation: Operation, secret: usize, dataset: &Dataset) -> Result<()> {

@@ -6,9 +6,9 @@
 //! the signatures is verified.
 
 mod aws;
-mod conclave;
-mod etcd;
-mod grpc;
+pub(super) mod conclave;
+pub(super) mod etcd;
+pub(super) mod grpc;
 mod https;
 mod vault;
 
@@ -26,7 +26,7 @@ use tokio_rustls::rustls::ClientConfig;
 use tokio_rustls::rustls::pki_types::ServerName;
 use uuid::Uuid;
 
-pub(crate) use aws::{Credentials, SIGNING_ALIAS};
+pub(crate) use aws::{Credentials, SIGNING_ALIAS, Signer};
 pub(crate) use https::HttpsConnection;
 pub(crate) use vault::{KV_MOUNT, TOKEN_HEADER, TRANSIT_KEY, TRANSIT_MOUNT};
 
@@ -101,6 +101,11 @@ impl Target {
         etcd::is_leader(&mut self.pools(1, 1).await?.next().context("the target has no nodes")?).await
     }
 
+    /// Returns the Raft term of the target's only node, which is an etcd member.
+    pub(crate) async fn etcd_term(&self) -> Result<u64> {
+        etcd::term(&mut self.pools(1, 1).await?.next().context("the target has no nodes")?).await
+    }
+
     /// Opens at least one connection per node and returns a pool of all of them for each client.
     async fn pools(&self, clients: usize, connections: usize) -> Result<impl Iterator<Item = GrpcPool>> {
         let mut opened = Vec::new();
@@ -148,7 +153,7 @@ async fn connect_tls(address: &str, tls: Arc<ClientConfig>) -> Result<TlsStream<
     Ok(TlsConnector::from(tls).connect(ServerName::try_from(host.to_owned())?, socket).await?)
 }
 
-fn verify_value(found: Option<&[u8]>, secret: usize, dataset: &Dataset) -> Result<()> {
+pub(super) fn verify_value(found: Option<&[u8]>, secret: usize, dataset: &Dataset) -> Result<()> {
     ensure!(found == Some(dataset.value(secret).as_bytes()), "the response has the wrong value");
     Ok(())
 }

@@ -154,6 +154,11 @@ impl Conclave {
         self.cluster.ids()?.iter().position(|id| *id == leader).context("the leader is not one of the nodes")
     }
 
+    pub(super) async fn term(&self) -> Result<u64> {
+        let nodes = self.cluster.status(None).await?.unwrap_or_default();
+        nodes.iter().filter_map(|node| Some(node.facts.as_ref()?.term)).max().context("no node reports its Raft term")
+    }
+
     /// Waits until every node has written a checkpoint, and repeats that until `minimum` has passed.
     pub(crate) async fn checkpoint_cycles(&self, minimum: Duration) -> Result<()> {
         let began = Instant::now();

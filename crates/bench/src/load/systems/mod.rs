@@ -89,6 +89,15 @@ impl System {
         }
     }
 
+    /// Returns the Raft term, which increases with every election.
+    pub(crate) async fn term(&self) -> Result<u64> {
+        match self {
+            Self::Conclave(conclave) => conclave.term().await,
+            Self::Etcd(etcd) => etcd.target().node(0).etcd_term().await,
+            Self::Vault(_) => bail!("elections are counted over gRPC only"),
+        }
+    }
+
     /// Sends SIGKILL to some nodes and waits for them to exit.
     pub(crate) fn kill(&mut self, nodes: Range<usize>) -> Result<()> {
         match self {

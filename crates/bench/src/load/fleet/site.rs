@@ -1,0 +1,163 @@
+//! The secrets, roles and identity provider that the clients share.
+
+use std::sync::Arc;
+
+use anyhow::Result;
+use aws_lc_rs::signature::{Ed25519KeyPair, KeyPair};
+use base64::Engine;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use jiff::Timestamp;
+use proto::Method;
+use proto::identity::v1::{
+    AssumeRoleWithWebIdentityRequest, CreateOidcProviderRequest, CreateOidcProviderResponse, RevokeRoleSessionsRequest,
+};
+use proto::secrets::v1::GetSecretValueResponse;
+use serde_json::json;
+use tokio_rustls::rustls::client::Resumption;
+
+use super::failures::Failures;
+use crate::load::clients::grpc::{Call, GrpcConnection, decode};
+use crate::load::clients::{Operation, Target, etcd, verify_value};
+use crate::load::dataset::{Dataset, FAMILY_SIZE, Sequence};
+use crate::load::driver::Driver;
+use crate::load::systems::{Api, Conclave, System};
+
+const SECRETS: usize = 5_000;
+const VALUE_BYTES: usize = 256;
+const ROLES: usize = 200;
+/// A role that no client uses.
+const REVOKED_ROLE: &str = "revoked";
+/// The cluster stores this issuer's keys, and never contacts it.
+const ISSUER: &str = "kubernetes.invalid";
+const AUDIENCE: &str = "conclave";
+const TOKEN_SECONDS: i64 = 3_600;
+
+pub(super) struct Site {
+    /// The nodes, with the clients' TLS settings.
+    pub(super) clients: Target,
+    /// The nodes, with an administrator's certificate.
+    pub(super) operator: Target,
+    pub(super) dataset: Dataset,
+    pub(super) failures: Failures,
+    /// `None` for etcd.
+    pub(super) provider: Option<Provider>,
+}
+
+impl Site {
+    pub(super) async fn create(system: &System, clients: usize) -> Result<Self> {
+        let operator = without_resumption(system.target(Api::Grpc).await?);
+        let dataset = Dataset::new(SECRETS.min(clients * FAMILY_SIZE), VALUE_BYTES);
+        let driver = Driver::new(operator.clone(), system.pids()?, &dataset);
+        // The first read of each secret also sets its last-accessed date.
+        for operation in [Operation::Create, Operation::Get] {
+            driver.prepare(operation, &Sequence::shuffled(dataset.secrets)).await?;
+        }
+        let mut site =
+            Self { clients: operator.clone(), operator, dataset, failures: Failures::default(), provider: None };
+        if let Some(conclave) = system.conclave() {
+            site.clients.tls = without_resumption(conclave.https()?).tls;
+            site.provider = Some(Box::pin(Provider::create(conclave, ROLES.min(clients))).await?);
+        }
+        Ok(site)
+    }
+
+    pub(super) fn verify_read(&self, frame: &[u8], secret: usize) -> Result<()> {
+        let value = match self.provider {
+            Some(_) => decode::<GetSecretValueResponse>(frame)?.secret_string.take().map(String::into_bytes),
+            None => etcd::range_value(frame)?,
+        };
+        verify_value(value.as_deref(), secret, &self.dataset)
+    }
+
+    pub(super) fn revocation(&self) -> Result<Call> {
+        let role_name = REVOKED_ROLE.to_owned();
+        match self.provider {
+            Some(_) => Call::new(RevokeRoleSessionsRequest::PATH, &RevokeRoleSessionsRequest { role_name }),
+            None => etcd::put(role_name, String::new()),
+        }
+    }
+}
+
+/// An identity provider and the roles that trust it.
+pub(super) struct Provider {
+    key: Ed25519KeyPair,
+    role_arns: Vec<String>,
+}
+
+impl Provider {
+    async fn create(conclave: &Conclave, roles: usize) -> Result<Self> {
+        let key = Ed25519KeyPair::generate()?;
+        let public = URL_SAFE_NO_PAD.encode(key.public_key());
+        let request = CreateOidcProviderRequest {
+            url: format!("https://{ISSUER}"),
+            client_id_list: vec![AUDIENCE.to_owned()],
+            keys: Some(json!({ "keys": [{ "kty": "OKP", "kid": "one", "crv": "Ed25519", "x": public }] }).to_string()),
+            ..CreateOidcProviderRequest::default()
+        };
+        let target = conclave.grpc()?;
+        let connection = GrpcConnection::open(&target.addresses[0], target.tls).await?;
+        let response = connection.send(Call::new(CreateOidcProviderRequest::PATH, &request)?)?.unary().await?;
+        let arn = decode::<CreateOidcProviderResponse>(&response)?.open_id_connect_provider_arn;
+
+        create_role(conclave, REVOKED_ROLE, &arn).await?;
+        let mut role_arns = Vec::new();
+        for role in 0..roles {
+            role_arns.push(create_role(conclave, &service_name(role), &arn).await?);
+        }
+        Ok(Self { key, role_arns })
+    }
+
+    /// Returns the call with which a client gets its session.
+    pub(super) fn session_call(&self, client: usize) -> Result<Call> {
+        let role = client % self.role_arns.len();
+        let claims = json!({
+            "iss": format!("https://{ISSUER}"),
+            "sub": service_name(role),
+            "aud": AUDIENCE,
+            "jti": client.to_string(),
+            "exp": Timestamp::now().as_second() + TOKEN_SECONDS,
+        });
+        let parts = [json!({ "alg": "EdDSA", "kid": "one" }), claims];
+        let signed = parts.map(|part| URL_SAFE_NO_PAD.encode(part.to_string())).join(".");
+        let request = AssumeRoleWithWebIdentityRequest {
+            role_arn: self.role_arns[role].clone(),
+            role_session_name: format!("pod-{client}"),
+            web_identity_token: format!("{signed}.{}", URL_SAFE_NO_PAD.encode(self.key.sign(signed.as_bytes()))),
+            policy_arns: Vec::new(),
+            policy: None,
+            duration_seconds: None,
+        };
+        Call::new(AssumeRoleWithWebIdentityRequest::PATH, &request)
+    }
+}
+
+fn service_name(role: usize) -> String {
+    format!("service-{role}")
+}
+
+/// Creates a role for the subject of the same name, and returns its ARN.
+async fn create_role(conclave: &Conclave, name: &str, provider_arn: &str) -> Result<String> {
+    let root = conclave.cluster.signed(conclave.cluster.ids()?[0])?;
+    let document = |statement| json!({ "Version": "2012-10-17", "Statement": statement }).to_string();
+    let trust = document(json!({
+        "Effect": "Allow",
+        "Action": "sts:AssumeRoleWithWebIdentity",
+        "Principal": { "Federated": provider_arn },
+        "Condition": { "StringEquals": { format!("{ISSUER}:sub"): name } },
+    }));
+    let role = root.iam("CreateRole", &[("RoleName", name), ("AssumeRolePolicyDocument", &trust)]).await?.success()?;
+    let policy = document(json!({
+        "Effect": "Allow",
+        "Action": ["secretsmanager:GetSecretValue", "secretsmanager:DescribeSecret"],
+        "Resource": "arn:aws:secretsmanager:*:*:secret:bench/*",
+    }));
+    let parameters = [("RoleName", name), ("PolicyName", "secrets"), ("PolicyDocument", &policy)];
+    root.iam("PutRolePolicy", &parameters).await?.success()?;
+    Ok(role.element("Arn")?.to_owned())
+}
+
+/// Real clients are separate processes, which cannot resume each other's TLS sessions.
+fn without_resumption(mut target: Target) -> Target {
+    Arc::make_mut(&mut target.tls).resumption = Resumption::disabled();
+    target
+}
