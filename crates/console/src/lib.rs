@@ -85,7 +85,7 @@ impl Console {
             let console = console.clone();
             async move {
                 let is_scripted = fetch::is_scripted(request.headers());
-                let mut response = match security::check_request(&console.settings, &request) {
+                let mut response = match security::check_request(&console.settings, console.service.get(), &request) {
                     Some(rejection) => rejection,
                     None => Box::pin(pages::handle(&console, request)).await,
                 };

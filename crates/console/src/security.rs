@@ -9,6 +9,7 @@ use axum::response::{IntoResponse, Response};
 use http::header::{CACHE_CONTROL, HOST, ORIGIN, STRICT_TRANSPORT_SECURITY};
 use http::uri::Authority;
 use http::{HeaderMap, HeaderValue, Method, StatusCode};
+use service::Service;
 
 use crate::Settings;
 
@@ -25,10 +26,12 @@ const HEADERS: [(&str, &str); 5] = [
 ];
 
 /// Returns an error response if the request's host, origin or method is not allowed.
-pub(crate) fn check_request(settings: &Settings, request: &Request) -> Option<Response> {
+pub(crate) fn check_request(settings: &Settings, service: Option<&Service>, request: &Request) -> Option<Response> {
+    let is_shared = |host: &str| service.is_some_and(|service| service.is_shared_host(host.trim_matches(['[', ']'])));
+    let is_allowed = |host: &str| is_allowed_host(&settings.hosts, host) || settings.is_https && is_shared(host);
     let header = |name: &str| request.headers().get(name).and_then(|value| value.to_str().ok());
     let authority = request.uri().authority().cloned().or_else(|| header(HOST.as_str())?.parse::<Authority>().ok());
-    let Some(authority) = authority.filter(|authority| is_allowed_host(&settings.hosts, authority.host())) else {
+    let Some(authority) = authority.filter(|authority| is_allowed(authority.host())) else {
         let text = "The console does not accept this host name. An operator can add it to `hosts` in the [console] \
              section.\n";
         return Some((StatusCode::MISDIRECTED_REQUEST, text).into_response());

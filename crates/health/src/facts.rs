@@ -156,9 +156,9 @@ pub struct NodeReport {
     /// The errors of the node's last attempt to reload and renew its certificates.
     #[serde(default)]
     pub certificate_failures: Vec<String>,
-    /// The host names in the client port's certificate. Empty if they are unknown.
+    /// The names in `cluster.hosts` that the client port's certificate lacks.
     #[serde(default)]
-    pub hosts: Vec<String>,
+    pub missing_hosts: Vec<String>,
     /// `None` before the node's first check, and if its release has none.
     pub next_start: Option<NextStart>,
     /// Root's client certificate, if the node has seen it recently and it expires soon: its account and expiry time.

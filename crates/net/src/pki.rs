@@ -482,6 +482,13 @@ pub fn canonical_host(host: &str) -> String {
     host.parse::<IpAddr>().map_or_else(|_| host.to_ascii_lowercase(), |address| address.to_string())
 }
 
+/// Returns whether a certificate with `names` is valid for `host`. A wildcard matches exactly one label.
+pub fn covers_host(names: &[impl AsRef<str>], host: &str) -> bool {
+    let host = canonical_host(host);
+    let wildcard = host.split_once('.').map(|(_, domain)| format!("*.{domain}"));
+    names.iter().map(|name| canonical_host(name.as_ref())).any(|name| name == host || Some(name) == wildcard)
+}
+
 /// Returns the host in `host:port`, in the form of [`canonical_host`].
 pub fn host_of(address: &str) -> String {
     canonical_host(address.rsplit_once(':').map_or(address, |(host, _)| host).trim_matches(['[', ']']))

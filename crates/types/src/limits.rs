@@ -284,8 +284,12 @@ pub const CA_CERTIFICATE_BYTES: usize = 16 << 10;
 pub const JOIN_TOKENS: usize = 100;
 /// Number of host names in a join token.
 pub const JOIN_HOSTS: usize = 16;
-/// Number of host names that a node reports, and that its replacement can inherit.
+/// Number of host names that a node reports.
 pub const REPORTED_HOSTS: usize = 64;
+/// Number of names in the setting `cluster.hosts`.
+pub const SHARED_HOSTS: usize = 32;
+/// Number of names that the cluster remembers after their removal from `cluster.hosts`. The oldest are forgotten.
+pub const REMOVED_HOSTS: usize = 128;
 /// Default lifetime of a join token.
 pub const JOIN_TOKEN_TTL: Duration = Duration::from_hours(1);
 /// Maximum lifetime of a join token.

@@ -25,7 +25,8 @@ cluster:
   accountId: ""
   # The first is the default region. Used only when the cluster is created.
   regions: [us-east-1]
-  # Additional names for the nodes' certificates, such as a load balancer's. Used when a node is created or replaced.
+  # Additional names for the nodes' certificates, such as a load balancer's. To change them in a running cluster, also
+  # change the cluster setting `cluster.hosts`.
   extraHosts: []
 
 # The keyfile unwraps the root key. Without it, no node can start and no backup can be restored.

@@ -103,6 +103,7 @@ const JOBS: &[(&str, Schedule)] = &[
     ("rollback detection", Undated),
     ("root certificate list", Undated),
     ("scrub", Undated),
+    ("shared host names", Undated),
     ("startup check", Undated),
     ("state digest", Undated),
     ("storage count", Undated),

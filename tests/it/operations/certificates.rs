@@ -17,6 +17,7 @@ use tokio::task::JoinSet;
 use tonic::transport::Channel;
 use uuid::Uuid;
 
+use crate::support::health::{Health, succeed};
 use crate::support::load::read;
 
 /// Sets the certificate lifetime to 30 seconds.
@@ -236,6 +237,13 @@ async fn reload_ignores_invalid_certificate_files() {
         Ok(shown.success()?.contains("/nodes/1/tls/server.pem: renew manually; reloaded on change").then_some(()))
     })
     .unwrap();
+
+    // The node cannot add a shared name to a certificate that it did not issue.
+    let health = Health(Health::of(&cluster).0.envs([("CONCLAVE_CA", &authority)]));
+    succeed(health.0.clone().args(["cluster", "config", "set", "cluster.hosts=['lb.test']"]));
+    let unnamed = health.expect("host-name", "node 1 lacks lb.test");
+    succeed(health.0.clone().args(["cluster", "config", "unset", "cluster.hosts"]));
+    unnamed.clears();
 }
 
 /// Waits for a line to appear in a node's metrics, which are rendered once per second.

@@ -16,6 +16,8 @@ use tempfile::TempDir;
 use testkit::{Program, Provision, WAIT_TIMEOUT, free_port, until};
 
 pub(crate) const HOST: &str = "127.0.0.1";
+/// A load balancer's name. It is never resolved.
+pub(crate) const SHARED_HOST: &str = "secrets.example.test";
 /// The number of log lines to show when a test fails.
 const SHOWN_LOG_LINES: usize = 30;
 
@@ -38,6 +40,13 @@ impl Machine {
 
     pub(crate) fn config(&self) -> PathBuf {
         self.dir().join("conclave.toml")
+    }
+
+    /// Returns whether the node's current server certificate is valid for `host`.
+    pub(crate) fn has_host(&self, host: &str) -> bool {
+        let renewed = fs::read_to_string(self.data_dir().join("tls-server.pem"));
+        let pem = renewed.or_else(|_| fs::read_to_string(self.dir().join("tls/server.pem"))).unwrap();
+        net::pki::covers_host(&net::pki::hosts(&pem).unwrap(), host)
     }
 
     pub(crate) fn client_address(&self) -> String {
@@ -104,7 +113,12 @@ pub(crate) struct JoinedCluster {
 impl JoinedCluster {
     /// Creates a cluster with a keyfile and waits until it has `nodes` voters, with IDs from 1.
     pub(crate) fn start(nodes: u64) -> Self {
-        let (mut cluster, _) = Self::init(&[], "");
+        Self::start_with(nodes, &[])
+    }
+
+    /// Like [`Self::start`], with more options for `init`.
+    pub(crate) fn start_with(nodes: u64, options: &[&str]) -> Self {
+        let (mut cluster, _) = Self::init(options, "");
         cluster.start_node(1);
         cluster.wait_for_voters(&[1]);
         (1..nodes).for_each(|_| _ = cluster.add_node());
@@ -149,6 +163,12 @@ impl JoinedCluster {
     /// Returns the directory that `init --out` created.
     pub(crate) fn safe(&self) -> PathBuf {
         self.path().join("safe")
+    }
+
+    /// Waits until a node's server certificate has gained or lost a name.
+    pub(crate) fn wait_for_host(&self, id: u64, host: &str, is_present: bool) {
+        let is_done = || Ok((self.machine(id).has_host(host) == is_present).then_some(()));
+        until("the certificate's names to change", WAIT_TIMEOUT, is_done).unwrap();
     }
 
     pub(crate) fn keyfile(&self) -> PathBuf {

@@ -97,7 +97,8 @@ impl NodeArgs {
 
 #[derive(Debug, Args)]
 pub struct InitArgs {
-    /// Host name or IP address of this machine (repeatable); the first is the node's advertised address.
+    /// Host name or IP address of this machine (repeatable); the first is the node's advertised address. The others, such
+    /// as a load balancer's name, are shared by all nodes.
     #[arg(long = "host", value_name = "H", required = true)]
     pub hosts: Vec<String>,
     /// Operator directory to create, for the keyfile, the CAs and root's credentials; must be empty if it exists.

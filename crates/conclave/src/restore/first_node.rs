@@ -13,7 +13,7 @@ use cli::{RestoreArgs, ScratchDir};
 use consensus::{Clock, Member, OpenedAuthority, PriorMembership, create_first_node, trusted_authorities};
 use key_service::pkcs11::Token;
 use key_service::{Barrier, Keyfile, Keyring, SealedKind};
-use net::pki::{CertificateAndKey, CertificateAuthority};
+use net::pki::{CertificateAndKey, CertificateAuthority, distinct_hosts};
 use server::SystemClock;
 use state::{Authority, AuthorityRole, Level, Lineage, RestoreParams, SigningKeys, State};
 use types::{ClusterId, NodeId};
@@ -41,6 +41,8 @@ pub(super) struct RestoredCluster {
     pub(super) token: Option<Token>,
     /// Whether the server CA is new, and therefore not yet trusted by any client.
     pub(super) has_new_authority: bool,
+    /// The original cluster's shared host names. Empty for a drill or a clone.
+    pub(super) shared_hosts: Vec<Arc<str>>,
     audit: Arc<AuditRestore>,
     /// Holds a clone's keyfile until it has been copied to the node.
     _keyfile_dir: Option<ScratchDir>,
@@ -84,6 +86,11 @@ impl RestoredCluster {
             former: remains.former(),
             keyring: Some((keyring.encode().into(), chain.into())),
         };
+        let members = remains.members().map(|(_, member)| member);
+        let mut shared_hosts = service::shared_hosts(&state, members);
+        if args.drill {
+            shared_hosts.clear();
+        }
         let state = start_epoch(state, found, args.drill)?.with_known_backups(&states.known_backups);
         let (keyfile, token, barrier) = (args.keyfile.clone(), args.token()?, Arc::new(barrier));
         let audit = states.audit.clone();
@@ -97,6 +104,7 @@ impl RestoredCluster {
             keyfile,
             token,
             has_new_authority,
+            shared_hosts,
             audit,
             _keyfile_dir: None,
         })
@@ -148,6 +156,7 @@ impl RestoredCluster {
             keyfile: Some(keyfile.path().to_owned()),
             token: None,
             has_new_authority: true,
+            shared_hosts: Vec::new(),
             audit,
             _keyfile_dir: Some(keyfile_dir),
         })
@@ -230,6 +239,8 @@ impl RestoredCluster {
         let now = SystemTime::now();
         let open = |role| OpenedAuthority::open(&self.state, &self.barrier, role);
         let node = open(AuthorityRole::Node)?.issue_node(self.cluster, node, hosts, CERTIFICATE_LIFETIME, now)?;
+        let shared = self.shared_hosts.iter().map(|host| &**host);
+        let hosts = &distinct_hosts(hosts.iter().map(String::as_str).chain(shared));
         let server = match self.clients.signer(&self.state) {
             Some(authority) => authority.issue_server(hosts, now)?,
             None => open(AuthorityRole::Server)?.issue_server(hosts, CERTIFICATE_LIFETIME, now)?,

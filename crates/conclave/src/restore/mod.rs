@@ -194,6 +194,9 @@ fn print_result(
         if !silent.is_empty() {
             writeln!(out, "not checked   {} did not respond. If they are running, stop them first", silent.join(", "))?;
         }
+        if !restored.shared_hosts.is_empty() {
+            writeln!(out, "shared names  the certificate is also valid for {}", restored.shared_hosts.join(", "))?;
+        }
         if let Some(file) = &new_ca {
             writeln!(out, "clients need  {}, because the client port has a new CA", file.display())?;
         }

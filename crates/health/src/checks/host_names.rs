@@ -1,42 +1,22 @@
-//! Checks that a shared host name, such as a load balancer's, is in every node's server certificate.
-
-use std::collections::BTreeSet;
-use std::net::IpAddr;
+//! Checks that every node's server certificate has the names in the setting `cluster.hosts`.
 
 use crate::facts::ClusterFacts;
 use crate::finding::{Check, Finding};
-use crate::format::{host, list};
+use crate::format::causes;
 
 /// This is only a warning, because a site may have one load balancer for each data center.
 pub(super) fn missing(facts: &ClusterFacts) -> Vec<Finding> {
-    let names = facts.reports().flat_map(|(_, report)| &report.hosts);
-    let shared: BTreeSet<&String> = names.filter(|name| is_shared(facts, name)).collect();
-    let findings = facts.reports().filter(|(_, report)| !report.hosts.is_empty()).filter_map(|(id, report)| {
-        let missing: Vec<&String> = shared.iter().copied().filter(|name| !contains(&report.hosts, name)).collect();
+    let affected = facts.reports().filter(|(_, report)| !report.missing_hosts.is_empty());
+    let findings = affected.map(|(id, report)| {
         let message = format!(
-            "the certificate of node {id} lacks {}, which other nodes have, so clients that use that name reject it",
-            list(&missing)
+            "the certificate of node {id} lacks {}, so clients that use that name reject it{}",
+            report.missing_hosts.join(", "),
+            causes(&report.certificate_failures)
         );
-        let hosts: Vec<&String> = report.hosts.iter().chain(missing.iter().copied()).collect();
-        let action = format!(
-            "If your own CA issued it, replace it. Otherwise set `hosts = {hosts:?}` in the node's [client] section, \
-             and restart it"
-        );
-        (!missing.is_empty())
-            .then(|| Finding::warning(Check::HostName, message, action).on(id).run("systemctl restart conclave"))
+        let action = "If your own CA issued it, replace it. If no client uses the name, remove it from `cluster.hosts`";
+        Finding::warning(Check::HostName, message, action).on(id)
     });
     findings.collect()
-}
-
-/// A name that only one node has cannot be distinguished from an alias of its machine.
-fn is_shared(facts: &ClusterFacts, name: &str) -> bool {
-    let is_local = name == "localhost" || name.parse::<IpAddr>().is_ok_and(|address| address.is_loopback());
-    let is_member = facts.members.iter().any(|member| host(&member.address).eq_ignore_ascii_case(name));
-    !is_local && !is_member && facts.reports().filter(|(_, report)| contains(&report.hosts, name)).count() > 1
-}
-
-fn contains(hosts: &[String], name: &str) -> bool {
-    hosts.iter().any(|host| host.eq_ignore_ascii_case(name))
 }
 
 #[cfg(test)]
@@ -44,12 +24,9 @@ mod tests {
     use crate::checks::testing::{cluster, found, report};
 
     #[test]
-    fn only_shared_names_are_compared() {
-        let mut facts = cluster(5);
-        for (id, hosts) in [(1, "n1 lb localhost alias"), (2, "n2 lb localhost n1"), (3, "n3"), (4, "n4 lb")] {
-            report(&mut facts, id).hosts = hosts.split(' ').map(str::to_owned).collect();
-        }
+    fn missing_name_is_a_warning() {
+        let mut facts = cluster(3);
+        report(&mut facts, 3).missing_hosts = vec!["lb".to_owned()];
         assert_eq!(found(&facts), ["warning host-name 3"]);
-        assert!(super::missing(&facts)[0].action.contains(r#"`hosts = ["n3", "lb"]`"#));
     }
 }

@@ -150,7 +150,7 @@ pub(crate) struct Client {
     pub(crate) listen: SocketAddr,
     /// The `host:port` that clients connect to.
     pub(crate) advertise: String,
-    /// The other names in a server certificate that the cluster issues. If unset, the current names are kept.
+    /// This node's aliases in a server certificate that the cluster issues. If unset, the current names are kept.
     pub(crate) hosts: Option<Vec<String>>,
     pub(crate) certificate: PathBuf,
     pub(crate) key: PathBuf,
@@ -159,7 +159,7 @@ pub(crate) struct Client {
 }
 
 impl Client {
-    /// Returns the names for the next server certificate, given those in the current one.
+    /// Returns this node's own names for the next server certificate, given those in the current one.
     pub(crate) fn certificate_hosts(&self, current: &[String]) -> Vec<String> {
         let advertised = host_and_port(&self.advertise).map(|(host, _)| host);
         pki::distinct_hosts(self.hosts.as_deref().unwrap_or(current).iter().chain(&advertised).map(String::as_str))

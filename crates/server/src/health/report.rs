@@ -96,7 +96,7 @@ impl Reporter {
             certificates: sources.certificates.health_facts(),
             tls_reload_failed: sources.certificates.has_reload_failed(),
             certificate_failures: last_check.failures,
-            hosts: last_check.hosts,
+            missing_hosts: last_check.missing_hosts,
             next_start: self.next_start.borrow().clone(),
             expiring_root,
             expiring_clients,

@@ -18,7 +18,7 @@ use crate::config::{Config, Material};
 /// Keys that identify a node, so that only their presence is compared.
 const NODE_IDENTITY: [&str; 3] = ["audit.syslog.certificate", "audit.syslog.key", "notify.smtp.ehlo_name"];
 
-/// Starts a report with the regions and the facts about the configuration file.
+/// Starts a report with the regions, the shared host names and the facts about the configuration file.
 pub(super) fn of_node(state: &State, config: &Config) -> SettingsReport {
     let names = |regions: &[Region]| regions.iter().map(ToString::to_string).collect::<Vec<_>>();
     let served = state.served_regions(&Arc::new(config.cluster.regions.clone()));
@@ -31,6 +31,10 @@ pub(super) fn of_node(state: &State, config: &Config) -> SettingsReport {
     let overriding = config.shared.iter().filter(|(key, _)| *key != SettingKey::REGIONS);
     let file_sections: BTreeSet<_> = overriding.map(|(key, _)| key.section().to_owned()).collect();
     let mut settings = vec![reported(SettingKey::REGIONS.name, regions.clone(), source, &regions)];
+    if !state.shared_hosts().is_empty() {
+        let hosts = Value::from(state.shared_hosts().iter().map(|host| &**host).collect::<Vec<&str>>()).to_string();
+        settings.push(reported(SettingKey::HOSTS.name, hosts.clone(), SettingSource::Cluster, &hosts));
+    }
     settings.extend(config.uniform_values().into_iter().map(|(name, value)| {
         let source = if config.uniform.contains(&name) { SettingSource::File } else { SettingSource::Default };
         reported(name, value.clone(), source, &value)

@@ -82,8 +82,8 @@ pub(crate) struct Certificates {
 /// The result of the last attempt to reload and renew the certificates.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct LastCheck {
-    /// The host names in the client port's certificate.
-    pub(crate) hosts: Vec<String>,
+    /// The names in `cluster.hosts` that the client port's certificate lacks.
+    pub(crate) missing_hosts: Vec<String>,
     pub(crate) failures: Vec<String>,
 }
 

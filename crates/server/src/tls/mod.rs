@@ -9,6 +9,7 @@ pub(crate) mod key_pair;
 pub(crate) mod pending_client_cas;
 pub(crate) mod renewal;
 mod renewal_schedule;
+mod requirements;
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};

@@ -26,6 +26,7 @@ use types::{Timestamp, limits};
 use super::client_trust::{ClientTrust, cluster_cas};
 use super::expiry::{Certificate, Certificates, LastCheck, RenewalMethod};
 use super::renewal_schedule::{RenewalSchedule, validity};
+use super::requirements::Requirements;
 use super::{Authorities, Tls, TlsFiles, pem_bundle};
 use crate::clock::NodeClock;
 use crate::config::Config;
@@ -41,6 +42,9 @@ const REPORT_TIMEOUT: Duration = Duration::from_secs(5);
 /// How often a starting node checks whether it can send its first report.
 const FIRST_REPORT_POLL: Duration = Duration::from_millis(20);
 
+/// How often a node looks for a change in its [`Requirements`].
+const REQUIREMENTS_POLL: Duration = Duration::from_millis(250);
+
 const ROTATE_CA_ADVICE: &str = "rotate it with `conclave cluster authority rotate`";
 const ADD_CLIENT_CA_ADVICE: &str = "add its successor with `conclave cluster client-ca add`";
 
@@ -51,13 +55,16 @@ pub(crate) struct CertificateRenewer {
     /// `None` while the node is sealed.
     replica: Option<Replica>,
     certificates: Arc<Certificates>,
+    /// As of the start of the last full check.
+    checked: Requirements,
 }
 
 impl CertificateRenewer {
     /// Loads the node's certificates and CAs.
     pub(crate) fn read(config: &Arc<Config>) -> anyhow::Result<Self> {
         let (files, config) = (TlsFiles::read(config)?, config.clone());
-        let mut renewer = Self { config, files, replica: None, certificates: Arc::default() };
+        let mut renewer =
+            Self { config, files, replica: None, certificates: Arc::default(), checked: Requirements::default() };
         // Unusable saved CAs must not prevent a start. The node's file then applies, and the next check logs the error.
         let _reported_later = renewer.trust_clients();
         renewer.publish(false)?;
@@ -72,7 +79,7 @@ impl CertificateRenewer {
         &self.certificates
     }
 
-    /// Spawns a task that checks the certificates periodically and on SIGHUP.
+    /// Spawns a task that checks the certificates periodically, on SIGHUP, and when the cluster's requirements change.
     pub(crate) fn spawn(self, spawner: &Spawner) -> anyhow::Result<Arc<Mutex<Self>>> {
         let mut hangup = signal(SignalKind::hangup())?;
         let pause = (self.config.tls.certificate_lifetime() / CHECKS_PER_LIFETIME).min(MAX_CHECK_INTERVAL);
@@ -82,6 +89,7 @@ impl CertificateRenewer {
             loop {
                 tokio::select! {
                     () = NodeClock::sleep_until_jump(pause) => {}
+                    () = requirements_changed(&working) => {}
                     Some(()) = hangup.recv() => tracing::info!("received SIGHUP; reloading certificate files"),
                 }
                 let mut renewer = working.lock().await;
@@ -111,6 +119,7 @@ impl CertificateRenewer {
     }
 
     async fn check(&mut self, now: SystemTime) {
+        self.checked = self.requirements();
         let mut failures = self.check_locally(now);
         if let Some(replica) = self.replica.clone().filter(is_in_cluster) {
             let renewed = self.renew_for_peers(&replica, now).await;
@@ -156,7 +165,12 @@ impl CertificateRenewer {
         }
         let hosts =
             pki::hosts(&self.files.key_pair_in_use(AuthorityRole::Server).pair().certificate).unwrap_or_default();
-        *self.certificates.last_check() = LastCheck { hosts, failures };
+        *self.certificates.last_check() =
+            LastCheck { missing_hosts: self.requirements().missing_from(&hosts), failures };
+    }
+
+    fn requirements(&self) -> Requirements {
+        self.replica.as_ref().map(|replica| Requirements::of(&replica.local_state().state)).unwrap_or_default()
     }
 
     fn state(&self) -> Option<State> {
@@ -218,7 +232,7 @@ impl CertificateRenewer {
         self.renew(AuthorityRole::Node, issued)
     }
 
-    /// Issues a port's next certificate if renewal is due, or if the configuration asks for other host names.
+    /// Issues a port's next certificate if renewal is due, or if it needs other host names.
     fn issue_if_due(
         &self,
         replica: &Replica,
@@ -231,7 +245,7 @@ impl CertificateRenewer {
         }
         let current = pki::hosts(&self.files.key_pair_in_use(role).pair().certificate)?;
         let hosts = match role {
-            AuthorityRole::Server => self.config.client.certificate_hosts(&current),
+            AuthorityRole::Server => self.requirements().hosts(&self.config.client, &current),
             // Peers ignore host names.
             AuthorityRole::Node => current.clone(),
         };
@@ -346,6 +360,18 @@ impl CertificateRenewer {
             valid,
             care: if renews { RenewalMethod::Automatic } else { RenewalMethod::Replace },
         })
+    }
+}
+
+/// Waits until the requirements differ from those of the last check. A node that is replaying the log passes through
+/// old requirements, which do not count.
+async fn requirements_changed(renewer: &Mutex<CertificateRenewer>) {
+    loop {
+        tokio::time::sleep(REQUIREMENTS_POLL).await;
+        let renewer = renewer.lock().await;
+        if renewer.replica.as_ref().is_some_and(Replica::has_caught_up) && renewer.requirements() != renewer.checked {
+            return;
+        }
     }
 }
 

@@ -35,7 +35,7 @@ pub struct NodeCertificates {
     pub client_authorities: Vec<Arc<str>>,
     /// Recently seen client certificates that expire soon, by client name.
     pub clients: Vec<ExpiringClient>,
-    /// The names in the server certificate, which a replacement inherits. Empty below [`Self::HOSTS_SINCE`].
+    /// The names in the server certificate. Empty below [`Self::HOSTS_SINCE`].
     pub hosts: Vec<Arc<str>>,
 }
 

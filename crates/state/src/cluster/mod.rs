@@ -13,6 +13,7 @@ pub(crate) mod quotas;
 pub(crate) mod regions;
 pub(crate) mod setting_keys;
 pub(crate) mod settings;
+pub(crate) mod shared_hosts;
 pub(crate) mod storage_quota;
 pub(crate) mod time_repair;
 pub(crate) mod token_revocation;

@@ -69,11 +69,14 @@ const fn key(name: &'static str, kind: SettingKind) -> SettingKey {
 
 impl SettingKey {
     pub const REGIONS: Self = key("cluster.regions", Toml);
+    /// Exists only in the cluster, and not in the configuration file.
+    pub const HOSTS: Self = key("cluster.hosts", Toml);
     pub const AUDIT_DAYS: Self = key("audit.days", Toml);
     pub const AUDIT_MAX_BYTES: Self = key("audit.max_bytes", Toml);
 
     pub const ALL: &'static [Self] = &[
         Self::REGIONS,
+        Self::HOSTS,
         Self::AUDIT_DAYS,
         Self::AUDIT_MAX_BYTES,
         key("audit.file.path", Text),
@@ -138,9 +141,21 @@ impl SettingKey {
         self.section() == "audit"
     }
 
+    /// Returns whether the key is kept when its whole section is unset or replaced, because losing it would delete
+    /// audit records or lock out clients.
+    pub fn changes_only_by_name(self) -> bool {
+        self.is_audit_retention() || self == Self::HOSTS
+    }
+
     /// Returns the first level at which the key can be stored.
     pub fn level(self) -> Level {
-        if self.is_audit_retention() { Level(4) } else { Settings::SINCE }
+        if self == Self::HOSTS {
+            Settings::HOSTS_SINCE
+        } else if self.is_audit_retention() {
+            Level(4)
+        } else {
+            Settings::SINCE
+        }
     }
 
     /// If this key holds a credential, returns the keys that determine who receives it.

@@ -1,7 +1,7 @@
 //! Cluster settings: the configuration that all nodes share.
 //!
-//! Except for the regions, the values are opaque here. They are validated before they are proposed, and each node
-//! applies them on its own.
+//! Except for the regions and the host names, the values are opaque here. They are validated before they are proposed,
+//! and each node applies them on its own.
 
 use std::sync::Arc;
 
@@ -28,6 +28,10 @@ pub struct Settings {
     pub regions_narrowed_at: u64,
     /// At most one for each key. `values` holds the limits that are in effect meanwhile.
     pub reductions: Vec<PendingReduction>,
+    /// The names in every node's server certificate, in canonical form.
+    pub hosts: Vec<Arc<str>>,
+    /// The names that were removed from `hosts`, most recent first.
+    pub removed_hosts: Vec<Arc<str>>,
 }
 
 /// A lower limit of the audit retention that is not in effect yet.
@@ -70,6 +74,7 @@ pub struct SetSettings {
     /// If empty, the regions follow the nodes' configuration files.
     pub regions: Vec<Region>,
     pub reductions: Vec<PendingReduction>,
+    pub hosts: Vec<Arc<str>>,
 }
 
 impl Settings {
@@ -79,7 +84,8 @@ impl Settings {
 
 impl SetSettings {
     pub(crate) fn level(&self) -> Level {
-        if self.reductions.is_empty() { level_of(&self.values) } else { PendingReduction::SINCE }
+        let level = if self.reductions.is_empty() { level_of(&self.values) } else { PendingReduction::SINCE };
+        if self.hosts.is_empty() { level } else { level.max(Settings::HOSTS_SINCE) }
     }
 }
 
@@ -103,7 +109,7 @@ impl State {
     }
 
     pub(crate) fn set_settings(&mut self, index: u64, command: SetSettings) -> Outcome {
-        let SetSettings { revision, values, secrets, regions, reductions } = command;
+        let SetSettings { revision, values, secrets, regions, reductions, hosts } = command;
         if self.cluster.is_none() || revision != self.settings_revision() {
             return Err(Refusal::Conflict);
         }
@@ -111,6 +117,7 @@ impl State {
         let settings = self.settings_mut();
         (settings.revision, settings.values, settings.secrets) = (revision.saturating_add(1), values, secrets);
         settings.reductions = reductions;
+        settings.set_hosts(hosts);
         Ok(Applied::BootNoted)
     }
 
@@ -131,6 +138,9 @@ impl State {
     pub(crate) fn downgrade_settings(&mut self, level: Level) {
         if level < PendingReduction::SINCE {
             self.cancel_reductions();
+        }
+        if level < Settings::HOSTS_SINCE {
+            self.forget_shared_hosts();
         }
         if level < Settings::SINCE {
             self.settings = None;
@@ -153,7 +163,7 @@ impl Stored for Settings {
 
     fn key(&self) {}
 
-    /// Only the settings that an operator has set block a downgrade.
+    /// Only the settings that an operator has set block a downgrade, except for the host names.
     fn level(&self) -> Level {
         let is_disposable = self.values.is_empty() && self.secrets.is_empty() && !self.regions_are_set;
         if is_disposable { Level::FIRST } else { level_of(&self.values) }

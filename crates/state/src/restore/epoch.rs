@@ -257,6 +257,8 @@ impl State {
         let level = params.level.max(DRILLS_SINCE);
         let mut state = self.start_epoch(RestoreParams { level, former: Vec::new(), ..params })?;
         Arc::make_mut(state.last_restore.as_mut()?).drill = true;
+        // Production's clients trust the drill's CA, so only the name keeps them from accepting its nodes.
+        state.forget_shared_hosts();
         Some(state)
     }
 

@@ -20,6 +20,7 @@ fn settings_match_golden() {
         secrets: secrets.clone(),
         regions: regions.clone(),
         reductions: Vec::new(),
+        hosts: Vec::new(),
     };
     for (name, command) in [
         ("set-settings", Command::SetSettings(set)),
@@ -38,7 +39,7 @@ fn settings_match_golden() {
         regions,
         regions_are_set: true,
         regions_narrowed_at: 99,
-        reductions: Vec::new(),
+        ..Settings::default()
     };
     let (key, record) =
         (RecordKey { kind: RecordKind::Settings, id: 0, part: 0 }, Record::Settings(Arc::new(settings)));

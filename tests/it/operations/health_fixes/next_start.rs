@@ -52,10 +52,10 @@ fn broken_files_are_reported_before_a_restart() {
 
 #[ignore = "needs `cargo xtask test`"]
 #[test]
-fn closed_client_port_and_missing_shared_name() {
+fn closed_client_port_is_reported() {
     let mut cluster = JoinedCluster::start(3);
     let health = Health(cluster.at(&[1], NO_ARGUMENTS));
-    let [first, second, third] = [1, 2, 3].map(|id| cluster.machine(id).config());
+    let third = cluster.machine(3).config();
 
     // The node listens at another port than it advertises, and is not among the command's endpoints.
     let mut machine = cluster.take_machine(3);
@@ -64,22 +64,16 @@ fn closed_client_port_and_missing_shared_name() {
     edit(&third, &listen(advertised), &listen(hidden));
     machine.client_port = hidden;
     cluster.put_machine(3, machine);
-    for config in [&first, &second] {
-        edit(config, "[client]", "[client]\nhosts = ['secrets.example.test']");
-    }
-    (1..=3).for_each(|id| cluster.start_node(id));
+    cluster.start_node(3);
     cluster.wait_for_voters(&[1, 2, 3]);
     let closed = health.expect("endpoint", "client port of node 3");
     assert_eq!(closed.json["severity"], "problem");
-    let unnamed = health.expect("host-name", "node 3 lacks secrets.example.test");
 
-    let hosts = unnamed.json["action"].as_str().unwrap().split('`').nth(1).unwrap();
-    edit(&third, &listen(hidden), &format!("{}\n{hosts}", listen(advertised)));
+    edit(&third, &listen(hidden), &listen(advertised));
     let mut machine = cluster.take_machine(3);
     machine.client_port = advertised;
     cluster.put_machine(3, machine);
-    unnamed.printed("host_names", "systemctl restart conclave").emulate(|| cluster.start_node(3));
+    cluster.start_node(3);
     cluster.wait_for_voters(&[1, 2, 3]);
     closed.clears();
-    unnamed.clears();
 }

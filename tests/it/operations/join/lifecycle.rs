@@ -4,7 +4,7 @@ use state::Level;
 use testkit::{WAIT_TIMEOUT, until};
 
 use super::{assert_refused, assert_refused_without_changes};
-use crate::support::joined_cluster::{HOST, JoinedCluster};
+use crate::support::joined_cluster::{HOST, JoinedCluster, SHARED_HOST};
 
 #[ignore = "needs `cargo xtask test`"]
 #[test]
@@ -48,7 +48,7 @@ fn upgraded_cluster_joins_and_replaces_once_finalized() {
 #[ignore = "needs `cargo xtask test`"]
 #[test]
 fn former_machine_joins_a_restored_cluster() {
-    let mut cluster = JoinedCluster::start(2);
+    let mut cluster = JoinedCluster::start_with(2, &["--host", SHARED_HOST]);
     cluster.create_secret("db", "correct horse");
     let (_, open) = cluster.create_token();
     let backups = cluster.path().join("backups");
@@ -60,6 +60,7 @@ fn former_machine_joins_a_restored_cluster() {
     second.kill();
     let restore = cluster.program(["restore", "--host", HOST, "--keyfile"]).args([cluster.keyfile(), backups]);
     restore.args(first.options()).run().unwrap().success().unwrap();
+    assert!(first.has_host(SHARED_HOST));
     cluster.put_machine(101, first);
     cluster.start_node(101);
     cluster.wait_for_voters(&[101]);
@@ -69,6 +70,7 @@ fn former_machine_joins_a_restored_cluster() {
     cluster.join_and_start(second, &token);
     cluster.wait_for_voters(&[101, 102]);
     cluster.assert_readable(102, "db", "correct horse");
+    cluster.wait_for_host(102, SHARED_HOST, true);
 }
 
 #[ignore = "needs `cargo xtask test`"]
@@ -95,7 +97,7 @@ fn node_joins_after_cas_and_keys_were_rotated() {
 #[ignore = "needs `cargo xtask test`"]
 #[test]
 fn nodes_join_a_recovered_cluster() {
-    let mut cluster = JoinedCluster::start(3);
+    let mut cluster = JoinedCluster::start_with(3, &["--host", SHARED_HOST]);
     cluster.create_secret("db", "correct horse");
     let (_, open) = cluster.create_token();
     cluster.assert_readable(1, "db", "correct horse");
@@ -117,6 +119,7 @@ fn nodes_join_a_recovered_cluster() {
         cluster.join_and_start(machine, &token);
         voters.push(token.0);
         cluster.wait_for_voters(&voters);
+        cluster.wait_for_host(token.0, SHARED_HOST, true);
         cluster.assert_readable(token.0, "db", "correct horse");
     }
 }

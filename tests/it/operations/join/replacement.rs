@@ -7,7 +7,7 @@ use testkit::{WAIT_TIMEOUT, scaled, until};
 
 use super::crashes::{pause_within, random};
 use super::{asides, assert_refused, assert_refused_without_changes};
-use crate::support::joined_cluster::{HOST, JoinedCluster};
+use crate::support::joined_cluster::{HOST, JoinedCluster, SHARED_HOST};
 
 #[ignore = "needs `cargo xtask test`"]
 #[test]
@@ -108,20 +108,27 @@ fn until_three_voters(cluster: &JoinedCluster, id: u64) -> usize {
 #[ignore = "needs `cargo xtask test`"]
 #[test]
 fn replacement_keeps_names_and_settings() {
-    let mut cluster = JoinedCluster::start(1);
+    let mut cluster = JoinedCluster::start_with(1, &["--host", SHARED_HOST]);
     let wait_for = |cluster: &JoinedCluster, line: &[&str], expected: &str| {
         let found =
             until(expected, WAIT_TIMEOUT, || Ok(cluster.json(line).to_string().contains(expected).then_some(())));
         found.unwrap_or_else(|error| panic!("{error}: {}", cluster.json(line)));
     };
+    wait_for(&cluster, &["cluster", "config", "get", "cluster.hosts"], SHARED_HOST);
     cluster.json(&["cluster", "config", "set", "audit.days=2555"]);
     cluster.json(&["cluster", "config", "unset", "audit"]);
     cluster.add_node();
-    let created = cluster.json(&["cluster", "join-token", "create", "--host", HOST, "--host", "localhost"]);
+    let created = cluster.json(&["cluster", "join-token", "create", "--host", HOST, "--host", "alias.test"]);
     let old = created["id"].as_u64().unwrap();
     cluster.join_and_start(cluster.new_machine(), &(old, created["token"].as_str().unwrap().to_owned()));
     cluster.wait_for_join(old, "joined");
-    wait_for(&cluster, &["cluster", "certificates"], &format!("\"node\":{old}"));
+    assert!(cluster.machine(old).has_host(SHARED_HOST));
+    cluster.json(&["cluster", "config", "set", "cluster.hosts=['localhost']"]);
+    for id in [1, 2, old] {
+        cluster.wait_for_host(id, SHARED_HOST, false);
+        assert!(cluster.machine(id).has_host("localhost"));
+        assert_eq!(cluster.machine(id).has_host("alias.test"), id == old);
+    }
 
     cluster.kill(old);
     let machine = cluster.take_machine(old);
@@ -187,6 +194,7 @@ fn drill_or_clone_cannot_take_a_production_machine() {
     const DRILL: u64 = 101;
     const CLONE: u64 = 102;
     let mut cluster = JoinedCluster::start(2);
+    cluster.json(&["cluster", "config", "set", &format!("cluster.hosts=['{SHARED_HOST}']")]);
     let backups = cluster.path().join("backups");
     std::fs::create_dir(&backups).unwrap();
     cluster.json(&["backup", "create", "--to", backups.to_str().unwrap()]);
@@ -202,7 +210,9 @@ fn drill_or_clone_cannot_take_a_production_machine() {
         let is_reported = || Ok(health.run()?.stdout.contains("do not share their data").then_some(()));
         until("the mixed endpoints to be reported", WAIT_TIMEOUT, is_reported).unwrap();
         let create = cluster.at(&[id], ["cluster", "join-token", "create", "--host", HOST]).envs(ca);
-        until("a token", WAIT_TIMEOUT, || Ok(create.run()?.success().ok())).unwrap()
+        let token = until("a token", WAIT_TIMEOUT, || Ok(create.run()?.success().ok())).unwrap();
+        assert!(!cluster.machine(id).has_host(SHARED_HOST), "{option}");
+        token
     });
     assert!(!cluster.at(&[1, 2], ["cluster", "health"]).run().unwrap().stdout.contains("do not share their data"));
 

@@ -104,7 +104,7 @@ pub(super) async fn create(args: CreateArgs, replaces: Option<u64>, output: Outp
 
     let (id, expires) = (created.id, time(created.expiration.as_ref()));
     let listed = fetch(&client).await;
-    // A replacement inherits names from the old node.
+    // The cluster adds its shared host names.
     let stored = listed.iter().flat_map(|listed| &listed.tokens).find(|token| token.id == id);
     let (host, hosts) = (&hosts[0], stored.map_or(&hosts, |token| &token.hosts));
     let is_drill = listed.as_ref().is_some_and(|listed| listed.drill);
@@ -120,9 +120,9 @@ pub(super) async fn create(args: CreateArgs, replaces: Option<u64>, output: Outp
         note(&format!("This token admits {host} as node {id}. It is shown only once and expires at {expires}."));
         note(&format!("On {host}, run `conclave join - --keyfile root.keyfile` and paste the token."));
         note("If the cluster has no keyfile, see `conclave join --help` for the other unseal providers.");
+        note(&format!("The new node's certificate will be valid for {}.", hosts.join(", ")));
         if let Some(old) = replaces {
             note(&format!("Node {old} remains a member until node {id} has caught up, and is then removed."));
-            note(&format!("The new node's certificate will be valid for {}.", hosts.join(", ")));
             warn_of_external_certificate(&client, old).await;
         }
     }

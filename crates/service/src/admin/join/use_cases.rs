@@ -11,6 +11,7 @@ use types::{ApiError, ClusterId, ErrorCode, Namespace, NodeId, Plaintext, Timest
 
 use super::token::{JoinToken, MAX_ADDRESSES, SECRET_BYTES, hash};
 use crate::admin::cluster::ClusterWide;
+use crate::admin::settings::shared_hosts;
 use crate::pipeline::audit::administration;
 use crate::pipeline::authenticate::session::Derived;
 use crate::pipeline::authorize::{Action, Authorized, authorize_any};
@@ -140,8 +141,8 @@ impl Write for CreateJoinToken {
         let (state, roster) = (ctx.state(), ctx.members.roster());
         let reserved = state.joins().map(|join| join.node.0).max().unwrap_or_default();
         let node = reserved.max(roster.highest_id).max(request.highest_issued_id).checked_add(1);
-        let inherited = request.replaces.map(|old| inherited_hosts(state, &roster, old)).unwrap_or_default();
-        let hosts = pki::distinct_hosts(request.hosts.iter().map(String::as_str).chain(inherited));
+        let shared = shared_hosts(state, roster.members.values());
+        let hosts = pki::distinct_hosts(request.hosts.iter().map(String::as_str).chain(shared.iter().map(|it| &**it)));
         let command = Command::CreateJoin(CreateJoin {
             node: NodeId(node.ok_or_else(|| invalid("The cluster has used the highest possible node ID."))?),
             secret_hash: hash(request.secret.expose_secret()),
@@ -174,19 +175,6 @@ impl Write for CreateJoinToken {
         administration(Self::ACTION, ctx, &format!("join token for {}", describe(join)));
         Some(CreateJoinTokenOutput { id: join.node, token: token.to_text(), expires: join.expires })
     }
-}
-
-/// Returns the names in a node's server certificate, other than the members' own addresses. If the node has not reported
-/// any, returns those that the other members have in common.
-fn inherited_hosts<'a>(state: &'a State, roster: &Roster, old: NodeId) -> Vec<&'a str> {
-    let mut reports: Vec<_> = state.node_certificates().filter(|report| !report.hosts.is_empty()).collect();
-    if reports.iter().any(|report| report.node == old) {
-        reports.retain(|report| report.node == old);
-    }
-    let own: Vec<_> = roster.members.values().map(|member| pki::host_of(&member.peer_address)).collect();
-    let hosts = reports.first().copied().into_iter().flat_map(|report| &report.hosts);
-    let common = hosts.filter(|host| reports.iter().all(|report| report.hosts.contains(host)));
-    common.map(|host| &**host).filter(|host| !own.contains(&pki::canonical_host(host))).collect()
 }
 
 /// Returns the peer addresses to put in a token, starting with the members that are most likely to be running.

@@ -4,6 +4,7 @@
 
 mod compare;
 mod describe;
+mod hosts;
 pub(crate) mod reductions;
 mod regions;
 mod update;
@@ -12,6 +13,7 @@ mod values;
 use std::sync::OnceLock;
 
 pub(crate) use self::describe::DescribeSettings;
+pub use self::hosts::shared_hosts;
 pub(crate) use self::update::UpdateSettings;
 pub use self::values::{SettingSource, SettingValues, display_setting};
 use crate::service::Service;
@@ -25,5 +27,11 @@ impl Service {
         self.pipeline.extension::<OnceLock<SettingsValidator>>().get_or_init(|| validator);
         self.pipeline.supervisor.isolated().spawn_loop("region list", &self.pipeline, regions::record);
         self.pipeline.supervisor.isolated().spawn_loop("retention reduction", &self.pipeline, reductions::apply);
+        self.pipeline.supervisor.isolated().spawn_loop("shared host names", &self.pipeline, hosts::seed);
+    }
+
+    /// Returns whether `host` is in the setting `cluster.hosts`, according to this node's state.
+    pub fn is_shared_host(&self, host: &str) -> bool {
+        net::pki::covers_host(self.replica().local_state().state.shared_hosts(), host)
     }
 }

@@ -53,9 +53,8 @@ fn parse(input: UpdateSettingsInput, _: &Namespace) -> Result<UpdateSettingsRequ
     let mut request =
         UpdateSettingsRequest { unset: Vec::new(), set: Vec::new(), values: SettingValues::default(), revision };
     for name in input.unset.unwrap_or_default() {
-        // Removing the sinks with `audit` must not also shorten the retention.
         let keys: Vec<_> =
-            SettingKey::matching(&name).filter(|key| !key.is_audit_retention() || key.name == name).collect();
+            SettingKey::matching(&name).filter(|key| !key.changes_only_by_name() || key.name == name).collect();
         if keys.is_empty() {
             return Err(unknown_key(&name));
         }

@@ -61,6 +61,9 @@ impl SettingValues {
         if settings.regions_are_set {
             opened.insert(SettingKey::REGIONS, &regions_as_toml(&settings.regions));
         }
+        if !settings.hosts.is_empty() {
+            opened.insert(SettingKey::HOSTS, &super::hosts::to_toml(&settings.hosts));
+        }
         opened
     }
 
@@ -95,11 +98,14 @@ impl SettingValues {
             secrets: Vec::new(),
             regions: Vec::new(),
             reductions: self.reductions.clone(),
+            hosts: Vec::new(),
         };
         for key in SettingKey::ALL.iter().copied() {
             let Some(value) = self.get(key).map_err(super::update::invalid)? else { continue };
             if key == SettingKey::REGIONS {
                 command.regions = parse_regions(value).map_err(super::update::invalid)?;
+            } else if key == SettingKey::HOSTS {
+                command.hosts = super::hosts::parse(value).map_err(super::update::invalid)?;
             } else if key.kind.is_encrypted() {
                 let sealed = barrier.seal(SealedKind::Setting, key.name.as_bytes(), value.as_bytes());
                 command.secrets.push(SealedSetting { key: key.name.into(), sealed: sealed.into() });

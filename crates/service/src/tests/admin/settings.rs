@@ -35,8 +35,14 @@ async fn concurrent_change_is_kept() {
     let world = World::new();
     world.before_next_proposal(|cluster| {
         let values = vec![Setting { key: "usage.trial".into(), value: "none".into() }];
-        let other =
-            SetSettings { revision: 0, values, secrets: Vec::new(), regions: Vec::new(), reductions: Vec::new() };
+        let other = SetSettings {
+            revision: 0,
+            values,
+            secrets: Vec::new(),
+            regions: Vec::new(),
+            reductions: Vec::new(),
+            hosts: Vec::new(),
+        };
         cluster.commit(Command::SetSettings(other)).unwrap();
     });
     assert_eq!(set(&world, &[("usage.currency", "EUR")]).await, Ok(2));
@@ -89,6 +95,18 @@ async fn invalid_change_stores_nothing() {
     let error = world.write::<UpdateSettings>(UpdateSettingsInput { values, ..Default::default() }).await.unwrap_err();
     assert!(error.message.contains("not a path"), "{error:?}");
     assert_eq!(world.state().settings(), None);
+}
+
+#[tokio::test]
+async fn shared_hosts_change_only_by_name() {
+    let world = World::new();
+    let unset = |key: &str| UpdateSettingsInput { unset: Some(vec![key.to_owned()]), ..Default::default() };
+    set(&world, &[("cluster.hosts", "['LB.example', 'lb.example', 'fd00:0::1']")]).await.unwrap();
+    set(&world, &[("usage.currency", "EUR")]).await.unwrap();
+    world.write::<UpdateSettings>(unset("cluster")).await.unwrap();
+    assert_eq!(world.state().shared_hosts().join(" "), "lb.example fd00::1");
+    world.write::<UpdateSettings>(unset("cluster.hosts")).await.unwrap();
+    assert_eq!(stored(&world, "cluster.hosts"), None);
 }
 
 #[tokio::test]

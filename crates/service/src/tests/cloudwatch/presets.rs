@@ -332,7 +332,14 @@ async fn firing(world: &World) -> Vec<String> {
 fn serve(world: &World, regions: &[&str]) {
     let revision = world.state().settings_revision();
     let regions = regions.iter().copied().map(region).collect();
-    let settings = SetSettings { revision, values: Vec::new(), secrets: Vec::new(), regions, reductions: Vec::new() };
+    let settings = SetSettings {
+        revision,
+        values: Vec::new(),
+        secrets: Vec::new(),
+        regions,
+        reductions: Vec::new(),
+        hosts: Vec::new(),
+    };
     world.cluster.lock().commit(Command::SetSettings(settings)).unwrap();
 }
 

@@ -24,6 +24,7 @@ fn change(node: &Node, keys: &[&str], names: &str) -> SetSettings {
         secrets: Vec::new(),
         regions: regions(names),
         reductions: Vec::new(),
+        hosts: Vec::new(),
     }
 }
 
@@ -149,4 +150,33 @@ fn audit_retention_needs_level_4() {
     set(&mut node, &["usage.currency"], "").unwrap();
     node.run(revert).unwrap();
     assert!(refused(&set(&mut node, &["audit.days"], "")).1.contains("finalize"));
+}
+
+fn set_hosts(node: &mut Node, names: &str) -> Outcome {
+    let hosts = names.split_whitespace().map(Into::into).collect();
+    node.run(Command::SetSettings(SetSettings { hosts, ..change(node, &[], "") }))
+}
+
+#[test]
+fn removed_hosts_are_remembered() {
+    let mut node = Node::at_newest_level();
+    for (names, removed) in [("a b", ""), ("b", "a"), ("", "b a"), ("a", "b")] {
+        set_hosts(&mut node, names).unwrap();
+        assert_eq!(node.state.shared_hosts().join(" "), names);
+        assert_eq!(node.state.removed_hosts().join(" "), removed);
+    }
+    for number in 0..2 * types::limits::REMOVED_HOSTS {
+        set_hosts(&mut node, &format!("host{number}")).unwrap();
+    }
+    assert_eq!(node.state.removed_hosts().len(), types::limits::REMOVED_HOSTS);
+}
+
+#[test]
+fn shared_hosts_do_not_block_a_downgrade() {
+    let mut node = Node::at_level(Level(5));
+    set_hosts(&mut node, "a").unwrap();
+    set_hosts(&mut node, "b").unwrap();
+    node.run(Command::SetLevel(SetLevel { from: Level(5), to: Level(4), held: true })).unwrap();
+    assert!(!node.state.were_hosts_set());
+    assert!(refused(&set_hosts(&mut node, "a")).1.contains("finalize"));
 }

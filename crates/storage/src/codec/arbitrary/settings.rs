@@ -14,6 +14,10 @@ fn regions() -> impl Strategy<Value = Vec<Region>> {
     vec("[a-z0-9-]{1,20}".prop_map(|name| Region::parse(&name).unwrap()), 0..3)
 }
 
+fn hosts() -> impl Strategy<Value = Vec<Arc<str>>> {
+    vec("[a-z.]{1,20}".prop_map(Arc::<str>::from), 0..3)
+}
+
 fn change() -> impl Strategy<Value = SetSettings> {
     let value =
         ("[a-z.]{1,30}", "\\PC{0,100}").prop_map(|(key, value)| Setting { key: key.into(), value: value.into() });
@@ -21,13 +25,14 @@ fn change() -> impl Strategy<Value = SetSettings> {
         .prop_map(|(key, sealed)| SealedSetting { key: key.into(), sealed: sealed.into() });
     let reduction = ("[a-z.]{1,30}", any::<Option<u64>>(), any::<u64>())
         .prop_map(|(key, value, due)| PendingReduction { key: key.into(), value, due: Timestamp::from_millis(due) });
-    (any::<u64>(), vec(value, 0..3), vec(secret, 0..3), regions(), vec(reduction, 0..3)).prop_map(
-        |(revision, values, secrets, regions, reductions)| SetSettings {
+    (any::<u64>(), vec(value, 0..3), vec(secret, 0..3), regions(), vec(reduction, 0..3), hosts()).prop_map(
+        |(revision, values, secrets, regions, reductions, hosts)| SetSettings {
             revision,
             values,
             secrets,
             regions,
             reductions,
+            hosts,
         },
     )
 }
@@ -40,11 +45,22 @@ pub(super) fn command() -> impl Strategy<Value = Command> {
 }
 
 pub(super) fn records() -> impl Strategy<Value = (RecordKey, Record)> {
-    (change(), any::<(bool, u64)>()).prop_map(|(change, (regions_are_set, regions_narrowed_at))| {
-        let SetSettings { revision, values, secrets, regions, reductions } = change;
-        let regions = Arc::new(regions);
-        let settings =
-            Settings { revision, values, secrets, regions, regions_are_set, regions_narrowed_at, reductions };
-        (RecordKey { kind: RecordKind::Settings, id: 0, part: 0 }, Record::Settings(Arc::new(settings)))
-    })
+    (change(), any::<(bool, u64)>(), hosts()).prop_map(
+        |(change, (regions_are_set, regions_narrowed_at), removed_hosts)| {
+            let SetSettings { revision, values, secrets, regions, reductions, hosts } = change;
+            let regions = Arc::new(regions);
+            let settings = Settings {
+                revision,
+                values,
+                secrets,
+                regions,
+                regions_are_set,
+                regions_narrowed_at,
+                reductions,
+                hosts,
+                removed_hosts,
+            };
+            (RecordKey { kind: RecordKind::Settings, id: 0, part: 0 }, Record::Settings(Arc::new(settings)))
+        },
+    )
 }

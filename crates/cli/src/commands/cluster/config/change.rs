@@ -107,7 +107,7 @@ pub(super) fn import(file: &Path) -> anyhow::Result<UpdateSettingsRequest> {
     if sections.is_empty() {
         return Err(Usage(format!("{} has no settings to import", file.display())).into());
     }
-    let replaced = SettingKey::ALL.iter().filter(|key| sections.contains(key.section()) && !key.is_audit_retention());
+    let replaced = SettingKey::ALL.iter().filter(|key| sections.contains(key.section()) && !key.changes_only_by_name());
     request.unset = replaced.map(|key| key.name.to_owned()).collect();
     note(&format!("importing {}", sections.iter().map(|it| format!("[{it}]")).collect::<Vec<_>>().join(", ")));
     Ok(request)
