@@ -25,6 +25,9 @@ use crate::client_cert::expiry::validity;
 use crate::identity::{ClientIdentity, IdentityError, PeerIdentity};
 use crate::peer_tls::{self, KeyDigest};
 
+/// The common name of every server CA that Conclave generates starts with this.
+pub const SERVER_CA_NAME: &str = "conclave server CA";
+
 const DAY: Duration = Duration::from_secs(86_400);
 /// Lifetime of a CA certificate.
 pub const AUTHORITY_VALIDITY: Duration = DAY.saturating_mul(3_650);
@@ -156,6 +159,14 @@ pub fn is_signed_by(pem: &str, authorities: &str) -> bool {
         let authority = X509Certificate::from_der(authority);
         authority.is_ok_and(|(_, authority)| leaf.verify_signature(Some(authority.public_key())).is_ok())
     })
+}
+
+/// Returns whether the first certificate in `pem` names a generated server CA as its issuer. Verifies no signature.
+pub fn names_server_ca(pem: &str) -> bool {
+    let Ok(der) = decode_first(pem) else { return false };
+    let Ok((_, certificate)) = X509Certificate::from_der(&der) else { return false };
+    let name = certificate.issuer().iter_common_name().next().and_then(|name| name.as_str().ok());
+    name.is_some_and(|name| name.starts_with(SERVER_CA_NAME))
 }
 
 /// Checks that the first certificate in `pem` is a CA certificate.

@@ -262,10 +262,6 @@ pub(super) const GUIDE: &[Page] = &[
                 "conclave cluster certificates",
                 "until [ $(conclave cluster certificates | grep -c 'renews automatically') = 6 ]; do sleep 0.2; done",
             ),
-            (
-                "conclave cluster authority rotate server --drop",
-                "while conclave cluster certificates | grep -q 'waiting for a new certificate'; do sleep 0.2; done",
-            ),
         ],
         ..Page::new("deploy/docs/operations/certificates.md")
     },

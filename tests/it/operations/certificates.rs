@@ -156,14 +156,16 @@ async fn renewal_and_ca_rotation_fail_no_requests() {
     let readers = Readers::start(&cluster, &others);
     for role in ["node", "server"] {
         run(&cluster, &["authority", "rotate", role]).success().unwrap();
-        until_async("the others to have new certificates", WAIT_TIMEOUT, async || {
-            Ok((authority(&cluster, role) == (2, true, vec![away])).then_some(()))
+        until_async("the drop to wait only for the stopped node", WAIT_TIMEOUT, async || {
+            let rejected = run(&cluster, &["authority", "rotate", role, "--drop"]);
+            assert_eq!(rejected.code, Some(1), "{rejected:?}");
+            let names_node = rejected.stderr.contains(&format!("node {away} has no certificate"));
+            Ok((names_node && authority(&cluster, role) == (2, true, vec![away])).then_some(()))
         })
         .await
         .unwrap();
-        let rejected = run(&cluster, &["authority", "rotate", role, "--drop"]);
-        assert!(rejected.code == Some(1) && rejected.stderr.contains(&format!("node {away} has no certificate")));
     }
+    assert!(run(&cluster, &["authority", "rotate", "server"]).stderr.contains("not finished"));
     cluster.restart(away).unwrap();
     wait_for_no_pending_nodes(&cluster).await;
     run(&cluster, &["authority", "rotate", "server", "--drop"]).success().unwrap();
@@ -178,6 +180,11 @@ async fn renewal_and_ca_rotation_fail_no_requests() {
     for _ in 0..scaled(KILLS) {
         let leader = cluster.leader(None).await.unwrap();
         cluster.kill_9(&[leader]).unwrap();
+        until("the server CA to switch", WAIT_TIMEOUT, || {
+            let output = run(&cluster, &["authority", "rotate", "server", "--drop"]);
+            Ok((output.stdout + &output.stderr).contains("uses server CA 3").then_some(()))
+        })
+        .unwrap();
         cluster.restart(leader).unwrap();
         cluster.settled().await.unwrap();
     }

@@ -18,6 +18,7 @@ mod released_data;
 mod repairs;
 pub(crate) mod restore;
 mod secret_recovery;
+mod server_ca;
 mod settings;
 mod startup_checks;
 mod upgrade;

@@ -201,6 +201,7 @@ fn lost_operator_directory_is_rebuilt() {
         assert_eq!(cluster.json(&["cluster", "authority", "import", role])["changed"], false);
     }
     cluster.json(&["cluster", "authority", "rotate", "server"]);
+    until_prints(&cluster.conclave(["cluster", "authority", "rotate", "server", "--drop"]), "server CA 2");
     let joined = cluster.add_node();
     cluster.assert_readable(joined, "db", "correct horse");
 }

@@ -305,7 +305,11 @@ const EXAMPLES: &[(&str, &[&str])] = &[
     ("cluster upgrade", &["conclave cluster upgrade status", "conclave cluster upgrade finalize"]),
     (
         "cluster authority",
-        &["conclave cluster authority rotate node", "conclave cluster authority rotate server --drop"],
+        &[
+            "conclave cluster authority rotate node",
+            "conclave cluster authority rotate server",
+            "conclave cluster authority rotate server --drop",
+        ],
     ),
     ("cluster client-ca", &["conclave cluster client-ca add next-ca.pem"]),
     ("cluster remove-node", &["conclave cluster remove-node 3"]),

@@ -13,7 +13,7 @@ use cli::{RestoreArgs, ScratchDir};
 use consensus::{Clock, Member, OpenedAuthority, PriorMembership, create_first_node, trusted_authorities};
 use key_service::pkcs11::Token;
 use key_service::{Barrier, Keyfile, Keyring, SealedKind};
-use net::pki::{CertificateAndKey, CertificateAuthority, distinct_hosts};
+use net::pki::{CertificateAndKey, CertificateAuthority, SERVER_CA_NAME, distinct_hosts};
 use server::SystemClock;
 use state::{Authority, AuthorityRole, Level, Lineage, RestoreParams, SigningKeys, State};
 use types::{ClusterId, NodeId};
@@ -292,7 +292,7 @@ fn add_missing_authorities(state: &mut State, barrier: &Barrier, clients: &Clien
     if has_servers || clients.authority.is_some() {
         return Ok(false);
     }
-    begin(AuthorityRole::Server, &CertificateAuthority::create_for_servers("conclave server CA", now)?);
+    begin(AuthorityRole::Server, &CertificateAuthority::create_for_servers(SERVER_CA_NAME, now)?);
     Ok(true)
 }
 

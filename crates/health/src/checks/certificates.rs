@@ -51,8 +51,11 @@ fn certificate(id: NodeId, certificate: &Certificate, failures: &[String], now: 
     let file = format!("the certificate {path} on node {id}");
     Some(match kind {
         CertificateKind::NodeCa => finding("the node CA", "Rotate it").run("conclave cluster authority rotate node"),
-        CertificateKind::ServerCa => finding("the server CA", "Rotate it, and distribute the new CA to clients")
-            .run("conclave cluster authority rotate server"),
+        CertificateKind::ServerCa => finding(
+            "the server CA",
+            "Create its successor, distribute that to clients, and run the command again with --drop",
+        )
+        .run("conclave cluster authority rotate server"),
         CertificateKind::ClientCa => {
             let action = "Trust its successor, and reissue the client certificates";
             finding(&format!("the client CA on node {id}"), action).on(id).run("conclave cluster client-ca add FILE")

@@ -8,7 +8,7 @@ use std::time::{Duration, SystemTime};
 use anyhow::Context;
 use net::pki::{self, CLOCK_SKEW_ALLOWANCE};
 use net::tls::KeyDigest;
-use state::{AuthorityRole, State};
+use state::{Authority, AuthorityRole, State};
 
 /// The longest configurable lifetime, plus a day. Only a clock error leaves a certificate with more, and some clients
 /// reject it.
@@ -36,7 +36,10 @@ impl RenewalSchedule {
         let key = pki::key_digest(certificate).context("the certificate has no key")?;
         let (present, authority) =
             (state.authority(role).map_or(0, |known| known.number), signer(state, role, certificate));
+        let is_outdated =
+            state.authority(role).is_some_and(|ca| depends_on_dropped_ca(ca, certificate, *valid.start()));
         let renews = match authority {
+            _ if is_outdated => Some(*valid.start()),
             0 => None,
             // The previous CA will soon be distrusted, so renew immediately.
             former if former != present => Some(*valid.start()),
@@ -66,6 +69,22 @@ fn signer(state: &State, role: AuthorityRole, certificate: &str) -> u32 {
     }
 }
 
+/// Returns whether a dropped server CA has signed any part of `chain`.
+///
+/// Its cross-signature would let a client with an outdated CA file work until some routine renewal. Its leaf certificate
+/// belongs to a node that was not yet a member during the rotation, and would otherwise be taken for an external one.
+fn depends_on_dropped_ca(current: &Authority, chain: &str, valid_from: SystemTime) -> bool {
+    if current.role != AuthorityRole::Server || current.number == 1 || current.former.is_some() {
+        return false;
+    }
+    if pki::is_signed_by(chain, &current.certificate) {
+        let own = pki::certificates(&current.certificate).unwrap_or_default();
+        return pki::certificates(chain).unwrap_or_default().iter().skip(1).any(|link| !own.contains(link));
+    }
+    let rotated = SystemTime::UNIX_EPOCH + Duration::from_millis(current.since.as_millis());
+    valid_from <= rotated && pki::names_server_ca(chain)
+}
+
 fn renewal_time(valid: &RangeInclusive<SystemTime>, lifetime: Duration, key: &KeyDigest) -> SystemTime {
     let started = *valid.start() + CLOCK_SKEW_ALLOWANCE;
     let length = valid.end().duration_since(started).unwrap_or_default().min(lifetime);
@@ -93,6 +112,26 @@ mod tests {
         assert!(at(255, 90) > 64 * DAY && at(255, 90) < 65 * DAY);
         assert_eq!(at(7, 365), at(7, 90), "an operator-issued certificate has a different lifetime");
         assert_eq!(at(0, 9), 6 * DAY);
+    }
+
+    #[test]
+    fn only_chains_of_a_dropped_ca_are_outdated() {
+        let now = SystemTime::UNIX_EPOCH + 20_000 * DAY;
+        let [old, new, site] = [pki::SERVER_CA_NAME, pki::SERVER_CA_NAME, "site"]
+            .map(|name| CertificateAuthority::create(name, now).unwrap());
+        let new = new.cross_signed_by(&site, now).unwrap();
+        let current = Authority {
+            role: AuthorityRole::Server,
+            number: 2,
+            certificate: new.to_pem().0.into(),
+            key: [0].into(),
+            since: types::Timestamp::from_millis(0).plus_days(20_000),
+            former: None,
+        };
+        let issue = |ca: &CertificateAuthority| ca.issue_server(&["node".to_owned()], now).unwrap().certificate;
+        let chains = [issue(&new), issue(&site), issue(&old), issue(&new) + &old.certify(&new, now).unwrap()];
+        assert_eq!(chains.map(|chain| depends_on_dropped_ca(&current, &chain, now)), [false, false, true, true]);
+        assert!(!depends_on_dropped_ca(&current, &issue(&old), now + DAY), "it may be from a later CA");
     }
 
     #[test]

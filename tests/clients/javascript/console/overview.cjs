@@ -56,17 +56,18 @@ async function limitedUsers() {
 
 async function caDownload(page) {
   const verify = ({ path }) => assert.equal(python(`print(boto3.client("sts", verify="${path}").get_caller_identity()["Account"])`), "123456789012");
-  const count = ({ text }) => text.match(/BEGIN CERTIFICATE/g).length;
   const before = await download(page, "Download CA certificate");
   assert.equal(before.name, "conclave-ca.pem");
   assert.doesNotMatch(before.text, /PRIVATE KEY/);
   verify(before);
 
   conclave("cluster", "authority", "rotate", "server");
+  verify(before);
+  conclave("cluster", "authority", "rotate", "server", "--drop");
   await page.reload();
-  const during = await download(page, "Download CA certificate");
-  assert(during.text.includes(before.text) && count(during) > count(before), "both CAs are trusted during a rotation");
-  verify(during);
+  const after = await download(page, "Download CA certificate");
+  assert(!after.text.includes(before.text), "the dropped CA is no longer offered");
+  verify(after);
 
   const anonymous = await open();
   await anonymous.goto("/ca.pem");

@@ -53,7 +53,9 @@ fn skewed_by_ten_years() {
     let [node, server, client] =
         ["node CA", "server CA", "client CA"].map(|name| health.expect("certificate", &format!("the {name}")));
     until_accepted(&node.printed("certificates", "conclave cluster authority rotate node").program());
-    until_accepted(&server.printed("certificates", "conclave cluster authority rotate server").program());
+    let rotate = server.printed("certificates", "conclave cluster authority rotate server").program();
+    until_accepted(&rotate);
+    until_accepted(&rotate.args(["--drop"]));
     let successor = CertificateAuthority::create("next", SystemTime::now() + DAYS * Duration::from_hours(24)).unwrap();
     let file = cluster.dir().join("next.pem");
     fs::write(&file, successor.to_pem().0).unwrap();

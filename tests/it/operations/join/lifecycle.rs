@@ -87,8 +87,15 @@ fn node_joins_after_cas_and_keys_were_rotated() {
         || Ok(cluster.machine(1).log().contains("the previous CA is no longer trusted").then_some(()));
     until("the previous node CA to be dropped", WAIT_TIMEOUT, old_node_ca_dropped).unwrap();
 
+    // The new node's server certificate is from a CA that is dropped before the node first starts.
     let token = cluster.create_token();
-    cluster.join_and_start(cluster.new_machine(), &token);
+    let machine = cluster.new_machine();
+    cluster.join(&machine, &token.1).run().unwrap().success().unwrap();
+    cluster.json(&["cluster", "authority", "rotate", "server", "--drop"]);
+    cluster.put_machine(token.0, machine);
+    cluster.start_node(token.0);
+    let list = cluster.at(&[token.0], ["secret", "list"]);
+    until("a certificate from the new CA", WAIT_TIMEOUT, || Ok(list.run()?.success().ok())).unwrap();
     cluster.wait_for_voters(&[1, token.0]);
     cluster.create_secret("db", "correct horse");
     cluster.assert_readable(token.0, "db", "correct horse");

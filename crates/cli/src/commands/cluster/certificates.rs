@@ -12,6 +12,7 @@ use serde_json::{Value, json};
 use state::AuthorityRole;
 use zeroize::Zeroizing;
 
+use super::server_ca;
 use crate::commands::connect;
 use crate::commands::operator::Authorities;
 use crate::connection::Connection;
@@ -31,10 +32,11 @@ pub(crate) enum AuthorityCommand {
     Import(AuthorityArgs),
     /// Replace a CA with a new one.
     ///
-    /// Nodes get new certificates immediately, without a restart.
+    /// A new `node` CA takes effect at once. A new `server` CA is only added to client-ca.pem and server-ca.pem:
+    /// distribute those to clients, and then run the command again with --drop. No node restarts.
     Rotate {
-        /// Stop trusting the previous CA. For the `node` CA, this happens automatically. For the `server` CA, this
-        /// option rewrites client-ca.pem, which you must then distribute to clients.
+        /// Finish the rotation and stop trusting the previous CA. For the `server` CA, this first switches the nodes to
+        /// the new CA, which clients must already trust. For the `node` CA, it happens automatically.
         #[arg(long)]
         drop: bool,
         #[command(flatten)]
@@ -148,10 +150,12 @@ async fn rotate(args: AuthorityArgs, output: Output) -> anyhow::Result<()> {
     let (role, directory) = (authority.role(), Authorities::find(dir, connection.ca.as_deref())?);
     let (client, name) = (connect(&connection)?, role.name());
     directory.operator().ensure_same_cluster(&client).await?;
-    anyhow::ensure!(
-        status_of(&client, role).await?.is_some(),
-        "the cluster has no {name} CA yet: run `conclave cluster authority import {name}` first"
-    );
+    let status = status_of(&client, role).await?.with_context(|| {
+        format!("the cluster has no {name} CA yet: run `conclave cluster authority import {name}` first")
+    })?;
+    if role == AuthorityRole::Server {
+        return server_ca::prepare(&directory, &status, output);
+    }
     let next = directory.next(role, SystemTime::now())?;
     upload_authority(&client, role, &next).await?;
     directory.install(role, &next)?;
@@ -161,58 +165,18 @@ async fn rotate(args: AuthorityArgs, output: Output) -> anyhow::Result<()> {
 async fn drop_previous(args: AuthorityArgs, output: Output) -> anyhow::Result<()> {
     let AuthorityArgs { authority, dir, connection } = args;
     let (client, role) = (connect(&connection)?, authority.role());
-    let before = client.certificates().await?;
-    let former = before.authorities.into_iter().find(|it| it.authority == role.name()).and_then(|it| it.former);
-    // Nodes of release 0.2.0 do not check this themselves.
-    anyhow::ensure!(
-        former.is_none() || !before.certificates.is_empty(),
-        "no node has reported its certificates yet, so the previous CA may still be in use. Retry in a few seconds. \
-         Nothing was changed"
-    );
-    let directory = Authorities::find(dir, connection.ca.as_deref()).ok();
-    if let Some(directory) = &directory {
+    let directory = Authorities::find(dir, connection.ca.as_deref());
+    if let Ok(directory) = &directory {
         directory.operator().ensure_same_cluster(&client).await?;
     }
+    if role == AuthorityRole::Server {
+        return server_ca::finish(&client, directory, output).await;
+    }
     client.drop_authority(role.name()).await?;
-    if let (Some(former), Some(directory)) = (former, &directory) {
-        directory.remove_from_client_bundle(&former)?;
-    }
-    let status = status_of(&client, role).await?.context("the cluster has no such CA")?;
-    if role == AuthorityRole::Node || status.number == 1 {
-        return print_authority(&status, output);
-    }
-    // An externally issued server certificate may be signed by the client CA itself, and would no longer verify once
-    // the bundle is rewritten.
-    let is_external = |certificate: &NodeCertificate| certificate.kind == "server" && certificate.renews_ms.is_none();
-    let bundle = match directory {
-        None => Err("Run the command again with --dir set to the operator directory"),
-        Some(_) if !status.waits_for.is_empty() => {
-            Err("A node has not reported a certificate from the current CA yet. Run the command again")
-        }
-        Some(_) if client.certificates().await?.certificates.iter().any(is_external) => {
-            Err("A node uses a server certificate that the cluster did not issue, so the file was not changed. Give \
-                 clients server-ca.pem or your own CA instead")
-        }
-        Some(directory) => Ok(directory
-            .trust_only(&status.certificate)
-            .context("the old server CA was dropped, but client-ca.pem still trusts it")?),
-    };
-    let mut json = authority_json(&status);
-    json["ca_bundle"] = json!(bundle.as_ref().ok());
-    output.print(&json, |out| {
-        writeln!(out, "the cluster uses server CA {}", status.number)?;
-        match &bundle {
-            Ok(path) => writeln!(
-                out,
-                "next: distribute {} to all clients. Stale copies still trust the dropped CA's key",
-                path.display()
-            ),
-            Err(advice) => writeln!(out, "warning: client-ca.pem may still trust the dropped CA's key. {advice}"),
-        }
-    })
+    print_authority(&status_of(&client, role).await?.context("the cluster has no node CA")?, output)
 }
 
-async fn upload_authority(
+pub(super) async fn upload_authority(
     client: &Client,
     role: AuthorityRole,
     authority: &CertificateAuthority,
@@ -222,7 +186,7 @@ async fn upload_authority(
     Ok(client.set_authority(role.name(), certificate, key).await?)
 }
 
-async fn status_of(client: &Client, role: AuthorityRole) -> anyhow::Result<Option<AuthorityStatus>> {
+pub(super) async fn status_of(client: &Client, role: AuthorityRole) -> anyhow::Result<Option<AuthorityStatus>> {
     let all = client.certificates().await?;
     Ok(all.authorities.into_iter().find(|status| status.authority == role.name()))
 }
@@ -270,7 +234,9 @@ fn all_json(all: &ClusterCertificates) -> Value {
     })
 }
 
-fn authority_json(AuthorityStatus { authority, number, certificate, former, waits_for }: &AuthorityStatus) -> Value {
+pub(super) fn authority_json(
+    AuthorityStatus { authority, number, certificate, former, waits_for }: &AuthorityStatus,
+) -> Value {
     json!({
         "authority": authority,
         "number": number,

@@ -8,6 +8,7 @@ mod join_tokens;
 pub(crate) mod recover;
 mod restart_check;
 pub(crate) mod resume;
+mod server_ca;
 mod upgrade;
 
 use std::path::PathBuf;

@@ -2,13 +2,15 @@
 //!
 //! A pending CA is stored next to the current one until the cluster has accepted it, so an interrupted rotation resumes
 //! with the same CA.
+//!
+//! Clients trust either `client-ca.pem` or `server-ca.pem`. Throughout a server CA rotation, both files contain both CAs.
 
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
 use files::validity::date;
 use files::{Access, read_text};
-use net::pki::{self, CertificateAuthority, PkiError};
+use net::pki::{self, CertificateAuthority, PkiError, SERVER_CA_NAME};
 use state::AuthorityRole;
 use types::report::Usage;
 
@@ -16,8 +18,6 @@ use super::OperatorDir;
 use super::issue_node::authority;
 use crate::input;
 
-/// Name of the CA that signs client port certificates.
-pub(super) const SERVER_CA: &str = "conclave server CA";
 /// Name of the CA that signs node certificates.
 pub(super) const NODE_CA: &str = "conclave node CA";
 
@@ -61,12 +61,10 @@ impl Authorities {
     /// # Errors
     /// Fails if the CAs differ. The error identifies both.
     pub(crate) fn reconcile(&self, role: AuthorityRole, of_cluster: &str) -> anyhow::Result<bool> {
-        let [certificate, key] = self.files(role);
-        let pending = pending_path(&certificate);
-        if pending.exists() && pki::have_same_key(&input::read_certificates(&pending)?, of_cluster) {
-            self.install(role, &authority(&pending, &pending_path(&key))?)?;
+        if self.install_if_pending(role, of_cluster)? {
             return Ok(true);
         }
+        let [certificate, _] = self.files(role);
         let own = certificate.exists().then(|| input::read_certificates(&certificate)).transpose()?;
         if own.as_ref().is_some_and(|own| pki::have_same_key(own, of_cluster)) {
             return Ok(false);
@@ -82,12 +80,44 @@ impl Authorities {
         )
     }
 
+    /// Installs the pending CA if the cluster has already accepted it, and returns whether it did.
+    pub(crate) fn install_if_pending(&self, role: AuthorityRole, of_cluster: &str) -> anyhow::Result<bool> {
+        match self.pending(role)? {
+            Some(pending) if pki::have_same_key(pending.to_pem().0, of_cluster) => {
+                self.install(role, &pending).map(|()| true)
+            }
+            _ => Ok(false),
+        }
+    }
+
+    fn pending(&self, role: AuthorityRole) -> anyhow::Result<Option<CertificateAuthority>> {
+        let [certificate, key] = self.files(role).map(|file| pending_path(&file));
+        certificate.try_exists()?.then(|| authority(&certificate, &key)).transpose()
+    }
+
+    /// Adds the pending server CA to both CA files, creating it if necessary. Returns its certificate.
+    pub(crate) fn publish_server_ca(&self, now: SystemTime) -> anyhow::Result<String> {
+        let root = pki::certificates(self.next(AuthorityRole::Server, now)?.to_pem().0)?.swap_remove(0);
+        for path in [self.0.server_ca(), self.0.client_ca()] {
+            if path.try_exists()? && !has_key(&read_bundle(&path)?, &root) {
+                append(&path, &root)?;
+            }
+        }
+        Ok(root)
+    }
+
+    /// Returns the pending server CA if [`Self::publish_server_ca`] has completed, so that clients can know it.
+    pub(crate) fn published_server_ca(&self) -> anyhow::Result<Option<CertificateAuthority>> {
+        let bundle = read_bundle(&self.0.client_ca())?;
+        Ok(self.pending(AuthorityRole::Server)?.filter(|pending| has_key(&bundle, pending.to_pem().0)))
+    }
+
     /// Returns the pending CA, creating it if necessary. [`Self::install`] makes it the current one.
     pub(crate) fn next(&self, role: AuthorityRole, now: SystemTime) -> anyhow::Result<CertificateAuthority> {
-        let [certificate, key] = self.files(role).map(|file| pending_path(&file));
-        if certificate.exists() {
-            return authority(&certificate, &key);
+        if let Some(pending) = self.pending(role)? {
+            return Ok(pending);
         }
+        let [certificate, key] = self.files(role).map(|file| pending_path(&file));
         let created = self.generate(role, now)?;
         let (certificate_pem, key_pem) = created.to_pem();
         files::replace(&key, Access::Private, key_pem.expose_secret().as_bytes())?;
@@ -100,7 +130,7 @@ impl Authorities {
         if role == AuthorityRole::Node {
             return Ok(CertificateAuthority::create(&name(NODE_CA), now)?);
         }
-        let create = || CertificateAuthority::create_for_servers(&name(SERVER_CA), now);
+        let create = || CertificateAuthority::create_for_servers(&name(SERVER_CA_NAME), now);
         let clients = authority(&self.0.client_ca(), &self.0.client_ca_key())?;
         match create()?.cross_signed_by(&clients, now) {
             Err(PkiError::CannotCrossSign) => Ok(create()?),
@@ -113,8 +143,11 @@ impl Authorities {
         let [certificate, key] = self.files(role);
         if pending_path(&certificate).exists() {
             let (certificate_pem, key_pem) = taken.to_pem();
+            let mut former = if role == AuthorityRole::Server { read_bundle(&certificate)? } else { Vec::new() };
+            former.retain(|known| !pki::have_same_key(known, certificate_pem));
+            let bundle = certificate_pem.to_owned() + &former.concat();
             files::replace(&key, Access::Private, key_pem.expose_secret().as_bytes())?;
-            files::replace(&certificate, Access::Public, certificate_pem.as_bytes())?;
+            files::replace(&certificate, Access::Public, bundle.as_bytes())?;
             files::remove(&pending_path(&certificate))?;
             files::remove(&pending_path(&key))?;
         }
@@ -128,20 +161,24 @@ impl Authorities {
         if pki::certificates(server_ca)?.iter().any(is_known) {
             return Ok(());
         }
-        // Other TLS libraries skip a certificate that starts on the same line where the previous one ends.
-        let bundle = format!("{}\n{server_ca}", known.trim_end());
-        files::replace(&self.0.client_ca(), Access::Public, bundle.as_bytes())
+        append(&self.0.client_ca(), server_ca)
     }
 
-    /// Removes a retired server CA from `client-ca.pem`, if present.
-    pub(crate) fn remove_from_client_bundle(&self, former: &str) -> anyhow::Result<()> {
-        let known = pki::certificates(&input::read_certificates(&self.0.client_ca())?)?;
-        let left: Vec<&str> =
-            known.iter().filter(|known| !pki::have_same_key(known, former)).map(String::as_str).collect();
-        if left.is_empty() || left.len() == known.len() {
-            return Ok(());
+    /// Removes the predecessors of the server CA `current` from both CA files. `former` is the one that the cluster has
+    /// just dropped, which `server-ca.pem` lacks if an older release began the rotation.
+    pub(crate) fn remove_dropped(&self, current: &str, former: Option<String>) -> anyhow::Result<()> {
+        let listed = read_bundle(&self.0.server_ca())?;
+        if !listed.first().is_some_and(|first| pki::have_same_key(first, current)) {
+            // The directory is outdated, and its first CA must still match its key.
+            return remove(&self.0.client_ca(), former.as_slice());
         }
-        files::replace(&self.0.client_ca(), Access::Public, left.concat().as_bytes())
+        let mut kept = read_bundle(&pending_path(&self.0.server_ca()))?;
+        kept.push(current.to_owned());
+        let is_dropped = |known: &String| pki::names_server_ca(known) && !has_key(&kept, known);
+        let dropped: Vec<_> = listed.into_iter().filter(is_dropped).chain(former).collect();
+        // `server-ca.pem` comes last, because a repeated run finds the dropped CAs there.
+        remove(&self.0.client_ca(), &dropped)?;
+        remove(&self.0.server_ca(), &dropped)
     }
 
     /// Rewrites `client-ca.pem` so that it trusts `server_ca` directly and no longer trusts the server CAs cross-signed
@@ -165,6 +202,30 @@ impl Authorities {
             AuthorityRole::Server => [self.0.server_ca(), self.0.server_ca_key()],
         }
     }
+}
+
+/// Returns the certificates in a file, or none if it does not exist.
+fn read_bundle(path: &Path) -> anyhow::Result<Vec<String>> {
+    if path.try_exists()? { Ok(pki::certificates(&input::read_certificates(path)?)?) } else { Ok(Vec::new()) }
+}
+
+fn has_key(bundle: &[String], certificate: &str) -> bool {
+    bundle.iter().any(|known| pki::have_same_key(known, certificate))
+}
+
+fn append(path: &Path, certificate: &str) -> anyhow::Result<()> {
+    // Other TLS libraries skip a certificate that starts on the same line where the previous one ends.
+    let bundle = format!("{}\n{certificate}", read_text(path)?.trim_end());
+    files::replace(path, Access::Public, bundle.as_bytes())
+}
+
+/// Removes every certificate of the `dropped` CAs from a file, unless that would leave it empty.
+fn remove(path: &Path, dropped: &[String]) -> anyhow::Result<()> {
+    let (removed, left): (Vec<_>, Vec<_>) = read_bundle(path)?.into_iter().partition(|known| has_key(dropped, known));
+    if removed.is_empty() || left.is_empty() {
+        return Ok(());
+    }
+    files::replace(path, Access::Public, left.concat().as_bytes())
 }
 
 /// Returns the path for a pending CA, which the cluster may not have accepted yet.
@@ -208,14 +269,43 @@ mod tests {
         let operator = operator(temp.path());
         let authorities = Authorities::find(Some(operator.0.clone()), None).unwrap();
         let before = read_text(&operator.client_ca()).unwrap();
-        let alone = CertificateAuthority::create(SERVER_CA, SystemTime::now()).unwrap();
+        let alone = CertificateAuthority::create(SERVER_CA_NAME, SystemTime::now()).unwrap();
         for _ in 0..2 {
             authorities.install(AuthorityRole::Server, &alone).unwrap();
             assert_eq!(read_text(&operator.client_ca()).unwrap(), format!("{before}{}", text(&alone)));
         }
-        authorities.remove_from_client_bundle(&text(&alone)).unwrap();
-        authorities.remove_from_client_bundle(&before).unwrap();
+        let current = text(&authorities.current(AuthorityRole::Server).unwrap());
+        authorities.remove_dropped(&current, Some(text(&alone))).unwrap();
         assert_eq!(read_text(&operator.client_ca()).unwrap(), before);
+    }
+
+    #[test]
+    fn both_files_trust_both_cas_until_the_drop() {
+        let temp = tempfile::tempdir().unwrap();
+        let operator = operator(temp.path());
+        let authorities = Authorities::find(Some(operator.0.clone()), None).unwrap();
+        let trusted = |ca: &str| {
+            let chain = pki::certificates(ca).unwrap();
+            let bundles = [operator.client_ca(), operator.server_ca()].map(|path| read_text(&path).unwrap());
+            bundles.map(|bundle| chain.iter().any(|link| pki::is_signed_by(link, &bundle)))
+        };
+        let role = AuthorityRole::Server;
+        for _ in 0..3 {
+            let old = text(&authorities.current(role).unwrap());
+            authorities.next(role, SystemTime::now()).unwrap();
+            assert!(authorities.published_server_ca().unwrap().is_none());
+            let new = authorities.publish_server_ca(SystemTime::now()).unwrap();
+            assert_eq!(authorities.publish_server_ca(SystemTime::now()).unwrap(), new);
+            assert_eq!(text(&authorities.current(role).unwrap()), old);
+            assert_eq!([trusted(&old), trusted(&new)], [[true; 2]; 2]);
+
+            assert!(authorities.install_if_pending(role, &new).unwrap());
+            assert_eq!([trusted(&old), trusted(&new)], [[true; 2]; 2]);
+
+            authorities.remove_dropped(&new, None).unwrap();
+            authorities.trust_only(&new).unwrap();
+            assert_eq!([trusted(&pki::certificates(&old).unwrap()[0]), trusted(&new)], [[false; 2], [true; 2]]);
+        }
     }
 
     #[test]

@@ -19,7 +19,7 @@ use types::bootstrap::{AUTHORITIES_FILE, AUTHORITIES_NAME};
 use types::{AccessKeyId, AccountId, ClusterId, KeyId, Principal, ProposalId, Region, Timestamp};
 use zeroize::Zeroizing;
 
-use super::authorities::{NODE_CA, SERVER_CA};
+use super::authorities::NODE_CA;
 use super::issue_node::IssuedToken;
 use super::{ClusterFile, OperatorDir, StagedDir};
 
@@ -147,7 +147,8 @@ pub(crate) fn create_cluster_files(staged: &StagedDir, options: InitOptions) -> 
 
     let node_ca = CertificateAuthority::create(NODE_CA, now)?;
     let client_ca = CertificateAuthority::create("conclave client CA", now)?;
-    let server_ca = CertificateAuthority::create_for_servers(SERVER_CA, now)?.cross_signed_by(&client_ca, now)?;
+    let server_ca =
+        CertificateAuthority::create_for_servers(net::pki::SERVER_CA_NAME, now)?.cross_signed_by(&client_ca, now)?;
     let root = ClientIdentity::root(cluster, options.account);
     let root_client = client_ca.issue_client(root.uri(), "conclave root", now)?;
 
