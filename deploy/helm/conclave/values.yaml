@@ -124,11 +124,15 @@ resources:
   requests:
     cpu: 250m
     memory: 512Mi
+  # The default quota on stored bytes follows this limit: 448 MiB for 2Gi. Without one, it follows the machine's memory.
+  limits:
+    memory: 2Gi
 
 # Time for clients to stop using a terminating pod before its node shuts down. Needs Kubernetes 1.30.
 drainSeconds: 5
 terminationGracePeriodSeconds: 60
 
+# These apply to the hooks' pods too. Use them to opt out of a mesh sidecar, which keeps a hook from finishing.
 podAnnotations: {}
 podLabels: {}
 # On OpenShift, set runAsUser, runAsGroup and fsGroup to null.

@@ -38,8 +38,15 @@ fn secrets_are_written_once_and_outlive_the_release() {
     }
     deploy("networkPolicy.enabled=true,antiAffinity=required").success().unwrap();
     assert!(deploy("replicas=1").stderr.contains("would lose the quorum"));
-    let hook = helm(&format!("template conclave {CHART} --show-only templates/quorum-check.yaml")).success().unwrap();
-    assert!(hook.contains("helm.sh/hook: pre-upgrade,pre-rollback"), "{hook}");
+    let mesh = "--set podLabels.mesh=none,podAnnotations.sidecar=none,backup.enabled=true,backup.existingClaim=backups";
+    let render =
+        |name: &str| helm(&format!("template conclave {CHART} {mesh} -s templates/{name}.yaml")).success().unwrap();
+    let hook = render("quorum-check");
+    let (upgrade, rollback) = hook.split_once("helm.sh/hook: pre-rollback").unwrap();
+    assert!(!upgrade.contains("--hosts-only") && rollback.contains("--hosts-only"), "{hook}");
+    for pod in [upgrade, rollback, &render("backup-schedule"), &render("tests/status")] {
+        assert!(pod.contains("mesh: none") && pod.contains("sidecar: none"), "{pod}");
+    }
     kubectl.program(&["create", "--dry-run=server", "--filename", "-"]).stdin(hook).run().unwrap().success().unwrap();
 
     provision_first_pod(&kubectl).success().unwrap();

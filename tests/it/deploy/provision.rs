@@ -171,6 +171,10 @@ fn lost_volume_rejoins_and_never_creates_a_second_cluster() {
     site.wait_for_quorum_check(1, 1, "would stop");
     site.lose_volume(0);
     site.wait_for_quorum_check(3, 1, "is unreachable");
+    site.quorum_check(3).args(["--hosts-only"]).run().unwrap().success().unwrap();
+    let shrinking = site.quorum_check(2).args(["--hosts-only"]);
+    until("a refused rollback", WAIT_TIMEOUT, || Ok(shrinking.run()?.stderr.contains("would stop").then_some(())))
+        .unwrap();
     assert_eq!(probe.run().unwrap().code, Some(1));
     // Each of the three guards suffices: a peer with data, the operator store, and the cluster store.
     for store in ["cluster", "operator"] {

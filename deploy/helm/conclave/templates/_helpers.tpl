@@ -117,6 +117,13 @@ securityContext: {{- toYaml .Values.podSecurityContext | nindent 2 }}
 {{- end }}
 {{- end }}
 
+{{/* The labels and annotations of a hook's pod. Takes `root`, `component`, and optionally more `annotations`. */}}
+{{- define "conclave.hookMetadata" -}}
+{{- $labels := set (include "conclave.releaseLabels" .root | fromYaml) "app.kubernetes.io/component" .component -}}
+labels: {{- merge $labels .root.Values.podLabels | toYaml | nindent 2 }}
+annotations: {{- merge (.annotations | default dict) .root.Values.podAnnotations | toYaml | nindent 2 }}
+{{- end }}
+
 {{/* A container that runs a client command. Takes `root`, `user` to select an access key in the cluster Secret, and
 `optional` to start without that key. */}}
 {{- define "conclave.clientContainer" -}}

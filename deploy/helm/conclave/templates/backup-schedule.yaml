@@ -17,9 +17,7 @@ spec:
   backoffLimit: 4
   template:
     metadata:
-      labels:
-        {{- include "conclave.releaseLabels" . | nindent 8 }}
-        app.kubernetes.io/component: backup-schedule
+      {{- include "conclave.hookMetadata" (dict "root" . "component" "backup-schedule") | nindent 6 }}
     spec:
       {{- include "conclave.pod" . | nindent 6 }}
       restartPolicy: Never

@@ -4,12 +4,13 @@ use std::time::{Duration, Instant};
 
 use anyhow::{bail, ensure};
 use clap::Args;
-use client::{NodeStatus, Role};
+use client::{Client, NodeStatus, Role, Why};
 use serde_json::json;
 
 use crate::commands::connect;
 use crate::connection::Connection;
-use crate::output::Output;
+use crate::output::{Output, warn};
+use crate::tls_failure::TlsFailure;
 
 /// How long the voters have to apply the entries that were committed when the check began.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(5);
@@ -20,6 +21,9 @@ pub(crate) struct RestartCheckArgs {
     /// Comma-separated hosts that will run a node afterward. Fails if a voter is on any other host.
     #[arg(long, value_name = "HOSTS", value_delimiter = ',')]
     hosts: Vec<String>,
+    /// Check only --hosts, as before a rollback. Accepts unhealthy voters, and a cluster in which no node responds.
+    #[arg(long, requires = "hosts")]
+    hosts_only: bool,
     /// Succeed if the CA file does not exist, as before a deployment's first installation.
     #[arg(long)]
     if_installed: bool,
@@ -35,6 +39,9 @@ pub(super) async fn run(args: &RestartCheckArgs, output: Output) -> anyhow::Resu
         return output.print(&json!({ "voters": [] }), |out| writeln!(out, "no cluster has been installed yet"));
     }
     let client = connect(&args.connection)?;
+    if args.hosts_only {
+        return run_hosts_only(&client, &args.hosts, output).await;
+    }
     let mut cluster = client.cluster_health().await?;
     let committed = cluster.status.nodes.iter().filter_map(|node| Some(node.facts.as_ref()?.committed)).max();
     let is_behind = |node: &&NodeStatus| node.facts.as_ref().map(|facts| facts.applied) < committed;
@@ -50,19 +57,51 @@ pub(super) async fn run(args: &RestartCheckArgs, output: Output) -> anyhow::Resu
     output.print(&json!({ "voters": ids }), |out| writeln!(out, "all voters are serving: {ids:?}"))
 }
 
+async fn run_hosts_only(client: &Client, hosts: &[String], output: Output) -> anyhow::Result<()> {
+    let nodes = match client.cluster_health().await {
+        Ok(cluster) => cluster.status.nodes,
+        // The rollback may be the only way to start the nodes again.
+        Err(error) if is_outage(&error) => {
+            warn(&format!("the voters' hosts were not checked: {error}"));
+            return output.print(&json!({ "voters": [] }), |out| writeln!(out, "no node is serving"));
+        }
+        Err(error) => return Err(error.into()),
+    };
+    check_hosts(&nodes, hosts)?;
+    let ids: Vec<u64> = voters(&nodes).map(|node| node.id).collect();
+    output.print(&json!({ "voters": ids }), |out| writeln!(out, "all voters keep their hosts: {ids:?}"))
+}
+
+/// A rejected credential or certificate is no outage, because the nodes may be serving other clients.
+fn is_outage(error: &client::Error) -> bool {
+    let (client::Error::Unavailable(attempt) | client::Error::DeadlineExceeded(attempt)) = error else { return false };
+    match &attempt.why {
+        Why::Connection(description) => TlsFailure::from_description(description).is_none(),
+        Why::Answer(_) | Why::NoAnswer => !attempt.rejects_credential(),
+        _ => false,
+    }
+}
+
 /// An unreachable member's role is unknown, so it counts as a voter.
 fn voters(nodes: &[NodeStatus]) -> impl Iterator<Item = &NodeStatus> {
     nodes.iter().filter(|node| node.facts.as_ref().is_none_or(|facts| facts.sealed || facts.role != Role::Learner))
 }
 
-fn check_voters(nodes: &[NodeStatus], without_quorum: &[u64], hosts: &[String]) -> anyhow::Result<()> {
-    for node @ NodeStatus { id, address, facts } in voters(nodes) {
+fn check_hosts(nodes: &[NodeStatus], hosts: &[String]) -> anyhow::Result<()> {
+    for NodeStatus { id, address, .. } in voters(nodes) {
         let host = address.rsplit_once(':').map_or("", |(host, _)| host.trim_matches(['[', ']']));
         ensure!(
             hosts.is_empty() || hosts.iter().any(|kept| kept.eq_ignore_ascii_case(host)),
             "node {id} at {address} would stop, but still counts toward the quorum. To shrink the cluster, first run \
              `conclave cluster remove-node {id}`"
         );
+    }
+    Ok(())
+}
+
+fn check_voters(nodes: &[NodeStatus], without_quorum: &[u64], hosts: &[String]) -> anyhow::Result<()> {
+    check_hosts(nodes, hosts)?;
+    for node @ NodeStatus { id, facts, .. } in voters(nodes) {
         let Some(facts) = facts else { bail!(unavailable(node, "is unreachable")) };
         ensure!(!facts.sealed, unavailable(node, "is sealed"));
         ensure!(!without_quorum.contains(id), unavailable(node, "has no quorum"));
@@ -98,6 +137,16 @@ mod tests {
             version,
         };
         NodeStatus { id, address: format!("[fd00::{id}]:7401"), facts: Some(facts) }
+    }
+
+    #[test]
+    fn tls_failure_is_not_an_outage() {
+        let failed = |text: &str| {
+            let why = Why::Connection(text.to_owned());
+            client::Error::Unavailable(client::AttemptError { endpoint: String::new(), why })
+        };
+        assert!(is_outage(&failed("connection refused")));
+        assert!(!is_outage(&failed("invalid peer certificate: UnknownIssuer")));
     }
 
     #[test]

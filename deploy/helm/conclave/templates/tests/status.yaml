@@ -3,12 +3,8 @@ kind: Pod
 metadata:
   name: {{ include "conclave.name" . }}-test
   namespace: {{ .Release.Namespace | quote }}
-  labels:
-    {{- include "conclave.labels" . | nindent 4 }}
-    app.kubernetes.io/component: test
-  annotations:
-    helm.sh/hook: test
-    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+  {{- $hook := dict "helm.sh/hook" "test" "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded" }}
+  {{- include "conclave.hookMetadata" (dict "root" . "component" "test" "annotations" $hook) | nindent 2 }}
 spec:
   {{- include "conclave.pod" . | nindent 2 }}
   restartPolicy: Never
