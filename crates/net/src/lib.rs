@@ -39,9 +39,10 @@ pub use leaf_key::{LeafKey, LeafPublicKey};
 pub use serve::backpressure::{ExtraSendTime, ResponseBytes, UnboundedResponse};
 pub use serve::handler::{Handler, ResponseFuture};
 pub use serve::overflow::Overflow;
+pub use serve::proxy_protocol::{TrustedProxies, TrustedProxiesError};
 pub use serve::{
-    ConnectionInfo, DrainSignal, ListenerLimits, ListenerStats, ServeHandle, serve, serve_peers, serve_plaintext,
-    serve_until_retired,
+    ClientOptions, ConnectionInfo, DrainSignal, ListenerLimits, ListenerStats, ServeHandle, serve, serve_clients,
+    serve_peers, serve_plaintext,
 };
 pub use server_cert_error::WrongServer;
 pub use transport::ListenSocket;

@@ -29,6 +29,15 @@ pub struct PoolLimits {
     pub waiters: usize,
 }
 
+/// How close a [`FairPool`] is to refusing a key.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct PoolUsage {
+    /// The units held by all keys.
+    pub used: usize,
+    /// The value of `used` at which the key that holds the most has used up its share.
+    pub limit: usize,
+}
+
 /// A pool of units with a fair share for each key. Clones refer to the same pool.
 pub struct FairPool<K: PoolKey>(Arc<Mutex<Ledger<K>>>);
 
@@ -98,6 +107,14 @@ impl<K: PoolKey> FairPool<K> {
         self.lock().in_use
     }
 
+    /// Returns the pool's usage. Takes time proportional to the number of keys.
+    pub fn usage(&self) -> PoolUsage {
+        let ledger = self.lock();
+        let others = ledger.in_use - ledger.held.values().max().unwrap_or(&0);
+        let limit = others + share(ledger.limits.capacity - others, ledger.limits.share_percent);
+        PoolUsage { used: ledger.in_use, limit }
+    }
+
     fn lock(&self) -> MutexGuard<'_, Ledger<K>> {
         self.0.lock()
     }
@@ -143,8 +160,11 @@ impl<K: PoolKey> Drop for Permit<K> {
 
 /// Returns whether a key that holds `held` units may take `units` of the `free` ones.
 pub(crate) fn fits_share(units: usize, held: usize, free: usize, share_percent: u8) -> bool {
-    let share = held.saturating_add(free).saturating_mul(usize::from(share_percent)) / 100;
-    units <= free && held.saturating_add(units) <= share.max(1)
+    units <= free && held.saturating_add(units) <= share(held.saturating_add(free), share_percent)
+}
+
+fn share(available: usize, share_percent: u8) -> usize {
+    (available.saturating_mul(usize::from(share_percent)) / 100).max(1)
 }
 
 type Waiter<K> = oneshot::Sender<Permit<K>>;
@@ -278,6 +298,17 @@ mod tests {
         let mut future: Pending<'_> = Box::pin(pool.acquire(key));
         assert!(poll(&mut future).is_pending());
         future
+    }
+
+    #[test]
+    fn usage_predicts_the_first_refusal() {
+        let pool = FairPool::new(PoolLimits { capacity: 100, share_percent: 90, waiters: 0 });
+        assert_eq!(pool.usage(), PoolUsage { used: 0, limit: 90 });
+        let mut large = pool.try_acquire('a', 30).unwrap();
+        let _small = pool.try_acquire('b', 20).unwrap();
+        assert_eq!(pool.usage(), PoolUsage { used: 50, limit: 92 });
+        large.grow(42).unwrap();
+        assert_eq!(large.grow(1), Err(Exhausted));
     }
 
     #[test]

@@ -15,7 +15,7 @@ use std::pin::Pin;
 use std::{error, fmt};
 
 pub use fair_budget::{BudgetPermit, FairBudget};
-pub use fair_pool::{Exhausted, FairPool, Permit, PoolKey, PoolLimits, Source};
+pub use fair_pool::{Exhausted, FairPool, Permit, PoolKey, PoolLimits, PoolUsage, Source};
 pub use supervisor::{Spawner, Supervisor, TaskPanicked, Ticker};
 use tokio::task::JoinHandle;
 

@@ -186,6 +186,8 @@ pub const RESERVED_FILES: usize = 512;
 /// Concurrent requests per HTTP/2 connection.
 pub const STREAMS_PER_CONNECTION: u32 = 256;
 pub const TLS_HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
+/// Timeout for a trusted proxy's PROXY protocol header. It allows for a TCP retransmission.
+pub const PROXY_HEADER_TIMEOUT: Duration = Duration::from_secs(3);
 /// Timeout from the TLS handshake to the end of the first request's headers.
 pub const HEADER_TIMEOUT: Duration = Duration::from_secs(15);
 /// Timeout from the end of one HTTP/1 request until the next request's headers have been received. Load balancers keep

@@ -3,6 +3,7 @@
 //! Every wait has a timeout, so a client that connects and sends nothing only occupies a connection slot for a limited
 //! time:
 //!
+//! * a trusted proxy's PROXY protocol header: [`ListenerLimits::proxy_header_timeout`];
 //! * the TLS handshake, plus the authentication exchange on the peer port: [`ListenerLimits::handshake_timeout`];
 //! * from the handshake to the first request, on HTTP/1 and HTTP/2: [`ListenerLimits::header_timeout`];
 //! * between two HTTP/1 requests, including the headers of the second: [`ListenerLimits::idle_timeout`];
@@ -22,6 +23,8 @@ pub(crate) mod handler;
 pub(crate) mod lingering_close;
 pub(crate) mod overflow;
 mod plaintext;
+pub(crate) mod proxy_protocol;
+mod slots;
 pub(crate) mod tls_required;
 
 use std::io;
@@ -40,7 +43,7 @@ use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::server::conn::auto;
 use rustls::pki_types::CertificateDer;
-use tasks::{FairBudget, FairPool, Permit, PoolLimits, Source, Spawner};
+use tasks::{FairBudget, PoolUsage, Spawner};
 use tokio::net::TcpListener;
 use tokio::runtime::{self, Handle};
 use tokio::task::{JoinError, JoinHandle, JoinSet};
@@ -62,6 +65,8 @@ use crate::serve::coalesce::CoalescingStream;
 use crate::serve::handler::Handler;
 use crate::serve::lingering_close::{ReturnOnDrop, lingering_close};
 use crate::serve::overflow::{MovableStream, Overflow};
+use crate::serve::proxy_protocol::{HeaderError, TrustedProxies};
+use crate::serve::slots::{Slot, Slots};
 use crate::tls::{CONCLAVE_H2, ClientTrust, H2, Port, ServerTls};
 use crate::transport::{Executor, ListenSocket, Socket};
 
@@ -77,6 +82,7 @@ const MIN_HEADER_BYTES: usize = 8_192;
 /// Connection metadata, stored in the extensions of each request.
 #[derive(Clone, Debug)]
 pub struct ConnectionInfo {
+    /// The client's address. Behind a trusted proxy, it comes from the PROXY protocol header.
     pub peer_addr: SocketAddr,
     /// The node identity from the certificate. Always present on the peer port, never on the client port.
     pub peer_identity: Option<PeerIdentity>,
@@ -90,13 +96,13 @@ pub struct ConnectionInfo {
     pub leaving: DrainSignal,
 }
 
-/// Signals that a connection accepts no more requests, because the node is stopping or the client certificate is
-/// expiring.
+/// Signals that a connection accepts no more requests, because the node is stopping or cannot serve, or the client
+/// certificate is expiring.
 #[derive(Clone, Debug, Default)]
 pub struct DrainSignal(CancellationToken);
 
 impl DrainSignal {
-    /// Starts draining the connection.
+    /// Asks the client to reconnect. The connection closes once its requests have completed.
     pub fn start_draining(&self) {
         self.0.cancel();
     }
@@ -115,6 +121,7 @@ pub struct ListenerLimits {
     /// The percentage of the available connections and unsent bytes that one source address may use. Capacity held by
     /// other addresses does not count as available.
     pub source_share_percent: u8,
+    pub proxy_header_timeout: Duration,
     pub handshake_timeout: Duration,
     /// Timeout for receiving the headers of a connection's first request.
     pub header_timeout: Duration,
@@ -153,6 +160,7 @@ impl ListenerLimits {
             connections: limits::CLIENT_CONNECTIONS,
             // All clients may be behind one proxy.
             source_share_percent: 90,
+            proxy_header_timeout: limits::PROXY_HEADER_TIMEOUT,
             handshake_timeout: limits::TLS_HANDSHAKE_TIMEOUT,
             header_timeout: limits::HEADER_TIMEOUT,
             idle_timeout: limits::IDLE_TIMEOUT,
@@ -189,17 +197,12 @@ impl ListenerLimits {
             ..Self::client()
         }
     }
-
-    fn pool(&self, capacity: usize) -> FairPool<Source> {
-        FairPool::new(PoolLimits { capacity, share_percent: self.source_share_percent, waiters: 0 })
-    }
 }
 
 /// Counters of one listener, for metrics.
 #[derive(Debug)]
 pub struct ListenerStats {
-    slots: FairPool<Source>,
-    refused: AtomicU64,
+    slots: Slots,
     failed_handshakes: AtomicU64,
     refused_certificates: AtomicU64,
     clients: SeenClients,
@@ -208,12 +211,22 @@ pub struct ListenerStats {
 impl ListenerStats {
     /// Returns the number of open connections, including those in a handshake.
     pub fn connections(&self) -> usize {
-        self.slots.in_use()
+        self.slots.pool.in_use()
+    }
+
+    /// Returns how close the listener is to refusing connections.
+    pub fn usage(&self) -> PoolUsage {
+        self.slots.pool.usage()
     }
 
     /// Returns how many connections were dropped because the listener was full or their source had used up its share.
     pub fn refused(&self) -> u64 {
-        self.refused.load(Ordering::Relaxed)
+        self.slots.refused.load(Ordering::Relaxed)
+    }
+
+    /// Returns how many connections had a missing, malformed, slow or untrusted PROXY protocol header.
+    pub fn refused_proxy_headers(&self) -> u64 {
+        self.slots.refused_headers.load(Ordering::Relaxed)
     }
 
     /// Returns how many TLS handshakes failed or timed out.
@@ -277,26 +290,30 @@ pub fn serve(
     limits: ListenerLimits,
     shutdown: CancellationToken,
 ) -> ServeHandle {
-    listen(listener.into(), &tls, app.into(), limits, shutdown, Extras::default())
+    listen(listener.into(), &tls, app.into(), limits, shutdown, None, ClientOptions::default())
 }
 
-/// Like [`serve`], for a node that may be removed from the cluster.
-///
-/// Once `retired` is cancelled, all connections are drained and standard gRPC clients cannot reconnect, so they skip
-/// this node whatever their load-balancing policy. HTTP/1.1 clients and clients that offer [`CONCLAVE_H2`] still get
-/// responses.
-///
-/// If `overflow` is set, its runtime serves a share of the connections.
-pub fn serve_until_retired(
+/// The optional features of a listener for clients.
+#[derive(Debug, Default)]
+pub struct ClientOptions {
+    pub trusted_proxies: TrustedProxies,
+    /// Once this is cancelled, standard gRPC clients cannot connect, so they skip this node whatever their
+    /// load-balancing policy. HTTP/1.1 clients and clients that offer [`CONCLAVE_H2`] still get responses.
+    pub retired: CancellationToken,
+    /// A runtime that serves a share of the connections.
+    pub overflow: Option<Overflow>,
+}
+
+/// Like [`serve`], with options.
+pub fn serve_clients(
     listener: TcpListener,
     tls: &ServerTls,
     app: impl Into<Handler>,
     limits: ListenerLimits,
     shutdown: CancellationToken,
-    retired: CancellationToken,
-    overflow: Option<Overflow>,
+    options: ClientOptions,
 ) -> ServeHandle {
-    listen(listener.into(), tls, app.into(), limits, shutdown, Extras { exchange: None, retired, overflow })
+    listen(listener.into(), tls, app.into(), limits, shutdown, None, options)
 }
 
 /// Like [`serve`], for the peer port. Each connection first runs `exchange`, and every request also has the resulting
@@ -309,22 +326,7 @@ pub fn serve_peers(
     limits: ListenerLimits,
     shutdown: CancellationToken,
 ) -> ServeHandle {
-    listen(
-        listener.into(),
-        &tls,
-        app.into(),
-        limits,
-        shutdown,
-        Extras { exchange: Some(exchange), ..Extras::default() },
-    )
-}
-
-/// The features that only some listeners use.
-#[derive(Default)]
-struct Extras {
-    exchange: Option<Arc<dyn ServerExchange>>,
-    retired: CancellationToken,
-    overflow: Option<Overflow>,
+    listen(listener.into(), &tls, app.into(), limits, shutdown, Some(exchange), ClientOptions::default())
 }
 
 fn listen(
@@ -333,11 +335,11 @@ fn listen(
     app: Handler,
     limits: ListenerLimits,
     shutdown: CancellationToken,
-    Extras { exchange, retired, overflow }: Extras,
+    exchange: Option<Arc<dyn ServerExchange>>,
+    ClientOptions { trusted_proxies, retired, overflow }: ClientOptions,
 ) -> ServeHandle {
     let stats = Arc::new(ListenerStats {
-        slots: limits.pool(limits.connections),
-        refused: AtomicU64::new(0),
+        slots: Slots::new(&limits, trusted_proxies),
         failed_handshakes: AtomicU64::new(0),
         refused_certificates: AtomicU64::new(0),
         clients: SeenClients::default(),
@@ -419,18 +421,15 @@ async fn accept(mut socket: ListenSocket, listener: Arc<Listener>) {
             accepted = socket.accept() => accepted,
         };
         match accepted {
-            Ok((stream, peer_addr)) => match listener.stats.slots.try_acquire(peer_addr.ip().into(), 1) {
-                Ok(slot) => {
-                    let connection = Box::pin(listener.clone().connection(stream, peer_addr, slot));
+            Ok((stream, peer_addr)) => {
+                if let Some(slot) = listener.stats.slots.acquire(peer_addr) {
+                    let connection = Box::pin(listener.clone().connection(stream, slot));
                     match &listener.overflow {
                         Some(overflow) => connections.spawn(overflow.clone().run(connection)),
                         None => connections.spawn(tasks::on_this_host(connection)),
                     };
                 }
-                Err(_) => {
-                    listener.stats.refused.fetch_add(1, Ordering::Relaxed);
-                }
-            },
+            }
             Err(error) if is_connection_error(&error) => tracing::debug!(%error, "connection lost during accept"),
             Err(error) => {
                 tracing::warn!(%error, "accept failed");
@@ -467,15 +466,18 @@ fn log_panic(ended: Result<(), JoinError>) {
 }
 
 impl Listener {
-    async fn connection(self: Arc<Self>, stream: Socket, peer_addr: SocketAddr, _slot: Permit<Source>) {
-        let (retired, trust) = (self.retired.is_cancelled(), self.acceptor.trust());
-        let handshake = timeout(self.limits.handshake_timeout, self.handshake(stream, peer_addr, retired));
+    async fn connection(self: Arc<Self>, mut stream: Socket, slot: Slot) {
+        let charged = self.stats.slots.charge_to_client(slot, stream.as_tcp());
+        let Some(slot) = self.shutdown.run_until_cancelled(charged).await.flatten() else { return };
+        let peer_addr = slot.peer_addr;
+        let trust = self.acceptor.trust();
+        let handshake = timeout(self.limits.handshake_timeout, self.handshake(stream, peer_addr));
         let handshake = tokio::select! {
             () = self.shutdown.cancelled() => return,
             handshake = handshake => handshake,
         };
         match handshake.map_err(HandshakeError::from).flatten() {
-            Ok(Accepted::Http(greeted)) => self.serve_requests(*greeted, retired, trust).await,
+            Ok(Accepted::Http(greeted)) => self.serve_requests(*greeted, trust).await,
             Ok(Accepted::Joining(mut stream)) => {
                 if let Some(handler) = self.join_handler()
                     && let Err(error) = Box::pin(join::serve(&mut stream, peer_addr, handler)).await
@@ -494,14 +496,13 @@ impl Listener {
         self.exchange.as_ref()?.join_handler()
     }
 
-    async fn handshake(
-        &self,
-        mut stream: Socket,
-        peer_addr: SocketAddr,
-        retired: bool,
-    ) -> Result<Accepted, HandshakeError> {
+    async fn handshake(&self, mut stream: Socket, peer_addr: SocketAddr) -> Result<Accepted, HandshakeError> {
         if let Some(tcp) = stream.as_tcp() {
             tcp.set_nodelay(true)?;
+            if self.port == Port::Client && proxy_protocol::starts_with_header(tcp).await? {
+                self.stats.slots.record_bad_header(peer_addr, &HeaderError::Untrusted);
+                return Err(HandshakeError::ProxyHeader);
+            }
             if tls_required::reject(tcp).await? {
                 lingering_close(stream).await;
                 return Err(HandshakeError::PlainHttp);
@@ -509,7 +510,7 @@ impl Listener {
         }
         let mut stream = match self.join_handler() {
             Some(_) => Box::pin(self.acceptor.accept_peer_or_joining(stream)).await?,
-            None => self.acceptor.accept(stream, retired).await?,
+            None => self.acceptor.accept(stream, self.retired.is_cancelled()).await?,
         };
         if stream.get_ref().1.alpn_protocol() == Some(JOIN) {
             return Ok(Accepted::Joining(Box::new(stream)));
@@ -581,16 +582,7 @@ impl Listener {
         }
     }
 
-    /// Resolves when the node is retired. Never resolves if the node was already retired when the connection was
-    /// accepted.
-    async fn wait_for_retirement(&self, retired: bool) {
-        if retired {
-            std::future::pending::<()>().await;
-        }
-        self.retired.cancelled().await;
-    }
-
-    async fn serve_requests(&self, greeted: Established, retired: bool, trust: ClientTrust) {
+    async fn serve_requests(&self, greeted: Established, trust: ClientTrust) {
         let Established { stream, info, authentication, refused, chain } = greeted;
         let (peer_addr, leaving) = (info.peer_addr, info.leaving.clone());
         let requested = Arc::new(AtomicBool::new(false));
@@ -633,21 +625,27 @@ impl Listener {
                 () = silent => CloseMode::Drain,
                 () = self.proof_expired(authentication) => CloseMode::Drain,
                 () = trust.distrusted(&chain) => CloseMode::Drain,
-                () = self.wait_for_retirement(retired) => CloseMode::Drain,
                 () = unsent.stalled(self.limits.send_timeout) => CloseMode::Abort,
             }
         };
         // `FuturesUnordered` polls these futures only when one of them is woken, not on every request.
         let mut end = FuturesUnordered::from_iter([end]);
+        let mut shed = FuturesUnordered::from_iter([leaving.clone().draining()]);
 
         let is_http_2 = matches!(stream.get_ref().1.alpn_protocol(), Some(H2 | CONCLAVE_H2));
         let (stream, back) = ReturnOnDrop::new(MovableStream::new(stream, self.runtime));
         let stream = CoalescingStream::new(stream, is_http_2);
         let ended = {
             let mut connection = pin!(self.http.serve_connection(TokioIo::new(stream), service));
-            let ended = tokio::select! {
-                ended = connection.as_mut() => Ok(ended),
-                Some(end) = end.next() => Err(end),
+            let ended = loop {
+                tokio::select! {
+                    // GOAWAY must precede the response that caused it, so that the retry uses a new connection.
+                    biased;
+                    // No drain timeout applies, because the connection may also carry a long call such as a backup.
+                    Some(()) = shed.next() => connection.as_mut().graceful_shutdown(),
+                    Some(end) = end.next() => break Err(end),
+                    ended = connection.as_mut() => break Ok(ended),
+                }
             };
             match ended {
                 Ok(ended) => Ok(ended),
@@ -683,6 +681,8 @@ enum HandshakeError {
     Anonymous,
     #[error("plaintext HTTP on a TLS port")]
     PlainHttp,
+    #[error("unexpected PROXY protocol header")]
+    ProxyHeader,
     #[error("timed out")]
     Timeout(#[from] tokio::time::error::Elapsed),
     #[error(transparent)]

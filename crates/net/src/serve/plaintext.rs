@@ -1,7 +1,7 @@
 //! HTTP without TLS, for a console on the loopback interface.
 
 use std::convert::Infallible;
-use std::net::SocketAddr;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use axum::body::Body;
@@ -15,18 +15,20 @@ use tokio::time::sleep;
 
 use super::{ACCEPT_RETRY_DELAY, ConnectionInfo, DrainSignal, ListenerLimits, is_connection_error};
 use crate::serve::handler::Handler;
+use crate::serve::proxy_protocol::TrustedProxies;
+use crate::serve::slots::{Slot, Slots};
 
 /// Serves `app` without TLS until the future is dropped.
 ///
 /// Every request has a [`ConnectionInfo`] extension. The limits on connections, headers and idle time apply; those on
 /// unsent responses do not.
-pub async fn serve_plaintext(listener: TcpListener, app: Handler, limits: ListenerLimits) {
-    let slots = limits.pool(limits.connections);
+pub async fn serve_plaintext(listener: TcpListener, app: Handler, limits: ListenerLimits, proxies: TrustedProxies) {
+    let slots = Arc::new(Slots::new(&limits, proxies));
     loop {
         match listener.accept().await {
             Ok((stream, peer_addr)) => {
-                if let Ok(slot) = slots.try_acquire(peer_addr.ip().into(), 1) {
-                    tasks::spawn(connection(stream, peer_addr, app.clone(), limits).map(move |()| drop(slot)));
+                if let Some(slot) = slots.acquire(peer_addr) {
+                    tasks::spawn(connection(stream, slot, slots.clone(), app.clone(), limits));
                 }
             }
             Err(error) if is_connection_error(&error) => tracing::debug!(%error, "connection lost during accept"),
@@ -38,7 +40,9 @@ pub async fn serve_plaintext(listener: TcpListener, app: Handler, limits: Listen
     }
 }
 
-async fn connection(stream: TcpStream, peer_addr: SocketAddr, app: Handler, limits: ListenerLimits) {
+async fn connection(mut stream: TcpStream, slot: Slot, slots: Arc<Slots>, app: Handler, limits: ListenerLimits) {
+    let Some(slot) = slots.charge_to_client(slot, Some(&mut stream)).await else { return };
+    let peer_addr = slot.peer_addr;
     let leaving = DrainSignal::default();
     let info = ConnectionInfo { peer_addr, peer_identity: None, client_identity: None, leaf: None, tls: None, leaving };
     let has_request = AtomicBool::new(false);

@@ -16,7 +16,9 @@ use tokio_util::sync::CancellationToken;
 use tower::ServiceExt;
 use types::NodeId;
 
-use crate::support::{EVENT_TIMEOUT, Pki, call, causes, dial, eventually, http1, send, send_once, start, who};
+use crate::support::{
+    EVENT_TIMEOUT, Pki, call, call_method, causes, dial, eventually, http1, send, send_once, start, who,
+};
 
 #[tokio::test]
 async fn retired_node_refuses_standard_grpc_clients() {
@@ -31,6 +33,9 @@ async fn retired_node_refuses_standard_grpc_clients() {
         assert_eq!(call(channel.clone()).await.unwrap(), "nobody");
     }
     server.retired.cancel();
+    for channel in [&others, &own] {
+        call_method(channel.clone(), "Drain").await.unwrap();
+    }
     let leave = async { while call(others.clone()).await.is_ok() {} };
     timeout(EVENT_TIMEOUT, leave).await.expect("the connection stays open");
     let rejected = call(others).await.unwrap_err();
@@ -41,6 +46,24 @@ async fn retired_node_refuses_standard_grpc_clients() {
         assert_eq!(call(own.clone()).await.unwrap(), "nobody");
     }
     assert_eq!(send_once(server.address, &ours).await.unwrap(), "nobody");
+}
+
+#[tokio::test]
+async fn shed_connection_completes_its_other_calls() {
+    let pki = Pki::new();
+    let limits = ListenerLimits { drain_timeout: Duration::ZERO, ..ListenerLimits::client() };
+    let server = start(pki.client_port(), limits).await;
+    let channel = connect::client_channel(&server.address.to_string(), dial(&pki.clients, None)).unwrap();
+    let long_call = tokio::spawn(call_method(channel.clone(), "Wait"));
+    timeout(EVENT_TIMEOUT, server.entered.notified()).await.unwrap();
+    call_method(channel.clone(), "Drain").await.unwrap();
+    // tonic notices the GOAWAY only when it fails to send a call.
+    let _unsent = call(channel.clone()).await;
+    call(channel.clone()).await.unwrap();
+    assert_eq!(server.handle.stats().connections(), 2);
+    server.release.notify_one();
+    assert_eq!(long_call.await.unwrap().unwrap(), "done");
+    eventually(|| server.handle.stats().connections() == 1).await;
 }
 
 #[tokio::test]

@@ -6,4 +6,5 @@ mod lifecycle;
 mod limits;
 mod overflow;
 mod peer_exchange;
+mod proxies;
 mod support;

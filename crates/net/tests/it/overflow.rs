@@ -5,13 +5,11 @@ use std::sync::Arc;
 use http::Request;
 use http_body_util::{BodyExt, Empty};
 use net::connect;
-use net::{ListenerLimits, Overflow};
+use net::{ClientOptions, ListenerLimits, Overflow};
 use rustls::ClientConfig;
 use tokio::time::timeout;
 
-use crate::support::{
-    EVENT_TIMEOUT, LARGE_BYTES, Pki, Server, call_method, dial, eventually, http1, send, start_with_overflow,
-};
+use crate::support::{EVENT_TIMEOUT, LARGE_BYTES, Pki, Server, call_method, dial, eventually, http1, send, start_with};
 
 /// Runs `test` against a client port whose overflow runtime has a thread named `overflow`.
 fn with_overflow(test: impl AsyncFnOnce(Server, Arc<ClientConfig>, Overflow)) {
@@ -19,7 +17,8 @@ fn with_overflow(test: impl AsyncFnOnce(Server, Arc<ClientConfig>, Overflow)) {
     let pool = Builder::new_multi_thread().worker_threads(1).thread_name("overflow").enable_all().build().unwrap();
     let (pki, overflow) = (Pki::new(), Overflow::new(pool.handle().clone()));
     Builder::new_current_thread().enable_all().build().unwrap().block_on(Box::pin(async {
-        let server = start_with_overflow(pki.client_port(), ListenerLimits::client(), Some(overflow.clone())).await;
+        let options = ClientOptions { overflow: Some(overflow.clone()), ..ClientOptions::default() };
+        let server = start_with(pki.client_port(), ListenerLimits::client(), options).await;
         test(server, dial(&pki.clients, None), overflow).await;
     }));
 }

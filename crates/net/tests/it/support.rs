@@ -15,7 +15,7 @@ use net::connect;
 use net::identity::PeerIdentity;
 use net::pki::{CertificateAndKey, CertificateAuthority};
 use net::tls::{PeerDialer, ServerTls};
-use net::{ConnectionInfo, ListenerLimits, Overflow, ServeHandle, serve_until_retired, tls};
+use net::{ClientOptions, ConnectionInfo, ListenerLimits, ServeHandle, serve_clients, tls};
 use rustls::ClientConfig;
 use rustls::pki_types::ServerName;
 use tokio::net::{TcpListener, TcpStream};
@@ -96,10 +96,10 @@ pub(crate) struct Server {
 }
 
 pub(crate) async fn start(tls: ServerTls, limits: ListenerLimits) -> Server {
-    start_with_overflow(tls, limits, None).await
+    start_with(tls, limits, ClientOptions::default()).await
 }
 
-pub(crate) async fn start_with_overflow(tls: ServerTls, limits: ListenerLimits, overflow: Option<Overflow>) -> Server {
+pub(crate) async fn start_with(tls: ServerTls, limits: ListenerLimits, options: ClientOptions) -> Server {
     let (entered, release) = (Arc::new(Notify::new()), Arc::new(Notify::new()));
     let wait = {
         let (entered, release) = (entered.clone(), release.clone());
@@ -122,12 +122,19 @@ pub(crate) async fn start_with_overflow(tls: ServerTls, limits: ListenerLimits, 
         )
         .route("/thread", get(thread_name))
         .route("/conclave.test.v1.Echo/Thread", post(thread_name))
+        .route("/address", get(async |info: Extension<ConnectionInfo>| info.peer_addr.ip().to_string()))
+        .route(
+            "/conclave.test.v1.Echo/Drain",
+            post(async |info: Extension<ConnectionInfo>| info.leaving.start_draining()),
+        )
+        .route("/conclave.test.v1.Echo/Wait", post(wait.clone()))
         .route("/large", get(|| async { vec![b'x'; LARGE_BYTES] }))
         .route("/wait", get(wait));
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
-    let [shutdown, retired] = [(), ()].map(|()| CancellationToken::new());
-    let handle = serve_until_retired(listener, &tls, app, limits, shutdown.clone(), retired.clone(), overflow);
+    let shutdown = CancellationToken::new();
+    let retired = options.retired.clone();
+    let handle = serve_clients(listener, &tls, app, limits, shutdown.clone(), options);
     Server { address, handle, shutdown, retired, entered, release }
 }
 
