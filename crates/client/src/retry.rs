@@ -44,7 +44,7 @@ impl AttemptOutcome {
             Some(ErrorCode::Throttling) => return Self::Throttled,
             Some(ErrorCode::OutcomeUnknown) => return Self::Indeterminate { passing: true },
             Some(_) => return Self::Refused,
-            None if sources(status).any(|error| error.is::<ConnectError>()) => return Self::NotApplied,
+            None if sources(status).any(is_unsent) => return Self::NotApplied,
             None => {}
         }
         match status.code() {
@@ -125,6 +125,16 @@ impl Why {
             (None, None) => Self::Answer(Refusal::from_status(status)),
         }
     }
+}
+
+/// Returns whether a transport error proves that the node did not process the request: there was no connection, or the
+/// node had asked the client to leave it.
+fn is_unsent(error: &(dyn std::error::Error + 'static)) -> bool {
+    let follows_goaway =
+        |error: &h2::Error| error.is_go_away() && error.is_remote() && error.reason() == Some(h2::Reason::NO_ERROR);
+    error.is::<ConnectError>()
+        || error.downcast_ref().is_some_and(hyper::Error::is_canceled)
+        || error.downcast_ref().is_some_and(follows_goaway)
 }
 
 fn sources(status: &Status) -> impl Iterator<Item = &(dyn std::error::Error + 'static)> {
