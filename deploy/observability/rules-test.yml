@@ -155,6 +155,17 @@ tests:
       - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
         eval_time: 30m
         exp_samples: [{labels: '{alertname="ConclaveStorageQuotaAlmostFull",instance="bad"}', value: 1}]
+  - name: ConclaveNodeAlmostFull
+    interval: 1m
+    input_series:
+      - {series: 'conclave_capacity_used{resource="watches",instance="bad"}', values: 810x30}
+      - {series: 'conclave_capacity_used{resource="watches",instance="good"}', values: 790x30}
+      - {series: 'conclave_capacity_limit{resource="watches",instance="bad"}', values: 1000x30}
+      - {series: 'conclave_capacity_limit{resource="watches",instance="good"}', values: 1000x30}
+    promql_expr_test:
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 30m
+        exp_samples: [{labels: '{alertname="ConclaveNodeAlmostFull",instance="bad"}', value: 1}]
   - name: ConclaveClocksDiffer
     interval: 1m
     input_series:

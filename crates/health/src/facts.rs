@@ -129,6 +129,18 @@ pub struct ClockOffset {
     pub error_ms: u64,
 }
 
+/// The usage of a resource, measured against whichever of its limits is nearest.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CapacityFacts {
+    pub resource: String,
+    pub used: u64,
+    pub limit: u64,
+}
+
+impl CapacityFacts {
+    pub const CONNECTIONS: &'static str = "connections";
+}
+
 /// What a node has measured about itself.
 ///
 /// Peers exchange this as JSON and ignore unknown fields. Never rename a field, and make new ones optional.
@@ -190,6 +202,9 @@ pub struct NodeReport {
     pub panicked_tasks: Vec<String>,
     /// The memory that the node may use.
     pub memory_bytes: Option<u64>,
+    /// The usage of the limits on connections and watches. Empty if it is unknown.
+    #[serde(default)]
+    pub capacity: Vec<CapacityFacts>,
 }
 
 impl NodeReport {

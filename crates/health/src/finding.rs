@@ -49,6 +49,7 @@ checks! {
     Repair = "repair",
     Clock = "clock",
     StoredBytes = "stored-bytes",
+    Capacity = "capacity",
     KeyMemory = "key-memory",
     BarrierKey = "barrier-key",
     Certificate = "certificate",

@@ -19,9 +19,9 @@ mod format;
 
 pub use crate::checks::{client_certificate, client_clock, endpoints, evaluate, explain_seal, has_quorum};
 pub use crate::facts::{
-    AlarmFacts, AuditFacts, AuditForecast, BackupFacts, Certificate, CertificateKind, ClientCertificate, ClockOffset,
-    ClusterFacts, DestinationFault, Disk, Endpoint, EndpointFailure, HistoryConflict, JoinFacts, JoinStage, Member,
-    NextStart, NodeReport, NodeState, ReductionFacts, RepairFacts, RotationFacts, Running, SealFacts, SettingsFacts,
-    SinkFacts, StorageFacts, Unsealing,
+    AlarmFacts, AuditFacts, AuditForecast, BackupFacts, CapacityFacts, Certificate, CertificateKind, ClientCertificate,
+    ClockOffset, ClusterFacts, DestinationFault, Disk, Endpoint, EndpointFailure, HistoryConflict, JoinFacts,
+    JoinStage, Member, NextStart, NodeReport, NodeState, ReductionFacts, RepairFacts, RotationFacts, Running,
+    SealFacts, SettingsFacts, SinkFacts, StorageFacts, Unsealing,
 };
 pub use crate::finding::{Check, Finding, Severity, sort};

@@ -96,7 +96,7 @@ pub use pipeline::request_id::new_request_id;
 pub use pipeline::throttle::{Rate, ServiceLimits};
 pub use rotation::RotationSettings;
 pub use rotation::runtime::RotationCounts;
-pub use secrets::watch::WatchStream;
+pub use secrets::watch::{WatchStream, WatchUsage};
 pub use service::{Clock, Service};
 #[cfg(any(test, fuzzing))]
 pub use sts::fuzz;

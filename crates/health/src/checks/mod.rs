@@ -6,6 +6,7 @@ mod audit_retention;
 mod availability;
 mod background_tasks;
 mod backups;
+mod capacity;
 mod certificates;
 mod durability;
 pub mod endpoints;
@@ -62,6 +63,7 @@ const CHECKS: &[fn(&ClusterFacts) -> Vec<Finding>] = &[
     time::log_time,
     stored_bytes::usage,
     stored_bytes::memory,
+    capacity::usage,
     resources::keys,
     certificates::nodes,
     certificates::clients,

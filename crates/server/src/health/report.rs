@@ -18,7 +18,7 @@ use tokio::sync::watch::Receiver;
 use super::Readiness;
 use super::disk::notable_delay;
 use crate::clock::NodeClock;
-use crate::metrics::{MetricSources, Metrics};
+use crate::metrics::{MetricSources, Metrics, capacity};
 
 const SAMPLE_INTERVAL: Duration = Duration::from_secs(2);
 /// A disk measurement older than this counts as unknown.
@@ -166,6 +166,7 @@ fn sample(sources: &MetricSources, history: &mut History) -> NodeReport {
             contradicted: sources.trail.contradicted_chains().into_iter().map(|id| id.0).collect(),
         },
         sinks: sinks.collect(),
+        capacity: capacity::measure(sources),
         ..NodeReport::default()
     }
 }

@@ -48,6 +48,7 @@ impl MetricSources {
         raft(&sheet, replica);
         peers(&sheet, replica);
         super::stored_bytes::export(&sheet, replica);
+        super::capacity::export(&sheet, self);
         disk(&sheet, &self.data_dir);
         rotations(&sheet, self.service.rotation_counts());
         let created = self.keyring_editor.terms(state.keyring().map(Arc::as_ref)).ok().and_then(|terms| terms.created);
@@ -129,6 +130,8 @@ fn clients(sheet: &MetricSet, stats: &ListenerStats) {
     sheet.gauge("client_connections", "Number of open client connections.", stats.connections() as f64);
     let help = "Client connections rejected because of the connection limit.";
     sheet.counter("client_connections_refused_total", help, stats.refused());
+    let help = "Client connections rejected because of a missing, malformed, slow or untrusted PROXY protocol header.";
+    sheet.counter("client_proxy_headers_refused_total", help, stats.refused_proxy_headers());
     let help = "Client connections rejected because the certificate had expired or contained no identity.";
     sheet.counter("client_certificates_refused_total", help, stats.refused_certificates());
 }

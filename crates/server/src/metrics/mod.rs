@@ -4,6 +4,7 @@
 //! port if one is configured. They require no authentication, so they never name a secret, account or caller, and are
 //! rendered at most once per second. The manual lists all metrics, and a test compares that list with a running node.
 
+pub(crate) mod capacity;
 mod collectors;
 mod exposition;
 pub(crate) mod health;

@@ -87,6 +87,12 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: The cluster or an account has used 80% of its quota on stored bytes. Writes fail at the quota.
+      - alert: ConclaveNodeAlmostFull
+        expr: conclave_capacity_used >= 0.8 * conclave_capacity_limit
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The node has reached 80% of a limit on connections or watches. It refuses clients at the limit.
       - alert: ConclaveClocksDiffer
         expr: abs(conclave_peer_clock_offset_seconds) > 1
         for: 10m

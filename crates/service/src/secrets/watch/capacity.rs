@@ -3,7 +3,7 @@
 //! Watching a secret by name requires no permission, so any principal can open a watch. Each account is therefore
 //! limited to a share of every pool, and each principal to a smaller share of the memory.
 
-use tasks::{FairPool, Permit, PoolLimits};
+use tasks::{FairPool, Permit, PoolLimits, PoolUsage};
 use types::{AccountId, ApiError, ErrorCode, Principal, limits};
 
 /// Memory limit for the names, prefixes and marks of all watches on a node.
@@ -21,6 +21,17 @@ const TOO_MANY_SECRETS: &str = "This account's watches have reached the node's l
 
 /// The owner of a share; `None` is the cluster itself.
 type Account = Option<AccountId>;
+
+/// How close a node is to refusing watches. Each resource is measured against its nearest limit: the node's, an
+/// account's or a principal's.
+#[derive(Clone, Copy, Debug)]
+pub struct WatchUsage {
+    /// The number of watches on the node.
+    pub open: usize,
+    pub slots: PoolUsage,
+    pub bytes: PoolUsage,
+    pub secrets: PoolUsage,
+}
 
 /// The pools of one node.
 pub(super) struct Capacity {
@@ -74,6 +85,17 @@ impl Capacity {
         Ok((reservation, self.bytes.try_acquire(account, 0).map_err(no_memory)?))
     }
 
+    /// `most_per_principal` is the largest number of watches that one principal has.
+    pub(super) fn usage(&self, most_per_principal: usize) -> WatchUsage {
+        let slots = self.slots.usage();
+        WatchUsage {
+            open: slots.used,
+            slots: fuller(PoolUsage { used: most_per_principal, limit: limits::WATCHES_PER_PRINCIPAL }, slots),
+            bytes: fuller(self.bytes_by_principal.usage(), self.bytes.usage()),
+            secrets: self.secrets.usage(),
+        }
+    }
+
     #[cfg(test)]
     pub(super) fn is_unused(&self) -> bool {
         self.slots.in_use() + self.bytes.in_use() + self.bytes_by_principal.in_use() + self.secrets.in_use() == 0
@@ -99,4 +121,8 @@ impl Reservation {
         self.secret_count += more;
         Ok(())
     }
+}
+
+fn fuller(first: PoolUsage, second: PoolUsage) -> PoolUsage {
+    if first.used.saturating_mul(second.limit) >= second.used.saturating_mul(first.limit) { first } else { second }
 }

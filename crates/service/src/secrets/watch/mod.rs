@@ -56,6 +56,7 @@ use crate::pipeline::replicated::Replicated;
 use crate::pipeline::{Call, DynRead, DynUseCase, Pipeline, RequestContext};
 use crate::service::Service;
 
+pub use capacity::WatchUsage;
 pub(crate) use registry::{Watchers, quota_key};
 
 /// Minimum interval between a watcher's checks of its marks. Changes within an interval are coalesced.
@@ -78,6 +79,10 @@ impl Service {
     /// ServiceUnavailable without a quorum. ServiceUnavailable or Throttling if there are too many watches.
     pub async fn watch(&self, caller: Caller, input: WatchSecretsInput) -> Result<WatchStream, ApiError> {
         Ok(Watch::begin(self.pipeline.clone(), caller, input).await?.into_stream())
+    }
+
+    pub fn watch_usage(&self) -> WatchUsage {
+        self.pipeline.extension::<Arc<Watchers>>().usage()
     }
 }
 

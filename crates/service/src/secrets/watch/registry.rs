@@ -16,7 +16,7 @@ use state::{Secret, SecretUid, State};
 use tokio::sync::Notify;
 use types::{ApiError, ErrorCode, Namespace, Principal, SecretName, limits};
 
-use super::capacity::{Capacity, MarkBytes, Reservation};
+use super::capacity::{Capacity, MarkBytes, Reservation, WatchUsage};
 
 const PRINCIPAL_LIMIT_REACHED: &str = "The caller has reached the per-principal limit of watches on this node. Close \
                                        unused watches, or try another node.";
@@ -148,6 +148,11 @@ impl Watchers {
         }
         drop(inner);
         Ok((WatcherRegistration { watchers: self.clone(), number, topics, share, reservation, wake }, is_first))
+    }
+
+    pub(super) fn usage(&self) -> WatchUsage {
+        let inner = self.lock();
+        inner.capacity.usage(inner.shares.values().copied().max().unwrap_or(0))
     }
 
     /// Returns the state that the marks refer to.

@@ -3,7 +3,9 @@ use state::Versions;
 use types::{Region, SecretArn, Timestamp, VersionId};
 
 use super::*;
+use crate::secrets::messages::WatchSecretsInput;
 use crate::secrets::watch::capacity::WATCH_BYTES;
+use crate::secrets::watch::request::WatchRequest;
 
 fn home() -> Namespace {
     Namespace { account: "123456789012".parse().unwrap(), region: Region::parse("us-east-1").unwrap() }
@@ -139,6 +141,35 @@ fn open(watchers: &Arc<Watchers>, principal: &Principal, bytes: usize) -> Result
 
 fn fill(watchers: &Arc<Watchers>, principal: &Principal, bytes: usize) -> Vec<WatcherRegistration> {
     std::iter::from_fn(|| open(watchers, principal, bytes).ok()).collect()
+}
+
+#[test]
+fn usage_follows_the_nearest_limit() {
+    let watchers = Arc::<Watchers>::default();
+    let small = fill(&watchers, &user(1, b'A'), 0);
+    let slots = watchers.usage().slots;
+    assert_eq!((slots.used, slots.limit), (small.len(), small.len()));
+    drop(small);
+    let _large = fill(&watchers, &user(1, b'A'), 1 << 20);
+    let bytes = watchers.usage().bytes;
+    assert_eq!(bytes.used, bytes.limit);
+}
+
+#[test]
+fn one_node_holds_a_fleet_without_a_warning() {
+    let input = WatchSecretsInput {
+        secret_ids: (0..10).map(|number| format!("{number:0100}")).collect(),
+        ..WatchSecretsInput::default()
+    };
+    let header_bytes = 256;
+    let bytes = WatchRequest::parse(input, &home()).unwrap().bytes() + header_bytes;
+    let watchers = Arc::<Watchers>::default();
+    let mut fleet: Vec<_> = (0..5_000).map(|_| open(&watchers, &user(1, b'A'), bytes).unwrap()).collect();
+    fleet.iter_mut().for_each(|watch| watch.reservation.track(10).unwrap());
+    let usage = watchers.usage();
+    for pool in [usage.slots, usage.bytes, usage.secrets] {
+        assert!(pool.used * 100 < pool.limit * 80, "{usage:?}");
+    }
 }
 
 #[test]
