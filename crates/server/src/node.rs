@@ -18,8 +18,8 @@ use std::time::{Duration, SystemTime};
 use anyhow::Context;
 use consensus::{KnownPeers, PeerTrust, Replica, ReplicaConfig, Timeouts};
 use key_service::Barrier;
-use net::Overflow;
 use net::tls::PeerDialer;
+use net::{ClientOptions, Overflow};
 use service::{RequestMetrics, Service};
 use tasks::Supervisor;
 use tokio::sync::Mutex;
@@ -36,7 +36,8 @@ use crate::listeners::console::ConsolePort;
 use crate::listeners::non_member::Unjoined;
 use crate::listeners::peer::PeerExchange;
 use crate::listeners::{
-    CLIENT_PORT, PEER_PORT, Port, bind, client, client_limits, serve_peers_on, stop_serving, unavailable,
+    CLIENT_PORT, PEER_PORT, Port, bind, client, client_limits, client_options, serve_peers_on, stop_serving,
+    unavailable,
 };
 use crate::logging::{RAFT_IS_STOPPED, filter, log_to_stderr};
 use crate::metrics::{self, MetricSources, Metrics, MetricsPort};
@@ -326,14 +327,13 @@ async fn serve(
     let peers = serve_peers_on(peer_listener, tls.peer, peer_app, exchange, &stop_peers, &critical);
     let retired = CancellationToken::new();
     critical.spawn("retirement", unavailable::retire(replica.clone(), retired.clone()));
-    let clients = net::serve_until_retired(
+    let clients = net::serve_clients(
         client_port.into_listener().context(CLIENT_PORT)?,
         &tls.client,
         client::app(&service, readiness, &stopping, &metrics, &unjoined),
         client_limits(),
         stop_clients.clone(),
-        retired,
-        overflow,
+        ClientOptions { retired, overflow, ..client_options(&config) },
     )
     .supervised(&critical, "client listener");
     metrics.sources.clients.get_or_init(|| clients.stats().clone());

@@ -38,6 +38,11 @@ pub fn classify_failure(status: &Status) -> WriteFailure {
     }
 }
 
+/// Returns whether a node cannot serve. After such a refusal it closes the connection, which can fail the next call too.
+pub fn is_unavailable(status: &Status) -> bool {
+    status.code() == Code::Unavailable || std::error::Error::source(status).is_some()
+}
+
 /// Returns whether the server itself reported an unknown outcome.
 pub fn is_reported_unknown(status: &Status) -> bool {
     as_rejection(status).is_some_and(|rejection| rejection.status == Code::Unknown)

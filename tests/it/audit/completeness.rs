@@ -67,7 +67,7 @@ async fn each_event(
             SearchEventsRequest { lookup_attributes, max_results: Some(1_000), next_token, ..Default::default() };
         // A search is rejected during an election, for example if the node that was just killed had become the leader.
         let search = async || match client.search_events(request.clone()).await {
-            Err(status) if status.code() == Code::Unavailable => Ok(None),
+            Err(status) if testkit::outcome::is_unavailable(&status) => Ok(None),
             response => Ok(Some(response?.into_inner())),
         };
         let page = until_async("a page of events", WAIT_TIMEOUT, search).await?;

@@ -8,11 +8,11 @@ use anyhow::{Context, Result};
 use proto::cluster::v1::CheckpointRequest;
 use proto::cluster::v1::node_checkpoint::Result as Checkpointed;
 use proto::secrets::v1::secrets_client::SecretsClient;
-use testkit::outcome::is_reported_unknown;
+use testkit::outcome::{is_reported_unknown, is_unavailable};
 use testkit::{Cluster, WAIT_TIMEOUT, requests};
 use tokio::task::JoinSet;
+use tonic::Status;
 use tonic::transport::Channel;
-use tonic::{Code, Status};
 use uuid::Uuid;
 
 pub(crate) const VALUE_BYTES: usize = 60 << 10;
@@ -58,7 +58,7 @@ async fn create(node: &mut SecretsClient<Channel>, value: &str) -> Result<()> {
 }
 
 fn is_transient(status: &Status) -> bool {
-    status.code() == Code::Unavailable || is_reported_unknown(status)
+    is_unavailable(status) || is_reported_unknown(status)
 }
 
 /// Requests a checkpoint on all running nodes and returns the IDs of those that took one.

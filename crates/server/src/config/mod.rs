@@ -20,7 +20,7 @@ use audit::{RetentionLimits, TrailOptions};
 use consensus::{DataDirError, Member, is_incomplete_dir};
 use key_service::TermBounds;
 use key_service::pkcs11::Token;
-use net::pki;
+use net::{TrustedProxies, pki};
 use rotators::ChildCommand as RotatorHelper;
 use serde::{Deserialize, Deserializer, Serialize, de};
 use service::{Destinations, Rate, RelaxedReads, RotationSettings, ServiceLimits};
@@ -156,6 +156,9 @@ pub(crate) struct Client {
     pub(crate) key: PathBuf,
     /// The CA that verifies client certificates.
     pub(crate) client_ca: PathBuf,
+    /// The load balancers that send a PROXY protocol header, to this port and to the console's.
+    #[serde(default, deserialize_with = "trusted_proxies")]
+    pub(crate) trusted_proxies: TrustedProxies,
 }
 
 impl Client {
@@ -816,6 +819,10 @@ fn regions<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<Region>, D:
         return Err(de::Error::custom("at least one region is required"));
     }
     names.iter().map(|name| Region::parse(name).map_err(de::Error::custom)).collect()
+}
+
+fn trusted_proxies<'de, D: Deserializer<'de>>(deserializer: D) -> Result<TrustedProxies, D::Error> {
+    TrustedProxies::parse(&Vec::<String>::deserialize(deserializer)?).map_err(de::Error::custom)
 }
 
 fn dial<'de, D: Deserializer<'de>>(deserializer: D) -> Result<BTreeMap<NodeId, String>, D::Error> {

@@ -18,6 +18,17 @@ fn example_parses() {
 }
 
 #[test]
+fn trusted_proxies_are_validated_and_inherited() {
+    let with = |value| parse(EXAMPLE, &[("CONCLAVE_CLIENT_TRUSTED_PROXIES", value)]);
+    let proxies = with(r#"["fd00::/64", "10.0.0.9"]"#).unwrap().client.trusted_proxies;
+    assert_eq!(proxies.to_strings(), ["10.0.0.9/32", "fd00::/64"]);
+    let error = format!("{:#}", with(r#"["0.0.0.0/0"]"#).unwrap_err());
+    assert!(error.contains("trusted_proxies") && error.contains("list only the load balancers"), "{error}");
+    let former = EXAMPLE.replace("# trusted_proxies", "trusted_proxies");
+    assert_eq!(inherit::InheritedConfig::merge(EXAMPLE, &former).unwrap().kept, ["client.trusted_proxies"]);
+}
+
+#[test]
 fn election_timeouts_scale_with_heartbeat() {
     let timing = |environment: &[(&str, &str)]| {
         let timing = parse(EXAMPLE, environment).unwrap().raft.timing();

@@ -16,6 +16,7 @@ impl Config {
         };
         let mut values = vec![
             ("audit.durable", durable.to_owned()),
+            ("client.trusted_proxies", toml::Value::from(self.client.trusted_proxies.to_strings()).to_string()),
             ("keys.barrier_term_days", keys.barrier_term_days.to_string()),
             ("keys.barrier_term_grace_hours", keys.barrier_term_grace_hours.to_string()),
             ("keys.barrier_term_records", keys.barrier_term_records.to_string()),

@@ -68,6 +68,12 @@ impl Readiness {
         self.known_failure().or_else(|| self.stall().map(Cow::from))
     }
 
+    /// Returns whether clients should move to another node. An election is no reason, because requests wait for its
+    /// result on every node. One that takes too long becomes a loss of quorum.
+    pub(crate) fn has_outage(&self) -> bool {
+        self.known_outage().is_some() || self.stall().is_some()
+    }
+
     /// Returns why the last probe of the read path timed out, if it did.
     fn stall(&self) -> Option<&'static str> {
         *self.stalled.lock()
@@ -75,6 +81,10 @@ impl Readiness {
 
     /// Checks the conditions that the node already tracks.
     fn known_failure(&self) -> Option<Cow<'static, str>> {
+        self.known_outage().or_else(|| (!self.service.ready()).then_some("not ready".into()))
+    }
+
+    fn known_outage(&self) -> Option<Cow<'static, str>> {
         let replica = self.service.replica();
         let reason = if self.stopping.is_cancelled() {
             "stopping"
@@ -89,8 +99,6 @@ impl Readiness {
             "not reached by the leader"
         } else if !replica.has_caught_up() {
             "catching up"
-        } else if !self.service.ready() {
-            "not ready"
         } else {
             return self.trail.ready().err().map(|reason| format!("cannot record requests: {reason}").into());
         };

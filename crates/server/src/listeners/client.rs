@@ -15,11 +15,14 @@ use types::{ApiError, ErrorCode};
 
 use super::non_member::{self, Unjoined};
 use super::probes::{self, Probe};
+use super::shedding::Shedding;
 use super::unavailable::error_response;
 use crate::health::rate_limit::{self, ProbeLimiter};
 use crate::health::{self, Readiness, grpc_service};
 use crate::metrics::{self, Metrics};
 
+/// The path prefix of the gRPC services that administer the cluster.
+pub(super) const CLUSTER_SERVICES: &str = "/conclave.cluster.";
 /// The path prefix of the gRPC service that seals and unseals nodes.
 pub(crate) const SEAL_SERVICE: &str = "/conclave.cluster.v1.Seal/";
 
@@ -36,6 +39,11 @@ pub(crate) fn app(
         let (readiness, unjoined) = (readiness.clone(), unjoined.clone());
         move || unjoined.advice().is_none() && readiness.failure().is_none()
     };
+    let shedding = Shedding::new({
+        let (readiness, unjoined) = (readiness.clone(), unjoined.clone());
+        move || unjoined.advice().is_some() || readiness.has_outage()
+    });
+    service.replica().supervisor().critical().spawn("connection shedding", shedding.clone().move_watches());
     let frontends = api_handler(service, unjoined.clone());
     let handler = move |probe| match probe {
         Probe::Liveness => get(health::live).with_state(service.replica().clone()),
@@ -47,7 +55,10 @@ pub(crate) fn app(
         .layer(from_fn_with_state(Arc::<ProbeLimiter>::default(), rate_limit::throttle))
         .fallback_service(frontends.clone());
     let router = Handler::from(router);
-    Handler::new(move |request| if is_operation(&request) { frontends.handle(request) } else { router.handle(request) })
+    let app = Handler::new(
+        move |request| if is_operation(&request) { frontends.handle(request) } else { router.handle(request) },
+    );
+    shedding.layer(app)
 }
 
 /// Dispatches to the gRPC or AWS API. Rejects requests if the node is not a cluster member.
@@ -73,7 +84,7 @@ fn api_handler(service: &Service, unjoined: Arc<Unjoined>) -> Handler {
 /// operator needs them for the diagnosis.
 fn conflict_advice(replica: &consensus::Replica, request: &Request) -> Option<String> {
     let path = request.uri().path();
-    let may_pass = path.starts_with("/conclave.cluster.") && !path.ends_with("/DescribeHold");
+    let may_pass = path.starts_with(CLUSTER_SERVICES) && !path.ends_with("/DescribeHold");
     replica.history_conflict().filter(|conflict| conflict.must_wait && !may_pass).map(|_| {
         "Another history of this cluster is running after a restore or recovery, so this node refuses requests. See \
          `conclave cluster health`."

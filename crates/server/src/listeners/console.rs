@@ -54,11 +54,12 @@ impl ConsolePort {
             source_share_percent: SOURCE_SHARE_PERCENT,
             ..ListenerLimits::client()
         };
+        let options = super::client_options(config);
         if is_https {
-            let serving = net::serve(listener, browsers.clone(), app, limits, CancellationToken::new());
+            let serving = net::serve_clients(listener, &browsers, app, limits, CancellationToken::new(), options);
             let _until_the_end = serving.supervised(spawner, TASK);
         } else {
-            spawner.spawn(TASK, net::serve_plaintext(listener, app.into(), limits));
+            spawner.spawn(TASK, net::serve_plaintext(listener, app.into(), limits, options.trusted_proxies));
         }
         let certificate = Box::new(move || browsers.certificate().filter(|_| is_https));
         let endpoint = ConsoleEndpoint { url, certificate, session_lifetime: section.times().whole };

@@ -5,6 +5,7 @@ pub(crate) mod console;
 pub(crate) mod non_member;
 pub(crate) mod peer;
 pub(crate) mod probes;
+pub(crate) mod shedding;
 pub(crate) mod unavailable;
 
 use std::net::SocketAddr;
@@ -14,11 +15,12 @@ use anyhow::Context;
 use axum::Router;
 use net::peer_handshake::ServerExchange;
 use net::tls::ServerTls;
-use net::{ListenerLimits, ServeHandle};
+use net::{ClientOptions, ListenerLimits, ServeHandle};
 use tasks::Spawner;
 use tokio::net::{TcpListener, TcpSocket};
 use tokio_util::sync::CancellationToken;
 
+use crate::config::Config;
 use crate::hardening;
 
 pub(crate) const LISTEN_BACKLOG: u32 = 1_024;
@@ -87,6 +89,10 @@ pub(crate) fn serve_peers_on(
 
 pub(crate) fn client_limits() -> ListenerLimits {
     ListenerLimits { connections: hardening::client_connections(), ..ListenerLimits::client() }
+}
+
+pub(crate) fn client_options(config: &Config) -> ClientOptions {
+    ClientOptions { trusted_proxies: config.client.trusted_proxies.clone(), ..ClientOptions::default() }
 }
 
 pub(crate) async fn stop_serving(stop: &CancellationToken, listener: ServeHandle) {

@@ -19,6 +19,7 @@ impl KeyScope {
     /// The [`Self::Uniform`] keys.
     pub const UNIFORM: &'static [&'static str] = &[
         "audit.durable",
+        "client.trusted_proxies",
         "console.idle_minutes",
         "console.session_hours",
         "keys.barrier_term_days",

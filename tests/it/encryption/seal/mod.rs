@@ -157,6 +157,7 @@ async fn sealed_cluster_serves_nothing_until_unsealed() {
             cluster.signed(*id).unwrap().call("GetSecretValue", &json!({ "SecretId": "other" })).await.unwrap();
         assert_eq!(response.status, StatusCode::SERVICE_UNAVAILABLE);
         assert!(response.body.contains("sealed"), "{}", response.body);
+        assert_eq!(response.headers["connection"], "close");
         let request = proto::cluster::v1::StatusRequest {};
         let status = cluster.admin(*id).unwrap().status(request).await.unwrap_err();
         assert_eq!((status.code(), status.message()), (tonic::Code::Unavailable, "The node is sealed."));
@@ -167,6 +168,12 @@ async fn sealed_cluster_serves_nothing_until_unsealed() {
                 "the name was not in memory before sealing, so the test proves nothing"
             );
         }
+    }
+    // Each refusal closes the connection. A write that races with that was never sent, so its outcome is known.
+    let writer = cluster.client_at(1).unwrap();
+    let writes = (0..16).map(|_| writer.create_secret(client::CreateSecret::new("other")));
+    for outcome in futures_util::future::join_all(writes).await {
+        assert!(matches!(outcome, Err(client::Error::Unavailable(_))), "{outcome:?}");
     }
     // A sealed node stays sealed across restarts, even with its keyfile present and peers reachable.
     restart(&cluster, &ids[..1]);

@@ -51,8 +51,9 @@ use super::{keyring, known_peers, root_certificates, term_usage};
 use crate::config::Config;
 use crate::listeners::client::{SEAL_SERVICE, is_grpc};
 use crate::listeners::probes::{self, Probe};
+use crate::listeners::shedding::Shedding;
 use crate::listeners::unavailable::error_response;
-use crate::listeners::{Port, client_limits, serve_peers_on, stop_serving};
+use crate::listeners::{Port, client_limits, client_options, serve_peers_on, stop_serving};
 use crate::signals::Signals;
 use crate::systemd::{self, ServiceState};
 use crate::tls::Tls;
@@ -148,8 +149,10 @@ pub(crate) async fn wait(
     });
     let (stop, stop_peers) = (CancellationToken::new(), CancellationToken::new());
     let limits = ListenerLimits { serves_expired_clients: true, ..client_limits() };
-    let clients = net::serve(ports.0.listener()?, tls.client.clone(), app(&node, &stop, spawner), limits, stop.clone())
-        .supervised(spawner, "client listener");
+    let app = Shedding::new(|| true).layer(app(&node, &stop, spawner).into());
+    let clients =
+        net::serve_clients(ports.0.listener()?, &tls.client, app, limits, stop.clone(), client_options(config))
+            .supervised(spawner, "client listener");
     let data_dir = config.node.data_dir.clone();
     let known = known_peers::read(&data_dir, &config.peer.dial);
     let peer = SealedPeer::new(VERSION, config.cluster.id, config.node.id, known, move || keyring::mark(&data_dir));
