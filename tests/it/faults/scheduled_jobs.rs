@@ -70,6 +70,7 @@ const JOBS: &[(&str, Schedule)] = &[
     ("cluster settings", Undated),
     ("cluster upgrade", Undated),
     ("connection balancing", Undated),
+    ("connection shedding", Undated),
     ("disk monitor", Undated),
     ("election", Undated),
     ("epoch check", Undated),

@@ -8,6 +8,7 @@ mod health;
 mod health_fixes;
 mod interrupted;
 pub(crate) mod join;
+mod load_balancer;
 mod operator_errors;
 mod outbound;
 mod package;

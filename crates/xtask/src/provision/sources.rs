@@ -78,6 +78,21 @@ pub(crate) const RSYSLOG: Source = Unpacked {
     path: "",
 };
 const RSYSLOGD: &str = "usr/sbin/rsyslogd";
+/// HAProxy with its libraries, in the same order.
+pub(crate) const HAPROXY: Source = Unpacked {
+    packages: &[
+        ("liblua5.3-0", HAPROXY_BINARY),
+        ("libopentracing1", HAPROXY_BINARY),
+        ("libopentracing-c-wrapper0", HAPROXY_BINARY),
+        ("haproxy", HAPROXY_BINARY),
+    ],
+    path: "",
+};
+const HAPROXY_BINARY: &str = "usr/sbin/haproxy";
+pub(crate) const NGINX: Source = Unpacked {
+    packages: &[("libnginx-mod-stream", "usr/lib/nginx/modules/ngx_stream_module.so"), ("nginx", "usr/sbin/nginx")],
+    path: "",
+};
 
 /// The headless shell uses half the CPU time of the full browser, which is therefore only a fallback.
 pub(crate) const CHROMIUM: Source = Debian {
