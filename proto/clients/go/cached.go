@@ -21,6 +21,9 @@ type Cached struct {
 	client   *Client
 	name     string
 	maxStale time.Duration
+	// partialARN identifies the secret in the events of the watch.
+	partialARN string
+	group      *watchGroup
 
 	lifetime context.Context
 	cancel   context.CancelFunc
@@ -44,6 +47,8 @@ type Cached struct {
 	confirmed time.Time
 	// watched is true while the watch covers the secret.
 	watched bool
+	// warned is true from the warning that the secret cannot be watched until a watch reports it.
+	warned bool
 	// announced counts the watch's requests for a read, and fetched is its value when the last successful read began.
 	announced, fetched uint64
 	// deniedAt is the value of announced when the watch last reported that the value is unreadable.
@@ -59,7 +64,7 @@ func WithMaxStale(maxStale time.Duration) CacheOption {
 }
 
 // Cached reads a secret as [Client.Get] does, and then follows it until the result or the client is closed. ctx applies
-// only to the first read. Each call opens a watch, so call it once per secret and share the result.
+// only to the first read. Up to 1,000 results share one watch, but each makes its own reads, so call it once per secret.
 func (c *Client) Cached(ctx context.Context, name string, options ...CacheOption) (*Cached, error) {
 	cached := &Cached{
 		client:     c,
@@ -82,8 +87,9 @@ func (c *Client) Cached(ctx context.Context, name string, options ...CacheOption
 	}
 	cached.secret, cached.confirmed = secret, time.Now()
 	cached.lifetime, cached.cancel = context.WithCancel(c.lifetime)
+	cached.partialARN = partialARN(secret.ARN)
+	cached.group = c.watches.add(cached)
 	go cached.keepReading()
-	go (&watch{cached: cached}).run(cached.lifetime)
 	return cached, nil
 }
 
@@ -253,6 +259,7 @@ func (c *Cached) waitUntil(due time.Time) bool {
 
 // release drops the value after c has been closed.
 func (c *Cached) release() {
+	c.group.remove(c)
 	c.mutex.Lock()
 	defer c.mutex.Unlock()
 	c.secret, c.refusal = nil, ErrClosed
@@ -263,7 +270,7 @@ func (c *Cached) release() {
 func (c *Cached) onChanged(arn, versionID string, refused bool) {
 	c.mutex.Lock()
 	defer c.mutex.Unlock()
-	c.watched = true
+	c.watched, c.warned = true, false
 	if !refused && c.secret != nil && c.secret.ARN == arn && c.secret.VersionID == versionID {
 		return
 	}
@@ -277,6 +284,19 @@ func (c *Cached) onChanged(arn, versionID string, refused bool) {
 		c.secret, c.refusal = nil, &Error{Code: "AccessDeniedException", Message: message, status: codes.PermissionDenied}
 	}
 	notify(c.wake)
+}
+
+// onSynced handles the end of the watch's full state, which may have lacked the secret.
+func (c *Cached) onSynced() {
+	c.mutex.Lock()
+	isNews := !c.watched && !c.warned
+	c.warned = !c.watched
+	c.mutex.Unlock()
+	if isNews {
+		log.Printf("conclave: cannot watch %s, which is missing or not permitted; polling it every minute instead. "+
+			"Watching requires secretsmanager:DescribeSecret", c.name)
+		c.requestRead()
+	}
 }
 
 // onUnwatched handles the loss of the watch's coverage. A read decides whether the value is still available.

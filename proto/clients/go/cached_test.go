@@ -193,8 +193,8 @@ func TestValueExpiresInALongOutageAndReturns(t *testing.T) {
 
 func TestProgressConfirmsOnlyAWatchedAndFetchedValue(t *testing.T) {
 	isConfirmed := func(events ...*secretsv1.WatchSecretsResponse) bool {
-		cached := &Cached{secret: &Secret{ARN: "arn", VersionID: "1"}}
-		watch := &watch{cached: cached, synced: true}
+		cached := &Cached{secret: &Secret{ARN: arnOf("db"), VersionID: "1"}}
+		watch := &watch{members: map[string][]*Cached{"arn:db": {cached}}, synced: true}
 		for _, event := range events {
 			watch.handle(event)
 		}

@@ -32,6 +32,7 @@ type Client struct {
 	region    string
 	keys      keySource
 	timing    timing
+	watches   watchGroups
 
 	// lifetime ends when the client is closed.
 	lifetime context.Context
@@ -47,7 +48,7 @@ type Client struct {
 //   - A client certificate: CONCLAVE_CERT and CONCLAVE_KEY. The files are read again for each connection.
 //   - An access key: AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and, if it is temporary, AWS_SESSION_TOKEN.
 //   - A web identity: AWS_ROLE_ARN, AWS_WEB_IDENTITY_TOKEN_FILE and, optionally, AWS_ROLE_SESSION_NAME. The session is
-//     renewed at half its lifetime, with the token that is in the file at that time.
+//     renewed at a random time before half its lifetime has passed, with the token that is then in the file.
 func FromEnv() (*Client, error) {
 	return newClient(os.Getenv, defaultTiming)
 }
@@ -59,6 +60,7 @@ func newClient(getenv func(string) string, timing timing) (*Client, error) {
 	}
 	c := &Client{region: config.region, keys: fixedKey{config.accessKey}, timing: timing}
 	c.lifetime, c.cancel = context.WithCancel(context.Background())
+	c.watches.all = map[*watchGroup]bool{}
 	if config.webIdentity != nil {
 		c.keys = newSessions(c, *config.webIdentity)
 	}

@@ -113,8 +113,14 @@ func (e *Error) isTransient() bool {
 		// The connection broke, or its certificate has just expired and the next one will use the renewed certificate.
 		return !e.fromNode
 	default:
-		return e.Code == "ThrottlingException"
+		return isThrottled(e)
 	}
+}
+
+// isThrottled reports whether a node or a proxy has asked the client to slow down.
+func isThrottled(err error) bool {
+	var e *Error
+	return errors.As(err, &e) && (e.Code == "ThrottlingException" || e.status == codes.ResourceExhausted && !e.fromNode)
 }
 
 // isRefusal reports whether the cluster has decided that the caller cannot have the value. Any other failure is treated

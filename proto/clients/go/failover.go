@@ -32,10 +32,11 @@ func (c *Client) read(ctx context.Context, keys keySource, method string, reques
 
 func (c *Client) tryNodes(ctx context.Context, key *accessKey, method string, request []byte, response any) error {
 	var best *Error
+	throttled := false
 	first := int(c.preferred.Load())
 	for attempt := 0; ; attempt++ {
 		index, round := (first+attempt)%len(c.nodes), attempt/len(c.nodes)
-		if round > 0 {
+		if round > 0 || throttled {
 			sleep(ctx, exponentialBackoff(round-1, initialBackoff, maxReadBackoff))
 		}
 		if ctx.Err() != nil || c.lifetime.Err() != nil {
@@ -53,6 +54,7 @@ func (c *Client) tryNodes(ctx context.Context, key *accessKey, method string, re
 		if !failure.isTransient() {
 			return failure
 		}
+		throttled = isThrottled(failure)
 		if ctx.Err() != context.Canceled {
 			c.avoid(index)
 		}

@@ -45,7 +45,7 @@ var background = context.Background()
 // The default codec of Debian's grpc-go predates the generated code. Clients never use the registered codec.
 func init() { encoding.RegisterCodec(codec{}) }
 
-// fakeCluster serves one secret from three in-process nodes.
+// fakeCluster serves secrets from three in-process nodes. All secrets have the same version.
 type fakeCluster struct {
 	t       *testing.T
 	env     map[string]string
@@ -171,7 +171,8 @@ func (f *fakeCluster) record(call fakeCall) (any, func(context.Context, fakeCall
 	f.calls = append(f.calls, call)
 	if call.method != assumeRoleWithWebIdentity {
 		value := fmt.Sprint("password", f.version)
-		response := &secretsv1.GetSecretValueResponse{Name: "db", Arn: "arn", VersionId: fmt.Sprint(f.version)}
+		name := string(field(call.request, 1))
+		response := &secretsv1.GetSecretValueResponse{Name: name, Arn: arnOf(name), VersionId: fmt.Sprint(f.version)}
 		response.SecretString = &value
 		return response, f.intercept
 	}
@@ -285,13 +286,19 @@ func (w *fakeWatch) send(index uint64, events ...*secretsv1.WatchSecretsResponse
 	}
 }
 
+func arnOf(name string) string { return "arn:" + name + "-AbCdEf" }
+
 func changed(version string, refused bool) *secretsv1.WatchSecretsResponse {
-	event := &secretsv1.Changed{Secret: &secretsv1.SecretEntry{Arn: "arn"}, CurrentVersionId: version, ValueRefused: refused}
+	return changedSecret("db", version, refused)
+}
+
+func changedSecret(name, version string, refused bool) *secretsv1.WatchSecretsResponse {
+	event := &secretsv1.Changed{Secret: &secretsv1.SecretEntry{Arn: arnOf(name)}, CurrentVersionId: version, ValueRefused: refused}
 	return &secretsv1.WatchSecretsResponse{Event: &secretsv1.WatchSecretsResponse_Changed{Changed: event}}
 }
 
 func gone() *secretsv1.WatchSecretsResponse {
-	return &secretsv1.WatchSecretsResponse{Event: &secretsv1.WatchSecretsResponse_Gone{Gone: &secretsv1.Gone{}}}
+	return &secretsv1.WatchSecretsResponse{Event: &secretsv1.WatchSecretsResponse_Gone{Gone: &secretsv1.Gone{Arn: arnOf("db")}}}
 }
 
 func reset() *secretsv1.WatchSecretsResponse {

@@ -14,6 +14,8 @@ type keySource interface {
 	current(ctx context.Context) (*accessKey, error)
 	// discard records that a node has rejected the key, and reports whether the source can replace it.
 	discard(key *accessKey) bool
+	// hasReplaced reports whether the source has a newer key.
+	hasReplaced(key *accessKey) bool
 }
 
 type fixedKey struct {
@@ -22,6 +24,7 @@ type fixedKey struct {
 
 func (f fixedKey) current(context.Context) (*accessKey, error) { return f.key, nil }
 func (fixedKey) discard(*accessKey) bool                       { return false }
+func (fixedKey) hasReplaced(*accessKey) bool                   { return false }
 
 // sessions exchanges a web identity token for role sessions.
 type sessions struct {
@@ -71,6 +74,10 @@ func (s *sessions) discard(key *accessKey) bool {
 	return true
 }
 
+func (s *sessions) hasReplaced(key *accessKey) bool {
+	return s.latest.Load().key != key
+}
+
 // replace creates a session, unless a concurrent call has already replaced the old one.
 func (s *sessions) replace(ctx context.Context, old *session) error {
 	if err := s.renewing.acquire(ctx); err != nil {
@@ -90,12 +97,12 @@ func (s *sessions) replace(ctx context.Context, old *session) error {
 		lifetime = minimum
 	}
 	now := time.Now()
-	s.latest.Store(&session{key: key, renewAt: now.Add(lifetime / 2), expires: now.Add(lifetime)})
+	s.latest.Store(&session{key: key, renewAt: now.Add(withJitter(lifetime / 2)), expires: now.Add(lifetime)})
 	s.started.Do(func() { go s.keepRenewing(s.client.lifetime) })
 	return nil
 }
 
-// keepRenewing replaces each session at half its lifetime, which leaves time to retry while the session still works.
+// keepRenewing replaces each session by half its lifetime, which leaves time to retry while the session still works.
 func (s *sessions) keepRenewing(ctx context.Context) {
 	for failures := 0; ; {
 		old := s.latest.Load()

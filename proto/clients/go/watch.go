@@ -2,6 +2,7 @@ package conclave
 
 import (
 	"context"
+	"errors"
 	"log"
 	"time"
 
@@ -10,56 +11,67 @@ import (
 	"conclave.invalid/conclave/secretsv1"
 )
 
-// watch reports the changes of one secret to its cache, across successive streams from different nodes.
+// watchDebounce lets secrets that are cached in quick succession share one new stream.
+const watchDebounce = 50 * time.Millisecond
+
+// errReplaced ends a healthy stream that lacks a secret or uses an old session.
+var errReplaced = errors.New("replaced")
+
+// watch reports changes to a group of cached secrets, across successive streams from different nodes.
 type watch struct {
-	cached *Cached
+	client *Client
+	group  *watchGroup
+	// members holds the secrets of the current stream by their partial ARN.
+	members map[string][]*Cached
 	// index and history are the position from which the next stream resumes.
 	index   uint64
 	history []byte
 	// synced is false until the full state has arrived. Until then, a new stream starts from the beginning.
 	synced bool
-	// reported is true if the state so far includes the secret.
-	reported bool
 	// failures counts the streams that have ended since the last progress event.
 	failures int
 }
 
 func (w *watch) run(ctx context.Context) {
-	client := w.cached.client
-	for refusals := 0; ; {
+	client := w.client
+	delay := watchDebounce
+	for refusals := 0; sleep(ctx, delay); {
 		opened, err := w.stream(ctx)
 		if ctx.Err() != nil {
 			return
 		}
+		if err == errReplaced {
+			delay, refusals = watchDebounce, 0
+			continue
+		}
 		w.failures++
-		var delay time.Duration
-		if rounds := w.failures / len(client.nodes); rounds > 0 {
+		delay = 0
+		if rounds := w.failures / len(client.nodes); rounds > 0 || isThrottled(err) {
 			delay = exponentialBackoff(rounds-1, initialBackoff, maxOutageBackoff)
 		}
 		if opened {
 			refusals = 0
 			if isRefusal(err) {
 				// The read shows whether the refusal lasts. A session may just have expired.
-				w.cached.requestRead()
+				w.each((*Cached).requestRead)
 			}
 		} else if isRefusal(err) {
 			if refusals++; refusals == 1 {
-				log.Printf("conclave: cannot watch %s; polling it instead: %v", w.cached.name, err)
-				w.cached.onUnwatched()
+				log.Printf("conclave: cannot watch secrets; polling them instead: %v", err)
+				w.each((*Cached).onUnwatched)
 			}
 			w.synced = false
 			delay = exponentialBackoff(refusals-1, client.timing.retry, client.timing.poll)
-		}
-		if !sleep(ctx, delay) {
-			return
 		}
 	}
 }
 
 // stream handles the events of one stream until it fails, and reports whether there were any.
 func (w *watch) stream(ctx context.Context) (opened bool, err error) {
-	client := w.cached.client
-	ctx, cancel := context.WithCancel(ctx)
+	client := w.client
+	wanted, replace := context.WithCancel(ctx)
+	defer replace()
+	ctx, cancel := context.WithCancel(wanted)
 	defer cancel()
 	call, err := client.prepare(ctx, watchSecrets, w.request())
 	if err != nil {
@@ -79,7 +91,17 @@ func (w *watch) stream(ctx context.Context) (opened bool, err error) {
 		if err = stream.RecvMsg(response); err == nil {
 			opened = true
 			w.handle(response)
+			if w.synced {
+				w.group.onGrowth(replace)
+			}
+			// A stream ends when its session expires, which happens at the same time for clients that started together.
+			if response.GetProgress() != nil && client.keys.hasReplaced(call.key) {
+				return true, errReplaced
+			}
 		}
+	}
+	if wanted.Err() != nil {
+		return opened, errReplaced
 	}
 	failure := fromStatus(call.node, err)
 	if rejectsCredential(failure) {
@@ -91,12 +113,21 @@ func (w *watch) stream(ctx context.Context) (opened bool, err error) {
 }
 
 func (w *watch) request() *secretsv1.WatchSecretsRequest {
-	request := &secretsv1.WatchSecretsRequest{SecretIds: []string{w.cached.name}}
-	if w.synced {
+	members, grown := w.group.snapshot()
+	request := new(secretsv1.WatchSecretsRequest)
+	named := map[string]bool{}
+	w.members = map[string][]*Cached{}
+	for _, cached := range members {
+		w.members[cached.partialARN] = append(w.members[cached.partialARN], cached)
+		if !named[cached.name] {
+			named[cached.name] = true
+			request.SecretIds = append(request.SecretIds, cached.name)
+		}
+	}
+	if w.synced && !grown {
 		request.AfterIndex, request.History = &w.index, w.history
 	} else {
-		w.reported = false
-		w.cached.onReset()
+		w.reset()
 	}
 	return request
 }
@@ -108,25 +139,47 @@ func (w *watch) handle(response *secretsv1.WatchSecretsResponse) {
 	}
 	switch event := response.Event.(type) {
 	case *secretsv1.WatchSecretsResponse_Changed:
-		w.reported = true
-		changed := event.Changed
-		w.cached.onChanged(changed.Secret.GetArn(), changed.CurrentVersionId, changed.ValueRefused)
+		arn := event.Changed.Secret.GetArn()
+		for _, cached := range w.members[partialARN(arn)] {
+			cached.onChanged(arn, event.Changed.CurrentVersionId, event.Changed.ValueRefused)
+		}
 	case *secretsv1.WatchSecretsResponse_Gone:
-		w.cached.onUnwatched()
+		for _, cached := range w.members[partialARN(event.Gone.Arn)] {
+			cached.onUnwatched()
+		}
 	case *secretsv1.WatchSecretsResponse_Reset_:
-		w.synced, w.reported = false, false
-		w.cached.onReset()
+		w.reset()
 	case *secretsv1.WatchSecretsResponse_Synced:
-		if !w.synced && !w.reported {
-			log.Printf("conclave: cannot watch %s, which is missing or not permitted; polling it every minute instead. "+
-				"Watching requires secretsmanager:DescribeSecret", w.cached.name)
-			w.cached.onUnwatched()
+		if !w.synced {
+			w.each((*Cached).onSynced)
 		}
 		w.synced = true
-		w.cached.onProgress()
+		w.each((*Cached).onProgress)
 	case *secretsv1.WatchSecretsResponse_Progress:
 		// A node that ends each stream after its first message is not healthy, so only this event resets the backoff.
 		w.failures = 0
-		w.cached.onProgress()
+		w.each((*Cached).onProgress)
 	}
+}
+
+func (w *watch) reset() {
+	w.synced = false
+	w.each((*Cached).onReset)
+}
+
+func (w *watch) each(report func(*Cached)) {
+	for _, members := range w.members {
+		for _, cached := range members {
+			report(cached)
+		}
+	}
+}
+
+// partialARN removes the random suffix. Unlike the ARN, the result stays the same if the secret is created again, and
+// unlike the name, it differs between accounts.
+func partialARN(arn string) string {
+	if end := len(arn) - len("-AbCdEf"); end > 0 {
+		return arn[:end]
+	}
+	return arn
 }
