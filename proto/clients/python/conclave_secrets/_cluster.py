@@ -47,6 +47,10 @@ class Cluster:
                 self._replace_key(key, rejection, time.monotonic() + _failover.DEFAULT_TIMEOUT)
             raise
 
+    def latest_key(self) -> AccessKey | None:
+        """Returns the newest key without waiting. Calling this regularly keeps a session renewed."""
+        return self._session.latest_key() if self._session else self._access_key
+
     def _key(self, deadline: float) -> AccessKey | None:
         """Returns the key that signs the next call, or None if the client has a certificate."""
         _fork.restart_if_forked()

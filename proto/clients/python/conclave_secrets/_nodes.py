@@ -33,8 +33,8 @@ _CHANNEL_OPTIONS = {
     "grpc.initial_reconnect_backoff_ms": 100,
     "grpc.max_reconnect_backoff_ms": 1_000,
     "grpc.dns_min_time_between_resolutions_ms": 1_000,
-    # Despite its name, this is the connection timeout.
-    "grpc.min_reconnect_backoff_ms": 5_000,
+    # Despite its name, this is the connection timeout. A handshake may wait this long on a busy node.
+    "grpc.min_reconnect_backoff_ms": 10_000,
     "grpc.use_local_subchannel_pool": 1,
     "grpc.enable_http_proxy": 0,
     # A retry policy from DNS must not repeat writes.

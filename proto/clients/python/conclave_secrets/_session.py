@@ -1,6 +1,7 @@
-"""Role sessions for a web identity, which are renewed at half their lifetime."""
+"""Role sessions for a web identity, which are renewed before half their lifetime has passed."""
 
 import logging
+import random
 import threading
 import time
 
@@ -39,11 +40,19 @@ class Session(_fork.Participant):
             # Leave most of the time to the call that needs the key.
             return self._start(now + (deadline - now) / 3)
         except Error as error:
-            self._renew_at = time.monotonic() + _RETRY_INTERVAL
+            self._renew_at = time.monotonic() + _RETRY_INTERVAL * random.uniform(0.8, 1.2)
             _log.warning("cannot renew the session of %s: %s", self._identity.role_arn, error)
             return key
         finally:
             self._lock.release()
+
+    def latest_key(self) -> AccessKey | None:
+        """Returns the key without waiting. A renewal that is due runs in the background."""
+        key, now = self._key, time.monotonic()
+        if key and now >= self._renew_at:
+            deadline = now + _failover.DEFAULT_TIMEOUT
+            threading.Thread(target=self.key, args=(deadline,), name="conclave-session", daemon=True).start()
+        return key
 
     def replace(self, rejected: AccessKey | None, deadline: float) -> AccessKey:
         """Returns a key other than `rejected`. Concurrent callers share one new session."""
@@ -67,7 +76,9 @@ class Session(_fork.Participant):
         issued = response.credentials
         key = AccessKey(issued.access_key_id, issued.secret_access_key, issued.session_token)
         lifetime = issued.expiration.seconds - time.time()
-        self._key, self._renew_at = key, time.monotonic() + max(lifetime / 2, _RETRY_INTERVAL)
+        # Clients that started together must not renew together.
+        delay = lifetime * random.uniform(3 / 8, 1 / 2)
+        self._key, self._renew_at = key, time.monotonic() + max(delay, _RETRY_INTERVAL)
         return key
 
     def _read_token(self) -> str:

@@ -57,7 +57,7 @@ class Watch:
             delay = backoff(self._failures - len(self._cluster.nodes.addresses), _MAX_BACKOFF)
 
     def _follow(self, key: AccessKey | None) -> None:
-        """Handles the messages of one stream until it fails or the watch is stopped."""
+        """Handles the messages of one stream until it fails, its session is renewed, or the watch is stopped."""
         if not self._request.HasField("after_index"):
             self._request.ClearField("history")
             self._unreported = set(self._entries)
@@ -72,6 +72,9 @@ class Watch:
                 if isinstance(message, Error):
                     raise message
                 self._on_message(message)
+                # A stream ends when its session expires, which is the same time for clients that started together.
+                if message.HasField("progress") and self._cluster.latest_key() is not key:
+                    return
         except queue.Empty:
             self._cluster.nodes.avoid(stream.node)
             raise UnavailableError(f"the node sent no message for {IDLE_TIMEOUT:.0f} seconds") from None

@@ -99,7 +99,7 @@ class FakeNode:
         # Called with a read's metadata after the version has been chosen. It may block, or raise a Rejection.
         self.on_read = lambda metadata: None
         self.reads, self.writes, self.tokens = [], [], []
-        self._watches = queue.Queue()
+        self.watches = queue.Queue()
         services = {
             "conclave.secrets.v1.Secrets": {
                 "GetSecretValue": _unary(self._get, pb.GetSecretValueRequest),
@@ -118,7 +118,7 @@ class FakeNode:
         self._server.start()
 
     def next_watch(self):
-        return self._watches.get(timeout=TIMEOUT)
+        return self.watches.get(timeout=TIMEOUT)
 
     def reject(self, rejection):
         def on_read(metadata):
@@ -155,7 +155,7 @@ class FakeNode:
         watch = Watch(request)
         if not context.add_callback(lambda: watch.outbox.put(None)):
             return
-        self._watches.put(watch)
+        self.watches.put(watch)
         while (message := watch.outbox.get()) is not None:
             if isinstance(message, Rejection):
                 _abort(context, message)

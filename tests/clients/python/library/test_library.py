@@ -331,17 +331,26 @@ class Credentials(Fixture):
         client.get("db")
         return self.node.reads[-1]["x-amz-security-token"]
 
-    def test_session_is_renewed_at_half_its_lifetime(self):
+    def test_session_is_renewed_by_half_its_lifetime(self):
         client = self.web_identity_client()
         self.assertEqual(self.session_of_read(client), "session-1")
         self.file("token", b"two")
         for module in "_cluster", "_failover", "_session":
-            self.advance_clock(module, 1500)
+            self.advance_clock(module, 1200)
         self.assertEqual(self.session_of_read(client), "session-1")
         for module in "_cluster", "_failover", "_session":
             self.advance_clock(module, 1801)
         self.assertEqual(self.session_of_read(client), "session-2")
         self.assertEqual(self.node.tokens, ["one", "two"])
+
+    def test_watch_renews_its_session_at_a_random_time(self):
+        with mock.patch("random.uniform", min):
+            _, watch = self.follow(self.web_identity_client())
+        for module in "_failover", "_session":
+            self.advance_clock(module, 1351)
+        until(lambda: watch.send("progress") or not self.node.watches.empty())
+        self.assertTrue(self.node.next_watch().request.HasField("after_index"))
+        self.assertEqual((len(self.node.tokens), len(self.node.reads)), (2, 1))
 
     def test_failed_renewal_keeps_the_session_until_it_is_rejected(self):
         client = self.web_identity_client()
