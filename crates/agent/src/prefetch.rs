@@ -9,7 +9,7 @@ use futures_util::{StreamExt, TryStreamExt, stream};
 use inject::fetch::has_value;
 use tokio::time::sleep;
 
-use crate::cache::{Cache, Failure, FailureKind, Key};
+use crate::cache::{Cache, Failure, FailureKind, Key, with_jitter};
 use crate::readiness::Step;
 
 /// Interval between rounds. A round finds new secrets under a prefix, and keeps unused ones from expiring.
@@ -26,7 +26,7 @@ pub(crate) async fn run(cache: Arc<Cache>, targets: Vec<String>, step: Step) {
     loop {
         cache.accepted().await;
         let Some(problems) = load_all(&cache, &targets).await else {
-            sleep(RETRY_DELAY).await;
+            sleep(with_jitter(RETRY_DELAY)).await;
             continue;
         };
         for problem in problems.iter().filter(|problem| !logged.contains(*problem)) {
@@ -34,7 +34,7 @@ pub(crate) async fn run(cache: Arc<Cache>, targets: Vec<String>, step: Step) {
         }
         logged.clone_from(&problems);
         step.complete(problems);
-        sleep(if logged.is_empty() { INTERVAL } else { REFUSED_INTERVAL }).await;
+        sleep(with_jitter(if logged.is_empty() { INTERVAL } else { REFUSED_INTERVAL })).await;
     }
 }
 

@@ -146,7 +146,7 @@ mod tests {
         let status = || readiness.status(&cache).to_string();
         assert_eq!(status(), "ready\ncannot load entry 2 of `prefetch`: ResourceNotFoundException");
         cluster.put("missing", "value");
-        sleep(61 * SECOND).await;
+        sleep(90 * SECOND).await;
         assert_eq!(status(), "ready");
         cluster.refuse_value("db", Some(ErrorCode::AccessDenied));
         sleep(SECOND).await;

@@ -10,7 +10,7 @@ use tokio::time::{Instant, sleep_until};
 use types::ErrorCode;
 
 use crate::error::{Error, Refusal};
-use crate::failover::{Cluster, random_below};
+use crate::failover::{Cluster, with_jitter};
 use crate::retry::RetryPolicy;
 use crate::secrets::{Secret, secret};
 use crate::watch::{STREAM_IDLE_TIMEOUT, WatchedSecret};
@@ -68,12 +68,6 @@ impl EntryState {
     fn schedule_fetch(&mut self, pause: Duration) {
         self.due = Instant::now() + with_jitter(pause);
     }
-}
-
-/// Adds up to 20% jitter in either direction, so that clients do not poll in lockstep.
-fn with_jitter(pause: Duration) -> Duration {
-    let thousandths = u32::try_from(random_below(401)).unwrap_or(0);
-    pause * (800 + thousandths) / 1_000
 }
 
 struct LastFetch {

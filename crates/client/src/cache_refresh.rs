@@ -1,6 +1,6 @@
 //! The background task that refreshes a client's cached values through a single watch.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 use crate::cache::Cache;
 use crate::cache_entry::CacheEntry;
 use crate::error::Error;
-use crate::failover::Cluster;
+use crate::failover::{Cluster, with_jitter};
 use crate::watch::{Watch, WatchEvent, WatchSecrets, identifies};
 
 /// Cache size at which entries without a handle are evicted. Also the maximum number of secrets in one watch.
@@ -112,7 +112,8 @@ impl CacheShared {
     /// excluded, because one invalid ID would fail the whole watch.
     fn watch(&self) -> Option<Watch> {
         let had: Vec<_> = self.all().into_iter().filter(|entry| entry.changes() > 0).collect();
-        let ids: HashSet<String> = had.iter().map(|entry| entry.secret_id().to_owned()).collect();
+        // Secrets beyond the limit are polled. Sorting keeps them the same from one watch to the next.
+        let ids: BTreeSet<String> = had.iter().map(|entry| entry.secret_id().to_owned()).collect();
         if ids.is_empty() {
             return None;
         }
@@ -228,7 +229,7 @@ impl RefreshTask {
     /// Drops the watch and refetches all values: if the watch was denied, reading them may be denied too.
     fn stop_watch(&mut self) {
         self.watch = None;
-        self.watch_at = Instant::now() + WATCH_RETRY_DELAY;
+        self.watch_at = Instant::now() + with_jitter(WATCH_RETRY_DELAY);
         for entry in self.shared.all() {
             entry.unwatch();
             self.spawn_fetch(entry);

@@ -82,6 +82,11 @@ impl Caller {
         }
     }
 
+    /// Returns true if a newer credential than `held` is available.
+    pub(crate) fn has_replaced(&self, held: &CallCredential) -> bool {
+        matches!((self, &held.lease), (Self::Renewed(renewer), Some(lease)) if renewer.has_replaced(lease))
+    }
+
     /// Returns the credential for a call. If `rejected` is set, returns a replacement for that credential. Fails if a
     /// new credential is needed and cannot be obtained.
     pub(crate) async fn credential(&self, rejected: Option<&CallCredential>) -> Result<CallCredential, RenewalError> {
@@ -133,6 +138,34 @@ mod tests {
         sleep(Duration::from_secs(1_000)).await;
         read().await;
         assert_eq!(cluster.sessions(), 4);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn throttled_session_is_retried_by_reads_and_watches() {
+        let cluster = TestCluster::default();
+        cluster.put("db", "hunter2");
+        cluster.refuse_sessions(Some(ErrorCode::Throttling));
+        let reader = cluster.client().in_role(AssumeRoleRequest::default()).unwrap();
+        let mut watch = reader.watch("db");
+        assert!(matches!(watch.next().await, Some(Ok(WatchEvent::Interrupted(_)))));
+
+        let (read, ()) = tokio::join!(reader.get_secret_value("db"), async {
+            sleep(Duration::from_secs(12)).await;
+            cluster.refuse_sessions(None);
+        });
+        read.unwrap();
+        assert!(matches!(watch.next().await, Some(Ok(WatchEvent::Changed(_)))));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn watch_moves_to_a_renewed_session_before_the_old_one_expires() {
+        let cluster = TestCluster::default();
+        let mut watch = cluster.client().in_role(AssumeRoleRequest::default()).unwrap().watch("db");
+        for sessions in 1..=2 {
+            let synced = async { while !matches!(watch.next().await.unwrap().unwrap(), WatchEvent::Synced) {} };
+            tokio::time::timeout(DEFAULT_SESSION_DURATION, synced).await.unwrap();
+            assert_eq!(cluster.sessions(), sessions);
+        }
     }
 
     #[tokio::test]

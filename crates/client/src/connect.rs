@@ -1,7 +1,6 @@
 //! HTTP/2 channels to nodes.
 
 use std::io;
-use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -10,20 +9,24 @@ use http::uri::Authority;
 use hyper_util::rt::TokioIo;
 use rustls::pki_types::ServerName;
 use tokio::net::TcpStream;
+use tokio::time::{Instant, timeout_at};
 use tokio_rustls::client::TlsStream;
 use tonic::transport::{Channel, Endpoint};
 
 use crate::builder::ConfigError;
+use crate::handshake::Handshake;
 use crate::preface::{PrefacedStream, exchange_preface};
 use crate::tls::{ALPN_PROTOCOLS, Tls};
 
-/// Timeout for establishing a connection after the DNS lookup: TCP, TLS and the node's first bytes.
+/// How long one attempt waits for a connection after the DNS lookup: TCP, TLS and the node's first bytes.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 /// Ping interval while requests are in flight. If the connection has been idle for longer than this, a new request
 /// triggers a ping immediately.
 const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(3);
 /// The connection is closed if a ping is not acknowledged within this time.
 const KEEP_ALIVE_TIMEOUT: Duration = Duration::from_secs(2);
+
+type Connection = PrefacedStream<TlsStream<TcpStream>>;
 
 /// A failure to connect. No request was sent.
 #[derive(Debug, thiserror::Error)]
@@ -41,19 +44,39 @@ pub(crate) enum DialError {
 pub(crate) fn channel(address: &str, tls: &Arc<Tls>) -> Result<Channel, ConfigError> {
     let Target { address, server_name, origin, dialled } =
         Target::parse(address).ok_or_else(|| ConfigError::Endpoint(address.to_owned()))?;
-    let tls = tls.clone();
+    let dialer = Arc::new(Dialer { address, server_name, tls: tls.clone(), handshake: Handshake::new() });
     let endpoint = Endpoint::from(dialled)
         .origin(origin)
         .http2_keep_alive_interval(KEEP_ALIVE_INTERVAL)
         .keep_alive_timeout(KEEP_ALIVE_TIMEOUT);
     Ok(endpoint.connect_with_connector_lazy(tower::service_fn(move |_: Uri| {
-        let (address, name, tls) = (address.clone(), server_name.clone(), tls.clone());
-        async move {
-            let addresses = dial::CLUSTER.resolve_address(&address).await?;
-            let connected = tokio::time::timeout(CONNECT_TIMEOUT, connect(&addresses, name, &tls)).await;
-            connected.map_err(|_| io::Error::from(io::ErrorKind::TimedOut))?.map(TokioIo::new)
-        }
+        let dialer = dialer.clone();
+        async move { dialer.connect().await.map(TokioIo::new) }
     })))
+}
+
+struct Dialer {
+    address: Arc<str>,
+    server_name: ServerName<'static>,
+    tls: Arc<Tls>,
+    handshake: Handshake<Connection, DialError>,
+}
+
+impl Dialer {
+    async fn connect(&self) -> Result<Connection, DialError> {
+        let timed_out = || io::Error::from(io::ErrorKind::TimedOut);
+        let (connection, deadline) = match self.handshake.resume() {
+            Some(connection) => (connection, Instant::now() + CONNECT_TIMEOUT),
+            None => {
+                let addresses = dial::CLUSTER.resolve_address(&self.address).await?;
+                let deadline = Instant::now() + CONNECT_TIMEOUT;
+                let socket = timeout_at(deadline, dial::connect(&addresses)).await.map_err(|_| timed_out())??;
+                let handshake = Box::pin(negotiate(socket, self.server_name.clone(), self.tls.clone()));
+                (self.handshake.start(handshake), deadline)
+            }
+        };
+        timeout_at(deadline, connection).await.ok().and_then(Result::ok).ok_or_else(timed_out)?
+    }
 }
 
 struct Target {
@@ -79,13 +102,8 @@ impl Target {
     }
 }
 
-async fn connect(
-    addresses: &[SocketAddr],
-    name: ServerName<'static>,
-    tls: &Arc<Tls>,
-) -> Result<PrefacedStream<TlsStream<TcpStream>>, DialError> {
+async fn negotiate(socket: TcpStream, name: ServerName<'static>, tls: Arc<Tls>) -> Result<Connection, DialError> {
     let identity = tls.current().await;
-    let socket = dial::connect(addresses).await?;
     let stream = identity.connector.connect(name, socket).await?;
     if !stream.get_ref().1.alpn_protocol().is_some_and(|protocol| ALPN_PROTOCOLS.contains(&protocol)) {
         return Err(io::Error::new(io::ErrorKind::Unsupported, "the server does not support HTTP/2").into());

@@ -13,7 +13,7 @@ use proto::{Method, REGION_METADATA, SESSION_TOKEN_METADATA};
 use tokio::time::{Instant, sleep, timeout_at};
 use tonic::metadata::{Ascii, MetadataValue};
 use tonic::{Request, Status};
-use types::backoff::{Backoff, jitter};
+use types::backoff::{Backoff, jitter, spread};
 use types::consistency::CONSISTENCY_HEADER;
 use types::{Consistency, Region};
 use zeroize::Zeroizing;
@@ -33,8 +33,11 @@ const ADMIN_DEADLINE: Duration = Duration::from_secs(60);
 const ADMIN_RETRY_WINDOW: Duration = Duration::from_secs(5);
 /// The time that a node may take to search a backup, plus a margin.
 const BACKUP_SEARCH_DEADLINE: Duration = Duration::from_secs(11 * 60);
-/// Maximum number of attempts per call, across all endpoints.
+/// Maximum number of attempts per call, across all endpoints. Throttled attempts do not count, because the cluster is
+/// making progress, and a burst of clients takes longer to serve than these attempts last.
 const MAX_ATTEMPTS: usize = 10;
+/// Throttled attempts do count this close to the deadline, which would leave a write in flight with an unknown outcome.
+const DEADLINE_MARGIN: Duration = Duration::from_secs(1);
 /// The longest delay before each retry of an endpoint.
 pub(crate) const BACKOFF: Backoff = Backoff { initial: Duration::from_millis(50), max: Duration::from_secs(1) };
 
@@ -144,11 +147,15 @@ impl Cluster {
         self.caller.signs()
     }
 
+    pub(crate) fn has_replaced(&self, held: &CallCredential) -> bool {
+        self.caller.has_replaced(held)
+    }
+
     pub(crate) fn addresses(&self) -> impl Iterator<Item = &str> {
         self.endpoints.all.iter().map(|endpoint| &*endpoint.address)
     }
 
-    /// Makes a call with at most [`MAX_ATTEMPTS`] attempts within the client's deadline.
+    /// Makes a call with retries, limited by [`MAX_ATTEMPTS`] and the client's deadline.
     ///
     /// # Errors
     /// Once an attempt may have applied a write, any failure of the call is [`Error::OutcomeUnknown`], regardless of
@@ -224,6 +231,7 @@ impl Cluster {
         let mut in_doubt = None;
         let mut best = BestFailure::default();
         let mut attempt = 0;
+        let mut throttled = 0;
         loop {
             let position = first + attempt;
             let endpoint = self.endpoints.at(position);
@@ -262,9 +270,12 @@ impl Cluster {
 
             attempt += 1;
             let pause = self.backoff_before(attempt, outcome);
+            throttled += usize::from(outcome == AttemptOutcome::Throttled);
+            let has_time = Instant::now() + pause + DEADLINE_MARGIN < deadline;
+            let counted = if has_time { attempt - throttled } else { attempt };
             let all_have_responded = attempt >= self.endpoints.count() && started.elapsed() >= limits.again;
             let (error, outcome) = best.record(error, outcome);
-            if attempt == MAX_ATTEMPTS || all_have_responded || Instant::now() + pause >= deadline {
+            if counted >= MAX_ATTEMPTS || all_have_responded || Instant::now() + pause >= deadline {
                 return Err(in_doubt.map_or_else(|| final_error(error, false, outcome), Error::OutcomeUnknown));
             }
             sleep(pause).await;
@@ -340,7 +351,16 @@ impl Endpoint {
 /// Returns an exponential backoff with full jitter. The first `at_once` attempts have no backoff.
 pub(crate) fn jittered_backoff(attempt: usize, at_once: usize, backoff: Backoff) -> Duration {
     let longest = backoff_ceiling(attempt, at_once, backoff);
-    jitter(Duration::ZERO..=longest, getrandom::u32().unwrap_or(0))
+    jitter(Duration::ZERO..=longest, random())
+}
+
+pub(crate) fn with_jitter(interval: Duration) -> Duration {
+    spread(interval, random())
+}
+
+/// Returns 0 if no randomness is available.
+pub(crate) fn random() -> u32 {
+    getrandom::u32().unwrap_or(0)
 }
 
 fn backoff_ceiling(attempt: usize, at_once: usize, backoff: Backoff) -> Duration {
@@ -349,9 +369,8 @@ fn backoff_ceiling(attempt: usize, at_once: usize, backoff: Backoff) -> Duration
 }
 
 /// Returns a random number below `end`, or 0 if `end` is 0 or no randomness is available.
-pub(crate) fn random_below(end: usize) -> usize {
-    let random = getrandom::u32().unwrap_or(0);
-    usize::try_from(random).unwrap_or(0).checked_rem(end).unwrap_or(0)
+fn random_below(end: usize) -> usize {
+    usize::try_from(random()).unwrap_or(0).checked_rem(end).unwrap_or(0)
 }
 
 #[cfg(test)]

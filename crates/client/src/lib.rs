@@ -24,8 +24,8 @@
 //! | Other writes | retried | [`Error::OutcomeUnknown`] | returned |
 //!
 //! A write of a value is retried with the same ClientRequestToken, so it is applied only once. Every operation also
-//! retries ThrottlingException, always after a backoff. Retries are limited in number and by the call's deadline. A
-//! write that may have been applied returns [`Error::OutcomeUnknown`], never a definite failure.
+//! retries ThrottlingException, always after a backoff, until the call's deadline. Other retries are also limited in
+//! number. A write that may have been applied returns [`Error::OutcomeUnknown`], never a definite failure.
 //!
 //! Administrative calls wait on the server for a leader and a quorum, and may take up to a minute. They stop retrying
 //! once every endpoint has reported an outcome.
@@ -70,6 +70,7 @@ pub mod console;
 mod credential_source;
 mod error;
 mod failover;
+mod handshake;
 pub mod health;
 pub mod identity;
 pub mod join_tokens;

@@ -9,13 +9,14 @@ use std::time::Duration;
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::OwnedMutexGuard;
 use tokio::time::{Instant, sleep_until};
-use types::backoff::Backoff;
+use types::backoff::{Backoff, jitter};
 
 use crate::caller::Credential;
 use crate::credential_source::{Issued, RenewalError, Source};
+use crate::failover::random;
 use crate::provider::{CredentialProvider, ProvidedCredentials};
 
-/// Renewal starts in the last quarter of a credential's lifetime, but at most this long before it expires.
+/// Renewal leaves a margin of a quarter of a credential's lifetime, up to this limit, plus jitter.
 const MAX_MARGIN: Duration = Duration::from_mins(15);
 /// Minimum interval between renewals. It doubles with each one that fails.
 const BACKOFF: Backoff = Backoff { initial: Duration::from_secs(1), max: Duration::from_secs(30) };
@@ -71,6 +72,10 @@ impl Renewer {
 
     pub(crate) fn signs(&self) -> bool {
         self.source.signs()
+    }
+
+    pub(crate) fn has_replaced(&self, lease: &Lease) -> bool {
+        self.lock().lease.as_ref().is_some_and(|latest| latest.generation > lease.generation)
     }
 
     /// Returns the current credential. Waits for a renewal only if there is none, or if it has expired.
@@ -186,10 +191,16 @@ impl State {
     fn accept(&mut self, Issued { proof, lifetime, provided }: Issued, now: Instant, usage: &Arc<()>) -> Lease {
         let generation = self.lease.as_ref().map_or(0, |lease| lease.generation + 1);
         let expires_at = lifetime.and_then(|lifetime| now.checked_add(lifetime));
-        self.due_at = expires_at.zip(lifetime).map(|(time, lifetime)| time - MAX_MARGIN.min(lifetime / 4));
+        self.due_at = expires_at.zip(lifetime).map(|(time, lifetime)| time - margin(lifetime));
         (self.provided, self.has_warned) = (provided, false);
         self.lease.insert(Lease { proof, generation, expires_at, _usage: usage.clone() }).clone()
     }
+}
+
+/// Returns how long before its expiry a credential is renewed. Clients that started together must not renew together.
+fn margin(lifetime: Duration) -> Duration {
+    let shortest = MAX_MARGIN.min(lifetime / 4);
+    jitter(shortest..=shortest * 3 / 2, random())
 }
 
 #[cfg(test)]
@@ -238,6 +249,13 @@ mod tests {
         permanent(id).expires_at(Some(SystemTime::now() + LIFETIME))
     }
 
+    #[test]
+    fn renewals_are_spread() {
+        let margins = [LIFETIME; 100].map(|lifetime| margin(lifetime).as_secs());
+        assert!(margins.iter().all(|seconds| (100..=150).contains(seconds)));
+        assert!(margins.iter().any(|seconds| *seconds != margins[0]));
+    }
+
     #[tokio::test(start_paused = true)]
     async fn renews_before_expiry_only_while_in_use() {
         let (script, renewer) = Script::start(&temporary("A"));
@@ -266,8 +284,8 @@ mod tests {
             assert_eq!(renewer.current().await.unwrap().generation, 0);
             sleep(Duration::from_secs(1)).await;
         }
-        // After 300 seconds, then 2, 4, 8 and 16 seconds later, then every 30 seconds.
-        assert_eq!(script.calls(), 20);
+        // After 250 to 300 seconds, then 2, 4, 8 and 16 seconds later, then every 30 seconds.
+        assert!((20..=22).contains(&script.calls()), "{}", script.calls());
         assert_eq!(renewer.replace(Some(&held)).await.err().unwrap().to_string(), "broken");
 
         script.respond(Ok(temporary("B")));

@@ -49,6 +49,8 @@ impl AttemptOutcome {
         }
         match status.code() {
             Code::Unavailable | Code::Unknown => Self::Indeterminate { passing: true },
+            // A proxy or the HTTP/2 layer is overloaded.
+            Code::ResourceExhausted if from_wire_error(status).is_none() => Self::Indeterminate { passing: true },
             // A status that has a source error was created locally after a lost connection. A status without one is not
             // transient: for example, the response could not be decoded.
             Code::Cancelled | Code::Internal => Self::Indeterminate { passing: status.source().is_some() },
@@ -188,6 +190,7 @@ mod tests {
     fn proxy_status_may_leave_outcome_unknown() {
         for (status, expected_outcome) in [
             (Status::unavailable("proxy"), TRANSIENT_INDETERMINATE),
+            (Status::resource_exhausted("proxy"), TRANSIENT_INDETERMINATE),
             (Status::unknown("proxy"), TRANSIENT_INDETERMINATE),
             (Status::internal("the response cannot be decoded"), AttemptOutcome::Indeterminate { passing: false }),
             (Status::out_of_range("the response is too large"), AttemptOutcome::Indeterminate { passing: false }),

@@ -309,6 +309,10 @@ impl WatchDriver {
         // healthy.
         if matches!(message.event, Some(Event::Progress(_))) {
             (self.failures, self.best, self.is_interrupted) = (0, BestFailure::default(), false);
+            // A stream ends when its session expires, which is the same time for clients that started together.
+            if self.held.take_if(|held| self.cluster.has_replaced(held)).is_some() {
+                self.messages = None;
+            }
         }
         self.request.after_index = Some(message.index);
         if !message.history.is_empty() {
@@ -336,6 +340,9 @@ impl WatchDriver {
                 (endpoint.status_error(&status), AttemptOutcome::from_status(&status) == AttemptOutcome::Refused)
             }
             StreamEnd::Session(Error::Unavailable(error) | Error::DeadlineExceeded(error)) => (error, false),
+            StreamEnd::Session(Error::Refused(refusal)) if refusal.code == Some(ErrorCode::Throttling) => {
+                (endpoint.error(Why::Answer(refusal)), false)
+            }
             StreamEnd::Session(error) => {
                 self.is_over = true;
                 return Some(Err(error));

@@ -10,6 +10,7 @@ use client::{Client, Watch, WatchEvent, WatchSecrets};
 use futures_util::StreamExt;
 use futures_util::stream::SelectAll;
 use tokio::time::{Instant, sleep_until};
+use types::backoff::spread;
 
 /// Time to wait for further changes, so that related writes cause a single update.
 const DEBOUNCE: Duration = Duration::from_secs(2);
@@ -63,7 +64,7 @@ impl Changes {
                 self.open();
             }
             if self.reopen_at.is_some() || !self.unwatched.is_empty() {
-                self.schedule(POLL_INTERVAL);
+                self.schedule(spread(POLL_INTERVAL, fastrand::u32(..)));
             }
             let due = self.due;
             tokio::select! {
@@ -79,15 +80,18 @@ impl Changes {
 
     /// Makes [`Self::wait`] return again soon. Call this after a failed read, or the change would be missed.
     pub fn retry(&mut self) {
-        self.schedule(RETRY_DELAY);
+        self.schedule(spread(RETRY_DELAY, fastrand::u32(..)));
     }
 
     fn open(&mut self) {
-        let by_id = self.secret_ids.chunks(SECRETS_PER_WATCH);
-        let by_id = by_id.map(|ids| ids.iter().fold(WatchSecrets::default(), WatchSecrets::secret));
-        let by_prefix = self.prefixes.chunks(PREFIXES_PER_WATCH);
-        let by_prefix = by_prefix.map(|prefixes| prefixes.iter().fold(WatchSecrets::default(), WatchSecrets::prefix));
-        self.watches = by_id.chain(by_prefix).map(|request| self.client.watch(request)).collect();
+        let mut ids = self.secret_ids.chunks(SECRETS_PER_WATCH);
+        let mut prefixes = self.prefixes.chunks(PREFIXES_PER_WATCH);
+        self.watches.clear();
+        for _ in 0..ids.len().max(prefixes.len()) {
+            let request = ids.next().into_iter().flatten().fold(WatchSecrets::default(), WatchSecrets::secret);
+            let request = prefixes.next().into_iter().flatten().fold(request, WatchSecrets::prefix);
+            self.watches.push(self.client.watch(request));
+        }
         self.unwatched = self.secret_ids.iter().cloned().collect();
         self.reopen_at = None;
     }
@@ -105,7 +109,7 @@ impl Changes {
             Ok(WatchEvent::Reset) => self.open(),
             Ok(WatchEvent::Progress) => return,
             Ok(_) => {}
-            Err(_) => self.reopen_at = Some(Instant::now() + REOPEN_DELAY),
+            Err(_) => self.reopen_at = Some(Instant::now() + spread(REOPEN_DELAY, fastrand::u32(..))),
         }
         self.schedule(DEBOUNCE);
     }
@@ -114,5 +118,21 @@ impl Changes {
     fn schedule(&mut self, delay: Duration) {
         let at = Instant::now() + delay;
         self.due = Some(self.due.map_or(at, |due| due.min(at)));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use client::testing::TestCluster;
+
+    use super::*;
+
+    #[test]
+    fn names_and_prefixes_share_watches() {
+        let client = TestCluster::default().client();
+        let names = |count: usize| (0..count).map(|number| number.to_string());
+        for (ids, prefixes, watches) in [(0, 0, 0), (1_000, 10, 1), (1_001, 1, 2), (1, 21, 3)] {
+            assert_eq!(Changes::new(&client, names(ids).collect(), names(prefixes).collect()).watches.len(), watches);
+        }
     }
 }

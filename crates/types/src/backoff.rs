@@ -33,6 +33,11 @@ pub fn jitter(range: RangeInclusive<Duration>, random: u32) -> Duration {
     u64::try_from(nanos).map_or(longest, |nanos| shortest + Duration::from_nanos(nanos))
 }
 
+/// Varies an interval by up to 20% in either direction, so that clients that started together drift apart.
+pub fn spread(interval: Duration, random: u32) -> Duration {
+    jitter(interval - interval / 5..=interval.saturating_add(interval / 5), random)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -60,6 +65,7 @@ mod tests {
         let delays = [0, u32::MAX / 5, u32::MAX].map(|random| jitter(SECOND..=2 * SECOND, random));
         assert_eq!(delays, [1_000, 1_200, 2_000].map(Duration::from_millis));
         assert_eq!(jitter(SECOND..=SECOND, u32::MAX), SECOND);
+        assert_eq!([0, u32::MAX].map(|random| spread(SECOND, random)), [800, 1_200].map(Duration::from_millis));
     }
 
     #[test]

@@ -10,7 +10,7 @@ use client::sessions::GetCallerIdentityRequest;
 use tokio::time::{sleep, timeout};
 use types::{ErrorCode, Reason};
 
-use super::{Cache, Failure, FailureKind};
+use super::{Cache, Failure, FailureKind, with_jitter};
 
 /// Interval between checks while the agent is accepted and no read fails.
 const INTERVAL: Duration = Duration::from_mins(1);
@@ -54,8 +54,8 @@ pub(super) async fn run(cache: Arc<Cache>) {
         sleep(MIN_INTERVAL).await;
         match cache.access() {
             Access::Unknown => {}
-            Access::Accepted => drop(timeout(INTERVAL, cache.access_in_doubt.notified()).await),
-            Access::Rejected(_) => sleep(REJECTED_INTERVAL).await,
+            Access::Accepted => drop(timeout(with_jitter(INTERVAL), cache.access_in_doubt.notified()).await),
+            Access::Rejected(_) => sleep(with_jitter(REJECTED_INTERVAL)).await,
         }
     }
 }

@@ -5,7 +5,7 @@ use std::time::{Duration, SystemTime};
 
 use tokio::time::Instant;
 
-use super::{Failure, Item, Limits, Reading};
+use super::{Failure, Item, Limits, Reading, with_jitter};
 
 /// How long a watch's confirmation keeps an entry fresh. Nodes send one every ten seconds.
 const CONFIRMATION_TTL: Duration = Duration::from_secs(30);
@@ -139,11 +139,6 @@ impl Entry {
             self.content = Content::Dropped;
         }
     }
-}
-
-/// Varies a delay by up to 20%, so that agents do not poll in lockstep.
-fn with_jitter(delay: Duration) -> Duration {
-    delay * fastrand::u32(800..=1_200) / 1_000
 }
 
 #[cfg(test)]

@@ -294,3 +294,8 @@ impl Flight {
         result.unwrap_or_else(|| Err(Failure::unavailable("the agent is shutting down")))
     }
 }
+
+/// Varies a delay, so that agents do not poll in lockstep.
+pub(crate) fn with_jitter(delay: Duration) -> Duration {
+    types::backoff::spread(delay, fastrand::u32(..))
+}

@@ -6,7 +6,7 @@ use std::time::Duration;
 use client::{Watch, WatchEvent, WatchSecrets};
 use tokio::time::{Instant, sleep_until};
 
-use super::{Cache, Failure};
+use super::{Cache, Failure, with_jitter};
 
 /// Delay before a watch is replaced to include new secrets, so that a burst of misses replaces it only once.
 const DEBOUNCE: Duration = Duration::from_millis(100);
@@ -44,7 +44,7 @@ async fn follow(cache: &Cache, shard: usize, mut watch: Watch) {
                 if phase != Phase::Rejected {
                     continue;
                 }
-                REOPEN_DELAY
+                with_jitter(REOPEN_DELAY)
             }
             () = cache.queued[shard].notified(), if phase != Phase::Syncing => DEBOUNCE,
             () = sleep_until(replace_at.unwrap_or_else(Instant::now)), if replace_at.is_some() => return,
