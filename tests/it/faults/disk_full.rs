@@ -19,6 +19,7 @@ const DISK_BYTES: u64 = 320 << 20;
 /// Enough large secrets to overflow the preallocated log segments.
 const LARGE: usize = 60;
 const NO_SPACE: &str = "No space left on device";
+const NEEDS_SPACE: &str = "MiB must be free";
 
 #[ignore = "needs `cargo xtask test`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -42,8 +43,7 @@ async fn full_log_disk_stops_node_without_loss() {
         // The remaining nodes have a leader and keep serving.
         cluster.leader(Some(victim)).await.unwrap();
         load.progress(PROGRESS).await.unwrap();
-        // With a small checkpoint, the node starts on a full disk, and exits again when it needs space.
-        start_node(&cluster, &node).unwrap();
+        start_on_full_disk(&cluster, &node).unwrap();
         load.progress(PROGRESS).await.unwrap();
         cluster.kill_9(&[victim]).unwrap();
 
@@ -136,7 +136,7 @@ fn check_start_without_space(cluster: &Cluster, id: u64, disk: &SmallDisk) -> Re
     let _has_exited = cluster.restart_command(id).run()?;
     let node = cluster.node(id)?;
     until("the node to ask for space", WAIT_TIMEOUT, || {
-        Ok((fs::read_to_string(&node.log)?.contains("MiB must be free") && !is_alive(node.pid)).then_some(()))
+        Ok((fs::read_to_string(&node.log)?.contains(NEEDS_SPACE) && !is_alive(node.pid)).then_some(()))
     })?;
     ensure!(!node.data_dir.join("state/damaged").exists(), "the checkpoint was set aside");
     disk.free()?;
@@ -189,13 +189,14 @@ async fn fill_the_log(cluster: &Cluster, node: &Node) -> Result<()> {
     .await
 }
 
-/// Starts a node and waits until it logs that it is listening. It may have exited again by then.
-fn start_node(cluster: &Cluster, node: &Node) -> Result<()> {
-    let starts = || anyhow::Ok(fs::read_to_string(&node.log)?.matches("the node listens").count());
-    let before = starts()?;
+/// Starts a node and waits until it listens, although it may exit again at once. If it has taken a checkpoint, which
+/// depends on timing, it may instead ask for the space to load it.
+fn start_on_full_disk(cluster: &Cluster, node: &Node) -> Result<()> {
+    let before = fs::read_to_string(&node.log)?.len();
     let _may_have_ended = cluster.restart_command(node.id).run()?;
     until(&format!("node {} to start on a full disk", node.id), WAIT_TIMEOUT, || {
-        Ok((starts()? > before).then_some(()))
+        let log = fs::read_to_string(&node.log)?.split_off(before);
+        Ok((log.contains("the node listens") || log.contains(NEEDS_SPACE)).then_some(()))
     })?;
     let names = fs::read_dir(&node.data_dir)?.map(|entry| Ok(entry?.file_name().to_string_lossy().into_owned()));
     let names = names.collect::<Result<Vec<String>>>()?;
