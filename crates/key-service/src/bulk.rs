@@ -1,6 +1,6 @@
 //! XChaCha20-Poly1305 and SHA-256 for logs, checkpoints and backups, where aws-lc's assembly is about twice as fast.
 //!
-//! The output is identical to that of the `chacha20poly1305` and `sha2` crates, which handle values and keys.
+//! The output is identical to that of the `sha2` crate and of `chacha20poly1305`, which encrypts values and keys.
 
 use std::fmt;
 

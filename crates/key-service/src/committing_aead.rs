@@ -19,8 +19,8 @@
 //! under both ("invisible salamanders"). It is compared in constant time before the ciphertext is processed. Each
 //! encryption key is used once, so the nonce can come from the same derivation.
 
-use hkdf::Hkdf;
-use sha2::{Digest, Sha256};
+use aws_lc_rs::digest::{SHA256, digest};
+use aws_lc_rs::hkdf::{HKDF_SHA256, KeyType, Salt};
 use subtle::ConstantTimeEq;
 use types::AccountId;
 use zeroize::Zeroizing;
@@ -35,6 +35,7 @@ pub(crate) const SUITE: u8 = 0x01;
 const LABEL: &[u8] = b"sm/keyservice/v1";
 pub(crate) const SALT_BYTES: usize = 32;
 const COMMITMENT_BYTES: usize = 32;
+const DERIVED_BYTES: usize = 32 + NONCE_BYTES + COMMITMENT_BYTES;
 const KEY_PREFIX_BYTES: usize = 2 + 1 + 1 + 1 + 12 + 16 + 4;
 /// How much larger a key blob is than its plaintext.
 pub(crate) const KEY_BLOB_OVERHEAD: usize = KEY_PREFIX_BYTES + SALT_BYTES + COMMITMENT_BYTES + TAG_BYTES;
@@ -243,16 +244,26 @@ fn open_into(parts: &Parts<'_>, key: &LockedKey, aad: &[u8], out: &mut [u8]) -> 
 }
 
 /// `encryption key 32 | nonce 24 | commitment 32`.
-struct Derived(Zeroizing<[u8; 32 + NONCE_BYTES + COMMITMENT_BYTES]>);
+struct Derived(Zeroizing<[u8; DERIVED_BYTES]>);
+
+struct DerivedLength;
+
+impl KeyType for DerivedLength {
+    fn len(&self) -> usize {
+        DERIVED_BYTES
+    }
+}
 
 impl Derived {
+    /// Uses aws-lc, because this is the largest cost of a read on a CPU without SHA instructions.
     fn new(key: &LockedKey, salt: &[u8; SALT_BYTES], aad: &[u8]) -> Self {
         let aad_length = (aad.len() as u64).to_le_bytes();
-        let aad_hash = Sha256::digest(aad);
-        let extracted = Hkdf::<Sha256>::new(Some(salt), key.expose_secret());
-        let mut derived = Self(Zeroizing::new([0; 32 + NONCE_BYTES + COMMITMENT_BYTES]));
+        let aad_hash = digest(&SHA256, aad);
+        let extracted = Salt::new(HKDF_SHA256, salt).extract(key.expose_secret());
+        let mut derived = Self(Zeroizing::new([0; DERIVED_BYTES]));
         extracted
-            .expand_multi_info(&[LABEL, &[SUITE], &aad_length, &aad_hash], derived.0.as_mut_slice())
+            .expand(&[LABEL, &[SUITE], &aad_length, aad_hash.as_ref()], DerivedLength)
+            .and_then(|output| output.fill(derived.0.as_mut_slice()))
             .expect("88 bytes is a valid HKDF output length");
         derived
     }

@@ -2,8 +2,8 @@
 
 use std::borrow::Cow;
 
+use aws_lc_rs::digest::{SHA256, digest};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, percent_encode};
-use sha2::{Digest, Sha256};
 use types::sigv4::{ALGORITHM, TERMINATOR};
 
 use super::signed_request::ReceivedRequest;
@@ -16,7 +16,7 @@ const RESERVED_IN_PATH: &AsciiSet = &RESERVED.remove(b'/');
 /// Returns the SHA-256 digest in lowercase hex.
 pub(super) fn hex_sha256(bytes: &[u8]) -> [u8; 64] {
     let mut digits = [0; 64];
-    hex::encode_to_slice(Sha256::digest(bytes), &mut digits).expect("64 digits for 32 bytes");
+    hex::encode_to_slice(digest(&SHA256, bytes), &mut digits).expect("64 digits for 32 bytes");
     digits
 }
 
