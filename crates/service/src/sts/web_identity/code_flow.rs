@@ -99,7 +99,7 @@ impl CodeFlow<'_> {
     ) -> Result<(Plaintext, Option<Plaintext>), ApiError> {
         let (endpoints, secret) = (self.endpoints(providers, slot).await?, self.client_secret(providers)?);
         let (entry, egress) = (providers.provider_entry(self.provider), providers.egress_policy());
-        let _permit = providers.wait(&entry, self.provider.account, slot).await.ok_or_else(unreachable)?;
+        let _permit = providers.wait(&entry, self.provider.account, slot).await?;
         let client = ProviderClient::new(&egress, self.allow_loopback).await;
         let mut uses_basic = endpoints.accepts_basic && secret.is_some();
         loop {
@@ -144,7 +144,7 @@ impl CodeFlow<'_> {
             return Ok(UserInfo::NotOffered);
         };
         let (entry, egress) = (providers.provider_entry(self.provider), providers.egress_policy());
-        let _permit = providers.wait(&entry, self.provider.account, slot).await.ok_or_else(unreachable)?;
+        let _permit = providers.wait(&entry, self.provider.account, slot).await?;
         let request = get_request(url, trust(&self.provider.facts));
         let request = FetchRequest { bearer: access_token, max_bytes: limits::SSO_TOKEN_RESPONSE_BYTES, ..request };
         let error = match ProviderClient::new(&egress, self.allow_loopback).await.send(request).await {
@@ -242,7 +242,7 @@ impl CodeFlow<'_> {
         if let Some(cached) = entry.discovery.fresh(self.provider) {
             return cached;
         }
-        let _permit = providers.wait(&entry, self.provider.account, slot).await.ok_or_else(unreachable)?;
+        let _permit = providers.wait(&entry, self.provider.account, slot).await?;
         let _fetching = entry.discovery.fetching.lock().await;
         if let Some(cached) = entry.discovery.fresh(self.provider) {
             return cached;

@@ -32,7 +32,7 @@ const MAX_CACHED_PROVIDERS: usize = 1_024;
 /// The maximum number of requests waiting for one provider. Further requests queue for up to [`QUEUE_TIME`].
 const MAX_WAITERS_PER_PROVIDER: usize = 64;
 /// How long a request queues for one of a provider's waiter slots. Queueing absorbs bursts. After this time, the
-/// request fails as if the provider were unreachable.
+/// request is throttled.
 const QUEUE_TIME: Duration = Duration::from_secs(1);
 /// The maximum number of requests waiting or queued across all providers, so that an account with many providers cannot
 /// fill the node with waiting requests. Further requests are rejected immediately.
@@ -122,7 +122,7 @@ impl IdentityProviders {
     /// allows the provider to be on this machine.
     ///
     /// # Errors
-    /// IdentityProviderUnreachable.
+    /// IdentityProviderUnreachable, or Throttling if too many requests are waiting.
     pub(crate) async fn keys(
         &self,
         provider: &OidcProvider,
@@ -169,7 +169,7 @@ impl IdentityProviders {
             return Ok(keys);
         }
         // Fetches complete for all waiters at once, so these need no slot at the provider.
-        self.admit(provider.account, seat).await.ok_or_else(unavailable)?;
+        self.admit(provider.account, seat).await?;
         _ = timeout(MAX_FETCH_TIME, fetch_finished).await;
         entry.known().usable().ok_or_else(unavailable)
     }
@@ -188,24 +188,25 @@ impl IdentityProviders {
         self.reach.load()
     }
 
-    /// Lets a request wait for providers. Returns `None` if there are too many waiters.
-    async fn admit(&self, account: AccountId, slot: &WaiterSlot) -> Option<()> {
+    /// Lets a request wait for providers. Fails with Throttling if there are too many waiters.
+    async fn admit(&self, account: AccountId, slot: &WaiterSlot) -> Result<(), ApiError> {
         let acquire = || {
             let of_source = self.waiting_by_source.try_acquire(slot.source, 1);
             std::future::ready(of_source.and_then(|of_source| Ok((self.waiting.try_acquire(account, 1)?, of_source))))
         };
-        slot.permits.get_or_try_init(acquire).await.is_ok().then_some(())
+        slot.permits.get_or_try_init(acquire).await.map(|_| ()).map_err(|_| too_many_waiters())
     }
 
-    /// Acquires a permit to call a provider. Returns `None` if there are too many waiters.
+    /// Acquires a permit to call a provider. Fails with Throttling if there are too many waiters.
     pub(super) async fn wait(
         &self,
         provider: &Provider,
         account: AccountId,
         slot: &WaiterSlot,
-    ) -> Option<Permit<Option<Source>>> {
+    ) -> Result<Permit<Option<Source>>, ApiError> {
         self.admit(account, slot).await?;
-        timeout(QUEUE_TIME, provider.waiting.acquire(slot.source)).await.ok()?.ok()
+        let permit = timeout(QUEUE_TIME, provider.waiting.acquire(slot.source)).await;
+        permit.ok().and_then(Result::ok).ok_or_else(too_many_waiters)
     }
 
     /// Returns a provider's cache entry. If the cache is full, the account with the most entries loses one.
@@ -274,6 +275,10 @@ impl Provider {
         drop(known);
         self.fetch_finished.notify_waiters();
     }
+}
+
+fn too_many_waiters() -> ApiError {
+    ApiError::new(ErrorCode::Throttling, "Too many requests are waiting for the identity provider. Retry the request.")
 }
 
 fn unreachable() -> ApiError {
@@ -464,17 +469,21 @@ mod tests {
         let (providers, provider) = (providers(), Provider::new(1));
         let slots: Vec<_> = (0..MAX_TOTAL_WAITERS).map(|_| slot(1)).collect();
         let held = join_all(slots.iter().map(|slot| providers.wait(&provider, other_account(), slot))).await;
-        assert!(providers.wait(&provider, other_account(), &slot(2)).await.is_some());
+        let mut codes: Vec<_> =
+            held.iter().filter_map(|permit| permit.as_ref().err()).map(|error| error.code).collect();
+        codes.dedup();
+        assert_eq!(codes, [ErrorCode::Throttling]);
+        assert!(providers.wait(&provider, other_account(), &slot(2)).await.is_ok());
         // A queued request proceeds when a slot is released.
         let (queued, ()) = tokio::join!(providers.wait(&provider, other_account(), &slots[0]), async { drop(held) });
-        assert!(queued.is_some());
+        assert!(queued.is_ok());
     }
 
     #[tokio::test]
     async fn one_slot_covers_all_providers() {
         let (providers, slot) = (providers(), slot(1));
         for uid in 0..8 {
-            assert!(providers.wait(&Provider::new(uid), other_account(), &slot).await.is_some());
+            assert!(providers.wait(&Provider::new(uid), other_account(), &slot).await.is_ok());
             assert_eq!(providers.waiting.in_use(), 1);
         }
         drop(slot);
@@ -489,6 +498,8 @@ mod tests {
             tokio::task::unconstrained(providers.keys(&provider, Some("new"), true, slot)).now_or_never().is_none()
         };
         assert_eq!(slots.iter().filter(is_waiting).count(), 192);
-        assert!(providers.wait(&Provider::new(2), other_account(), &slot(1)).await.is_some());
+        let rejected = providers.keys(&provider, Some("new"), true, &slot(1)).await;
+        assert_eq!(rejected.err().map(|error| error.code), Some(ErrorCode::Throttling));
+        assert!(providers.wait(&Provider::new(2), other_account(), &slot(1)).await.is_ok());
     }
 }

@@ -251,7 +251,7 @@ fn providers(state: &State, role_arn: &str, issuer: &str) -> impl Iterator<Item 
 fn error_rank(error: &ApiError) -> u8 {
     match error.code {
         _ if error.reason() == Some(Reason::UnknownSigningKey) => 0,
-        ErrorCode::IdentityProviderUnreachable => 1,
+        ErrorCode::IdentityProviderUnreachable | ErrorCode::Throttling => 1,
         _ => 2,
     }
 }

@@ -92,9 +92,8 @@ impl IdentityProviders {
         allow_loopback: bool,
         seat: &WaiterSlot,
     ) -> Result<bool, ApiError> {
-        let unreachable_error = || ApiError::new(ErrorCode::IdentityProviderUnreachable, API_SERVER_UNAVAILABLE);
         let entry = self.provider_entry(provider);
-        let _waits = self.wait(&entry, provider.account, seat).await.ok_or_else(unreachable_error)?;
+        let _waits = self.wait(&entry, provider.account, seat).await?;
         let reach = self.egress_policy();
         let response = match ApiServer::open(provider, &self.barrier) {
             Ok(server) => server.accepts(token, vouched, &ProviderClient::new(&reach, allow_loopback).await).await,
@@ -105,7 +104,7 @@ impl IdentityProviders {
                 let url = &*provider.facts.url;
                 tracing::warn!(provider = url, error, "token review failed for identity provider");
             }
-            unreachable_error()
+            ApiError::new(ErrorCode::IdentityProviderUnreachable, API_SERVER_UNAVAILABLE)
         })
     }
 }
