@@ -464,6 +464,21 @@ impl Action {
         self.name().starts_with("conclave:") && !is_of_each_account
     }
 
+    /// Returns whether an overloaded node keeps a reserve for the action, because it operates the cluster or is used to
+    /// revoke access.
+    pub fn has_reserve(self) -> bool {
+        matches!(self.service(), "iam" | "conclave")
+            || matches!(
+                self,
+                Self::PutResourcePolicy
+                    | Self::DeleteResourcePolicy
+                    | Self::DisableKey
+                    | Self::PutKeyPolicy
+                    | Self::RevokeGrant
+                    | Self::RetireGrant
+            )
+    }
+
     /// Returns whether the action can target another account's resources, if that account allows it. All other actions
     /// stay within the caller's account.
     ///

@@ -211,6 +211,8 @@ pub const SMALL_BODY_BYTES: usize = 4 << 10;
 pub const REQUEST_OVERHEAD_BYTES: usize = 4 << 10;
 /// Requests in the request pipeline of one node.
 pub const REQUESTS_IN_FLIGHT: usize = 8_192;
+/// The part of [`REQUESTS_IN_FLIGHT`] that is reserved for revocations and cluster operations.
+pub const RESERVED_REQUESTS: usize = 256;
 /// Number of requests in flight above which each principal is limited to its fair share.
 pub const CONTENDED_REQUESTS: usize = 512;
 /// Number of requests that a principal may have in excess of its fair share under contention.

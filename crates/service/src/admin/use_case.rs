@@ -134,7 +134,7 @@ impl Service {
         }
         // Operators are exempt from per-principal throttling: their requests are rare, and matter most under
         // contention.
-        let turn = pipeline.enter(caller)?;
+        let turn = pipeline.enter_with_reserve(caller, || true)?;
         let ctx = if without_quorum {
             let soon = Instant::now() + STATUS_READ_BARRIER_TIMEOUT;
             match replica.read_barrier(soon).await {

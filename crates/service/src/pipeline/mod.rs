@@ -161,10 +161,23 @@ impl<R: Replicated> Pipeline<R> {
     /// Throttling after too many authentication failures; ServiceUnavailable if too many requests are in flight or the
     /// node is sealed.
     pub(crate) fn enter(&self, caller: &Caller) -> Result<InFlightGuard<'_>, ApiError> {
+        self.enter_with_reserve(caller, || false)
+    }
+
+    /// Like [`Self::enter`], but an authenticated caller may use the reserve if the request `is_eligible`.
+    pub(crate) fn enter_with_reserve(
+        &self,
+        caller: &Caller,
+        is_eligible: impl FnOnce() -> bool,
+    ) -> Result<InFlightGuard<'_>, ApiError> {
         if (self.is_sealed)() {
             return Err(ApiError::SEALED);
         }
-        self.throttle.enter(caller, || self.recognizes(caller))
+        let is_authenticated = || {
+            let published = self.replicated.local_state();
+            self.authenticator.authenticate(&caller.credential, &published.state, self.clock.latest()).is_ok()
+        };
+        self.throttle.enter(caller, || self.recognizes(caller), || is_eligible() && is_authenticated())
     }
 
     /// Returns whether this node's local state recognizes the credential. Does not authenticate the caller.
@@ -241,7 +254,7 @@ impl<R: Replicated> Pipeline<R> {
         call: &mut dyn DynRead,
         record: &mut OpenRecord<'_>,
     ) -> Result<ServiceResponse<()>, ApiError> {
-        let _turn = self.enter(caller)?;
+        let _turn = self.enter_with_reserve(caller, || call.action().has_reserve())?;
         if record.may_return_secrets() {
             record.check_recordable()?;
             self.record_intent(caller, call, record);
@@ -320,7 +333,7 @@ impl<R: Replicated> Pipeline<R> {
         call: &mut dyn DynWrite,
         record: &mut OpenRecord<'_>,
     ) -> Result<ServiceResponse<()>, ApiError> {
-        let _turn = self.enter(caller)?;
+        let _turn = self.enter_with_reserve(caller, || call.action().has_reserve())?;
         record.check_recordable()?;
         self.record_intent(caller, call, record);
         if call.shows_access_dates() {
@@ -417,7 +430,8 @@ impl<R: Replicated> Pipeline<R> {
     }
 
     async fn preauthenticate_unrecorded(&self, caller: &Caller) -> Result<(), ApiError> {
-        let _turn = self.enter(caller)?;
+        // The action may still be unknown, and an authenticated caller releases its place at once.
+        let _turn = self.enter_with_reserve(caller, || true)?;
         let authenticate =
             |state: &State| self.authenticator.authenticate(&caller.credential, state, self.clock.latest()).map(drop);
         if authenticate(&self.replicated.local_state().state).is_ok() {

@@ -13,7 +13,8 @@
 //!   alone would let one broken pod lock out its neighbours, so an address with many failures is rejected only for
 //!   credentials that this node does not know. The claims of a web identity token count as a credential, and are
 //!   considered known once a token with those claims has been verified.
-//! * **Requests in flight** are bounded across all principals.
+//! * **Requests in flight** are bounded across all principals, with a reserve for authenticated revocations and
+//!   cluster operations. They accumulate when the disk or the quorum is slow. A lack of CPU is handled by the listener.
 //!
 //! Buckets are indexed by a keyed hash, and their number is bounded. The fullest bucket is evicted first, since it
 //! carries the least information.
@@ -107,12 +108,14 @@ impl Throttle {
         &self,
         caller: &Caller,
         is_known: impl FnOnce() -> bool,
+        may_use_reserve: impl FnOnce() -> bool,
     ) -> Result<InFlightGuard<'_>, ApiError> {
         if !matches!(caller.credential, Credential::Nothing) {
             self.check_failure_budget(caller, || self.credential(caller), is_known)?;
         }
         let turn = InFlightGuard(&self.in_flight);
-        if self.in_flight.fetch_add(1, Ordering::Relaxed) >= limits::REQUESTS_IN_FLIGHT {
+        let free = limits::REQUESTS_IN_FLIGHT.saturating_sub(self.in_flight.fetch_add(1, Ordering::Relaxed));
+        if free == 0 || free <= limits::RESERVED_REQUESTS && !may_use_reserve() {
             return Err(ApiError::new(ErrorCode::ServiceUnavailable, BUSY));
         }
         Ok(turn)
@@ -561,15 +564,15 @@ mod tests {
         let (here, there) = ([10, 0, 0, 1], [10, 0, 0, 2]);
         let at = |ms| throttle.begun + Duration::from_millis(ms);
         for _ in 0..5 {
-            assert!(!throttled(throttle.enter(&caller(here, "AKIDVICTIM", at(0)), known)));
+            assert!(!throttled(throttle.enter(&caller(here, "AKIDVICTIM", at(0)), known, || true)));
             throttle.record_auth_failure(&caller(here, "AKIDVICTIM", at(0)));
         }
-        assert!(throttled(throttle.enter(&caller(here, "AKIDVICTIM", at(0)), known)));
+        assert!(throttled(throttle.enter(&caller(here, "AKIDVICTIM", at(0)), known, || true)));
         // Neither the same key from another address nor another key from this address is affected.
-        assert!(!throttled(throttle.enter(&caller(there, "AKIDVICTIM", at(0)), known)));
-        assert!(!throttled(throttle.enter(&caller(here, "AKIDOTHER", at(0)), known)));
+        assert!(!throttled(throttle.enter(&caller(there, "AKIDVICTIM", at(0)), known, || true)));
+        assert!(!throttled(throttle.enter(&caller(here, "AKIDOTHER", at(0)), known, || true)));
         // The bucket refills over time.
-        assert!(!throttled(throttle.enter(&caller(here, "AKIDVICTIM", at(100)), known)));
+        assert!(!throttled(throttle.enter(&caller(here, "AKIDVICTIM", at(100)), known, || true)));
     }
 
     #[test]
@@ -578,11 +581,11 @@ mod tests {
         let here = [10, 0, 0, 1];
         for guess in 0..50 {
             let guess = caller(here, &format!("AKID{guess}"), throttle.begun);
-            assert!(!throttled(throttle.enter(&guess, || false)));
+            assert!(!throttled(throttle.enter(&guess, || false, || true)));
             throttle.record_auth_failure(&guess);
         }
-        assert!(throttled(throttle.enter(&caller(here, "AKIDNEXT", throttle.begun), || false)));
-        assert!(!throttled(throttle.enter(&caller(here, "AKIDGOOD", throttle.begun), || true)));
+        assert!(throttled(throttle.enter(&caller(here, "AKIDNEXT", throttle.begun), || false, || true)));
+        assert!(!throttled(throttle.enter(&caller(here, "AKIDGOOD", throttle.begun), || true, || true)));
         let rejected = throttle.reject_anonymous(Some(here.into()), ErrorCode::MissingAuthenticationToken.into());
         assert_eq!(rejected.code, ErrorCode::Throttling);
         let elsewhere =
@@ -616,11 +619,11 @@ mod tests {
         let throttle = Throttle::new(ServiceLimits::default());
         let one = caller([10, 0, 0, 1], "AKID", throttle.begun);
         let all: Vec<InFlightGuard<'_>> =
-            (0..limits::REQUESTS_IN_FLIGHT).map(|_| throttle.enter(&one, || true).unwrap()).collect();
-        assert_eq!(throttle.enter(&one, || true).unwrap_err().code, ErrorCode::ServiceUnavailable);
+            (0..limits::REQUESTS_IN_FLIGHT).map(|_| throttle.enter(&one, || true, || true).unwrap()).collect();
+        assert_eq!(throttle.enter(&one, || true, || true).unwrap_err().code, ErrorCode::ServiceUnavailable);
         drop(all);
         assert_eq!(throttle.in_flight.load(Ordering::Relaxed), 0);
-        assert!(throttle.enter(&one, || true).is_ok());
+        assert!(throttle.enter(&one, || true, || true).is_ok());
     }
 
     #[test]
@@ -635,7 +638,7 @@ mod tests {
         }
         let kept: usize = throttle.failures.shards.iter().map(|shard| shard.lock().len()).sum();
         assert!(kept <= limits::FAILURE_BUCKETS && kept == throttle.failures.entries.load(Ordering::Relaxed), "{kept}");
-        assert!(throttled(throttle.enter(&guesser, || true)));
+        assert!(throttled(throttle.enter(&guesser, || true, || true)));
     }
 
     #[test]

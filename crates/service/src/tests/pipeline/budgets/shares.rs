@@ -16,8 +16,8 @@ use crate::pipeline::Call;
 use crate::pipeline::authorize::Action;
 use crate::pipeline::budget::{RequestBudget, budget_exceeded};
 use crate::pipeline::caller::{Caller, Credential};
-use crate::secrets::CreateSecret;
-use crate::secrets::messages::CreateSecretInput;
+use crate::secrets::messages::{CreateSecretInput, DeleteResourcePolicyInput};
+use crate::secrets::{CreateSecret, DeleteResourcePolicy};
 use crate::tests::support::principals::People;
 use crate::tests::support::world::{World, account, bytes, caller, text, token};
 use crate::{SessionTimeouts, SignIn};
@@ -107,4 +107,19 @@ async fn search_is_charged_for_its_comparisons() {
     };
     assert_eq!(search("b".repeat(500)).await, None);
     assert_eq!(search("a".repeat(499) + "b").await, Some(budget_exceeded().message));
+}
+
+#[tokio::test]
+async fn full_pipeline_admits_only_authenticated_revocations() {
+    let world = World::new();
+    world.create("db", Some("value")).await.unwrap();
+    let _flood: Vec<_> = std::iter::from_fn(|| world.pipeline.enter(&world.caller).ok()).collect();
+    assert_eq!(world.get("db").await.err().map(|error| error.code), Some(ErrorCode::ServiceUnavailable));
+
+    let revocation = || DeleteResourcePolicyInput { secret_id: text("db"), policy_name: None };
+    let anonymous = caller(Credential::Nothing, "us-east-1");
+    let rejected = world.pipeline.write::<DeleteResourcePolicy>(&anonymous, revocation()).await;
+    assert_eq!(rejected.err().map(|error| error.code), Some(ErrorCode::ServiceUnavailable));
+    world.pipeline.preauthenticate(None, &world.caller).await.unwrap();
+    world.write::<DeleteResourcePolicy>(revocation()).await.unwrap();
 }
