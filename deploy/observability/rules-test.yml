@@ -166,6 +166,15 @@ tests:
       - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
         eval_time: 30m
         exp_samples: [{labels: '{alertname="ConclaveNodeAlmostFull",instance="bad"}', value: 1}]
+  - name: ConclaveOverloaded
+    interval: 1m
+    input_series:
+      - {series: 'conclave_overloaded{instance="bad"}', values: 1x30}
+      - {series: 'conclave_overloaded{instance="good"}', values: 0x27 1x2}
+    promql_expr_test:
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 30m
+        exp_samples: [{labels: '{alertname="ConclaveOverloaded",instance="bad"}', value: 1}]
   - name: ConclaveClocksDiffer
     interval: 1m
     input_series:

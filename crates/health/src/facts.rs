@@ -205,6 +205,9 @@ pub struct NodeReport {
     /// The usage of the limits on connections and watches. Empty if it is unknown.
     #[serde(default)]
     pub capacity: Vec<CapacityFacts>,
+    /// Whether connections have recently waited too long for the CPU.
+    #[serde(default)]
+    pub is_overloaded: bool,
 }
 
 impl NodeReport {

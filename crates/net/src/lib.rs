@@ -36,6 +36,7 @@ pub use http_client::proxy::Proxies;
 pub use http_client::trust::{ClientTls, Trust};
 pub use identity::{ClientIdentity, PeerIdentity};
 pub use leaf_key::{LeafKey, LeafPublicKey};
+pub use serve::admission::Backlog;
 pub use serve::backpressure::{ExtraSendTime, ResponseBytes, UnboundedResponse};
 pub use serve::handler::{Handler, ResponseFuture};
 pub use serve::overflow::Overflow;

@@ -308,6 +308,7 @@ async fn serve(
         sinks: sinks.handle(),
         data_dir: config.node.data_dir.clone(),
         clients: OnceLock::new(),
+        overload: Arc::default(),
     });
     metrics_port.set_metrics(&metrics);
     isolated.spawn("load metrics", metrics::load::sample_periodically(metrics.clone()));

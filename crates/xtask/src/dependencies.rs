@@ -68,6 +68,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
         "server",
         &[
             "allocator",
+            "api",
             "version",
             "files",
             "state",

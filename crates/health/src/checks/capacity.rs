@@ -1,4 +1,4 @@
-//! Checks each node's connections and watches against their limits.
+//! Checks each node's connections and watches against their limits, and its load against its CPU.
 
 use types::NodeId;
 
@@ -11,6 +11,11 @@ pub(super) fn usage(facts: &ClusterFacts) -> Vec<Finding> {
     let mut findings = Vec::new();
     for (id, report) in facts.reports() {
         findings.extend(report.capacity.iter().filter_map(|pool| almost_full(id, pool)));
+        if report.is_overloaded {
+            let message = format!("node {id} was overloaded in the last minute, and delayed or throttled requests");
+            let action = "If this persists, give the node more CPU, or let clients cache and watch their secrets";
+            findings.push(Finding::warning(Check::Capacity, message, action).on(id));
+        }
     }
     findings
 }
@@ -41,5 +46,12 @@ mod tests {
             report(&mut facts, node).capacity = vec![CapacityFacts { resource: "watches".to_owned(), used, limit }];
         }
         assert_eq!(found(&facts), ["warning capacity 2"]);
+    }
+
+    #[test]
+    fn warns_about_an_overload() {
+        let mut facts = cluster(3);
+        report(&mut facts, 3).is_overloaded = true;
+        assert_eq!(found(&facts), ["warning capacity 3"]);
     }
 }

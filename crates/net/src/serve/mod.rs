@@ -17,6 +17,7 @@
 //! The APIs limit the size and duration of request bodies. A panic in a handler affects only its HTTP/1 connection or
 //! HTTP/2 stream.
 
+pub(crate) mod admission;
 pub(crate) mod backpressure;
 pub(crate) mod coalesce;
 pub(crate) mod handler;
@@ -29,6 +30,7 @@ pub(crate) mod tls_required;
 
 use std::io;
 use std::net::SocketAddr;
+use std::num::NonZeroUsize;
 use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -44,6 +46,7 @@ use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::server::conn::auto;
 use rustls::pki_types::CertificateDer;
 use tasks::{FairBudget, PoolUsage, Spawner};
+use tokio::io::Interest;
 use tokio::net::TcpListener;
 use tokio::runtime::{self, Handle};
 use tokio::task::{JoinError, JoinHandle, JoinSet};
@@ -60,6 +63,7 @@ use crate::client_cert::rejected::{
 use crate::identity::{ClientIdentity, IdentityError, PeerIdentity};
 use crate::join::{self, JOIN, JoinHandler};
 use crate::peer_handshake::{self, ExchangeError, PeerAuthentication, PeerLink, ServerExchange};
+use crate::serve::admission::{Admission, TurnBacklog, Turns};
 use crate::serve::backpressure::SendQueue;
 use crate::serve::coalesce::CoalescingStream;
 use crate::serve::handler::Handler;
@@ -123,6 +127,8 @@ pub struct ListenerLimits {
     pub source_share_percent: u8,
     pub proxy_header_timeout: Duration,
     pub handshake_timeout: Duration,
+    /// The most connections of each kind that an overloaded thread reads before its other tasks run. `None` means all.
+    pub turns_per_round: Option<NonZeroUsize>,
     /// Timeout for receiving the headers of a connection's first request.
     pub header_timeout: Duration,
     /// Timeout for receiving the headers of each later request on an HTTP/1 connection.
@@ -162,6 +168,7 @@ impl ListenerLimits {
             source_share_percent: 90,
             proxy_header_timeout: limits::PROXY_HEADER_TIMEOUT,
             handshake_timeout: limits::TLS_HANDSHAKE_TIMEOUT,
+            turns_per_round: NonZeroUsize::new(8),
             header_timeout: limits::HEADER_TIMEOUT,
             idle_timeout: limits::IDLE_TIMEOUT,
             header_bytes: limits::REQUEST_HEADER_BYTES,
@@ -182,6 +189,7 @@ impl ListenerLimits {
     pub const fn peer() -> Self {
         Self {
             connections: limits::PEER_CONNECTIONS,
+            turns_per_round: None,
             // One connection carries all requests that a node forwards. If this node was paused, they all time out and
             // are reset at once.
             streams: 16 << 10,
@@ -352,6 +360,7 @@ fn listen(
         app,
         exchange,
         http: https(&limits),
+        admission: limits.turns_per_round.map(|turns| Arc::new(Admission::new(turns.get()))),
         limits,
         budget,
         stats: stats.clone(),
@@ -370,6 +379,7 @@ struct Listener {
     app: Handler,
     exchange: Option<Arc<dyn ServerExchange>>,
     http: auto::Builder<Executor>,
+    admission: Option<Arc<Admission>>,
     limits: ListenerLimits,
     /// Enforces [`ListenerLimits::unsent_bytes`].
     budget: FairBudget,
@@ -507,6 +517,13 @@ impl Listener {
                 lingering_close(stream).await;
                 return Err(HandshakeError::PlainHttp);
             }
+            if let Some(admission) = &self.admission {
+                admission.admit_handshake().await;
+                // The client may have given up in the meantime.
+                if tcp.ready(Interest::READABLE).await?.is_read_closed() {
+                    return Err(io::Error::from(io::ErrorKind::UnexpectedEof).into());
+                }
+            }
         }
         let mut stream = match self.join_handler() {
             Some(_) => Box::pin(self.acceptor.accept_peer_or_joining(stream)).await?,
@@ -595,6 +612,8 @@ impl Listener {
         };
         let unsent = SendQueue::new(self.budget.clone(), peer_addr.ip().into());
         let is_bounded = self.limits.unsent_bytes < usize::MAX;
+        let backlog = TurnBacklog::default();
+        let turns = self.admission.clone().map(|admission| Turns::new(admission, backlog.clone()));
         let service = service_fn({
             let (app, requested, unsent) = (self.app.clone(), requested.clone(), unsent.clone());
             move |mut request: Request<Incoming>| {
@@ -602,6 +621,9 @@ impl Listener {
                 request.extensions_mut().insert(info.clone());
                 if let Some(authentication) = authentication {
                     request.extensions_mut().insert(authentication);
+                }
+                if let Some(backlog) = backlog.next_request() {
+                    request.extensions_mut().insert(backlog);
                 }
                 let (response, unsent) = (app.handle(request.map(Body::new)), unsent.clone());
                 async move {
@@ -633,7 +655,7 @@ impl Listener {
         let mut shed = FuturesUnordered::from_iter([leaving.clone().draining()]);
 
         let is_http_2 = matches!(stream.get_ref().1.alpn_protocol(), Some(H2 | CONCLAVE_H2));
-        let (stream, back) = ReturnOnDrop::new(MovableStream::new(stream, self.runtime));
+        let (stream, back) = ReturnOnDrop::new(MovableStream::new(stream, self.runtime, turns));
         let stream = CoalescingStream::new(stream, is_http_2);
         let ended = {
             let mut connection = pin!(self.http.serve_connection(TokioIo::new(stream), service));

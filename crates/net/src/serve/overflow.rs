@@ -19,6 +19,7 @@ use tokio::runtime::{self, Handle};
 use tokio_rustls::server::TlsStream;
 use tokio_util::task::AbortOnDropHandle;
 
+use super::admission::Turns;
 use crate::transport::Socket;
 
 /// A second runtime that serves an adjustable share of a listener's connections. Clones share the setting.
@@ -82,11 +83,13 @@ async fn run_until(mut connection: Connection, must_move: impl Fn() -> bool + Se
 pub(super) struct MovableStream {
     stream: TlsStream<Socket>,
     registered_with: runtime::Id,
+    /// `None` if the listener has no admission control.
+    turns: Option<Turns>,
 }
 
 impl MovableStream {
-    pub(super) const fn new(stream: TlsStream<Socket>, registered_with: runtime::Id) -> Self {
-        Self { stream, registered_with }
+    pub(super) const fn new(stream: TlsStream<Socket>, registered_with: runtime::Id, turns: Option<Turns>) -> Self {
+        Self { stream, registered_with, turns }
     }
 
     pub(super) fn into_socket(self) -> Socket {
@@ -95,14 +98,18 @@ impl MovableStream {
 
     fn stream(self: Pin<&mut Self>) -> Pin<&mut TlsStream<Socket>> {
         let this = self.get_mut();
+        this.follow_runtime();
+        Pin::new(&mut this.stream)
+    }
+
+    fn follow_runtime(&mut self) {
         let current = Handle::current().id();
-        if std::mem::replace(&mut this.registered_with, current) != current
-            && let Some(Err(error)) = this.stream.get_mut().0.as_tcp().map(reregister)
+        if std::mem::replace(&mut self.registered_with, current) != current
+            && let Some(Err(error)) = self.stream.get_mut().0.as_tcp().map(reregister)
         {
             // The previous runtime keeps delivering the socket's events, which is only slower.
             tracing::debug!(%error, "cannot move a socket to another runtime");
         }
-        Pin::new(&mut this.stream)
     }
 }
 
@@ -114,7 +121,12 @@ fn reregister(socket: &mut TcpStream) -> io::Result<()> {
 
 impl AsyncRead for MovableStream {
     fn poll_read(self: Pin<&mut Self>, context: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
-        self.stream().poll_read(context, buffer)
+        let this = self.get_mut();
+        this.follow_runtime();
+        match &mut this.turns {
+            Some(turns) => turns.poll_read(&mut this.stream, context, buffer),
+            None => Pin::new(&mut this.stream).poll_read(context, buffer),
+        }
     }
 }
 

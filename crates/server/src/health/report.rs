@@ -103,6 +103,7 @@ impl Reporter {
             audit: AuditFacts { failure: sources.trail.ready().err().map(|it| it.to_string()), ..sampled.audit },
             backup_destination: sources.service.backup_destination_fault(),
             has_unlocked_keys: crate::hardening::has_unlocked_keys(),
+            is_overloaded: sources.overload.is_recent(),
             is_refilling: replica.is_refilling(),
             has_writes_leader_lost: replica.has_writes_leader_lost(),
             checkpoint_failure: replica.checkpoint_failure(),

@@ -14,6 +14,7 @@ use tokio_util::sync::CancellationToken;
 use types::{ApiError, ErrorCode};
 
 use super::non_member::{self, Unjoined};
+use super::overload::Overload;
 use super::probes::{self, Probe};
 use super::shedding::Shedding;
 use super::unavailable::error_response;
@@ -44,7 +45,7 @@ pub(crate) fn app(
         move || unjoined.advice().is_some() || readiness.has_outage()
     });
     service.replica().supervisor().critical().spawn("connection shedding", shedding.clone().move_watches());
-    let frontends = api_handler(service, unjoined.clone());
+    let frontends = api_handler(service, unjoined.clone(), metrics.sources.overload.clone());
     let handler = move |probe| match probe {
         Probe::Liveness => get(health::live).with_state(service.replica().clone()),
         Probe::Readiness => get(health::ready).with_state(readiness.clone()).layer(not_in_a_cluster.clone()),
@@ -61,11 +62,14 @@ pub(crate) fn app(
     shedding.layer(app)
 }
 
-/// Dispatches to the gRPC or AWS API. Rejects requests if the node is not a cluster member.
-fn api_handler(service: &Service, unjoined: Arc<Unjoined>) -> Handler {
+/// Dispatches to the gRPC or AWS API. Rejects requests if the node is overloaded or not a cluster member.
+fn api_handler(service: &Service, unjoined: Arc<Unjoined>, overload: Arc<Overload>) -> Handler {
     let grpc = aws::accept_signatures(grpc::handler(service.clone()), service.clone());
     let (aws, replica) = (aws::handler(service.clone()), service.replica().clone());
     Handler::new(move |request| {
+        if let Some(response) = overload.reject(&request) {
+            return Box::pin(ready(response));
+        }
         let is_grpc = is_grpc(&request);
         // Sealing is local to the node, so it works before the node has joined.
         let advice = unjoined.advice().filter(|_| !request.uri().path().starts_with(SEAL_SERVICE));

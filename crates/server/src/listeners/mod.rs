@@ -3,6 +3,7 @@
 pub(crate) mod client;
 pub(crate) mod console;
 pub(crate) mod non_member;
+pub(crate) mod overload;
 pub(crate) mod peer;
 pub(crate) mod probes;
 pub(crate) mod shedding;
@@ -23,7 +24,7 @@ use tokio_util::sync::CancellationToken;
 use crate::config::Config;
 use crate::hardening;
 
-pub(crate) const LISTEN_BACKLOG: u32 = 1_024;
+pub(crate) const LISTEN_BACKLOG: u32 = 4_096;
 
 /// Port names for error messages.
 pub(crate) const CLIENT_PORT: &str = "the client port";

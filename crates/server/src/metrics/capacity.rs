@@ -22,6 +22,9 @@ pub(crate) fn measure(sources: &MetricSources) -> Vec<CapacityFacts> {
 
 pub(super) fn export(sheet: &MetricSet, sources: &MetricSources) {
     sheet.gauge("watches", "Number of open watches.", sources.service.watch_usage().open as f64);
+    let help = "1 if a backlog of connections has waited too long for the CPU in the last minute.";
+    sheet.gauge("overloaded", help, f64::from(sources.overload.is_recent()));
+    sheet.counter("requests_shed_total", "Requests rejected because of an overload.", sources.overload.rejected());
     let pools = measure(sources);
     let used = pools.iter().map(|pool| (&pool.resource, pool.used as f64));
     sheet.gauges("capacity_used", "Usage that counts toward a resource's nearest limit.", "resource", used);

@@ -15,6 +15,7 @@ use types::Timestamp;
 use super::MetricSet;
 use crate::audit::sinks::{Progress, SinksHandle};
 use crate::clock::NodeClock;
+use crate::listeners::overload::Overload;
 use crate::tls::expiry::Certificates;
 
 /// The components of an unsealed node that provide metrics.
@@ -30,6 +31,7 @@ pub(crate) struct MetricSources {
     pub(crate) data_dir: PathBuf,
     /// The client port's statistics. Unset until it is serving.
     pub(crate) clients: OnceLock<Arc<ListenerStats>>,
+    pub(crate) overload: Arc<Overload>,
 }
 
 impl MetricSources {

@@ -21,7 +21,7 @@ use crate::pipeline::policy_precondition::PolicyDigest;
 use crate::pipeline::precondition::Precondition;
 use crate::service::Service;
 use handler::Handler;
-pub(crate) use table::action_of;
+pub use table::action_of;
 #[cfg(test)]
 pub(crate) use table::{OPERATIONS, UseCaseVisitor, visit_use_cases};
 

@@ -86,7 +86,7 @@ use crate::sts::messages::AssumeRoleWithWebIdentityInput;
 use crate::sts::operations::{AssumeRole, GetAccessKeyInfo, GetCallerIdentity, GetSessionToken};
 
 /// Returns the action that identifies an operation in policies and audit records.
-pub(crate) fn action_of(operation: &Operation) -> Action {
+pub fn action_of(operation: &Operation) -> Action {
     operation.absent.map_or_else(|| TABLE[operation.index].action, |absent| Action::OnAbsent(absent.action))
 }
 

@@ -93,6 +93,12 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: The node has reached 80% of a limit on connections or watches. It refuses clients at the limit.
+      - alert: ConclaveOverloaded
+        expr: conclave_overloaded == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The node delays or throttles requests. Give it more CPU, or let clients cache their secrets.
       - alert: ConclaveClocksDiffer
         expr: abs(conclave_peer_clock_offset_seconds) > 1
         for: 10m
