@@ -208,6 +208,9 @@ pub struct NodeReport {
     /// Whether connections have recently waited too long for the CPU.
     #[serde(default)]
     pub is_overloaded: bool,
+    /// The client connections that were refused in the last minute because of a PROXY protocol header.
+    #[serde(default)]
+    pub refused_proxy_headers: u64,
 }
 
 impl NodeReport {

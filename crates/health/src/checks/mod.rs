@@ -75,6 +75,7 @@ const CHECKS: &[fn(&ClusterFacts) -> Vec<Finding>] = &[
     audit_retention::forecast,
     settings::differences,
     settings::unapplied,
+    settings::proxies,
     backups::schedule,
     backups::destination,
     rotations::failing,

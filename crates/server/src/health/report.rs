@@ -141,7 +141,9 @@ fn sample(sources: &MetricSources, history: &mut History) -> NodeReport {
     let (trail, committed) = (sources.trail.metrics(), sources.service.replica().status().committed);
     let now = Instant::now();
     let written = trail.written + trail.waiting;
-    history.record(Counters { at: now, committed, written, evicted: trail.evicted });
+    let refused_headers = sources.clients.get().map_or(0, |clients| clients.refused_proxy_headers());
+    history.record(Counters { at: now, committed, written, evicted: trail.evicted, refused_headers });
+    let refused_earlier = history.before(now, DELIVERY_PERIOD).map_or(0, |then| then.refused_headers);
     let recent = history.before(now, DELIVERY_PERIOD).map(|then| written.saturating_sub(then.written));
     let sinks = lags.into_iter().map(|(sink, lag)| SinkFacts {
         name: sink.sink.to_owned(),
@@ -168,6 +170,7 @@ fn sample(sources: &MetricSources, history: &mut History) -> NodeReport {
         },
         sinks: sinks.collect(),
         capacity: capacity::measure(sources),
+        refused_proxy_headers: refused_headers.saturating_sub(refused_earlier),
         ..NodeReport::default()
     }
 }
@@ -199,6 +202,7 @@ struct Counters {
     /// Audit records added since the node started.
     written: u64,
     evicted: u64,
+    refused_headers: u64,
 }
 
 /// The counters of the last [`DELIVERY_PERIOD`], oldest first.
@@ -238,7 +242,7 @@ mod tests {
         let (start, mut history) = (Instant::now(), History::default());
         for second in 0..500 {
             let at = start + Duration::from_secs(second);
-            history.record(Counters { at, committed: second, written: 0, evicted: 0 });
+            history.record(Counters { at, committed: second, written: 0, evicted: 0, refused_headers: 0 });
             assert_eq!(history.before(at, APPLY_PERIOD).map(|then| then.committed), second.checked_sub(10));
             assert_eq!(history.before(at, DELIVERY_PERIOD).map(|then| then.committed), second.checked_sub(60));
             assert!(history.samples.len() <= 61);
@@ -248,9 +252,9 @@ mod tests {
     #[test]
     fn only_new_evictions_count() {
         let (at, mut history) = (Instant::now(), History::default());
-        history.record(Counters { at, committed: 0, written: 0, evicted: 5 });
+        history.record(Counters { at, committed: 0, written: 0, evicted: 5, refused_headers: 0 });
         assert!(!history.is_evicting(at));
-        history.record(Counters { at, committed: 0, written: 0, evicted: 6 });
+        history.record(Counters { at, committed: 0, written: 0, evicted: 6, refused_headers: 0 });
         assert!(history.is_evicting(at) && !history.is_evicting(at + EVICTION_PERIOD));
     }
 }
