@@ -88,6 +88,19 @@ fn leader_is_elected_while_all_disks_are_slow() {
 
 #[ignore = "needs `cargo xtask test`"]
 #[test]
+fn interrupted_switch_is_completed() {
+    let home = tempfile::tempdir().unwrap();
+    let options = ["--standbys", "2", "--duration", "4s", "--faults", "switch", "--rate", "50", "--output", "json"];
+    let run = chaos_run(&home, &options).args(["--seed", "3"]).run().unwrap();
+    let report: Value = serde_json::from_str(&run.stdout).expect(&run.stderr);
+    assert!(run.stderr.contains("site-cut 1"), "the seed no longer interrupts the switch: {}", run.stderr);
+    assert_ne!(report["verdict"], "violated", "{report:#}");
+    let mut guarantees = report["guarantees"].as_array().unwrap().iter();
+    assert!(guarantees.any(|it| it["name"] == "progress" && it["verdict"] == "held"), "{report:#}");
+}
+
+#[ignore = "needs `cargo xtask test`"]
+#[test]
 fn interrupt_stops_the_cluster_and_the_command() {
     let home = tempfile::tempdir().unwrap();
     let run = chaos_run(&home, &["--", "sh", "-c", "sleep 600 & echo $! > pid; wait"]);
@@ -107,6 +120,8 @@ fn invalid_options_are_usage_errors() {
     for options in [
         ["--nodes", "4"],
         ["--faults", "kill,fire"],
+        ["--faults", "switch"],
+        ["--standbys", "6"],
         ["--duration", "0s"],
         ["--duration", "2d"],
         ["--rate", "0"],

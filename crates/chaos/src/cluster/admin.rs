@@ -53,10 +53,10 @@ impl LocalCluster {
         }
     }
 
-    /// Waits until there is a leader, every node has applied what was committed at that moment, and replacement nodes
-    /// have merged the audit trails of their predecessors.
+    /// Waits until there is a leader, every node has its role and has applied what was committed at that moment, and
+    /// replacement nodes have merged the audit trails of their predecessors.
     pub async fn settle(&self, timeout: Duration) -> Result<()> {
-        let deadline = Deadline::after(timeout, "all nodes to catch up");
+        let deadline = Deadline::after(timeout, "all nodes to take their roles and catch up");
         let mut target = None;
         loop {
             self.supervise()?;
@@ -102,11 +102,13 @@ impl LocalCluster {
         Ok(())
     }
 
-    /// Returns what every node reports about itself, or `None` unless all are reachable and there is a leader.
+    /// Returns what every node reports about itself, or `None` unless there is a leader and all have their roles.
     async fn facts_of_all(&self) -> Option<Vec<NodeFacts>> {
         let members = self.status(1).await.ok()?;
         leader_in(&members).filter(|_| members.len() == self.channels.len())?;
-        members.into_iter().map(|member| member.facts).collect()
+        let voters = self.voters();
+        let has_role = |id: u64, facts: &NodeFacts| voters.contains(&id) != (facts.role() == Role::Learner);
+        members.into_iter().map(|member| member.facts.filter(|facts| has_role(member.id, facts))).collect()
     }
 
     async fn digests_at_one_index(&self) -> Result<Vec<NodeDigest>> {

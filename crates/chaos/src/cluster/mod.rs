@@ -16,6 +16,7 @@ mod probe;
 mod reaper;
 mod replace;
 mod setup;
+mod voters;
 mod wait;
 
 use std::collections::BTreeMap;
@@ -85,6 +86,8 @@ struct Members {
     slots: Vec<Slot>,
     /// The IDs of nodes that have been replaced.
     former: Vec<u64>,
+    /// Whether the cluster's voters may differ from those of `slots`.
+    is_switching: bool,
     exits: Vec<Crash>,
     incidents: Incidents,
 }
@@ -153,7 +156,7 @@ impl LocalCluster {
     }
 
     /// Heals all links, disks and clocks, resumes paused and suspended nodes, restarts dead ones, and completes a repair
-    /// or an interrupted replacement. Does not wait for a leader. Idempotent.
+    /// or an interrupted replacement or switch. Does not wait for a leader. Idempotent.
     pub async fn heal(&self) -> Result<()> {
         self.links.apply(&Change::HealAll)?;
         self.nodes().into_iter().try_for_each(|node| self.machine(node).heal())?;
@@ -161,7 +164,8 @@ impl LocalCluster {
         // These can still complete if some other node fails to start.
         let repaired = Box::pin(self.finish_repair()).await;
         let replaced = self.finish_replacement().await;
-        started.and(repaired).and(replaced)
+        let switched = self.finish_switch().await;
+        started.and(repaired).and(replaced).and(switched)
     }
 
     /// Returns the machine of a node's slot.

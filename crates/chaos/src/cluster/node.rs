@@ -52,6 +52,8 @@ impl fmt::Display for Crash {
 #[derive(Debug)]
 pub(super) struct Slot {
     pub(super) node: Node,
+    /// False for a standby.
+    pub(super) is_voter: bool,
     /// Set until the node has become a voter in place of its predecessor.
     pub(super) replacement: Option<Replacement>,
     /// Set until the node has repaired the damage or has been given up. It may exit in the meantime.
@@ -63,7 +65,7 @@ pub(super) struct Slot {
 
 impl Slot {
     pub(super) fn new(node: Node) -> Self {
-        Self { node, replacement: None, damage: None, needs_restart: false, process: None }
+        Self { node, is_voter: true, replacement: None, damage: None, needs_restart: false, process: None }
     }
 }
 

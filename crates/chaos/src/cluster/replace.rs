@@ -99,6 +99,9 @@ impl LocalCluster {
         let mut members = self.members();
         let slot = members.slot(old).context("the node has been replaced")?;
         (slot.node, slot.replacement) = (new, Some(Replacement::Remove { old: old.id }));
+        // A replacement joins as a voter.
+        let needs_demotion = !slot.is_voter;
+        members.is_switching |= needs_demotion;
         members.former.push(old.id);
         Ok(())
     }

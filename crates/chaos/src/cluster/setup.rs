@@ -18,7 +18,7 @@ use crate::links::Links;
 use crate::nemesis::FaultKind;
 
 /// The supported cluster sizes. Faults need a majority that can outlive a node.
-const SIZES: std::ops::RangeInclusive<usize> = 3..=9;
+const SIZES: std::ops::RangeInclusive<usize> = 3..=10;
 /// The node that bootstraps the cluster.
 const FIRST_NODE: u64 = 1;
 

@@ -6,7 +6,7 @@ use anyhow::{Result, ensure};
 use rustix::process::Signal;
 
 use super::LEADER_TIMEOUT;
-use super::plan::{Fault, LEADER, Rank};
+use super::plan::{Fault, LEADER, Rank, must_serve};
 use crate::cluster::{LocalCluster, Node};
 use crate::links::Change;
 use crate::machine::{DiskCalls, DiskFault};
@@ -30,6 +30,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 #[derive(Debug)]
 pub(super) struct Roles {
     nodes: Vec<Node>,
+    voters: usize,
     /// The IDs that replacements would get.
     successors: Vec<u64>,
 }
@@ -37,12 +38,14 @@ pub(super) struct Roles {
 impl Roles {
     pub(super) fn new(cluster: &LocalCluster, leader: Node) -> Self {
         let mut nodes = cluster.nodes();
-        nodes.sort_by_key(|node| (*node != leader, node.slot));
-        Self { successors: nodes.iter().map(|node| cluster.successor(*node).id).collect(), nodes }
+        let voters = cluster.voters();
+        nodes.sort_by_key(|node| (*node != leader, !voters.contains(&node.id), node.slot));
+        Self { successors: nodes.iter().map(|node| cluster.successor(*node).id).collect(), nodes, voters: voters.len() }
     }
 
-    pub(super) fn count(&self) -> usize {
-        self.nodes.len()
+    /// Returns the nodes that must serve while all of `faults` are in place.
+    pub(super) fn must_serve(&self, faults: &[&Fault]) -> Vec<Node> {
+        self.select(&must_serve(faults, self.voters, self.nodes.len() - self.voters))
     }
 
     /// Returns the node IDs in ascending order.
@@ -77,7 +80,13 @@ impl Roles {
             | Fault::Stop(_)
             | Fault::Pause(_)
             | Fault::Snapshot(_) => self.list(&fault.targets()),
-            Fault::Partition { minority, majority } => format!("{} | {}", self.list(minority), self.list(majority)),
+            Fault::Partition { minority: left, majority: right } | Fault::SiteCut { voters: left, standbys: right } => {
+                format!("{} | {}", self.list(left), self.list(right))
+            }
+            Fault::Switch { to, interruption: None } => format!("to {}", self.list(to)),
+            Fault::Switch { to, interruption: Some((delay, fault)) } => {
+                format!("to {}, and after {} ms {}", self.list(to), delay.as_millis(), self.describe(fault))
+            }
             Fault::OneWay { from, to } => format!("block from {} to {}", self.list(from), self.list(to)),
             Fault::Bridge { left, bridge, right } => {
                 format!("{} | {} via {}", self.list(left), self.list(right), self.list(&[*bridge]))
@@ -93,7 +102,7 @@ impl Roles {
         self.ids(ranks).into_iter().map(name).collect::<Vec<_>>().join(", ")
     }
 
-    pub(super) fn select(&self, ranks: &[Rank]) -> Vec<Node> {
+    fn select(&self, ranks: &[Rank]) -> Vec<Node> {
         ranks.iter().map(|rank| self.nodes[*rank]).collect()
     }
 
@@ -111,7 +120,9 @@ pub(super) async fn inject(cluster: &LocalCluster, fault: &Fault, roles: &Roles)
         Fault::Stop(node) => cluster.terminate(&[roles.nodes[*node]], Signal::TERM).await,
         Fault::Pause(node) => cluster.pause(roles.nodes[*node]).await,
         Fault::Suspend(nodes) => cluster.suspend(&roles.select(nodes)).await,
-        Fault::Partition { minority: left, majority: right } | Fault::Bridge { left, right, .. } => {
+        Fault::Partition { minority: left, majority: right }
+        | Fault::Bridge { left, right, .. }
+        | Fault::SiteCut { voters: left, standbys: right } => {
             change(Change::Partition(vec![roles.slots(left), roles.slots(right)]))
         }
         Fault::OneWay { from, to } => change(Change::Cut { from: roles.slots(from), to: roles.slots(to) }),
@@ -119,6 +130,13 @@ pub(super) async fn inject(cluster: &LocalCluster, fault: &Fault, roles: &Roles)
         Fault::Transfer { to } => cluster.transfer_leadership(roles.nodes[LEADER], roles.nodes[*to]).await,
         Fault::Snapshot(node) => force_snapshot(cluster, roles.nodes[*node]).await,
         Fault::Replace(node) => cluster.replace(roles.nodes[*node]).await,
+        Fault::Switch { to, interruption } => {
+            // A lagging standby would delay the switch beyond its interruption.
+            cluster.settle(CATCH_UP_TIMEOUT).await?;
+            let switch = cluster.switch_to(roles.select(to));
+            let Some((delay, fault)) = interruption else { return switch.await.map(|()| None) };
+            return interrupt(switch, *delay, Box::pin(inject(cluster, fault, roles))).await;
+        }
         Fault::Disk(node, fault, calls) => break_disk(cluster, roles.nodes[*node], *fault, *calls).await,
         Fault::DiskSlowAll { delay, successor } => {
             let successor = successor.map(|rank| roles.nodes[rank]);
@@ -135,6 +153,19 @@ pub(super) async fn inject(cluster: &LocalCluster, fault: &Fault, roles: &Roles)
         }
     };
     injected.map(|()| None)
+}
+
+/// Injects `fault` after `delay`, or when `switch` is complete. Healing completes an unfinished switch.
+async fn interrupt(
+    switch: impl Future<Output = Result<()>>,
+    delay: Duration,
+    fault: impl Future<Output = Result<Option<String>>>,
+) -> Result<Option<String>> {
+    // The request stays in flight until the fault is in place.
+    let mut switch = Box::pin(switch);
+    let completed = tokio::time::timeout(delay, &mut switch).await.ok().transpose()?;
+    fault.await?;
+    Ok(completed.map(|()| "the switch completed first".to_owned()))
 }
 
 async fn break_disk(cluster: &LocalCluster, node: Node, fault: DiskFault, calls: DiskCalls) -> Result<()> {

@@ -52,6 +52,10 @@ pub enum FaultKind {
     Suspend,
     /// Delays the syncs of all nodes, and forces an election.
     DiskSlowAll,
+    /// Makes the standbys the voters. The switch is usually interrupted, and then repeated.
+    Switch,
+    /// Separates the standbys from the voters.
+    SiteCut,
 }
 
 /// A name that is not a [`FaultKind`].
@@ -60,7 +64,7 @@ pub enum FaultKind {
 pub struct UnknownFault(String);
 
 impl FaultKind {
-    pub const ALL: [Self; 21] = [
+    pub const ALL: [Self; 23] = [
         Self::Kill,
         Self::KillAll,
         Self::Stop,
@@ -82,11 +86,18 @@ impl FaultKind {
         Self::Corrupt,
         Self::Suspend,
         Self::DiskSlowAll,
+        Self::Switch,
+        Self::SiteCut,
     ];
 
+    /// Returns the kinds that are possible with this number of standbys.
+    pub fn possible(standbys: usize) -> Vec<Self> {
+        Self::ALL.into_iter().filter(|kind| standbys > 0 || !matches!(kind, Self::Switch | Self::SiteCut)).collect()
+    }
+
     /// Returns the kinds that a run injects unless told otherwise. Adding one would change what existing seeds mean.
-    pub fn defaults() -> Vec<Self> {
-        Self::ALL.into_iter().filter(|kind| !kind.needs_library() && *kind != Self::Corrupt).collect()
+    pub fn defaults(standbys: usize) -> Vec<Self> {
+        Self::possible(standbys).into_iter().filter(|kind| !kind.needs_library() && *kind != Self::Corrupt).collect()
     }
 
     /// Returns whether the nodes must run with the library of [`crate::machine`].
@@ -109,8 +120,8 @@ impl FaultKind {
     pub(crate) fn category(self) -> &'static str {
         match self {
             Self::Kill | Self::KillAll | Self::Stop | Self::Pause | Self::Suspend => "process",
-            Self::Partition | Self::OneWay | Self::Bridge | Self::Delay => "network",
-            Self::Transfer | Self::Snapshot | Self::Replace => "cluster",
+            Self::Partition | Self::OneWay | Self::Bridge | Self::Delay | Self::SiteCut => "network",
+            Self::Transfer | Self::Snapshot | Self::Replace | Self::Switch => "cluster",
             Self::Power | Self::PowerAll => "power",
             Self::DiskSlow | Self::DiskHang | Self::DiskError | Self::DiskFull | Self::DiskSlowAll | Self::Corrupt => {
                 "disk"
@@ -142,6 +153,8 @@ impl FaultKind {
             Self::Corrupt => "corrupt",
             Self::Suspend => "suspend",
             Self::DiskSlowAll => "disk-slow-all",
+            Self::Switch => "switch",
+            Self::SiteCut => "site-cut",
         }
     }
 }
@@ -185,9 +198,10 @@ mod tests {
     fn names_are_stable() {
         let names = "kill,kill-all,stop,pause,partition,one-way,bridge,delay,transfer,snapshot,replace";
         let parsed: Vec<FaultKind> = names.split(',').map(|name| name.parse().unwrap()).collect();
-        assert_eq!(parsed, FaultKind::defaults());
+        assert_eq!(parsed, FaultKind::defaults(0));
+        assert_eq!([parsed, vec![FaultKind::Switch, FaultKind::SiteCut]].concat(), FaultKind::defaults(1));
         let others = "power,power-all,disk-slow,disk-hang,disk-error,disk-full,clock,corrupt,suspend,disk-slow-all";
-        assert_eq!(FaultKind::ALL.map(FaultKind::name).join(","), format!("{names},{others}"));
+        assert_eq!(FaultKind::ALL.map(FaultKind::name).join(","), format!("{names},{others},switch,site-cut"));
         let error = "fire".parse::<FaultKind>().unwrap_err().to_string();
         assert!(error.contains("\"fire\"") && error.contains("kill-all"), "{error}");
     }

@@ -16,7 +16,7 @@ pub use self::kind::{FaultKind, UnknownFault};
 pub use self::plan::Plan;
 
 use self::inject::Roles;
-use self::plan::{Fault, Step, must_serve};
+use self::plan::{Fault, Step};
 use crate::cluster::{LocalCluster, Node};
 
 /// How long a step waits for a leader before it gives up on its fault.
@@ -146,7 +146,7 @@ impl Nemesis<'_> {
             }
         };
         self.inject(&step.fault, &roles).await;
-        let healthy = |faults: &[&Fault]| roles.select(&must_serve(faults, roles.count()));
+        let healthy = |faults: &[&Fault]| roles.must_serve(faults);
         let Some(second) = &step.overlap else { return self.hold(step.hold, healthy(&[&step.fault])).await };
         // If the cluster tolerates both faults, the second does not wait for it to recover from the first.
         let during_both = healthy(&[&step.fault, second]);

@@ -34,11 +34,15 @@ const CLOCK_OFFSETS: [i64; 6] = [600, -600, 7_200, -7_200, 3_650 * 86_400, -30 *
 const LEADER_PERCENT: u8 = 65;
 /// How often a second fault is added to a fault that allows it.
 const OVERLAP_PERCENT: u8 = 30;
+/// How often a fault that is aimed at one node hits a standby instead.
+const STANDBY_PERCENT: u8 = 30;
+/// How far into a switch it is interrupted.
+const INTERRUPTION_MS: Range<u64> = 0..400;
 /// The kinds that can be added to a fault in progress.
 const OVERLAPPING: [FaultKind; 5] =
     [FaultKind::Kill, FaultKind::Pause, FaultKind::Partition, FaultKind::OneWay, FaultKind::Delay];
 
-/// A node's position at the start of a step: the leader, followed by the other nodes in slot order.
+/// A node's position at the start of a step: the leader, the other voters in slot order, and then the standbys.
 pub(super) type Rank = usize;
 pub(super) const LEADER: Rank = 0;
 
@@ -48,17 +52,24 @@ pub(super) const LEADER: Rank = 0;
 pub struct Plan {
     seed: u64,
     nodes: usize,
+    standbys: usize,
     duration: Duration,
     kinds: Vec<FaultKind>,
     cooldown: Duration,
 }
 
 impl Plan {
-    /// Creates a plan for a cluster of `nodes`. The order of `kinds` and duplicates do not matter. Without kinds, or
+    /// Creates a plan for `nodes` voters. The order of `kinds` and duplicates do not matter. Without kinds, or
     /// with fewer than three nodes, the plan has no faults.
     pub fn new(seed: u64, nodes: usize, duration: Duration, kinds: &[FaultKind]) -> Self {
         let kinds = FaultKind::ALL.into_iter().filter(|kind| nodes >= 3 && kinds.contains(kind)).collect();
-        Self { seed, nodes, duration, kinds, cooldown: Duration::ZERO }
+        Self { seed, nodes, standbys: 0, duration, kinds, cooldown: Duration::ZERO }
+    }
+
+    /// Extends the faults to this number of standbys.
+    #[must_use]
+    pub fn with_standbys(self, standbys: usize) -> Self {
+        Self { standbys, ..self }
     }
 
     /// Leaves the cluster alone for `cooldown` after each round, in which every kind occurs once.
@@ -73,7 +84,9 @@ impl Plan {
 
     /// Returns the endless sequence of steps. Every kind occurs once before any kind is repeated.
     pub(super) fn steps(&self) -> impl Iterator<Item = Step> + Send + '_ {
-        let mut generator = Generator { random: Rng::with_seed(self.seed), nodes: self.nodes, kinds: &self.kinds };
+        let standbys = self.nodes..self.nodes + self.standbys;
+        let mut generator =
+            Generator { random: Rng::with_seed(self.seed), nodes: self.nodes, standbys, kinds: &self.kinds };
         let (mut round, mut cooldown) = (Vec::new(), Duration::ZERO);
         std::iter::from_fn(move || {
             if round.is_empty() {
@@ -122,6 +135,8 @@ pub(super) enum Fault {
     Clock { node: Rank, seconds: i64 },
     Corrupt { node: Rank, seed: u64 },
     CorruptWithLag { node: Rank, lagging: Vec<Rank>, seed: u64 },
+    Switch { to: Vec<Rank>, interruption: Option<(Duration, Box<Fault>)> },
+    SiteCut { voters: Vec<Rank>, standbys: Vec<Rank> },
 }
 
 impl Fault {
@@ -145,6 +160,8 @@ impl Fault {
             Self::Suspend(_) => FaultKind::Suspend,
             Self::Clock { .. } => FaultKind::Clock,
             Self::Corrupt { .. } | Self::CorruptWithLag { .. } => FaultKind::Corrupt,
+            Self::Switch { .. } => FaultKind::Switch,
+            Self::SiteCut { .. } => FaultKind::SiteCut,
         }
     }
 
@@ -157,6 +174,8 @@ impl Fault {
             | Self::Suspend(nodes)
             | Self::Power { nodes, .. }
             | Self::PowerAll { nodes, .. }
+            | Self::Switch { to: nodes, .. }
+            | Self::SiteCut { standbys: nodes, .. }
             | Self::Partition { minority: nodes, .. } => nodes.clone(),
             Self::Stop(node)
             | Self::Pause(node)
@@ -179,41 +198,52 @@ impl Fault {
 
     /// Returns whether the fault runs to completion, so that there is nothing to hold.
     fn is_procedure(&self) -> bool {
-        matches!(self, Self::Transfer { .. } | Self::Snapshot(_) | Self::Replace(_) | Self::CorruptWithLag { .. })
+        matches!(
+            self,
+            Self::Transfer { .. }
+                | Self::Snapshot(_)
+                | Self::Replace(_)
+                | Self::CorruptWithLag { .. }
+                | Self::Switch { .. }
+        )
     }
 }
 
 /// Returns the nodes that must serve while all of `faults` are in place. Empty if the cluster need not tolerate them.
-pub(super) fn must_serve(faults: &[&Fault], nodes: usize) -> Vec<Rank> {
+pub(super) fn must_serve(faults: &[&Fault], voters: usize, standbys: usize) -> Vec<Rank> {
     let targets: BTreeSet<Rank> = faults.iter().flat_map(|fault| fault.targets()).collect();
-    let healthy: Vec<Rank> = (0..nodes).filter(|rank| !targets.contains(rank)).collect();
+    let healthy: Vec<Rank> = (0..voters + standbys).filter(|rank| !targets.contains(rank)).collect();
     let is_tolerated = match faults {
         [fault] if fault.is_procedure() => false,
         // The targets only lose each other, so a majority is still connected. Any leader can reach the other nodes.
         [Fault::Bridge { .. } | Fault::OneWay { .. }] => true,
-        _ => healthy.len() > nodes / 2,
+        _ => healthy.iter().filter(|rank| **rank < voters).count() > voters / 2,
     };
     if is_tolerated { healthy } else { Vec::new() }
 }
 
 struct Generator<'a> {
     random: Rng,
+    /// The number of voters.
     nodes: usize,
+    standbys: Range<Rank>,
     kinds: &'a [FaultKind],
 }
 
 impl Generator<'_> {
     fn step(&mut self, kind: FaultKind) -> Step {
         let order = self.order();
-        let fault = self.fault(kind, &order);
+        let mut fault = self.fault(kind, &order);
+        self.involve_standbys(&mut fault);
         let hold = match kind {
+            FaultKind::Switch => self.duration(HOLD_MS),
             _ if fault.is_procedure() => Duration::ZERO,
             FaultKind::Suspend => self.duration(SUSPENSION_MS),
             _ => self.duration(HOLD_MS),
         };
         let is_exclusive =
             matches!(kind, FaultKind::KillAll | FaultKind::PowerAll | FaultKind::Corrupt | FaultKind::DiskSlowAll)
-                || matches!(&fault, Fault::Suspend(nodes) if nodes.len() == self.nodes);
+                || matches!(&fault, Fault::Suspend(nodes) if nodes.len() >= self.nodes);
         let overlaps = !fault.is_procedure() && !is_exclusive && self.chance(OVERLAP_PERCENT);
         let overlap = if overlaps { self.overlap(kind, order) } else { None };
         Step { quiet: self.duration(QUIET_MS), fault, overlap, hold }
@@ -270,10 +300,54 @@ impl Generator<'_> {
                 Fault::CorruptWithLag { node: target, lagging: order[1..=half].to_vec(), seed: self.random.u64(..) }
             }
             FaultKind::Corrupt => Fault::Corrupt { node: target, seed: self.random.u64(..) },
+            FaultKind::Switch => self.switch(),
+            FaultKind::SiteCut => self.site_cut(),
         }
     }
 
-    /// Returns all ranks in random order, usually with the leader first.
+    /// Promotes as many standbys as possible without changing the number of voters. The leader is always demoted.
+    fn switch(&mut self) -> Fault {
+        let to = self.standbys.clone().chain((0..self.nodes).rev()).take(self.nodes).collect();
+        let interruptions = [None, Some(Fault::Kill(vec![LEADER])), Some(self.site_cut())];
+        let interruption = self.random.choice(interruptions).flatten();
+        Fault::Switch { to, interruption: interruption.map(|fault| (self.duration(INTERRUPTION_MS), Box::new(fault))) }
+    }
+
+    fn site_cut(&self) -> Fault {
+        Fault::SiteCut { voters: (0..self.nodes).collect(), standbys: self.standbys.clone().collect() }
+    }
+
+    /// Extends a fault of voters to the standbys, or aims it at one of them instead.
+    fn involve_standbys(&mut self, fault: &mut Fault) {
+        // Drawing a random number would change what existing seeds mean.
+        if self.standbys.is_empty() {
+            return;
+        }
+        let standby = self.random.usize(self.standbys.clone());
+        let hits_standby = self.chance(STANDBY_PERCENT);
+        match fault {
+            // In a partition, the minority would have a quorum if standbys counted toward it.
+            Fault::KillAll(nodes) | Fault::PowerAll { nodes, .. } | Fault::Partition { minority: nodes, .. } => {
+                nodes.extend(self.standbys.clone());
+            }
+            Fault::Suspend(nodes) if nodes.len() == self.nodes => nodes.extend(self.standbys.clone()),
+            Fault::Kill(nodes) | Fault::Power { nodes, .. } => nodes.push(standby),
+            Fault::Stop(node)
+            | Fault::Pause(node)
+            | Fault::Delay(node, _)
+            | Fault::Snapshot(node)
+            | Fault::Disk(node, ..)
+            | Fault::Clock { node, .. }
+            | Fault::Corrupt { node, .. }
+                if hits_standby =>
+            {
+                *node = standby
+            }
+            _ => {}
+        }
+    }
+
+    /// Returns the ranks of the voters in random order, usually with the leader first.
     fn order(&mut self) -> Vec<Rank> {
         let mut order: Vec<Rank> = (1..self.nodes).collect();
         self.random.shuffle(&mut order);
@@ -357,17 +431,34 @@ mod tests {
     #[test]
     fn healthy_nodes_must_serve_only_if_the_faults_are_tolerated() {
         let (kill, pause) = (Fault::Kill(vec![0]), Fault::Pause(2));
-        assert_eq!(must_serve(&[&kill], 3), [1, 2]);
-        assert_eq!(must_serve(&[&kill, &pause], 5), [1, 3, 4]);
-        assert_eq!(must_serve(&[&Fault::DiskSlowAll { delay: Duration::MAX, successor: None }], 3), [1, 2]);
+        assert_eq!(must_serve(&[&kill], 3, 0), [1, 2]);
+        assert_eq!(must_serve(&[&kill, &pause], 5, 0), [1, 3, 4]);
+        assert_eq!(must_serve(&[&Fault::DiskSlowAll { delay: Duration::MAX, successor: None }], 3, 0), [1, 2]);
         let bridge = Fault::Bridge { left: vec![0], bridge: 1, right: vec![2] };
-        assert_eq!(must_serve(&[&bridge], 3), [1]);
+        assert_eq!(must_serve(&[&bridge], 3, 0), [1]);
         for nodes in [1, 2] {
-            assert!(must_serve(&[&kill], nodes).is_empty());
+            assert!(must_serve(&[&kill], nodes, 0).is_empty());
         }
         let (all, snapshot) = (Fault::Suspend(vec![0, 1, 2]), Fault::Snapshot(0));
         for faults in [&[&kill, &pause][..], &[&bridge, &pause], &[&all], &[&snapshot]] {
-            assert!(must_serve(faults, 3).is_empty(), "{faults:?}");
+            assert!(must_serve(faults, 3, 0).is_empty(), "{faults:?}");
+        }
+    }
+
+    #[test]
+    fn standbys_must_serve_but_do_not_count_toward_the_majority() {
+        let kill = Fault::Kill(vec![0]);
+        let cut = Fault::SiteCut { voters: vec![0, 1, 2], standbys: vec![3, 4, 5] };
+        assert_eq!(must_serve(&[&kill], 3, 3), [1, 2, 3, 4, 5]);
+        assert_eq!(must_serve(&[&cut, &kill], 3, 3), [1, 2]);
+        assert!(must_serve(&[&kill, &Fault::Pause(1)], 3, 3).is_empty());
+    }
+
+    #[test]
+    fn switch_keeps_the_number_of_voters_and_demotes_the_leader() {
+        for (standbys, expected) in [(1, [3, 2, 1]), (3, [3, 4, 5]), (4, [3, 4, 5])] {
+            let plan = Plan::new(1, 3, Duration::MAX, &[FaultKind::Switch]).with_standbys(standbys);
+            assert_eq!(plan.steps().next().unwrap().fault.targets(), expected);
         }
     }
 
@@ -383,7 +474,7 @@ mod tests {
     fn fifteen_seconds_fit_several_faults() {
         for seed in 0..200 {
             let planned: Duration =
-                steps(seed, 3, &FaultKind::defaults(), 4).iter().map(|step| step.quiet + step.hold).sum();
+                steps(seed, 3, &FaultKind::defaults(0), 4).iter().map(|step| step.quiet + step.hold).sum();
             assert!(planned < Duration::from_secs(15), "seed {seed}");
         }
     }

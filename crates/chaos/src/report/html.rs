@@ -90,6 +90,7 @@ fn facts(report: &Report, history: &History) -> Vec<(&'static str, String)> {
     let facts = [
         ("Duration", Some(run.duration).filter(|duration| !duration.is_zero()).map(figure::duration)),
         ("Nodes", run.nodes.map(grouped)),
+        ("Standbys", run.standbys.filter(|count| *count > 0).map(grouped)),
         (run.faults_label(), downtime.map(|_| grouped(report.faults.len()))),
         ("Longest downtime", downtime.map(figure::duration)),
         ("Operations", Some(grouped(tally.operations))),

@@ -50,6 +50,8 @@ pub struct Run {
     pub duration: Duration,
     pub seed: Option<u64>,
     pub nodes: Option<usize>,
+    /// The number of standbys that `chaos run` added to `nodes`.
+    pub standbys: Option<usize>,
     /// The endpoints or the file that was checked.
     pub target: Option<String>,
     /// The shell command that repeats the run.

@@ -37,7 +37,9 @@ const NEVER_TESTED: [&str; 3] = [
 pub struct Options {
     /// The `conclave` binary that the nodes run.
     pub binary: PathBuf,
+    /// The number of voters.
     pub nodes: usize,
+    pub standbys: usize,
     /// How long faults are injected. They continue beyond this time while `command` is running.
     pub duration: Duration,
     pub seed: u64,
@@ -66,8 +68,8 @@ pub fn random_seed() -> u64 {
 /// Fails if the test cannot be set up or is interrupted. A violation is not an error.
 pub async fn run(options: &Options, progress: &Progress, interrupts: &Interrupts) -> Result<Outcome> {
     const INTERRUPTED: &str = "interrupted before there was a verdict";
-    progress.note(format!("starting {} nodes for seed {}", options.nodes, options.seed));
-    let start = Box::pin(LocalCluster::start(&options.binary, options.nodes, &options.faults));
+    progress.note(format!("starting {} nodes for seed {}", options.nodes + options.standbys, options.seed));
+    let start = Box::pin(start_cluster(options));
     let cluster = interrupts.first.run_until_cancelled(start).await.context(INTERRUPTED)??;
     let mut command = None;
     let tested = interrupts.first.run_until_cancelled(Box::pin(test(&cluster, options, progress, &mut command))).await;
@@ -77,6 +79,14 @@ pub async fn run(options: &Options, progress: &Progress, interrupts: &Interrupts
     let mut outcome = tested.context(INTERRUPTED)??;
     outcome.save(options.report.as_deref(), |directory| cluster.save_logs(directory));
     Ok(outcome)
+}
+
+async fn start_cluster(options: &Options) -> Result<LocalCluster> {
+    let cluster = LocalCluster::start(&options.binary, options.nodes + options.standbys, &options.faults).await?;
+    if options.standbys > 0 {
+        cluster.switch_to(cluster.nodes().into_iter().take(options.nodes).collect()).await?;
+    }
+    Ok(cluster)
 }
 
 /// `command` receives the user's command, so that it can still be terminated after this future is dropped.
@@ -129,6 +139,7 @@ async fn test(
         duration: origin.elapsed(),
         seed: Some(seed),
         nodes: Some(options.nodes),
+        standbys: Some(options.standbys),
         replay: Some(options.replay.clone()),
         faults_not_injected: not_injected.iter().map(|name| (*name).to_owned()).collect(),
         not_tested: not_tested(&options.faults, not_injected, &checks),
@@ -176,7 +187,9 @@ async fn inject_faults(
 ) -> (nemesis::Outcome, Option<CommandStatus>) {
     let longest = MAX_DURATION.min(Duration::from_secs(MAX_REQUESTS) / options.rate.get());
     let duration = if command.is_some() { longest } else { options.duration };
-    let plan = Plan::new(options.seed, options.nodes, duration, &options.faults).with_cooldown(options.cooldown);
+    let plan = Plan::new(options.seed, options.nodes, duration, &options.faults)
+        .with_standbys(options.standbys)
+        .with_cooldown(options.cooldown);
     let cancel = CancellationToken::new();
     let observe = |event: Event<'_>| match event {
         Event::Started(fault) => progress.note(format!("fault: {}", fault.description)),

@@ -38,9 +38,10 @@ fn options(args: &RunArgs, output: Output) -> anyhow::Result<Options> {
     let options = Options {
         binary: std::env::current_exe().context("cannot find the conclave binary")?,
         nodes: args.nodes,
+        standbys: args.standbys.into(),
         duration: args.duration.unwrap_or(default_duration),
         seed: args.seed.unwrap_or_else(random_seed),
-        faults: parse_faults(&args.faults)?,
+        faults: parse_faults(&args.faults, args.standbys.into())?,
         cooldown: args.cooldown.unwrap_or_default(),
         rate: args.rate.and_then(NonZeroU32::new).unwrap_or(DEFAULT_RATE),
         command,
@@ -51,23 +52,30 @@ fn options(args: &RunArgs, output: Output) -> anyhow::Result<Options> {
     Ok(Options { replay: replay(&options), ..options })
 }
 
-fn parse_faults(names: &[String]) -> Result<Vec<FaultKind>, Usage> {
+fn parse_faults(names: &[String], standbys: usize) -> Result<Vec<FaultKind>, Usage> {
+    let possible = FaultKind::possible(standbys);
     let mut faults: Vec<FaultKind> = Vec::new();
     for name in names {
         match name.trim() {
-            "all" => faults.extend(FaultKind::ALL),
+            "all" => faults.extend(&possible),
             name => faults.push(name.parse::<FaultKind>().map_err(|error| Usage(error.to_string()))?),
         }
     }
-    Ok(if faults.is_empty() { FaultKind::defaults() } else { faults })
+    if let Some(kind) = faults.iter().find(|kind| !possible.contains(kind)) {
+        return Err(Usage(format!("the fault {kind} needs a standby site; add --standbys 3")));
+    }
+    Ok(if faults.is_empty() { FaultKind::defaults(standbys) } else { faults })
 }
 
-fn replay(Options { nodes, duration, seed, faults, cooldown, rate, command, .. }: &Options) -> String {
+fn replay(Options { nodes, standbys, duration, seed, faults, cooldown, rate, command, .. }: &Options) -> String {
     let mut words =
         vec![format!("conclave chaos run --nodes {nodes} --duration {}s --seed {seed}", duration.as_secs())];
-    if *faults == FaultKind::ALL {
+    if *standbys > 0 {
+        words.push(format!("--standbys {standbys}"));
+    }
+    if *faults == FaultKind::possible(*standbys) {
         words.push("--faults all".to_owned());
-    } else if *faults != FaultKind::defaults() {
+    } else if *faults != FaultKind::defaults(*standbys) {
         words.push(format!("--faults {}", faults.iter().map(|kind| kind.name()).collect::<Vec<_>>().join(",")));
     }
     words.extend((!cooldown.is_zero()).then(|| format!("--cooldown {}s", cooldown.as_secs())));

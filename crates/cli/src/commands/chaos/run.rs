@@ -11,10 +11,13 @@ use crate::parser::values::parse_duration;
 
 #[derive(Debug, Args)]
 pub struct RunArgs {
-    /// Number of nodes.
+    /// Number of voting nodes.
     #[arg(long, value_name = "N", default_value = "3")]
     #[arg(value_parser = PossibleValuesParser::new(["3", "5"]).try_map(|nodes| nodes.parse::<usize>()))]
     pub nodes: usize,
+    /// Number of additional standby nodes, up to 5. With standbys, the default faults include switch and site-cut.
+    #[arg(long, value_name = "N", default_value = "0", value_parser = value_parser!(u8).range(0..=5))]
+    pub standbys: u8,
     /// How long to inject faults; they continue until COMMAND exits [default: 2m, or 10s with COMMAND].
     #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
     pub duration: Option<Duration>,
