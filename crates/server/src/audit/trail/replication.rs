@@ -1,55 +1,48 @@
 //! Copies audit records from the other members: their new records, and any that this node has lost.
+//!
+//! Peers are polled concurrently, so that a distant or unreachable one does not delay the records of the others. A *turn*
+//! polls one peer. A *round* ends once every peer that responds has completed a turn that began during the round.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 use audit::{Hole, NodeTrail, Parcel, Trail};
 use consensus::{Replica, TrailParcel, TrailPeer};
+use tokio::sync::Mutex;
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep_until, timeout_at};
 use types::NodeId;
 
 use super::{WARN_AFTER_FAILURES, rejoin};
 
 /// Interval between polls for new records on peers. Records older than this can be found by a search on any node.
 const COPY_INTERVAL: Duration = Duration::from_millis(400);
-/// How long records are fetched from one peer before it is the next one's turn.
+/// How long old records are fetched from one peer before it is the next one's turn.
 const TURN_TIME: Duration = Duration::from_secs(2);
 /// Maximum number of responses fetched for one hole in one turn.
 const MAX_RESPONSES_PER_HOLE: usize = 16;
+/// How often a request is sent if other peers keep supplying the same chain first.
+const MAX_ATTEMPTS: usize = 3;
 /// How long a removed node is polled for the records of its last requests.
 const REMOVAL_GRACE: Duration = Duration::from_secs(15);
 
 /// Replicates the other members' audit records for as long as the node runs.
 pub(crate) async fn run(replica: Replica, trail: Arc<NodeTrail>) {
-    let copier = Copier { replica, trail };
-    let Copier { replica, trail } = &copier;
-    let mut sources = BTreeMap::<NodeId, Source>::new();
+    let copier = Arc::new(Copier { replica, trail, storing: Mutex::new(()), bulk: Mutex::new(()) });
+    let Copier { replica, trail, .. } = &*copier;
+    let mut turns =
+        Turns { sources: BTreeMap::new(), running: JoinSet::new(), next_start: Instant::now() + COPY_INTERVAL };
     let mut has_merged = false;
-    let mut has_backlog = false;
-    loop {
-        if !has_backlog {
-            tokio::time::sleep(COPY_INTERVAL).await;
-        }
+    for number in 1..=u64::MAX {
+        sleep_until(turns.next_start).await;
         let members: BTreeSet<NodeId> = replica.members().into_keys().collect();
         let round = trail.begin_copy_round(members.clone());
-        for peer in replica.trail_peers() {
-            let source = sources.entry(peer.id).or_insert_with(|| Source::new(peer.clone()));
-            source.peer = peer;
-        }
-        for id in Vec::from_iter(sources.keys().copied()) {
-            let Some(mut source) = sources.remove(&id) else { continue };
-            if members.contains(&id) {
-                // Responsive members serve their own records. A third node would have to unpack and repack them.
-                let responsive = sources.values().filter(|it| it.supply.is_some()).map(|it| it.peer.id).collect();
-                let polled = Box::pin(copier.poll(&mut source, &responsive)).await;
-                source.record(polled);
-            } else if !Box::pin(copier.poll_removed(&mut source)).await {
-                continue;
-            }
-            sources.insert(id, source);
-        }
+        turns.run_round(&copier, number).await;
+        let sources = &turns.sources;
         let with = |supply| sources.values().filter(move |it| it.supply == Some(supply)).map(|it| it.peer.id);
-        has_backlog = with(Supply::Backlog).next().is_some();
+        let has_backlog = with(Supply::Backlog).next().is_some();
         if !has_backlog && members.contains(&replica.id()) {
             let drained: BTreeSet<NodeId> = with(Supply::Nothing).collect();
             let is_first = !has_merged && (members.len() == 1 || !drained.is_empty());
@@ -59,8 +52,68 @@ pub(crate) async fn run(replica: Replica, trail: Arc<NodeTrail>) {
             trail.finish_copy_round(round, drained);
             // A hash chain is append-only, so the cluster's older records must be copied first.
             if is_first {
+                let _storing = copier.storing.lock().await;
                 Box::pin(rejoin::merge_all(trail, &members)).await;
                 has_merged = true;
+            }
+        }
+    }
+}
+
+/// Runs at most one turn at a time for each peer.
+struct Turns {
+    /// Each peer as it was after its last turn.
+    sources: BTreeMap<NodeId, Source>,
+    /// Each turn returns its updated source, and whether to poll it again.
+    running: JoinSet<(Source, bool)>,
+    next_start: Instant,
+}
+
+impl Turns {
+    /// While the round waits for a slow peer, the others get further turns.
+    async fn run_round(&mut self, copier: &Arc<Copier>, round: u64) {
+        loop {
+            self.start(copier, round);
+            self.collect().await;
+            if self.sources.values().all(|it| it.round == round || it.is_silent.load(Ordering::Relaxed)) {
+                return;
+            }
+            sleep_until(self.next_start).await;
+        }
+    }
+
+    fn start(&mut self, copier: &Arc<Copier>, round: u64) {
+        self.next_start = Instant::now() + COPY_INTERVAL;
+        let mut members = BTreeSet::new();
+        for peer in copier.replica.trail_peers() {
+            members.insert(peer.id);
+            let source = self.sources.entry(peer.id).or_insert_with(|| Source::new(peer.clone()));
+            source.peer = peer;
+        }
+        // Responsive members serve their own records. A third node would have to unpack and repack them.
+        let responsive: Vec<_> = self.sources.values().filter(|it| it.supply.is_some()).map(|it| it.peer.id).collect();
+        for (id, idle) in self.sources.iter_mut().filter(|(_, source)| !source.is_busy) {
+            let source = Source { round, ..idle.clone() };
+            idle.is_busy = true;
+            let left_out = responsive.iter().copied().filter(|other| other != id).collect();
+            self.running.spawn(copier.clone().turn(source, members.contains(id), left_out));
+        }
+    }
+
+    /// Waits until all turns have ended, or the next ones are due.
+    async fn collect(&mut self) {
+        while let Ok(Some(ended)) = timeout_at(self.next_start, self.running.join_next()).await {
+            match ended {
+                Ok((source, true)) => {
+                    if source.supply == Some(Supply::Backlog) {
+                        self.next_start = Instant::now();
+                    }
+                    self.sources.insert(source.peer.id, source);
+                }
+                Ok((source, false)) => _ = self.sources.remove(&source.peer.id),
+                Err(error) if error.is_panic() => std::panic::resume_unwind(error.into_panic()),
+                // The runtime is shutting down.
+                Err(_) => {}
             }
         }
     }
@@ -76,8 +129,14 @@ enum Supply {
     Nothing,
 }
 
+#[derive(Clone)]
 struct Source {
     peer: TrailPeer,
+    /// The round in which the turn began.
+    round: u64,
+    is_busy: bool,
+    /// Whether the last status request failed. Shared with the running turn, so that a round waits for a returning peer.
+    is_silent: Arc<AtomicBool>,
     /// `None` unless the peer is a member and its last turn succeeded.
     supply: Option<Supply>,
     /// Number of consecutive failed turns.
@@ -88,8 +147,17 @@ struct Source {
 }
 
 impl Source {
-    const fn new(peer: TrailPeer) -> Self {
-        Self { peer, supply: None, failures: 0, requested: Vec::new(), removed_at: None }
+    fn new(peer: TrailPeer) -> Self {
+        Self {
+            peer,
+            round: 0,
+            is_busy: false,
+            is_silent: Arc::default(),
+            supply: None,
+            failures: 0,
+            requested: Vec::new(),
+            removed_at: None,
+        }
     }
 
     fn record(&mut self, turn: anyhow::Result<Supply>) {
@@ -106,18 +174,34 @@ impl Source {
 struct Copier {
     replica: Replica,
     trail: Arc<NodeTrail>,
+    /// Held while records are stored, and never during a request.
+    storing: Mutex<()>,
+    /// Held while a backlog or a hole is fetched, because several peers have the same records.
+    bulk: Mutex<()>,
 }
 
 impl Copier {
+    async fn turn(self: Arc<Self>, mut source: Source, is_member: bool, left_out: BTreeSet<NodeId>) -> (Source, bool) {
+        if is_member {
+            let polled = Box::pin(self.poll(&mut source, &left_out)).await;
+            source.record(polled);
+        }
+        let is_kept = is_member || Box::pin(self.poll_removed(&mut source)).await;
+        (source, is_kept)
+    }
+
     /// Gives a member its turn. The chains of the nodes in `left_out` are not continued.
     async fn poll(&self, source: &mut Source, left_out: &BTreeSet<NodeId>) -> anyhow::Result<Supply> {
         if source.supply.is_none() {
-            // This has a shorter timeout, so that a silent peer delays the others less.
-            self.replica.peer_trail_status(source.peer.id).await?;
+            // This has a shorter timeout, so that a silent peer delays the round less.
+            let status = self.replica.peer_trail_status(source.peer.id).await;
+            source.is_silent.store(status.is_err(), Ordering::Relaxed);
+            status?;
         }
-        let deadline = Instant::now() + TURN_TIME;
         // A busy peer always has a few new records. They wait for the next round, which fetches them in one batch.
         if self.copy(&source.peer, left_out).await? {
+            let _bulk = self.bulk.lock().await;
+            let deadline = Instant::now() + TURN_TIME;
             while self.copy(&source.peer, left_out).await? {
                 self.trail.report_backlog();
                 if Instant::now() >= deadline {
@@ -125,7 +209,10 @@ impl Copier {
                 }
             }
         }
-        self.fill_holes(source, deadline).await
+        if self.next_hole(source).await?.is_none() {
+            return Ok(Supply::Nothing);
+        }
+        self.fill_holes(source).await
     }
 
     /// Fetches a removed node's last records, and none of other nodes. Returns whether to poll it again.
@@ -135,43 +222,64 @@ impl Copier {
             return false;
         }
         let peer = &source.peer;
-        let last = self.trail.last_sequences().get(&peer.id).copied().unwrap_or(0);
+        let known = self.trail.last_sequences();
+        let last = known.get(&peer.id).copied().unwrap_or(0);
         let Ok(parcels) = self.fetch_chain(peer, peer.id, last).await else { return false };
-        self.import(parcels).await.is_ok()
+        self.import(parcels, &known).await.is_ok()
     }
 
     /// Copies one response. Returns whether the peer may have more.
     async fn copy(&self, peer: &TrailPeer, left_out: &BTreeSet<NodeId>) -> anyhow::Result<bool> {
-        let mut known = self.trail.last_sequences();
-        known.extend(left_out.iter().chain([&self.replica.id()]).map(|node| (*node, u64::MAX)));
-        let parcels = self.fetch(peer, &known).await?;
-        let has_more = Parcel::is_full_response(&parcels);
-        self.import(parcels).await?;
-        Ok(has_more)
+        for _ in 0..MAX_ATTEMPTS {
+            let mut known = self.trail.last_sequences();
+            known.extend(left_out.iter().chain([&self.replica.id()]).map(|node| (*node, u64::MAX)));
+            let parcels = self.fetch(peer, &known).await?;
+            let has_more = Parcel::is_full_response(&parcels);
+            if self.import(parcels, &known).await? || has_more {
+                return Ok(has_more);
+            }
+        }
+        Ok(false)
     }
 
-    async fn import(&self, parcels: Vec<Parcel>) -> anyhow::Result<()> {
-        if !parcels.is_empty() {
-            let trail = self.trail.clone();
-            tasks::blocking(move || trail.import_parcels(&parcels)).await??.durable().await?;
+    /// Stores parcels that follow the records in `known`. Skips the chains that have grown since, because an overlapping
+    /// parcel would leave a gap. Returns whether it stored all parcels.
+    async fn import(&self, mut parcels: Vec<Parcel>, known: &BTreeMap<NodeId, u64>) -> anyhow::Result<bool> {
+        let received = parcels.len();
+        if received == 0 {
+            return Ok(true);
         }
-        Ok(())
+        let _storing = self.storing.lock().await;
+        let current = self.trail.last_sequences();
+        parcels.retain(|parcel| current.get(&parcel.node) == known.get(&parcel.node));
+        let is_complete = parcels.len() == received;
+        let trail = self.trail.clone();
+        tasks::blocking(move || trail.import_parcels(&parcels)).await??.durable().await?;
+        Ok(is_complete)
+    }
+
+    /// Returns a hole that the peer has not been asked for.
+    async fn next_hole(&self, source: &mut Source) -> anyhow::Result<Option<Hole>> {
+        let trail = self.trail.clone();
+        let holes = tasks::blocking(move || trail.holes()).await?;
+        source.requested.retain(|hole| holes.contains(hole));
+        // The holes before the start of each chain are usually empty, so they come last.
+        let unrequested = holes.into_iter().filter(|hole| !source.requested.contains(hole));
+        Ok(unrequested.max_by_key(|hole| *hole.sequences.start()))
     }
 
     /// Asks a peer for the records in each hole.
-    async fn fill_holes(&self, source: &mut Source, deadline: Instant) -> anyhow::Result<Supply> {
+    async fn fill_holes(&self, source: &mut Source) -> anyhow::Result<Supply> {
+        let _bulk = self.bulk.lock().await;
+        let deadline = Instant::now() + TURN_TIME;
         loop {
-            let trail = self.trail.clone();
-            let holes = tasks::blocking(move || trail.holes()).await?;
-            source.requested.retain(|hole| holes.contains(hole));
-            // The holes before the start of each chain are usually empty, so they come last.
-            let unrequested = holes.into_iter().filter(|hole| !source.requested.contains(hole));
-            let Some(hole) = unrequested.max_by_key(|hole| *hole.sequences.start()) else { return Ok(Supply::Nothing) };
+            let Some(hole) = self.next_hole(source).await? else { return Ok(Supply::Nothing) };
             let mut rest = Some(hole.clone());
             for _ in 0..MAX_RESPONSES_PER_HOLE {
                 let Some(part) = rest else { break };
                 let parcels = self.fetch_chain(&source.peer, part.node, part.sequences.start() - 1).await?;
                 let trail = self.trail.clone();
+                let _storing = self.storing.lock().await;
                 rest = tasks::blocking(move || trail.fill_hole(&part, &parcels)).await??;
             }
             // If the peer supplied anything, what remains is a different hole.
