@@ -13,6 +13,8 @@ pub struct ClusterFacts {
     pub now: Timestamp,
     /// All voters and learners, sorted by ID.
     pub members: Vec<Member>,
+    /// The standbys, each with its lag if that is known.
+    pub standbys: BTreeMap<NodeId, Option<Duration>>,
     /// The joins and replacements in progress.
     pub joins: Vec<JoinFacts>,
     /// The cluster version, or `None` if it is unknown.
@@ -466,6 +468,10 @@ impl ClusterFacts {
 
     pub(crate) fn reports(&self) -> impl Iterator<Item = (NodeId, &NodeReport)> {
         self.running().filter_map(|(member, node)| Some((member.id, node.report.as_ref()?)))
+    }
+
+    pub(crate) fn is_standby(&self, id: NodeId) -> bool {
+        self.standbys.contains_key(&id)
     }
 
     pub(crate) fn voters(&self) -> impl Iterator<Item = &Member> {

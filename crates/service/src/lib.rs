@@ -68,6 +68,7 @@ pub use admin::seal::{
     ProviderReport, SealOutput, SealStatus, SealStatusOutput, UnsealCredential, VerifyProvidersOutput,
 };
 pub use admin::settings::{SettingSource, SettingValues, SettingsValidator, display_setting, shared_hosts};
+pub use admin::standbys::is_standby;
 pub use admin::time_repair::RepairTimeOutput;
 pub use admin::upgrade::{KnownLevels, NodeLevels, UpgradeOutput};
 pub use audit::{READ_SEARCHES, caller_attribute_key, caller_name, is_read_of};

@@ -10,6 +10,7 @@ use types::Region;
 use crate::admin::backups::BackupState;
 use crate::admin::seal::{KeyCustody, Providers};
 use crate::admin::settings::SettingsValidator;
+use crate::admin::standbys::StandbyProgress;
 use crate::cloudwatch::Monitor;
 use crate::console::{ConsoleEndpoint, Hashing, Load, Searches};
 use crate::iam::SimulationMemory;
@@ -61,6 +62,7 @@ impl Service {
         pipeline.access_dates.propose_periodically(&isolated);
         isolated.spawn_loop("key maintenance", &pipeline, crate::kms::maintenance::run);
         isolated.spawn_loop("time repair", &pipeline, crate::admin::time_repair::run);
+        isolated.spawn_loop("standby lag", &pipeline, crate::admin::standbys::run);
         Self { pipeline, intake: Intake::default(), offload: Offload::default() }
     }
 }
@@ -83,6 +85,7 @@ pub(crate) fn new_pipeline<R: Replicated + Clone + 'static>(
     extensions.insert(IdentityProviders::new(barrier));
     extensions.insert(RotationState::default());
     extensions.insert(BackupState::default());
+    extensions.insert(StandbyProgress::default());
     // Set by `Service::start_settings`.
     extensions.insert(OnceLock::<SettingsValidator>::new());
     // Set by `Service::monitor`.

@@ -105,6 +105,7 @@ const JOBS: &[(&str, Schedule)] = &[
     ("root certificate list", Undated),
     ("scrub", Undated),
     ("shared host names", Undated),
+    ("standby lag", Undated),
     ("startup check", Undated),
     ("state digest", Undated),
     ("storage count", Undated),

@@ -614,7 +614,8 @@ impl Cluster for Script {
     ) -> Result<Response<cluster_pb::StatusResponse>, Status> {
         self.next(&request, Call::default()).await?;
         let facts = cluster_pb::NodeFacts { role: 99, term: 3, leader: Some(1), ..Default::default() };
-        let node = |id, facts| cluster_pb::NodeStatus { id, address: format!("host-{id}:7401"), facts };
+        let node =
+            |id, facts| cluster_pb::NodeStatus { id, address: format!("host-{id}:7401"), facts, ..Default::default() };
         let nodes = vec![node(1, Some(facts)), node(2, None)];
         let cluster_id = "c".to_owned();
         Ok(Response::new(cluster_pb::StatusResponse { cluster_id, nodes, held: true, drill: false, backups: None }))

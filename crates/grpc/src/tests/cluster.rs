@@ -23,7 +23,14 @@ const QUOTA: QuotaValue =
 pub(super) fn output(input: &dyn Any) -> Option<Box<dyn Output>> {
     let unreached = || "unreachable".to_owned();
     Some(if input.is::<StatusInput>() {
-        let node = |id, facts| NodeStatus { id: NodeId(id), address: format!("host-{id}:7401"), facts };
+        let node = |id, facts| NodeStatus {
+            id: NodeId(id),
+            address: format!("host-{id}:7401"),
+            facts,
+            voter: id == 1,
+            standby: id != 1,
+            lag_seconds: None,
+        };
         let nodes = vec![node(1, Some(facts())), node(2, None)];
         Box::new(ClusterStatus { cluster: ClusterId([0xab; 16]), nodes, held: true, drill: false, backups: None })
     } else if input.is::<CheckpointInput>() {
@@ -145,7 +152,14 @@ fn every_role_maps_to_its_enum_value() {
         (Some(Role::Learner), cluster_pb::Role::Learner),
         (None, cluster_pb::Role::Unspecified),
     ] {
-        let node = NodeStatus { id: NodeId(1), address: String::new(), facts: Some(NodeFacts { role, ..facts() }) };
+        let node = NodeStatus {
+            id: NodeId(1),
+            address: String::new(),
+            facts: Some(NodeFacts { role, ..facts() }),
+            voter: true,
+            standby: false,
+            lag_seconds: None,
+        };
         let status =
             ClusterStatus { cluster: ClusterId([1; 16]), nodes: vec![node], held: false, drill: false, backups: None };
         let message: cluster_pb::StatusResponse = encoded::<StatusInput, _>(status);

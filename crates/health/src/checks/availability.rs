@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::{JOIN_LEVEL, replace_command, sealed};
+use super::{JOIN_LEVEL, replace_command, sealed, standbys};
 use crate::facts::{ClusterFacts, Member, NodeState};
 use crate::finding::{Check, Finding, Severity};
 use crate::format::{host, list};
@@ -51,23 +51,25 @@ pub(super) fn members(facts: &ClusterFacts) -> Vec<Finding> {
 
 fn member(facts: &ClusterFacts, member: &Member) -> Option<Finding> {
     let Member { id, address, is_voter, state } = member;
-    // The cluster does not depend on a learner, and a joining node is expected to be down or sealed for a while.
-    let severity = if *is_voter { Severity::Problem } else { Severity::Warning };
+    let name = standbys::name(facts, *id);
+    // A joining node is expected to be down or sealed for a while.
+    let is_required = *is_voter || facts.is_standby(*id);
+    let severity = if is_required { Severity::Problem } else { Severity::Warning };
     match state {
         NodeState::Down(_) if is_unresolved(facts, member) => {
-            let message = format!("node {id} at {address} cannot be reached, because its host name does not resolve");
+            let message = format!("{name} at {address} cannot be reached, because its host name does not resolve");
             let action = format!("{} restore the name, or change the node's address", if_lost(facts, member));
             Some(Finding::new(Check::NodeDown, severity, message, action))
         }
         NodeState::Down(error) => {
             let error = error.as_ref().map(|error| format!(": {error}")).unwrap_or_default();
-            let message = format!("node {id} at {address} is not responding{error}");
+            let message = format!("{name} at {address} is not responding{error}");
             let action = format!("{} check the network, or start it on {}", if_lost(facts, member), host(address));
             Some(Finding::new(Check::NodeDown, severity, message, action).run(START))
         }
-        NodeState::Sealed => Some(sealed::unexplained(&format!("node {id}"), severity)),
+        NodeState::Sealed => Some(sealed::unexplained(&name, severity)),
         NodeState::Running(_) if facts.joins.iter().any(|join| join.node == *id) => None,
-        NodeState::Running(_) if !is_voter => {
+        NodeState::Running(_) if !is_required => {
             let message = format!("node {id} is a learner and does not vote");
             let action = "If it is being added, wait or add it again. Otherwise remove it";
             Some(Finding::warning(Check::Learner, message, action).run(format!("conclave cluster remove-node {id}")))
@@ -80,7 +82,7 @@ fn member(facts: &ClusterFacts, member: &Member) -> Option<Finding> {
         // A node whose disk hangs cannot follow a leader. The `disk` check reports it.
         NodeState::Running(node) if node.report.as_ref().is_some_and(|it| it.slow_sync_ms.is_some()) => None,
         NodeState::Running(node) if !node.has_quorum && has_quorum(facts) && !is_leader_unreachable(facts) => {
-            let message = format!("node {id} cannot reach the leader, so it cannot serve requests");
+            let message = format!("{name} cannot reach the leader, so it cannot serve requests");
             Some(Finding::problem(Check::Network, message, "Repair the network between their peer ports"))
         }
         NodeState::Running(_) => None,
@@ -88,7 +90,8 @@ fn member(facts: &ClusterFacts, member: &Member) -> Option<Finding> {
 }
 
 fn is_unreachable(facts: &ClusterFacts, member: &Member) -> bool {
-    facts.reports().filter(|(_, report)| report.unreachable_peers.contains(&member.id.0)).count() >= majority(facts)
+    let reports = facts.voters().filter_map(|voter| voter.running()?.report.as_ref());
+    reports.filter(|report| report.unreachable_peers.contains(&member.id.0)).count() >= majority(facts)
 }
 
 fn is_leader_unreachable(facts: &ClusterFacts) -> bool {
@@ -108,7 +111,7 @@ fn if_lost(facts: &ClusterFacts, member: &Member) -> String {
     if !has_quorum(facts) {
         return "To bring it back,".to_owned();
     }
-    let replace = match member.is_voter {
+    let replace = match member.is_voter || facts.is_standby(member.id) {
         true => replace_command(facts, member),
         false => format!("conclave cluster remove-node {}", member.id),
     };

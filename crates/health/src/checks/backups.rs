@@ -39,6 +39,8 @@ pub(super) fn destination(facts: &ClusterFacts) -> Vec<Finding> {
                 format!("node {id} cannot list the backup destination: {error}"),
                 "Make the destination available on every node",
             ),
+            // Each site may have its own storage at the destination's path.
+            DestinationFault::Missing(_) if facts.is_standby(id) => return None,
             DestinationFault::Missing(name) => (
                 severity,
                 format!("node {id} reports that the latest backup, {name}, is missing or truncated"),

@@ -20,6 +20,7 @@ mod resources;
 mod rotations;
 mod sealed;
 mod settings;
+mod standbys;
 mod stored_bytes;
 #[cfg(test)]
 mod testing;
@@ -49,6 +50,8 @@ const CHECKS: &[fn(&ClusterFacts) -> Vec<Finding>] = &[
     durability::checkpoints,
     durability::checkpoint_space,
     replication::lag,
+    standbys::lag,
+    standbys::unsealing,
     replication::digests,
     replication::versions,
     replication::resume,

@@ -12,8 +12,8 @@ use crate::format::{causes, host, list};
 const REPAIR: &str = "Fix the cause before the node is restarted";
 
 pub(super) fn nodes(facts: &ClusterFacts) -> Vec<Finding> {
-    // A member without a result may be able to unseal itself.
-    let mut starts = facts.members.iter().map(|member| member.running()?.report.as_ref()?.next_start.as_ref());
+    // A voter without a result may be able to unseal itself.
+    let mut starts = facts.voters().map(|member| member.running()?.report.as_ref()?.next_start.as_ref());
     let has_unsealer = starts.any(|start| {
         start.is_none_or(|it| it.failure.is_none() && !matches!(it.unsealing, Unsealing::NeedsPeer | Unsealing::Fails))
     });
@@ -43,7 +43,7 @@ fn unsealing(id: NodeId, start: &NextStart, has_unsealer: bool) -> Option<Findin
         Unsealing::Fails => Finding::problem(Check::NextStart, message("would stay sealed after a restart"), REPAIR),
         Unsealing::NeedsPeer if !has_unsealer => {
             let message = message("would stay sealed after a restart of all nodes");
-            Finding::problem(Check::NextStart, message, "Give at least one node a working root key provider")
+            Finding::problem(Check::NextStart, message, "Give at least one voter a working root key provider")
         }
         _ if start.provider_failures.is_empty() => return None,
         Unsealing::NeedsPeer => Finding::warning(Check::NextStart, message("would need a peer to unseal it"), REPAIR),

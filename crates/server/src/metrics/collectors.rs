@@ -49,6 +49,7 @@ impl MetricSources {
         self.certificates.export_metrics(&sheet);
         raft(&sheet, replica);
         peers(&sheet, replica);
+        standbys(&sheet, &self.service);
         super::stored_bytes::export(&sheet, replica);
         super::capacity::export(&sheet, self);
         disk(&sheet, &self.data_dir);
@@ -116,6 +117,13 @@ fn peers(sheet: &MetricSet, replica: &Replica) {
         "peer",
         offsets,
     );
+}
+
+fn standbys(sheet: &MetricSet, service: &Service) {
+    let standbys = service.standby_lags();
+    sheet.gauge("raft_standbys", "Number of standbys.", standbys.len() as f64);
+    let lags = standbys.into_iter().filter_map(|(id, lag)| Some((id, lag?.as_secs_f64())));
+    sheet.gauges("standby_lag_seconds", "Age of the oldest committed log entry that a standby lacks.", "peer", lags);
 }
 
 fn disk(sheet: &MetricSet, data_dir: &Path) {

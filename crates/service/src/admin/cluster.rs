@@ -37,6 +37,10 @@ pub struct NodeStatus {
     pub address: String,
     /// `None` if the node is unreachable.
     pub facts: Option<NodeFacts>,
+    pub voter: bool,
+    pub standby: bool,
+    /// See [`Service::standby_lags`].
+    pub lag_seconds: Option<u64>,
 }
 
 /// A node's self-reported status.
@@ -124,6 +128,9 @@ responses! {
         "Id": node.id,
         "Address": node.address,
         "Facts": node.facts,
+        "Voter": node.voter,
+        "Standby": node.standby,
+        "LagSeconds": node.lag_seconds,
     }
     NodeFacts: |facts| {
         "Role": facts.role.map(role_name),
@@ -228,10 +235,15 @@ impl Administration for DescribeCluster {
         {
             return Err(ApiError::new(ErrorCode::ServiceUnavailable, reason.to_string()));
         }
+        let voters = replica.voter_ids();
+        let standbys = service.standby_lags();
         let node = |(id, address, node_status): (NodeId, String, Result<NodeFacts, PeerError>)| NodeStatus {
             id,
             address,
             facts: node_status.ok(),
+            voter: voters.contains(&id),
+            standby: standbys.contains_key(&id),
+            lag_seconds: standbys.get(&id).copied().flatten().map(|lag| lag.as_secs()),
         };
         let (cluster, held) = (replica.cluster(), replica.local_state().state.is_paused_after_restore());
         let nodes = nodes.into_iter().map(node).collect();

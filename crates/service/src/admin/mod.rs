@@ -12,6 +12,7 @@ pub(crate) mod quotas;
 pub(crate) mod restore;
 pub(crate) mod seal;
 pub(crate) mod settings;
+pub(crate) mod standbys;
 pub(crate) mod time_repair;
 pub(crate) mod upgrade;
 pub(crate) mod use_case;

@@ -20,7 +20,8 @@ fn start_unjoined(cluster: &Cluster, id: u64) -> (Running, [String; 2]) {
 #[ignore = "needs `cargo xtask test`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn hanging_learner_is_removed() {
-    let cluster = Cluster::start(1).unwrap();
+    // From cluster version 5, such a learner is a standby.
+    let cluster = Cluster::start_with(1, &[("CONCLAVE_MAX_LEVEL", "4")]).unwrap();
     let (node, [client, peer]) = start_unjoined(&cluster, 2);
     let (strace, delay) = (cluster.provision().strace().unwrap(), ["-e", "inject=fdatasync:delay_enter=600s"]);
     let hang = Strace::attach(strace, node.pid(), &["fdatasync"], &delay).unwrap();

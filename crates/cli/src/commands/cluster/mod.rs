@@ -11,12 +11,13 @@ pub(crate) mod resume;
 mod server_ca;
 mod upgrade;
 
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use client::{BackupHealth, Client, ClusterHealth, NodeCheckpoint, NodeDigest, NodeFacts, NodeStatus, Quota, Role};
 use serde_json::{Value, json};
-use types::format::size;
+use types::format::{counted, size};
 use types::{NodeId, Reason, Timestamp};
 
 use self::args::ClusterCommand;
@@ -116,8 +117,8 @@ async fn diagnose_failure<T>(response: Result<T, client::Error>, client: &Client
         anyhow::bail!("{error:#}. Check the result with `conclave cluster status`");
     }
     if matches!(error, client::Error::Unavailable(_))
-        && let Ok(ClusterHealth { status, without_quorum, .. }) = client.cluster_health().await
-        && let Some(reason) = no_quorum(&status.nodes, &without_quorum)
+        && let Ok(cluster) = client.cluster_health().await
+        && let Some(reason) = no_quorum(&voters_of(&cluster), &cluster.without_quorum)
     {
         anyhow::bail!("{reason}. Nothing was changed");
     }
@@ -137,21 +138,25 @@ async fn remove_node(id: u64, client: &Client, output: Output) -> Result<Vec<u64
     }
 }
 
+fn voters_of(cluster: &ClusterHealth) -> Vec<NodeStatus> {
+    cluster.status.nodes.iter().filter(|node| cluster.voters.contains(&node.id)).cloned().collect()
+}
+
 /// Explains why the cluster has no quorum, or returns `None` if it has one.
-fn no_quorum(nodes: &[NodeStatus], without_quorum: &[u64]) -> Option<String> {
-    let away = nodes.iter().filter_map(|NodeStatus { id, address, facts }| match facts {
+fn no_quorum(voters: &[NodeStatus], without_quorum: &[u64]) -> Option<String> {
+    let away = voters.iter().filter_map(|NodeStatus { id, address, facts }| match facts {
         None => Some(format!("node {id} at {address} is unreachable")),
         Some(facts) => facts.sealed.then(|| format!("node {id} is sealed")),
     });
     let away: Vec<String> = away.collect();
-    if 2 * (nodes.len() - away.len()) <= nodes.len() {
+    if 2 * (voters.len() - away.len()) <= voters.len() {
         let away = away.join(", ");
         return Some(format!(
             "the cluster has no quorum: {away}. Start or unseal enough nodes to form a majority; if they are \
              permanently lost, see `conclave cluster recover --help`"
         ));
     }
-    (!without_quorum.is_empty()).then(|| {
+    voters.iter().any(|node| without_quorum.contains(&node.id)).then(|| {
         "the cluster has no quorum: no leader has a majority. An election takes a few seconds; if this persists, \
          check the network between the nodes"
             .to_owned()
@@ -245,19 +250,23 @@ async fn check_operator_dir(client: &Client, connection: &Connection) -> anyhow:
 /// # Errors
 /// Fails if no node has a quorum.
 async fn status(client: &Client, output: Output) -> anyhow::Result<()> {
-    let ClusterHealth { status, without_quorum, held, drill, backups, .. } = client.cluster_health().await?;
+    let cluster = client.cluster_health().await?;
+    let quorum_failure = no_quorum(&voters_of(&cluster), &cluster.without_quorum);
+    let ClusterHealth { status, without_quorum, held, drill, backups, voters, standbys, .. } = cluster;
     let node = |node: &NodeStatus| {
         let mut json = status_json(node);
         let has_quorum = node.facts.as_ref().filter(|facts| !facts.sealed).map(|_| !without_quorum.contains(&node.id));
         json["quorum"] = has_quorum.into();
+        json["voter"] = voters.contains(&node.id).into();
+        json["standby"] = standbys.contains_key(&node.id).into();
+        json["lag_seconds"] = standbys.get(&node.id).copied().flatten().map(|lag| lag.as_secs()).into();
         json
     };
     let nodes: Vec<Value> = status.nodes.iter().map(node).collect();
     let backups_value = backups.as_ref().map(backups_json);
     let serving = status.nodes.iter().filter(|node| node.facts.as_ref().is_some_and(|facts| !facts.sealed));
-    let (members, available) = (status.nodes.len(), serving.clone().count());
-    // Rely on each node's own quorum report instead of counting nodes: the list includes learners, and a busy node may
-    // miss one status request.
+    let available = serving.clone().filter(|node| voters.contains(&node.id)).count();
+    // Rely on each node's own quorum report instead of counting nodes: a busy node may miss one status request.
     let has_quorum = serving.clone().any(|node| !without_quorum.contains(&node.id));
     let json = json!({
         "cluster_id": status.cluster_id,
@@ -268,7 +277,13 @@ async fn status(client: &Client, output: Output) -> anyhow::Result<()> {
         "backups": backups_value,
     });
     output.print(&json, |out| {
-        status_table(&status.nodes).write(out)?;
+        status_table(&status.nodes, &standbys).write(out)?;
+        for (id, lag) in &standbys {
+            match lag {
+                Some(lag) => writeln!(out, "standby {id} is {} behind", counted(lag.as_secs(), "second"))?,
+                None => writeln!(out, "standby {id} has an unknown lag")?,
+            }
+        }
         for id in &without_quorum {
             writeln!(
                 out,
@@ -278,8 +293,12 @@ async fn status(client: &Client, output: Output) -> anyhow::Result<()> {
         if !serving.clone().any(|node| node.facts.as_ref().is_some_and(|facts| facts.role == Role::Leader)) {
             writeln!(out, "no reachable node is the leader: run `conclave cluster health` to find out why")?;
         }
-        if has_quorum && 2 * available <= members {
-            writeln!(out, "warning: only {available} of {members} nodes are available, which may not be a quorum")?;
+        if has_quorum && 2 * available <= voters.len() {
+            writeln!(
+                out,
+                "warning: only {available} of {} voters are available, which may not be a quorum",
+                voters.len()
+            )?;
         }
         if held {
             writeln!(out, "background work is on hold after a restore or recovery: run `conclave cluster resume`")?;
@@ -289,10 +308,10 @@ async fn status(client: &Client, output: Output) -> anyhow::Result<()> {
         }
         backups.map_or(Ok(()), |backups| writeln!(out, "{}", backups_line(&backups)))
     })?;
-    if has_quorum && available == members {
+    if has_quorum && serving.count() == status.nodes.len() {
         config::warn_about_problems(client).await;
     }
-    match no_quorum(&status.nodes, &without_quorum) {
+    match quorum_failure {
         Some(why) if !has_quorum => anyhow::bail!(why),
         _ => Ok(()),
     }
@@ -333,11 +352,16 @@ fn status_json(node: &NodeStatus) -> Value {
     })
 }
 
-fn status_table(nodes: &[NodeStatus]) -> Table {
+fn status_table(nodes: &[NodeStatus], standbys: &BTreeMap<u64, Option<Duration>>) -> Table {
     let row = |NodeStatus { id, address, facts }: &NodeStatus| {
         let serving = facts.as_ref().filter(|facts| !facts.sealed);
         let number = |of: fn(&NodeFacts) -> u64| serving.map_or_else(|| "-".to_owned(), |facts| of(facts).to_string());
-        let role = facts.as_ref().map_or("no reply", |facts| if facts.sealed { "sealed" } else { role(facts.role) });
+        let role = match facts {
+            None => "no reply",
+            Some(facts) if facts.sealed => "sealed",
+            Some(_) if standbys.contains_key(id) => "standby",
+            Some(facts) => role(facts.role),
+        };
         let version = facts.as_ref().map_or("-", |facts| &facts.version);
         let (term, applied, last_log) = (number(|it| it.term), number(|it| it.applied), number(|it| it.last_log));
         [id.to_string(), role.to_owned(), term, applied, last_log, version.to_owned(), address.clone()]
@@ -461,6 +485,7 @@ mod tests {
         assert!(reason.contains("node 2 at n2:7401 is unreachable, node 3 is sealed"), "{reason}");
         assert!(no_quorum(&[open(1), open(2), node(3, None)], &[1, 2]).unwrap().contains("no leader"));
         assert_eq!(no_quorum(&[open(1), open(2), node(3, None)], &[]), None);
+        assert_eq!(no_quorum(&[open(1)], &[4]), None, "node 4 is a standby");
     }
 
     #[test]
@@ -468,7 +493,9 @@ mod tests {
         let node = |id, facts| NodeStatus { id, address: "n:7401".to_owned(), facts };
         let recovered = NodeFacts { applied: 1 << 40, last_log: 1 << 40, ..facts(false) };
         let mut out = Vec::new();
-        status_table(&[node(1, Some(recovered)), node(2, None), node(3, Some(facts(true)))]).write(&mut out).unwrap();
+        status_table(&[node(1, Some(recovered)), node(2, None), node(3, Some(facts(true)))], &BTreeMap::new())
+            .write(&mut out)
+            .unwrap();
         let lines: Vec<&str> = str::from_utf8(&out).unwrap().lines().collect();
         assert!(lines[1..].iter().all(|line| line.find("n:7401") == lines[0].find("ADDRESS")), "{lines:#?}");
         assert_eq!(lines[3].split_whitespace().collect::<Vec<_>>(), ["3", "sealed", "-", "-", "-", "0.1.0", "n:7401"]);

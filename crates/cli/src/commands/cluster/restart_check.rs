@@ -4,9 +4,10 @@ use std::time::{Duration, Instant};
 
 use anyhow::{bail, ensure};
 use clap::Args;
-use client::{Client, NodeStatus, Role, Why};
+use client::{Client, NodeStatus, Why};
 use serde_json::json;
 
+use super::voters_of;
 use crate::commands::connect;
 use crate::connection::Connection;
 use crate::output::{Output, warn};
@@ -47,19 +48,20 @@ pub(super) async fn run(args: &RestartCheckArgs, output: Output) -> anyhow::Resu
     let is_behind = |node: &&NodeStatus| node.facts.as_ref().map(|facts| facts.applied) < committed;
     let deadline = Instant::now() + CATCH_UP_TIMEOUT;
     loop {
-        check_voters(&cluster.status.nodes, &cluster.without_quorum, &args.hosts)?;
-        let Some(node) = voters(&cluster.status.nodes).find(is_behind) else { break };
+        let voters = voters_of(&cluster);
+        check_voters(&voters, &cluster.without_quorum, &args.hosts)?;
+        let Some(node) = voters.iter().find(is_behind) else { break };
         ensure!(Instant::now() < deadline, unavailable(node, "is behind the leader"));
         tokio::time::sleep(POLL_INTERVAL).await;
         cluster = client.cluster_health().await?;
     }
-    let ids: Vec<u64> = voters(&cluster.status.nodes).map(|node| node.id).collect();
+    let ids = cluster.voters;
     output.print(&json!({ "voters": ids }), |out| writeln!(out, "all voters are serving: {ids:?}"))
 }
 
 async fn run_hosts_only(client: &Client, hosts: &[String], output: Output) -> anyhow::Result<()> {
-    let nodes = match client.cluster_health().await {
-        Ok(cluster) => cluster.status.nodes,
+    let voters = match client.cluster_health().await {
+        Ok(cluster) => voters_of(&cluster),
         // The rollback may be the only way to start the nodes again.
         Err(error) if is_outage(&error) => {
             warn(&format!("the voters' hosts were not checked: {error}"));
@@ -67,8 +69,8 @@ async fn run_hosts_only(client: &Client, hosts: &[String], output: Output) -> an
         }
         Err(error) => return Err(error.into()),
     };
-    check_hosts(&nodes, hosts)?;
-    let ids: Vec<u64> = voters(&nodes).map(|node| node.id).collect();
+    check_hosts(&voters, hosts)?;
+    let ids: Vec<u64> = voters.iter().map(|node| node.id).collect();
     output.print(&json!({ "voters": ids }), |out| writeln!(out, "all voters keep their hosts: {ids:?}"))
 }
 
@@ -82,13 +84,8 @@ fn is_outage(error: &client::Error) -> bool {
     }
 }
 
-/// An unreachable member's role is unknown, so it counts as a voter.
-fn voters(nodes: &[NodeStatus]) -> impl Iterator<Item = &NodeStatus> {
-    nodes.iter().filter(|node| node.facts.as_ref().is_none_or(|facts| facts.sealed || facts.role != Role::Learner))
-}
-
-fn check_hosts(nodes: &[NodeStatus], hosts: &[String]) -> anyhow::Result<()> {
-    for NodeStatus { id, address, .. } in voters(nodes) {
+fn check_hosts(voters: &[NodeStatus], hosts: &[String]) -> anyhow::Result<()> {
+    for NodeStatus { id, address, .. } in voters {
         let host = address.rsplit_once(':').map_or("", |(host, _)| host.trim_matches(['[', ']']));
         ensure!(
             hosts.is_empty() || hosts.iter().any(|kept| kept.eq_ignore_ascii_case(host)),
@@ -99,15 +96,15 @@ fn check_hosts(nodes: &[NodeStatus], hosts: &[String]) -> anyhow::Result<()> {
     Ok(())
 }
 
-fn check_voters(nodes: &[NodeStatus], without_quorum: &[u64], hosts: &[String]) -> anyhow::Result<()> {
-    check_hosts(nodes, hosts)?;
-    for node @ NodeStatus { id, facts, .. } in voters(nodes) {
+fn check_voters(voters: &[NodeStatus], without_quorum: &[u64], hosts: &[String]) -> anyhow::Result<()> {
+    check_hosts(voters, hosts)?;
+    for node @ NodeStatus { id, facts, .. } in voters {
         let Some(facts) = facts else { bail!(unavailable(node, "is unreachable")) };
         ensure!(!facts.sealed, unavailable(node, "is sealed"));
         ensure!(!without_quorum.contains(id), unavailable(node, "has no quorum"));
     }
     // A single node cannot avoid an outage.
-    ensure!(voters(nodes).count() != 2, "restarting one of two voters would lose the quorum. Add a third node first");
+    ensure!(voters.len() != 2, "restarting one of two voters would lose the quorum. Add a third node first");
     Ok(())
 }
 
@@ -119,7 +116,7 @@ fn unavailable(NodeStatus { id, address, .. }: &NodeStatus, problem: &str) -> St
 
 #[cfg(test)]
 mod tests {
-    use client::NodeFacts;
+    use client::{NodeFacts, Role};
 
     use super::*;
 
@@ -154,13 +151,15 @@ mod tests {
         let hosts = [1, 2, 3].map(|id| format!("fd00::{id}"));
         let voter = |id| node(id, Role::Follower, false);
         check_voters(&[voter(1)], &[], &hosts).unwrap();
-        check_voters(&[voter(1), voter(2), voter(3), node(4, Role::Learner, false)], &[4], &hosts).unwrap();
+        check_voters(&[voter(1), voter(2), voter(3)], &[4], &hosts).unwrap();
+        assert!(
+            check_voters(&[voter(1), voter(2)], &[], &hosts).unwrap_err().to_string().contains("one of two voters")
+        );
         for (third, without_quorum, expected) in [
             (NodeStatus { facts: None, ..voter(3) }, None, "is unreachable"),
             (node(3, Role::Unspecified, true), None, "is sealed"),
             (voter(3), Some(3), "has no quorum"),
             (voter(4), None, "remove-node 4"),
-            (node(3, Role::Learner, false), None, "one of two voters"),
         ] {
             let error = check_voters(&[voter(1), voter(2), third], without_quorum.as_slice(), &hosts).unwrap_err();
             assert!(error.to_string().contains(expected), "{error}");

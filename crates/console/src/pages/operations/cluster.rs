@@ -34,11 +34,11 @@ struct Page<'a> {
 
 /// Returns the status of the nodes that are reachable and unsealed.
 fn serving(status: &Doc) -> impl Iterator<Item = &Doc> {
-    status["Nodes"]
-        .list()
-        .iter()
-        .map(|node| &node["Facts"])
-        .filter(|facts| facts.is_present() && !facts["Sealed"].is_present())
+    status["Nodes"].list().iter().map(|node| &node["Facts"]).filter(|facts| is_serving(facts))
+}
+
+fn is_serving(facts: &Doc) -> bool {
+    facts.is_present() && !facts["Sealed"].is_present()
 }
 
 fn has_quorum(status: &Doc) -> bool {
@@ -48,16 +48,19 @@ fn has_quorum(status: &Doc) -> bool {
 impl Page<'_> {
     /// Returns a CSS class and a sentence that summarize the cluster's health.
     fn health(&self) -> (&'static str, String) {
-        let is_learner = |facts: &Doc| facts["Role"].text() == "learner";
         let nodes = self.status["Nodes"].list();
-        let voters = nodes.iter().filter(|node| !is_learner(&node["Facts"])).count();
-        let spare = serving(&self.status).filter(|facts| !is_learner(facts)).count().saturating_sub(voters / 2 + 1);
+        let voters = nodes.iter().filter(|node| node["Voter"].is_present());
+        let majority = voters.clone().count() / 2 + 1;
+        let spare = voters.filter(|node| is_serving(&node["Facts"])).count().saturating_sub(majority);
         let serve = format!("{} of {} nodes are healthy.", serving(&self.status).count(), nodes.len());
         match spare {
             _ if !has_quorum(&self.status) => {
                 ("bad", format!("{serve} There is no quorum, so secrets cannot be read or written."))
             }
             0 => ("warn", format!("{serve} One more node failure will stop the cluster.")),
+            _ if nodes.iter().any(|node| node["Standby"].is_present() && !is_serving(&node["Facts"])) => {
+                ("warn", format!("{serve} A standby is unavailable, and could not take over."))
+            }
             _ => ("good", format!("{serve} The cluster can tolerate losing {spare} more.")),
         }
     }

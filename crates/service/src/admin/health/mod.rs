@@ -97,6 +97,7 @@ impl Service {
         let facts = ClusterFacts {
             now,
             members,
+            standbys: self.standby_lags(),
             joins: published.state.joins().filter_map(|join| join_facts(join)).collect(),
             level: Some(published.state.level().0),
             awaits_resume: published.state.is_paused_after_restore(),

@@ -48,11 +48,11 @@ fn finding(HealthFinding { check, severity, node, message, action, command }: He
 }
 
 /// Evaluates the cluster status of a node whose release has no health checks.
-fn view_from_status(ClusterHealth { status, without_quorum, held, backups, .. }: ClusterHealth) -> View {
+fn view_from_status(ClusterHealth { status, without_quorum, held, backups, voters, .. }: ClusterHealth) -> View {
     let member = |NodeStatus { id, address, facts }| Member {
         id: NodeId(id),
         address,
-        is_voter: facts.as_ref().is_none_or(|facts| facts.role != Role::Learner),
+        is_voter: voters.contains(&id),
         state: match facts {
             None => NodeState::Down(None),
             Some(facts) if facts.sealed => NodeState::Sealed,
