@@ -6,6 +6,7 @@
 //! The epoch's lineage ID ends with the plan's code. This is how a repeated command recognizes that it has succeeded.
 
 mod audit_trail;
+mod next_steps;
 mod report;
 
 use std::path::Path;
@@ -24,6 +25,7 @@ use state::{Levels, Lineage, RestoreParams, State};
 use storage::Head;
 use types::NodeId;
 
+use self::next_steps::Layout;
 use crate::install::directories::Owner;
 use crate::restore::first_node::key_chain;
 use crate::restore::revocation::Revoked;
@@ -59,7 +61,7 @@ pub(crate) async fn run(args: RecoverArgs, output: Output) -> anyhow::Result<()>
              revoke the credentials with `conclave iam`, or restore a new backup with --revoke-credentials"
         );
         warn("this plan has already been applied, so nothing was changed");
-        return report::print_result(&args, &node, &stored.state, None, output);
+        return report::print_result(&args, &node, &stored.state, &Layout::default(), None, output);
     }
     progress.phase("asking the other members");
     let surveyor = Surveyor::new(keys.barrier.clone(), node.dialer()?, &stored.state);
@@ -74,7 +76,7 @@ pub(crate) async fn run(args: RecoverArgs, output: Output) -> anyhow::Result<()>
     };
     ensure_unchanged(&plan, code, options)?;
     progress.phase("writing the new epoch");
-    let note = Note { code, revoked_credentials: revoked.as_ref().map(Revoked::count) };
+    let note = Note { code, revoked_credentials: revoked.as_ref().map(Revoked::count), layout: Layout::of(&stored)? };
     // The keyring file must be able to open the checkpoint. The node installs a newer keyring from it at startup.
     let barrier = Arc::new(keys.barrier.up_to(keys.keyring.newest_term())?);
     let staged = dir.stage(&stored, node.member(), &barrier, &state, &serde_json::to_string(&note)?)?;
@@ -82,7 +84,7 @@ pub(crate) async fn run(args: RecoverArgs, output: Output) -> anyhow::Result<()>
     dir.commit()?;
     complete(&node, dir, barrier, &state, &note).await?;
     drop(progress);
-    report::print_result(&args, &node, &state, revoked.as_ref(), output)
+    report::print_result(&args, &node, &state, &note.layout, revoked.as_ref(), output)
 }
 
 /// Implements [`cli::ReadDataDir`].
@@ -100,6 +102,8 @@ struct Note {
     code: u32,
     /// The number of credentials, with `--revoke-credentials`.
     revoked_credentials: Option<usize>,
+    #[serde(default)]
+    layout: Layout,
 }
 
 /// An encoded keyring and its key chain, as the state stores them.
@@ -212,7 +216,7 @@ async fn resume(
     let state = dir.read(&keys.barrier, scratch()?.path())?.state;
     let barrier = Arc::new(keys.barrier.up_to(keys.keyring.newest_term())?);
     complete(node, dir, barrier, &state, note).await?;
-    report::print_result(args, node, &state, None, output)
+    report::print_result(args, node, &state, &note.layout, None, output)
 }
 
 /// Runs the steps after the commit point. Each of them is idempotent.

@@ -1,7 +1,6 @@
 //! The output of `conclave cluster recover`: the plan, and the result of applying it.
 
 use std::io::{self, Write};
-use std::path::Path;
 
 use backup_store::BackupName;
 use cli::RecoverArgs;
@@ -12,9 +11,8 @@ use server::StoppedNode;
 use state::{Level, State};
 use types::Timestamp;
 use types::format::counted;
-use types::shell::{path_text, quoted};
 
-use crate::restore::SYSTEM_CONFIG;
+use super::next_steps::{self, Layout};
 use crate::restore::revocation::Revoked;
 
 pub(super) fn print_plan(
@@ -56,7 +54,11 @@ pub(super) fn print_plan(
             last.index
         )?;
         for member in &plan.members {
-            let role = if member.is_voter { "" } else { " (learner)" };
+            let role = match member.is_voter {
+                true => "",
+                false if service::is_standby(&stored.state, member.id) => " (standby)",
+                false => " (learner)",
+            };
             writeln!(out, "{:<13} {}{role}: {}", format!("node {}", member.id), member.address, describe(member))?;
         }
         let Some(code) = &code else { return Ok(()) };
@@ -169,19 +171,18 @@ pub(super) fn print_result(
     args: &RecoverArgs,
     node: &StoppedNode,
     state: &State,
+    layout: &Layout,
     revoked: Option<&Revoked>,
     output: Output,
 ) -> anyhow::Result<()> {
     let (id, epoch, index) = (node.id(), state.epoch(), state.last_restore().map_or(0, |restore| restore.parent_index));
+    let steps = next_steps::list(args, node, layout)?;
     let json = json!({
         "code": args.apply.map(RecoverArgs::format_code),
         "recovered": { "cluster_id": node.cluster().to_string(), "epoch": epoch, "node": id.0, "last_log_index": index },
+        "next_steps": steps,
         "revoked": revoked.map(Revoked::json),
     });
-    let start = match args.config == Path::new(SYSTEM_CONFIG) {
-        true => "systemctl start conclave".to_owned(),
-        false => format!("conclave server --config {}", quoted(&path_text(&args.config))),
-    };
     output.print(&json, |out| {
         let cluster = BackupName::short(node.cluster());
         writeln!(
@@ -190,11 +191,7 @@ pub(super) fn print_result(
         )?;
         revoked.iter().try_for_each(|revoked| revoked.write(out))?;
         write_fencing_limit(state, out)?;
-        writeln!(out, "next: {start}")?;
-        writeln!(
-            out,
-            "then: conclave cluster resume, and conclave cluster join-token create --host H for each other machine"
-        )
+        next_steps::write(&steps, out)
     })
 }
 

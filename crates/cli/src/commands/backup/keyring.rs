@@ -87,6 +87,14 @@ impl NodeUnsealArgs {
         Ok(self.without_token().has_provider() || self.token.token()?.is_some())
     }
 
+    /// Returns the option that made the command prompt for key material, if any.
+    pub fn attended_option(&self) -> Option<&'static str> {
+        if self.attended.with_shares {
+            return Some("--with-shares");
+        }
+        (self.attended.with_passphrase > 0).then_some("--with-passphrase")
+    }
+
     pub fn keyfile(&self) -> Option<&Path> {
         self.keyfile.as_deref()
     }

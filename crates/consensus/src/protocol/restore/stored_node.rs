@@ -120,6 +120,11 @@ impl StoredNode {
         Ok(Self { node: owner.node, state, head, committed, loss, membership, voter_sets, term })
     }
 
+    /// Returns whether a node votes according to the newest membership in the log.
+    pub fn is_voter(&self, id: NodeId) -> bool {
+        self.membership.voter_ids().any(|voter| voter == id)
+    }
+
     /// Returns the nodes that the next epoch must fence, and the Raft term that it must exceed.
     pub fn prior_membership(&self) -> Result<PriorMembership, FirstNodeError> {
         Ok(PriorMembership::from_head(&self.head)?.with_history(&self.state, 0).with_term(self.term))
