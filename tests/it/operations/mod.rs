@@ -21,5 +21,7 @@ pub(crate) mod restore;
 mod secret_recovery;
 mod server_ca;
 mod settings;
+mod standby_site;
 mod startup_checks;
+mod takeover;
 mod upgrade;
