@@ -350,6 +350,10 @@ pub(super) const EXCLUDED: &[(&str, &str)] = &[
         "`operations/backup.rs` and `operations/restore.rs` run its procedures",
     ),
     (
+        "deploy/docs/operations/standby-site.md",
+        "its commands need two sites; `operations/standby_site.rs` and `operations/takeover.rs` run them",
+    ),
+    (
         "deploy/docs/operations/quorum-loss.md",
         "its commands need a lost cluster; `operations/quorum_loss.rs` runs them",
     ),
