@@ -102,6 +102,11 @@ impl RaftView {
         self.server.borrow_watched().membership_config.voter_ids().collect()
     }
 
+    pub(crate) fn is_voter(&self, id: NodeId) -> bool {
+        let server = self.server.borrow_watched();
+        server.membership_config.membership().get_joint_config().iter().any(|voters| voters.contains(&id))
+    }
+
     /// Returns two sets during a joint change, and otherwise one.
     pub(crate) fn voter_sets(&self) -> Vec<BTreeSet<NodeId>> {
         self.server.borrow_watched().membership_config.membership().get_joint_config().clone()

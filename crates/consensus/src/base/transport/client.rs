@@ -53,6 +53,12 @@ use crate::base::transport::stub::PeerRpcClient;
 
 /// Delay before retrying an unreachable peer.
 const PEER_RETRY_PAUSE: Duration = Duration::from_millis(200);
+/// For a learner, the delay doubles up to this limit. A standby site can be unreachable for days, and each attempt reads a
+/// batch of the log or encrypts the start of a snapshot.
+const MAX_LEARNER_RETRY_PAUSE: Duration = Duration::from_secs(2);
+/// Minimum timeout for a heartbeat to a learner. Raft's clock adapts only to the voters, so that a distant standby does
+/// not slow down failover.
+const LEARNER_HEARTBEAT_TIMEOUT: Duration = Duration::from_secs(2);
 /// Number of snapshot chunks buffered ahead of the peer.
 const SNAPSHOT_CHUNKS_AHEAD: usize = 4;
 /// Timeout for opening an append stream, including the time to connect.
@@ -187,6 +193,10 @@ impl Peers {
             trail,
             view: OnceLock::new(),
         }
+    }
+
+    fn is_learner(&self, id: NodeId) -> bool {
+        self.view.get().is_some_and(|view| !view.is_voter(id))
     }
 
     fn trail(&self) -> Option<Arc<dyn TrailSource>> {
@@ -438,7 +448,11 @@ impl RaftNetworkV2<Config> for Connection {
         let (trail_note, on_response) = TrailNote::of(self.peers.trail().as_deref());
         let wakeups = self.peers.lease.uptime.wakeups();
         let call = client.heartbeat(pb::AppendRequest { trail_note, ..wire::append_to(rpc) });
-        let response = self.call(RPCTypes::AppendEntries, adaptive_clock::stretch(option.soft_ttl()), call).await;
+        let mut timeout = adaptive_clock::stretch(option.soft_ttl());
+        if self.peers.is_learner(self.target) {
+            timeout = timeout.max(LEARNER_HEARTBEAT_TIMEOUT);
+        }
+        let response = self.call(RPCTypes::AppendEntries, timeout, call).await;
         self.log_change(response.as_ref().err());
         let response = response?;
         self.peers.lease.renew(wakeups);
@@ -569,7 +583,13 @@ impl RaftNetworkV2<Config> for Connection {
     }
 
     fn backoff(&self) -> Option<Backoff> {
-        Some(Backoff::new(std::iter::repeat(PEER_RETRY_PAUSE)))
+        let peers = self.peers.clone();
+        let target = self.target;
+        let pauses = std::iter::successors(Some(PEER_RETRY_PAUSE), move |pause| {
+            let limit = if peers.is_learner(target) { MAX_LEARNER_RETRY_PAUSE } else { PEER_RETRY_PAUSE };
+            Some(limit.min(*pause * 2))
+        });
+        Some(Backoff::new(pauses))
     }
 }
 
