@@ -240,6 +240,7 @@ pub(crate) const RECORDED: &[&str] = &[
     "SourceIdentity",
     "SourceKeyId",
     "Stages",
+    "Standby",
     "StartTime",
     "StateReason",
     "StateValue",

@@ -355,6 +355,18 @@ impl Client {
         Ok(response.voters)
     }
 
+    /// Makes the given members the voters, and all other members standbys. Returns the resulting voters. This operation
+    /// is idempotent: if it is interrupted, repeat it to finish, or pass the former voters to go back.
+    ///
+    /// # Errors
+    /// Returns an [`Error`] if the request fails. It is rejected below cluster version 5, during a join, and unless all
+    /// of `voters` are unsealed, caught up and able to write.
+    pub async fn set_voters(&self, voters: &[u64]) -> Result<Vec<u64>, Error> {
+        let message = pb::SetVotersRequest { voters: voters.iter().map(|&id| pb::Voter { id }).collect() };
+        let response = self.cluster.call_admin(RetryPolicy::Idempotent, message).await?;
+        Ok(response.voters)
+    }
+
     /// Transfers leadership to the voter `id`, or to the most up-to-date voter if `id` is `None`. Returns the new
     /// leader.
     ///

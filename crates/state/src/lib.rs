@@ -114,7 +114,7 @@ pub use cluster::certificates::{
     CertificateNote, ChangeClientAuthority, ClientAuthorities, ExpiringClient, NodeCertificates, NoteCertificates,
 };
 pub use cluster::joins::{
-    AdvanceJoin, CreateJoin, Join, JoinCreator, JoinStage, JoiningMember, RedeemJoin, RevokeJoin,
+    AdvanceJoin, CreateJoin, Join, JoinCreator, JoinStage, JoiningMember, RedeemJoin, RevokeJoin, SUPPORTS_STANDBYS,
 };
 pub use cluster::key_scope::KeyScope;
 pub use cluster::keyring::{Keyring, Reseal, Resealed, SealedKey, SetKeyring};

@@ -164,6 +164,7 @@ fn tenant_root_is_not_a_cluster_admin(tenants: &Tenants) {
         &["cluster", "quotas"],
         &["cluster", "set-quota", "tags-per-secret", "1"],
         &["cluster", "remove-node", "3"],
+        &["cluster", "set-voters", "1"],
         &["cluster", "transfer-leader"],
         &["operator", "seal"],
         &["account", "list"],

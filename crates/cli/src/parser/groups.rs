@@ -184,7 +184,7 @@ const IAM: Groups = &[
 
 const CLUSTER: Groups = &[
     ("Status", &["status", "health", "digest"]),
-    ("Membership", &["join-token", "replace-node", "add-node", "remove-node", "transfer-leader"]),
+    ("Membership", &["join-token", "replace-node", "add-node", "remove-node", "set-voters", "transfer-leader"]),
     ("Certificates", &["certificates", "authority", "client-ca"]),
     ("Settings", &["config", "quotas", "set-quota"]),
     ("Maintenance", &["upgrade", "snapshot", "repair-time"]),

@@ -313,6 +313,7 @@ const EXAMPLES: &[(&str, &[&str])] = &[
     ),
     ("cluster client-ca", &["conclave cluster client-ca add next-ca.pem"]),
     ("cluster remove-node", &["conclave cluster remove-node 3"]),
+    ("cluster set-voters", &["conclave cluster set-voters b1.example.com b2.example.com b3.example.com"]),
     ("cluster transfer-leader", &["conclave cluster transfer-leader", "conclave cluster transfer-leader 2"]),
     ("cluster certificates", &["conclave cluster certificates"]),
     ("cluster set-quota", &["conclave cluster set-quota versions-per-secret 200"]),

@@ -684,6 +684,15 @@ impl Cluster for Script {
         Ok(Response::new(cluster_pb::RemoveNodeResponse { voters: vec![1] }))
     }
 
+    async fn set_voters(
+        &self,
+        request: Request<cluster_pb::SetVotersRequest>,
+    ) -> Result<Response<cluster_pb::SetVotersResponse>, Status> {
+        self.next(&request, Call::default()).await?;
+        let voters = request.get_ref().voters.iter().map(|voter| voter.id).collect();
+        Ok(Response::new(cluster_pb::SetVotersResponse { voters }))
+    }
+
     async fn transfer_leader(
         &self,
         request: Request<cluster_pb::TransferLeaderRequest>,

@@ -93,6 +93,7 @@ impl<'a> Enrollment<'a> {
             ttl_seconds: Some(TOKEN_TTL.as_secs()),
             replaces: listed.members.iter().find(|member| member.client_address == own_address).map(|member| member.id),
             highest_issued_id: None,
+            standby: false,
         };
         let created = tokens.create_join_token(request).await?;
         JoinToken::parse(&created.token).map_err(anyhow::Error::msg)

@@ -35,6 +35,15 @@ impl Replica {
         Box::pin(self.inner.changes.remove_node(id)).await
     }
 
+    /// Makes the members in `target` the voters and all others standbys, and returns the new set of voters. Idempotent.
+    /// A call that fails or is cancelled may have swapped some of the voters.
+    ///
+    /// # Errors
+    /// Fails without a quorum, during a join, or unless every node in `target` is caught up and able to write.
+    pub async fn set_voters(&self, target: &BTreeSet<NodeId>) -> Result<BTreeSet<NodeId>, MembershipError> {
+        Box::pin(self.inner.changes.set_voters(target)).await
+    }
+
     /// Records this node's addresses in the membership. Idempotent.
     ///
     /// # Errors

@@ -11,19 +11,19 @@ use crate::{Member, MembershipError, Replica};
 
 const NEW: NodeId = NodeId(4);
 
-async fn run(replica: &Replica, command: Command) {
+pub(super) async fn run(replica: &Replica, command: Command) {
     replica.propose_as_system(command, LIMIT).await.unwrap().outcome.unwrap();
 }
 
 /// Creates and redeems a token for node 4.
 async fn redeem(replica: &Replica, replaces: Option<u64>) {
-    for command in token_commands(NEW.0, replaces) {
+    for command in token_commands(NEW.0, replaces, false) {
         run(replica, command).await;
     }
 }
 
 /// Returns the commands that create and redeem a token.
-pub(super) fn token_commands(id: u64, replaces: Option<u64>) -> [Command; 2] {
+pub(super) fn token_commands(id: u64, replaces: Option<u64>, standby: bool) -> [Command; 2] {
     let (secret_hash, hosts, replaces) = ([7; 32], vec![format!("node-{id}.invalid").into()], replaces.map(NodeId));
     let create = Command::CreateJoin(CreateJoin {
         node: NodeId(id),
@@ -32,6 +32,7 @@ pub(super) fn token_commands(id: u64, replaces: Option<u64>) -> [Command; 2] {
         replaces,
         ttl_seconds: 3_600,
         creator: None,
+        standby,
     });
     let Member { peer_address, client_address } = member(id);
     let member = JoiningMember {
@@ -147,7 +148,15 @@ async fn learner_without_a_token_stays_a_learner() {
     let (node, secret_hash, hosts) = (NodeId(5), [7; 32], vec!["127.0.0.1".into()]);
     run(
         &replica,
-        Command::CreateJoin(CreateJoin { node, secret_hash, hosts, replaces: None, ttl_seconds: 60, creator: None }),
+        Command::CreateJoin(CreateJoin {
+            node,
+            secret_hash,
+            hosts,
+            replaces: None,
+            ttl_seconds: 60,
+            creator: None,
+            standby: false,
+        }),
     )
     .await;
     let address = || "not an address".into();

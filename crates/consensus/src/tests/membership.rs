@@ -420,7 +420,7 @@ async fn leadership_is_not_transferred_to_stopping_nodes() {
     }
     assert_eq!(replica.transfer_leader(None).await, Err(TransferError::NoEligibleVoter));
     let to_stopping = replica.transfer_leader(Some(NodeId(followers[0]))).await;
-    assert_eq!(to_stopping, not_ready(followers[0], "it is shutting down"));
+    assert_eq!(to_stopping, not_ready(followers[0], "it is shutting down or being refilled"));
     assert_eq!(replica.status().role, Role::Leader);
     cluster.write(leader, "still").await;
 }

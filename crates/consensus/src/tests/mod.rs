@@ -31,6 +31,7 @@ mod rollback_detection;
 mod sim;
 mod slow_disk;
 mod stale_reads;
+mod standby;
 mod storage_quota;
 mod supervision;
 mod trail_handover;

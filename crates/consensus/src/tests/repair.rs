@@ -14,6 +14,7 @@ use types::NodeId;
 
 use super::harness::{Cluster, FAST, has, until};
 use super::peer_auth::{client, code};
+use super::standby::join_standby;
 use crate::base::raft::log_store::from_store;
 use crate::base::raft::wire;
 use crate::{CheckpointError, StoredNode, Tuning, ensure_not_in_use};
@@ -113,6 +114,18 @@ async fn follower_is_refilled_while_its_leader_runs() {
     fs::remove_dir_all(cluster.data_dir(id).join("state")).unwrap();
     Box::pin(cluster.start_node(id)).await;
     assert_refilled(&cluster, id, "kept").await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn standby_is_refilled_and_stays_a_standby() {
+    let mut cluster = Box::pin(cluster_with_a_write()).await;
+    join_standby(&mut cluster, 4, None).await;
+    crash(&mut cluster, 4).await;
+    zero_tail(&cluster, 4);
+    Box::pin(cluster.start_node(4)).await;
+    assert!(cluster.node(4).is_refilling());
+    assert_refilled(&cluster, 4, "kept").await;
+    assert_eq!(cluster.node(4).voter_ids(), (1..=3).map(NodeId).collect());
 }
 
 #[tokio::test(start_paused = true)]

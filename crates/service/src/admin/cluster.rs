@@ -103,7 +103,7 @@ pub struct StateDigest {
     pub digest: Vec<u8>,
 }
 
-/// The response of AddNode and RemoveNode.
+/// The response of AddNode, RemoveNode and SetVoters.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct VotersOutput {
     /// The voters after the change.
@@ -397,7 +397,7 @@ const fn node_id(number: i64) -> NodeId {
     NodeId(number.cast_unsigned())
 }
 
-fn membership_error(error: MembershipError) -> ApiError {
+pub(super) fn membership_error(error: MembershipError) -> ApiError {
     let code = match error {
         // These need an operator's attention, so use a code that clients do not retry.
         MembershipError::IdTaken(_) | MembershipError::NotAllowed(_) | MembershipError::Unfinished(_) => {

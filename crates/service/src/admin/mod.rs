@@ -16,3 +16,4 @@ pub(crate) mod standbys;
 pub(crate) mod time_repair;
 pub(crate) mod upgrade;
 pub(crate) mod use_case;
+pub(crate) mod voters;

@@ -8,8 +8,9 @@ use std::time::{Duration, Instant};
 
 use types::{ApiError, ErrorCode, NodeId, Principal};
 
+use super::cluster::ClusterWide;
 use crate::pipeline::audit::{OpenRecord, RecordableInput, administration_by};
-use crate::pipeline::authorize::{Authorized, authorize};
+use crate::pipeline::authorize::{Action, Authorized, authorize, authorize_any};
 use crate::pipeline::caller::{Caller, ServiceResponse};
 use crate::pipeline::throttle::InFlightGuard;
 use crate::pipeline::{RequestContext, UseCase, deadline};
@@ -23,6 +24,10 @@ pub(crate) trait Administration: UseCase {
     const CONTACTS_PEERS: bool = true;
     /// True if the operation fails while the audit trail cannot accept records, as an ordinary write does.
     const REQUIRES_AUDIT: bool = false;
+    /// A second cluster-wide permission that the caller needs.
+    const ALSO_REQUIRES: Option<Action> = None;
+    /// The name in audit records, if that of the action would mislead.
+    const EVENT_NAME: Option<&'static str> = None;
 
     /// Describes the affected members or keys for the audit record and the log. Returns `None` if the operation does
     /// not change any.
@@ -67,6 +72,7 @@ impl Service {
         input: U::Input,
     ) -> Result<ServiceResponse<U::Output>, ApiError> {
         let mut record = self.pipeline.open_record(U::ACTION, caller);
+        record.event_name = U::EVENT_NAME;
         if !U::REQUIRES_AUDIT {
             record = record.for_administration();
         }
@@ -87,6 +93,9 @@ impl Service {
         input.show_parameters(record);
         let request = U::parse(input, &ctx.namespace)?;
         record.subject = U::subject(&request);
+        if let Some(action) = U::ALSO_REQUIRES {
+            authorize_any(&ctx, action, &ClusterWide, &mut record.decision)?;
+        }
         let authorized = authorize(&ctx, U::ACTION, &request, &mut record.decision)?;
         if U::REQUIRES_AUDIT {
             record.check_recordable()?;

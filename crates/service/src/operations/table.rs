@@ -22,6 +22,7 @@ use crate::admin::seal::{ChangeKeyring, SealCluster, VerifyProviders, already_un
 use crate::admin::settings::{DescribeSettings, UpdateSettings};
 use crate::admin::time_repair::RepairTime;
 use crate::admin::upgrade::{DescribeUpgrade, FinalizeUpgrade, HoldUpgrade, RevertUpgrade};
+use crate::admin::voters::SetVoters;
 use crate::cloudtrail::verify::{ListTrailAnchors, VerifyTrail};
 use crate::cloudtrail::{
     DescribeTrails, GetEventSelectors, GetTrail, GetTrailStatus, ListTrails, LookupEvents, SearchEvents,
@@ -499,6 +500,7 @@ operations! {
     administer DigestCluster;
     administer AddNode;
     administer RemoveNode;
+    administer SetVoters;
     write CreateJoinToken;
     read ListJoinTokens;
     write RevokeJoinToken;

@@ -7,6 +7,9 @@
 //! # Levels
 //! Joins require level 3. A join in progress blocks a downgrade until it completes or is revoked. All other records are
 //! dropped by a downgrade, and a restore drops all records. A token records its creator from level 4.
+//!
+//! Standby joins require level 5. A downgrade revokes their unused tokens, which would otherwise admit voters. Standbys
+//! that have joined are ordinary learners, and remain members.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -21,6 +24,8 @@ use crate::outcome::{Applied, Outcome, Refusal};
 use crate::state::State;
 use crate::store::table::{Check, Stored, Table, ensure};
 
+/// The level that introduced standby joins and changing the set of voters.
+pub const SUPPORTS_STANDBYS: Level = Level(5);
 /// The level that introduced joins.
 const SINCE: Level = Level(3);
 /// How long a finished join or an expired token is listed.
@@ -35,7 +40,7 @@ pub struct Join {
     pub secret_hash: [u8; 32],
     /// The names in the node's certificates. The first is its advertised host.
     pub hosts: Vec<Arc<str>>,
-    /// The voter that the new node replaces.
+    /// The member that the new node replaces.
     pub replaces: Option<NodeId>,
     /// The deadline for redeeming the token.
     pub expires: Timestamp,
@@ -50,6 +55,8 @@ pub struct Join {
     pub problem: Option<Arc<str>>,
     /// `None` if the token was created below level 4.
     pub creator: Option<JoinCreator>,
+    /// True if the node stays a learner.
+    pub standby: bool,
 }
 
 /// The credentials and identities that created a join token. Revoking any of them revokes the token.
@@ -71,7 +78,7 @@ pub enum JoinStage {
     CatchingUp,
     /// The leader is changing the set of voters. The join can no longer be revoked.
     Promoting,
-    /// The node is a voter, and any node that it replaces has been removed.
+    /// The node is a voter or a standby, and any node that it replaces has been removed.
     Joined,
     /// The join was revoked after redemption, and the leader is removing the node.
     Revoking,
@@ -99,6 +106,8 @@ pub struct CreateJoin {
     pub replaces: Option<NodeId>,
     pub ttl_seconds: u64,
     pub creator: Option<JoinCreator>,
+    /// True if the node stays a learner.
+    pub standby: bool,
 }
 
 /// Redeems a join token. Idempotent for the same public key. Fails with `Conflict` if the token cannot be redeemed.
@@ -128,7 +137,13 @@ pub struct AdvanceJoin {
 impl CreateJoin {
     /// See [`Command::level`](crate::Command::level).
     pub(crate) const fn level(&self) -> Level {
-        if self.creator.is_some() { TRACKS_ANCESTORS } else { SINCE }
+        if self.standby {
+            SUPPORTS_STANDBYS
+        } else if self.creator.is_some() {
+            TRACKS_ANCESTORS
+        } else {
+            SINCE
+        }
     }
 }
 
@@ -199,7 +214,7 @@ impl State {
 
     // Joins are timed by the leader's clock and not by log time, which stays ahead after a forward clock jump.
     pub(crate) fn create_join(&mut self, command: CreateJoin) -> Outcome {
-        let CreateJoin { node, secret_hash, hosts, replaces, ttl_seconds, creator } = command;
+        let CreateJoin { node, secret_hash, hosts, replaces, ttl_seconds, creator, standby } = command;
         let is_orphan = self.is_creator_revoked(creator.as_ref(), JoinStage::Unused);
         if self.cluster.is_none() || self.joins.contains_key(&node) || hosts.is_empty() || is_orphan {
             return Err(Refusal::Conflict);
@@ -222,6 +237,7 @@ impl State {
             redeemed: None,
             problem: None,
             creator,
+            standby,
         });
         Ok(Applied::Noted)
     }
@@ -338,6 +354,12 @@ impl State {
 
     /// Drops the join records, or the parts of them, that `level` cannot store.
     pub(crate) fn downgrade_joins(&mut self, level: Level) {
+        if level < SUPPORTS_STANDBYS {
+            for join in self.joins.clone().values().filter(|join| join.standby) {
+                let stage = if join.stage == JoinStage::Unused { JoinStage::Revoked } else { join.stage };
+                self.joins.put(Join { standby: false, ..join.entering(stage, self.stamped) });
+            }
+        }
         if level < SINCE {
             self.joins = Table::default();
         } else if level < TRACKS_ANCESTORS {
@@ -378,7 +400,11 @@ impl Stored for Join {
 
     /// Only a join in progress blocks a downgrade. See the module documentation.
     fn level(&self) -> Level {
-        if self.stage.is_in_progress() { SINCE } else { Level::FIRST }
+        match (self.stage.is_in_progress(), self.standby) {
+            (true, true) => SUPPORTS_STANDBYS,
+            (true, false) => SINCE,
+            (false, _) => Level::FIRST,
+        }
     }
 
     fn check(&self, _: &State) -> Check {

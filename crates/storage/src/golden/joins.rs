@@ -22,7 +22,15 @@ fn joins_match_golden() {
         client_address: "node4:7400".into(),
         source: "192.0.2.4".into(),
     };
-    let create = CreateJoin { node, secret_hash, hosts: hosts.clone(), replaces, ttl_seconds: 3_600, creator: None };
+    let create = CreateJoin {
+        node,
+        secret_hash,
+        hosts: hosts.clone(),
+        replaces,
+        ttl_seconds: 3_600,
+        creator: None,
+        standby: false,
+    };
     let advance = AdvanceJoin { node, from: JoinStage::Starting, to: JoinStage::CatchingUp, problem: problem.clone() };
     for (name, command) in [
         ("create-join", Command::CreateJoin(create)),
@@ -47,6 +55,7 @@ fn joins_match_golden() {
         redeemed: Some(at(3)),
         problem,
         creator: None,
+        standby: false,
     }));
     golden.check("join", &encode_record(&record));
     let key = RecordKey { kind: RecordKind::Join, id: node.0, part: 0 };

@@ -5,7 +5,9 @@ use clap::Subcommand;
 use super::certificates::{AuthorityCommand, ClientCaCommand};
 use super::config::ConfigCommand;
 use super::join_tokens::{CreateArgs, JoinTokenCommand};
+use super::node_ref::NodeRef;
 use super::recover::RecoverArgs;
+use super::set_voters::SetVotersArgs;
 use super::upgrade::UpgradeCommand;
 use crate::connection::Connection;
 
@@ -40,17 +42,16 @@ pub(crate) enum ClusterCommand {
     /// Replace a node, whether it has failed or is still running.
     ///
     /// Prints a token for `conclave join`. Once the new node has caught up, the leader swaps the two nodes in one
-    /// membership change.
+    /// membership change. The replacement of a standby is a standby.
     ReplaceNode {
-        /// ID of the node to replace.
-        #[arg(value_parser = clap::value_parser!(u64).range(1..))]
-        id: u64,
+        /// ID or host of the node to replace.
+        node: NodeRef,
         #[command(flatten)]
         token: CreateArgs,
     },
     /// Add a node that was created with `operator issue-node`.
     ///
-    /// The node becomes a voter once it has caught up. The command is idempotent.
+    /// The node becomes a voter once it has caught up, even if it was a standby. The command is idempotent.
     AddNode {
         /// Node ID.
         #[arg(value_parser = clap::value_parser!(u64).range(1..))]
@@ -67,11 +68,10 @@ pub(crate) enum ClusterCommand {
     /// Permanently remove a node from the cluster.
     ///
     /// Its ID cannot be reused. A running node loses its vote at once, and is removed when the other nodes have copied its
-    /// audit records. The command is idempotent.
+    /// audit records. If the command is interrupted, the node may remain as a standby: run it again.
     RemoveNode {
-        /// Node ID.
-        #[arg(value_parser = clap::value_parser!(u64).range(1..))]
-        id: u64,
+        /// ID or host of the node.
+        node: NodeRef,
         /// Skip the confirmation prompt. The prompt appears on a terminal if the removal would leave only one node, or
         /// if the node is not a cluster member.
         #[arg(long)]
@@ -79,13 +79,17 @@ pub(crate) enum ClusterCommand {
         #[command(flatten)]
         connection: Connection,
     },
+    /// Choose the voters, for example to switch to the standby site.
+    ///
+    /// All other members become standbys, and no write is lost. If the command is interrupted, run it again to finish, or
+    /// name the former voters to go back. Requires a quorum; without one, see `conclave cluster recover`.
+    SetVoters(SetVotersArgs),
     /// Transfer leadership to another voter.
     ///
     /// For example, run this before maintenance on the leader's machine.
     TransferLeader {
-        /// ID of the new leader [default: the most up-to-date voter].
-        #[arg(value_parser = clap::value_parser!(u64).range(1..))]
-        id: Option<u64>,
+        /// ID or host of the new leader [default: the most up-to-date voter].
+        node: Option<NodeRef>,
         #[command(flatten)]
         connection: Connection,
     },

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use anyhow::Context;
 use clap::{Args, Subcommand};
 use client::Client;
 use client::join_tokens::{
@@ -11,6 +12,7 @@ use net::pki;
 use proto::{from_wire_time, prost_types};
 use serde_json::{Value, json};
 
+use super::node_ref::{NodeRef, sole_id};
 use crate::commands::connect;
 use crate::commands::operator::OperatorDir;
 use crate::connection::Connection;
@@ -31,6 +33,9 @@ pub(crate) enum JoinTokenCommand {
         /// Print no token if the first host already has a member or a node that is joining.
         #[arg(long)]
         if_needed: bool,
+        /// Add the node as a standby, which holds a live copy of the data but does not vote.
+        #[arg(long)]
+        standby: bool,
         #[command(flatten)]
         args: CreateArgs,
     },
@@ -43,8 +48,8 @@ pub(crate) enum JoinTokenCommand {
     ///
     /// If its node has started to join but has not caught up, the node is removed.
     Revoke {
-        /// Token ID, which is also the ID of its node.
-        id: u64,
+        /// Token ID, which is also the ID of its node, or the host of a pending token.
+        node: NodeRef,
         #[command(flatten)]
         connection: Connection,
     },
@@ -64,11 +69,15 @@ pub(crate) struct CreateArgs {
 
 pub(super) async fn run(command: JoinTokenCommand, output: Output) -> anyhow::Result<()> {
     match command {
-        JoinTokenCommand::Create { if_needed: true, args } => create_if_needed(args, output).await,
-        JoinTokenCommand::Create { if_needed: false, args } => create(args, None, output).await,
+        JoinTokenCommand::Create { if_needed: true, standby, args } => create_if_needed(args, standby, output).await,
+        JoinTokenCommand::Create { if_needed: false, standby, args } => create(args, None, standby, output).await,
         JoinTokenCommand::List { connection } => list(&connection, output).await,
-        JoinTokenCommand::Revoke { id, connection } => {
+        JoinTokenCommand::Revoke { node, connection } => {
             let client = connect(&connection)?;
+            let id = match node {
+                NodeRef::Id(id) => id,
+                NodeRef::Host(host) => pending_token(&client, &host).await?,
+            };
             client.join_tokens().revoke_join_token(RevokeJoinTokenRequest { id }).await?;
             refresh_env(&client, &connection, output).await;
             output.print(&json!({ "id": id, "revoked": true }), |out| writeln!(out, "revoked join token {id}"))
@@ -76,31 +85,53 @@ pub(super) async fn run(command: JoinTokenCommand, output: Output) -> anyhow::Re
     }
 }
 
-async fn create_if_needed(args: CreateArgs, output: Output) -> anyhow::Result<()> {
+pub(super) async fn replace(node: &NodeRef, args: CreateArgs, output: Output) -> anyhow::Result<()> {
+    let old = node.resolve(&connect(&args.connection)?).await?;
+    create(args, Some(old), false, output).await
+}
+
+/// Returns the ID of the unused token or unfinished join whose advertised host is `host`.
+async fn pending_token(client: &Client, host: &str) -> anyhow::Result<u64> {
+    let listed = client.join_tokens().list_join_tokens(ListJoinTokensRequest {}).await?;
+    let pending =
+        listed.tokens.iter().filter(|token| !matches!(token.status.as_str(), "joined" | "revoked" | "expired"));
+    let matching = pending.filter(|token| token.hosts.first().is_some_and(|first| pki::canonical_host(first) == host));
+    let id = sole_id(host, matching.map(|token| token.id))?;
+    id.with_context(|| format!("no pending join token has the host {host}. See `conclave cluster join-token list`"))
+}
+
+async fn create_if_needed(args: CreateArgs, standby: bool, output: Output) -> anyhow::Result<()> {
     let listed = connect(&args.connection)?.join_tokens().list_join_tokens(ListJoinTokensRequest {}).await?;
     let members = listed.members.iter().map(|member| (member.id, &member.client_address));
     let starting = listed.tokens.iter().filter(|token| token.status == state::JoinStage::Starting.name());
     let mut nodes = members.chain(starting.filter_map(|token| Some((token.id, token.client_address.as_ref()?))));
     let host = pki::canonical_host(&args.hosts[0]);
     let Some((id, _)) = nodes.find(|(_, address)| pki::host_of(address) == host) else {
-        return create(args, None, output).await;
+        return create(args, None, standby, output).await;
     };
     if output != Output::Json {
         note(&format!("{host} is already node {id}. No token was created."));
     }
-    let json =
-        json!({ "changed": false, "id": id, "token": null, "hosts": args.hosts, "replaces": null, "expires": null });
+    let json = json!({
+        "changed": false, "id": id, "token": null, "hosts": args.hosts, "replaces": null, "expires": null,
+        "standby": null,
+    });
     output.print(&json, |_| Ok(()))
 }
 
 /// Creates a token. In text mode, stdout contains only the token, so that it can be piped to `conclave join -`.
-pub(super) async fn create(args: CreateArgs, replaces: Option<u64>, output: Output) -> anyhow::Result<()> {
+async fn create(args: CreateArgs, replaces: Option<u64>, standby: bool, output: Output) -> anyhow::Result<()> {
     let CreateArgs { hosts, ttl, connection } = args;
     let (client, operator) = (connect(&connection)?, OperatorDir::containing(connection.ca.as_deref()));
     let highest_issued_id = operator.as_ref().map(OperatorDir::highest_issued_id).transpose()?.flatten();
     let ttl_seconds = ttl.map(|ttl| ttl.as_secs());
-    let request = CreateJoinTokenRequest { hosts: hosts.clone(), ttl_seconds, replaces, highest_issued_id };
+    let request = CreateJoinTokenRequest { hosts: hosts.clone(), ttl_seconds, replaces, highest_issued_id, standby };
     let created = client.join_tokens().create_join_token(request).await?;
+    // An older release ignores the flag. Its token would admit a voter, so nobody may see it.
+    anyhow::ensure!(
+        created.standby || !standby,
+        "standbys require cluster version 5. Upgrade all nodes, then run `conclave cluster upgrade finalize`"
+    );
 
     let (id, expires) = (created.id, time(created.expiration.as_ref()));
     let listed = fetch(&client).await;
@@ -110,6 +141,7 @@ pub(super) async fn create(args: CreateArgs, replaces: Option<u64>, output: Outp
     let is_drill = listed.as_ref().is_some_and(|listed| listed.drill);
     let json = json!({
         "changed": true, "id": id, "token": created.token, "hosts": hosts, "replaces": replaces, "expires": expires,
+        "standby": created.standby,
     });
     output.print(&json, |out| writeln!(out, "{}", created.token))?;
     if output != Output::Json {
@@ -117,7 +149,8 @@ pub(super) async fn create(args: CreateArgs, replaces: Option<u64>, output: Outp
             warn("this token joins a restore drill. Never use it on a production machine");
         }
         let expires = expires.unwrap_or_default();
-        note(&format!("This token admits {host} as node {id}. It is shown only once and expires at {expires}."));
+        let role = if created.standby { "standby node" } else { "node" };
+        note(&format!("This token admits {host} as {role} {id}. It is shown only once and expires at {expires}."));
         note(&format!("On {host}, run `conclave join - --keyfile root.keyfile` and paste the token."));
         note("If the cluster has no keyfile, see `conclave join --help` for the other unseal providers.");
         note(&format!("The new node's certificate will be valid for {}.", hosts.join(", ")));
@@ -146,7 +179,7 @@ async fn list(connection: &Connection, output: Output) -> anyhow::Result<()> {
     let listed = connect(connection)?.join_tokens().list_join_tokens(ListJoinTokensRequest {}).await?;
     let json = json!({ "tokens": listed.tokens.iter().map(token_json).collect::<Vec<_>>() });
     let rows = listed.tokens.iter().map(row);
-    let table = Table::new(["ID", "HOST", "STATUS", "EXPIRES", "REPLACES", "PROBLEM"]).with(rows);
+    let table = Table::new(["ID", "HOST", "ROLE", "STATUS", "EXPIRES", "REPLACES", "PROBLEM"]).with(rows);
     output.print(&json, |out| table.write(out))?;
     if let Some(operator) = tracking_operator(connection) {
         sync(&operator, &listed, output);
@@ -160,6 +193,7 @@ fn token_json(token: &JoinTokenStatus) -> Value {
         "hosts": token.hosts,
         "status": token.status,
         "replaces": token.replaces,
+        "standby": token.standby,
         "expires": time(token.expiration.as_ref()),
         "used": time(token.used_date.as_ref()),
         "used_from": token.used_from,
@@ -167,11 +201,12 @@ fn token_json(token: &JoinTokenStatus) -> Value {
     })
 }
 
-fn row(token: &JoinTokenStatus) -> [String; 6] {
+fn row(token: &JoinTokenStatus) -> [String; 7] {
     let or_dash = |text: Option<String>| text.unwrap_or_else(|| "-".to_owned());
     [
         token.id.to_string(),
         token.hosts.join(","),
+        if token.standby { "standby" } else { "voter" }.to_owned(),
         token.status.clone(),
         or_dash(time(token.expiration.as_ref()).filter(|_| token.used_date.is_none())),
         or_dash(token.replaces.map(|old| old.to_string())),

@@ -5,10 +5,12 @@ mod certificates;
 mod config;
 mod health;
 mod join_tokens;
+mod node_ref;
 pub(crate) mod recover;
 mod restart_check;
 pub(crate) mod resume;
 mod server_ca;
+mod set_voters;
 mod upgrade;
 
 use std::collections::BTreeMap;
@@ -53,7 +55,8 @@ pub(crate) fn run(command: ClusterCommand, output: Output, binary: &crate::Binar
             ClusterCommand::Snapshot { connection } => snapshot(&connect(&connection)?, output).await,
             ClusterCommand::Digest { connection } => digest(&connect(&connection)?, output).await,
             ClusterCommand::JoinToken(command) => join_tokens::run(command, output).await,
-            ClusterCommand::ReplaceNode { id, token } => join_tokens::create(token, Some(id), output).await,
+            ClusterCommand::ReplaceNode { node, token } => join_tokens::replace(&node, token, output).await,
+            ClusterCommand::SetVoters(args) => set_voters::run(&args, output).await,
             ClusterCommand::AddNode { id, peer_addr, client_addr, connection } => {
                 check_client_address(id, &client_addr, &connection).await?;
                 let client = connect(&connection)?;
@@ -62,8 +65,9 @@ pub(crate) fn run(command: ClusterCommand, output: Output, binary: &crate::Binar
                 config::warn_about_problems(&client).await;
                 output.print(&json!({ "voters": voters }), |out| writeln!(out, "voters: {voters:?}"))
             }
-            ClusterCommand::RemoveNode { id, yes, connection } => {
+            ClusterCommand::RemoveNode { node, yes, connection } => {
                 let client = connect(&connection)?;
+                let id = node.resolve(&client).await?;
                 let was_member = confirm_removal(id, !yes && prompt::is_interactive(), &client).await?;
                 // Ask first, because the only endpoint may be the node that is removed.
                 let same_cluster = check_operator_dir(&client, &connection).await;
@@ -80,8 +84,12 @@ pub(crate) fn run(command: ClusterCommand, output: Output, binary: &crate::Binar
                     if voters.len() == 1 { writeln!(out, "{SINGLE_NODE_WARNING}") } else { Ok(()) }
                 })
             }
-            ClusterCommand::TransferLeader { id, connection } => {
+            ClusterCommand::TransferLeader { node, connection } => {
                 let client = connect(&connection)?;
+                let id = match node {
+                    Some(node) => Some(node.resolve(&client).await?),
+                    None => None,
+                };
                 let leader = diagnose_failure(client.transfer_leader(id).await, &client).await?;
                 output.print(&json!({ "leader": leader }), |out| writeln!(out, "leader: {leader}"))
             }

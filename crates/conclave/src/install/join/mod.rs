@@ -4,7 +4,7 @@
 //! 2. Save a new node key, then redeem the token for that key. If the command is interrupted after this, the saved key
 //!    lets it redeem the token again.
 //! 3. Move a former node's files aside and write the new ones, which keep its settings.
-//! 4. Start the node, and wait until the leader has promoted it.
+//! 4. Start the node, and wait until it is a voter or a standby.
 
 mod attempt;
 mod former_settings;
@@ -93,6 +93,7 @@ struct Joiner<'a> {
 struct Admitted {
     hosts: Vec<String>,
     replaces: Option<u64>,
+    standby: bool,
     has_joined: bool,
     /// Whether this run has installed or started the node.
     changed: bool,
@@ -140,12 +141,13 @@ impl Joiner<'_> {
         if machine.configured_id() != Some(self.token.node) {
             return Ok(None);
         }
-        let pb::JoinProgress { status, hosts, replaces, .. } = self.cluster.progress().await?;
+        let pb::JoinProgress { status, hosts, replaces, standby, .. } = self.cluster.progress().await?;
         // A node that was issued offline and never added can have the same ID.
         let is_redeemed = status != JoinStage::Unused.name() && status != "expired";
         Ok(is_redeemed.then(|| Admitted {
             hosts,
             replaces,
+            standby,
             has_joined: status == JoinStage::Joined.name(),
             ..Admitted::default()
         }))
@@ -180,7 +182,14 @@ impl Joiner<'_> {
             .context("cannot write the keyring")?;
         let inherited = self.write_node(&offer.hosts, grant, &attempt.key, &server_key)?;
         self.report_settings(&inherited);
-        Ok(Admitted { hosts: offer.hosts, replaces: offer.replaces, has_joined: false, changed: true, inherited })
+        Ok(Admitted {
+            hosts: offer.hosts,
+            replaces: offer.replaces,
+            standby: offer.standby,
+            has_joined: false,
+            changed: true,
+            inherited,
+        })
     }
 
     fn check_offer(&self, offer: &pb::JoinOffer) -> anyhow::Result<()> {
@@ -305,7 +314,7 @@ impl Joiner<'_> {
         }
     }
 
-    /// Reports the leader's progress until the node is a voter. The join continues if this command is interrupted.
+    /// Reports the leader's progress until the node has joined. The join continues if this command is interrupted.
     async fn wait_until_joined(&self, launcher: &Launcher) -> anyhow::Result<()> {
         let began = Instant::now();
         let (mut last_report, mut last_healthy) = (None, began);
@@ -360,17 +369,20 @@ impl Joiner<'_> {
             "started": start_command.is_none(),
             "start_command": start_command,
             "unseal_command": unseal_command,
-            "voter": admitted.has_joined,
+            "voter": admitted.has_joined && !admitted.standby,
+            "standby": admitted.has_joined && admitted.standby,
             "kept_settings": admitted.inherited.kept,
             "dropped_settings": admitted.inherited.dropped,
         });
+        let role = if admitted.standby { "standby" } else { "voter" };
         self.output.print(&json, |out| {
             if admitted.has_joined {
                 let replaced = admitted.replaces.map(|old| format!(" in place of node {old}")).unwrap_or_default();
-                writeln!(out, "Node {id} is a voter of cluster {cluster}{replaced}.")?;
+                writeln!(out, "Node {id} is a {role} of cluster {cluster}{replaced}.")?;
             } else {
                 writeln!(out, "Node {id} of cluster {cluster} is configured in {}.", config.display())?;
-                writeln!(out, "The leader will promote it to voter once it is running and has caught up.")?;
+                let action = if admitted.standby { "make it a standby" } else { "promote it to voter" };
+                writeln!(out, "The leader will {action} once it is running and has caught up.")?;
             }
             if let Some(command) = &start_command {
                 writeln!(out, "Start it with: {command}")?;

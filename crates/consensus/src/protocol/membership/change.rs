@@ -253,8 +253,7 @@ impl MembershipChanges {
         self.add_learner(id, &member, newcomer).await?;
         if !self.view.voters().contains(&id) {
             self.wait_for_learner(id).await?;
-            let voter = || ChangeMembers::AddVoterIds(BTreeSet::from([id]));
-            change_with_retry(|| self.raft.change_membership(voter(), true)).await?;
+            self.change_voters(ChangeMembers::AddVoterIds(BTreeSet::from([id]))).await?;
         }
         Ok(self.view.voters())
     }

@@ -1,8 +1,8 @@
 //! The leader's side of a join: it adds each node that has redeemed a token as a learner, and promotes it once it has
-//! caught up.
+//! caught up, unless it joins as a standby.
 //!
 //! Every step is derived from the [`Join`] record and the membership, so a new leader continues where the last one
-//! stopped. Learners without such a record are left alone.
+//! stopped. A learner without a join in progress is a standby, and is left alone.
 //!
 //! A replacement swaps the two voters in one joint change, so the number of voters never drops. The only exception is a
 //! sole voter, which has nobody to hand its leadership to: its successor is promoted first.
@@ -21,6 +21,7 @@ use types::{NodeId, Reason, limits};
 
 use crate::base::raft::type_config::{Member, Node};
 use crate::protocol::membership::change::{MembershipChanges, MembershipError, change_with_retry};
+use crate::protocol::membership::voters::swap;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// Timeout for one step, after which the step is planned again.
@@ -41,9 +42,22 @@ pub struct Roster {
     pub highest_id: u64,
 }
 
-/// Advances joins while this node is the leader, until the replica is dropped. Joins run concurrently, so that a node
-/// that never starts delays no other.
+/// Continues membership changes while this node is the leader, until the replica is dropped.
 pub(crate) async fn run(ticker: Ticker<MembershipChanges>) {
+    tokio::join!(advance_joins(ticker.clone()), complete_joint_changes(ticker));
+}
+
+/// Completes a swap that a former leader or a cancelled request has abandoned. Until then, commits need two quorums.
+async fn complete_joint_changes(mut ticker: Ticker<MembershipChanges>) {
+    while let Some(changes) = ticker.tick(POLL_INTERVAL).await {
+        if changes.view.leader() == Some(changes.id) && changes.view.voter_sets().len() > 1 {
+            let _retried = tokio::time::timeout(STEP_TIMEOUT, Box::pin(changes.complete_change())).await;
+        }
+    }
+}
+
+/// Runs joins concurrently, so that a node that never starts delays no other.
+async fn advance_joins(ticker: Ticker<MembershipChanges>) {
     let (mut active, mut drivers) = (BTreeSet::new(), FuturesUnordered::new());
     loop {
         tokio::select! {
@@ -113,7 +127,10 @@ impl MembershipChanges {
                 let newcomer = self.probe(id, &member).await?;
                 self.add_learner(id, &member, newcomer).await.map(|()| JoinStage::CatchingUp)
             }
-            JoinStage::CatchingUp if self.learner_is_ready(id, &member).await? => Ok(JoinStage::Promoting),
+            JoinStage::CatchingUp if self.learner_is_ready(id, &member).await? => {
+                let is_done = join.standby && join.replaces.is_none();
+                Ok(if is_done { JoinStage::Joined } else { JoinStage::Promoting })
+            }
             JoinStage::Promoting => Box::pin(self.promote(join, &member)).await,
             stage => Ok(stage),
         }
@@ -127,20 +144,19 @@ impl MembershipChanges {
     }
 
     async fn promote(&self, join: &Join, member: &Member) -> Result<JoinStage, MembershipError> {
-        let new = BTreeSet::from([join.node]);
         self.complete_change().await?;
         let voters = self.view.voters();
-        if !voters.contains(&join.node) {
+        // `add-node` may have promoted the standby that is being replaced.
+        let must_vote = !join.standby || join.replaces.is_some_and(|old| voters.contains(&old));
+        if must_vote && !voters.contains(&join.node) {
             if !self.learner_is_ready(join.node, member).await? {
                 return Ok(JoinStage::CatchingUp);
             }
-            let mut changes = vec![ChangeMembers::AddVoterIds(new)];
-            match join.replaces.filter(|_| voters.len() > 1) {
-                Some(old) if old == self.id => return self.yield_to_successor().await,
-                Some(old) => changes.push(ChangeMembers::RemoveVoters(BTreeSet::from([old]))),
-                None => {}
+            let demoted = join.replaces.filter(|_| voters.len() > 1);
+            if demoted == Some(self.id) {
+                return self.yield_to_successor().await;
             }
-            self.change_voters(ChangeMembers::Batch(changes)).await?;
+            self.change_voters(swap(Some(join.node), demoted)).await?;
         }
         match join.replaces {
             Some(old) if old == self.id => self.yield_to_successor().await,

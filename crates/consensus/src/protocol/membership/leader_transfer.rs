@@ -107,13 +107,26 @@ pub(crate) struct ResponsiveVoter {
 
 /// Whether a voter can take over as leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Readiness {
+pub(super) enum Readiness {
     Ready,
     Stopping,
     Sealed,
     /// The node's audit trail is not accepting records.
     WithoutTrail,
     Unresponsive,
+}
+
+impl Readiness {
+    /// Explains why a node has not qualified. If it reports no problem itself, the cause is its log.
+    pub(super) const fn obstacle(self) -> &'static str {
+        match self {
+            Self::Unresponsive => "it is not responding",
+            Self::Stopping => "it is shutting down or being refilled",
+            Self::Sealed => "it is sealed",
+            Self::WithoutTrail => "its audit trail is not accepting records",
+            Self::Ready => "its log is behind, or its disk is not completing writes",
+        }
+    }
 }
 
 /// Returns the new leader, or an error if a node other than the requested one was elected.
@@ -246,18 +259,12 @@ impl Transfers {
     /// Determines why no voter took over.
     async fn not_ready(&self, to: Option<NodeId>) -> TransferError {
         let Some(id) = to else { return TransferError::NoEligibleVoter };
-        let why = match self.readiness(id).await {
-            Readiness::Unresponsive => "it is not responding",
-            Readiness::Stopping => "it is shutting down",
-            Readiness::Sealed => "it is sealed",
-            Readiness::WithoutTrail => "its audit trail is not accepting records",
-            Readiness::Ready => "its log is behind, or its disk is not completing writes",
-        };
+        let why = self.readiness(id).await.obstacle();
         TransferError::NotReady { id, why: why.to_owned() }
     }
 
     /// Asks a peer whether it can take over as leader.
-    async fn readiness(&self, id: NodeId) -> Readiness {
+    pub(super) async fn readiness(&self, id: NodeId) -> Readiness {
         // A leader behind a slow link must be able to hand over.
         let timeout = adaptive_clock::stretch(STATUS_TIMEOUT);
         let status =

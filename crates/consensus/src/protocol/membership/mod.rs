@@ -9,3 +9,4 @@ pub(crate) mod join;
 pub(crate) mod leader_transfer;
 pub(crate) mod trail_failure;
 mod trail_handover;
+mod voters;

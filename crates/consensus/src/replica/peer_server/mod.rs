@@ -450,6 +450,10 @@ impl Raft for PeerService {
                 Box::pin(self.inner.changes.set_addresses_here(caller, Member { peer_address, client_address })).await
             }
             Change::Remove(id) => Box::pin(self.inner.changes.remove_node_here(NodeId(id))).await,
+            Change::Voters(voters) => {
+                let target = voters.ids.into_iter().map(NodeId).collect();
+                Box::pin(self.inner.changes.set_voters_here(&target)).await
+            }
         };
         let response = match changed {
             Ok(voters) => WireResult::Voters(pb::VoterSet { ids: voters.into_iter().map(|id| id.0).collect() }),

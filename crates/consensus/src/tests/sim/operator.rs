@@ -34,7 +34,7 @@ impl Change {
             Self::Join { new, replaces } => {
                 let stage = node.local_state().state.join(NodeId(new)).map(|join| join.stage);
                 if stage.is_none_or(|stage| !stage.is_in_progress() && stage != state::JoinStage::Joined) {
-                    for command in token_commands(new, replaces) {
+                    for command in token_commands(new, replaces, false) {
                         drop(node.propose_as_system(command, ATTEMPT_TIMEOUT).await);
                     }
                 }

@@ -148,6 +148,7 @@ impl Service {
             members: members.map(|id| id.0).collect(),
             level: state.level().0,
             drill: state.is_drill(),
+            standby: join.standby,
         })
     }
 
@@ -162,6 +163,10 @@ impl Service {
             problem: join.problem.as_deref().map(str::to_owned),
             hosts: hosts(join),
             replaces: join.replaces.map(|old| old.0),
+            standby: match join.stage {
+                JoinStage::Joined => !self.replica().voter_ids().contains(&node),
+                _ => join.standby,
+            },
         })
     }
 

@@ -26,6 +26,7 @@ pub(crate) struct CreateJoinTokenOutput {
     pub(crate) id: NodeId,
     pub(crate) token: Plaintext,
     pub(crate) expires: Timestamp,
+    pub(crate) standby: bool,
 }
 
 #[derive(Debug)]
@@ -53,6 +54,7 @@ responses! {
         "Id": created.id,
         "Token": Value::SecretText(&created.token),
         "Expiration": created.expires,
+        "Standby": created.standby,
     }
     ListJoinTokensOutput: |listed| {
         "ClusterId": listed.cluster,
@@ -70,6 +72,7 @@ responses! {
         "UsedFrom": token.join.member.as_ref().map(|member| &*member.source),
         "ClientAddress": token.join.member.as_ref().map(|member| &*member.client_address),
         "Problem": token.join.problem,
+        "Standby": token.join.standby,
     }
     MemberEndpoint: |member| {
         "Id": member.id,
@@ -82,6 +85,7 @@ pub(crate) struct CreateJoinTokenRequest {
     hosts: Vec<String>,
     ttl_seconds: u64,
     replaces: Option<NodeId>,
+    standby: bool,
     highest_issued_id: u64,
     secret: Plaintext,
 }
@@ -127,8 +131,12 @@ fn parse_create(input: CreateJoinTokenInput, _: &Namespace) -> Result<CreateJoin
         return Err(ApiError::validation(format_args!("The highest issued node ID must not exceed {MAX_ISSUED_ID}.")));
     }
     let replaces = input.replaces.map(|id| NodeId(id.cast_unsigned()));
+    let standby = input.standby.unwrap_or_default();
+    if standby && replaces.is_some() {
+        return Err(ApiError::validation("A replacement takes the role of the node that it replaces. Omit Standby."));
+    }
     let secret = key_service::random_plaintext(SECRET_BYTES);
-    Ok(CreateJoinTokenRequest { hosts, ttl_seconds, replaces, highest_issued_id, secret })
+    Ok(CreateJoinTokenRequest { hosts, ttl_seconds, replaces, standby, highest_issued_id, secret })
 }
 
 impl Write for CreateJoinToken {
@@ -143,6 +151,7 @@ impl Write for CreateJoinToken {
         let node = reserved.max(roster.highest_id).max(request.highest_issued_id).checked_add(1);
         let shared = shared_hosts(state, roster.members.values());
         let hosts = pki::distinct_hosts(request.hosts.iter().map(String::as_str).chain(shared.iter().map(|it| &**it)));
+        let is_learner = |id: NodeId| roster.members.contains_key(&id) && !roster.voters.contains(&id);
         let command = Command::CreateJoin(CreateJoin {
             node: NodeId(node.ok_or_else(|| invalid("The cluster has used the highest possible node ID."))?),
             secret_hash: hash(request.secret.expose_secret()),
@@ -150,12 +159,13 @@ impl Write for CreateJoinToken {
             replaces: request.replaces,
             ttl_seconds: request.ttl_seconds,
             creator: (state.level() >= TRACKS_ANCESTORS).then_some(Derived::from_caller(ctx)?.into_join_creator()),
+            standby: request.standby || request.replaces.is_some_and(is_learner),
         });
         if let Err(Refusal::Api(error)) = state.check_level(&command) {
             return Err(error);
         }
         ensure_authorities(state)?;
-        request.replaces.map_or(Ok(()), |old| ensure_voter(state, &roster, old))?;
+        request.replaces.map_or(Ok(()), |old| ensure_replaceable(state, &roster, old))?;
         Ok(Plan::Propose(command))
     }
 
@@ -173,7 +183,12 @@ impl Write for CreateJoinToken {
             addresses: contact_addresses(ctx.members.roster(), join.replaces),
         };
         administration(Self::ACTION, ctx, &format!("join token for {}", describe(join)));
-        Some(CreateJoinTokenOutput { id: join.node, token: token.to_text(), expires: join.expires })
+        Some(CreateJoinTokenOutput {
+            id: join.node,
+            token: token.to_text(),
+            expires: join.expires,
+            standby: join.standby,
+        })
     }
 }
 
@@ -196,12 +211,12 @@ fn ensure_authorities(state: &State) -> Result<(), ApiError> {
     Err(ApiError::new(ErrorCode::ServiceUnavailable, message))
 }
 
-fn ensure_voter(state: &State, roster: &Roster, id: NodeId) -> Result<(), ApiError> {
+fn ensure_replaceable(state: &State, roster: &Roster, id: NodeId) -> Result<(), ApiError> {
     match (roster.voters.contains(&id), roster.members.contains_key(&id)) {
-        (true, _) => Ok(()),
-        (false, true) => {
-            Err(invalid(format!("Node {id} is not a voter. Remove it with `conclave cluster remove-node {id}`.")))
+        (false, true) if state.join(id).is_some_and(|join| join.stage.is_in_progress()) => {
+            Err(invalid(format!("Node {id} is still joining. Remove it with `conclave cluster remove-node {id}`.")))
         }
+        (true, _) | (false, true) => Ok(()),
         (false, false) if state.is_drill() => Err(invalid(format!(
             "Node {id} is not a member of this restore drill. To replace a production node, connect to production."
         ))),
@@ -249,7 +264,8 @@ pub(super) fn status(join: &Join, now: Timestamp) -> &'static str {
 /// Describes a join for the log and the audit trail.
 pub(super) fn describe(join: &Join) -> String {
     let replaces = join.replaces.map(|old| format!(", replacing node {old}")).unwrap_or_default();
-    format!("node {} on {}{replaces}", join.node, join.hosts.join(", "))
+    let role = if join.standby { " as a standby" } else { "" };
+    format!("node {} on {}{role}{replaces}", join.node, join.hosts.join(", "))
 }
 
 pub(super) fn invalid(message: impl Into<String>) -> ApiError {

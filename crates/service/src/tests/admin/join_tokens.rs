@@ -47,6 +47,18 @@ async fn ids_follow_members_tokens_and_offline_nodes() {
 }
 
 #[tokio::test]
+async fn token_records_the_role() {
+    let world = World::new();
+    prepare(&world);
+    for standby in [true, false] {
+        let input = CreateJoinTokenInput { standby: Some(standby), ..input() };
+        let created = world.write::<CreateJoinToken>(input).await.unwrap();
+        assert_eq!(created.standby, standby);
+        assert_eq!(world.state().join(created.id).unwrap().standby, standby);
+    }
+}
+
+#[tokio::test]
 async fn invalid_requests_are_rejected() {
     let world = World::new();
     prepare(&world);
@@ -61,6 +73,7 @@ async fn invalid_requests_are_rejected() {
         CreateJoinTokenInput { ttl_seconds: Some(0), ..input() },
         CreateJoinTokenInput { ttl_seconds: Some(86_401), ..input() },
         CreateJoinTokenInput { highest_issued_id: Some(-1), ..input() },
+        CreateJoinTokenInput { standby: Some(true), replaces: Some(3), ..input() },
     ] {
         assert_eq!(world.write::<CreateJoinToken>(invalid).await.unwrap_err().code, ErrorCode::Validation);
     }

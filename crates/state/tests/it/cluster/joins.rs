@@ -12,6 +12,10 @@ const HOUR_MS: u64 = 3_600_000;
 const SECRET: [u8; 32] = [7; 32];
 
 fn create(node: &mut Node, id: u64, replaces: Option<u64>) -> Outcome {
+    create_with_role(node, id, replaces, false)
+}
+
+fn create_with_role(node: &mut Node, id: u64, replaces: Option<u64>, standby: bool) -> Outcome {
     let (hosts, replaces) = (vec!["host".into()], replaces.map(NodeId));
     node.run(Command::CreateJoin(CreateJoin {
         node: NodeId(id),
@@ -20,6 +24,7 @@ fn create(node: &mut Node, id: u64, replaces: Option<u64>) -> Outcome {
         replaces,
         ttl_seconds: 3_600,
         creator: None,
+        standby,
     }))
 }
 
@@ -146,4 +151,21 @@ fn only_a_join_in_progress_blocks_a_downgrade() {
     node.run(downgrade()).unwrap();
     assert_eq!(node.state.joins().count(), 0);
     assert!(refused(&create(node, 4, None)).1.contains("upgrade finalize"));
+}
+
+#[test]
+fn downgrade_never_turns_a_standby_token_into_a_voter_token() {
+    let node = &mut Node::at_level(Level(5));
+    let downgrade = || Command::SetLevel(SetLevel { from: Level(5), to: Level(4), held: true });
+    create_with_role(node, 2, None, true).unwrap();
+    create_with_role(node, 3, None, true).unwrap();
+    create(node, 4, None).unwrap();
+    redeem(node, 2, 1, 10).unwrap();
+    node.run(downgrade()).unwrap_err();
+
+    advance(node, 2, JoinStage::Starting, JoinStage::Joined).unwrap();
+    node.run(downgrade()).unwrap();
+    assert_eq!([2, 3, 4].map(|id| stage(node, id)), [JoinStage::Joined, JoinStage::Revoked, JoinStage::Unused]);
+    assert!(node.state.joins().all(|join| !join.standby));
+    assert!(refused(&create_with_role(node, 5, None, true)).1.contains("upgrade finalize"));
 }

@@ -42,14 +42,15 @@ fn creator() -> impl Strategy<Value = JoinCreator> {
 }
 
 fn create() -> impl Strategy<Value = CreateJoin> {
-    (node(), any::<([u8; 32], u64)>(), vec(name(), 1..3), option::of(node()), option::of(creator())).prop_map(
-        |(node, (secret_hash, ttl_seconds), hosts, replaces, creator)| CreateJoin {
+    (node(), any::<([u8; 32], u64, bool)>(), vec(name(), 1..3), option::of(node()), option::of(creator())).prop_map(
+        |(node, (secret_hash, ttl_seconds, standby), hosts, replaces, creator)| CreateJoin {
             node,
             secret_hash,
             hosts,
             replaces,
             ttl_seconds,
             creator,
+            standby,
         },
     )
 }
@@ -76,9 +77,21 @@ pub(super) fn record() -> impl Strategy<Value = (RecordKey, Record)> {
     let times = (timestamp(), timestamp(), option::of(timestamp()));
     (create(), stage(), times, option::of(member()), text()).prop_map(
         |(create, stage, (expires, since, redeemed), member, problem)| {
-            let CreateJoin { node, secret_hash, hosts, replaces, creator, .. } = create;
-            let join =
-                Join { node, secret_hash, hosts, replaces, expires, stage, since, member, redeemed, problem, creator };
+            let CreateJoin { node, secret_hash, hosts, replaces, creator, standby, .. } = create;
+            let join = Join {
+                node,
+                secret_hash,
+                hosts,
+                replaces,
+                expires,
+                stage,
+                since,
+                member,
+                redeemed,
+                problem,
+                creator,
+                standby,
+            };
             (RecordKey { kind: RecordKind::Join, id: node.0, part: 0 }, Record::Join(Arc::new(join)))
         },
     )
