@@ -25,6 +25,9 @@ pub(crate) struct SimArgs {
     /// Number of seeds to run [default: 100]
     #[arg(long, value_name = "COUNT", value_parser = value_parser!(u64).range(1..))]
     seeds: Option<u64>,
+    /// Run the scenario with a standby site: joins, interrupted switches and a takeover
+    #[arg(long)]
+    standbys: bool,
 }
 
 pub(crate) fn run(args: &SimArgs) -> Result<()> {
@@ -34,7 +37,8 @@ pub(crate) fn run(args: &SimArgs) -> Result<()> {
         arguments.extend(OPTIMIZED_PROFILE.map(String::from));
     }
     let binary = build(arguments)?;
-    let status = command(&binary, args.seed.unwrap_or(1), count).stderr(io::stdout()).status()?;
+    let mut command = command(&binary, args.seed.unwrap_or(1), count);
+    let status = command.env("CONCLAVE_SIM_STANDBYS", args.standbys.to_string()).stderr(io::stdout()).status()?;
     // The simulator's verdict must remain the last line.
     exit(i32::from(!status.success()))
 }

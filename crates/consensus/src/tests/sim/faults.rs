@@ -176,14 +176,18 @@ impl Simulation {
         tracing::info!(node = id, ?behind, "damaging the log");
         behind.iter().for_each(|id| self.cluster.isolate(*id, true));
         self.wait_until_one_serves(&Nodes::from([id])).await;
-        let membership = self.cluster.node(id).inner.handles.view.server.borrow_watched().membership_config.clone();
-        self.cluster.crash(id);
-        let damaged = self.cluster.memory[&id].damaged(id, membership.membership().clone());
-        self.cluster.memory.insert(id, damaged);
+        self.crash_with_damaged_log(id);
         if !behind.is_empty() {
             self.reunite_with(id, &behind).await;
         }
         self.boot(id).await;
+    }
+
+    pub(super) fn crash_with_damaged_log(&mut self, id: u64) {
+        let membership = self.cluster.node(id).inner.handles.view.server.borrow_watched().membership_config.clone();
+        self.cluster.crash(id);
+        let damaged = self.cluster.memory[&id].damaged(id, membership.membership().clone());
+        self.cluster.memory.insert(id, damaged);
     }
 
     /// Starts a node where it can reach only `others`, and gives them time to elect a leader.

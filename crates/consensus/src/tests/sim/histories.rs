@@ -84,10 +84,7 @@ impl Simulation {
         self.start_epoch(source, copy, now()).await;
         sleep(FAILOVER).await;
         if is_resumed {
-            let resume = async |node: Replica| {
-                node.propose_as_system(Command::Resume(Resume { epoch: 2 }), ATTEMPT_TIMEOUT).await
-            };
-            self.call(copy, resume).await.unwrap().outcome.unwrap();
+            self.resume(copy).await;
         }
         if fastrand::bool() {
             self.power_cycle(&old).await;
@@ -125,6 +122,60 @@ impl Simulation {
             old.iter().for_each(|id| self.cluster.crash(*id));
             self.wait_until_one_serves(&Nodes::from([copy])).await;
         }
+    }
+
+    /// Recovers and resumes on a standby while the voters are cut off but running. After one contact, they must
+    /// acknowledge nothing, even if they are cut off again or restart. Undoing the fence must bring back all their writes.
+    pub(super) async fn take_over_on_standby(&mut self) {
+        let old = self.voters.clone();
+        let survivor = fastrand::choice(self.standbys()).unwrap();
+        let check_replicated = self.workload.durability_check();
+        self.wait_until_one_serves(&Nodes::from([survivor])).await;
+        self.set_sites_cut(true);
+        self.wait_until_one_serves(&old).await;
+        assert!(!self.reads(survivor).await, "standbys: node {survivor} serves while it is cut off");
+        self.start_epoch(survivor, survivor, now()).await;
+        until("progress: the survivor has caught up", || self.cluster.node(survivor).has_caught_up()).await;
+        self.resume(survivor).await;
+        check_replicated(&self.cluster.node(survivor).local_state().state);
+        if fastrand::u8(..4) == 0 {
+            self.power_cycle(&old).await;
+        }
+        self.wait_until_one_serves(&old).await;
+
+        self.set_sites_cut(false);
+        let is_fenced = |id: &u64| self.cluster.node(*id).inner.handles.boots.tombstone.borrow().is_some();
+        until("a resumed recovery has fenced the old voters", || old.iter().all(is_fenced)).await;
+        assert!(self.reads(survivor).await, "histories: the recovered node does not serve");
+        self.set_sites_cut(true);
+        self.standbys().into_iter().for_each(|id| self.cluster.crash(id));
+        if fastrand::u8(..4) == 0 {
+            // A node that merely waits would serve again by then.
+            sleep(CONTACT + FAILOVER).await;
+        }
+        for id in &old {
+            let workload = self.workload.clone();
+            let write = async move |node: Replica| workload.create_secret(&node, Duration::from_millis(200)).await;
+            assert!(!self.call(*id, write).await && !self.reads(*id).await, "histories: fenced node {id} serves");
+        }
+        old.iter().for_each(|id| self.cluster.crash(*id));
+        for id in &old {
+            assert!(self.cluster.try_start(*id).await.is_err(), "histories: fenced node {id} starts");
+            tracing::info!(id, "undoing the fence");
+            crate::unfence(&self.cluster.memory[id].dir).unwrap();
+            self.boot(*id).await;
+        }
+        self.check_data(&old).await;
+    }
+
+    fn set_sites_cut(&self, is_cut: bool) {
+        self.cluster.network.change(|from, to| self.crosses_sites(from, to), |link| link.is_cut = is_cut);
+    }
+
+    async fn resume(&self, id: u64) {
+        let resume =
+            async |node: Replica| node.propose_as_system(Command::Resume(Resume { epoch: 2 }), ATTEMPT_TIMEOUT).await;
+        self.call(id, resume).await.unwrap().outcome.unwrap();
     }
 
     /// Starts a new epoch on the machine `first`, from the state of the node `source`.

@@ -11,6 +11,7 @@ use openraft::ServerState;
 use openraft::async_runtime::watch::WatchReceiver;
 use parking_lot::Mutex;
 
+use super::scenario::Nodes;
 use crate::Replica;
 use crate::base::raft::type_config::{LeaderId, LogId, Metrics};
 
@@ -22,9 +23,16 @@ pub(super) struct Invariants(Arc<Mutex<Observed>>);
 struct Observed {
     leaders: BTreeSet<LeaderId>,
     applied: BTreeMap<u64, LeaderId>,
+    newest_membership: Option<LogId>,
+    /// The nodes that may vote in any newer membership, if that is restricted.
+    allowed_voters: Option<Nodes>,
 }
 
 impl Invariants {
+    pub(super) fn restrict_voters(&self, nodes: &Nodes) {
+        self.0.lock().allowed_voters = Some(nodes.clone());
+    }
+
     pub(super) async fn watch(self, replica: Replica) {
         let (mut changes, mut led) = (replica.inner.handles.raft.metrics(), None);
         while changes.changed().await.is_ok() {
@@ -36,6 +44,7 @@ impl Invariants {
                 observed.elected(term, &metrics);
             }
             metrics.last_applied.into_iter().for_each(|id| observed.applied(id));
+            observed.membership(&metrics);
         }
         panic!("node {} failed: {}", replica.id(), replica.failed().await);
     }
@@ -50,6 +59,18 @@ impl Observed {
             tracing::info!("elected under a joint membership");
         }
         assert!(self.leaders.insert(leader), "one leader per term: {leader} leads twice");
+    }
+
+    fn membership(&mut self, metrics: &Metrics) {
+        let membership = &metrics.membership_config;
+        if *membership.log_id() <= self.newest_membership {
+            return;
+        }
+        self.newest_membership = *membership.log_id();
+        let Some(allowed) = &self.allowed_voters else { return };
+        for id in membership.voter_ids() {
+            assert!(allowed.contains(&id.0), "standbys: node {id} was promoted without a request");
+        }
     }
 
     fn applied(&mut self, LogId { leader_id, index }: LogId) {

@@ -14,12 +14,11 @@ use super::faults::Fault;
 use super::invariants::Invariants;
 use super::operator::Change;
 use super::workload::{REGISTERS, Workload};
-use crate::tests::harness::{Cluster, enter_simulation, soon};
+use crate::tests::harness::{Cluster, soon};
 use crate::{Replica, Retention, Role, Tuning};
 
 /// How long a cluster may take to recover. After a slow network, Raft's clock can run 16 times slower.
 pub(super) const RECOVERY_TIMEOUT: Duration = Duration::from_secs(90);
-const RUN_TIMEOUT: Duration = Duration::from_mins(60);
 pub(super) const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(2);
 
 pub(super) type Nodes = BTreeSet<u64>;
@@ -43,28 +42,24 @@ pub(super) struct Simulation {
 }
 
 pub(super) async fn run(dir: &Path) {
-    enter_simulation();
-    let run = async {
-        let mut simulation = Simulation::start(dir).await;
-        for _ in 0..simulation.workload.choose_rounds() {
-            simulation.run_round().await;
-        }
-        simulation.settle().await;
-        simulation.check_data().await;
-        if simulation.voters.len() >= 3 && fastrand::bool() {
-            simulation.recover_and_let_old_nodes_return().await;
-        } else {
-            // Until a clock jump has settled, the old nodes' writes seem to predate the new epoch.
-            simulation.check_time().await;
-            simulation.fork_beside_live_cluster().await;
-        }
-    };
-    timeout(RUN_TIMEOUT, Box::pin(run)).await.expect("progress: the run did not finish");
+    let size = fastrand::choice([1, 2, 3, 3, 3, 3, 3, 4, 5, 5]).unwrap();
+    let mut simulation = Simulation::start(dir, size, Workload::random).await;
+    for _ in 0..simulation.workload.choose_rounds() {
+        simulation.run_round().await;
+    }
+    simulation.settle().await;
+    simulation.check_data(&simulation.voters).await;
+    if simulation.voters.len() >= 3 && fastrand::bool() {
+        simulation.recover_and_let_old_nodes_return().await;
+    } else {
+        // Until a clock jump has settled, the old nodes' writes seem to predate the new epoch.
+        simulation.check_time().await;
+        simulation.fork_beside_live_cluster().await;
+    }
 }
 
 impl Simulation {
-    async fn start(dir: &Path) -> Self {
-        let size = fastrand::choice([1, 2, 3, 3, 3, 3, 3, 4, 5, 5]).unwrap();
+    pub(super) async fn start(dir: &Path, size: u64, workload: fn() -> Workload) -> Self {
         let (retained_entries, age) = fastrand::choice([(0, 1), (0, 3_600), (5, 3), (1_000, 3_600)]).unwrap();
         tracing::info!(size, kept_entries = retained_entries, checkpoint_seconds = age, "cluster");
         let retention = Retention { retained_entries, age: Some(Duration::from_secs(age)), ..Retention::default() };
@@ -74,7 +69,7 @@ impl Simulation {
         }
         let simulation = Self {
             cluster,
-            workload: Workload::random(),
+            workload: workload(),
             invariants: Invariants::default(),
             voters: (1..=size).collect(),
             machines: (1..=size).collect(),
@@ -177,15 +172,15 @@ impl Simulation {
         }
     }
 
-    async fn check_data(&self) {
+    pub(super) async fn check_data(&self, nodes: &Nodes) {
         self.workload.check_linearizability();
         let (check_durability, deadline) = (self.workload.durability_check(), soon());
-        for id in &self.voters {
+        for id in nodes {
             self.wait_until_one_serves(&Nodes::from([*id])).await;
             check_durability(&self.cluster.node(*id).local_state().state);
         }
         loop {
-            let states: Vec<_> = self.voters.iter().map(|id| self.cluster.node(*id).local_state()).collect();
+            let states: Vec<_> = nodes.iter().map(|id| self.cluster.node(*id).local_state()).collect();
             if states.iter().all(|state| state.applied_index == states[0].applied_index) {
                 let digests: BTreeSet<_> = states.iter().map(|published| storage::digest(&published.state)).collect();
                 assert!(digests.len() == 1, "digest: the states differ at index {}", states[0].applied_index);

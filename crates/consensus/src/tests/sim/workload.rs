@@ -35,6 +35,17 @@ impl Workload {
         Self { clients_per_node, max_pause_ms, read_percent, history: Recorder::default(), created: Arc::default() }
     }
 
+    /// Returns a workload that is cheap enough for many nodes.
+    pub(super) fn light() -> Self {
+        Self {
+            clients_per_node: 1,
+            max_pause_ms: 800,
+            read_percent: 50,
+            history: Recorder::default(),
+            created: Arc::default(),
+        }
+    }
+
     /// Chooses the number of rounds of faults. Busy clients dominate a run's cost, so they get few.
     pub(super) fn choose_rounds(&self) -> u8 {
         if self.max_pause_ms < 400 { 1 } else { fastrand::u8(2..=8) }
