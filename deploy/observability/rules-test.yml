@@ -43,6 +43,42 @@ tests:
       - expr: count by (alertname, job) (ALERTS{alertstate="firing"})
         eval_time: 30m
         exp_samples: [{labels: '{alertname="ConclaveRootCertificateExpires",job="bad"}', value: 1}]
+  - name: ConclaveClientCertificateExpires
+    interval: 1m
+    input_series:
+      - {series: 'conclave_health_warnings{job="bad",check="client-certificate"}', values: 1x30}
+      - {series: 'conclave_health_warnings{job="good",check="client-certificate"}', values: 0x28 1 1}
+    promql_expr_test:
+      - expr: count by (alertname, job) (ALERTS{alertstate="firing"})
+        eval_time: 30m
+        exp_samples: [{labels: '{alertname="ConclaveClientCertificateExpires",job="bad"}', value: 1}]
+  - name: ConclaveCertificateNeedsRenewal
+    interval: 1m
+    input_series:
+      - {series: 'conclave_health_warnings{job="bad",check="certificate"}', values: 1x30}
+      - {series: 'conclave_health_warnings{job="good",check="certificate"}', values: 0x28 1 1}
+    promql_expr_test:
+      - expr: count by (alertname, job) (ALERTS{alertstate="firing"})
+        eval_time: 30m
+        exp_samples: [{labels: '{alertname="ConclaveCertificateNeedsRenewal",job="bad"}', value: 1}]
+  - name: ConclaveReviewCredentialExpires
+    interval: 1m
+    input_series:
+      - {series: 'conclave_health_warnings{job="bad",check="review-credential"}', values: 1x30}
+      - {series: 'conclave_health_warnings{job="good",check="review-credential"}', values: 0x28 1 1}
+    promql_expr_test:
+      - expr: count by (alertname, job) (ALERTS{alertstate="firing"})
+        eval_time: 30m
+        exp_samples: [{labels: '{alertname="ConclaveReviewCredentialExpires",job="bad"}', value: 1}]
+  - name: ConclaveSecretsExpiring
+    interval: 1m
+    input_series:
+      - {series: 'conclave_health_warnings{job="bad",check="secret-expiry"}', values: 1x30}
+      - {series: 'conclave_health_warnings{job="good",check="secret-expiry"}', values: 0x28 1 1}
+    promql_expr_test:
+      - expr: count by (alertname, job) (ALERTS{alertstate="firing"})
+        eval_time: 30m
+        exp_samples: [{labels: '{alertname="ConclaveSecretsExpiring",job="bad"}', value: 1}]
   - name: ConclaveNoQuorum
     interval: 1m
     input_series:

@@ -117,6 +117,30 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Root's client certificate expires soon. Run conclave cluster health for the fix.
+      - alert: ConclaveClientCertificateExpires
+        expr: max without (instance) (conclave_health_warnings{check="client-certificate"}) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: A client certificate that is in use expires soon. Run conclave cluster certificates.
+      - alert: ConclaveCertificateNeedsRenewal
+        expr: max without (instance) (conclave_health_warnings{check="certificate"}) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: A CA or a node's certificate needs renewal. Run conclave cluster health for the fix.
+      - alert: ConclaveReviewCredentialExpires
+        expr: max without (instance) (conclave_health_warnings{check="review-credential"}) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: The credential for Kubernetes token review expires soon. Run conclave cluster health for the fix.
+      - alert: ConclaveSecretsExpiring
+        expr: max without (instance) (conclave_health_warnings{check="secret-expiry"}) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: A secret expires within 30 days or has expired. Run conclave cluster health for the region.
       - alert: ConclaveCertificateFileUnusable
         expr: conclave_tls_reload_failed == 1
         for: 5m

@@ -16,6 +16,8 @@ pub enum Gauge {
     EstimatedCharges(String),
     /// Secrets in a region whose rotation window closed without a rotation.
     RotationOverdue,
+    /// Secrets in a region whose expiry date is within 30 days, past or unreadable.
+    SecretsExpiring,
     /// Time until a key is destroyed.
     SecondsUntilKeyDeletion(KeyId),
     /// Cluster members that are waiting to be unsealed.
@@ -47,6 +49,7 @@ impl Gauge {
                 metric("AWS/Billing", "EstimatedCharges", &dimensions)
             }
             Self::RotationOverdue => metric(SECURITY, "RotationOverdue", &[]),
+            Self::SecretsExpiring => metric(SECURITY, "SecretsExpiring", &[]),
             Self::SecondsUntilKeyDeletion(key) => {
                 metric(SECURITY, "SecondsUntilKeyDeletion", &[("KeyId", &key.to_string())])
             }
@@ -56,6 +59,15 @@ impl Gauge {
             Self::DelayedMessages => metric(SECURITY, "DelayedMessages", &[]),
             Self::UndeliveredMessages => metric(SECURITY, "UndeliveredMessages", &[]),
         }
+    }
+
+    /// Returns the last value that the leader has stored for a gauge that counts something.
+    pub fn latest_count(&self, state: &State, home: &Namespace) -> Option<u64> {
+        let metric = self.metric();
+        let mut named = state.monitoring().series_from(home, &metric).take_while(|series| series.metric == metric);
+        let series = named.find(|series| series.kind == SeriesKind::Gauge)?;
+        let point = state.monitoring().point_before(series.uid, Timestamp::from_millis(u64::MAX))?;
+        (point.min.parts() / Decimal::ONE.parts()).try_into().ok()
     }
 
     /// Returns one sample of a per-node gauge.

@@ -36,7 +36,7 @@ const fn events(metric: &'static str) -> Source {
     Source::Security { metric, dimensions: "", statistic: "Sum" }
 }
 
-pub static PRESETS: [Preset; 10] = [
+pub static PRESETS: [Preset; 11] = [
     Preset {
         id: "denied-reads",
         title: "Tell me about denied reads",
@@ -63,6 +63,13 @@ pub static PRESETS: [Preset; 10] = [
         title: "Tell me about overdue rotations",
         description: "A secret was not rotated within its rotation window.",
         source: Source::Security { metric: "RotationOverdue", dimensions: "", statistic: "Maximum" },
+        is_regional: true,
+    },
+    Preset {
+        id: "expiring-secrets",
+        title: "Tell me before a secret expires",
+        description: "The expiry date of a secret is within 30 days, has passed or is unreadable.",
+        source: Source::Security { metric: "SecretsExpiring", dimensions: "", statistic: "Maximum" },
         is_regional: true,
     },
     Preset {

@@ -18,6 +18,7 @@ mod assets;
 mod chart;
 mod confirmation;
 mod cookies;
+mod expiry_badge;
 mod fetch;
 mod flash;
 mod form;

@@ -30,6 +30,10 @@ pub struct ClusterFacts {
     /// `None` if the cluster does not record the outcome of alarm notifications.
     pub alarms: Option<AlarmFacts>,
     pub rotations: RotationFacts,
+    /// The first account's secrets that expire soon, counted by region.
+    pub expiring_secrets: BTreeMap<String, u64>,
+    /// The first account's credentials for Kubernetes token review: the API server and the expiry time.
+    pub review_credentials: Vec<(String, Timestamp)>,
     pub settings: SettingsFacts,
     /// The highest timestamp in the log, or zero if it is unknown.
     pub log_time: Timestamp,
@@ -179,6 +183,9 @@ pub struct NodeReport {
     pub expiring_root: Option<(String, u64)>,
     /// The number of other recently seen client certificates that expire soon.
     pub expiring_clients: u64,
+    /// The clients that peers report as expiring and that have shown this node a new certificate: the URI, and when.
+    #[serde(default)]
+    pub renewed_clients: BTreeMap<String, u64>,
     pub audit: AuditFacts,
     pub sinks: Vec<SinkFacts>,
     /// What the node's last inspection of the backup destination found wrong, if anything.
@@ -292,6 +299,7 @@ pub enum CertificateKind {
     NodeCa,
     ServerCa,
     ClientCa,
+    AuditSink,
     #[serde(other)]
     Other,
 }

@@ -56,6 +56,8 @@ checks! {
     HostName = "host-name",
     RootCertificate = "root-certificate",
     ClientCertificate = "client-certificate",
+    ReviewCredential = "review-credential",
+    SecretExpiry = "secret-expiry",
     AuditTrail = "audit-trail",
     AuditRetention = "audit-retention",
     AuditSink = "audit-sink",

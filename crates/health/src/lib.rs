@@ -17,7 +17,9 @@ mod facts;
 mod finding;
 mod format;
 
-pub use crate::checks::{client_certificate, client_clock, endpoints, evaluate, explain_seal, has_quorum};
+pub use crate::checks::{
+    ca_warning_period, client_certificate, client_clock, endpoints, evaluate, explain_seal, has_quorum,
+};
 pub use crate::facts::{
     AlarmFacts, AuditFacts, AuditForecast, BackupFacts, CapacityFacts, Certificate, CertificateKind, ClientCertificate,
     ClockOffset, ClusterFacts, DestinationFault, Disk, Endpoint, EndpointFailure, HistoryConflict, JoinFacts,

@@ -27,6 +27,7 @@ mod swappable;
 pub mod tls;
 mod transport;
 
+pub use client_cert::expiring_soon::{ExpiringCertificate, Renewals, SeenClients};
 pub use client_cert::rejected::LogThrottle;
 pub use http_client::client::{HttpClient, StreamingResponse, send_request};
 pub use http_client::connector::{Connector, EgressFilter, Route, Stream, connect_tls};

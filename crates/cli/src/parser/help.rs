@@ -41,6 +41,7 @@ const EXAMPLES: &[(&str, &[&str])] = &[
             "conclave secret create prod/db                      # prompts for the value",
             "conclave secret create prod/db --from-file db.json --description 'the main database'",
             "conclave secret random-password | conclave secret create prod/api --tag team=payments",
+            "conclave secret create vendor/token --expires 2027-06-30",
         ],
     ),
     (
@@ -56,6 +57,7 @@ const EXAMPLES: &[(&str, &[&str])] = &[
         "secret put",
         &[
             "conclave secret put prod/db --from-file db.json",
+            "conclave secret put prod/tls --from-file chain.pem --expires from-value",
             "printf %s 'battery staple' | conclave secret put prod/api",
         ],
     ),
@@ -63,6 +65,7 @@ const EXAMPLES: &[(&str, &[&str])] = &[
         "secret list",
         &[
             "conclave secret list prod/",
+            "conclave secret list --expiring 30d",
             "conclave secret list --long --tag team=payments",
             "conclave secret list --search database --output json",
         ],
@@ -311,7 +314,7 @@ const EXAMPLES: &[(&str, &[&str])] = &[
             "conclave cluster authority rotate server --drop",
         ],
     ),
-    ("cluster client-ca", &["conclave cluster client-ca add next-ca.pem"]),
+    ("cluster client-ca", &["conclave cluster client-ca add next-ca.pem", "conclave cluster client-ca rotate"]),
     ("cluster remove-node", &["conclave cluster remove-node 3"]),
     ("cluster set-voters", &["conclave cluster set-voters b1.example.com b2.example.com b3.example.com"]),
     ("cluster transfer-leader", &["conclave cluster transfer-leader", "conclave cluster transfer-leader 2"]),

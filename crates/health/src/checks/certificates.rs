@@ -11,9 +11,16 @@ use crate::finding::{Check, Finding, Severity};
 use crate::format::{causes, date};
 
 const PROBLEM_PERIOD: Duration = Duration::from_hours(14 * 24);
-const WARNING_PERIOD: Duration = Duration::from_hours(30 * 24);
+pub(super) const WARNING_PERIOD: Duration = Duration::from_hours(30 * 24);
+/// Replacing a CA involves every client, and a client certificate lasts a year.
+const CA_WARNING_PERIOD: Duration = Duration::from_hours(365 * 24);
 /// Automatic renewal is overdue in the last quarter of a certificate's lifetime.
 const LIFETIME_DIVISOR: u32 = 4;
+
+/// Returns how long before its expiry a CA is reported. A CA that lasts only a year must not be reported all the time.
+pub fn ca_warning_period(lifetime: Duration) -> Duration {
+    (lifetime / LIFETIME_DIVISOR).clamp(WARNING_PERIOD, CA_WARNING_PERIOD)
+}
 
 /// Returns the severity of a certificate that expires at `expires`, if that is within `period`.
 fn urgency(expires: Timestamp, period: Duration, now: Timestamp) -> Option<Severity> {
@@ -21,7 +28,7 @@ fn urgency(expires: Timestamp, period: Duration, now: Timestamp) -> Option<Sever
     (left <= period).then_some(if left <= PROBLEM_PERIOD { Severity::Problem } else { Severity::Warning })
 }
 
-fn expiry(expires: Timestamp, now: Timestamp) -> String {
+pub(super) fn expiry(expires: Timestamp, now: Timestamp) -> String {
     format!("{} on {}", if expires <= now { "expired" } else { "expires" }, date(expires))
 }
 
@@ -44,7 +51,14 @@ fn certificate(id: NodeId, certificate: &Certificate, failures: &[String], now: 
     let Certificate { kind, path, starts_ms, expires_ms, is_automatic } = certificate;
     let expires = Timestamp::from_millis(*expires_ms);
     let lifetime = expires.since(Timestamp::from_millis(*starts_ms));
-    let severity = urgency(expires, if *is_automatic { lifetime / LIFETIME_DIVISOR } else { WARNING_PERIOD }, now)?;
+    let period = match kind {
+        CertificateKind::NodeCa | CertificateKind::ServerCa | CertificateKind::ClientCa => ca_warning_period(lifetime),
+        _ if *is_automatic => lifetime / LIFETIME_DIVISOR,
+        // Another tool may renew a short-lived certificate.
+        CertificateKind::AuditSink | CertificateKind::Other => WARNING_PERIOD.min(lifetime / LIFETIME_DIVISOR),
+        CertificateKind::Node | CertificateKind::Server => WARNING_PERIOD,
+    };
+    let severity = urgency(expires, period, now)?;
     let finding = |subject: &str, action: &str| {
         Finding::new(Check::Certificate, severity, format!("{subject} {}", expiry(expires, now)), action)
     };
@@ -57,8 +71,9 @@ fn certificate(id: NodeId, certificate: &Certificate, failures: &[String], now: 
         )
         .run("conclave cluster authority rotate server"),
         CertificateKind::ClientCa => {
-            let action = "Trust its successor, and reissue the client certificates";
-            finding(&format!("the client CA on node {id}"), action).on(id).run("conclave cluster client-ca add FILE")
+            let action = "If it is your own CA, trust its successor with `conclave cluster client-ca add FILE`. \
+                          Otherwise rotate the server CA first, and then this one";
+            finding(&format!("the client CA on node {id}"), action).on(id).run("conclave cluster client-ca rotate")
         }
         _ if *is_automatic => {
             let message = format!("{file} {}, and its renewal is overdue{}", expiry(expires, now), causes(failures));
@@ -71,6 +86,7 @@ fn certificate(id: NodeId, certificate: &Certificate, failures: &[String], now: 
             )
             .on(id)
         }
+        CertificateKind::AuditSink => finding(&file, "Replace the sink's certificate and key").on(id),
         CertificateKind::Node => {
             finding(&file, "Enable automatic renewal").on(id).run("conclave cluster authority import node")
         }
@@ -82,18 +98,20 @@ fn certificate(id: NodeId, certificate: &Certificate, failures: &[String], now: 
     })
 }
 
-/// Reports the client certificates that nodes have seen. These are only warnings, because a node keeps reporting a
-/// certificate until the client connects to that same node with a new one.
+/// Reports the client certificates that nodes have seen. These are only warnings, because the client may have been
+/// retired, or may belong to a tenant.
 pub(super) fn clients(facts: &ClusterFacts) -> Vec<Finding> {
     let roots = facts.reports().filter_map(|(_, report)| report.expiring_root.as_ref());
-    let root = roots.max_by_key(|(_, expires_ms)| *expires_ms).map(|(account, expires_ms)| {
+    let root = roots.min_by_key(|(_, expires_ms)| *expires_ms).map(|(account, expires_ms)| {
         let expiry = expiry(Timestamp::from_millis(*expires_ms), facts.now);
         renew_root(Severity::Warning, &format!("a recently used client certificate of root {expiry}"), account)
     });
     let max = facts.reports().map(|(_, report)| report.expiring_clients).max().filter(|max| *max > 0);
     let others = max.map(|max| {
         let message = format!("at least {} will expire soon", counted(max, "recently used client certificate"));
-        Finding::warning(Check::ClientCertificate, message, "List and renew them").run("conclave cluster certificates")
+        let action =
+            "Renew each with `conclave operator issue-client --dir OPERATOR_DIR --uri URI --out renewed`. List them";
+        Finding::warning(Check::ClientCertificate, message, action).run("conclave cluster certificates")
     });
     root.into_iter().chain(others).collect()
 }
@@ -158,11 +176,20 @@ mod tests {
     }
 
     #[test]
+    fn cas_warn_a_year_ahead() {
+        for kind in [CertificateKind::NodeCa, CertificateKind::ServerCa, CertificateKind::ClientCa] {
+            let warns =
+                |(left, lifetime)| certificate(NodeId(1), &expiring(kind, left, lifetime, false), &[], NOW).is_some();
+            assert_eq!([(366, 3_650), (365, 3_650), (300, 365), (30, 40)].map(warns), [false, true, false, true]);
+        }
+    }
+
+    #[test]
     fn each_kind_has_its_own_fix() {
         for (kind, findings, fix) in [
             (CertificateKind::NodeCa, 1, "conclave cluster authority rotate node"),
             (CertificateKind::ServerCa, 1, "conclave cluster authority rotate server"),
-            (CertificateKind::ClientCa, 3, "conclave cluster client-ca add FILE"),
+            (CertificateKind::ClientCa, 3, "conclave cluster client-ca rotate"),
             (CertificateKind::Node, 3, "conclave cluster authority import node"),
             (CertificateKind::Server, 3, "systemctl reload conclave"),
         ] {

@@ -10,6 +10,7 @@ mod capacity;
 mod certificates;
 mod durability;
 pub mod endpoints;
+mod expiry;
 mod history;
 mod host_names;
 mod joins;
@@ -33,7 +34,7 @@ use crate::finding::{Finding, sort};
 use crate::format::host;
 
 pub use self::availability::has_quorum;
-pub use self::certificates::client_certificate;
+pub use self::certificates::{ca_warning_period, client_certificate};
 pub use self::resources::client_clock;
 pub use self::sealed::explain_seal;
 
@@ -70,6 +71,8 @@ const CHECKS: &[fn(&ClusterFacts) -> Vec<Finding>] = &[
     resources::keys,
     certificates::nodes,
     certificates::clients,
+    expiry::review_credentials,
+    expiry::secrets,
     host_names::missing,
     audit::trails,
     audit::integrity,

@@ -201,11 +201,7 @@ impl ConnectionLifetime {
             return rejected.notified.notified().await;
         }
         let Some(leave) = self.leave else { return std::future::pending().await };
-        while let Ok(left) = leave.duration_since(SystemTime::now())
-            && !left.is_zero()
-        {
-            sleep(left.min(CLOCK_CHECK_INTERVAL)).await;
-        }
+        sleep_until(leave).await;
     }
 
     /// Returns how long in-flight requests may take once draining starts. This is at least `drain_timeout`. If the
@@ -241,6 +237,15 @@ impl ConnectionLifetime {
         *response.status_mut() = StatusCode::UNAUTHORIZED;
         response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("text/plain; charset=utf-8"));
         Some(response)
+    }
+}
+
+/// Sleeps until the system clock, which may jump, reaches `time`.
+pub(super) async fn sleep_until(time: SystemTime) {
+    while let Ok(left) = time.duration_since(SystemTime::now())
+        && !left.is_zero()
+    {
+        sleep(left.min(CLOCK_CHECK_INTERVAL)).await;
     }
 }
 

@@ -55,7 +55,7 @@ use tokio_rustls::server::TlsStream;
 use tokio_util::sync::CancellationToken;
 use types::{TlsDetails, limits};
 
-use crate::client_cert::expiring_soon::SeenClients;
+use crate::client_cert::expiring_soon::{InUse, SeenClients};
 use crate::client_cert::expiry::{Acceptor, ConnectionLifetime, validity};
 use crate::client_cert::rejected::{
     CertificateRejection, ClientCertificateError, LogThrottle, display_name, validate_client,
@@ -248,9 +248,8 @@ impl ListenerStats {
         self.refused_certificates.load(Ordering::Relaxed)
     }
 
-    /// Returns the URI and expiry time of each recently seen client whose certificate expires within 30 days.
-    pub fn expiring_clients(&self, now: SystemTime) -> Vec<(Arc<str>, SystemTime)> {
-        self.clients.expiring(now)
+    pub const fn clients(&self) -> &SeenClients {
+        &self.clients
     }
 }
 
@@ -550,12 +549,7 @@ impl Listener {
         match (self.port, leaf) {
             (Port::Peer(_), Some(leaf)) => info.peer_identity = Some(PeerIdentity::from_certificate(&leaf)?),
             (Port::Client, Some(leaf)) => match validate_client(&leaf, SystemTime::now()) {
-                Ok(client) => {
-                    if let Some(valid) = validity(&leaf) {
-                        self.stats.clients.record(client.uri(), &valid, SystemTime::now());
-                    }
-                    info.client_identity = Some(client);
-                }
+                Ok(client) => info.client_identity = Some(client),
                 Err(ClientCertificateError::Expired(_)) if self.limits.serves_expired_clients => {}
                 Err(fault) => refused = Some(self.reject_certificate(&leaf, fault, peer_addr)),
             },
@@ -599,10 +593,16 @@ impl Listener {
         }
     }
 
+    fn track_certificate(&self, info: &ConnectionInfo) -> Option<InUse<'_>> {
+        let uri = info.client_identity.as_ref()?.uri();
+        self.stats.clients.connect(uri, &validity(info.leaf.as_deref()?)?, SystemTime::now())
+    }
+
     async fn serve_requests(&self, greeted: Established, trust: ClientTrust) {
         let Established { stream, info, authentication, refused, chain } = greeted;
         let (peer_addr, leaving) = (info.peer_addr, info.leaving.clone());
         let requested = Arc::new(AtomicBool::new(false));
+        let in_use = self.track_certificate(&info);
         let stay = match refused {
             Some(refused) => ConnectionLifetime::refused(refused),
             None => {
@@ -640,8 +640,17 @@ impl Listener {
             }
         };
 
+        let request_reconnect = async {
+            if let Some(in_use) = &in_use {
+                in_use.reconnect_due().await;
+                leaving.start_draining();
+            }
+            std::future::pending::<CloseMode>().await
+        };
+
         let end = async {
             tokio::select! {
+                never = request_reconnect => never,
                 () = stay.drain_due() => CloseMode::Drain,
                 () = self.shutdown.cancelled() => CloseMode::Drain,
                 () = silent => CloseMode::Drain,

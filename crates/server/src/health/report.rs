@@ -19,6 +19,7 @@ use super::Readiness;
 use super::disk::notable_delay;
 use crate::clock::NodeClock;
 use crate::metrics::{MetricSources, Metrics, capacity};
+use crate::tls::client_renewals;
 
 const SAMPLE_INTERVAL: Duration = Duration::from_secs(2);
 /// A disk measurement older than this counts as unknown.
@@ -83,7 +84,6 @@ impl Reporter {
         let sampled = sampled.map(|(_, report)| report).unwrap_or_default();
         let sources = &self.metrics.sources;
         let replica = sources.service.replica();
-        let (expiring_root, expiring_clients) = expiring_clients(sources);
         let last_check = sources.certificates.last_check().clone();
         let unreachable = replica.links().into_iter().filter(|(_, link)| link.is_none());
         NodeReport {
@@ -93,13 +93,11 @@ impl Reporter {
             stall: self.readiness.stall().map(str::to_owned),
             unreachable_peers: unreachable.map(|(id, _)| id.0).collect(),
             differing_peers: replica.differing_members().into_iter().map(|id| id.0).collect(),
-            certificates: sources.certificates.health_facts(),
+            certificates: [sources.certificates.health_facts(), sampled.certificates].concat(),
             tls_reload_failed: sources.certificates.has_reload_failed(),
             certificate_failures: last_check.failures,
             missing_hosts: last_check.missing_hosts,
             next_start: self.next_start.borrow().clone(),
-            expiring_root,
-            expiring_clients,
             audit: AuditFacts { failure: sources.trail.ready().err().map(|it| it.to_string()), ..sampled.audit },
             backup_destination: sources.service.backup_destination_fault(),
             has_unlocked_keys: crate::hardening::has_unlocked_keys(),
@@ -124,14 +122,18 @@ fn recent_repairs() -> Vec<RepairFacts> {
 
 /// Returns root's account and expiry time if its certificate expires soon, and the number of other such clients.
 fn expiring_clients(sources: &MetricSources) -> (Option<(String, u64)>, u64) {
-    let (cluster, clients) =
-        (sources.service.replica().cluster(), sources.certificates.expiring_clients(SystemTime::now()));
-    let root = clients.iter().find_map(|(uri, expires)| {
-        let account = ClientIdentity::parse(uri).ok()?.root_account(cluster)?;
-        Some((account.to_string(), seconds(*expires).saturating_mul(1_000)))
-    });
-    let others = clients.len() - usize::from(root.is_some());
-    (root, others as u64)
+    let cluster = sources.service.replica().cluster();
+    let mut root = None;
+    let mut others = 0;
+    for certificate in sources.certificates.expiring_clients(SystemTime::now()) {
+        match ClientIdentity::parse(&certificate.uri).ok().and_then(|client| client.root_account(cluster)) {
+            Some(account) if root.is_none() => {
+                root = Some((account.to_string(), seconds(certificate.expires).saturating_mul(1_000)));
+            }
+            _ => others += 1,
+        }
+    }
+    (root, others)
 }
 
 /// Returns a report in which only the sampled fields are set. Blocks.
@@ -151,8 +153,14 @@ fn sample(sources: &MetricSources, history: &mut History) -> NodeReport {
         overdue: recent.map_or(0, |recent| lag.saturating_sub(recent)),
         skipped: sink.skipped(),
     });
+    let (expiring_root, expiring_clients) = expiring_clients(sources);
+    let renewals = |seen| client_renewals::for_peers(seen, sources.service.replica(), SystemTime::now());
     NodeReport {
         disk: disk(&sources.data_dir),
+        certificates: sources.sinks.progress().iter().filter_map(|sink| sink.certificate()).collect(),
+        expiring_root,
+        expiring_clients,
+        renewed_clients: sources.certificates.seen_clients().map(renewals).unwrap_or_default(),
         committed_earlier: history.before(now, APPLY_PERIOD).map_or(0, |then| then.committed),
         audit: AuditFacts {
             failure: None,

@@ -11,7 +11,7 @@ use std::time::{Duration, SystemTime};
 
 use ::health::CertificateKind;
 use files::validity::{date, invalidity_message, seconds};
-use net::ListenerStats;
+use net::{ExpiringCertificate, ListenerStats, SeenClients};
 use parking_lot::{Mutex, MutexGuard};
 
 use crate::metrics::MetricSet;
@@ -59,11 +59,11 @@ impl RenewalMethod {
 impl Certificate {
     /// Returns how long before expiry the warnings start.
     fn warning_period(&self) -> Duration {
+        let lifetime = self.valid.end().duration_since(*self.valid.start()).unwrap_or_default();
         match self.care {
-            RenewalMethod::Automatic => {
-                self.valid.end().duration_since(*self.valid.start()).unwrap_or_default() / WARNING_LIFETIME_DIVISOR
-            }
-            RenewalMethod::Replace | RenewalMethod::RotateCa(_) => EXPIRY_WARNING_PERIOD,
+            RenewalMethod::Automatic => lifetime / WARNING_LIFETIME_DIVISOR,
+            RenewalMethod::Replace => EXPIRY_WARNING_PERIOD,
+            RenewalMethod::RotateCa(_) => ::health::ca_warning_period(lifetime),
         }
     }
 }
@@ -107,9 +107,13 @@ impl Certificates {
         _ = self.clients.set(stats.clone());
     }
 
-    /// Returns the URIs and expiry times of recently seen clients whose certificates expire soon.
-    pub(crate) fn expiring_clients(&self, now: SystemTime) -> Vec<(Arc<str>, SystemTime)> {
-        self.clients.get().map(|clients| clients.expiring_clients(now)).unwrap_or_default()
+    pub(crate) fn seen_clients(&self) -> Option<&SeenClients> {
+        Some(self.clients.get()?.clients())
+    }
+
+    /// Returns the client certificates that are in use and expire soon, earliest first.
+    pub(crate) fn expiring_clients(&self, now: SystemTime) -> Vec<ExpiringCertificate> {
+        self.seen_clients().map(|seen| seen.expiring(now)).unwrap_or_default()
     }
 
     /// Checks that every certificate that is not renewed automatically is valid at `now`.

@@ -3,6 +3,7 @@
 //! The files are reloaded while the node runs. An unusable file is ignored and the previous contents stay in effect.
 //! Examples are a partially written file, a mismatched key pair, and a certificate outside its validity period.
 
+pub(crate) mod client_renewals;
 pub(crate) mod client_trust;
 pub(crate) mod expiry;
 pub(crate) mod key_pair;

@@ -27,7 +27,7 @@ use super::client_trust::{ClientTrust, cluster_cas};
 use super::expiry::{Certificate, Certificates, LastCheck, RenewalMethod};
 use super::renewal_schedule::{RenewalSchedule, validity};
 use super::requirements::Requirements;
-use super::{Authorities, Tls, TlsFiles, pem_bundle};
+use super::{Authorities, Tls, TlsFiles, client_renewals, pem_bundle};
 use crate::clock::NodeClock;
 use crate::config::Config;
 use crate::seal::root_certificates;
@@ -46,7 +46,8 @@ const FIRST_REPORT_POLL: Duration = Duration::from_millis(20);
 const REQUIREMENTS_POLL: Duration = Duration::from_millis(250);
 
 const ROTATE_CA_ADVICE: &str = "rotate it with `conclave cluster authority rotate`";
-const ADD_CLIENT_CA_ADVICE: &str = "add its successor with `conclave cluster client-ca add`";
+const ROTATE_CLIENT_CA_ADVICE: &str =
+    "replace it with `conclave cluster client-ca rotate`, or add your own CA's successor";
 
 /// Reloads, renews and reports a node's certificates.
 pub(crate) struct CertificateRenewer {
@@ -95,6 +96,13 @@ impl CertificateRenewer {
                 let mut renewer = working.lock().await;
                 let now = renewer.time(Clock::now);
                 renewer.check(now).await;
+                let replica = renewer.replica.clone();
+                let certificates = renewer.certificates.clone();
+                // A slow peer must not delay a change of the trusted client CAs, which needs this lock.
+                drop(renewer);
+                if let Some((seen, replica)) = certificates.seen_clients().zip(replica) {
+                    client_renewals::fetch(seen, &replica, now).await;
+                }
             }
         });
         Ok(shared_renewer)
@@ -286,7 +294,7 @@ impl CertificateRenewer {
         let certificate = &self.files.key_pair_in_use(AuthorityRole::Node).pair().certificate;
         let mut authorities = self.files.node_ca().iter().cloned().chain(known);
         let client_authorities = without_cluster_cas(state, self.files.client_ca().clone());
-        let expiring = self.certificates.expiring_clients(now).into_iter();
+        let expiring = self.certificates.expiring_clients(now).into_iter().take(limits::EXPIRING_CLIENT_CERTIFICATES);
         let hosts = match state.level() >= NodeCertificates::HOSTS_SINCE {
             true => pki::hosts(&self.files.key_pair_in_use(AuthorityRole::Server).pair().certificate)?,
             false => Vec::new(),
@@ -299,7 +307,7 @@ impl CertificateRenewer {
             node_authority: authorities.find(|it| pki::is_signed_by(certificate, it)).unwrap_or_default(),
             server,
             client_authorities: client_authorities.into_iter().take(limits::CLIENT_CAS).collect(),
-            clients: expiring.map(|(name, expires)| ExpiringClient { name, ends: timestamp(expires) }).collect(),
+            clients: expiring.map(|it| ExpiringClient { name: it.uri, ends: timestamp(it.expires) }).collect(),
         })
     }
 
@@ -320,16 +328,18 @@ impl CertificateRenewer {
                 "client-ca",
                 self.config.client.client_ca.clone(),
                 &pem_bundle(self.files.trusted_client_cas()),
-                ADD_CLIENT_CA_ADVICE,
+                ROTATE_CLIENT_CA_ADVICE,
             )?,
         ];
         let of_state = |role| state.as_ref().map(|state| trusted_authorities(state, role)).unwrap_or_default();
         let (of_nodes, of_servers) = (of_state(AuthorityRole::Node), of_state(AuthorityRole::Server));
         all.push(if of_nodes.is_empty() {
+            // A rotation does not update the file, but the node has saved the cluster's CAs.
+            let (saved, _) = self.files.tls().dialer.trusted();
             last_to_expire(
                 "node-ca",
                 self.config.peer.node_ca.clone(),
-                &pem_bundle(self.files.node_ca()),
+                &format!("{}{saved}", pem_bundle(self.files.node_ca())),
                 ROTATE_CA_ADVICE,
             )?
         } else {
@@ -337,6 +347,11 @@ impl CertificateRenewer {
         });
         if !of_servers.is_empty() {
             all.push(last_to_expire("server-ca", "server CA".into(), &of_servers, ROTATE_CA_ADVICE)?);
+        }
+        if let Some(console) = &self.files.console {
+            let pair = console.pair();
+            let valid = validity(&pair.certificate)?;
+            all.push(Certificate { name: "console", path: pair.path.clone(), valid, care: RenewalMethod::Replace });
         }
         self.certificates.update(all, reload_failed);
         Ok(())

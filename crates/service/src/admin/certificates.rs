@@ -121,9 +121,10 @@ impl Read for ListCertificates {
         let client =
             |client: &state::ExpiringClient| ExpiringClient { name: client.name.to_string(), ends: client.ends };
         let mut clients: Vec<_> = state.node_certificates().flat_map(|node| node.clients.iter().map(client)).collect();
-        // Several members may have seen the same client, some with an older certificate. Keep the latest expiry.
-        clients.sort_by(|one, next| (&one.name, next.ends).cmp(&(&next.name, one.ends)));
-        clients.dedup_by(|next, one| next.name == one.name);
+        // A member that is down cannot withdraw its report.
+        clients.retain(|client| client.ends > ctx.now);
+        clients.sort_by(|one, next| (one.ends, &one.name).cmp(&(next.ends, &next.name)));
+        clients.dedup_by(|next, one| next.name == one.name && next.ends == one.ends);
         Ok(ListCertificatesOutput {
             certificates: state.node_certificates().flat_map(of_node).collect(),
             authorities: ROLES.into_iter().filter_map(|role| status(ctx, role)).collect(),

@@ -15,6 +15,7 @@ use super::{Monitor, propose};
 use crate::pipeline::Pipeline;
 use crate::pipeline::replicated::Replicated;
 use crate::rotation::rotate_secret::is_overdue;
+use crate::secrets::expiring::is_expiring;
 
 const SAMPLE_INTERVAL: Duration = Duration::from_secs(60);
 /// Interval between estimates of the month's cost, as on AWS. Each estimate scans every secret.
@@ -83,6 +84,14 @@ pub(crate) fn state_gauges(state: &State, now: Timestamp) -> Gauges {
         "RotationOverdue",
         overdue.into_iter().map(|(home, count)| (home.clone(), Gauge::RotationOverdue, count.into())),
     );
+
+    // A region without expiry dates gets no series.
+    let expiring = state.namespaces().filter_map(|(home, index)| {
+        let dated = index.by_creation.iter().filter_map(|uid| is_expiring(state.secret(*uid)?, now));
+        let count = dated.map(u64::from).reduce(u64::saturating_add)?;
+        Some((home.clone(), Gauge::SecretsExpiring, count.into()))
+    });
+    gauges.measure("SecretsExpiring", expiring);
 
     let going = state.keys_due(Timestamp::from_millis(u64::MAX)).filter_map(|id| {
         let key = state.encryption_key(&id)?;

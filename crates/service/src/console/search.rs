@@ -25,6 +25,7 @@ use crate::pipeline::macros::use_case;
 use crate::pipeline::validate::Constraints;
 use crate::pipeline::{Read, RequestContext};
 use crate::rotation::rotate_secret::describe as describe_rotation;
+use crate::secrets::expiring::is_expiring;
 use crate::secrets::usage::{has_dependents, last_read};
 use crate::secrets::{key_of, key_of_current, name_bounds};
 
@@ -34,7 +35,7 @@ const NAMES: usize = 100;
 const FOLDERS: usize = 50;
 /// A listing by name counts the secrets in each folder only up to this total, because counting visits every name.
 const COUNTED_SECRETS: usize = 10_000;
-const STATES: [&str; 5] = ["rotating", "late", "failed", "not-rotating", "deleted"];
+const STATES: [&str; 6] = ["rotating", "late", "failed", "not-rotating", "deleted", "expiring"];
 const ORDERS: [(&str, Order); 4] =
     [("name", Order::Name), ("created", Order::Created), ("changed", Order::Changed), ("read", Order::Read)];
 
@@ -44,6 +45,8 @@ const SCANS: PoolLimits = PoolLimits { capacity: 2, share_percent: 50, waiters: 
 const STEPS_PER_SECRET: u64 = 256;
 /// Cost of comparing one tag with the tag filter.
 const STEPS_PER_TAG: u64 = 16;
+/// Cost of parsing an expiry date.
+const STEPS_PER_DATE: u64 = 512;
 
 /// The slots for scans, shared fairly between accounts.
 pub(crate) struct Searches(pub(crate) FairPool<AccountId>);
@@ -350,6 +353,11 @@ impl Search {
         };
         let is_in = |wanted: &str| match (wanted, rotation_state(secret, state, now)) {
             ("deleted", _) => secret.is_scheduled_for_deletion(),
+            ("expiring", _) => {
+                let verdict = is_expiring(secret, now);
+                steps.take(STEPS_PER_TAG * tags().count() as u64 + verdict.map_or(0, |_| STEPS_PER_DATE));
+                verdict == Some(true)
+            }
             ("rotating", found) => found != "not-rotating",
             (_, found) => found == wanted,
         };

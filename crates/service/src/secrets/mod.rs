@@ -8,6 +8,7 @@ pub(crate) mod default_key;
 mod delete;
 pub(crate) mod describe;
 pub(crate) mod encryption;
+pub(crate) mod expiring;
 mod filter;
 mod get;
 mod list;

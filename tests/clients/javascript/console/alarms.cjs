@@ -105,7 +105,7 @@ async function everyPresetIsAccepted() {
   const page = await signedIn({ javaScriptEnabled: false });
   await page.goto("/new-alarm");
   const titles = await page.getByRole("link", { name: /^Tell me/ }).allTextContents();
-  assert.equal(titles.length, 9);
+  assert.equal(titles.length, 10);
   for (const [index, title] of titles.slice(2).entries()) {
     await startAlarm(page, title);
     await page.textbox("Alarm name").fill(`preset-${index}`);

@@ -1,6 +1,6 @@
 // The secrets list: filters, folders, paging, and bulk actions with their confirmation and undo.
 
-const { PASSWORD, allow, assert, createUsers, open, run, secrets, shots, signIn, signedIn, valueOf: read } = require("./kit.cjs");
+const { PASSWORD, allow, assert, createUsers, open, run, screenshot, secrets, shots, signIn, signedIn, valueOf: read } = require("./kit.cjs");
 
 const LIST = "/us-east-1/secrets";
 
@@ -209,6 +209,33 @@ async function partialFailure() {
   assert.deepEqual(await listed(page), names);
 }
 
+async function expiryDates(page) {
+  const inDays = (days) => new Date(Date.now() + days * 86_400_000).toISOString().slice(0, 10);
+  const markup = '"><img src=x onerror=alert(1)>';
+  const dates = { license: inDays(200), maps: inDays(12), sms: inDays(-3), typo: markup };
+  for (const [name, date] of Object.entries(dates)) await create(`vendor/${name}`, { team: "web", "conclave:expires": date }, "Renewed in the vendor's portal");
+  await page.goto(`${LIST}?prefix=vendor/`);
+  const statuses = (await cells(page)).map((row) => row.at(-1)).join();
+  assert.match(statuses, /^expires \d{4}-\d\d-\d\d,expires in 1[12] days,expired [34] days ago,expiry date unreadable$/);
+  await screenshot(page, "expiry-list");
+  await page.goto(`${LIST}?state=expiring`);
+  assert.deepEqual(await listed(page), ["vendor/maps", "vendor/sms", "vendor/typo"]);
+
+  await page.send("vendor/typo", "link");
+  await page.send("Settings", "link");
+  const field = page.textbox("Expiry date (UTC)");
+  assert.equal(await field.inputValue(), markup);
+  await field.fill("03/04/2027");
+  await page.send("Save expiry date");
+  await page.sees("is ambiguous");
+  await field.fill(dates.maps);
+  await page.send("Save expiry date");
+  await page.sees(`expires ${dates.maps}`);
+  await shots(page, "expiry-detail");
+  await page.send("Remove expiry date");
+  assert.deepEqual(await tagValues("conclave:expires", "vendor/typo"), [undefined]);
+}
+
 run(async () => {
   await fill();
   const page = await signedIn();
@@ -219,4 +246,5 @@ run(async () => {
   await undoLongNames(page);
   await craftedReceipt(page);
   await partialFailure();
+  await expiryDates(page);
 });

@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use state::AuthorityRole;
 use zeroize::Zeroizing;
 
-use super::server_ca;
+use super::{client_ca_rotation, server_ca};
 use crate::commands::connect;
 use crate::commands::operator::Authorities;
 use crate::connection::Connection;
@@ -81,6 +81,17 @@ pub(crate) enum ClientCaCommand {
     ///
     /// Overrides each node's own CA file and closes the affected clients' connections.
     Remove(ClientCaArgs),
+    /// Replace the operator directory's client CA with a new one.
+    ///
+    /// The new CA signs all future client certificates. The previous one stays trusted until you remove it. The server
+    /// CA must have been rotated at least once.
+    Rotate {
+        /// Operator directory [default: the directory containing the CONCLAVE_CA file].
+        #[arg(long, value_name = "DIR")]
+        dir: Option<PathBuf>,
+        #[command(flatten)]
+        connection: Connection,
+    },
 }
 
 #[derive(Debug, Args)]
@@ -198,11 +209,14 @@ fn print_authority(status: &AuthorityStatus, output: Output) -> anyhow::Result<(
     })
 }
 
-/// Adds or removes a trusted client CA.
+/// Adds, removes or replaces a trusted client CA.
 pub(crate) async fn client_ca(command: ClientCaCommand, output: Output) -> anyhow::Result<()> {
     let (ClientCaArgs { certificate, connection }, trusted) = match command {
         ClientCaCommand::Add(args) => (args, true),
         ClientCaCommand::Remove(args) => (args, false),
+        ClientCaCommand::Rotate { dir, connection } => {
+            return client_ca_rotation::rotate(dir, &connection, output).await;
+        }
     };
     let text = read_certificates(&certificate)?;
     // `client-ca.pem` may also contain the server CA, but the cluster accepts only a single CA certificate.

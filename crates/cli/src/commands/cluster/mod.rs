@@ -2,6 +2,7 @@
 
 pub(crate) mod args;
 mod certificates;
+mod client_ca_rotation;
 mod config;
 mod health;
 mod join_tokens;

@@ -1,4 +1,4 @@
-//! Manages the node CA and server CA in the operator directory, which issue certificates for new nodes.
+//! Manages the CAs in the operator directory, which issue certificates for new nodes and clients.
 //!
 //! A pending CA is stored next to the current one until the cluster has accepted it, so an interrupted rotation resumes
 //! with the same CA.
@@ -8,14 +8,15 @@
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
+use anyhow::Context;
 use files::validity::date;
 use files::{Access, read_text};
 use net::pki::{self, CertificateAuthority, PkiError, SERVER_CA_NAME};
 use state::AuthorityRole;
 use types::report::Usage;
 
-use super::OperatorDir;
 use super::issue_node::authority;
+use super::{OperatorDir, RebuiltFiles};
 use crate::input;
 
 /// Name of the CA that signs node certificates.
@@ -195,6 +196,37 @@ impl Authorities {
         Ok(path)
     }
 
+    /// Returns the pending client CA, creating it if necessary. It cannot vouch for servers.
+    pub(crate) fn next_client_ca(&self) -> anyhow::Result<CertificateAuthority> {
+        let certificate = pending_path(&self.0.client_ca());
+        let key = pending_path(&self.0.client_ca_key());
+        if !certificate.try_exists()? {
+            let created = RebuiltFiles::generate_client_ca()?;
+            files::replace(&key, Access::Private, created.to_pem().1.expose_secret().as_bytes())?;
+            files::replace(&certificate, Access::Public, created.restricted_to_clients()?.as_bytes())?;
+        }
+        authority(&certificate, &key)
+    }
+
+    /// Makes the pending client CA the current one, and returns the path of a copy of its predecessor's certificate.
+    ///
+    /// The predecessor also stays in `client-ca.pem`, so that a node issued from this directory accepts existing clients.
+    pub(crate) fn install_client_ca(&self, next: &CertificateAuthority) -> anyhow::Result<PathBuf> {
+        let (certificate, key) = next.to_pem();
+        let mut others = read_bundle(&self.0.client_ca())?;
+        others.retain(|known| !pki::have_same_key(known, certificate));
+        let former = others.first().context("client-ca.pem does not contain the previous client CA")?;
+        let digest = hex::encode(pki::key_digest(former).context("the previous client CA is unreadable")?);
+        let copy = self.0.former_client_cas().join(format!("{digest:.16}.pem"));
+        files::private_dir(&self.0.former_client_cas())?;
+        files::replace(&copy, Access::Public, former.as_bytes())?;
+        files::replace(&self.0.client_ca_key(), Access::Private, key.expose_secret().as_bytes())?;
+        files::replace(&self.0.client_ca(), Access::Public, format!("{certificate}{}", others.concat()).as_bytes())?;
+        files::remove(&pending_path(&self.0.client_ca()))?;
+        files::remove(&pending_path(&self.0.client_ca_key()))?;
+        Ok(copy)
+    }
+
     /// Returns the certificate path and the key path.
     fn files(&self, role: AuthorityRole) -> [PathBuf; 2] {
         match role {
@@ -306,6 +338,22 @@ mod tests {
             authorities.trust_only(&new).unwrap();
             assert_eq!([trusted(&pki::certificates(&old).unwrap()[0]), trusted(&new)], [[false; 2], [true; 2]]);
         }
+    }
+
+    #[test]
+    fn interrupted_client_ca_rotation_resumes() {
+        let temp = tempfile::tempdir().unwrap();
+        let operator = operator(temp.path());
+        let authorities = Authorities::find(Some(operator.0.clone()), None).unwrap();
+        let old = read_text(&operator.client_ca()).unwrap();
+        let new = text(&authorities.next_client_ca().unwrap());
+        std::fs::write(operator.client_ca(), format!("{new}{old}")).unwrap();
+
+        let former = authorities.install_client_ca(&authorities.next_client_ca().unwrap()).unwrap();
+        assert_eq!(read_text(&former).unwrap(), old);
+        assert_eq!(read_text(&operator.client_ca()).unwrap(), format!("{new}{old}"));
+        assert_eq!(text(&authority(&operator.client_ca(), &operator.client_ca_key()).unwrap()), new);
+        assert!(!pki::may_sign_authorities(&new).unwrap());
     }
 
     #[test]

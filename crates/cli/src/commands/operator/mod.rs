@@ -88,7 +88,7 @@ paths! {
     issued = "issued";
     /// Shell variables that point commands at the cluster.
     env = "env";
-    /// Contains the client CAs that were trusted when the directory was rebuilt.
+    /// Contains the client CAs that were trusted when the directory was rebuilt, or that a rotation has replaced.
     former_client_cas = "former-client-cas";
 }
 

@@ -11,6 +11,7 @@ use types::report::Usage;
 
 use super::copy::CopyArgs;
 use super::edit::EditArgs;
+use super::expires::ExpiresArgs;
 use super::policy::PolicyCommand;
 use super::rotation::{ProgressArgs, RotationArgs};
 use super::set::SetArgs;
@@ -41,6 +42,8 @@ pub(crate) enum SecretCommand {
         /// Idempotency token that makes retries safe, 32 to 64 characters [default: random].
         #[arg(long, value_name = "TOKEN")]
         client_request_token: Option<String>,
+        #[command(flatten)]
+        expires: ExpiresArgs,
         #[command(flatten)]
         value: ValueArgs,
         #[command(flatten)]
@@ -78,6 +81,8 @@ pub(crate) enum SecretCommand {
         #[arg(long, value_name = "TOKEN")]
         client_request_token: Option<String>,
         #[command(flatten)]
+        expires: ExpiresArgs,
+        #[command(flatten)]
         value: ValueArgs,
         #[command(flatten)]
         connection: Connection,
@@ -112,6 +117,9 @@ pub(crate) enum SecretCommand {
         /// Search names, descriptions and tags for words that start with the given words.
         #[arg(long, value_name = "WORDS")]
         search: Option<String>,
+        /// List only secrets that expire within this time, such as 30d, have expired or have an unreadable expiry date.
+        #[arg(long, value_name = "AGE", value_parser = values::parse_duration)]
+        expiring: Option<Duration>,
         /// Also show each secret's modification time and description.
         #[arg(long, short)]
         long: bool,
@@ -144,7 +152,7 @@ pub(crate) enum SecretCommand {
         #[command(flatten)]
         connection: Connection,
     },
-    /// Change a secret's description, KMS key or value.
+    /// Change a secret's description, KMS key, expiry date or value.
     Update {
         /// Secret name or ARN.
         secret_id: String,
@@ -166,6 +174,8 @@ pub(crate) enum SecretCommand {
         /// Idempotency token that makes retries safe, 32 to 64 characters [default: random].
         #[arg(long, value_name = "TOKEN")]
         client_request_token: Option<String>,
+        #[command(flatten)]
+        expires: ExpiresArgs,
         #[command(flatten)]
         refused: InlineValueArgs,
         #[command(flatten)]

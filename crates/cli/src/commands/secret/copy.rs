@@ -6,6 +6,7 @@ use client::{Client, CreateSecret, ErrorCode, PutSecretValue, Secret, SecretDesc
 use inject::{Source, Version, fetch};
 use types::report::Usage;
 
+use super::expires::Change;
 use super::set::ensure_not_rotated;
 use super::{create, put};
 use crate::commands::connect;
@@ -124,5 +125,5 @@ async fn overwrite(
     if let Some((current, _)) = versions.find(|(_, labels)| labels.iter().any(|label| label == "AWSCURRENT")) {
         request = request.expected_current_version_id(current);
     }
-    put(client, request, output).await
+    put(client, request, Change::Keep, output).await
 }

@@ -13,8 +13,8 @@ use types::shell::{path_text, quoted};
 use zeroize::Zeroizing;
 
 use super::editor::Draft;
-use super::print_version;
 use super::set::{Base, check_rotation};
+use super::{expires, finish_put};
 use crate::commands::connect;
 use crate::connection::Connection;
 use crate::output::{Output, note, stdio, warn};
@@ -55,7 +55,7 @@ pub(super) async fn edit(args: EditArgs, output: Output) -> anyhow::Result<()> {
         _ = hangup.recv() => bail!("interrupted"),
     };
     match saved {
-        Some(version) => print_version(&session.client, &version, output).await,
+        Some(version) => finish_put(&session.client, &version, expires::Change::Keep, output).await,
         None => {
             note("No changes. If the editor returned immediately, make it wait, as in VISUAL='code --wait'.");
             session.base.print_unchanged(output)

@@ -154,5 +154,7 @@ pub(crate) async fn roll_back(
     }
     let changed = client.update_secret_version_stage(request).await?;
     let json = json!({ "ARN": changed.arn, "Name": changed.name, "Number": to, "VersionId": wanted.version_id });
-    output.print_done(&json, &format!("version {to} of {} is now current", changed.name), &wanted.version_id)
+    output.print_done(&json, &format!("version {to} of {} is now current", changed.name), &wanted.version_id)?;
+    Box::pin(super::expires::remind(client, &changed.arn, output)).await;
+    Ok(())
 }

@@ -3,9 +3,10 @@
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use client::{Secret, SecretDescription, VersionDescription};
+use expiry::Expiry;
 use serde_json::{Map, Value, json};
 
-use super::{replication, rotation};
+use super::{expires, replication, rotation};
 use crate::output::format::date;
 
 /// Formats a secret and its value as a GetSecretValue response.
@@ -41,6 +42,11 @@ pub(super) fn description_json(secret: &SecretDescription) -> Value {
         .as_ref()
         .map(|tags| tags.iter().map(|(key, value)| json!({ "Key": key, "Value": value })).collect::<Value>());
     member("Tags", tags);
+    match expires::of_secret(secret) {
+        Some(Expiry::On(date)) => member("ExpiryDate", Some(json!(date.to_rfc3339()))),
+        Some(Expiry::Unreadable) => member("ExpiryUnreadable", Some(json!(true))),
+        None => {}
+    }
     member("CreatedDate", Some(json!(date(secret.created_date))));
     member("LastChangedDate", Some(json!(date(secret.last_changed_date))));
     member("Dependents", secret.dependents.first().map(|_| json!(secret.dependents)));

@@ -1,12 +1,15 @@
 //! `conclave secret list`.
 
 use std::io::Write;
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
 use client::console::{FoundSecret, SearchSecretsRequest};
 use client::{Client, ErrorCode, ListSecrets, SecretDescription};
+use expiry::Expiry;
 use serde_json::{Value, json};
+use types::Timestamp;
 
+use super::expires;
 use super::json::description_json;
 use crate::error::with_hint;
 use crate::output::format::{day, format_seconds};
@@ -23,13 +26,18 @@ pub(super) struct Filters {
     pub(super) name: Option<String>,
     pub(super) tags: Vec<String>,
     pub(super) search: Option<String>,
+    pub(super) expiring: Option<Duration>,
     pub(super) include_planned_deletion: bool,
     /// Whether to list only the secrets that the caller may describe.
     pub(super) accessible: bool,
 }
 
-pub(super) async fn list(client: &Client, filters: Filters, long: bool, output: Output) -> anyhow::Result<()> {
-    let mut listing = Listing::new(long, output);
+pub(super) async fn list(client: &Client, mut filters: Filters, long: bool, output: Output) -> anyhow::Result<()> {
+    let deadline = filters.expiring.map(|period| expires::now().plus(period));
+    if deadline.is_some() {
+        filters.tags.push(expiry::TAG.to_owned());
+    }
+    let mut listing = Listing::new(long, deadline, output);
     if filters.accessible {
         list_accessible(client, filters, &mut listing).await?;
     } else {
@@ -59,6 +67,8 @@ async fn list_all(client: &Client, filters: Filters, listing: &mut Listing) -> a
     loop {
         let page = client.list_secrets(request.clone()).await.map_err(suggest_accessible)?;
         let secrets = page.secrets.iter().filter(|secret| tags.iter().all(|tag| has_tag(secret, *tag)));
+        let deadline = listing.deadline;
+        let secrets = secrets.filter(|secret| is_due(expires::of_secret(secret), deadline));
         match listing.output {
             Output::Json => listing.json.extend(secrets.map(description_json)),
             Output::Text | Output::Table | Output::Csv => listing.print(secrets.map(Entry::described))?,
@@ -78,6 +88,15 @@ fn has_tag(secret: &SecretDescription, (key, value): (&str, Option<&str>)) -> bo
     tags.any(|(its_key, its_value)| its_key == key && value.is_none_or(|value| its_value == value))
 }
 
+/// Returns whether a secret passes the `--expiring` filter, if there is one.
+fn is_due(expiry: Option<Expiry>, deadline: Option<Timestamp>) -> bool {
+    deadline.is_none_or(|deadline| expiry.is_some_and(|expiry| expiry.is_due_by(deadline)))
+}
+
+fn expiry_of(secret: &FoundSecret) -> Option<Expiry> {
+    Expiry::from_tags(secret.tags.iter().map(|tag| (tag.key.as_str(), tag.value.as_str())))
+}
+
 async fn list_accessible(client: &Client, filters: Filters, listing: &mut Listing) -> anyhow::Result<()> {
     let mut request = SearchSecretsRequest {
         name_prefix: filters.name,
@@ -93,6 +112,8 @@ async fn list_accessible(client: &Client, filters: Filters, listing: &mut Listin
         let is_listed = |secret: &FoundSecret| filters.include_planned_deletion || secret.deletion_date.is_none();
         is_empty &= !page.secrets.iter().any(is_listed);
         let secrets = page.secrets.into_iter().filter(is_listed);
+        let deadline = listing.deadline;
+        let secrets = secrets.filter(|secret| is_due(expiry_of(secret), deadline));
         match listing.output {
             // A search result lacks most of the fields in the JSON output.
             Output::Json => {
@@ -115,6 +136,7 @@ async fn list_accessible(client: &Client, filters: Filters, listing: &mut Listin
 
 /// A secret in text output.
 struct Entry {
+    expiry: Option<Expiry>,
     name: String,
     changed: String,
     description: String,
@@ -125,6 +147,7 @@ struct Entry {
 impl Entry {
     fn described(secret: &SecretDescription) -> Self {
         Self {
+            expiry: expires::of_secret(secret),
             name: secret.name.clone(),
             changed: format_seconds(secret.last_changed_date),
             description: secret.description.clone().unwrap_or_default(),
@@ -135,11 +158,18 @@ impl Entry {
     fn found(secret: FoundSecret) -> Self {
         let changed = secret.last_changed_date.and_then(|at| SystemTime::try_from(at).ok());
         Self {
+            expiry: expiry_of(&secret),
             name: secret.name,
             changed: changed.map(format_seconds).unwrap_or_default(),
             description: secret.description.unwrap_or_default(),
             deletion: secret.deletion_date.map(|_| "scheduled for deletion".to_owned()),
         }
+    }
+
+    fn into_expiry_row(self) -> [String; 4] {
+        let [date, status] = self.expiry.map(expires::columns).unwrap_or_default();
+        let [name, _, description] = self.into_row();
+        [name, date, status, description]
     }
 
     fn into_row(self) -> [String; 3] {
@@ -156,15 +186,22 @@ struct Listing {
     table: Table,
     has_headings: bool,
     json: Vec<Value>,
+    /// Set by `--expiring`, whose matches are collected in `expiring` and sorted by date.
+    deadline: Option<Timestamp>,
+    expiring: Vec<Entry>,
 }
 
 impl Listing {
-    fn new(long: bool, output: Output) -> Self {
+    fn new(long: bool, deadline: Option<Timestamp>, output: Output) -> Self {
         let table = Table::new(["NAME", "CHANGED", "DESCRIPTION"]);
-        Self { output, long, table, has_headings: false, json: Vec::new() }
+        Self { output, long, table, has_headings: false, json: Vec::new(), deadline, expiring: Vec::new() }
     }
 
     fn print(&mut self, entries: impl Iterator<Item = Entry>) -> anyhow::Result<()> {
+        if self.deadline.is_some() {
+            self.expiring.extend(entries);
+            return Ok(());
+        }
         let mut out = stdio::stdout();
         if self.output.is_human_readable() {
             self.table.clear();
@@ -186,9 +223,22 @@ impl Listing {
         Ok(out.flush()?)
     }
 
+    fn print_expiring(mut self) -> anyhow::Result<()> {
+        self.expiring.sort_by_key(|entry| entry.expiry);
+        let mut rows = self.expiring.into_iter().map(Entry::into_expiry_row);
+        let mut out = stdio::stdout();
+        if self.output.is_human_readable() {
+            Table::new(["NAME", "EXPIRES", "STATUS", "DESCRIPTION"]).with(rows).write(&mut out)?;
+        } else {
+            rows.try_for_each(|row| stdio::write_fields(&mut out, &row))?;
+        }
+        Ok(out.flush()?)
+    }
+
     fn end(self) -> anyhow::Result<()> {
         match self.output {
             Output::Json => self.output.print(&json!({ "SecretList": self.json }), |_| Ok(())),
+            _ if self.deadline.is_some() => self.print_expiring(),
             Output::Text | Output::Table | Output::Csv => Ok(()),
         }
     }

@@ -6,6 +6,7 @@ mod copy;
 mod delete;
 mod edit;
 mod editor;
+mod expires;
 mod hints;
 mod history;
 mod json;
@@ -33,6 +34,7 @@ use types::report::Usage;
 use types::{Plaintext, Timestamp};
 
 use self::args::{PasswordArgs, SecretCommand, ValueArgs};
+use self::expires::Change;
 use self::json::{description_json, secret_json, version_json};
 use super::cluster::resume;
 use super::{block_on, connect, connect_for};
@@ -44,7 +46,9 @@ use crate::output::{Output, Table, stdio};
 use crate::parser::values::parse_key_value;
 use crate::prompt;
 
-const NOTHING_TO_CHANGE: &str = "nothing to update: specify --description, --kms-key-id or --from-file";
+const NOTHING_TO_CHANGE: &str = "nothing to update: specify --description, --kms-key-id, --expires or --from-file";
+const EXPIRY_OF_OTHER_VERSION: &str = "--expires describes the current value, but this version will not be AWSCURRENT. \
+                                       Set the date with `conclave secret update` once it is";
 
 /// Runs a secret command. JSON output uses the field names of the AWS API, with RFC 3339 dates.
 pub(crate) fn run(command: SecretCommand, output: Output) -> anyhow::Result<()> {
@@ -68,6 +72,7 @@ fn execute(command: SecretCommand, output: Output) -> Pin<Box<dyn Future<Output 
                 tags,
                 replica_regions,
                 no_value,
+                expires,
                 client_request_token,
                 value,
                 connection,
@@ -81,6 +86,9 @@ fn execute(command: SecretCommand, output: Output) -> Pin<Box<dyn Future<Output 
                 }
                 for tag in &tags {
                     let (key, value) = parse_key_value(tag)?;
+                    if key == expiry::TAG && expires.is_given() {
+                        return Err(Usage(format!("specify either --expires or --tag {key}, not both")).into());
+                    }
                     request = request.tag(key, value);
                 }
                 for region in replica_regions {
@@ -89,14 +97,18 @@ fn execute(command: SecretCommand, output: Output) -> Pin<Box<dyn Future<Output 
                 if let Some(token) = client_request_token {
                     request = request.client_request_token(token);
                 }
-                request = match no_value {
-                    true => {
-                        value::refuse_on_command_line(&value.refused)?;
-                        request
-                    }
-                    false => request.value(read_value(&value)?),
-                };
-                create(&connect(&connection)?, request, output).await
+                value::refuse_on_command_line(&value.refused)?;
+                let value = if no_value { None } else { Some(read_value(&value)?) };
+                let change = expires.resolve(value.as_ref())?;
+                if let Change::Set(date) = change {
+                    request = request.tag(expiry::TAG, date.to_string());
+                }
+                if let Some(value) = value {
+                    request = request.value(value);
+                }
+                create(&connect(&connection)?, request, output).await?;
+                change.report(output);
+                Ok(())
             }
             SecretCommand::Get { secret_id, version: version @ Some(_), field, freshness, connection, .. } => {
                 let secret = fetch::read(&connect_for(&connection, freshness)?, &Source { secret_id, version }).await?;
@@ -121,15 +133,21 @@ fn execute(command: SecretCommand, output: Output) -> Pin<Box<dyn Future<Output 
                 let secret = connect_for(&connection, freshness)?.get_secret_value(request).await?;
                 print_secret(&secret, field.as_deref(), output)
             }
-            SecretCommand::Put { secret_id, version_stages, client_request_token, value, connection } => {
-                let mut request = PutSecretValue::new(secret_id, read_value(&value)?);
+            SecretCommand::Put { secret_id, version_stages, client_request_token, expires, value, connection } => {
+                let is_current = version_stages.is_empty() || version_stages.iter().any(|label| label == "AWSCURRENT");
+                if expires.is_given() && !is_current {
+                    return Err(Usage(EXPIRY_OF_OTHER_VERSION.to_owned()).into());
+                }
+                let value = read_value(&value)?;
+                let change = expires.resolve(Some(&value))?;
+                let mut request = PutSecretValue::new(secret_id, value);
                 for label in version_stages {
                     request = request.version_stage(label);
                 }
                 if let Some(token) = client_request_token {
                     request = request.client_request_token(token);
                 }
-                put(&connect(&connection)?, request, output).await
+                put(&connect(&connection)?, request, change, output).await
             }
             SecretCommand::Set(args) => Box::pin(set::set(args, output)).await,
             SecretCommand::Edit(args) => Box::pin(edit::edit(args, output)).await,
@@ -142,13 +160,14 @@ fn execute(command: SecretCommand, output: Output) -> Pin<Box<dyn Future<Output 
                 name,
                 tags,
                 search,
+                expiring,
                 long,
                 include_planned_deletion,
                 accessible,
                 freshness,
                 connection,
             } => {
-                let filters = list::Filters { name, tags, search, include_planned_deletion, accessible };
+                let filters = list::Filters { name, tags, search, expiring, include_planned_deletion, accessible };
                 list::list(&connect_for(&connection, freshness)?, filters, long, output).await
             }
             SecretCommand::Access { secret_id, since, connection } => {
@@ -192,11 +211,25 @@ fn execute(command: SecretCommand, output: Output) -> Pin<Box<dyn Future<Output 
                 trim,
                 client_request_token,
                 refused,
+                expires,
                 connection,
             } => {
                 value::refuse_on_command_line(&refused)?;
-                if description.is_none() && kms_key_id.is_none() && from_file.is_none() {
+                let needs_update = description.is_some() || kms_key_id.is_some() || from_file.is_some();
+                if !needs_update && !expires.is_given() {
                     return Err(Usage(NOTHING_TO_CHANGE.to_owned()).into());
+                }
+                let source = ValueArgs { from_file, binary, trim, refused };
+                let value = source.from_file.is_some().then(|| read_value(&source)).transpose()?;
+                let client = connect(&connection)?;
+                let change = if value.is_none() && expires.needs_value() {
+                    let current = client.get_secret_value(GetSecretValue::new(&secret_id)).await?;
+                    expires.resolve(Some(&current.value))?
+                } else {
+                    expires.resolve(value.as_ref())?
+                };
+                if !needs_update {
+                    return update_expiry(&client, &secret_id, change, output).await;
                 }
                 let mut request = UpdateSecret::new(secret_id);
                 if let Some(description) = description {
@@ -205,13 +238,13 @@ fn execute(command: SecretCommand, output: Output) -> Pin<Box<dyn Future<Output 
                 if let Some(kms_key_id) = kms_key_id {
                     request = request.kms_key_id(kms_key_id);
                 }
-                if from_file.is_some() {
-                    request = request.value(read_value(&ValueArgs { from_file, binary, trim, refused })?);
+                if let Some(value) = value {
+                    request = request.value(value);
                 }
                 if let Some(token) = client_request_token {
                     request = request.client_request_token(token);
                 }
-                update(&connect(&connection)?, request, output).await
+                update(&client, request, change, output).await
             }
             SecretCommand::Versions { secret_id, include_deprecated, freshness, connection } => {
                 versions(&connect_for(&connection, freshness)?, &secret_id, include_deprecated, output).await
@@ -335,8 +368,19 @@ fn print_secret_json(secret: &Secret) -> anyhow::Result<()> {
     Output::Json.print(&secret_json(secret), |_| Ok(()))
 }
 
-async fn put(client: &Client, request: PutSecretValue, output: Output) -> anyhow::Result<()> {
-    print_version(client, &client.put_secret_value(request).await?, output).await
+async fn put(client: &Client, request: PutSecretValue, change: Change, output: Output) -> anyhow::Result<()> {
+    finish_put(client, &client.put_secret_value(request).await?, change, output).await
+}
+
+/// Prints a new version, and then changes or mentions the expiry date.
+async fn finish_put(client: &Client, version: &SecretVersion, change: Change, output: Output) -> anyhow::Result<()> {
+    // A closed stdout must not prevent the change.
+    let printed = print_version(client, version, output).await;
+    change.apply_after_write(client, &version.arn, output).await?;
+    if change == Change::Keep {
+        Box::pin(expires::remind(client, &version.arn, output)).await;
+    }
+    printed
 }
 
 async fn print_version(client: &Client, version: &SecretVersion, output: Output) -> anyhow::Result<()> {
@@ -380,7 +424,7 @@ async fn recover(
     output.print_done(&json, &sentence, version)
 }
 
-async fn update(client: &Client, request: UpdateSecret, output: Output) -> anyhow::Result<()> {
+async fn update(client: &Client, request: UpdateSecret, change: Change, output: Output) -> anyhow::Result<()> {
     let updated = client.update_secret(request).await?;
     let mut json = json!({ "ARN": updated.arn, "Name": updated.name });
     if let Some(version) = &updated.version_id {
@@ -390,7 +434,21 @@ async fn update(client: &Client, request: UpdateSecret, output: Output) -> anyho
         Some(version) => format!("{}: saved as version {version}", updated.name),
         None => format!("{}: updated", updated.name),
     };
-    output.print_done(&json, &sentence, updated.version_id.as_ref().unwrap_or(&updated.arn))
+    // A closed stdout must not prevent the change.
+    let printed = output.print_done(&json, &sentence, updated.version_id.as_ref().unwrap_or(&updated.arn));
+    change.apply_after_write(client, &updated.arn, output).await?;
+    if change == Change::Keep && updated.version_id.is_some() {
+        Box::pin(expires::remind(client, &updated.arn, output)).await;
+    }
+    printed
+}
+
+/// Changes only the tag, which needs no permission to update the secret.
+async fn update_expiry(client: &Client, secret_id: &str, change: Change, output: Output) -> anyhow::Result<()> {
+    change.apply(client, secret_id).await?;
+    output.print_done(&json!({}), &format!("{secret_id}: updated"), "")?;
+    change.report(output);
+    Ok(())
 }
 
 fn print_changed(changed: &ChangedSecret, how: &str, output: Output) -> anyhow::Result<()> {
@@ -479,6 +537,9 @@ fn describe(out: &mut dyn Write, secret: &SecretDescription) -> io::Result<()> {
     writeln!(out, "key          {}", secret.kms_key_id.as_deref().unwrap_or("alias/aws/secretsmanager"))?;
     for (key, value) in secret.tags.iter().flatten() {
         writeln!(out, "tag          {key}={value}")?;
+    }
+    if let Some(expiry) = expires::of_secret(secret) {
+        writeln!(out, "expires      {}", expires::summary(expiry))?;
     }
     writeln!(out, "created      {}", format_seconds(secret.created_date))?;
     writeln!(out, "changed      {}", format_seconds(secret.last_changed_date))?;

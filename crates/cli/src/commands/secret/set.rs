@@ -11,7 +11,7 @@ use types::shell::quoted;
 
 use super::args::ValueArgs;
 use super::keys::{self, Change, Changed};
-use super::{print_version, read_value};
+use super::{expires, finish_put, read_value};
 use crate::commands::connect;
 use crate::connection::Connection;
 use crate::output::{Output, warn};
@@ -73,7 +73,7 @@ pub(super) async fn set(args: SetArgs, output: Output) -> anyhow::Result<()> {
             if let Some(old) = lost_type {
                 warn(&format!("{:?} was {old}, and is now a string", args.field));
             }
-            return print_version(&client, &version, output).await;
+            return finish_put(&client, &version, expires::Change::Keep, output).await;
         }
     }
     bail!(

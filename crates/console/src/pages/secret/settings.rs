@@ -1,4 +1,4 @@
-//! The Settings tab: description, encryption key, tags, replicas and deletion.
+//! The Settings tab: description, expiry date, encryption key, tags, replicas and deletion.
 
 use std::ops::RangeInclusive;
 
@@ -8,6 +8,7 @@ use api::secrets::{
 };
 use askama::Template;
 use axum::response::Response;
+use expiry::ExpiryDate;
 use service::Action;
 use types::ApiError;
 
@@ -32,6 +33,11 @@ impl Page<'_> {
     /// Returns what the user typed if the form for `action` was rejected, or else `stored`.
     fn typed<'v>(&'v self, action: &str, field: &str, stored: &'v str) -> &'v str {
         if self.visit.action() == action { self.visit.form.get(field) } else { stored }
+    }
+
+    fn expiry_tag(&self) -> Option<&str> {
+        let tag = self.head.secret["Tags"].list().iter().find(|tag| tag["Key"].text() == expiry::TAG)?;
+        Some(tag["Value"].text())
     }
 
     fn current_key(&self) -> &str {
@@ -82,6 +88,13 @@ pub(super) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
             call!(visit, TagResourceInput { secret_id: name, tags: vec![tag] })
         }
         "untag" => call!(visit, UntagResourceInput { secret_id: name, tag_keys: vec![form.get("key").to_owned()] }),
+        "set-expiry" => {
+            let date = form.get("expires").parse::<ExpiryDate>();
+            let date = date.map_err(|error| form_error(format!("The expiry date was not saved: {error}.")))?;
+            let tag = input!(TagInput { key: expiry::TAG, value: date.to_string() });
+            call!(visit, TagResourceInput { secret_id: name, tags: vec![tag] })
+        }
+        "remove-expiry" => call!(visit, UntagResourceInput { secret_id: name, tag_keys: vec![expiry::TAG.to_owned()] }),
         "replicate" => {
             let region = input!(ReplicaRegionInput { region: form.get("to") });
             call!(visit, ReplicateSecretToRegionsInput { secret_id: name, add_replica_regions: vec![region] })

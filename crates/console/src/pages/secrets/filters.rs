@@ -17,11 +17,12 @@ const FILTERS: [(&str, &str); 6] = [
     ("unread", "Not read for"),
 ];
 /// The values of the `state` filter, with their labels.
-pub(super) const STATES: [(&str, &str); 5] = [
+pub(super) const STATES: [(&str, &str); 6] = [
     ("rotating", "Rotation enabled"),
     ("late", "Rotation overdue"),
     ("failed", "Rotation failed"),
     ("not-rotating", "Rotation disabled"),
+    ("expiring", "Expiring or expired"),
     ("deleted", "Pending deletion"),
 ];
 /// The limits of `SearchSecrets`, checked here for a clearer message.
@@ -145,6 +146,7 @@ impl Filters {
             ("prefix", prefix) => Some(format!(" --name {}", quoted(prefix))),
             ("q", words) => Some(format!(" --search {}", quoted(words))),
             ("tag", tag) => Some(format!(" --tag {}", quoted(tag))),
+            ("state", "expiring") => Some(" --expiring 30d".to_owned()),
             ("state", "deleted") => Some(" --include-planned-deletion".to_owned()),
             _ => None,
         };

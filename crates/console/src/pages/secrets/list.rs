@@ -69,6 +69,11 @@ pub(super) fn count_secrets(count: u64) -> String {
     counted(grouped(count), "secret")
 }
 
+/// Returns a secret's tags without its expiry date, which has a badge.
+fn chip_tags(secret: &Doc) -> impl Iterator<Item = &Doc> {
+    secret["Tags"].list().iter().filter(|tag| tag["Key"].text() != expiry::TAG)
+}
+
 impl Page<'_> {
     fn secrets(&self) -> &[Doc] {
         self.found["Secrets"].list()
@@ -109,17 +114,16 @@ impl Page<'_> {
 
     /// Returns links that add a secret's first tags to the filters. Tags that would narrow the list come first.
     fn tag_links(&self, secret: &Doc) -> Vec<Link> {
-        let mut tags: Vec<_> =
-            secret["Tags"].list().iter().map(|tag| format!("{}={}", tag["Key"], tag["Value"])).collect();
+        let mut tags: Vec<_> = chip_tags(secret).map(|tag| format!("{}={}", tag["Key"], tag["Value"])).collect();
         tags.sort_by_key(|tag| self.view.tags().any(|active| active == tag));
         tags.into_iter().take(TAGS_PER_ROW).map(|label| Link { url: self.view.with("tag", &label), label }).collect()
     }
 
     fn hidden_tags(&self, secret: &Doc) -> usize {
-        secret["Tags"].list().len().saturating_sub(TAGS_PER_ROW)
+        chip_tags(secret).count().saturating_sub(TAGS_PER_ROW)
     }
 
-    fn states(&self) -> [(&'static str, &'static str); 5] {
+    fn states(&self) -> [(&'static str, &'static str); 6] {
         STATES
     }
 

@@ -8,10 +8,12 @@ use std::time::{Duration, Instant};
 
 use anyhow::Context;
 use audit::NodeTrail;
+use files::validity::seconds;
 use parking_lot::Mutex;
 
 use super::cursor::CursorFile;
 use super::event::Event;
+use crate::config::Material;
 
 /// Maximum number of records in a batch.
 const BATCH_RECORDS: usize = 500;
@@ -31,6 +33,7 @@ pub(crate) struct Progress {
     shortened: AtomicU64,
     /// The last delivery error, until the receiver confirms another record.
     failure: Mutex<Option<String>>,
+    certificate: Mutex<Option<Material>>,
 }
 
 impl Progress {
@@ -41,6 +44,20 @@ impl Progress {
 
     pub(crate) fn failure(&self) -> Option<String> {
         self.failure.lock().clone()
+    }
+
+    /// Reads the sink's client certificate, which blocks. An unreadable one is reported as a delivery failure instead.
+    pub(crate) fn certificate(&self) -> Option<::health::Certificate> {
+        let material = self.certificate.lock().clone()?;
+        let chain = net::pki::validities(&material.read_text().ok()?).ok()?;
+        let valid = chain.first()?;
+        Some(::health::Certificate {
+            kind: ::health::CertificateKind::AuditSink,
+            path: format!("audit.{}.certificate", self.sink),
+            starts_ms: seconds(*valid.start()).saturating_mul(1_000),
+            expires_ms: seconds(*valid.end()).saturating_mul(1_000),
+            is_automatic: false,
+        })
     }
 
     fn set_failure(&self, failure: Option<String>) {
@@ -95,6 +112,10 @@ impl Feed {
             checked: cursor,
             last_shortened: 0,
         }
+    }
+
+    pub(super) fn monitor_certificate(&self, certificate: Option<Material>) {
+        *self.progress.certificate.lock() = certificate;
     }
 
     /// Resets the cursor if it is ahead of the trail. Such a cursor would hide all new records while reporting no lag.

@@ -177,6 +177,9 @@ impl Sink {
         stop: &CancellationToken,
         interrupt: &CancellationToken,
     ) {
+        if let Self::Syslog(sink) = &self {
+            feed.monitor_certificate(sink.config.certificate.clone());
+        }
         let (sink, mut backoff, mut last_error) = (self.name(), BACKOFF.initial, None);
         loop {
             if interrupt.is_cancelled() && !stop.is_cancelled() {

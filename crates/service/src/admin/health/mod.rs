@@ -1,6 +1,7 @@
 //! Collects the facts for the health checks, which the `health` crate evaluates.
 
 mod alarms;
+mod expiring;
 mod rotations;
 
 use ::health::{
@@ -113,6 +114,8 @@ impl Service {
             }),
             alarms,
             rotations,
+            expiring_secrets: expiring::secrets(&published.state),
+            review_credentials: expiring::review_credentials(&published.state, self.pipeline.barrier()),
             settings,
             log_time: published.state.time(),
             storage: Some(storage_facts(replica)),

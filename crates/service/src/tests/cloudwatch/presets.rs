@@ -24,11 +24,12 @@ use crate::pipeline::replicated::Replicated;
 use crate::pipeline::{Read, Write};
 use crate::secrets::messages::{
     BatchGetSecretValueInput, DescribeSecretInput, GetSecretValueInput, PutResourcePolicyInput,
-    RemoveRegionsFromReplicationInput, UpdateSecretInput,
+    RemoveRegionsFromReplicationInput, TagInput, TagResourceInput, UpdateSecretInput,
 };
 use crate::secrets::usage::{Consumer, read_for};
 use crate::secrets::{
-    BatchGetSecretValue, DescribeSecret, GetSecretValue, PutResourcePolicy, RemoveRegionsFromReplication, UpdateSecret,
+    BatchGetSecretValue, DescribeSecret, GetSecretValue, PutResourcePolicy, RemoveRegionsFromReplication, TagResource,
+    UpdateSecret,
 };
 use crate::tests::console::sign_in::{TIMES, password};
 use crate::tests::secrets::usage::replicate;
@@ -62,6 +63,7 @@ enum Step {
     Encrypt,
     FailRotation,
     MissRotation,
+    Expires(&'static str),
     WrongPassword,
     WrongSignature(&'static str),
     RootRequest(&'static str),
@@ -93,6 +95,11 @@ fn cases(preset: &str) -> &'static [Case] {
         ],
         "failed-rotations" => &[(&[], &[FailRotation], &[EAST]), (&[Replicate], &[FailRotation], BOTH)],
         "overdue-rotations" => &[(&[], &[MissRotation], &[EAST]), (&[Replicate], &[MissRotation], BOTH)],
+        "expiring-secrets" => &[
+            (&[Expires("9999-12-31")], &[Expires("1999-12-31")], &[EAST]),
+            (&[Replicate], &[Expires("03/04/2999")], BOTH),
+            (&[], &[Expires("1999-12-31"), DeleteSecret], &[]),
+        ],
         "failed-authentication" => &[(&[], &[WrongPassword], BOTH), (&[], &[WrongSignature(CENTRAL)], BOTH)],
         "deleted-secret-use" => &[
             (&[DeleteSecret], &[Get(EAST)], &[EAST]),
@@ -228,6 +235,10 @@ async fn perform(fixture: &RotationFixture, step: Step) {
             // Neither node leads, so nothing rotates.
             *fixture.leader.lock() = (3, 2);
             world.pass_days(3);
+        }
+        Step::Expires(date) => {
+            let tags = Some(vec![TagInput { key: text(expiry::TAG), value: text(date) }]);
+            write::<TagResource>(world, EAST, TagResourceInput { secret_id, tags }).await;
         }
         Step::WrongPassword => mistype_password(world).await,
         Step::WrongSignature(region) => {

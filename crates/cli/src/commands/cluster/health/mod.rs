@@ -29,10 +29,10 @@ pub(super) async fn run(connection: &Connection, output: Output) -> anyhow::Resu
     let endpoints: Vec<Value> =
         survey.endpoints().map(|(address, node)| json!({ "address": address, "node": node.map(|id| id.0) })).collect();
     let mut findings = survey.into_findings(certificate.as_ref().is_some_and(|it| it.expires <= now))?;
-    if let Some(certificate) = certificate {
-        // The nodes may remember a certificate that root has replaced since.
-        findings.retain(|finding| certificate.root_of.is_none() || !finding.is(Check::RootCertificate));
-        findings.extend(::health::client_certificate(&certificate, now));
+    if let Some(own) = certificate.and_then(|certificate| ::health::client_certificate(&certificate, now)) {
+        // The nodes report root's certificate too, but do not know its path.
+        findings.retain(|finding| !(own.is(Check::RootCertificate) && finding.is(Check::RootCertificate)));
+        findings.push(own);
     }
     ::health::sort(&mut findings);
     let healthy = findings.iter().all(|finding| finding.severity != Severity::Problem);

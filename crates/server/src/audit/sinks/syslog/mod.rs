@@ -61,7 +61,7 @@ const TIMING: Timing = Timing {
 };
 
 pub(crate) struct SyslogSink {
-    config: SyslogServer,
+    pub(super) config: SyslogServer,
     hostname: String,
     timing: Timing,
     connection: Option<Connection>,

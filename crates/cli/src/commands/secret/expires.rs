@@ -1,0 +1,241 @@
+//! The `--expires` option, and the display of expiry dates.
+
+use std::str::FromStr;
+use std::time::{Duration, SystemTime};
+
+use anyhow::Context;
+use clap::Args;
+use client::console::ExplainOwnAccessRequest;
+use client::{Client, SecretDescription, SecretValue};
+use expiry::jwt::{self, JwtError};
+use expiry::{Expiry, ExpiryDate, InvalidDate, TAG};
+use files::validity::seconds;
+use types::Timestamp;
+use types::format::rounded_duration;
+use types::pem::{self, PemError};
+use types::report::Usage;
+use types::shell::quoted;
+
+use crate::output::{Output, note, warn};
+use crate::parser::values::parse_duration;
+
+/// How long a reminder may delay a command that has already succeeded.
+const REMINDER_TIMEOUT: Duration = Duration::from_secs(5);
+
+#[derive(Clone, Copy, Debug, Args)]
+pub(crate) struct ExpiresArgs {
+    /// When the value expires: a date (2027-06-30), an RFC 3339 time, a duration (90d), `never`, or `from-value` for a
+    /// PEM certificate chain or a JWT. This is only a reminder: an expired secret can still be read.
+    #[arg(long, value_name = "WHEN")]
+    expires: Option<When>,
+}
+
+impl ExpiresArgs {
+    pub(super) const fn is_given(self) -> bool {
+        self.expires.is_some()
+    }
+
+    pub(super) fn needs_value(self) -> bool {
+        self.expires == Some(When::FromValue)
+    }
+
+    /// Determines the date. Call this before writing anything.
+    pub(super) fn resolve(self, value: Option<&SecretValue>) -> Result<Change, Usage> {
+        let date = match self.expires {
+            None => return Ok(Change::Keep),
+            Some(When::Never) => return Ok(Change::Remove),
+            Some(When::On(date)) => date,
+            Some(When::FromValue) => {
+                let value = value.ok_or_else(|| Usage("--expires from-value needs a value".to_owned()))?;
+                date_in(value.expose_bytes()).map_err(|error| {
+                    Usage(format!("cannot take the expiry date from the value: {error}. Nothing was changed"))
+                })?
+            }
+        };
+        Ok(Change::Set(date))
+    }
+}
+
+/// What a command does with a secret's expiry date.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Change {
+    Keep,
+    Set(ExpiryDate),
+    Remove,
+}
+
+impl Change {
+    pub(super) async fn apply(self, client: &Client, secret_id: &str) -> Result<(), client::Error> {
+        match self {
+            Self::Keep => Ok(()),
+            Self::Set(date) => client.tag_resource(secret_id, [(TAG, date.to_string())]).await.map(drop),
+            Self::Remove => client.untag_resource(secret_id, [TAG]).await.map(drop),
+        }
+    }
+
+    /// Applies the change after a successful write. In the opposite order, a failure would leave the old value with a
+    /// later date, and nobody would be reminded of it.
+    pub(super) async fn apply_after_write(self, client: &Client, arn: &str, output: Output) -> anyhow::Result<()> {
+        let when = match self {
+            Self::Keep => return Ok(()),
+            Self::Set(date) => date.to_string(),
+            Self::Remove => "never".to_owned(),
+        };
+        self.apply(client, arn).await.with_context(|| {
+            let retry = format!("conclave secret update {} --expires {when}", quoted(arn));
+            format!("the secret was saved, but changing its expiry date failed (finish with `{retry}`)")
+        })?;
+        self.report(output);
+        Ok(())
+    }
+
+    /// Shows the date that was set, which the user may not have typed.
+    pub(super) fn report(self, output: Output) {
+        match self {
+            Self::Set(_) if output == Output::Json => {}
+            Self::Set(date) if date.timestamp() <= now() => warn(&format!("the expiry date {date} is in the past")),
+            Self::Set(date) => note(&format!("the expiry date is {}", summary(Expiry::On(date)))),
+            Self::Keep | Self::Remove => {}
+        }
+    }
+}
+
+/// Mentions the expiry date that remains after a change of the value, if the caller may see it.
+pub(super) async fn remind(client: &Client, arn: &str, output: Output) {
+    if output == Output::Json {
+        return;
+    }
+    if let Ok(Some(secret)) = tokio::time::timeout(REMINDER_TIMEOUT, describe_if_allowed(client, arn)).await
+        && let Some(expiry) = of_secret(&secret)
+    {
+        let command = format!("conclave secret update {} --expires WHEN", quoted(&secret.name));
+        note(&format!("the expiry date is still {}. To change it, run `{command}`", summary(expiry)));
+    }
+}
+
+/// Checks the permission first, because a denied request can set off an alarm.
+async fn describe_if_allowed(client: &Client, arn: &str) -> Option<SecretDescription> {
+    let action_names = vec!["secretsmanager:DescribeSecret".to_owned()];
+    let request = ExplainOwnAccessRequest { secret_id: arn.to_owned(), action_names };
+    client.console().explain_own_access(request).await.ok().filter(|access| access.denials.is_empty())?;
+    client.describe_secret(arn).await.ok()
+}
+
+pub(super) fn of_secret(secret: &SecretDescription) -> Option<Expiry> {
+    Expiry::from_tags(secret.tags.iter().flatten().map(|(key, value)| (key.as_str(), value.as_str())))
+}
+
+pub(super) fn now() -> Timestamp {
+    Timestamp::from_millis(seconds(SystemTime::now()).saturating_mul(1_000))
+}
+
+/// Formats an expiry date as `2027-06-30 (in 12 days)`.
+pub(super) fn summary(expiry: Expiry) -> String {
+    let [date, status] = columns(expiry);
+    format!("{date} ({status})")
+}
+
+/// Returns the date and its status.
+pub(super) fn columns(expiry: Expiry) -> [String; 2] {
+    let Expiry::On(date) = expiry else { return ["unreadable".to_owned(), format!("the {TAG} tag is not a date")] };
+    let now = now();
+    let distance = rounded_duration(date.timestamp().abs_diff(now));
+    let status = if expiry.is_due_by(now) { format!("expired {distance} ago") } else { format!("in {distance}") };
+    [date.to_string(), status]
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum When {
+    On(ExpiryDate),
+    Never,
+    FromValue,
+}
+
+impl FromStr for When {
+    type Err = Usage;
+
+    fn from_str(text: &str) -> Result<Self, Usage> {
+        let date = match (text, parse_duration(text)) {
+            ("never", _) => return Ok(Self::Never),
+            ("from-value", _) => return Ok(Self::FromValue),
+            (_, Ok(duration)) => ExpiryDate::from_unix_seconds(seconds(SystemTime::now()) + duration.as_secs()),
+            (_, Err(_)) => text.parse(),
+        };
+        date.map(Self::On).map_err(|error| match error {
+            InvalidDate::Malformed => Usage(format!("{error}; a duration, such as 90d; `never`; or `from-value`")),
+            InvalidDate::Ambiguous | InvalidDate::OutOfRange => Usage(error.to_string()),
+        })
+    }
+}
+
+/// Never quotes the value.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+enum ValueError {
+    #[error("it is neither a PEM certificate nor a JWT")]
+    UnknownFormat,
+    #[error("a certificate is not valid X.509")]
+    Certificate,
+    #[error(transparent)]
+    Pem(PemError),
+    #[error(transparent)]
+    Jwt(JwtError),
+}
+
+fn date_in(value: &[u8]) -> Result<ExpiryDate, ValueError> {
+    match pem::certificates(value) {
+        // A skipped certificate might be the first to expire.
+        Ok(chain) => match pem::skipped_certificates(value) {
+            Some(error) => Err(ValueError::Pem(error)),
+            None => earliest_expiry(&chain.concat()).ok_or(ValueError::Certificate),
+        },
+        Err(PemError::NoBlock) => match str::from_utf8(value).map(jwt::expiry) {
+            Err(_) | Ok(Err(JwtError::NotAToken)) => Err(ValueError::UnknownFormat),
+            Ok(result) => result.map_err(ValueError::Jwt),
+        },
+        Err(error) => Err(ValueError::Pem(error)),
+    }
+}
+
+fn earliest_expiry(chain: &str) -> Option<ExpiryDate> {
+    let earliest = net::pki::validities(chain).ok()?.iter().map(|valid| *valid.end()).min()?;
+    ExpiryDate::from_unix_seconds(seconds(earliest)).ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use net::pki::CertificateAuthority;
+
+    use super::*;
+
+    #[test]
+    fn chain_expires_with_its_earliest_certificate() {
+        let issued = SystemTime::UNIX_EPOCH + Duration::from_hours(24);
+        let ca = CertificateAuthority::create("ca", issued).unwrap();
+        let leaf = ca.issue_client("spiffe://corp/a", "a", issued).unwrap();
+        let file = [leaf.key.expose_secret(), ca.to_pem().0, leaf.certificate.as_str()].concat();
+        for text in [format!("\u{feff}{}", file.replace('\n', "\r\n")), file] {
+            assert_eq!(date_in(text.as_bytes()).unwrap().to_string(), "1971-01-02");
+        }
+        let damaged = format!("{}{}", ca.to_pem().0, &leaf.certificate[1..]);
+        for text in [leaf.key.expose_secret(), damaged.as_str()] {
+            assert!(matches!(date_in(text.as_bytes()), Err(ValueError::Pem(_))));
+        }
+    }
+
+    #[test]
+    fn token_may_have_a_byte_order_mark_and_a_line_break() {
+        assert_eq!(date_in("\u{feff}e30.eyJleHAiOjg2NDAwfQ.c2ln\r\n".as_bytes()).unwrap().to_string(), "1970-01-02");
+        assert_eq!(date_in(b"e30.e30.c2ln"), Err(ValueError::Jwt(JwtError::NoExpiry)));
+        assert_eq!(date_in(b"password\xff"), Err(ValueError::UnknownFormat));
+    }
+
+    #[test]
+    fn duration_starts_now_and_is_bounded() {
+        let earliest = now().plus_days(90);
+        let Ok(When::On(date)) = "90d".parse::<When>() else { panic!("not a date") };
+        assert!((earliest..=now().plus_days(90)).contains(&date.timestamp()));
+        for text in ["4000000000d", "-1d", "90", ""] {
+            assert!(text.parse::<When>().is_err(), "{text}");
+        }
+    }
+}
