@@ -10,6 +10,7 @@ mod console;
 mod credential_renewal;
 mod dotenv;
 mod edit;
+mod expiry;
 mod failover;
 mod go_library;
 mod import;

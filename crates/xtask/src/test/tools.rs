@@ -45,6 +45,7 @@ pub(super) const TOOLS: &[Tool] = &[
             "clients::console::browser_",
             "clients::console::versions_",
             "clients::dotenv::",
+            "clients::expiry::boto3_",
             "clients::interop::",
             "clients::kms_tools::",
             "clients::kubernetes::",

@@ -212,7 +212,7 @@ async function partialFailure() {
 async function expiryDates(page) {
   const inDays = (days) => new Date(Date.now() + days * 86_400_000).toISOString().slice(0, 10);
   const markup = '"><img src=x onerror=alert(1)>';
-  const dates = { license: inDays(200), maps: inDays(12), sms: inDays(-3), typo: markup };
+  const dates = { license: inDays(200), maps: inDays(12), sms: inDays(-3), typo: "03/04/2027" };
   for (const [name, date] of Object.entries(dates)) await create(`vendor/${name}`, { team: "web", "conclave:expires": date }, "Renewed in the vendor's portal");
   await page.goto(`${LIST}?prefix=vendor/`);
   const statuses = (await cells(page)).map((row) => row.at(-1)).join();
@@ -224,10 +224,11 @@ async function expiryDates(page) {
   await page.send("vendor/typo", "link");
   await page.send("Settings", "link");
   const field = page.textbox("Expiry date (UTC)");
-  assert.equal(await field.inputValue(), markup);
-  await field.fill("03/04/2027");
   await page.send("Save expiry date");
   await page.sees("is ambiguous");
+  await field.fill(markup);
+  await page.send("Save expiry date");
+  assert.equal(await field.inputValue(), markup);
   await field.fill(dates.maps);
   await page.send("Save expiry date");
   await page.sees(`expires ${dates.maps}`);

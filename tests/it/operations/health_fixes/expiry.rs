@@ -4,9 +4,9 @@ use std::fs;
 use std::time::{Duration, SystemTime};
 
 use net::pki::CertificateAuthority;
-use testkit::{Cluster, Program, Provision, WAIT_TIMEOUT, until};
+use testkit::{Cluster, Provision, WAIT_TIMEOUT, until};
 
-use super::reload;
+use super::{reload, until_accepted};
 use crate::support::health::{Health, NO_ARGUMENTS, succeed};
 use crate::support::joined_cluster::JoinedCluster;
 
@@ -16,11 +16,6 @@ fn after_days(cluster: &mut JoinedCluster, days: u32) -> Health {
     cluster.server_env.extend(later.clone());
     cluster.start_node(1);
     Health(cluster.conclave(NO_ARGUMENTS).envs(later))
-}
-
-/// A node that has just started rejects requests until it has a quorum, and CA changes until it has reported.
-fn until_accepted(command: &Program) {
-    until("the command to succeed", WAIT_TIMEOUT, || Ok(command.run()?.success().ok())).unwrap();
 }
 
 fn until_serving(health: &Health) {
