@@ -102,7 +102,7 @@ async fn denied_changes_record_resource_and_caller() {
     let found = json_of(&cluster, &["audit", "lookup", "--user", "powerless", "--max-items", "1000"]);
     let events = found["events"].as_array().unwrap();
     assert!(events.len() >= methods.len() - ANONYMOUS.len(), "{} events of {} methods", events.len(), methods.len());
-    for name in ["UpdateOpenIDConnectProviderSignIn", "RevokeSubjectSessions"] {
+    for name in ["UpdateOpenIDConnectProviderSignIn", "RevokeSubjectSessions", "SetVoters"] {
         assert!(events.iter().any(|event| event["eventName"] == name), "no record of {name}");
     }
     // A key has no ARN until it has been created.

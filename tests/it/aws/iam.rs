@@ -266,4 +266,23 @@ fn only_administrator_changes_are_logged() {
         assert!(lines[0].contains(":root") && !lines[0].contains("ending"), "wrong principal: {lines:?}");
     }
     assert!(!fs::read_to_string(&log).unwrap().contains("hidden-name"));
+    set_voters_needs_both_permissions(&cluster);
+}
+
+fn set_voters_needs_both_permissions(cluster: &Cluster) {
+    let run = |line: &str| cluster.conclave(line.split(' ')).run().unwrap().success().unwrap();
+    run("iam create-user switcher");
+    run("iam bind-certificate spiffe://corp/switcher --user-name switcher");
+    let own = cluster.dir().join("switcher");
+    let issue = cluster.conclave(["operator", "issue-client", "--uri", "spiffe://corp/switcher", "--dir"]);
+    issue.args([cluster.dir().join("operator"), "--out".into(), own.clone()]).run().unwrap().success().unwrap();
+    let actions = ["conclave:AddNode", "conclave:RemoveNode"];
+    for allowed in [&actions[..1], &actions[1..], &actions[..]] {
+        let statement = json!({ "Effect": "Allow", "Action": allowed, "Resource": "*" });
+        let policy = json!({ "Version": "2012-10-17", "Statement": statement });
+        run(&format!("iam put-user-policy switcher nodes --policy-document {policy}"));
+        let files = [("CONCLAVE_CERT", own.join("client.pem")), ("CONCLAVE_KEY", own.join("client.key"))];
+        let result = cluster.conclave(["cluster", "set-voters", "1"]).envs(files).run().unwrap().success();
+        assert_eq!(result.is_ok(), allowed.len() == actions.len(), "{allowed:?}: {result:?}");
+    }
 }

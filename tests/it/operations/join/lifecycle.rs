@@ -43,6 +43,12 @@ fn upgraded_cluster_joins_and_replaces_once_finalized() {
     cluster.join_and_start(cluster.new_machine(), &replacement);
     cluster.wait_for_voters(&[token.0, replacement.0]);
     cluster.assert_readable(replacement.0, "db", "correct horse");
+
+    cluster.json(&["cluster", "set-voters", &replacement.0.to_string()]);
+    assert_refused(&cluster.conclave(["cluster", "remove-node", HOST]), "is ambiguous");
+    let created = cluster.json(&["cluster", "replace-node", &token.0.to_string(), "--host", "b1.invalid"]);
+    assert_eq!(created["standby"], true);
+    assert_eq!(cluster.json(&["cluster", "join-token", "revoke", "b1.invalid"])["id"], created["id"]);
 }
 
 #[ignore = "needs `cargo xtask test`"]
