@@ -15,7 +15,7 @@ use super::harness::{Cluster, create, enter_simulation, next_number, until, wait
 use super::join::{run, token_commands};
 use super::network::Link;
 use crate::base::raft::adaptive_clock;
-use crate::{MembershipError, Retention, Tuning};
+use crate::{EvictionReason, MembershipError, NextEpoch, ProposeError, Retention, Tuning};
 
 /// Starts three voters, led by node 1, and three standbys.
 async fn two_sites() -> (TempDir, Cluster) {
@@ -61,8 +61,8 @@ async fn assert_refused(cluster: &Cluster, voters: &[u64], reason: &str) {
 /// Requires a write and a read to succeed, each within `timeout` of virtual time.
 async fn assert_serves(cluster: &Cluster, id: u64, timeout: Duration) {
     let node = cluster.node(id);
-    let proposal = create(&format!("secret-{}", next_number()));
-    node.propose(proposal, Instant::now() + timeout).await.unwrap().outcome.unwrap();
+    let command = create(&format!("secret-{}", next_number())).command;
+    node.propose_as_system(command, timeout).await.unwrap().outcome.unwrap();
     node.read_barrier(Instant::now() + timeout).await.unwrap();
 }
 
@@ -203,4 +203,13 @@ async fn downgrade_keeps_standbys_but_refuses_a_switch() {
     }
     assert_serves(&cluster, 4, REQUEST_DEADLINE).await;
     assert_refused(&cluster, &[4], "upgrade finalize").await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn fenced_sole_voter_acknowledges_nothing() {
+    let cluster = Cluster::start().await;
+    set_voters(&cluster, 1, &[1]).await.unwrap();
+    let epoch = NextEpoch::from_parts(2, 1).unwrap();
+    cluster.node(1).inner.handles.eviction.evict(EvictionReason::Superseded(epoch));
+    assert!(matches!(cluster.propose_on(1, create("lost")).await, Err(ProposeError::Unavailable)));
 }

@@ -14,7 +14,9 @@ use crate::protocol::write::queue::Queued;
 impl Writes {
     /// Timestamps, encrypts and appends proposals on this node, which is expected to be the leader.
     pub(super) async fn append(&self, proposals: Vec<Queued>) {
-        let may_append = self.voter_poll.may_timestamp().await && !self.reads.must_wait();
+        let may_timestamp = self.voter_poll.may_timestamp().await;
+        // A sole voter commits without its peers, so nothing else stops it once it has been fenced.
+        let may_append = may_timestamp && !self.reads.must_wait() && self.eviction.current().is_none();
         let (mut commands, mut appended) = (Vec::with_capacity(proposals.len()), Vec::with_capacity(proposals.len()));
         for Queued { proposal, waiter, .. } in proposals {
             // If the level is too low, either the proposer or this node has not applied a level change yet. The proposer
