@@ -13,9 +13,22 @@ const EPOCH: DateTime = DateTime::constant(1970, 1, 1, 0, 0, 0, 0);
 const MAX_SECONDS: u64 = 253_402_300_799;
 const MAX_TEXT_BYTES: usize = 64;
 const UTC_SUFFIXES: [&str; 3] = ["Z", " UTC", " GMT"];
-/// The unambiguous formats besides ISO 8601. The last two come from Terraform's `formatdate` and from OpenSSL.
-const FORMATS: [&str; 8] =
-    ["%Y-%m-%d", "%Y/%m/%d", "%d %b %Y", "%d %B %Y", "%b %d, %Y", "%B %d, %Y", "%d %b %Y %H:%M", "%b %d %H:%M:%S %Y"];
+/// The unambiguous formats besides ISO 8601. Those with a time come from HTTP, Terraform's `formatdate` and OpenSSL.
+const FORMATS: [&str; 11] = [
+    "%Y-%m-%d",
+    "%Y/%m/%d",
+    "%d %b %Y",
+    "%d %B %Y",
+    "%b %d, %Y",
+    "%B %d, %Y",
+    "%d-%b-%Y",
+    "%a, %d %b %Y %H:%M:%S",
+    "%d %b %Y %H:%M",
+    "%b %d %H:%M:%S %Y",
+    "notAfter=%b %d %H:%M:%S %Y",
+];
+/// The format of `git log --date=iso`.
+const FORMAT_WITH_OFFSET: &str = "%Y-%m-%d %H:%M:%S %z";
 
 /// A second between 1970 and 9999. It prints as a date if it is midnight UTC, and otherwise in RFC 3339.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -61,7 +74,7 @@ impl FromStr for ExpiryDate {
         if is_ambiguous(text) {
             return Err(InvalidDate::Ambiguous);
         }
-        let seconds = match text.parse::<jiff::Timestamp>() {
+        let seconds = match text.parse().or_else(|_| jiff::Timestamp::strptime(FORMAT_WITH_OFFSET, text)) {
             Ok(moment) => moment.as_second(),
             Err(_) => parse_utc(text).ok_or(InvalidDate::Malformed)?.duration_since(EPOCH).as_secs(),
         };
@@ -106,6 +119,10 @@ mod tests {
             "3 Jun 2027",
             "3 june 2027",
             "June 3, 2027",
+            "03-JUN-2027",
+            "Thu, 03 Jun 2027 00:00:00 GMT",
+            "notAfter=Jun  3 00:00:00 2027 GMT",
+            "2027-06-02 17:00:00 -0700",
             "03 Jun 2027 00:00 UTC",
             "Jun  3 00:00:00 2027 GMT",
             "2027-06-03T00:00:00.999Z",
