@@ -34,7 +34,7 @@ impl Visit<'_> {
         let relative = if class.is_empty() {
             format!("{verb} {:.10}", date.to_rfc3339())
         } else {
-            format!("{verb} {}", self.ago(date.timestamp()))
+            format!("{verb} {}", date.relative_to(now))
         };
         Some(ExpiryBadge { class, relative, exact })
     }

@@ -6,6 +6,7 @@ use std::str::FromStr;
 use jiff::SignedDuration;
 use jiff::civil::{DateTime, Time};
 use types::Timestamp;
+use types::format::rounded_duration;
 
 /// Dates are civil times, because a `jiff::Timestamp` cannot hold 9999-12-31, which certificates use for "no expiry".
 const EPOCH: DateTime = DateTime::constant(1970, 1, 1, 0, 0, 0, 0);
@@ -51,6 +52,12 @@ impl ExpiryDate {
 
     pub const fn timestamp(self) -> Timestamp {
         Timestamp::from_millis(self.0 * 1_000)
+    }
+
+    /// Returns `in 12 days` or `3 hours ago`. It rounds down, so it never overstates the time that is left.
+    pub fn relative_to(self, now: Timestamp) -> String {
+        let distance = rounded_duration(self.timestamp().abs_diff(now));
+        if self.timestamp() <= now { format!("{distance} ago") } else { format!("in {distance}") }
     }
 
     pub fn to_rfc3339(self) -> String {
@@ -140,6 +147,13 @@ mod tests {
         for text in ["1970-01-01", "2028-02-29T12:00:00Z", "9999-12-31", "9999-12-31T23:59:59Z"] {
             assert_eq!(canonical(text).as_deref(), Ok(text));
         }
+    }
+
+    #[test]
+    fn remaining_time_is_rounded_down() {
+        let date: ExpiryDate = "1970-01-15".parse().unwrap();
+        assert_eq!(date.relative_to(Timestamp::from_millis(1_000)), "in 13 days");
+        assert_eq!(date.relative_to(Timestamp::ZERO.plus_days(17)), "3 days ago");
     }
 
     #[test]

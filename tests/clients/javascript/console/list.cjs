@@ -216,7 +216,7 @@ async function expiryDates(page) {
   for (const [name, date] of Object.entries(dates)) await create(`vendor/${name}`, { team: "web", "conclave:expires": date }, "Renewed in the vendor's portal");
   await page.goto(`${LIST}?prefix=vendor/`);
   const statuses = (await cells(page)).map((row) => row.at(-1)).join();
-  assert.match(statuses, /^expires \d{4}-\d\d-\d\d,expires in 1[12] days,expired [34] days ago,expiry date unreadable$/);
+  assert.match(statuses, /^expires \d{4}-\d\d-\d\d,expires in 1[01] days,expired [34] days ago,expiry date unreadable$/);
   await screenshot(page, "expiry-list");
   await page.goto(`${LIST}?state=expiring`);
   assert.deepEqual(await listed(page), ["vendor/maps", "vendor/sms", "vendor/typo"]);

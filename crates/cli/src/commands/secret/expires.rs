@@ -11,7 +11,6 @@ use expiry::jwt::{self, JwtError};
 use expiry::{Expiry, ExpiryDate, InvalidDate, TAG};
 use files::validity::seconds;
 use types::Timestamp;
-use types::format::rounded_duration;
 use types::pem::{self, PemError};
 use types::report::Usage;
 use types::shell::quoted;
@@ -139,8 +138,8 @@ pub(super) fn summary(expiry: Expiry) -> String {
 pub(super) fn columns(expiry: Expiry) -> [String; 2] {
     let Expiry::On(date) = expiry else { return ["unreadable".to_owned(), format!("the {TAG} tag is not a date")] };
     let now = now();
-    let distance = rounded_duration(date.timestamp().abs_diff(now));
-    let status = if expiry.is_due_by(now) { format!("expired {distance} ago") } else { format!("in {distance}") };
+    let distance = date.relative_to(now);
+    let status = if expiry.is_due_by(now) { format!("expired {distance}") } else { distance };
     [date.to_string(), status]
 }
 
