@@ -88,6 +88,9 @@ fn new_value_keeps_the_date(cluster: &Cluster) {
     for line in ["secret put later", "secret update later --from-file -"] {
         assert!(run(line).stderr.contains("still 2999-06-30"), "{line}");
     }
+    assert!(run("secret copy later plain").stderr.contains("was not copied"));
+    assert_eq!(run("secret copy later whole --metadata").stderr, "");
+    assert!(run("secret tag plain conclave:expires=soon").stderr.contains("unreadable"));
     assert_eq!(run("secret put later --version-stage AWSPENDING --expires 1d").code, Some(2));
     for (when, expected) in [("never", Value::Null), ("from-value", json!("1970-01-02T00:00:00Z"))] {
         run(&format!("secret update soon --expires {when}")).success().unwrap();

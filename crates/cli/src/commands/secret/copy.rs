@@ -6,7 +6,7 @@ use client::{Client, CreateSecret, ErrorCode, PutSecretValue, Secret, SecretDesc
 use inject::{Source, Version, fetch};
 use types::report::Usage;
 
-use super::expires::Change;
+use super::expires::{self, Change};
 use super::set::ensure_not_rotated;
 use super::{create, put};
 use crate::commands::connect;
@@ -36,7 +36,7 @@ pub(crate) struct CopyArgs {
     /// Overwrite the destination even if it has rotation enabled.
     #[arg(long, requires = "overwrite")]
     force: bool,
-    /// Give a newly created copy the source's description and tags. Tags can affect who may read it.
+    /// Give a newly created copy the source's description, expiry date and tags. Tags can affect who may read it.
     #[arg(long)]
     metadata: bool,
     /// KMS key for a newly created copy [default: the account's default key].
@@ -61,11 +61,15 @@ pub(super) async fn copy(args: CopyArgs, output: Output) -> anyhow::Result<()> {
     // Connect last, so that the hint for an authentication error describes the right credential.
     let to = connect(&destination(&args))?;
     let existing = if args.overwrite { describe(&to, &name).await } else { Ok(None) };
+    let copies_tags = args.metadata && matches!(existing, Ok(None));
     let written = match existing {
         Ok(Some(existing)) => overwrite(&to, &existing, secret.value, args.force, output).await,
         Ok(None) => create(&to, request.value(secret.value), output).await,
         Err(error) => Err(error),
     };
+    if written.is_ok() && !copies_tags {
+        Box::pin(expires::mention_not_copied(&from, &secret.arn, output)).await;
+    }
     written.with_context(|| format!("cannot copy to {name}")).map_err(|error| {
         match error.downcast_ref::<client::Error>().and_then(client::Error::code) {
             Some(ErrorCode::ResourceExists) => with_hint(error, "pass --overwrite to add a version to it".to_owned()),

@@ -101,15 +101,36 @@ impl Change {
 
 /// Mentions the expiry date that remains after a change of the value, if the caller may see it.
 pub(super) async fn remind(client: &Client, arn: &str, output: Output) {
-    if output == Output::Json {
-        return;
-    }
-    if let Ok(Some(secret)) = tokio::time::timeout(REMINDER_TIMEOUT, describe_if_allowed(client, arn)).await
-        && let Some(expiry) = of_secret(&secret)
-    {
-        let command = format!("conclave secret update {} --expires WHEN", quoted(&secret.name));
+    if let Some((name, expiry)) = visible_expiry(client, arn, output).await {
+        let command = format!("conclave secret update {} --expires WHEN", quoted(&name));
         note(&format!("the expiry date is still {}. To change it, run `{command}`", summary(expiry)));
     }
+}
+
+/// Mentions the expiry date of a secret whose value was copied without its tags.
+pub(super) async fn mention_not_copied(client: &Client, arn: &str, output: Output) {
+    if let Some((name, expiry)) = visible_expiry(client, arn, output).await {
+        note(&format!("the expiry date of {name}, {}, was not copied", summary(expiry)));
+    }
+}
+
+/// Warns if a tag that the user has typed is an unreadable expiry date.
+pub(super) fn check_tag(key: &str, value: &str) {
+    if key == TAG
+        && let Err(error) = value.parse::<ExpiryDate>()
+    {
+        warn(&format!("the {TAG} tag is unreadable, so the secret counts as expiring: {error}"));
+    }
+}
+
+/// Returns a secret's name and expiry date, if a reminder can be shown.
+async fn visible_expiry(client: &Client, arn: &str, output: Output) -> Option<(String, Expiry)> {
+    if output == Output::Json {
+        return None;
+    }
+    let secret = tokio::time::timeout(REMINDER_TIMEOUT, describe_if_allowed(client, arn)).await.ok()??;
+    let expiry = of_secret(&secret)?;
+    Some((secret.name, expiry))
 }
 
 /// Checks the permission first, because a denied request can set off an alarm.
@@ -172,6 +193,8 @@ impl FromStr for When {
 enum ValueError {
     #[error("it is neither a PEM certificate nor a JWT")]
     UnknownFormat,
+    #[error("it is JSON, whose fields are not searched")]
+    Json,
     #[error("a certificate is not valid X.509")]
     Certificate,
     #[error(transparent)]
@@ -181,6 +204,9 @@ enum ValueError {
 }
 
 fn date_in(value: &[u8]) -> Result<ExpiryDate, ValueError> {
+    if value.trim_ascii_start().starts_with(b"{") {
+        return Err(ValueError::Json);
+    }
     match pem::certificates(value) {
         // A skipped certificate might be the first to expire.
         Ok(chain) => match pem::skipped_certificates(value) {
@@ -225,6 +251,7 @@ mod tests {
     fn token_may_have_a_byte_order_mark_and_a_line_break() {
         assert_eq!(date_in("\u{feff}e30.eyJleHAiOjg2NDAwfQ.c2ln\r\n".as_bytes()).unwrap().to_string(), "1970-01-02");
         assert_eq!(date_in(b"e30.e30.c2ln"), Err(ValueError::Jwt(JwtError::NoExpiry)));
+        assert_eq!(date_in(br#"{"token": "e30.eyJleHAiOjg2NDAwfQ.c2ln"}"#), Err(ValueError::Json));
         assert_eq!(date_in(b"password\xff"), Err(ValueError::UnknownFormat));
     }
 

@@ -89,6 +89,7 @@ fn execute(command: SecretCommand, output: Output) -> Pin<Box<dyn Future<Output 
                     if key == expiry::TAG && expires.is_given() {
                         return Err(Usage(format!("specify either --expires or --tag {key}, not both")).into());
                     }
+                    expires::check_tag(key, value);
                     request = request.tag(key, value);
                 }
                 for region in replica_regions {
@@ -274,6 +275,9 @@ fn execute(command: SecretCommand, output: Output) -> Pin<Box<dyn Future<Output 
             }
             SecretCommand::Tag { secret_id, tags, connection } => {
                 let tags = tags.iter().map(|tag| parse_key_value(tag)).collect::<anyhow::Result<Vec<_>>>()?;
+                for (key, value) in &tags {
+                    expires::check_tag(key, value);
+                }
                 connect(&connection)?.tag_resource(secret_id.as_str(), tags).await?;
                 output.print_done(&json!({}), &format!("{secret_id}: tagged"), "")
             }
