@@ -68,7 +68,8 @@ pub static PRESETS: [Preset; 11] = [
     Preset {
         id: "expiring-secrets",
         title: "Tell me before a secret expires",
-        description: "The expiry date of a secret is within 30 days, has passed or is unreadable.",
+        description: "The expiry date of a secret is within 30 days, has passed or is unreadable. List them with \
+                      \"conclave secret list --expiring 30d\". The alarm notifies again only after all are renewed.",
         source: Source::Security { metric: "SecretsExpiring", dimensions: "", statistic: "Maximum" },
         is_regional: true,
     },

@@ -22,7 +22,7 @@ pub(super) const STATES: [(&str, &str); 6] = [
     ("late", "Rotation overdue"),
     ("failed", "Rotation failed"),
     ("not-rotating", "Rotation disabled"),
-    ("expiring", "Expiring or expired"),
+    ("expiring", "Expiring"),
     ("deleted", "Pending deletion"),
 ];
 /// The limits of `SearchSecrets`, checked here for a clearer message.
