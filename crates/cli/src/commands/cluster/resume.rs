@@ -121,7 +121,10 @@ impl Report {
         let Self { hold, tried, rejected, unrepaired, untested, skipped, is_drill } = self;
         let (deletions, secrets) = (counted(hold.due_count, "deletion"), counted(hold.rotating, "secret"));
         match (hold.held, is_drill) {
-            (true, true) => return writeln!(out, "resumed: {deletions} due\n{DRILL_NOTICE}"),
+            (true, true) => {
+                writeln!(out, "resumed: {deletions} due")?;
+                return writeln!(out, "{DRILL_NOTICE}");
+            }
             (false, true) => return writeln!(out, "the cluster is not on hold: {DRILL_NOTICE}"),
             (true, false) => {
                 writeln!(out, "resumed: backups and deliveries, {deletions} due, {secrets} with a rotation schedule")?;
