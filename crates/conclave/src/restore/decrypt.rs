@@ -272,7 +272,7 @@ async fn newest_descendant(
         match opened.state.descends_from(lineage_of(chosen), chosen.index) {
             Some(true) => return Ok(Some((opened, unsealed))),
             Some(false) => unrelated.push(format!(
-                "{} and the rest of epoch {}: they descend from a restore of a backup older than the chosen one",
+                "{} and the rest of epoch {}: they descend from a restore or recovery of data older than the chosen backup",
                 found.file.display(),
                 found.cluster_epoch.epoch
             )),

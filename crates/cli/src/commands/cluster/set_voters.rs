@@ -6,7 +6,7 @@ use serde_json::json;
 use super::node_ref::NodeRef;
 use crate::commands::connect;
 use crate::connection::Connection;
-use crate::output::Output;
+use crate::output::{Output, warn};
 use crate::prompt;
 
 const NO_QUORUM_ADVICE: &str = "Changing the voters requires a quorum. Check `conclave cluster status`, and run the \
@@ -44,6 +44,9 @@ pub(super) async fn run(args: &SetVotersArgs, output: Output) -> anyhow::Result<
         prompt::confirm(&question, "reduce")?;
     }
     let voters = client.set_voters(&target).await.map_err(with_advice)?;
+    if voters.len() < 3 {
+        warn("with fewer than three voters, the failure of any one of them stops the cluster");
+    }
     output.print(&json!({ "voters": voters }), |out| writeln!(out, "voters: {voters:?}"))
 }
 
