@@ -47,6 +47,8 @@ _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, globals())
 _builder.BuildTopDescriptorsAndMessages(DESCRIPTOR, __name__, globals())
 """
 STUB = '''
+from __future__ import annotations
+
 from collections.abc import Generator
 
 from .._stub import Stub

@@ -1,5 +1,7 @@
 """A client's cached values and the threads that keep them current."""
 
+from __future__ import annotations
+
 import contextlib
 import threading
 import time

@@ -1,5 +1,7 @@
 """Runs an `on_change` callback on its own thread, so that it cannot stall the watch."""
 
+from __future__ import annotations
+
 import inspect
 import logging
 import threading

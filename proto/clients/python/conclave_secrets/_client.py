@@ -1,9 +1,11 @@
 """The client."""
 
+from __future__ import annotations
+
 import inspect
 import os
 from collections.abc import Callable, Sequence
-from typing import Self
+from typing import TYPE_CHECKING
 
 from . import _credentials, _fork
 from ._cache import Cache
@@ -15,6 +17,9 @@ from ._failover import DEFAULT_TIMEOUT
 from ._generated.secrets_pb2 import GetSecretValueRequest
 from ._generated.secrets_stub import SecretsStub
 from ._secret import Secret
+
+if TYPE_CHECKING:
+    from typing_extensions import Self
 
 
 class Client:

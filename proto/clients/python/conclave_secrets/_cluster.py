@@ -1,5 +1,7 @@
 """Authenticated calls to the cluster."""
 
+from __future__ import annotations
+
 import contextlib
 import time
 from collections.abc import Iterator, Sequence

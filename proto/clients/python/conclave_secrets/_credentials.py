@@ -1,12 +1,15 @@
 """The three ways to authenticate."""
 
+from __future__ import annotations
+
 import os
 import re
 from dataclasses import dataclass, field
+from typing import Union
 
 from ._errors import ConfigError
 
-FilePath = str | os.PathLike[str]
+FilePath = Union[str, os.PathLike[str]]
 
 _MAX_FILE_BYTES = 1 << 20
 
@@ -43,7 +46,7 @@ class WebIdentity:
     session_name: str = "conclave-python"
 
 
-Credentials = Certificate | AccessKey | WebIdentity
+Credentials = Union[Certificate, AccessKey, WebIdentity]
 
 
 def from_env() -> Credentials:

@@ -1,5 +1,7 @@
 """A cached value, its freshness, and when to read it again."""
 
+from __future__ import annotations
+
 import copy
 import logging
 import os

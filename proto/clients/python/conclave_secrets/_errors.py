@@ -1,5 +1,7 @@
 """The library's exceptions, and their conversion from gRPC statuses."""
 
+from __future__ import annotations
+
 from collections.abc import Iterable
 from typing import cast
 

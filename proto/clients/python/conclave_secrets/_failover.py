@@ -1,5 +1,7 @@
 """Retries a call that is safe to repeat on one node after another."""
 
+from __future__ import annotations
+
 import random
 import time
 

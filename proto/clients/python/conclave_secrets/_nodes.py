@@ -1,5 +1,7 @@
 """One channel per node, and single attempts of calls on them."""
 
+from __future__ import annotations
+
 import os
 import random
 import re

@@ -1,5 +1,7 @@
 """A secret value that does not leak through printing, logging or serialization."""
 
+from __future__ import annotations
+
 import builtins
 import contextlib
 import json
@@ -47,7 +49,7 @@ class Secret:
     def __repr__(self) -> str:
         return f"Secret(name={self.name!r}, version_id={self.version_id!r})"
 
-    def __deepcopy__(self, memo: object) -> "Secret":
+    def __deepcopy__(self, memo: object) -> Secret:
         return self
 
     def __reduce__(self) -> NoReturn:

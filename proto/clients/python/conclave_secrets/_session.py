@@ -1,5 +1,7 @@
 """Role sessions for a web identity, which are renewed before half their lifetime has passed."""
 
+from __future__ import annotations
+
 import logging
 import random
 import threading

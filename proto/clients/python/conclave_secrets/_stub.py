@@ -1,5 +1,7 @@
 """The calls behind the generated stub."""
 
+from __future__ import annotations
+
 import contextlib
 import time
 from collections.abc import Generator

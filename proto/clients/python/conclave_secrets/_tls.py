@@ -1,9 +1,11 @@
 """TLS files that may be renewed while the client runs."""
 
+from __future__ import annotations
+
 import base64
 import logging
 import ssl
-from datetime import UTC, datetime
+from datetime import datetime, timezone
 
 import grpc
 
@@ -37,7 +39,7 @@ class TlsFiles:
 
     def expiry_message(self) -> str | None:
         """Describes the client certificate if it has expired. Any thread may call this."""
-        if not self._identity or (expiry := _not_after(self._content[-1])) > datetime.now(UTC):
+        if not self._identity or (expiry := _not_after(self._content[-1])) > datetime.now(timezone.utc):
             return None
         return f"the client certificate in {self._identity.certificate_file} expired on {expiry:%Y-%m-%dT%H:%M:%SZ}"
 
@@ -93,7 +95,7 @@ def _elements(der: bytes) -> list[bytes]:
         start, length = 2, der[1]
         if length >= 0x80:
             start += length - 0x80
-            length = int.from_bytes(der[2:start])
+            length = int.from_bytes(der[2:start], "big")
         elements.append(der[start : start + length])
         der = der[start + length :]
     return elements

@@ -1,5 +1,7 @@
 """One resumable watch for all cached values of a client."""
 
+from __future__ import annotations
+
 import logging
 import queue
 import threading
@@ -81,7 +83,7 @@ class Watch:
         finally:
             stream.cancel()
 
-    def _receive(self, stream: Stream, inbox: "queue.SimpleQueue[WatchSecretsResponse | Error]") -> None:
+    def _receive(self, stream: Stream, inbox: queue.SimpleQueue[WatchSecretsResponse | Error]) -> None:
         try:
             for message in stream.messages:
                 inbox.put(decode(WatchSecretsResponse, message))

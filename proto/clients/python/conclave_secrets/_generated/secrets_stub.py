@@ -2,6 +2,8 @@
 # ruff: noqa
 # mypy: ignore-errors
 
+from __future__ import annotations
+
 from collections.abc import Generator
 
 from .._stub import Stub
