@@ -33,7 +33,6 @@ pub(super) fn build(release: &Release) -> Result<()> {
             tree.copy(&file, Path::new(GO).join(relative))?;
         }
     }
-    tree.copy("LICENSE", Path::new(GO).join("LICENSE"))?;
     install_protos(&tree, "")?;
     for directory in ["clients", PROTO] {
         fs::rename(tree.root().join(directory), release.out.join(directory))
