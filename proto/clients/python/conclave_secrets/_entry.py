@@ -44,7 +44,11 @@ class Entry:
         self._wake_poller = wake_poller
         self._request = GetSecretValueRequest(secret_id=secret_id)
         self._last_read_at = time.monotonic()
-        self._state = _State(cluster.get(self._request), self._last_read_at, os.getpid())
+        secret = cluster.get(self._request)
+        # Only a full ARN excludes a later secret of the same name.
+        self._full_arn = secret_id if secret_id == secret.arn else None
+        self._partial_arn = _partial_arn(secret.arn)
+        self._state = _State(secret, self._last_read_at, os.getpid())
         self.due = _after(POLL_INTERVAL)
         self._is_watched = self._is_outdated = self._has_warned = False
         self._events = self._denials = self._reads_started = self._reads_finished = 0
@@ -86,9 +90,10 @@ class Entry:
             if self._last_error:
                 raise copy.copy(self._last_error)
 
-    def matches(self, arn: str, name: str) -> bool:
-        # A partial ARN omits the seven-character suffix.
-        return self.secret_id in (name, arn, arn[:-7])
+    def matches(self, arn: str) -> bool:
+        if self._full_arn:
+            return arn == self._full_arn
+        return _partial_arn(arn) == self._partial_arn
 
     def on_changed(self, changed: Changed) -> None:
         with self._lock:
@@ -155,6 +160,11 @@ class Entry:
     def _read_soon(self) -> None:
         self._is_outdated, self.due = True, 0.0
         self._wake_poller()
+
+
+def _partial_arn(arn: str) -> str:
+    """Removes the random suffix. Unlike the name, the result differs between accounts."""
+    return arn[: -len("-AbCdEf")]
 
 
 def _after(interval: float) -> float:

@@ -95,10 +95,10 @@ class Watch:
     def _on_message(self, message: WatchSecretsResponse) -> None:
         event = message.WhichOneof("event")
         if event == "changed":
-            for entry in self._reported(message.changed.secret.arn, message.changed.secret.name):
+            for entry in self._reported(message.changed.secret.arn):
                 entry.on_changed(message.changed)
         elif event == "gone":
-            for entry in self._reported(message.gone.arn, message.gone.name):
+            for entry in self._reported(message.gone.arn):
                 entry.on_unwatched()
         elif event == "reset":
             self._unreported = set(self._entries)
@@ -120,8 +120,8 @@ class Watch:
             for entry in self._entries:
                 entry.on_progress()
 
-    def _reported(self, arn: str, name: str) -> list[Entry]:
-        entries = [entry for entry in self._entries if entry.matches(arn, name)]
+    def _reported(self, arn: str) -> list[Entry]:
+        entries = [entry for entry in self._entries if entry.matches(arn)]
         if self._unreported:
             self._unreported.difference_update(entries)
         return entries
