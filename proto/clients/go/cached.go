@@ -21,6 +21,8 @@ type Cached struct {
 	client   *Client
 	name     string
 	maxStale time.Duration
+	// now reads the clock that measures the value's age.
+	now func() time.Time
 	// partialARN identifies the secret in the events of the watch.
 	partialARN string
 	group      *watchGroup
@@ -43,7 +45,7 @@ type Cached struct {
 	// Either secret or refusal is set.
 	secret  *Secret
 	refusal error
-	// confirmed is when the value was last known to be current.
+	// confirmed is when the value was last known to be current, according to now.
 	confirmed time.Time
 	// watched is true while the watch covers the secret.
 	watched bool
@@ -70,6 +72,7 @@ func (c *Client) Cached(ctx context.Context, name string, options ...CacheOption
 		client:     c,
 		name:       name,
 		maxStale:   defaultMaxStale,
+		now:        bootClock,
 		changed:    make(chan struct{}, 1),
 		wake:       make(chan struct{}, 1),
 		reading:    make(lock, 1),
@@ -85,7 +88,7 @@ func (c *Client) Cached(ctx context.Context, name string, options ...CacheOption
 	if err != nil {
 		return nil, err
 	}
-	cached.secret, cached.confirmed = secret, time.Now()
+	cached.secret, cached.confirmed = secret, cached.now()
 	cached.lifetime, cached.cancel = context.WithCancel(c.lifetime)
 	cached.partialARN = partialARN(secret.ARN)
 	cached.group = c.watches.add(cached)
@@ -100,12 +103,14 @@ func (c *Client) Cached(ctx context.Context, name string, options ...CacheOption
 func (c *Cached) Current() (*Secret, error) {
 	c.mutex.Lock()
 	defer c.mutex.Unlock()
-	switch age := time.Since(c.confirmed); {
+	switch age := c.now().Sub(c.confirmed); {
 	case c.lifetime.Err() != nil:
 		return nil, ErrClosed
 	case c.refusal != nil:
 		return nil, c.refusal
 	case age > c.maxStale:
+		// The refresher's timer stops during a suspension.
+		notify(c.wake)
 		message := fmt.Sprintf("no node has confirmed the cached value of %s for %v", c.name, age.Round(time.Second))
 		return nil, &Error{Code: codeUnavailable, Message: message, status: codes.Unavailable, cause: ErrStale}
 	default:
@@ -169,7 +174,7 @@ func (c *Cached) read(ctx context.Context) error {
 	}
 	defer c.reading.release()
 	c.mutex.Lock()
-	announced, began := c.announced, time.Now()
+	announced, began := c.announced, c.now()
 	c.mutex.Unlock()
 	secret, err := c.client.Get(ctx, c.name)
 	c.store(secret, err, announced, began)
@@ -238,7 +243,8 @@ func (c *Cached) nextRead(last time.Time, failures int, err error) (time.Time, u
 		return last.Add(exponentialBackoff(failures-1, timing.retry, timing.poll)), c.announced
 	}
 	// The watch's progress events normally keep moving this into the future.
-	due := c.confirmed.Add(withJitter(shorter(timing.poll, c.maxStale/2)))
+	age := c.now().Sub(c.confirmed)
+	due := time.Now().Add(withJitter(shorter(timing.poll, c.maxStale/2)) - age)
 	if earliest := last.Add(timing.refresh); due.Before(earliest) {
 		due = earliest
 	}
@@ -324,7 +330,7 @@ func (c *Cached) onProgress() {
 	c.mutex.Lock()
 	defer c.mutex.Unlock()
 	if c.watched && c.fetched == c.announced {
-		c.confirmed = time.Now()
+		c.confirmed = c.now()
 	}
 }
 

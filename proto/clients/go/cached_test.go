@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -191,9 +192,24 @@ func TestValueExpiresInALongOutageAndReturns(t *testing.T) {
 	untilValue(t, cached, "password1")
 }
 
+func TestSuspensionCountsTowardMaxStale(t *testing.T) {
+	f := newFakeCluster(t)
+	var suspended atomic.Int64
+	cached, _ := follow(f, f.client(func(timing *timing) { timing.refresh = 0 }), func(c *Cached) {
+		c.now = func() time.Time { return bootClock().Add(time.Duration(suspended.Load())) }
+	})
+	release := make(chan struct{})
+	f.onCall(func(context.Context, fakeCall) error { <-release; return nil })
+	suspended.Store(int64(2 * defaultMaxStale))
+	_, err := cached.Current()
+	close(release)
+	equal(t, errors.Is(err, ErrStale), true)
+	untilValue(t, cached, "password1")
+}
+
 func TestProgressConfirmsOnlyAWatchedAndFetchedValue(t *testing.T) {
 	isConfirmed := func(events ...*secretsv1.WatchSecretsResponse) bool {
-		cached := &Cached{secret: &Secret{ARN: arnOf("db"), VersionID: "1"}}
+		cached := &Cached{now: bootClock, secret: &Secret{ARN: arnOf("db"), VersionID: "1"}}
 		watch := &watch{members: map[string][]*Cached{"arn:db": {cached}}, synced: true}
 		for _, event := range events {
 			watch.handle(event)

@@ -1,6 +1,7 @@
 package conclave
 
 import (
+	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -55,14 +56,15 @@ func (s *Secret) Bytes() []byte {
 	return []byte(s.value())
 }
 
-// JSON decodes the value as [json.Unmarshal] does. It replaces that function's errors, which can quote the value.
+// JSON decodes the value as [json.Unmarshal] does, but ignores a byte-order mark. It replaces that function's errors,
+// which can quote the value.
 func (s *Secret) JSON(into any) error {
 	var (
 		syntax   *json.SyntaxError
 		mismatch *json.UnmarshalTypeError
 		target   *json.InvalidUnmarshalError
 	)
-	switch err := json.Unmarshal(s.Bytes(), into); {
+	switch err := json.Unmarshal(bytes.TrimLeft(s.Bytes(), "\ufeff"), into); {
 	case err == nil:
 		return nil
 	case errors.As(err, &target):

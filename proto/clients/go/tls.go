@@ -21,7 +21,7 @@ type tlsFiles struct {
 }
 
 func (f tlsFiles) load() (*tls.Config, error) {
-	ca, err := readFile("CONCLAVE_CA", f.ca)
+	ca, err := readPEM("CONCLAVE_CA", f.ca, allCertificates)
 	if err != nil {
 		return nil, err
 	}
@@ -42,13 +42,19 @@ func (f tlsFiles) load() (*tls.Config, error) {
 }
 
 func (f tlsFiles) loadIdentity() (*tls.Certificate, error) {
-	cert, err := readFile("CONCLAVE_CERT", f.cert)
+	cert, err := readPEM("CONCLAVE_CERT", f.cert, allCertificates)
 	if err != nil {
 		return nil, err
 	}
-	key, err := readFile("CONCLAVE_KEY", f.key)
+	key, err := readPEM("CONCLAVE_KEY", f.key, firstUnencryptedKey)
 	if err != nil {
 		return nil, err
+	}
+	if cert == nil {
+		return nil, fmt.Errorf("cannot read CONCLAVE_CERT: %s contains no PEM certificate", f.cert)
+	}
+	if key == nil {
+		return nil, fmt.Errorf("cannot read CONCLAVE_KEY: %s contains no unencrypted PEM private key", f.key)
 	}
 	identity, err := tls.X509KeyPair(cert, key)
 	if err != nil {

@@ -49,7 +49,7 @@ func (w webIdentity) request() ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	token := strings.TrimSpace(strings.TrimPrefix(string(contents), "\ufeff"))
+	token := strings.TrimSpace(toASCII(contents))
 	if token == "" {
 		return nil, fmt.Errorf("cannot read AWS_WEB_IDENTITY_TOKEN_FILE: %s is empty", w.tokenFile)
 	}

@@ -4,10 +4,9 @@ from __future__ import annotations
 
 import contextlib
 import threading
-import time
 from collections.abc import Callable
 
-from . import _errors, _fork
+from . import _clock, _errors, _fork, _uwsgi
 from ._callback import Callback
 from ._cluster import Cluster
 from ._entry import Entry
@@ -35,6 +34,7 @@ class Cache(_fork.Participant):
         _fork.restart_if_forked()
         if entry := self._entries.get(secret_id):
             return entry
+        _uwsgi.check_can_watch()
         new = Entry(self._cluster, secret_id, lambda: self._wake.set())
         with self._lock:
             if self.is_closed:
@@ -74,20 +74,26 @@ class Cache(_fork.Participant):
             callback.start()
         self._restart_watch()
 
+    def after_gevent_patch(self) -> None:
+        if self._watch:
+            self._watch.stop()
+        self.after_fork_in_child()
+
     def _restart_watch(self) -> None:
         if self._watch:
             self._watch.stop()
         else:
-            threading.Thread(target=self._poll, name="conclave-poll", daemon=True).start()
+            threading.Thread(target=self._poll, args=(self._wake,), name="conclave-poll", daemon=True).start()
         self._watch = Watch(self._cluster, list(self._entries.values()))
         self._wake.set()
 
-    def _poll(self) -> None:
-        while entries := list(self._entries.values()):
+    def _poll(self, wake: threading.Event) -> None:
+        # A restart replaces the event. Under gevent, the previous poller outlives it.
+        while wake is self._wake and (entries := list(self._entries.values())):
             entry = min(entries, key=lambda entry: entry.due)
-            if (delay := entry.due - time.monotonic()) > 0:
-                self._wake.wait(delay)
-                self._wake.clear()
+            if (delay := entry.due - _clock.now()) > 0:
+                wake.wait(delay)
+                wake.clear()
                 continue
             # The entry stores the outcome, and schedules its next read.
             with contextlib.suppress(Error):

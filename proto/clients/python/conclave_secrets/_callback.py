@@ -32,18 +32,19 @@ class Callback:
 
     def start(self) -> None:
         self._wake = threading.Event()
-        threading.Thread(target=self._run, name="conclave-on-change", daemon=True).start()
+        threading.Thread(target=self._run, args=(self._wake,), name="conclave-on-change", daemon=True).start()
 
     def stop(self) -> None:
         self._is_stopped = True
         self._wake.set()
 
-    def _run(self) -> None:
+    def _run(self, wake: threading.Event) -> None:
         failures = 0
-        while not self._is_stopped:
+        # A restart replaces the event. Under gevent, the previous thread outlives it.
+        while wake is self._wake and not self._is_stopped:
             failures = 0 if self._deliver() else failures + 1
-            self._wake.wait(backoff(failures + 2, _MAX_BACKOFF) if failures else None)
-            self._wake.clear()
+            wake.wait(backoff(failures + 2, _MAX_BACKOFF) if failures else None)
+            wake.clear()
 
     def _deliver(self) -> bool:
         secret = self._entry.value

@@ -11,6 +11,7 @@ import time
 from collections.abc import Callable
 from typing import NamedTuple
 
+from . import _clock
 from ._cluster import Cluster
 from ._errors import AccessDeniedError, Error, StaleError, is_refusal
 from ._generated.secrets_pb2 import Changed, GetSecretValueRequest
@@ -43,7 +44,7 @@ class Entry:
         self._cluster = cluster
         self._wake_poller = wake_poller
         self._request = GetSecretValueRequest(secret_id=secret_id)
-        self._last_read_at = time.monotonic()
+        self._last_read_at = _clock.now()
         secret = cluster.get(self._request)
         # Only a full ARN excludes a later secret of the same name.
         self._full_arn = secret_id if secret_id == secret.arn else None
@@ -68,8 +69,11 @@ class Entry:
         if isinstance(value, Error):
             # Raising the same object repeatedly would grow its traceback.
             raise copy.copy(value)
-        age = time.monotonic() - confirmed_at
+        age = _clock.now() - confirmed_at
         if age > max_stale:
+            if self.due <= _clock.now():
+                # The poller's timer stops during a suspension.
+                self._wake_poller()
             raise StaleError(f"{self.secret_id} is too old: no node has confirmed it for {age:.0f} seconds")
         if age > MAX_INHERITED_AGE and confirmed_by != os.getpid():
             raise StaleError(
@@ -83,7 +87,7 @@ class Entry:
         started = self._reads_started
         with self._read_lock:
             if self._reads_finished <= started:
-                time.sleep(max(0, self._last_read_at + min_interval - time.monotonic()))
+                time.sleep(max(0, self._last_read_at + min_interval - _clock.now()))
                 self._reads_started += 1
                 self._last_error = self._read()
                 self._reads_finished = self._reads_started
@@ -132,18 +136,22 @@ class Entry:
         """Handles the confirmation that the watch has missed no change."""
         with self._lock:
             if self._is_watched and not self._is_outdated and isinstance(self.value, Secret):
-                self._state = _State(self.value, time.monotonic(), os.getpid())
+                self._state = _State(self.value, _clock.now(), os.getpid())
                 self.due = _after(POLL_INTERVAL)
 
     def _read(self) -> Error | None:
         with self._lock:
             events, denials = self._events, self._denials
-        self._last_read_at = time.monotonic()
+            read_lock = self._read_lock
+        self._last_read_at = _clock.now()
         try:
             result: Secret | Error = self._cluster.get(self._request)
         except Error as error:
             result = copy.copy(error)
         with self._lock:
+            if read_lock is not self._read_lock:
+                # Under gevent, a read can outlive a restart, and may have been overtaken since.
+                return result if isinstance(result, Error) else None
             if isinstance(result, Error) and not is_refusal(result):
                 self.due = _after(_OUTAGE_RETRY_INTERVAL)
                 return result
@@ -169,4 +177,4 @@ def _partial_arn(arn: str) -> str:
 
 def _after(interval: float) -> float:
     """Returns a time about `interval` from now. The jitter keeps clients from polling in lockstep."""
-    return time.monotonic() + interval * random.uniform(0.8, 1.2)
+    return _clock.now() + interval * random.uniform(0.8, 1.2)

@@ -151,6 +151,11 @@ class Nodes(_fork.Participant):
         _inherited.extend(self._open)
         self._reset()
 
+    def after_gevent_patch(self) -> None:
+        # gRPC polls each existing channel on a native thread.
+        with self._changed:
+            self._channels.clear()
+
     @contextmanager
     def _channel(self) -> Iterator[tuple[int, grpc.Channel]]:
         """Yields the preferred node's position and a channel that uses the current TLS files."""

@@ -40,10 +40,10 @@ class Secret:
         return value.encode() if isinstance(value, str) else value
 
     def json(self) -> Any:
-        """Parses the value as JSON. Raises `Error` if it is not valid JSON."""
+        """Parses the value as JSON, ignoring a byte-order mark. Raises `Error` if it is not valid JSON."""
         # The parser's exception holds the document, so it must not become the context of ours.
         with contextlib.suppress(ValueError, RecursionError):
-            return json.loads(self._reveal())
+            return json.loads(self.string.lstrip("\ufeff") if isinstance(self._reveal(), str) else self.bytes)
         raise Error(f"the secret {self.name} is not valid JSON")
 
     def __repr__(self) -> str:

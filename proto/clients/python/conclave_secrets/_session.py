@@ -7,7 +7,7 @@ import random
 import threading
 import time
 
-from . import _failover, _fork
+from . import _failover, _fork, _pem
 from ._credentials import AccessKey, WebIdentity, read_file
 from ._errors import Error, UnavailableError
 from ._generated.sessions_pb2 import AssumeRoleWithWebIdentityRequest, AssumeRoleWithWebIdentityResponse
@@ -36,7 +36,8 @@ class Session(_fork.Participant):
         if key is None:
             return self.replace(None, deadline)
         now = time.monotonic()
-        if now < self._renew_at or not self._lock.acquire(blocking=False):
+        lock = self._lock
+        if now < self._renew_at or not lock.acquire(blocking=False):
             return key
         try:
             # Leave most of the time to the call that needs the key.
@@ -46,7 +47,7 @@ class Session(_fork.Participant):
             _log.warning("cannot renew the session of %s: %s", self._identity.role_arn, error)
             return key
         finally:
-            self._lock.release()
+            lock.release()
 
     def latest_key(self) -> AccessKey | None:
         """Returns the key without waiting. A renewal that is due runs in the background."""
@@ -58,15 +59,19 @@ class Session(_fork.Participant):
 
     def replace(self, rejected: AccessKey | None, deadline: float) -> AccessKey:
         """Returns a key other than `rejected`. Concurrent callers share one new session."""
-        if not self._lock.acquire(timeout=max(0, deadline - time.monotonic())):
+        lock = self._lock
+        if not lock.acquire(timeout=max(0, deadline - time.monotonic())):
             raise UnavailableError("the timeout expired while another call was starting a session")
         try:
             return self._key if self._key and self._key is not rejected else self._start(deadline)
         finally:
-            self._lock.release()
+            lock.release()
 
     def after_fork_in_child(self) -> None:
         self._lock = threading.Lock()
+
+    def after_gevent_patch(self) -> None:
+        self.after_fork_in_child()
 
     def _start(self, deadline: float) -> AccessKey:
         request = AssumeRoleWithWebIdentityRequest(
@@ -84,4 +89,4 @@ class Session(_fork.Participant):
         return key
 
     def _read_token(self) -> str:
-        return read_file(self._identity.token_file, "web identity token").decode("utf-8-sig", "replace").strip()
+        return _pem.to_ascii(read_file(self._identity.token_file, "web identity token")).decode().strip()

@@ -4,11 +4,15 @@ from __future__ import annotations
 
 import base64
 import logging
+import os
 import ssl
+from collections.abc import Iterator
+from contextlib import contextmanager
 from datetime import datetime, timezone
 
 import grpc
 
+from . import _pem
 from ._credentials import Certificate, FilePath, read_file
 from ._errors import ConfigError
 
@@ -22,6 +26,7 @@ class TlsFiles:
         self._ca = ca
         self._identity = identity
         self._content: list[bytes] = []
+        self._canonical: list[bytes] = []
         self._warning = ""
         self._reload()
 
@@ -39,16 +44,25 @@ class TlsFiles:
 
     def expiry_message(self) -> str | None:
         """Describes the client certificate if it has expired. Any thread may call this."""
-        if not self._identity or (expiry := _not_after(self._content[-1])) > datetime.now(timezone.utc):
+        if not self._identity or (expiry := _not_after(self._canonical[-1])) > datetime.now(timezone.utc):
             return None
         return f"the client certificate in {self._identity.certificate_file} expired on {expiry:%Y-%m-%dT%H:%M:%SZ}"
 
     def _reload(self) -> None:
         # Reading again shows whether the validated files are the ones that were read.
         while (content := self._read()) != self._content:
-            self._validate()
+            canonical = self._parse(*content)
             if content == self._read():
-                self._content, self._credentials = content, grpc.ssl_channel_credentials(*content)
+                self._content = content
+                self._canonical = canonical
+                self._credentials = grpc.ssl_channel_credentials(*canonical)
+
+    def _parse(self, ca: bytes, *identity: bytes) -> list[bytes]:
+        """Returns canonical PEM, or reports unusable files. gRPC would only fail to connect, without a reason."""
+        canonical = [b"".join(_parse_certificates(ca, f"the CA in {self._ca}"))]
+        if self._identity:
+            canonical += _parse_identity(self._identity, *identity)
+        return canonical
 
     def _read(self) -> list[bytes]:
         content = [read_file(self._ca, "CA")]
@@ -57,24 +71,52 @@ class TlsFiles:
             content.append(read_file(self._identity.certificate_file, "client certificate"))
         return content
 
-    def _validate(self) -> None:
-        """Reports unusable files. gRPC would only fail to connect, without a reason."""
-        context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-        try:
-            context.load_verify_locations(self._ca)
-        except OSError:
-            raise ConfigError(f"the CA in {self._ca} is not a PEM certificate") from None
-        if not self._identity:
-            return
-        certificate, key = self._identity.certificate_file, self._identity.key_file
-        try:
+
+def _parse_certificates(file: bytes, what: str) -> list[bytes]:
+    try:
+        certificates = _pem.certificates(file)
+        ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT).load_verify_locations(cadata=b"".join(certificates).decode())
+    except _pem.PemError as error:
+        raise ConfigError(f"{what} is not a PEM certificate: {error}") from None
+    except OSError:
+        raise ConfigError(f"{what} is not a PEM certificate: a block is incomplete or invalid") from None
+    return certificates
+
+
+def _parse_identity(files: Certificate, key: bytes, certificate: bytes) -> list[bytes]:
+    """Returns the key and the certificate chain."""
+    chain = _parse_certificates(certificate, f"the client certificate in {files.certificate_file}")
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    try:
+        key = _pem.private_key(key)
+        with _as_path(chain[0], files.certificate_file) as leaf_path, _as_path(key, files.key_file) as key_path:
             # Without a password, OpenSSL would prompt for one if the key is encrypted.
-            context.load_cert_chain(certificate, key, password="")
-        except OSError:
-            raise ConfigError(
-                f"cannot use the client certificate in {certificate} with the private key in {key}: "
-                "both must be unencrypted PEM, and they must match"
-            ) from None
+            context.load_cert_chain(leaf_path, key_path, password="")
+    except _pem.PemError as error:
+        raise ConfigError(f"cannot use the private key in {files.key_file}: {error}") from None
+    except OSError:
+        raise ConfigError(
+            f"cannot use the client certificate in {files.certificate_file} with the private key in {files.key_file}: "
+            "both must be unencrypted PEM, and they must match"
+        ) from None
+    return [key, b"".join(chain)]
+
+
+@contextmanager
+def _as_path(block: bytes, original: FilePath) -> Iterator[FilePath]:
+    """Yields a path that contains `block`. `ssl` loads keys only from paths, and no copy may reach a disk."""
+    if read_file(original, "PEM data") == block or not os.path.isdir("/dev/fd"):
+        yield original
+        return
+    reader, writer = os.pipe()
+    try:
+        with open(writer, "wb", buffering=0) as pipe:
+            # A block that exceeds the pipe's capacity is truncated, and so rejected.
+            os.set_blocking(writer, False)
+            pipe.write(block)
+        yield f"/dev/fd/{reader}"
+    finally:
+        os.close(reader)
 
 
 def _not_after(pem: bytes) -> datetime:

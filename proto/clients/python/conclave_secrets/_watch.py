@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import logging
+import os
 import queue
 import threading
 import time
@@ -47,7 +48,9 @@ class Watch:
 
     def _run(self) -> None:
         delay = _START_DELAY
-        while not self._stopped.wait(delay):
+        # Unlike a thread, a greenlet continues in a forked child, which starts its own watch.
+        pid = os.getpid()
+        while not self._stopped.wait(delay) and os.getpid() == pid:
             try:
                 with self._cluster.key_for_call(time.monotonic() + DEFAULT_TIMEOUT) as key:
                     self._follow(key)

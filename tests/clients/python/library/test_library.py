@@ -1,12 +1,15 @@
 """Tests the Python library against fake nodes, for the orders of events that a real cluster cannot be made to show."""
 
+import ast
 import copy
 import importlib.metadata
 import inspect
+import json
 import logging
 import os
 import pickle
 import queue
+import sys
 import tempfile
 import threading
 import time
@@ -16,6 +19,7 @@ import unittest
 from concurrent.futures import ThreadPoolExecutor
 from datetime import datetime
 from pathlib import Path
+from time import clock_gettime
 from unittest import mock
 
 import conclave_secrets as conclave
@@ -24,6 +28,8 @@ from conclave_secrets import AccessKey, Certificate, Client, WebIdentity, messag
 from fake_node import ARN, DENIED, EXPIRED, MISSING, THROTTLED, TIMEOUT, UNAVAILABLE, FakeNode, issue, until
 
 KEY = AccessKey("AKIA1", "key-secret", "key-token")
+ROOT = Path(__file__).parents[4]
+SAMPLES = json.loads((ROOT / "proto/clients/go/testdata/input_samples.json").read_text())
 
 
 def outcome(cached):
@@ -54,6 +60,14 @@ class Fixture(unittest.TestCase):
 
     def advance_clock(self, module, seconds):
         self.set(f"{module}.time", mock.Mock(wraps=time, monotonic=lambda: time.monotonic() + seconds))
+
+    def suspend(self, seconds):
+        """Moves only the clock that keeps running during a suspension."""
+
+        def read(clock):
+            return clock_gettime(clock) + (seconds if clock == time.CLOCK_BOOTTIME else 0)
+
+        self.enterContext(mock.patch("time.clock_gettime", read))
 
     def file(self, name, content):
         (self.directory / name).write_bytes(content)
@@ -256,9 +270,9 @@ class Cache(Fixture):
     def test_value_expires_without_confirmation(self):
         cached, watch = self.follow(max_stale=1000)
         watch = self.drain(watch)
-        self.advance_clock("_entry", 500)
+        self.suspend(500)
         self.assertEqual(outcome(cached), "1")
-        self.advance_clock("_entry", 1001)
+        self.suspend(1001)
         self.assertIs(outcome(cached), conclave.StaleError)
         watch.send("progress")
         until(lambda: outcome(cached) == "1")
@@ -266,18 +280,47 @@ class Cache(Fixture):
     def test_progress_does_not_confirm_an_outdated_value(self):
         cached, watch = self.follow(max_stale=1000)
         watch = self.drain(watch)
-        self.advance_clock("_entry", 1001)
+        self.suspend(1001)
         self.node.reject(UNAVAILABLE)
         self.change(watch, "2")
         watch.send("progress")
         self.drain(watch)
         self.assertIs(outcome(cached), conclave.StaleError)
 
+    def test_value_is_read_again_after_a_long_suspension(self):
+        cached, watch = self.follow(max_stale=1000)
+        self.drain(watch)
+        next_read = self.hold_reads()
+        self.suspend(10_000)
+        self.assertIs(outcome(cached), conclave.StaleError)
+        next_read()()
+        until(lambda: outcome(cached) == "1")
+
+    def test_stepped_clock_does_not_expire_the_value(self):
+        cached, watch = self.follow(max_stale=1000)
+        self.drain(watch)
+        with mock.patch("time.time", return_value=time.time() + 10_000):
+            self.assertEqual(outcome(cached), "1")
+
+    def test_same_name_in_another_account_is_ignored(self):
+        cached, watch = self.follow()
+        self.hold_reads()
+        other = {"arn": ARN.replace("111122223333", "444455556666"), "name": "db"}
+        watch.send("changed", secret=other, current_version_id="9", value_refused=True)
+        self.drain(watch)
+        self.assertEqual(outcome(cached), "1")
+
+    def test_recreated_secret_is_followed(self):
+        cached, watch = self.follow()
+        self.node.version = "2"
+        watch.send("changed", secret={"arn": ARN.replace("AbCdEf", "GhIjKl"), "name": "db"}, current_version_id="2")
+        until(lambda: outcome(cached) == "2")
+
     def test_inherited_value_expires_early(self):
         cached, watch = self.follow()
         watch = self.drain(watch)
         self.set("_entry.os", mock.Mock(getpid=lambda: os.getpid() + 1))
-        self.advance_clock("_entry", 91)
+        self.suspend(91)
         self.assertIs(outcome(cached), conclave.StaleError)
         watch.send("progress")
         until(lambda: outcome(cached) == "1")
@@ -285,7 +328,7 @@ class Cache(Fixture):
     def test_refresh_waits_for_its_interval(self):
         cached, _ = self.follow()
         self.set("_cached._MIN_REFRESH_INTERVAL", 1000)
-        clock = mock.Mock(monotonic=time.monotonic)
+        clock = mock.Mock()
         self.set("_entry.time", clock)
         self.node.version = "2"
         self.assertEqual(cached.refresh().version_id, "2")
@@ -419,6 +462,88 @@ class Credentials(Fixture):
                 self.assertRaisesRegex(conclave.ConfigError, message, Client.from_env)
 
 
+class Inputs(Fixture):
+    def test_pem_samples(self):
+        certificate, key = issue("client")
+        node = self.start_node(client_cas=certificate)
+        files = Certificate(self.file("cert", certificate), self.file("key", key))
+        for path in self.ca, files.certificate_file, files.key_file:
+            original = path.read_text()
+            _, begin, body, *_ = original.split("-----")
+            for sample in SAMPLES["pem"]:
+                text = sample["text"].format(label=begin.removeprefix("BEGIN "), body=body.strip())
+                text = text.replace("\n", sample.get("newline", "\n"))
+                path.write_bytes(text.encode(sample.get("encoding", "utf-8")))
+                with self.subTest(sample["name"], file=path.name):
+                    if sample["accepted"]:
+                        self.client(node, credentials=files).get("db", timeout=TIMEOUT)
+                    else:
+                        self.assertRaises(conclave.ConfigError, self.client, node, credentials=files)
+            path.write_text(original)
+
+    def test_json_samples(self):
+        for sample in SAMPLES["json"]:
+            secret = conclave.Secret(messages.GetSecretValueResponse(secret_string=sample["text"]))
+            with self.subTest(sample["name"]):
+                if "password" in sample:
+                    self.assertEqual(secret.json()["password"], sample["password"])
+                else:
+                    self.assertRaises(conclave.Error, secret.json)
+
+    def test_token_file_may_be_utf16(self):
+        for encoding in "utf-8", "utf-16-le", "utf-16-be":
+            token = self.file("token", "\ufeffone\r\n".encode(encoding))
+            self.client(credentials=WebIdentity("arn:aws:iam::111122223333:role/app", token)).get("db")
+            self.assertEqual(self.node.tokens[-1], "one")
+
+
+class Runtimes(Fixture):
+    """Uses mocks in place of the modules of gevent and uWSGI."""
+
+    def load(self, name, module):
+        sys.modules[name] = module
+        self.addCleanup(sys.modules.pop, name, None)
+
+    def patch_with_gevent(self):
+        self.set("_fork._uses_gevent", False)
+        init_gevent = self.enterContext(mock.patch("grpc.experimental.gevent.init_gevent"))
+        self.load("gevent.monkey", mock.Mock(is_module_patched=lambda name: True))
+        return init_gevent
+
+    def load_uwsgi(self, worker, master, has_threads=1, numproc=2):
+        module = mock.Mock(worker_id=lambda: worker, masterpid=lambda: master, has_threads=has_threads, numproc=numproc)
+        self.load("uwsgi", module)
+
+    def test_grpc_is_prepared_for_gevent_once(self):
+        init_gevent = self.patch_with_gevent()
+        client = self.client()
+        init_gevent.assert_called_once()
+        self.follow(client)
+        init_gevent.assert_called_once()
+
+    def test_late_gevent_patch_restarts_the_watch(self):
+        versions = []
+        cached, watch = self.follow(on_change=lambda secret: versions.append(secret.version_id))
+        init_gevent = self.patch_with_gevent()
+        self.drain(watch)
+        init_gevent.assert_not_called()
+        self.assertEqual(outcome(cached), "1")
+        init_gevent.assert_called_once()
+        self.change(self.node.next_watch(), "2")
+        until(lambda: versions == ["2"])
+
+    def test_uwsgi_is_refused_where_a_value_would_freeze(self):
+        for worker, master, has_threads in (0, os.getpid(), 1), (0, 0, 1), (1, os.getpid() + 1, 0):
+            self.load_uwsgi(worker, master, has_threads)
+            self.assertRaisesRegex(conclave.ConfigError, "--lazy-apps --enable-threads", self.client().cached, "db")
+            self.assertEqual(self.client().get("db").version_id, "1")
+
+    def test_uwsgi_process_that_does_not_fork_can_cache(self):
+        for worker, master, numproc in (1, 0, 2), (0, os.getpid() + 1, 2), (0, 0, 1):
+            self.load_uwsgi(worker, master, numproc=numproc)
+            self.assertEqual(outcome(self.client().cached("db")), "1")
+
+
 class Package(Fixture):
     def test_nothing_prints_a_secret(self):
         client = self.client()
@@ -459,8 +584,21 @@ class Package(Fixture):
             released = parameters.split()
             self.assertEqual(list(inspect.signature(function).parameters)[: len(released)], released)
 
+    def test_libraries_ship_the_license(self):
+        text = (ROOT / "LICENSE").read_text()
+        self.assertEqual(importlib.metadata.distribution("conclave-secrets").read_text("licenses/LICENSE"), text)
+        self.assertEqual((ROOT / "proto/clients/go/LICENSE").read_text(), text)
+
+    def test_syntax_suits_python_3_9(self):
+        self.assertEqual(importlib.metadata.metadata("conclave-secrets")["Requires-Python"], ">=3.9")
+        for path in Path(conclave.__file__).parent.rglob("*.py"):
+            source = path.read_text()
+            tree = ast.parse(source, path, feature_version=(3, 9))
+            if any(isinstance(node, ast.BitOr) for node in ast.walk(tree)):
+                self.assertIn("from __future__ import annotations", source, path)
+
     def test_wheel_is_typed_and_has_the_release_version(self):
-        manifest = tomllib.loads((Path(__file__).parents[4] / "Cargo.toml").read_text())
+        manifest = tomllib.loads((ROOT / "Cargo.toml").read_text())
         self.assertEqual(importlib.metadata.version("conclave-secrets"), manifest["workspace"]["package"]["version"])
         for name in "py.typed", "_generated/secrets_pb2.pyi":
             self.assertTrue(Path(conclave.__file__).parent.joinpath(name).exists(), name)
