@@ -50,7 +50,7 @@ if [ "$1" = 1 ]; then
     cat << 'END'
 Conclave is installed. No node was started.
   Try it (as any user):         conclave dev
-  Set up a production node:     see /usr/share/doc/conclave/deploy/docs/README.md
+  Set up a production node:     see /usr/share/doc/conclave/manual.html
 END
 else
     cat << 'END'

@@ -68,6 +68,8 @@ pub struct Binary {
     pub barrier: OpenBarrier,
     /// Entry point of the helper process that runs a built-in rotator's steps.
     pub rotator_helper: fn() -> ExitCode,
+    /// The HTML document that `conclave manual` writes.
+    pub manual: &'static str,
 }
 
 /// Parses the process's arguments, runs the command and returns its exit code.
@@ -121,6 +123,7 @@ pub fn run(binary: &Binary) -> ExitCode {
             commands::console::run(&connection, print, fingerprint, output)
         }
         Command::Whoami { connection } => commands::login::whoami(&connection, output),
+        Command::Manual(args) => commands::manual::run(&args, binary.manual, output),
         Command::Completions { shell } => commands::completions::run(shell),
         Command::ManPages { dir } => parser::man::write(&dir),
         Command::Pkcs11Helper => return key_service::pkcs11::helper_main(),

@@ -44,12 +44,18 @@ fn main() -> ExitCode {
         read_data_dir: recover::read_data_dir,
         barrier: server::barrier,
         rotator_helper: rotators::helper_main,
+        manual: manual::HTML,
     })
 }
 
 fn run_server(args: &ServerArgs, output: Output) -> anyhow::Result<()> {
-    let options =
-        Options { config: args.config.clone(), check: args.check, rejoin: args.rejoin, levels: args.levels() };
+    let options = Options {
+        config: args.config.clone(),
+        check: args.check,
+        rejoin: args.rejoin,
+        levels: args.levels(),
+        manual: manual::HTML,
+    };
     match server::run(&options)? {
         Outcome::Stopped => Ok(()),
         Outcome::Checked(report) => print_check_report(report, output),

@@ -1,9 +1,11 @@
-//! Serves the stylesheet and the script. Their URLs contain a content hash, so browsers can cache them indefinitely.
+//! Serves static content, which needs no session and is available while the node is sealed.
+//!
+//! The URLs of the stylesheet and the script contain a content hash, so browsers can cache them indefinitely.
 
 use std::sync::LazyLock;
 
-use axum::response::{IntoResponse, Response};
-use http::header::{CACHE_CONTROL, CONTENT_TYPE};
+use axum::response::{Html, IntoResponse, Response};
+use http::header::{CACHE_CONTROL, CONTENT_SECURITY_POLICY, CONTENT_TYPE};
 use sha2::{Digest, Sha256};
 
 // Each section of the console has its own source files, which build on the shared ones that come first.
@@ -35,6 +37,11 @@ const SCRIPT: &str = concat!(
 const ASSETS: [(&str, &str, &str); 2] =
     [("/console.css", "text/css; charset=utf-8", STYLE), ("/console.js", "text/javascript; charset=utf-8", SCRIPT)];
 
+const MANUAL_PATH: &str = "/manual";
+/// The manual has an inline stylesheet, but no script, form or user data.
+const MANUAL_POLICY: &str = "default-src 'none'; style-src 'unsafe-inline'; img-src data:; form-action 'none'; \
+                             base-uri 'none'; frame-ancestors 'none'";
+
 static URL_PREFIX: LazyLock<String> =
     LazyLock::new(|| format!("/assets/{}", hex::encode(&Sha256::digest([STYLE, SCRIPT].concat())[..8])));
 
@@ -44,11 +51,15 @@ pub(crate) fn folder() -> &'static str {
 }
 
 pub(crate) fn paths() -> impl Iterator<Item = String> {
-    ASSETS.into_iter().map(|(name, ..)| [folder(), name].concat())
+    ASSETS.into_iter().map(|(name, ..)| [folder(), name].concat()).chain([MANUAL_PATH.to_owned()])
 }
 
 /// Returns the response for `path` if it refers to an asset.
-pub(crate) fn serve(path: &str) -> Option<Response> {
+pub(crate) fn serve(path: &str, manual: &'static str) -> Option<Response> {
+    if path == MANUAL_PATH {
+        let headers = [(CONTENT_SECURITY_POLICY, MANUAL_POLICY), (CACHE_CONTROL, "max-age=300")];
+        return Some((headers, Html(manual)).into_response());
+    }
     let requested = path.strip_prefix(folder())?;
     let (_, media_type, content) = ASSETS.into_iter().find(|(name, ..)| *name == requested)?;
     Some(([(CONTENT_TYPE, media_type), (CACHE_CONTROL, "max-age=31536000, immutable")], content).into_response())

@@ -60,6 +60,8 @@ pub struct Settings {
     pub server_cas: fn(&Service) -> Option<String>,
     /// The node's ID.
     pub node: u64,
+    /// The manual, as one HTML document.
+    pub manual: &'static str,
 }
 
 /// A node's web console. It reports that the node is sealed until it is given a service.

@@ -61,10 +61,10 @@ fn is_allowed_host(hosts: &[String], given: &str) -> bool {
     })
 }
 
-/// Adds the security headers.
+/// Adds the security headers that the response has not set itself.
 pub(crate) fn add_security_headers(settings: &Settings, headers: &mut HeaderMap) {
     for (name, value) in HEADERS {
-        headers.insert(name, HeaderValue::from_static(value));
+        headers.entry(name).or_insert(HeaderValue::from_static(value));
     }
     headers.entry(CACHE_CONTROL).or_insert(HeaderValue::from_static("no-store"));
     if settings.has_hsts {

@@ -166,12 +166,4 @@ mod tests {
         assert_eq!(Severity::ALL.map(|severity| Severity::from_name(severity.name())), Severity::ALL);
         assert_eq!(Severity::from_name("critical"), Severity::Problem);
     }
-
-    #[test]
-    fn manual_lists_every_check() {
-        let manual = include_str!("../../../deploy/docs/operations/health.md");
-        let rows = manual.split("## Checks").nth(1).unwrap().lines();
-        let listed: Vec<&str> = rows.filter_map(|row| row.strip_prefix("| `")?.split('`').next()).collect();
-        assert_eq!(listed, Check::ALL.iter().map(|check| check.name()).collect::<Vec<_>>());
-    }
 }

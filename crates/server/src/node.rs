@@ -150,7 +150,7 @@ async fn open(
     critical.spawn("certificate expiry", renewer.certificates().clone().watch());
     let (tls, renewer) = (renewer.tls().clone(), renewer.spawn(&critical)?);
     let metrics_port = MetricsPort::start(config.metrics.listen, &tls.client, &critical)?;
-    let console = ConsolePort::start(config, &tls, &critical)?;
+    let console = ConsolePort::start(config, &tls, args.manual, &critical)?;
     let attempt = tokio::select! {
         attempt = sealed::first_attempt(config) => attempt?,
         () = signals.wait() => return Ok(None),

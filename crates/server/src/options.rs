@@ -15,4 +15,6 @@ pub struct Options {
     pub rejoin: bool,
     /// The cluster versions that the node supports.
     pub levels: Levels,
+    /// The HTML document that the console serves at `/manual`.
+    pub manual: &'static str,
 }

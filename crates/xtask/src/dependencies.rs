@@ -56,6 +56,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("inject", &["client", "env-file", "files"]),
     ("import", &["client", "env-file", "inject", "net", "policy"]),
     ("health", &[]),
+    ("manual", &[]),
     ("version", &[]),
     ("files", &["net"]),
     ("tasks", &[]),

@@ -23,6 +23,15 @@ pub(crate) async fn post_form(address: SocketAddr, path: &str, cookie: &str, for
          cookie: {cookie}\r\nconnection: close\r\ncontent-length: {}\r\n\r\n{form}",
         form.len()
     );
+    exchange(address, &request).await
+}
+
+/// Requests a console page without a session, and returns the whole response.
+pub(crate) async fn fetch_page(address: SocketAddr, path: &str) -> String {
+    exchange(address, &format!("GET {path} HTTP/1.1\r\nhost: {address}\r\nconnection: close\r\n\r\n")).await
+}
+
+async fn exchange(address: SocketAddr, request: &str) -> String {
     let (mut stream, mut response) = (TcpStream::connect(address).await.unwrap(), String::new());
     stream.write_all(request.as_bytes()).await.unwrap();
     timeout(WAIT_TIMEOUT, stream.read_to_string(&mut response)).await.unwrap().unwrap();

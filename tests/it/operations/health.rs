@@ -10,6 +10,7 @@ use tonic_health::pb::health_check_response::ServingStatus;
 use tonic_health::pb::health_client::HealthClient;
 
 use crate::encryption::seal::{conclave, until_sealed};
+use crate::limits::connections::{console_address, fetch_page};
 use crate::support::server::{Running, server};
 
 async fn get(cluster: &Cluster, address: &str, path: &str) -> Result<String, u16> {
@@ -22,6 +23,17 @@ async fn get(cluster: &Cluster, address: &str, path: &str) -> Result<String, u16
         Err(FetchError::Status(status)) => Err(status.as_u16()),
         Err(error) => panic!("{address}: {error}"),
     }
+}
+
+async fn assert_sealed_console_serves_the_manual(cluster: &Cluster) {
+    let notice = fetch_page(console_address(cluster), "/").await;
+    assert!(notice.starts_with("HTTP/1.1 503") && notice.contains(r#"href="/manual""#), "{notice}");
+    let file = cluster.dir().join("manual.html");
+    conclave(cluster, &["manual", "--out", file.to_str().unwrap()]);
+    let written = std::fs::read_to_string(file).unwrap();
+    assert!(written.contains(r#"id="check-sealed""#));
+    let served = fetch_page(console_address(cluster), "/manual").await;
+    assert!(served.starts_with("HTTP/1.1 200") && served.ends_with(&written));
 }
 
 /// Runs a gRPC health check, as a load balancer would.
@@ -59,6 +71,7 @@ async fn metrics_default_to_the_client_port() {
     assert!(get(&cluster, &free, "/metrics").await.unwrap().contains("\nconclave_sealed 1\n"));
     assert_eq!(grpc_health(&cluster, &client_port).await, ServingStatus::NotServing);
     assert_eq!(get(&cluster, &client_port, "/metrics").await, Err(404));
+    assert_sealed_console_serves_the_manual(&cluster).await;
     conclave(&cluster, &["operator", "unseal"]);
     until_async("the unsealed node's metrics", WAIT_TIMEOUT, async || {
         Ok(get(&cluster, &free, "/metrics").await.unwrap().contains("\nconclave_sealed 0\n").then_some(()))

@@ -17,6 +17,7 @@ pub(crate) mod import;
 pub mod install;
 pub(crate) mod key;
 pub(crate) mod login;
+pub(crate) mod manual;
 pub mod operator;
 pub(crate) mod policy;
 pub(crate) mod probe;

@@ -30,7 +30,7 @@ const ROOT: Groups = &[
         &["cluster", "operator", "backup", "restore", "account", "rotator", "usage", "support-bundle"],
     ),
     ("Running nodes", &["init", "join", "provision", "probe", "dev", "server", "chaos"]),
-    ("Other commands", &["completions"]),
+    ("Other commands", &["manual", "completions"]),
 ];
 
 const SECRET: Groups = &[
@@ -209,6 +209,7 @@ const FAULT: Groups = &[
     ("Status and recovery", &["status", "resume", "heal"]),
 ];
 
+const MANUAL: &str = "Run `conclave manual --out manual.html` for the manual.";
 const EXIT_CODES: &str =
     "Exit codes: 0 success, 1 failed, 2 usage error, 3 difference found, 4 not found, 5 sealed, 6 inconclusive.";
 
@@ -247,7 +248,7 @@ fn ungrouped(parent: &Command, groups: Groups) -> impl Iterator<Item = &Command>
 fn template(parent: &Command, words: &str) -> String {
     let (header, examples, commands) = (*STYLES.get_header(), examples_section(words), command_list(parent, words));
     let (path, footer) = match words {
-        "" => (String::new(), format!("\n{EXIT_CODES}")),
+        "" => (String::new(), format!("\n{MANUAL}\n{EXIT_CODES}")),
         _ => (format!("{words} "), String::new()),
     };
     format!(

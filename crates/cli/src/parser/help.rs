@@ -339,6 +339,7 @@ const EXAMPLES: &[(&str, &[&str])] = &[
         "rotator create",
         &["conclave rotator create pg --builtin postgres --allow-host db.internal --allow-user 'app_*'"],
     ),
+    ("manual", &["conclave manual --out manual.html"]),
     (
         "completions",
         &[

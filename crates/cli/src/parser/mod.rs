@@ -36,6 +36,7 @@ use crate::commands::import::args::ImportCommand;
 use crate::commands::install::{InitArgs, JoinArgs};
 use crate::commands::key::args::KeyCommand;
 use crate::commands::login::args::LoginArgs;
+use crate::commands::manual::ManualArgs;
 use crate::commands::operator::args::OperatorCommand;
 use crate::commands::policy::args::IamPolicyCommand;
 use crate::commands::probe::ProbeArgs;
@@ -201,6 +202,11 @@ pub(crate) enum Command {
         #[command(flatten)]
         connection: Connection,
     },
+    /// Write the manual as one HTML file that works offline.
+    ///
+    /// Needs no cluster. The packages install the same file as `/usr/share/doc/conclave/manual.html`, and the console
+    /// serves it at `/manual`.
+    Manual(ManualArgs),
     /// Print a shell completion script.
     Completions {
         /// Shell to generate the script for.

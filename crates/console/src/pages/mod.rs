@@ -59,7 +59,7 @@ pub fn routes() -> Vec<(Method, String)> {
 
 pub(crate) async fn handle(console: &Arc<Console>, request: Request) -> Response {
     let (head, body) = request.into_parts();
-    if let Some(asset) = assets::serve(head.uri.path()) {
+    if let Some(asset) = assets::serve(head.uri.path(), console.settings.manual) {
         return asset;
     }
     let Some(service) = console.service.get() else {

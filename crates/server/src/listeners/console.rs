@@ -27,7 +27,12 @@ pub(crate) struct ConsolePort {
 
 impl ConsolePort {
     /// Binds the port and starts serving, if a console is configured.
-    pub(crate) fn start(config: &Config, tls: &Tls, spawner: &Spawner) -> anyhow::Result<Option<Self>> {
+    pub(crate) fn start(
+        config: &Config,
+        tls: &Tls,
+        manual: &'static str,
+        spawner: &Spawner,
+    ) -> anyhow::Result<Option<Self>> {
         let Some(section) = &config.console else { return Ok(None) };
         let listener = super::bind(section.listen).and_then(super::listen).context(NAME)?;
         let is_https = !section.plain_http;
@@ -47,6 +52,7 @@ impl ConsolePort {
             endpoint: format!("https://{}", config.client.advertise),
             server_cas,
             node: config.node.id.0,
+            manual,
         });
         let (app, browsers) = (console.router(), Arc::new(tls.console.for_browsers()));
         let limits = ListenerLimits {

@@ -202,7 +202,7 @@ mod tests {
     const FILE: &str = "/etc/conclave.toml";
 
     fn args() -> Options {
-        Options { config: FILE.into(), check: false, rejoin: false, levels: state::Levels::SUPPORTED }
+        Options { config: FILE.into(), check: false, rejoin: false, levels: state::Levels::SUPPORTED, manual: "" }
     }
 
     fn refused(config: &Config, args: &Options) -> String {

@@ -47,9 +47,13 @@ struct Case {
     is_variant: bool,
 }
 
+fn is_static(route: &str) -> bool {
+    route.contains("/assets/") || route.ends_with("/manual")
+}
+
 /// Returns the cases in the file, and one for each asset.
 fn cases() -> Vec<Case> {
-    let assets = console::routes().into_iter().filter(|(_, path)| path.starts_with("/assets/"));
+    let assets = console::routes().into_iter().filter(|(_, path)| is_static(path));
     let lines = include_str!("console_cases.txt").lines().filter(|line| !line.is_empty() && !line.starts_with('#'));
     let parse = |line: String| {
         let (target, form) = line.split_once(" | ").unwrap_or((&line, ""));
@@ -130,7 +134,7 @@ impl Case {
             ["This page does not exist", "This page does not support"].iter().any(|text| page.contains(text));
         let is_signed_out = page.contains("location: /sign-in") && !self.route.contains("/sign-");
         assert!(status != 500 && !is_signed_out && (self.is_variant || !is_unknown), "{name}: {status}");
-        assert!(turns() > before || self.route.contains("/assets/"), "{name} was not offloaded");
+        assert!(turns() > before || is_static(&self.route), "{name} was not offloaded");
     }
 }
 

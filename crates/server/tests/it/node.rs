@@ -60,7 +60,7 @@ impl Node {
         fs::write(&config, table.to_string()).unwrap();
 
         observer::install();
-        let options = Options { config, check: false, rejoin: false, levels: Levels::SUPPORTED };
+        let options = Options { config, check: false, rejoin: false, levels: Levels::SUPPORTED, manual: "" };
         let builder = thread::Builder::new().name(observer::RAFT_THREAD.to_owned()).stack_size(8 << 20);
         let thread = builder.spawn(move || drop(server::run(&options).unwrap())).unwrap();
         let responds = async || {

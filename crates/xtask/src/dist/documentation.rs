@@ -19,6 +19,8 @@ pub(super) fn install(release: &Release, tree: &Staging, share: &str) -> Result<
     for file in manual_files()? {
         tree.copy(&file, doc.join(&file))?;
     }
+    let html = tree.root().join(&doc).join("manual.html");
+    Step::new("manual", release.program()).args(["manual", "--out"]).args([&html]).output()?;
     tree.copy(release.licenses(), doc.join("THIRD-PARTY-LICENSES.txt"))?;
 
     let man = tree.root().join(share).join("man/man1");

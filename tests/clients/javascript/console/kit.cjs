@@ -23,6 +23,11 @@ const HEADERS = {
   "cross-origin-opener-policy": "same-origin",
   "referrer-policy": "no-referrer",
 };
+/** The manual is public, static text with an inline stylesheet. It may run no script at all. */
+const MANUAL_HEADERS = {
+  ...HEADERS,
+  "content-security-policy": "default-src 'none'; style-src 'unsafe-inline'; img-src data:; form-action 'none'; base-uri 'none'; frame-ancestors 'none'",
+};
 
 const conclave = (...words) => execFileSync(CONCLAVE_BIN, words, { encoding: "utf8" }).trim();
 const conclaveJson = (...words) => JSON.parse(conclave(...words, "--output", "json"));
@@ -34,8 +39,9 @@ let browser;
 const violations = [];
 
 function checkHeaders(url, headers) {
-  for (const [name, value] of Object.entries(HEADERS)) if (headers[name] !== value) violations.push(`${url} lacks ${name}`);
-  if (!url.includes("/assets/") && headers["cache-control"] !== "no-store") violations.push(`${url} is cacheable`);
+  const isManual = new URL(url).pathname === "/manual";
+  for (const [name, value] of Object.entries(isManual ? MANUAL_HEADERS : HEADERS)) if (headers[name] !== value) violations.push(`${url} lacks ${name}`);
+  if (!isManual && !url.includes("/assets/") && headers["cache-control"] !== "no-store") violations.push(`${url} is cacheable`);
   if (headers["access-control-allow-origin"] || headers["content-encoding"]) violations.push(`${url} has CORS or is compressed`);
 }
 

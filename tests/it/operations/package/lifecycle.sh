@@ -18,7 +18,7 @@ tar -xf /first/conclave-docs.tar.gz -C /unpacked
 for prefix in /usr /unpacked; do
     zgrep -q '^.SH SUBCOMMANDS' $prefix/share/man/man1/conclave.1.gz
     zgrep -q '^.SH EXAMPLES' $prefix/share/man/man1/conclave-secret-get.1.gz
-    test -s $prefix/share/doc/conclave/deploy/docs/README.md
+    test -s $prefix/share/doc/conclave/manual.html
     find $prefix/share/doc/conclave -name '*.md' > pages
     sh -eu -c 'while read -r page; do
         for link in $(sed "/^ *\`\`\`/,/^ *\`\`\`/d" "$page" | grep -o "]([^)#]*" | cut -c 3- | grep -v ://); do

@@ -14,7 +14,7 @@ test "$(owners /etc/conclave /var/lib/conclave)" = '740:740 700'
 test "$(owners /var/log/conclave)" = '740:740 750'
 test "$(owners /usr/bin/conclave)" = '0:0 755'
 grep '^Type=notify' root/usr/lib/systemd/system/conclave.service
-test -s root/usr/share/doc/conclave/deploy/docs/README.md
+test -s root/usr/share/doc/conclave/manual.html
 test -s root/usr/share/conclave/proto/conclave/secrets/v1/secrets.proto
 rpm --query --requires conclave | grep '^libc.so.6(GLIBC_'
 

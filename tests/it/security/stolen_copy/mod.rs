@@ -4,13 +4,18 @@
 mod copy;
 mod production;
 
+use std::fs;
+use std::sync::LazyLock;
+
 use state::{InClone, Remedy, SecretMaterial};
+use testkit::provision::source_root;
 use testkit::{WAIT_TIMEOUT, until_async};
 
 use self::copy::StolenCopy;
 use self::production::Production;
 
-const MANUAL: &str = include_str!("../../../../deploy/docs/operations/compromise.md");
+static MANUAL: LazyLock<String> =
+    LazyLock::new(|| fs::read_to_string(source_root().join("deploy/docs/operations/compromise.md")).unwrap());
 const SHARED: &str = "**Shared**";
 const SHARED_BY_DEFAULT: &str = "**Shared** by default";
 
