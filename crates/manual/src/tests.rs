@@ -2,7 +2,12 @@
 
 use std::collections::BTreeSet;
 
+use health::Check;
+
 use crate::HTML;
+
+const RULES: &str = include_str!("../../../deploy/observability/rules.yml");
+const INSTALLED: &str = "file:///usr/share/doc/conclave/manual.html";
 
 /// Returns the values of an attribute in all tags.
 fn attributes(name: &str) -> Vec<&'static str> {
@@ -13,6 +18,11 @@ fn attributes(name: &str) -> Vec<&'static str> {
 
 fn anchors(prefix: &str) -> BTreeSet<&'static str> {
     attributes("id").into_iter().filter_map(|id| id.strip_prefix(prefix)).collect()
+}
+
+fn row(anchor: &str) -> &'static str {
+    let (_, rest) = HTML.split_once(&format!(r#"<tr id="{anchor}">"#)).expect(anchor);
+    rest.split_once("</tr>").unwrap().0
 }
 
 #[test]
@@ -33,4 +43,30 @@ fn document_loads_nothing() {
     let (head, _) = HTML.split_once("</style>").unwrap();
     assert!(head.split("url(").skip(1).all(|rest| rest.starts_with("\"data:")));
     assert!(!head.contains("@import") && !HTML.contains("<script"));
+}
+
+#[test]
+fn every_health_check_has_a_row_that_links_to_its_remedy() {
+    let checks: BTreeSet<_> = Check::ALL.iter().map(|check| check.name()).collect();
+    assert_eq!(anchors("check-"), checks);
+    for check in checks {
+        let (_, remedy) = row(&format!("check-{check}")).rsplit_once("<td>").unwrap();
+        assert!(remedy.contains("<a href="), "{check}");
+    }
+}
+
+#[test]
+fn every_alert_links_to_its_row() {
+    let mut alerts = BTreeSet::new();
+    for rule in RULES.split("- alert: ").skip(1) {
+        let name = rule.lines().next().unwrap();
+        let anchor = format!("alert-{name}");
+        let linked = if name == "ConclaveUnhealthy" { "check-{{ $labels.check }}" } else { &anchor };
+        assert!(rule.contains(&format!("runbook_url: {INSTALLED}#{linked}\n")), "{name}");
+        let severity = rule.split_once("{severity: ").unwrap().1.split_once('}').unwrap().0;
+        assert!(row(&anchor).contains(&format!("<td>{severity}</td>")), "{name}");
+        assert!(row(&anchor).contains("<a href="), "{name}");
+        alerts.insert(name);
+    }
+    assert_eq!(anchors("alert-"), alerts);
 }

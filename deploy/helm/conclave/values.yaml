@@ -100,6 +100,8 @@ metrics:
   prometheusRule:
     enabled: false
     labels: {}
+    # The URL of the manual that alerts link to, such as https://secrets.example.com:7402/manual.
+    manualUrl: ""
 
 # Restricts incoming traffic. Only the nodes can reach the peer port.
 networkPolicy:

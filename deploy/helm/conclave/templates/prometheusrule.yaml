@@ -9,5 +9,7 @@ metadata:
     {{- toYaml . | nindent 4 }}
     {{- end }}
 spec:
-  {{- .Files.Get "files/rules.yml" | replace "job=\"conclave\"" (printf "job=%q" .Values.metrics.jobName) | nindent 2 }}
+  {{- $installed := "file:///usr/share/doc/conclave/manual.html" }}
+  {{- $manual := .Values.metrics.prometheusRule.manualUrl | default $installed }}
+  {{- .Files.Get "files/rules.yml" | replace "job=\"conclave\"" (printf "job=%q" .Values.metrics.jobName) | replace $installed $manual | nindent 2 }}
 {{- end }}

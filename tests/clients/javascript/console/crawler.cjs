@@ -18,7 +18,9 @@ function shapeOf(url) {
 async function inspect(address) {
   const response = await fetch(address);
   const text = await response.text();
-  if (!response.headers.get("content-type")?.startsWith("text/html")) return { links: [], fault: response.ok ? null : `status ${response.status}` };
+  // The manual is large, and has its own link test.
+  const isPage = address !== "/manual" && response.headers.get("content-type")?.startsWith("text/html");
+  if (!isPage) return { links: [], fault: response.ok ? null : `status ${response.status}` };
   const page = new DOMParser().parseFromString(text, "text/html");
   const main = page.querySelector("main");
   const targets = new Set([...page.querySelectorAll("a[href]")].map((link) => link.getAttribute("href")));

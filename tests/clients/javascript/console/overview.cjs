@@ -28,7 +28,12 @@ async function cards(page, backups) {
   assert.deepEqual([Alarms, Rotations, Backups, Certificates], ["OK", "Problem", "OK", "OK"]);
   await shots(page, "overview");
   const urls = await page.getByRole("region").getByRole("link").evaluateAll((all) => all.map((link) => link.href));
-  for (const url of urls) assert.equal((await page.goto(url)).status(), 200, url);
+  for (const url of urls) assert.equal((await page.goto(url.split("#")[0])).status(), 200, url);
+  await page.goto("/health");
+  await page.getByRole("link", { name: "rotation", exact: true }).first().click();
+  await page.locator("tr:target > :last-child a").click();
+  await page.locator("h2:target", { hasText: "Fix a failed rotation" }).waitFor();
+  assert.equal(await page.locator("header").evaluate((header) => getComputedStyle(header).position), "sticky");
   await page.goto("/overview");
   await page.send("prod/db", "link");
   await page.heading("prod/db").waitFor();

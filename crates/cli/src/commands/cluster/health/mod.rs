@@ -6,6 +6,7 @@
 mod survey;
 mod view;
 
+use std::collections::BTreeSet;
 use std::io::{self, Write};
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -71,7 +72,13 @@ fn json(Finding { check, severity, node, message, action, command }: &Finding) -
         "message": message,
         "action": action,
         "command": command,
+        "manual": format!("manual.html{}", fragment(check)),
     })
+}
+
+/// Returns the URL fragment of a check's row in the HTML manual.
+fn fragment(check: &str) -> String {
+    format!("#check-{check}")
 }
 
 fn write(out: &mut dyn Write, findings: &[Finding]) -> io::Result<()> {
@@ -79,6 +86,11 @@ fn write(out: &mut dyn Write, findings: &[Finding]) -> io::Result<()> {
     for Finding { check, severity, message, action, command, .. } in findings {
         let command = command.as_ref().map(|command| format!(": {command}")).unwrap_or_default();
         writeln!(out, "{}  {check:<width$}  {}. {action}{command}", severity.name(), message.trim_end_matches('.'))?;
+    }
+    let fragments: BTreeSet<String> = findings.iter().map(|finding| fragment(&finding.check)).collect();
+    if !fragments.is_empty() {
+        let fragments = Vec::from_iter(fragments).join(", ");
+        writeln!(out, "see manual.html{fragments} (`conclave manual --out manual.html` writes it)")?;
     }
     writeln!(out, "{}", summary(findings))
 }
@@ -114,6 +126,7 @@ mod tests {
         let mut out = Vec::new();
         write(&mut out, &[example("problem", Some("df -h")), example("warning", None)]).unwrap();
         let expected = "problem  disk  it is full. Free it: df -h\nwarning  disk  it is full. Free it\n\
+                        see manual.html#check-disk (`conclave manual --out manual.html` writes it)\n\
                         unhealthy: 1 problem, 1 warning\n";
         assert_eq!(String::from_utf8(out).unwrap(), expected);
     }

@@ -34,7 +34,8 @@ fn finding_row(finding: &Doc) -> Row {
         first.make_ascii_uppercase();
     }
     let row = Row::new(Status::of_finding(finding), message, finding["Action"].text());
-    Row { command: finding["Command"].to_string(), ..row }
+    let url = Some(format!("/manual#check-{}", finding["Check"].text()));
+    Row { command: finding["Command"].to_string(), url, ..row }
 }
 
 /// Returns the findings of the named health checks.
