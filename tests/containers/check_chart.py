@@ -62,7 +62,8 @@ class Release:
         """Runs commands with the operator directory, against all nodes."""
         endpoints = self.api.get(f"{NAMESPACE}/configmaps/conclave")["data"]["endpoints"]
         url = f"https://{endpoints.split(',')[0]}"
-        return self.shell(f". operator/env; export CONCLAVE_ENDPOINTS={endpoints} AWS_ENDPOINT_URL={url}\n{script}")
+        urls = f"AWS_ENDPOINT_URL={url} AWS_ENDPOINT_URL_STS={url}"
+        return self.shell(f". operator/env; export CONCLAVE_ENDPOINTS={endpoints} {urls}\n{script}")
 
     def members(self) -> list[Json]:
         nodes: list[Json] = json.loads(self.as_root("conclave cluster status --output json"))["nodes"]

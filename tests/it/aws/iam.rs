@@ -67,7 +67,8 @@ fn aws_cli_manages_users_and_policies() {
     aws(&cli, &["delete-user-policy", "--user-name", "anna", "--policy-name", "read"]);
     for node in cluster.nodes().unwrap() {
         let endpoint = format!("https://{}", node.client_addr);
-        let denied = cli.run(&read, &[&own[..], &[("AWS_ENDPOINT_URL", endpoint.as_str())]].concat()).unwrap();
+        let endpoints = ["AWS_ENDPOINT_URL", "AWS_ENDPOINT_URL_STS"].map(|name| (name, endpoint.as_str()));
+        let denied = cli.run(&read, &[&own[..], &endpoints[..]].concat()).unwrap();
         assert!(denied.stderr.contains(&sentence), "at node {}: {}", node.id, denied.stderr);
     }
 

@@ -51,7 +51,9 @@ fn boto3_and_the_aws_cli_use_keys_unchanged() {
     // Create a secret under that key with the AWS CLI, on a different node from the one that created the key.
     let other = format!("https://{}", cluster.nodes().unwrap()[1].client_addr);
     let cli = AwsCli::start(&cluster).unwrap();
-    let aws = |arguments: &[&str]| cli.run(arguments, &[("AWS_ENDPOINT_URL", &other)]).unwrap();
+    let aws = |arguments: &[&str]| {
+        cli.run(arguments, &[("AWS_ENDPOINT_URL", &other), ("AWS_ENDPOINT_URL_STS", &other)]).unwrap()
+    };
     let secret = ["--name", "keyed", "--kms-key-id", "alias/app", "--secret-string", "hunter2"];
     let created = aws(&[&["secretsmanager", "create-secret"][..], &secret].concat()).json().unwrap();
     assert_eq!(created["Name"], "keyed");

@@ -137,6 +137,7 @@ fn the_environment_is_complete(cluster: &Cluster) {
         "AWS_DEFAULT_REGION",
         "AWS_EC2_METADATA_DISABLED",
         "AWS_ENDPOINT_URL",
+        "AWS_ENDPOINT_URL_STS",
         "AWS_REGION",
         "AWS_SECRET_ACCESS_KEY",
         "CONCLAVE_CA",
@@ -152,6 +153,7 @@ fn the_environment_is_complete(cluster: &Cluster) {
     assert_eq!(value("AWS_EC2_METADATA_DISABLED"), "true");
     let addresses: Vec<String> = cluster.nodes().unwrap().into_iter().map(|node| node.client_addr).collect();
     assert_eq!(value("CONCLAVE_ENDPOINTS"), addresses.join(","));
+    assert_eq!(value("AWS_ENDPOINT_URL_STS"), value("AWS_ENDPOINT_URL"));
     let endpoint = value("AWS_ENDPOINT_URL").strip_prefix("https://").unwrap();
     assert!(addresses.iter().any(|address| address == endpoint), "{endpoint}");
     let ca = fs::read_to_string(value("CONCLAVE_CA")).unwrap();

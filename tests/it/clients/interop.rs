@@ -78,7 +78,8 @@ impl Clients<'_> {
     /// Reads the secret from one node, writes `next` to the same node, and returns the old value.
     fn rewrite(&self, client: Client, address: &str, next: &str) -> Result<String> {
         let at = |program: Program| {
-            program.envs([("AWS_ENDPOINT_URL", format!("https://{address}").as_str()), ("CONCLAVE_ENDPOINTS", address)])
+            let urls = ["AWS_ENDPOINT_URL", "AWS_ENDPOINT_URL_STS"].map(|name| (name, format!("https://{address}")));
+            program.envs(urls).envs([("CONCLAVE_ENDPOINTS", address)])
         };
         let first_line = |printed: String| printed.lines().next().unwrap_or_default().to_owned();
         match client {

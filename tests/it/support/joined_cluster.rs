@@ -206,7 +206,15 @@ impl JoinedCluster {
     pub(crate) fn env(&self) -> BTreeMap<String, String> {
         let text = fs::read_to_string(self.safe().join("env")).unwrap();
         let exports = text.lines().filter_map(|line| line.strip_prefix("export ")?.split_once('='));
-        exports.map(|(name, value)| (name.to_owned(), value.trim_matches('\'').to_owned())).collect()
+        let mut variables = BTreeMap::<String, String>::new();
+        for (name, value) in exports {
+            let value = match value {
+                r#""${AWS_ENDPOINT_URL}""# => variables["AWS_ENDPOINT_URL"].clone(),
+                literal => literal.trim_matches('\'').to_owned(),
+            };
+            variables.insert(name.to_owned(), value);
+        }
+        variables
     }
 
     /// Builds a `conclave` command that runs as root against the running nodes.

@@ -105,7 +105,8 @@ impl<'a> Restored<'a> {
     /// Points a command at this node instead of the original cluster.
     pub(crate) fn redirect(&self, program: Program) -> Program {
         let address = self.address();
-        program.envs([("AWS_ENDPOINT_URL", format!("https://{address}")), ("CONCLAVE_ENDPOINTS", address)])
+        let urls = ["AWS_ENDPOINT_URL", "AWS_ENDPOINT_URL_STS"].map(|name| (name, format!("https://{address}")));
+        program.envs(urls).envs([("CONCLAVE_ENDPOINTS", address)])
     }
 
     /// Builds a `conclave` command that runs as root against this node.

@@ -116,6 +116,7 @@ impl Site {
             ("AWS_DEFAULT_REGION", REGION.into()),
             ("AWS_CA_BUNDLE", self.node.ca_file().into()),
             ("AWS_ENDPOINT_URL", format!("https://{}", self.node.address()).into()),
+            ("AWS_ENDPOINT_URL_STS", format!("https://{}", self.node.address()).into()),
             ("AWS_EC2_METADATA_DISABLED", "true".into()),
         ];
         let mut file = File::options().write(true).create_new(true).mode(0o600).open(path)?;

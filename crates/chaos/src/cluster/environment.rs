@@ -51,7 +51,9 @@ impl ClientSettings {
         vec![
             ("AWS_REGION", (&self.region).into()),
             ("AWS_DEFAULT_REGION", (&self.region).into()),
-            ("AWS_ENDPOINT_URL", url.into()),
+            ("AWS_ENDPOINT_URL", (&url).into()),
+            // The AWS SDK for Go ignores the general variable when it assumes a role.
+            ("AWS_ENDPOINT_URL_STS", url.into()),
             ("AWS_CA_BUNDLE", (&self.ca).into()),
             ("NODE_EXTRA_CA_CERTS", (&self.ca).into()),
             ("SSL_CERT_FILE", (&self.roots).into()),

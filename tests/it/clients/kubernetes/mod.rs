@@ -129,7 +129,7 @@ fn run_pod(site: &Site<'_>) -> String {
     let value = |variable: &Value| {
         let (name, value) = (variable["name"].as_str().unwrap().to_owned(), variable["value"].as_str().unwrap());
         let value = match name.as_str() {
-            "AWS_ENDPOINT_URL" => site.cluster.variable(&name).unwrap().to_owned(),
+            "AWS_ENDPOINT_URL" | "AWS_ENDPOINT_URL_STS" => site.cluster.variable(&name).unwrap().to_owned(),
             _ if value.starts_with('/') => inside(value).display().to_string(),
             _ => value.to_owned(),
         };

@@ -13,6 +13,9 @@ use super::{Credentials, OperatorDir};
 const ACCESS_KEY_ID: &str = "AWS_ACCESS_KEY_ID";
 const SECRET_ACCESS_KEY: &str = "AWS_SECRET_ACCESS_KEY";
 const AWS_ENDPOINT_URL: &str = "AWS_ENDPOINT_URL";
+/// The AWS SDK for Go ignores `AWS_ENDPOINT_URL` when it assumes a role. This line follows all others that set that
+/// variable, so that an operator has only one address to edit.
+const STS_LINE: &str = "export AWS_ENDPOINT_URL_STS=\"${AWS_ENDPOINT_URL}\"\n";
 const CONCLAVE_ENDPOINTS: &str = "CONCLAVE_ENDPOINTS";
 /// Introduces the commented-out endpoints of the other nodes.
 const ALTERNATIVES: &str = "# AWS tools accept only one endpoint. If that node is down, use another:";
@@ -65,6 +68,7 @@ pub(crate) fn write(operator: &OperatorDir, credentials: Option<&Credentials>) -
     export("CONCLAVE_CERT", &path_text(&operator.root_certificate()));
     export("CONCLAVE_KEY", &path_text(&operator.root_key()));
     push_alternatives(&mut text, &endpoints);
+    push_sts_endpoint(&mut text);
     text.push_str(RELOCATION_SCRIPT);
     files::replace(&operator.env(), Access::Private, text.as_bytes())
 }
@@ -97,7 +101,24 @@ fn with_endpoints(old: &str, endpoints: &[String]) -> Zeroizing<String> {
         }
         push_line(&mut text, CONCLAVE_ENDPOINTS, &endpoints.join(","));
     }
+    push_sts_endpoint(&mut text);
     text
+}
+
+/// Returns whether `env` needs an update even if the nodes have not changed, because an earlier release wrote it.
+pub(super) fn is_outdated(operator: &OperatorDir) -> bool {
+    files::read_text(&operator.env()).map(Zeroizing::new).is_ok_and(|text| lacks_sts_endpoint(&text))
+}
+
+/// Any mention counts, so that an operator can change the line or comment it out.
+fn lacks_sts_endpoint(text: &str) -> bool {
+    value(text, AWS_ENDPOINT_URL).is_some() && !text.contains("AWS_ENDPOINT_URL_STS")
+}
+
+fn push_sts_endpoint(text: &mut String) {
+    if lacks_sts_endpoint(text) {
+        text.push_str(STS_LINE);
+    }
 }
 
 fn push_alternatives(text: &mut String, endpoints: &[String]) {
@@ -191,6 +212,7 @@ mod tests {
         std::fs::write(operator.env(), text).unwrap();
         assert_eq!(mark_node_removed(&operator.client_ca(), NodeId(3)).unwrap(), Some(operator.env()));
         assert_eq!(sourced("sh", &operator.env(), AWS_ENDPOINT_URL), "https://all:443");
+        assert_eq!(sourced("sh", &operator.env(), "AWS_ENDPOINT_URL_STS"), "https://all:443");
 
         let moved = OperatorDir(temp.path().join("moved"));
         std::fs::rename(&operator.0, &moved.0).unwrap();
@@ -209,7 +231,7 @@ mod tests {
         assert!(grown.starts_with(own));
         assert_eq!(value(&grown, CONCLAVE_ENDPOINTS), Some("n2:1,n1:1"));
         assert_eq!(value(&grown, AWS_ENDPOINT_URL), Some("https://n2:1"));
-        assert_eq!(*with_endpoints(&grown, &["n1:1".to_owned()]), old);
+        assert_eq!(*with_endpoints(&grown, &["n1:1".to_owned()]), old + STS_LINE);
     }
 
     #[test]
@@ -227,5 +249,20 @@ mod tests {
         assert_eq!(quoted("https://127.0.0.1:7400"), "https://127.0.0.1:7400");
         assert_eq!(quoted("a b"), "'a b'");
         assert_eq!(quoted("it's"), "'it'\\''s'");
+    }
+
+    #[test]
+    fn sts_endpoint_follows_an_edit_unless_it_has_its_own_value() {
+        let temp = tempfile::tempdir().unwrap();
+        let operator = OperatorDir(temp.path().to_owned());
+        let released = "export AWS_ENDPOINT_URL=https://n1:1\nexport CONCLAVE_ENDPOINTS=n1:1\n";
+        std::fs::write(operator.env(), released).unwrap();
+        assert!(is_outdated(&operator));
+        for (own, expected) in [("", "https://n2:1"), ("export AWS_ENDPOINT_URL_STS=https://own\n", "https://own")] {
+            let updated = with_endpoints(&format!("{released}{own}"), &["n1:1".to_owned(), "n2:1".to_owned()]);
+            std::fs::write(operator.env(), updated.replace("# export", "export")).unwrap();
+            assert_eq!(sourced("sh", &operator.env(), "AWS_ENDPOINT_URL_STS"), expected);
+            assert!(!is_outdated(&operator));
+        }
     }
 }

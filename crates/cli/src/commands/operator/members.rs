@@ -70,7 +70,7 @@ impl OperatorDir {
                 self.write_record(id, &record)?;
             }
         }
-        let has_changed = self.env().exists() && issued_addresses(self)? != before;
+        let has_changed = self.env().exists() && (issued_addresses(self)? != before || env::is_outdated(self));
         if has_changed {
             env::update_endpoints(self)?;
         }
