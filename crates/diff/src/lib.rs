@@ -227,7 +227,7 @@ fn raw_fields(value: &str) -> Option<Vec<(String, &str)>> {
         }
     }
 
-    let mut reader = serde_json::Deserializer::from_str(value);
+    let mut reader = serde_json::Deserializer::from_str(value.trim_start_matches('\u{feff}'));
     let members = reader.deserialize_map(InOrder).ok()?;
     reader.end().ok().map(|()| members)
 }
@@ -310,5 +310,10 @@ mod tests {
         let found: Vec<_> = found.iter().map(|(key, part)| (key.as_str(), part.as_str())).collect();
         assert_eq!(found, [("z", "1.10"), ("a", "x\n"), ("n", r#"{"k": 12345678901234567890123}"#)]);
         assert!(json_fields("[1]").is_none() && json_fields("{} x").is_none());
+    }
+
+    #[test]
+    fn byte_order_mark_is_a_change() {
+        assert!(!between("\u{feff}{\"a\":1}", "{\"a\":1}").is_empty());
     }
 }

@@ -1,16 +1,20 @@
 //! Reads and validates the files that users pass to commands: policies, certificates, tokens, signatures and so on.
 
 mod blob;
+mod field;
 mod json;
 mod jwks;
 mod pem;
 mod policy;
+#[cfg(test)]
+mod sample_tests;
 #[cfg(test)]
 mod testing;
 mod token;
 pub(crate) mod value;
 
 pub(crate) use self::blob::{read_ciphertext, read_signature};
+pub(crate) use self::field::json_field;
 pub(crate) use self::json::diagnose_json;
 pub(crate) use self::jwks::read_jwks;
 pub(crate) use self::pem::{read_certificates, read_key_pair, read_private_key};

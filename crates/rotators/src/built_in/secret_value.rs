@@ -28,7 +28,8 @@ impl Login {
     /// # Errors
     /// Fails if a field is missing or invalid. The message never quotes the value.
     pub(super) fn parse(value: &Plaintext) -> Result<Self, Failure> {
-        let Ok(Value::Object(members)) = serde_json::from_slice(value.expose_secret()) else {
+        let text = str::from_utf8(value.expose_secret()).unwrap_or_default().trim_start_matches('\u{feff}');
+        let Ok(Value::Object(members)) = serde_json::from_str(text) else {
             return Err(Failure::new(r#"it must be a JSON object with "engine", "host", "username" and "password""#));
         };
         let login = Self(members);
@@ -233,5 +234,11 @@ mod tests {
             let failure = parsed(&json!({"testquery": query})).unwrap_err().message;
             assert!(failure.contains(fault) && !failure.contains("hunter2"), "{failure}");
         }
+    }
+
+    #[test]
+    fn byte_order_mark_is_ignored() {
+        let value = json!({"engine": "mysql", "host": "db", "username": "app", "password": "hunter2hunter2"});
+        assert!(Login::parse(&Plaintext::new(format!("\u{feff}{value}").into_bytes())).is_ok());
     }
 }

@@ -64,7 +64,7 @@ fn type_of(raw: &str) -> &'static str {
 
 /// The parser's message is discarded, because it could quote the value.
 fn parse(text: &str) -> anyhow::Result<&str> {
-    match serde_json::from_str::<&RawValue>(text) {
+    match serde_json::from_str::<&RawValue>(text.trim_start_matches('\u{feff}')) {
         Ok(raw) => Ok(raw.get()),
         Err(error) => bail!("the value has invalid JSON on line {}, column {}", error.line(), error.column()),
     }
@@ -114,6 +114,7 @@ mod tests {
             ("\"1\"", "2", "\"2\"", None),
             ("null", "1,\"a\":2", r#""1,\"a\":2""#, None),
             ("[1]", "[2, 3]\n", "[2, 3]", None),
+            ("[1]", "\u{feff}[2]", "[2]", None),
             ("{}", "{\"a\":1}", "{\"a\":1}", None),
         ] {
             let new = apply(&format!("{{\"k\":{old}}}"), "k", Change::Text(text)).unwrap();

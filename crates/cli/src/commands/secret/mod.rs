@@ -18,17 +18,14 @@ mod rotation;
 mod set;
 mod watch;
 
-use std::collections::BTreeMap;
 use std::io::{self, Write};
 use std::pin::Pin;
 
-use anyhow::Context;
 use client::{
     ChangedSecret, Client, CreateSecret, GetRandomPassword, GetSecretValue, ListSecretVersionIds, PutSecretValue,
     Secret, SecretDescription, SecretValue, SecretVersion, UpdateSecret, UpdateSecretVersionStage,
 };
 use inject::{Source, fetch};
-use serde_json::value::RawValue;
 use serde_json::{Value, json};
 use types::report::Usage;
 use types::{Plaintext, Timestamp};
@@ -39,10 +36,10 @@ use self::json::{description_json, secret_json, version_json};
 use super::cluster::resume;
 use super::{block_on, connect, connect_for};
 use crate::error::with_denial_hint;
-use crate::input::value;
+use crate::input::{json_field, value};
 use crate::output::format::{day, format_seconds, format_timestamp};
 use crate::output::value::print_value;
-use crate::output::{Output, Table, stdio};
+use crate::output::{Output, Table};
 use crate::parser::values::parse_key_value;
 use crate::prompt;
 
@@ -345,27 +342,14 @@ async fn create(client: &Client, request: CreateSecret, output: Output) -> anyho
 
 fn print_secret(secret: &Secret, field: Option<&str>, output: Output) -> anyhow::Result<()> {
     match (field, output) {
-        (Some(field), Output::Json) => output.print(&json_field(secret, field)?, |_| Ok(())),
+        (Some(field), Output::Json) => output.print(&json_field(&secret.name, &secret.value, field)?, |_| Ok(())),
         (Some(field), _) => {
-            let raw = json_field(secret, field)?.get();
+            let raw = json_field(&secret.name, &secret.value, field)?.get();
             print_value(&SecretValue::string(serde_json::from_str::<String>(raw).unwrap_or_else(|_| raw.to_owned())))
         }
         (None, Output::Json) => print_secret_json(secret),
         (None, _) => print_value(&secret.value),
     }
-}
-
-/// Returns the raw JSON of one field of a secret value.
-fn json_field<'a>(secret: &'a Secret, field: &str) -> anyhow::Result<&'a RawValue> {
-    let text = secret.value.expose_str().unwrap_or_default();
-    // Discard the parser's error, which could quote the secret.
-    let Ok(mut members) = serde_json::from_str::<BTreeMap<String, &RawValue>>(text) else {
-        anyhow::bail!("the value of {} is not a JSON object, so it has no field {field}", secret.name);
-    };
-    members.remove(field).with_context(|| {
-        let names = members.keys().map(|name| stdio::escape(name)).collect::<Vec<_>>().join(", ");
-        format!("{} has no field {field}; available fields: {names}", secret.name)
-    })
 }
 
 fn print_secret_json(secret: &Secret) -> anyhow::Result<()> {
