@@ -31,6 +31,8 @@ impl Default for Cache {
 
 impl Cache {
     /// Sets how long a cached value is served while no node is reachable. Defaults to 24 hours.
+    ///
+    /// Time during which the machine is suspended counts, and so does a forward step of the system clock.
     pub const fn max_stale(mut self, max_stale: Duration) -> Self {
         self.max_stale = max_stale;
         self

@@ -11,6 +11,7 @@ use types::ErrorCode;
 
 use crate::error::{Error, Refusal};
 use crate::failover::{Cluster, with_jitter};
+use crate::moment::Moment;
 use crate::retry::RetryPolicy;
 use crate::secrets::{Secret, secret};
 use crate::watch::{STREAM_IDLE_TIMEOUT, WatchedSecret};
@@ -39,7 +40,7 @@ enum Value {
 struct EntryState {
     value: Value,
     /// When the value was last known to be current.
-    at: Instant,
+    at: Moment,
     /// Number of times that the value has changed, including the first fetch.
     changes: u64,
     /// Number of times that the watch has reported the value as unreadable.
@@ -57,7 +58,7 @@ struct EntryState {
 
 impl EntryState {
     /// Stores the response to a request that was sent at `began`. Returns true if the value changed.
-    fn store_response(&mut self, secret: Secret, began: Instant) -> bool {
+    fn store_response(&mut self, secret: Secret, began: Moment) -> bool {
         let is_same = matches!(&self.value, Value::Found(old) if old.version_id == secret.version_id);
         self.value = Value::Found(Arc::new(secret));
         (self.at, self.is_outdated) = (began, false);
@@ -72,7 +73,7 @@ impl EntryState {
 
 struct LastFetch {
     turn: u64,
-    began: Instant,
+    began: Moment,
     result: Result<(), Error>,
 }
 
@@ -90,7 +91,7 @@ impl CacheEntry {
         let now = Instant::now();
         let known = EntryState {
             value: Value::Unread,
-            at: now,
+            at: Moment::new(now),
             changes: 0,
             denials: 0,
             is_outdated: false,
@@ -171,9 +172,10 @@ impl CacheEntry {
             if last.turn > seen_turn {
                 return last.result.clone();
             }
-            sleep_until(last.began + pause).await;
+            sleep_until(last.began.monotonic + pause).await;
         }
-        let (turn, began) = (self.turns.fetch_add(1, Ordering::Relaxed) + 1, Instant::now());
+        let turn = self.turns.fetch_add(1, Ordering::Relaxed) + 1;
+        let began = Moment::now();
         let denials = self.known.borrow().denials;
         let response = cluster.call(RetryPolicy::Read, self.request.clone()).await.and_then(secret);
         let result = self.store_response(response, began, denials);
@@ -182,7 +184,7 @@ impl CacheEntry {
     }
 
     /// `denials` is the denial count when the request was sent.
-    fn store_response(&self, response: Result<Secret, Error>, began: Instant, denials: u64) -> Result<(), Error> {
+    fn store_response(&self, response: Result<Secret, Error>, began: Moment, denials: u64) -> Result<(), Error> {
         let mut result = Ok(());
         self.known.send_if_modified(|known| match response {
             // The response may predate the denial. The watch event has started another fetch, which decides.
@@ -264,7 +266,7 @@ impl CacheEntry {
     pub(crate) fn confirm(&self) {
         self.modify_silently(|known| {
             if known.is_watched && !known.is_outdated {
-                known.at = Instant::now();
+                known.at = Moment::now();
             }
         });
     }
@@ -341,10 +343,10 @@ mod tests {
         let cluster = TestCluster::default();
         cluster.put("db", "one");
         let entry = CacheEntry::new(pb::GetSecretValueRequest::default());
-        entry.store_response(cluster.client().get_secret_value("db").await, Instant::now(), 0).unwrap();
+        entry.store_response(cluster.client().get_secret_value("db").await, Moment::now(), 0).unwrap();
         let fail = |why| {
             let error = Error::Unavailable(AttemptError { endpoint: "node:7400".to_owned(), why });
-            entry.store_response(Err(error), Instant::now(), 0).unwrap_err();
+            entry.store_response(Err(error), Moment::now(), 0).unwrap_err();
             entry.current(Duration::MAX).map(drop).map_err(|error| error.code())
         };
         assert_eq!(fail(Why::NoAnswer), Ok(()));
@@ -357,11 +359,24 @@ mod tests {
         cluster.put("db", "one");
         let client = cluster.client();
         let entry = CacheEntry::new(pb::GetSecretValueRequest { secret_id: "db".to_owned(), ..Default::default() });
-        let (response, sent) = (client.get_secret_value("db").await, Instant::now());
+        let (response, sent) = (client.get_secret_value("db").await, Moment::now());
         cluster.refuse_value("db", Some(ErrorCode::AccessDenied));
         let Some(Ok(WatchEvent::Changed(denial))) = client.watch("db").next().await else { panic!("no event") };
         entry.apply_change(&denial);
         entry.store_response(response, sent, 0).unwrap_err();
         assert_eq!(entry.current(Duration::MAX).unwrap_err().code(), Some(ErrorCode::AccessDenied));
+    }
+
+    #[tokio::test]
+    async fn suspension_counts_toward_max_stale() {
+        let cluster = TestCluster::default();
+        cluster.put("db", "one");
+        let entry = CacheEntry::new(pb::GetSecretValueRequest::default());
+        let mut sent = Moment::now();
+        sent.wall -= Duration::from_hours(2);
+        entry.store_response(cluster.client().get_secret_value("db").await, sent, 0).unwrap();
+        assert!(entry.is_stale());
+        assert!(matches!(entry.current(Duration::from_hours(1)), Err(Error::Stale(_))));
+        assert!(entry.current(Duration::from_hours(3)).is_ok());
     }
 }

@@ -78,6 +78,8 @@ pub mod keys;
 mod link;
 mod listing;
 mod messages;
+#[doc(hidden)]
+pub mod moment;
 mod preface;
 mod provider;
 #[doc(hidden)]

@@ -1,8 +1,9 @@
 //! One cached response, with its freshness and its refresh schedule.
 
 use std::sync::Arc;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
+use client::moment::Moment;
 use tokio::time::Instant;
 
 use super::{Failure, Item, Limits, Reading, with_jitter};
@@ -19,24 +20,6 @@ enum Content {
     Dropped,
     /// The cluster's last decision, which is repeated during an outage.
     Denied(Failure),
-}
-
-/// A time on both clocks. The monotonic clock stops while the machine is suspended, and the wall clock can be set back.
-#[derive(Clone, Copy)]
-pub(super) struct Moment {
-    monotonic: Instant,
-    wall: SystemTime,
-}
-
-impl Moment {
-    pub(super) fn new(now: Instant) -> Self {
-        Self { monotonic: now, wall: SystemTime::now() }
-    }
-
-    /// Returns the greater of the two clocks' elapsed times.
-    pub(super) fn age(self, now: Instant) -> Duration {
-        now.duration_since(self.monotonic).max(self.wall.elapsed().unwrap_or_default())
-    }
 }
 
 pub(super) struct Entry {
@@ -143,6 +126,8 @@ impl Entry {
 
 #[cfg(test)]
 mod tests {
+    use std::time::SystemTime;
+
     use client::testing::TestCluster;
 
     use super::*;

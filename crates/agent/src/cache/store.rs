@@ -13,10 +13,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use client::WatchedSecret;
+use client::moment::Moment;
 use tokio::time::Instant;
 use types::{ErrorCode, limits};
 
-use super::entry::{Entry, Moment};
+use super::entry::Entry;
 use super::{Failure, FailureKind, Item, Key, Limits, Reading, Stats};
 
 /// An entry is evicted if it has not been read for this long, because every refresh counts as a read of the secret.
