@@ -14,7 +14,7 @@ use crate::failover::{Cluster, with_jitter};
 use crate::moment::Moment;
 use crate::retry::RetryPolicy;
 use crate::secrets::{Secret, secret};
-use crate::watch::{STREAM_IDLE_TIMEOUT, WatchedSecret};
+use crate::watch::{STREAM_IDLE_TIMEOUT, WatchedSecret, partial_arn};
 
 const CURRENT: &str = "AWSCURRENT";
 const NOT_READABLE: &str = "The watch reported that the value is no longer readable.";
@@ -39,6 +39,8 @@ enum Value {
 
 struct EntryState {
     value: Value,
+    /// The ARN that the request last resolved to.
+    arn: Option<String>,
     /// When the value was last known to be current.
     at: Moment,
     /// Number of times that the value has changed, including the first fetch.
@@ -60,6 +62,7 @@ impl EntryState {
     /// Stores the response to a request that was sent at `began`. Returns true if the value changed.
     fn store_response(&mut self, secret: Secret, began: Moment) -> bool {
         let is_same = matches!(&self.value, Value::Found(old) if old.version_id == secret.version_id);
+        self.arn = Some(secret.arn.clone());
         self.value = Value::Found(Arc::new(secret));
         (self.at, self.is_outdated) = (began, false);
         self.changes += u64::from(!is_same);
@@ -91,6 +94,7 @@ impl CacheEntry {
         let now = Instant::now();
         let known = EntryState {
             value: Value::Unread,
+            arn: None,
             at: Moment::new(now),
             changes: 0,
             denials: 0,
@@ -105,6 +109,17 @@ impl CacheEntry {
 
     pub(crate) fn secret_id(&self) -> &str {
         &self.request.secret_id
+    }
+
+    /// Returns whether an event for `arn` concerns this entry. A name would also match the secrets of other accounts.
+    pub(crate) fn matches(&self, arn: &str) -> bool {
+        match self.known.borrow().arn.as_deref() {
+            // Only a full ARN excludes a later secret of the same name.
+            Some(own) if own == self.secret_id() => own == arn,
+            Some(own) => partial_arn(own) == partial_arn(arn),
+            // The first successful fetch restarts the watch, which then reports the secret.
+            None => false,
+        }
     }
 
     pub(crate) fn current(&self, max_stale: Duration) -> Result<Arc<Secret>, Error> {
@@ -378,5 +393,20 @@ mod tests {
         assert!(entry.is_stale());
         assert!(matches!(entry.current(Duration::from_hours(1)), Err(Error::Stale(_))));
         assert!(entry.current(Duration::from_hours(3)).is_ok());
+    }
+
+    #[tokio::test]
+    async fn events_match_only_within_the_account() {
+        let cluster = TestCluster::default();
+        cluster.put("db", "one");
+        let client = cluster.client();
+        let arn = client.get_secret_value("db").await.unwrap().arn;
+        for id in ["db", partial_arn(&arn), &arn] {
+            let entry = CacheEntry::new(pb::GetSecretValueRequest { secret_id: id.to_owned(), ..Default::default() });
+            entry.store_response(client.get_secret_value("db").await, Moment::now(), 0).unwrap();
+            assert!(entry.matches(&arn), "{id}");
+            assert!(!entry.matches(&arn.replace("123456789012", "210987654321")), "{id}");
+            assert_eq!(entry.matches(&arn.replace("AbCdEf", "GhIjKl")), id != arn, "{id}");
+        }
     }
 }

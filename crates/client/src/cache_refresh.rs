@@ -14,7 +14,7 @@ use crate::cache::Cache;
 use crate::cache_entry::CacheEntry;
 use crate::error::Error;
 use crate::failover::{Cluster, with_jitter};
-use crate::watch::{Watch, WatchEvent, WatchSecrets, identifies};
+use crate::watch::{Watch, WatchEvent, WatchSecrets};
 
 /// Cache size at which entries without a handle are evicted. Also the maximum number of secrets in one watch.
 const MAX_CACHE_ENTRIES: usize = 1_000;
@@ -104,8 +104,8 @@ impl CacheShared {
     }
 
     /// Returns the entries for a secret.
-    fn entries_for(&self, arn: &str, name: &str) -> Vec<Arc<CacheEntry>> {
-        self.lock_entries().values().filter(|entry| identifies(entry.secret_id(), arn, name)).cloned().collect()
+    fn entries_for(&self, arn: &str) -> Vec<Arc<CacheEntry>> {
+        self.lock_entries().values().filter(|entry| entry.matches(arn)).cloned().collect()
     }
 
     /// Watches all secrets that have been fetched successfully, or returns `None` if there are none. Other entries are
@@ -170,15 +170,15 @@ impl RefreshTask {
     fn handle_event(&mut self, event: Option<Result<WatchEvent, Error>>) {
         match event {
             Some(Ok(WatchEvent::Changed(changed))) => {
-                for cache_entry in self.shared.entries_for(&changed.secret.arn, &changed.secret.name) {
+                for cache_entry in self.shared.entries_for(&changed.secret.arn) {
                     if cache_entry.apply_change(&changed) {
                         self.spawn_fetch(cache_entry);
                     }
                 }
             }
-            Some(Ok(WatchEvent::Gone { arn, name })) => {
+            Some(Ok(WatchEvent::Gone { arn, .. })) => {
                 // The caller may be allowed to read a secret but not to watch it.
-                for cache_entry in self.shared.entries_for(&arn, &name) {
+                for cache_entry in self.shared.entries_for(&arn) {
                     cache_entry.unwatch();
                     self.spawn_fetch(cache_entry);
                 }

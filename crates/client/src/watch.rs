@@ -377,9 +377,13 @@ impl WatchDriver {
 }
 
 /// Returns true if `id` refers to the secret with this ARN and name.
-pub(crate) fn identifies(id: &str, arn: &str, name: &str) -> bool {
-    // A partial ARN omits the seven-character suffix.
-    id == name || id == arn || arn.len().checked_sub(7).and_then(|end| arn.get(..end)) == Some(id)
+fn identifies(id: &str, arn: &str, name: &str) -> bool {
+    id == name || id == arn || id == partial_arn(arn)
+}
+
+/// Removes the random suffix from a secret's ARN.
+pub(crate) fn partial_arn(arn: &str) -> &str {
+    arn.rsplit_once('-').map_or(arn, |(partial, _)| partial)
 }
 
 /// Returns true if the node does not support watches. During a rolling upgrade, other nodes may support them.
