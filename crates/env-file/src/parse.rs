@@ -11,6 +11,8 @@ use crate::foreign::foreign_value;
 pub(crate) const REFERENCE: &str = "conclave://";
 const BYTE_ORDER_MARK: char = '\u{feff}';
 const BLANKS: [char; 3] = [' ', '\t', '\r'];
+/// Characters that end or quote a word in a shell.
+const SHELL_SYNTAX: [char; 12] = [' ', '\t', ';', '&', '|', '<', '>', '(', ')', '\'', '"', '`'];
 /// Quotation marks that word processors substitute, or that only some dotenv readers recognize.
 const FOREIGN_QUOTES: [char; 9] = ['`', '“', '”', '„', '‘', '’', '‚', '«', '»'];
 
@@ -38,6 +40,10 @@ pub enum Warning {
     Hash,
     #[error("is the text between its backticks, which a shell would run instead: use ' or \"")]
     Backticks,
+    #[error("includes the other assignments on its line: put each on its own line, or quote the value")]
+    SeveralAssignments,
+    #[error("has spaces, quotes or operators that are kept, but that a shell would interpret: quote the whole value")]
+    ShellSyntax,
 }
 
 type Value = (Zeroizing<String>, Option<Warning>);
@@ -152,6 +158,7 @@ fn statement<'t>(rest: &mut &'t str, variables: &mut Variables) -> Result<Option
     }
     let (left, unquoted) = line.split_once('=').ok_or(Problem::NotAnAssignment)?;
     let name = name(left)?;
+    let is_exported = left.trim_matches(BLANKS) != name;
     let right = start[left.len() + 1..].trim_start_matches(BLANKS);
     let (value, after) = match right.split_at_checked(1) {
         Some(("'", quoted)) => single_quoted(quoted)?,
@@ -160,7 +167,7 @@ fn statement<'t>(rest: &mut &'t str, variables: &mut Variables) -> Result<Option
             let (value, after) = quoted.split_once('`').ok_or(Problem::UnclosedQuote)?;
             ((value.to_owned().into(), Some(Warning::Backticks)), after)
         }
-        _ => return Ok(Some((name, bare(unquoted, variables)?))),
+        _ => return Ok(Some((name, bare(unquoted, is_exported, variables)?))),
     };
     *rest = after;
     let trailer = take_line(rest);
@@ -194,10 +201,10 @@ fn name(text: &str) -> Result<&str, Problem> {
     if is_valid { Ok(name) } else { Err(Problem::InvalidName) }
 }
 
-fn bare(text: &str, variables: &mut Variables) -> Result<Value, Problem> {
+fn bare(text: &str, is_exported: bool, variables: &mut Variables) -> Result<Value, Problem> {
     let comment = text.match_indices('#').map(|(at, _)| at).find(|at| text[..*at].ends_with(char::is_whitespace));
-    let (value, comment) = text.split_at(comment.unwrap_or(text.len()));
-    let value = value.trim_matches(BLANKS);
+    let (uncommented, comment) = text.split_at(comment.unwrap_or(text.len()));
+    let value = uncommented.trim_matches(BLANKS);
     check_reference(value, comment)?;
     let is_invisible = |c: &char| c.is_whitespace() || matches!(c, '\u{200b}'..='\u{200f}' | '\u{2060}' | '\u{feff}');
     let at_edge = value.chars().take(1).chain(value.chars().next_back()).find(is_invisible);
@@ -208,20 +215,32 @@ fn bare(text: &str, variables: &mut Variables) -> Result<Value, Problem> {
         return Err(Problem::ForeignQuote);
     }
     let (mut expanded, mut rest) = (Zeroizing::new(String::new()), value);
+    let mut literals = Vec::new();
     while let Some((before, variable)) = rest.split_once("${").filter(|_| has_interpolation(rest)) {
         if before.ends_with(['\\', '$']) {
             return Err(Problem::Interpolation);
         }
         expanded.push_str(before);
+        literals.push(before);
         rest = variables.expand(variable, &mut expanded)?;
     }
     expanded.push_str(rest);
+    literals.push(rest);
+    let has_shell_syntax = value.starts_with('~') || literals.iter().any(|text| text.contains(SHELL_SYNTAX));
     let warnings = [
+        (has_assignment(if is_exported { uncommented } else { value }), Warning::SeveralAssignments),
         (value.match_indices('$').any(|(at, _)| is_expanded_elsewhere(&value[at + 1..])), Warning::Dollar),
         (value.contains('\\'), Warning::Backslash),
         (value.contains('#') && !value.starts_with(REFERENCE), Warning::Hash),
+        // Without `export`, the file is probably not for a shell, and such values are common.
+        (is_exported && has_shell_syntax, Warning::ShellSyntax),
     ];
     Ok((expanded, warnings.into_iter().find_map(|(applies, warning)| applies.then_some(warning))))
+}
+
+/// Returns whether a word other than the first has the form `NAME=VALUE`.
+fn has_assignment(text: &str) -> bool {
+    text.split(BLANKS).skip(1).filter_map(|word| word.split_once('=')).any(|(name, _)| crate::name::is_valid(name))
 }
 
 /// Returns whether other readers interpret a `$` that is followed by `text`.
@@ -402,6 +421,26 @@ mod tests {
         ] {
             let entry = parse(&format!("A={written}")).unwrap().remove(0);
             assert_eq!((entry.value.as_str(), entry.warning), (value, warning));
+        }
+    }
+
+    #[test]
+    fn line_that_a_shell_splits_is_kept_with_a_warning() {
+        for (line, value, warning) in [
+            ("export A=one B=two", "one B=two", Some(Warning::SeveralAssignments)),
+            ("export A= B=two", "B=two", Some(Warning::SeveralAssignments)),
+            ("A=one; export B=two", "one; export B=two", Some(Warning::SeveralAssignments)),
+            ("export A=one;B=two", "one;B=two", Some(Warning::ShellSyntax)),
+            ("export A=one B", "one B", Some(Warning::ShellSyntax)),
+            ("export A=a'b'", "a'b'", Some(Warning::ShellSyntax)),
+            ("export A=~/key", "~/key", Some(Warning::ShellSyntax)),
+            ("export A='one B=two'", "one B=two", None),
+            ("export A=${B:-a b} # C=c", "a b", None),
+            ("A = Server=db;Database=shop", "Server=db;Database=shop", None),
+            ("A=-Xmx1g -Da=b", "-Xmx1g -Da=b", None),
+        ] {
+            let entry = parse(line).unwrap().remove(0);
+            assert_eq!((entry.value.as_str(), entry.warning), (value, warning), "{line}");
         }
     }
 
