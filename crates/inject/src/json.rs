@@ -140,6 +140,11 @@ fn is_wrapped_object(text: &str) -> bool {
     first.is_some_and(|line| line.starts_with('{')) && text.contains("\":")
 }
 
+/// Returns the elements if the text is an array, ignoring a byte-order mark.
+pub(crate) fn array(text: &str) -> Option<Vec<Field<'_>>> {
+    Field(text.trim_start_matches('\u{feff}')).elements()
+}
+
 /// Encodes text as a JSON string.
 pub fn quote(text: &str) -> Zeroizing<String> {
     Zeroizing::new(serde_json::to_string(text).unwrap_or_default())

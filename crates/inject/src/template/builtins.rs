@@ -6,7 +6,7 @@ use minijinja::value::{Rest, ValueKind, ValueOrKwargs};
 use minijinja::{Environment, Error, ErrorKind, State, Value, filters, functions};
 
 use super::printer::Printer;
-use super::value::Json;
+use super::value::{Json, prefer_text};
 
 /// Maximum number of nested values in the arguments of one call. A namespace can contain itself.
 const MAX_NESTED_VALUES: usize = 1_000_000;
@@ -123,6 +123,7 @@ fn ensure_attribute(elements: &Value, options: &Value) -> Result<(), Error> {
 
 /// Provides the methods of Python's dictionaries and strings that Jinja templates commonly use.
 fn python_method(state: &mut State<'_, '_>, value: &Value, method: &str, rest: &[Value]) -> Result<Value, Error> {
+    let value = &prefer_text(value);
     let arguments = [std::slice::from_ref(value), rest].concat();
     match (value.kind(), method, rest) {
         (ValueKind::Map, "items", [])

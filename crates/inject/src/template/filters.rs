@@ -7,7 +7,7 @@ use minijinja::{Environment, Error, ErrorKind, State, Value};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
 use super::printer::Printer;
-use super::value::Json;
+use super::value::{Json, prefer_text};
 
 /// The kind of this crate's own errors, whose details never quote a value.
 pub(super) const UNREPRESENTABLE: ErrorKind = ErrorKind::BadSerialization;
@@ -17,6 +17,10 @@ const URL_ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remov
 
 /// The filter that replaces the `~` operator.
 pub(super) const CONCAT: &str = "~";
+/// The filter that checks the sequence of a `for` loop.
+pub(super) const ITERABLE: &str = "<for>";
+const NOT_A_LIST: &str =
+    "the value is text, not a JSON array: use the split or lines filter, or list for its characters";
 /// Maximum nesting of the lists and maps that `json` encodes.
 const MAX_DEPTH: usize = 16;
 
@@ -45,8 +49,17 @@ pub(super) fn register(environment: &mut Environment<'_>, printer: &Printer) {
             |value: &Value| if value.is_undefined() { state.format(value.clone()) } else { concatenator.text(value) };
         operands.iter().map(text).collect::<Result<String, _>>()
     });
+    environment.add_filter(ITERABLE, iterable);
     environment.add_filter("b64decode", move |value: &Value| b64decode(&decoder.text(value)?));
     environment.set_formatter(move |out, _state, value| Ok(out.write_str(&formatter.output(value)?)?));
+}
+
+/// Rejects text, which the engine would iterate over character by character.
+fn iterable(value: &Value) -> Result<Value, Error> {
+    match value.as_str() {
+        Some(text) if !text.is_empty() => Err(Error::new(UNREPRESENTABLE, NOT_A_LIST)),
+        _ => Ok(value.clone()),
+    }
 }
 
 fn b64decode(text: &str) -> Result<Value, Error> {
@@ -68,6 +81,7 @@ fn json(printer: &Printer, value: &Value) -> Result<String, Error> {
 }
 
 fn nested_json(printer: &Printer, value: &Value, depth: usize) -> Result<String, Error> {
+    let value = &prefer_text(value);
     if let Some(json) = value.downcast_object_ref::<Json>() {
         return Ok(json.raw.trim_start_matches('\u{feff}').trim().to_owned());
     }
@@ -109,7 +123,7 @@ fn join(printer: &Printer, value: &Value, separator: &[Value]) -> Result<String,
     if value.is_undefined() {
         return Err(ErrorKind::UndefinedError.into());
     }
-    let elements = value.try_iter()?.map(|element| printer.text(&element)).collect::<Result<Vec<_>, _>>()?;
+    let elements = iterable(value)?.try_iter()?.map(|element| printer.text(&element)).collect::<Result<Vec<_>, _>>()?;
     Ok(elements.join(&separator.first().map(|separator| printer.text(separator)).transpose()?.unwrap_or_default()))
 }
 

@@ -3,6 +3,7 @@
 mod builtins;
 mod filters;
 mod printer;
+mod rewrite;
 #[cfg(test)]
 mod tests;
 mod value;
@@ -14,7 +15,7 @@ use std::sync::Arc;
 
 use anyhow::{Context, anyhow, ensure};
 use client::{Client, SecretValue};
-use minijinja::machinery::{self, CodeGenerator, Instruction};
+use minijinja::machinery::{self, CodeGenerator};
 use minijinja::syntax::SyntaxConfig;
 use minijinja::value::Kwargs;
 use minijinja::{AutoEscape, Environment, Error, ErrorKind, UndefinedBehavior, Value};
@@ -158,18 +159,11 @@ impl Template {
         }
     }
 
-    /// Runs the template with our own `~`. The engine's would print `True`, `None` and reformatted numbers.
     fn evaluate<'t>(&'t self, environment: &'t Environment<'t>) -> Result<Zeroizing<String>, Error> {
         let mut compiler = CodeGenerator::new(&self.name, &self.text);
         compiler.compile_stmt(&machinery::parse(&self.text, &self.name, environment.syntax().clone())?);
-        let ((mut program, blocks), mut position) = (compiler.finish(), 0);
-        while let Some(instruction) = program.get_mut(position) {
-            if matches!(instruction, Instruction::StringConcat) {
-                // The last operand disables the engine's cache of filters.
-                *instruction = Instruction::ApplyFilter(filters::CONCAT, Some(2), u8::MAX);
-            }
-            position += 1;
-        }
+        let (mut program, blocks) = compiler.finish();
+        rewrite::apply(&mut program);
         let mut text = Zeroizing::new(String::new());
         machinery::eval(
             environment,

@@ -11,6 +11,7 @@ fn render(text: &str) -> Result<String, String> {
         "plain" => Ok(SecretValue::string("{{ 1 }}\u{85}")),
         "malformed" => Ok(SecretValue::string(r#"{"sslmode":"verify-full",}"#)),
         "numbers" => Ok(SecretValue::string(r#"{"a":1.1,"b":1.10,"zero":0.00,"id":12345678901234567890}"#)),
+        "list" => Ok(SecretValue::string(r#"["k-1","k-2"]"#)),
         "binary" => Ok(SecretValue::binary([0xff])),
         _ => Err(anyhow!("not found")),
     };
@@ -144,4 +145,31 @@ fn binary_value_becomes_the_whole_file() {
     assert_eq!(render("{{ '/w\n==' | b64decode }}\r\n").as_deref(), Ok("[ff]"));
     assert_eq!(render("a={{ 'Yg==' | b64decode }}\n").as_deref(), Ok("a=b\n"));
     assert!(render("a={{ secret('binary') }}").unwrap_err().contains("only output"));
+}
+
+#[test]
+fn array_secret_yields_its_elements() {
+    for (template, expected) in [
+        ("{% for key in s %}<{{ key }}>{% endfor %}", "<k-1><k-2>"),
+        ("{% for a in s if a != 'k-1' %}{% for b in s %}{{ a ~ b }} {% endfor %}{% endfor %}", "k-2k-1 k-2k-2 "),
+        ("{% for a in [s] recursive %}{{ a if a is string else loop(a) }}{% endfor %}", "k-1k-2"),
+        ("{{ s[1] }} {{ s | first }} {{ s | length }} {{ s | join('+') }} {{ 'k' in s }}", "k-2 k-1 2 k-1+k-2 false"),
+        ("{{ s }} {{ s | list | json }}", r#"["k-1","k-2"] ["k-1","k-2"]"#),
+        ("{{ s | json }} {{ s.strip('[]') }}", r#""[\"k-1\",\"k-2\"]" "k-1","k-2""#),
+    ] {
+        assert_eq!(render(&format!("{{% set s = secret('list') %}}{template}")).as_deref(), Ok(expected), "{template}");
+    }
+}
+
+#[test]
+fn text_is_not_taken_for_a_list() {
+    for (template, message) in [
+        ("{% for key in secret('db').password %}\n{% endfor %}", "split or lines"),
+        ("{{ secret('db').password | join(',') }}", "split or lines"),
+        ("{% for key in secret('db').nope %}\n{% endfor %}", "db has no key"),
+    ] {
+        let error = render(&format!("first\n{template}\n{{{{ 1 }}}}")).unwrap_err();
+        assert!(error.starts_with("t.html:2: ") && error.contains(message), "{error}");
+    }
+    assert_eq!(render("{% for c in 'ab' | list %}{{ c }},{% endfor %}").as_deref(), Ok("a,b,"));
 }

@@ -27,6 +27,10 @@ impl Converter<'_> {
     /// Fails for malformed JSON. As plain text, its keys would look absent, and `default` would silently replace them.
     pub(super) fn secret(&self, secret: &SecretValue) -> anyhow::Result<Value> {
         let Some(text) = secret.expose_str() else { return Ok(Value::from_bytes(secret.expose_bytes().to_vec())) };
+        if let Some(elements) = json::array(text) {
+            let content = self.array(elements, 0);
+            return Ok(Value::from_object(Json { raw: Zeroizing::new(text.to_owned()), content, is_also_text: true }));
+        }
         let object = JsonObject::detect(text)
             .map_err(|error| anyhow!("{}: {error} (pass raw=true if it is plain text)", self.secret))?;
         Ok(object.map_or_else(|| Value::from(text), |object| self.object(text, &object, 0)))
@@ -49,12 +53,16 @@ impl Converter<'_> {
         } else if depth >= MAX_DEPTH {
             Json::value(raw, Content::Opaque)
         } else if let Some(elements) = field.elements() {
-            Json::value(raw, Content::Array(elements.into_iter().map(|it| self.field(it, depth + 1)).collect()))
+            Json::value(raw, self.array(elements, depth))
         } else if let Ok(object) = JsonObject::parse(raw) {
             self.object(raw, &object, depth)
         } else {
             Json::value(raw, Content::Opaque)
         }
+    }
+
+    fn array(&self, elements: Vec<Field<'_>>, depth: usize) -> Content {
+        Content::Array(elements.into_iter().map(|element| self.field(element, depth + 1)).collect())
     }
 
     fn object(&self, raw: &str, object: &JsonObject<'_>, depth: usize) -> Value {
@@ -66,7 +74,15 @@ impl Converter<'_> {
 /// Returns a converted value as a template sees it.
 pub(super) fn read(value: &Value) -> Value {
     match value.downcast_object_ref() {
-        Some(Json { raw, content: Content::Decimal(number, printer) }) => printer.decimal(*number, raw),
+        Some(Json { raw, content: Content::Decimal(number, printer), .. }) => printer.decimal(*number, raw),
+        _ => value.clone(),
+    }
+}
+
+/// Returns the text of a whole secret that is an array, and any other value unchanged.
+pub(super) fn prefer_text(value: &Value) -> Value {
+    match value.downcast_object_ref() {
+        Some(Json { raw, is_also_text: true, .. }) => Value::from(raw.as_str()),
         _ => value.clone(),
     }
 }
@@ -75,6 +91,8 @@ pub(super) fn read(value: &Value) -> Value {
 pub(super) struct Json {
     pub(super) raw: Zeroizing<String>,
     content: Content,
+    /// True for a whole secret that is an array. It may be a password such as `[1]`, so it is quoted as a string.
+    is_also_text: bool,
 }
 
 enum Content {
@@ -92,7 +110,7 @@ enum Content {
 
 impl Json {
     fn value(raw: &str, content: Content) -> Value {
-        Value::from_object(Self { raw: Zeroizing::new(raw.to_owned()), content })
+        Value::from_object(Self { raw: Zeroizing::new(raw.to_owned()), content, is_also_text: false })
     }
 }
 
