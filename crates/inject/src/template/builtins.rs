@@ -5,6 +5,7 @@ use std::sync::LazyLock;
 use minijinja::value::{Rest, ValueKind, ValueOrKwargs};
 use minijinja::{Environment, Error, ErrorKind, State, Value, filters, functions};
 
+use super::filters::UNREPRESENTABLE;
 use super::printer::Printer;
 use super::value::{Json, prefer_text};
 
@@ -61,6 +62,9 @@ pub(super) fn register(environment: &mut Environment<'_>, printer: &Printer) {
                 if is_strict {
                     ensure_defined(&arguments, Input::Complete)?;
                 }
+                if matches!(name, "startingwith" | "endingwith") {
+                    ensure_single_pattern(&arguments)?;
+                }
                 ENGINE.empty_state().perform_test(name, &arguments)
             });
         }
@@ -78,6 +82,9 @@ fn strict(
         ensure_defined(&arguments, input)?;
         if let (Input::Complete, [elements, .., options]) = (input, &arguments[..]) {
             ensure_attribute(elements, options)?;
+        }
+        if matches!(input, Input::Text) {
+            ensure_single_pattern(&arguments)?;
         }
         if let (Input::Text, [first, ..]) = (input, &mut arguments[..])
             && first.kind() != ValueKind::String
@@ -102,6 +109,16 @@ fn ensure_defined(arguments: &[Value], input: Input) -> Result<(), Error> {
         budget = budget.checked_sub(pending.len() - before).ok_or(ErrorKind::OutOfFuel)?;
     }
     Ok(())
+}
+
+/// Rejects a collection as the text to search for. The engine would search for its printed form.
+fn ensure_single_pattern(arguments: &[Value]) -> Result<(), Error> {
+    match arguments.get(1).filter(|pattern| !pattern.is_kwargs()).map(Value::kind) {
+        Some(ValueKind::Seq | ValueKind::Iterable | ValueKind::Map) => {
+            Err(Error::new(UNREPRESENTABLE, "the argument must be one string, not a list, tuple or map"))
+        }
+        _ => Ok(()),
+    }
 }
 
 /// Checks that every element has the attribute that the options of a filter such as `sort` or `unique` name.
