@@ -23,7 +23,7 @@ const SIGNING_ALGORITHMS: &[&str] = &[
     "ED25519_SHA_512",
     "ED25519_PH_SHA_512",
 ];
-const MESSAGE_TYPES: &[&str] = &["RAW", "DIGEST", "EXTERNAL_MU"];
+const MESSAGE_TYPES: &[&str] = &["RAW", "DIGEST", "EXTERNAL_MU", "PRE_HASH"];
 /// In the order of AWS's error message.
 const MAC_ALGORITHMS: [HmacSpec; 4] = [HmacSpec::Sha384, HmacSpec::Sha256, HmacSpec::Sha224, HmacSpec::Sha512];
 

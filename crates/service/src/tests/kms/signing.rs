@@ -126,6 +126,7 @@ async fn wrong_algorithm_or_digest_is_rejected() {
         ),
         (&p256, "ECDSA_SHA_256", "DIGEST", Validation, "Digest is invalid length for algorithm ECDSA_SHA_256."),
         (&p256, "ECDSA_SHA_256", "EXTERNAL_MU", Validation, "MessageType EXTERNAL_MU is not supported."),
+        (&p256, "ECDSA_SHA_256", "PRE_HASH", Validation, "MessageType PRE_HASH is not supported."),
         (&ed25519, "ED25519_PH_SHA_512", "DIGEST", InvalidKeyUsage, "Algorithm ED25519_PH_SHA_512 is not supported."),
         (
             &ed25519,
