@@ -23,7 +23,8 @@ const MIN_SIGNING_THREADS: usize = 2;
 const MAX_SIGNING_THREADS: usize = 64;
 const GENERATION_THREADS: usize = 2;
 
-const TIMED_OUT: &str = "The node is busy with other key operations. Nothing was changed. Retry the request.";
+const TIMED_OUT: &str = "The key operation timed out, because the node is busy or has too little CPU time. \
+                         Nothing was changed. Retry the request.";
 
 /// The caches never decide whether a key may be used: the request's state snapshot does.
 pub(crate) struct Signer {
