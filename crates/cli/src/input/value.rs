@@ -23,6 +23,11 @@ const UTF16: &str = "the value is UTF-16 text, which few programs expect in a pa
 /// oversized input is still rejected by the server.
 const READ_BYTES: usize = limits::SECRET_VALUE_BYTES + 64;
 
+/// Names a source that held no bytes.
+#[derive(Debug, thiserror::Error)]
+#[error("{0} is empty; a value must have at least one byte")]
+pub(crate) struct EmptyValue(String);
+
 /// Reads the value from the source that `args` selects.
 ///
 /// # Errors
@@ -44,7 +49,7 @@ pub(crate) fn read(args: &ValueArgs) -> anyhow::Result<Plaintext> {
         None => (read_bounded(io::stdin().lock()).context("cannot read the value from stdin")?, "stdin".to_owned()),
     };
     let value = if args.trim { Plaintext::copy_from(without_line_end(value.expose_secret())) } else { value };
-    anyhow::ensure!(!value.is_empty(), "{source} is empty; a value must have at least one byte");
+    anyhow::ensure!(!value.is_empty(), EmptyValue(source));
     if !args.binary {
         if is_utf16(value.expose_secret()) {
             return Err(Usage(UTF16.to_owned()).into());

@@ -14,10 +14,13 @@ use super::keys::{self, Change, Changed};
 use super::{expires, finish_put, read_value};
 use crate::commands::connect;
 use crate::connection::Connection;
+use crate::error::with_hint;
+use crate::input::value::EmptyValue;
 use crate::output::{Output, warn};
 
 /// Maximum number of attempts while other clients keep changing the secret.
 const MAX_ATTEMPTS: usize = 50;
+const EMPTY_HINT: &str = r#"to store an empty string, pass --json and the value "". To delete the key, pass --remove"#;
 
 #[derive(Debug, Args)]
 pub(crate) struct SetArgs {
@@ -53,7 +56,7 @@ pub(super) async fn set(args: SetArgs, output: Output) -> anyhow::Result<()> {
         return Err(Usage("JSON cannot hold a binary value: encode it, for example with `base64`".to_owned()).into());
     }
     ensure!(!args.remove || !args.value.refused.is_present(), Usage("--remove takes a key, but no value".to_owned()));
-    let value = if args.remove { None } else { Some(read_value(&args.value)?) };
+    let value = if args.remove { None } else { Some(read_value(&args.value).map_err(suggest_json)?) };
     let change = match value.as_ref().map(|value| value.expose_str().unwrap_or_default()) {
         Some(text) if args.json => Change::Json(text),
         Some(text) => Change::Text(text),
@@ -81,6 +84,10 @@ pub(super) async fn set(args: SetArgs, output: Output) -> anyhow::Result<()> {
         again",
         args.secret_id
     )
+}
+
+fn suggest_json(error: anyhow::Error) -> anyhow::Error {
+    if error.is::<EmptyValue>() { with_hint(error, EMPTY_HINT.to_owned()) } else { error }
 }
 
 /// The state of a secret that a change is based on.
@@ -169,4 +176,17 @@ pub(super) fn ensure_not_rotated(secret: &SecretDescription) -> anyhow::Result<(
         quoted(&secret.name)
     );
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn empty_value_suggests_json() {
+        let command = SetArgs::augment_args(clap::Command::new("set"));
+        let matches = command.try_get_matches_from(["set", "db", "key", "--from-file", "/dev/null"]).unwrap();
+        let args = clap::FromArgMatches::from_arg_matches(&matches).unwrap();
+        assert_eq!(Box::pin(set(args, Output::Text)).await.unwrap_err().to_string(), EMPTY_HINT);
+    }
 }
