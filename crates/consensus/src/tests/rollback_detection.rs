@@ -82,7 +82,7 @@ async fn copy_from_before_last_start_is_rejected() {
     let back = cluster.node(id);
     until("the node detects its eviction", || back.eviction_reason() == Some(EvictionReason::OlderCopy)).await;
     let reason = tokio::time::timeout_at(soon(), back.tombstoned()).await.unwrap().to_string();
-    assert!(reason.contains("stale copy") && reason.contains("server --rejoin"), "{reason}");
+    assert!(reason.contains("stale copy") && reason.contains("cluster replace-node"), "{reason}");
     drop(back);
     cluster.stop_node(id).await;
 

@@ -2,14 +2,13 @@
 
 use std::path::{Path, PathBuf};
 
-use consensus::StartError;
+use consensus::{REPLACE_NODE_STEPS, StartError};
 use storage::StateStoreError;
 use storage::log::LogError;
 use types::report::with_causes;
 
 const RECOVERY_ADVICE: &str = "No acknowledged write is lost as long as a majority of nodes is intact. Do not repair or delete any of the \
-     damaged files: issue a node with a new ID for this machine and start it with `conclave server --rejoin`, which \
-     moves the old data aside; see \"Replace a node\" in the manual";
+     damaged files";
 
 const SALVAGE_ADVICE: &str = "Acknowledged writes may be lost, and the node cannot fetch them from a peer. If it is \
      the only voter, run `conclave cluster recover --config FILE` to see the loss and continue with what is readable, \
@@ -50,7 +49,7 @@ fn reason(error: &StartError, text: &str, data_dir: &Path) -> String {
         return format!(": {} is damaged. {SALVAGE_ADVICE}. Cause", data_dir.display());
     }
     match damaged(error, data_dir) {
-        Some(store) => format!(": {} is damaged. {RECOVERY_ADVICE}. Cause", store.display()),
+        Some(store) => format!(": {} is damaged. {RECOVERY_ADVICE}. {REPLACE_NODE_STEPS}. Cause", store.display()),
         None => String::new(),
     }
 }
@@ -98,7 +97,7 @@ mod tests {
             (StartError::Raft("a gap after entry 9".to_owned()), "/d is damaged", "after entry 9"),
         ] {
             let explanation = explanation(error);
-            for part in [store, found, "--rejoin", "Replace a node"] {
+            for part in [store, found, "replace-node", "Replace a node"] {
                 assert!(explanation.contains(part), "{part}: {explanation}");
             }
         }

@@ -57,10 +57,11 @@ const LEVEL_LINE: &str = "level ";
 /// A generous limit on the marker's size.
 const MARKER_BYTES: u64 = 4_096;
 
-const REPLACE_NODE_STEPS: &str = "To reuse this machine, create a token with `conclave cluster replace-node` and run \
-     `conclave join` here. To replace it without a join token, \
-         use `conclave operator issue-node`, `conclave server --rejoin`, \
-     `conclave cluster add-node` and `conclave cluster remove-node`. See \"Replace a node\" in the manual";
+/// The advice for a node whose data cannot be used, without a final period.
+pub const REPLACE_NODE_STEPS: &str = "To reuse the machine, create a token with `conclave cluster replace-node` and \
+     run `conclave join` on it. To replace it without a join token, use `conclave operator issue-node`, \
+     `conclave server --rejoin`, `conclave cluster add-node` and `conclave cluster remove-node`. See \
+     \"Replace a node\" in the manual";
 
 /// Why this node must not use a data directory.
 #[derive(Debug, thiserror::Error)]

@@ -238,7 +238,8 @@ impl BootRecords {
     pub(crate) fn mark_reverted(&self, node: NodeId, data: DataId) {
         if self.peer_reports.lock().reverted.insert(node, data) != Some(data) {
             tracing::error!(%node, "peer's log is missing entries that it acknowledged: its data directory was restored from a stale \
-                 copy, or its disk lost synced writes. Its messages are rejected from now on; start it with --rejoin");
+                 copy, or its disk lost synced writes. Its messages are rejected from now on; replace it with \
+                 `conclave cluster replace-node`");
             self.news.notify_one();
         }
     }

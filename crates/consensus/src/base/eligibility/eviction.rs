@@ -11,6 +11,7 @@ use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 
+use crate::base::data_dir::node_file::REPLACE_NODE_STEPS;
 use crate::base::data_dir::tombstone::NextEpoch;
 use crate::base::raft::view::RaftView;
 
@@ -42,29 +43,27 @@ impl EvictionReason {
 
 impl fmt::Display for EvictionReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Superseded(next_epoch) => {
-                return write!(
-                    f,
-                    "The cluster was restored or recovered without this node ({next_epoch}), so it cannot serve \
-                     requests. Use another node."
-                );
-            }
-            Self::Removed => {
+        match self {
+            Self::Superseded(next_epoch) => write!(
+                f,
+                "The cluster was restored or recovered without this node ({next_epoch}), so it cannot serve \
+                 requests. Use another node."
+            ),
+            Self::Removed => f.write_str(
                 "This node was removed from the cluster and cannot serve requests. Use another node. The removed ID \
-                 cannot be reused."
-            }
-            Self::OtherData => {
+                 cannot be reused.",
+            ),
+            Self::OtherData => write!(
+                f,
                 "This node's ID belongs to another data directory, so it cannot serve requests. Use another node. A \
-                 node that has lost its data cannot rejoin under the same ID: remove the ID with `conclave cluster \
-                 remove-node`, and give the machine a new one with `conclave operator issue-node`. See \"Replace a \
-                 node\" in the manual."
-            }
-            Self::OlderCopy => {
+                 node that has lost its data cannot rejoin under the same ID. {REPLACE_NODE_STEPS}."
+            ),
+            Self::OlderCopy => write!(
+                f,
                 "This node's data directory is a stale copy, so the node cannot serve requests. Use another node. \
-                 Move the copy aside with `conclave server --rejoin` and join under a new ID."
-            }
-        })
+                 {REPLACE_NODE_STEPS}."
+            ),
+        }
     }
 }
 
