@@ -29,6 +29,8 @@ const NAME: SealingKey = SealingKey { kind: KeyKind::Provider, account: None, id
 pub(crate) enum FilePolicy {
     /// Owned by the process's user and accessible only to that user.
     OwnerOnly,
+    /// Like `OwnerOnly`, but root may read the file of any owner.
+    OwnerOrRoot,
     /// May also be owned by root and be group-readable.
     Credential,
 }
@@ -50,6 +52,12 @@ impl Keyfile {
     /// Opens the keyfile at `path` and checks its permissions and content.
     pub fn open(path: impl Into<PathBuf>) -> Result<Self, ProviderError> {
         Self::open_with_policy(path.into(), FilePolicy::OwnerOnly)
+    }
+
+    /// Like [`Self::open`], but lets root read a node's keyfile. Never use it to add a provider to a keyring, because
+    /// the file's owner could then choose the key.
+    pub fn open_to_unseal(path: impl Into<PathBuf>) -> Result<Self, ProviderError> {
+        Self::open_with_policy(path.into(), FilePolicy::OwnerOrRoot)
     }
 
     /// Opens a keyfile in the systemd credentials directory (`CREDENTIALS_DIRECTORY`).
@@ -240,6 +248,7 @@ pub(crate) fn open_checked(path: &Path, rule: FilePolicy) -> Result<File, Provid
     let own = stat.st_uid == rustix::process::geteuid().as_raw();
     let (may_own, forbidden) = match rule {
         FilePolicy::OwnerOnly => (own, 0o077),
+        FilePolicy::OwnerOrRoot => (own || rustix::process::geteuid().is_root(), 0o077),
         FilePolicy::Credential => (own || stat.st_uid == 0, 0o037),
     };
     if !may_own {
@@ -424,5 +433,18 @@ mod tests {
     fn raw_key_is_never_trimmed() {
         let raw = [b"\n ".as_slice(), &[7; 28], b" \n"].concat();
         assert_eq!(parse_key(&raw).unwrap().expose_secret().as_slice(), raw);
+    }
+
+    #[test]
+    fn root_unseals_with_the_private_file_of_another_user() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("key");
+        put(&path, &[1; 32], 0o600);
+        if std::os::unix::fs::chown(&path, Some(65_534), None).is_err() || fs::read(&path).is_err() {
+            return;
+        }
+        assert!(Keyfile::open_to_unseal(&path).unwrap().key().is_ok());
+        put(&path, &[1; 32], 0o640);
+        assert!(Keyfile::open_to_unseal(&path).is_err());
     }
 }

@@ -146,7 +146,7 @@ pub fn unseal(backup: &BackupHeader, providers: &[&dyn RootKeyProvider]) -> anyh
 /// Reads a keyfile, rejecting one that other users can access.
 pub fn keyfile(path: &Path) -> anyhow::Result<Keyfile> {
     files::ensure_private(path)?;
-    Ok(Keyfile::open(path)?)
+    Ok(Keyfile::open_to_unseal(path)?)
 }
 
 fn shares(keyring: &Keyring) -> anyhow::Result<Shamir> {
