@@ -46,5 +46,5 @@ pub use serve::{
     ClientOptions, ConnectionInfo, DrainSignal, ListenerLimits, ListenerStats, ServeHandle, serve, serve_clients,
     serve_peers, serve_plaintext,
 };
-pub use server_cert_error::WrongServer;
+pub use server_cert_error::{WrongServer, certificate_rejection};
 pub use transport::ListenSocket;

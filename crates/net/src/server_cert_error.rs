@@ -30,19 +30,7 @@ pub struct UntrustedNodeCa {
 impl WrongServer {
     /// Searches the source chain of a failed call's error for evidence of a wrong server.
     pub fn of(error: &(dyn Error + 'static)) -> Option<Self> {
-        let mut next = Some(error);
-        while let Some(error) = next {
-            if let Some(rustls::Error::InvalidCertificate(refusal)) = error.downcast_ref() {
-                return Self::from_certificate_error(refusal);
-            }
-            // `io::Error::source` skips the wrapped error itself, so unwrap it explicitly.
-            let held = error.downcast_ref::<io::Error>().and_then(io::Error::get_ref);
-            next = match held {
-                Some(held) => Some(held),
-                None => error.source(),
-            };
-        }
-        None
+        Self::from_certificate_error(certificate_error(error)?)
     }
 
     fn from_certificate_error(rejection: &CertificateError) -> Option<Self> {
@@ -53,6 +41,27 @@ impl WrongServer {
                 None => (why.downcast_ref() == Some(&IdentityError::OtherNode)).then_some(Self::OtherNode),
             },
             _ => None,
+        }
+    }
+}
+
+/// Returns why one of this crate's verifiers rejected a certificate. rustls displays only the `Debug` form.
+pub fn certificate_rejection(error: &(dyn Error + 'static)) -> Option<String> {
+    match certificate_error(error)? {
+        CertificateError::Other(OtherError(why)) => Some(format!("invalid peer certificate: {why}")),
+        _ => None,
+    }
+}
+
+fn certificate_error<'e>(mut error: &'e (dyn Error + 'static)) -> Option<&'e CertificateError> {
+    loop {
+        if let Some(rustls::Error::InvalidCertificate(rejection)) = error.downcast_ref() {
+            return Some(rejection);
+        }
+        // `io::Error::source` skips the wrapped error itself, so unwrap it explicitly.
+        match error.downcast_ref::<io::Error>().and_then(io::Error::get_ref) {
+            Some(wrapped) => error = wrapped,
+            None => error = error.source()?,
         }
     }
 }
@@ -75,5 +84,12 @@ mod tests {
         assert_eq!(of(identity(IdentityError::OtherCluster)), None);
         assert_eq!(of(CertificateError::Expired), None);
         assert_eq!(WrongServer::of(&io::Error::from(io::ErrorKind::ConnectionRefused)), None);
+    }
+
+    #[test]
+    fn rejection_is_described_in_words() {
+        let rejection = CertificateError::Other(OtherError(Arc::new(IdentityError::OtherNode)));
+        let error = io::Error::other(rustls::Error::InvalidCertificate(rejection));
+        assert!(certificate_rejection(&error).unwrap().ends_with("belongs to a different node than expected"));
     }
 }

@@ -26,6 +26,7 @@ use crate::base::raft::log_store::to_store;
 use crate::base::raft::type_config::Membership;
 use crate::base::raft::wire;
 use crate::base::transport::certificate_authority::OpenedAuthority;
+use crate::base::transport::errors::root_cause;
 use crate::base::transport::handshake::{PeerHandshakeError, UnsealedHandshake};
 use crate::base::transport::trust::PeerTrust;
 
@@ -186,12 +187,6 @@ fn survivor(node: NodeId, response: pb::SurveyResponse) -> Finding {
         }
         Err(error) => Finding::Unknown(error.to_string()),
     }
-}
-
-/// Returns the innermost cause of a failed RPC.
-fn root_cause(status: &Status) -> String {
-    let causes = std::iter::successors(std::error::Error::source(status), |cause| cause.source());
-    causes.last().map_or_else(|| status.message().to_owned(), ToString::to_string)
 }
 
 /// What a server said about itself in the handshake.

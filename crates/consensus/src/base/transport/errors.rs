@@ -25,6 +25,9 @@ pub enum PeerError {
 
 /// Returns the innermost cause of a failed RPC. The outer errors say only that the RPC failed.
 pub(crate) fn root_cause(status: &Status) -> String {
+    if let Some(rejection) = net::certificate_rejection(status) {
+        return rejection;
+    }
     let Some(mut cause) = status.source() else { return status.message().to_owned() };
     while let Some(source) = cause.source() {
         cause = source;
