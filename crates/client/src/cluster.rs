@@ -33,6 +33,8 @@ pub struct ClusterHealth {
     pub held: bool,
     /// True if the cluster is a restore drill, which has no effect outside itself.
     pub drill: bool,
+    /// True if another history of this cluster is running after a restore or recovery.
+    pub history_conflict: bool,
     /// The status of scheduled backups according to the responding node, or `None` if there is no schedule.
     pub backups: Option<BackupHealth>,
     /// The members that vote. Before release 0.5.0, this includes every member that is sealed or unreachable.
@@ -268,6 +270,7 @@ impl Client {
             without_quorum,
             held: response.held,
             drill: response.drill,
+            history_conflict: response.history_conflict,
             backups,
             voters,
             standbys,

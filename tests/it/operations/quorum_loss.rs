@@ -466,6 +466,9 @@ fn sealed_nodes_block_the_plan_and_hold_back_old_nodes() {
     cluster.unseal("--with-passphrase", PASSPHRASE);
     let is_waiting = |id| cluster.logged(id).contains("history conflict");
     until("the old nodes to wait", WAIT_TIMEOUT, || Ok((is_waiting(1) && is_waiting(2)).then_some(()))).unwrap();
+    let is_explained =
+        || Ok(cluster.at(&[1], ["cluster", "status"]).run()?.stderr.contains("another copy").then_some(()));
+    until("the status to explain the conflict", WAIT_TIMEOUT, is_explained).unwrap();
     drop(hidden);
     cluster.start(&[3]);
     cluster.until_sealed(&[3]);

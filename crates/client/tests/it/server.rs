@@ -618,7 +618,14 @@ impl Cluster for Script {
             |id, facts| cluster_pb::NodeStatus { id, address: format!("host-{id}:7401"), facts, ..Default::default() };
         let nodes = vec![node(1, Some(facts)), node(2, None)];
         let cluster_id = "c".to_owned();
-        Ok(Response::new(cluster_pb::StatusResponse { cluster_id, nodes, held: true, drill: false, backups: None }))
+        Ok(Response::new(cluster_pb::StatusResponse {
+            cluster_id,
+            nodes,
+            held: true,
+            drill: false,
+            history_conflict: false,
+            backups: None,
+        }))
     }
 
     async fn checkpoint(

@@ -32,7 +32,14 @@ pub(super) fn output(input: &dyn Any) -> Option<Box<dyn Output>> {
             lag_seconds: None,
         };
         let nodes = vec![node(1, Some(facts())), node(2, None)];
-        Box::new(ClusterStatus { cluster: ClusterId([0xab; 16]), nodes, held: true, drill: false, backups: None })
+        Box::new(ClusterStatus {
+            cluster: ClusterId([0xab; 16]),
+            nodes,
+            held: true,
+            drill: false,
+            history_conflict: false,
+            backups: None,
+        })
     } else if input.is::<CheckpointInput>() {
         let node = |id, result| NodeCheckpoint { id: NodeId(id), result };
         Box::new(CheckpointOutput { nodes: vec![node(1, Ok(0)), node(2, Err(unreached()))] })
@@ -160,8 +167,14 @@ fn every_role_maps_to_its_enum_value() {
             standby: false,
             lag_seconds: None,
         };
-        let status =
-            ClusterStatus { cluster: ClusterId([1; 16]), nodes: vec![node], held: false, drill: false, backups: None };
+        let status = ClusterStatus {
+            cluster: ClusterId([1; 16]),
+            nodes: vec![node],
+            held: false,
+            drill: false,
+            history_conflict: false,
+            backups: None,
+        };
         let message: cluster_pb::StatusResponse = encoded::<StatusInput, _>(status);
         assert_eq!(message.nodes[0].facts.as_ref().unwrap().role(), expected);
     }

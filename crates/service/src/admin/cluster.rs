@@ -26,6 +26,8 @@ pub struct ClusterStatus {
     pub held: bool,
     /// True for a restore drill.
     pub drill: bool,
+    /// True if another history of this cluster is running after a restore or recovery.
+    pub history_conflict: bool,
     /// This node's view of the status of scheduled backups. `None` if there is no schedule.
     pub backups: Option<BackupStatus>,
 }
@@ -122,6 +124,7 @@ responses! {
         "Nodes": status.nodes,
         "Held": status.held,
         "Drill": status.drill,
+        "HistoryConflict": status.history_conflict,
         "Backups": status.backups,
     }
     NodeStatus: |node| {
@@ -247,7 +250,14 @@ impl Administration for DescribeCluster {
         };
         let (cluster, held) = (replica.cluster(), replica.local_state().state.is_paused_after_restore());
         let nodes = nodes.into_iter().map(node).collect();
-        Ok(ClusterStatus { cluster, nodes, held, drill: service.is_drill(), backups: service.backup_status() })
+        Ok(ClusterStatus {
+            cluster,
+            nodes,
+            held,
+            drill: service.is_drill(),
+            history_conflict: service.replica().history_conflict().is_some(),
+            backups: service.backup_status(),
+        })
     }
 }
 

@@ -160,7 +160,7 @@ async fn create(args: CreateArgs, replaces: Option<u64>, standby: bool, output: 
         }
     }
     if let Some((operator, listed)) = operator.zip(listed) {
-        sync(&operator, &listed, output);
+        sync(&client, &operator, &listed, output).await;
     }
     Ok(())
 }
@@ -176,13 +176,14 @@ async fn warn_of_external_certificate(client: &Client, old: u64) {
 }
 
 async fn list(connection: &Connection, output: Output) -> anyhow::Result<()> {
-    let listed = connect(connection)?.join_tokens().list_join_tokens(ListJoinTokensRequest {}).await?;
+    let client = connect(connection)?;
+    let listed = client.join_tokens().list_join_tokens(ListJoinTokensRequest {}).await?;
     let json = json!({ "tokens": listed.tokens.iter().map(token_json).collect::<Vec<_>>() });
     let rows = listed.tokens.iter().map(row);
     let table = Table::new(["ID", "HOST", "ROLE", "STATUS", "EXPIRES", "REPLACES", "PROBLEM"]).with(rows);
     output.print(&json, |out| table.write(out))?;
     if let Some(operator) = tracking_operator(connection) {
-        sync(&operator, &listed, output);
+        sync(&client, &operator, &listed, output).await;
     }
     Ok(())
 }
@@ -223,7 +224,7 @@ pub(super) async fn refresh_env(client: &Client, connection: &Connection, output
     if let Some(operator) = tracking_operator(connection)
         && let Some(listed) = fetch(client).await
     {
-        sync(&operator, &listed, output);
+        sync(client, &operator, &listed, output).await;
     }
 }
 
@@ -236,7 +237,11 @@ async fn fetch(client: &Client) -> Option<ListJoinTokensResponse> {
     client.with_deadline(REFRESH_TIMEOUT).join_tokens().list_join_tokens(ListJoinTokensRequest {}).await.ok()
 }
 
-fn sync(operator: &OperatorDir, listed: &ListJoinTokensResponse, output: Output) {
+async fn sync(client: &Client, operator: &OperatorDir, listed: &ListJoinTokensResponse, output: Output) {
+    // During a history conflict, the operator may still choose the other side, and needs its addresses.
+    if operator.would_remove_nodes(listed) && !client.cluster_health().await.is_ok_and(|it| !it.history_conflict) {
+        return;
+    }
     match operator.sync_members(listed) {
         Ok(true) if output != Output::Json => {
             note(&format!(

@@ -36,6 +36,8 @@ use crate::tls_failure::TlsFailure;
 const STARTUP_TIMEOUT: Duration = Duration::from_secs(3);
 /// Interval between probes of a new node.
 const PROBE_INTERVAL: Duration = Duration::from_millis(200);
+const CONFLICT_NOTICE: &str =
+    "another copy of this cluster is running after a restore or recovery; see `conclave cluster health`";
 const SINGLE_NODE_WARNING: &str =
     "This leaves a single node: if it is lost, all data is lost. Add more with `conclave cluster join-token create`.";
 
@@ -127,7 +129,7 @@ async fn diagnose_failure<T>(response: Result<T, client::Error>, client: &Client
     }
     if matches!(error, client::Error::Unavailable(_))
         && let Ok(cluster) = client.cluster_health().await
-        && let Some(reason) = no_quorum(&voters_of(&cluster), &cluster.without_quorum)
+        && let Some(reason) = explain_outage(&cluster)
     {
         anyhow::bail!("{reason}. Nothing was changed");
     }
@@ -145,6 +147,12 @@ async fn remove_node(id: u64, client: &Client, output: Output) -> Result<Vec<u64
             _ => return result,
         }
     }
+}
+
+/// A history conflict looks like a lost quorum, but another recovery would make it worse.
+fn explain_outage(cluster: &ClusterHealth) -> Option<String> {
+    let reason = no_quorum(&voters_of(cluster), &cluster.without_quorum)?;
+    Some(if cluster.history_conflict { format!("the cluster has no quorum: {CONFLICT_NOTICE}") } else { reason })
 }
 
 fn voters_of(cluster: &ClusterHealth) -> Vec<NodeStatus> {
@@ -260,8 +268,9 @@ async fn check_operator_dir(client: &Client, connection: &Connection) -> anyhow:
 /// Fails if no node has a quorum.
 async fn status(client: &Client, output: Output) -> anyhow::Result<()> {
     let cluster = client.cluster_health().await?;
-    let quorum_failure = no_quorum(&voters_of(&cluster), &cluster.without_quorum);
-    let ClusterHealth { status, without_quorum, held, drill, backups, voters, standbys, .. } = cluster;
+    let quorum_failure = explain_outage(&cluster);
+    let ClusterHealth { status, without_quorum, held, drill, history_conflict, backups, voters, standbys, .. } =
+        cluster;
     let node = |node: &NodeStatus| {
         let mut json = status_json(node);
         let has_quorum = node.facts.as_ref().filter(|facts| !facts.sealed).map(|_| !without_quorum.contains(&node.id));
@@ -308,6 +317,9 @@ async fn status(client: &Client, output: Output) -> anyhow::Result<()> {
                 "warning: only {available} of {} voters are available, which may not be a quorum",
                 voters.len()
             )?;
+        }
+        if history_conflict && has_quorum {
+            writeln!(out, "warning: {CONFLICT_NOTICE}")?;
         }
         if held {
             writeln!(out, "background work is on hold after a restore or recovery: run `conclave cluster resume`")?;

@@ -57,6 +57,14 @@ impl OperatorDir {
         record.map_or(Ok(()), |record| self.write_record(id.0, &IssuedNodeRecord { tracked: true, ..record }))
     }
 
+    /// Returns whether the directory lists nodes that are neither members of `cluster` nor about to join it.
+    pub(crate) fn would_remove_nodes(&self, cluster: &ListJoinTokensResponse) -> bool {
+        // `sync_members` reports an unreadable directory.
+        let Ok(known) = issued_records(self) else { return false };
+        let updated = updated_records(&known, cluster);
+        known.iter().any(|(id, record)| !record.removed && updated.get(id).is_some_and(|new| new.removed))
+    }
+
     /// Records the cluster's members and pending joins. Returns whether the endpoints in `env` have changed.
     pub(crate) fn sync_members(&self, cluster: &ListJoinTokensResponse) -> anyhow::Result<bool> {
         // Drills and clones accept the same credentials.
