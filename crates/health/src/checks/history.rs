@@ -2,6 +2,7 @@
 
 use crate::facts::{ClusterFacts, HistoryConflict};
 use crate::finding::{Check, Finding};
+use crate::format::list;
 
 pub(super) fn conflict(facts: &ClusterFacts) -> Vec<Finding> {
     let Some(HistoryConflict { address, other_serves, must_wait }) = &facts.conflict else { return Vec::new() };
@@ -13,8 +14,11 @@ pub(super) fn conflict(facts: &ClusterFacts) -> Vec<Finding> {
         (false, true) => "Both sides serve requests",
         (false, false) => "This side serves requests, but may lack changes that were made there",
     };
+    // A recovered node is still a member on the old side, where it counts as down.
+    let own = list(facts.running().map(|(member, _)| member.address.as_str()));
     let message = format!(
-        "history conflict: after a restore or recovery, another history of this cluster is running at {address}. {effect}"
+        "history conflict: after a restore or recovery, another history of this cluster is running at {address}. \
+         {effect}. This side is running at {own}"
     );
     let action = "Stop the nodes of the history that you do not want. The other side then serves by itself. See \
                   \"Two histories\" in the manual";
@@ -45,5 +49,6 @@ mod tests {
         waiting.members[2].state = NodeState::Down(None);
         (1..=2).for_each(|id| node(&mut waiting, id).has_quorum = false);
         assert_eq!(found(&waiting), ["problem history"]);
+        assert!(super::conflict(&waiting)[0].message.ends_with("This side is running at n1:7401, n2:7401"));
     }
 }
