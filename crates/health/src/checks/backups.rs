@@ -51,7 +51,7 @@ pub(super) fn destination(facts: &ClusterFacts) -> Vec<Finding> {
             DestinationFault::Fork(fork) => (
                 Severity::Problem,
                 format!("the backup destination has backups from another history, so a restore cannot choose: {fork}"),
-                "Stop the copy of this cluster that wrote them, and move those files to another directory",
+                "Stop the copy of this cluster that wrote them, and move away the files that are listed as conflicting",
             ),
             DestinationFault::Unreadable(files) => (
                 Severity::Problem,

@@ -237,6 +237,19 @@ struct BackupFileInfo {
     bytes: u64,
     at: Timestamp,
     is_whole: bool,
+    /// `None` without a cluster to compare the backup with.
+    is_fork: Option<bool>,
+}
+
+impl BackupFileInfo {
+    fn remark(&self, histories: usize) -> String {
+        match &self.history {
+            _ if !self.is_whole => "truncated: not a usable backup".to_owned(),
+            Some(id) if self.is_fork == Some(true) => format!("history {id}, conflicting"),
+            Some(id) if histories > 1 => format!("history {id}"),
+            _ => String::new(),
+        }
+    }
 }
 
 impl From<&BackupInfo> for Row {
@@ -246,6 +259,7 @@ impl From<&BackupInfo> for Row {
             bytes: found.bytes,
             at: found.at,
             is_whole: found.is_whole,
+            is_fork: None,
         };
         Self { name: found.file.display().to_string(), facts: Ok(facts) }
     }
@@ -264,6 +278,7 @@ impl From<&ListedBackup> for Row {
             bytes: listed.bytes,
             at: Timestamp::from_millis(listed.at_ms),
             is_whole: listed.whole,
+            is_fork: Some(listed.fork),
         };
         Self { name: listed.name.clone(), facts: listed.error.clone().map_or(Ok(facts), Err) }
     }
@@ -277,6 +292,7 @@ fn list(rows: Vec<Row>, output: Output) -> anyhow::Result<()> {
             "at": format_timestamp(facts.at),
             "whole": facts.is_whole,
             "history": facts.history,
+            "fork": facts.is_fork,
         }),
         Err(error) => json!({ "name": name, "bytes": null, "at": null, "whole": false, "error": error }),
     };
@@ -284,11 +300,7 @@ fn list(rows: Vec<Row>, output: Output) -> anyhow::Result<()> {
     let histories: BTreeSet<_> = rows.iter().filter_map(|row| row.facts.as_ref().ok()?.history.as_ref()).collect();
     let cells = |Row { name, facts }: &Row| match facts {
         Ok(facts) => {
-            let remark = match &facts.history {
-                _ if !facts.is_whole => "truncated: not a usable backup".to_owned(),
-                Some(id) if histories.len() > 1 => format!("history {id}"),
-                _ => String::new(),
-            };
+            let remark = facts.remark(histories.len());
             [name.clone(), format_timestamp(facts.at), size(facts.bytes), remark]
         }
         Err(error) => [name.clone(), "-".to_owned(), "-".to_owned(), format!("unreadable: {error}")],
@@ -322,4 +334,18 @@ async fn rewrap(client: &Client, file: &Path, output: Output) -> anyhow::Result<
         writeln!(out, "{}: the backup from {day} can now be decrypted with {opens_with}", file.display())?;
         writeln!(out, "other copies of this backup can still be decrypted with the old keys")
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_forked_backups_are_marked() {
+        for (fork, remark) in [(true, "history a, conflicting"), (false, "history a")] {
+            let listed =
+                ListedBackup { history: Some("a".into()), whole: true, diverged: true, fork, ..Default::default() };
+            assert_eq!(Row::from(&listed).facts.unwrap().remark(2), remark);
+        }
+    }
 }

@@ -248,6 +248,7 @@ responses! {
         "LogIndex": listed.0.ok().map(|found| found.name.index),
         "History": listed.0.ok().map(BackupInfo::history_id),
         "Diverged": listed.0.is_ok_and(|found| listed.1.relation(found) != Relation::Own),
+        "Fork": listed.0.is_ok_and(|found| listed.1.relation(found) == Relation::Fork),
         "Error": listed.0.err().map(|problem| problem.error.as_str()),
     }
     RewrapBackupOutput: |given| {
