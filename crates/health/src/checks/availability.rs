@@ -142,7 +142,9 @@ pub(super) fn voters(facts: &ClusterFacts) -> Vec<Finding> {
         findings.push(Finding::warning(Check::Voters, message, "Add two nodes").run(add));
     } else if voters.is_multiple_of(2) && voters > 0 {
         let message = format!("{voters} voters tolerate no more failures than {}", voters - 1);
-        findings.push(Finding::warning(Check::Voters, message, "Add a node").run(add));
+        let action = "Add a node. If two sites have half of the voters each, add it at a third site, or losing the \
+                      larger site can lose acknowledged writes";
+        findings.push(Finding::warning(Check::Voters, message, action).run(add));
     }
     let mut hosts = BTreeMap::<_, Vec<_>>::new();
     facts.voters().for_each(|member| hosts.entry(host(&member.address)).or_default().push(member.id));
@@ -228,5 +230,10 @@ mod tests {
         facts.members[2].address = "n1:7411".to_owned();
         assert_eq!(found(&facts), ["warning voters"]);
         assert!(evaluate(&facts)[0].message.starts_with("nodes 1, 3 share the host n1"));
+    }
+
+    #[test]
+    fn even_cluster_is_told_where_to_add_a_node() {
+        assert!(evaluate(&cluster(4))[0].action.contains("third site"));
     }
 }
