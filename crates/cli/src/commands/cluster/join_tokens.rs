@@ -233,7 +233,7 @@ fn tracking_operator(connection: &Connection) -> Option<OperatorDir> {
 }
 
 /// Ignores a failure, because the caller's own result does not depend on the list.
-async fn fetch(client: &Client) -> Option<ListJoinTokensResponse> {
+pub(super) async fn fetch(client: &Client) -> Option<ListJoinTokensResponse> {
     client.with_deadline(REFRESH_TIMEOUT).join_tokens().list_join_tokens(ListJoinTokensRequest {}).await.ok()
 }
 

@@ -120,6 +120,12 @@ fn updated_records(
     records
 }
 
+/// Returns the addresses that `env` lists for nodes that have yet to join.
+pub(crate) fn pending_addresses(cluster: &ListJoinTokensResponse) -> Vec<String> {
+    let pending = cluster.tokens.iter().filter(|token| PENDING.contains(&token.status.as_str()));
+    pending.filter_map(|token| expected_address(token, cluster)).collect()
+}
+
 /// Returns a joining node's client address. Until the token is redeemed, assumes the port of an existing member, so that
 /// `env` lists the node even if no later command updates it.
 fn expected_address(token: &JoinTokenStatus, cluster: &ListJoinTokensResponse) -> Option<String> {

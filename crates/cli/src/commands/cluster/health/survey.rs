@@ -11,6 +11,8 @@ use proto::cluster::v1::{ProviderKind, SealStatusResponse};
 use types::NodeId;
 
 use super::view::{View, endpoint_failure, view};
+use crate::commands::cluster::join_tokens;
+use crate::commands::operator::members::pending_addresses;
 use crate::commands::{connect, seal};
 use crate::connection::Connection;
 
@@ -46,7 +48,7 @@ enum Response {
 impl Survey {
     pub(super) async fn run(connection: &Connection) -> anyhow::Result<Self> {
         // Rejects unusable settings, including an empty list of endpoints.
-        connect(connection)?;
+        let client = connect(connection)?;
         let listed = connection.endpoints_and_ca()?.0.split(',').map(str::trim).filter(|address| !address.is_empty());
         let mut survey =
             Self(listed.map(|it| (it.to_owned(), Target { is_listed: true, ..Target::default() })).collect());
@@ -70,6 +72,12 @@ impl Survey {
         let deadline = tokio::time::Instant::now() + GRACE_PERIOD;
         while let Ok(Some((response, address))) = tokio::time::timeout_at(deadline, pending.next()).await {
             survey.0.entry(address).or_default().history = response.history();
+        }
+        if survey.best().is_some_and(|best| best.has_quorum)
+            && survey.0.values().any(Target::is_vacant)
+            && let Some(listed) = join_tokens::fetch(&client).await
+        {
+            survey.omit_pending(&pending_addresses(&listed));
         }
         Ok(survey)
     }
@@ -134,6 +142,11 @@ impl Survey {
             .map(|(_, view)| view)
     }
 
+    /// Omits the hosts of join tokens, which `env` lists before a node runs there.
+    fn omit_pending(&mut self, pending: &[String]) {
+        self.0.retain(|address, target| !(target.is_vacant() && pending.contains(address)));
+    }
+
     /// Discards the outdated memberships of sealed and isolated nodes.
     fn trust_best_membership(&mut self) {
         let Some(members) = self.best().map(|best| best.endpoints.clone()).filter(|it| !it.is_empty()) else { return };
@@ -163,6 +176,12 @@ impl Survey {
 }
 
 impl Target {
+    /// Returns whether this is a configured endpoint that belongs to no member and does not respond.
+    fn is_vacant(&self) -> bool {
+        let is_unreachable = matches!(self.response, Some(Response::Failed(EndpointFailure::Unreachable(_), _)));
+        self.is_listed && self.member.is_none() && is_unreachable
+    }
+
     /// Returns the node that has identified itself at this address.
     fn responder(&self) -> Option<NodeId> {
         match self.response.as_ref()? {
@@ -224,5 +243,21 @@ async fn ask(address: &str, connection: &Connection) -> Response {
         }
         Err(Ok(failure)) => Response::Failed(failure, None),
         Err(Err(refusal)) => Response::Refused(refusal.into()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn host_of_an_unused_token_is_omitted_unless_it_is_a_member() {
+        let targets = [("new:1", None), ("replaced:1", Some(NodeId(2))), ("typo:1", None)].map(|(address, member)| {
+            let response = Some(Response::Failed(EndpointFailure::Unreachable("refused".to_owned()), None));
+            (address.to_owned(), Target { is_listed: true, member, response, history: None })
+        });
+        let mut survey = Survey(targets.into());
+        survey.omit_pending(&["new:1".to_owned(), "replaced:1".to_owned()]);
+        assert_eq!(Vec::from_iter(survey.0.keys()), ["replaced:1", "typo:1"]);
     }
 }
