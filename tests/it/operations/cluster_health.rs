@@ -72,6 +72,7 @@ async fn stopped_and_sealed_nodes() {
     cluster.kill_9(&[3]).unwrap();
     let down = problem(&all, "node-down", Some(3));
     assert!(down["action"].as_str().unwrap().contains("`conclave cluster replace-node 3 --host 127.0.0.1`"), "{down}");
+    assert!(down["command"].as_str().unwrap().ends_with(" restart-node 3"), "{down}");
     problem(&all, "fault-tolerance", None);
     until_metric(&cluster, 1, "\nconclave_health_problems{check=\"node-down\"} 1\n").await;
 
@@ -88,10 +89,14 @@ async fn stopped_and_sealed_nodes() {
     cluster.kill_9(&[1]).unwrap();
     let checks: Vec<Value> = findings(&all).iter().map(|finding| finding["check"].clone()).collect();
     assert_eq!(checks, ["quorum", "node-down", "node-down", "node-down"]);
-    let silent = Health::of(&cluster).expect("node-down", "the node at");
+    // With a CA file elsewhere, the command cannot tell that this is a development cluster.
+    let ca = cluster.dir().join("copied-ca.pem");
+    fs::copy(cluster.variable("CONCLAVE_CA").unwrap(), &ca).unwrap();
+    let installed = Health(cluster.conclave(NO_ARGUMENTS).envs([("CONCLAVE_CA", &ca)]));
+    let silent = installed.expect("node-down", "the node at");
     silent.printed("endpoints", "systemctl start conclave").emulate(|| cluster.restart_all(&[1, 2]).unwrap());
     silent.clears();
-    let down = Health::of(&cluster).expect("node-down", "Connection refused");
+    let down = installed.expect("node-down", "Connection refused");
     down.printed("availability", "systemctl start conclave").emulate(|| cluster.restart(3).unwrap());
     down.clears();
     until_healthy(&all);

@@ -7,7 +7,8 @@ use crate::facts::{ClusterFacts, Member, NodeState};
 use crate::finding::{Check, Finding, Severity};
 use crate::format::{host, list};
 
-pub(super) const START: &str = "systemctl start conclave";
+/// The command that starts an installed node.
+pub const START: &str = "systemctl start conclave";
 
 /// Returns whether a majority of the voters is running and has a leader.
 pub fn has_quorum(facts: &ClusterFacts) -> bool {

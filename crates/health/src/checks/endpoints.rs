@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use types::NodeId;
 
-use super::availability::START;
+pub use super::availability::START;
 use super::sealed;
 use crate::facts::{Endpoint, EndpointFailure};
 use crate::finding::{Check, Finding, Severity};

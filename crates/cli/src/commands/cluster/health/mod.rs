@@ -3,6 +3,7 @@
 //! The nodes run the checks. This command picks the best-informed node, and adds what only the client can know: which
 //! endpoints do not respond, and the state of its own certificate and clock.
 
+mod dev;
 mod survey;
 mod view;
 
@@ -35,6 +36,7 @@ pub(super) async fn run(connection: &Connection, output: Output) -> anyhow::Resu
         findings.retain(|finding| !(own.is(Check::RootCertificate) && finding.is(Check::RootCertificate)));
         findings.push(own);
     }
+    dev::adapt(&mut findings, connection.ca.as_deref());
     ::health::sort(&mut findings);
     let healthy = findings.iter().all(|finding| finding.severity != Severity::Problem);
     let listed: Vec<Value> = findings.iter().map(json).collect();
