@@ -76,6 +76,8 @@ reasons! {
     NotAReplica,
     /// A running node cannot be removed until its audit records have been copied.
     AuditCopyPending,
+    /// A policy explicitly denies listing secrets, which also rules out a search for the accessible ones.
+    ListingDenied,
 }
 
 /// The start of the message for [`Reason::AuditCopyPending`].
@@ -133,6 +135,7 @@ const PATTERNS: &[(Reason, &str)] = &[
     (Reason::TooManyTags, "The request included too many tags."),
     (Reason::TooManyStagingLabels, "You exceeded the maximum number of staging labels allowed on a secret."),
     (Reason::NotAReplica, "Operation not permitted on a primary/standalone secret."),
+    (Reason::ListingDenied, "User: {} is not authorized to perform: secretsmanager:ListSecrets with an explicit deny"),
     // Only releases before 0.3.0 send these.
     (Reason::NoQuorum, "This node finds no leader that a quorum follows."),
     (Reason::UnknownQuota, "1 validation error detected: There is no quota of that name."),

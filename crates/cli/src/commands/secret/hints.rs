@@ -8,6 +8,7 @@ use client::{Client, ErrorCode, ListSecrets, Reason};
 use types::edit_distance;
 
 use super::args::SecretCommand;
+use super::list::may_search_instead;
 use crate::commands::connect;
 use crate::connection::Connection;
 use crate::error::with_hint;
@@ -87,7 +88,8 @@ async fn not_found(secret_id: &str, connection: &Connection) -> String {
     };
     let advice = match near {
         Ok(near) if !near.is_empty() => format!("similar names: {}", near.join(", ")),
-        Err(error) if error.code() == Some(ErrorCode::AccessDenied) => "see `conclave secret list --accessible`".into(),
+        Err(error) if may_search_instead(&error) => "see `conclave secret list --accessible`".into(),
+        Err(error) if error.code() == Some(ErrorCode::AccessDenied) => "check the name and the region".into(),
         _ => "see `conclave secret list`".into(),
     };
     format!("there is no secret {secret_id} in {region}; {advice}")

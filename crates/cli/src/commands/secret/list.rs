@@ -17,8 +17,7 @@ use crate::output::{Output, Table, note, stdio};
 
 /// The largest page that a search returns.
 const SEARCH_PAGE: i32 = 100;
-const DENIAL_HINT: &str = "add --accessible to list only the secrets that you may describe. That works unless a policy \
-                           explicitly denies secretsmanager:ListSecrets";
+const DENIAL_HINT: &str = "add --accessible to list only the secrets that you may describe";
 const NONE_ACCESSIBLE: &str = "No secrets found. --accessible lists only those on which you have \
                                secretsmanager:DescribeSecret; with GetSecretValue alone, read a secret by name.";
 
@@ -78,9 +77,13 @@ async fn list_all(client: &Client, filters: Filters, listing: &mut Listing) -> a
     }
 }
 
+/// Returns whether a listing failed only for lack of an Allow, so that `--accessible` can succeed.
+pub(super) fn may_search_instead(error: &client::Error) -> bool {
+    error.code() == Some(ErrorCode::AccessDenied) && error.reason().is_none()
+}
+
 fn suggest_accessible(error: client::Error) -> anyhow::Error {
-    let is_denial = error.code() == Some(ErrorCode::AccessDenied);
-    if is_denial { with_hint(error.into(), DENIAL_HINT.to_owned()) } else { error.into() }
+    if may_search_instead(&error) { with_hint(error.into(), DENIAL_HINT.to_owned()) } else { error.into() }
 }
 
 fn has_tag(secret: &SecretDescription, (key, value): (&str, Option<&str>)) -> bool {
@@ -240,6 +243,21 @@ impl Listing {
             Output::Json => self.output.print(&json!({ "SecretList": self.json }), |_| Ok(())),
             _ if self.deadline.is_some() => self.print_expiring(),
             Output::Text | Output::Table | Output::Csv => Ok(()),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn accessible_is_not_suggested_under_an_explicit_deny() {
+        for (clause, expected) in
+            [("because no identity-based policy allows it", true), ("with an explicit deny in a session policy", false)]
+        {
+            let message = format!("User: ann is not authorized to perform: secretsmanager:ListSecrets {clause}");
+            assert_eq!(may_search_instead(&crate::error::not_found(ErrorCode::AccessDenied, message)), expected);
         }
     }
 }
